@@ -22,7 +22,7 @@ const TIMES: u32 = 4;
 pub enum Ailment {
     /// Its clock is ahead of the others' by so many microseconds, or behind if negative.
     Clock { ahead_us: i64 },
-    /// It holds up writes for so long: its disk or its processor is much slower than those of the others.
+    /// It holds up writes for so long: its disk or its processor is much slower than those of the others, or it lacks memory.
     Slow { delay: Duration },
 }
 
@@ -39,7 +39,10 @@ impl fmt::Display for Ailment {
             }
             Self::Slow { delay } => {
                 let millis = delay.as_millis();
-                write!(f, "writes wait {millis} ms for its disk or processor, and much less on other nodes")
+                write!(
+                    f,
+                    "writes wait {millis} ms for its disk, processor or memory, and much less on other nodes"
+                )
             }
         }
     }

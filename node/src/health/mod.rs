@@ -10,10 +10,12 @@ pub mod abort;
 mod diagnosis;
 mod disk;
 mod fault;
+mod memory;
 mod vitals;
 
 pub use diagnosis::{Ailment, Delay, clock_error, is_slow};
 pub(crate) use disk::free_bytes;
 pub use disk::{DiskGuard, MIN_RESERVE};
 pub use fault::Health;
+pub use memory::MemoryStalls;
 pub use vitals::Vitals;

@@ -46,8 +46,8 @@ impl Vitals {
         &self.0.clock
     }
 
-    /// Notes the longest time that a write was held up here in the last second: by a sync, or by threads that did not
-    /// get to run.
+    /// Notes the longest time that a write was held up here in the last second: by a sync, by threads that did not
+    /// get to run, or for want of memory.
     pub fn note_delay(&self, delay: Duration) {
         let mut delays = self.0.delays.lock().unwrap_or_else(PoisonError::into_inner);
         delays.push_back(delay);

@@ -12,7 +12,7 @@ use quorate_core::position::NodeId;
 use crate::{
     consensus::{Consensus, Role, VoterState},
     context::NodeContext,
-    health::{Ailment, Vitals, clock_error, is_slow},
+    health::{Ailment, MemoryStalls, Vitals, clock_error, is_slow},
     membership::MembershipService,
 };
 
@@ -47,9 +47,10 @@ struct Watch {
 
 impl Watch {
     async fn run(mut self) {
+        let mut stalls = MemoryStalls::of_process();
         while self.node.health.is_good() {
             tokio::time::sleep(LOOK_EVERY).await;
-            self.vitals.note_delay(self.consensus.take_longest_delay());
+            self.vitals.note_delay(self.consensus.take_longest_delay().max(stalls.take()));
             let asked = self.node.clock.now().get();
             let others = self.consensus.ask_voters().await;
             // The others answered about half-way.
