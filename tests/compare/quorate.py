@@ -11,9 +11,10 @@ class Quorate(Party):
     name = "Quorate"
     settings = "as `quorate init` writes them: every answer synced on a majority, TLS everywhere"
 
-    def __init__(self, program, folder, nodes=3, apart=False):
-        """`apart`: the nodes on the first half of the cores, the load on the others."""
+    def __init__(self, program, folder, nodes=3, apart=False, closed=False, under=()):
+        """`apart`: the nodes on the first half of the cores, the load on the others. `under`: what runs each node."""
         self.program, self.folder = program, folder
+        self.identity = {}
         half = max(1, (os.cpu_count() or 1) // 2)
         pins = [["taskset", "-c", cores] for cores in (f"0-{half - 1}", f"{half}-{max(half, (os.cpu_count() or 1) - 1)}")]
         on_nodes, self.on_load = pins if apart else ([], [])
@@ -21,14 +22,17 @@ class Quorate(Party):
         ports = free_ports(3 * nodes)
         self.endpoints = [f"https://127.0.0.1:{ports[3 * n]}" for n in range(nodes)]
         self.http = {}
-        init = [program, "init", "--open", "--name", "compare.example/bench", "--listen", "127.0.0.1", "--out", folder / "cluster"]
+        # Release 0.1.0 makes only open clusters.
+        can_close = b"--open" in subprocess.check_output([program, "init", "--help"])
+        access = ["--open"] if can_close and not closed else []
+        init = [program, "init", *access, "--name", "compare.example/bench", "--listen", "127.0.0.1", "--out", folder / "cluster"]
         for n in range(nodes):
             client, peer, http = ports[3 * n:3 * n + 3]
             init += ["--node", f"{n + 1}=127.0.0.1:{client}:{peer}:{http}"]
             self.http[f"node-{n + 1}"] = f"http://127.0.0.1:{http}/readyz"
         run_json([*init, "-o", "json"], 30)
         self.members = [
-            Member(f"node-{n}", [*on_nodes, program, "server", "--config", folder / f"cluster/node-{n}/quorate.toml"], folder)
+            Member(f"node-{n}", [*on_nodes, *under, program, "server", "--config", folder / f"cluster/node-{n}/quorate.toml"], folder)
             for n in range(1, nodes + 1)]
         self.start()
 
@@ -43,7 +47,14 @@ class Quorate(Party):
         policies = ",".join(str(path) for path in sorted(client.glob("*.policy")))
         return {"PATH": os.environ["PATH"], "HOME": str(self.folder), "QUORATE_TIMEOUT": timeout,
                 "QUORATE_ENDPOINTS": ",".join(endpoints or self.endpoints), "QUORATE_POLICY": policies,
-                "QUORATE_CACERT": str(client / "authority.crt"), "QUORATE_TRUST_DIR": str(self.folder / "trust")}
+                "QUORATE_CACERT": str(client / "authority.crt"), "QUORATE_TRUST_DIR": str(self.folder / "trust"), **self.identity}
+
+    def use_api_key(self, signs):
+        """From now on the load comes from a principal of its own."""
+        operator = self.folder / "cluster/operator"
+        add = [self.program, "access", "add", "bench", "--role", "notary", "--ledger", "*", *(["--sign"] if signs else []),
+               "--cert", operator / "operator.crt", "--cert-key", operator / "operator.key", "-o", "json"]
+        self.identity = {"QUORATE_API_KEY": run_json(add, 60, env=self.environment())["api_key"]}
 
     def load(self, options, seconds, endpoints=None, limit=3_600, timeout="60s", errors=False):
         """One run of `quorate bench`. Where errors are what is looked for, they are told."""
