@@ -165,8 +165,8 @@ impl ManifestFile {
             let name = file.name.clone();
             let ledger = file.into_ledger(&cluster).map_err(|problem| format!("ledger {name}: {problem}"))?;
             let in_order = match ledgers.last() {
-                None => ledger.name.is_system(),
-                Some(last) if last.name.is_system() => !ledger.name.is_system(),
+                None => ledger.name.is_registry(),
+                Some(last) if last.name.is_registry() => !ledger.name.is_registry(),
                 Some(last) => last.name < ledger.name,
             };
             if !in_order {

@@ -129,7 +129,7 @@ impl Archive {
                 progress(leaves);
                 Ok(())
             })?;
-            if ledger.name.is_system() {
+            if ledger.name.is_registry() {
                 registered = state.registered().map_err(|problem| self.whole(ledger, problem))?;
             }
             let verified = state.finish(&ledger.name, certified, ledger.bytes());
@@ -142,7 +142,7 @@ impl Archive {
     fn check_registry(&self, registered: &BTreeSet<LedgerName>) -> Result<(), ArchiveError> {
         let ledgers = self.manifest().ledgers.iter();
         let archived: BTreeSet<LedgerName> =
-            ledgers.map(|ledger| ledger.name.clone()).filter(|name| !name.is_system()).collect();
+            ledgers.map(|ledger| ledger.name.clone()).filter(|name| !name.is_registry()).collect();
         let Some(ledger) = archived.symmetric_difference(registered).next() else {
             return Ok(());
         };

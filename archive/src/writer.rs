@@ -180,7 +180,7 @@ impl LedgerWriter<'_> {
             None => SegmentWriter::begin(&self.name, index),
         };
         let beside =
-            if self.name.is_system() { std::mem::take(&mut self.writer.epochs) } else { Beside::default() };
+            if self.name.is_registry() { std::mem::take(&mut self.writer.epochs) } else { Beside::default() };
         let is_full = segment.push(entry, &beside)?;
         self.continued.erased.add(entry);
         self.continued.edge.push(leaf_hash(&entry.leaf));

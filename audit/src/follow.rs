@@ -160,12 +160,16 @@ struct Following {
 struct Unproven(Option<Instant>);
 
 impl Unproven {
-    /// Whether this error may be due to a change of replicas: too few known ones signed, and nobody contradicts anybody.
+    /// Whether this error is not older than a change of replicas takes, and may be due to one.
     fn may_pass(&mut self, error: &Error) -> bool {
-        let Error::Untrusted { what, evidence: None, .. } = error else { return false };
-        matches!(**what, Distrust::Policy(PolicyError::NotMet { .. }))
-            && self.0.get_or_insert_with(Instant::now).elapsed() < CHANGE
+        lacks_cosigners(error) && self.0.get_or_insert_with(Instant::now).elapsed() < CHANGE
     }
+}
+
+/// Whether too few known replicas signed, and nobody contradicts anybody.
+pub(crate) fn lacks_cosigners(error: &Error) -> bool {
+    let Error::Untrusted { what, evidence: None, .. } = error else { return false };
+    matches!(**what, Distrust::Policy(PolicyError::NotMet { .. }))
 }
 
 /// The next submission. Waits forever if none are accepted.

@@ -27,6 +27,7 @@
 //! answered by the audit itself ([`Submissions`]), which alone remembers what it signed.
 //!
 //! [`check_values`] reads the values too, and accepts that one is missing only with the proof that it was erased.
+//! [`SignatureCheck`] verifies that whoever has a signing key signed what is written in its name.
 //!
 //! What an [`Auditor`] cannot see: values (it reads only digests), rejections, and whether an erase names exactly
 //! the right write (it only sees that the key has such a revision).
@@ -38,6 +39,8 @@ mod follow;
 mod log_witness;
 mod progress;
 mod rules;
+mod signatures;
+mod signing_keys;
 mod store;
 mod submission;
 mod values;
@@ -48,6 +51,7 @@ pub use finding::Finding;
 pub use follow::{FollowError, Followed, Options, Submissions, Submitted, follow};
 pub use log_witness::LogWitness;
 pub use progress::{Progress, Snapshot};
+pub use signatures::SignatureCheck;
 pub use store::StoreError;
 pub use submission::{Answer, MAX_BODY, Recorded, Refusal, Submission};
 pub use values::check_values;

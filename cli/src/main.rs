@@ -24,6 +24,7 @@
 
 mod args;
 mod artifact;
+mod authorship;
 mod cli;
 mod clock;
 mod commands;

@@ -7,7 +7,8 @@
 use std::fmt;
 use std::str::FromStr;
 
-use quorate_core::access::credential_id;
+use quorate_core::access::{check_principal, credential_id};
+use quorate_core::authorship::AuthorKey;
 use quorate_core::hash::{Hash, sha256};
 use rcgen::{CertificateParams, DnType, KeyPair, PKCS_ED25519, PublicKeyData as _};
 use rustls_pki_types::PrivatePkcs8KeyDer;
@@ -18,6 +19,8 @@ use crate::random;
 
 /// What the text of every key begins with, so that scanners for leaked secrets recognise it.
 const PREFIX: &str = "quorate_key_";
+/// What stands between the digits of a signing key and the name of its principal.
+const SIGNS_AS: &str = "_signs_as_";
 const SEED_LEN: usize = 32;
 const CHECKSUM_LEN: usize = 4;
 /// What precedes the seed in the DER of an Ed25519 private key (RFC 8410 §7).
@@ -27,8 +30,13 @@ const PKCS8_HEAD: [u8; 16] = [0x30, 46, 2, 1, 0, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70
 ///
 /// Its text is `quorate_key_` and 72 hex digits: the secret, and a checksum by which a mistyped key is told from one that
 /// the cluster does not know. Neither [`Debug`](fmt::Debug) nor an error ever shows it.
+///
+/// The text of a *signing key* goes on with `_signs_as_` and a name. A client with such a key signs each of its transactions.
 #[derive(Clone, PartialEq, Eq)]
-pub struct ApiKey(Zeroizing<[u8; SEED_LEN]>);
+pub struct ApiKey {
+    seed: Zeroizing<[u8; SEED_LEN]>,
+    signs_as: Option<String>,
+}
 
 /// Why a text is no API key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -49,14 +57,29 @@ impl ApiKey {
     pub fn generate() -> Result<Self, Error> {
         let mut seed = Zeroizing::new([0; SEED_LEN]);
         random::fill(seed.as_mut())?;
-        Ok(Self(seed))
+        Ok(Self { seed, signs_as: None })
+    }
+
+    /// Makes it a signing key of this principal. Register it as one: [`Credential::signs`](crate::Credential::signs).
+    ///
+    /// # Errors
+    /// [`Error::InvalidArgument`] if no principal can have this name.
+    pub fn signing_as(self, principal: &str) -> Result<Self, Error> {
+        check_principal(principal).map_err(|problem| Error::invalid("principal", problem))?;
+        Ok(Self { signs_as: Some(principal.to_owned()), ..self })
+    }
+
+    /// Of a signing key: the principal, and what it signs with.
+    pub(crate) fn author(&self) -> Option<(String, AuthorKey)> {
+        Some((self.signs_as.clone()?, AuthorKey::from_seed(&self.seed)))
     }
 
     /// Its text, which is the secret: keep it out of logs and command lines.
     #[must_use]
     pub fn reveal(&self) -> Zeroizing<String> {
-        let seed = Zeroizing::new(hex::encode(*self.0));
-        Zeroizing::new(format!("{PREFIX}{}{}", *seed, hex::encode(checksum(&self.0))))
+        let seed = Zeroizing::new(hex::encode(*self.seed));
+        let name = self.signs_as.as_ref().map_or_else(String::new, |name| format!("{SIGNS_AS}{name}"));
+        Zeroizing::new(format!("{PREFIX}{}{}{name}", *seed, hex::encode(self.checksum())))
     }
 
     /// Its public key, as the cluster keeps it: the DER of a `SubjectPublicKeyInfo`.
@@ -88,8 +111,14 @@ impl ApiKey {
         Ok((certificate.pem(), Zeroizing::new(pair.serialize_pem())))
     }
 
+    fn checksum(&self) -> [u8; CHECKSUM_LEN] {
+        let name = self.signs_as.as_deref().unwrap_or_default();
+        let [a, b, c, d, ..] = *sha256(&[PREFIX.as_bytes(), &*self.seed, name.as_bytes()]).as_bytes();
+        [a, b, c, d]
+    }
+
     fn pair(&self) -> Result<Zeroizing<KeyPair>, Error> {
-        let der = Zeroizing::new([PKCS8_HEAD.as_slice(), self.0.as_slice()].concat());
+        let der = Zeroizing::new([PKCS8_HEAD.as_slice(), self.seed.as_slice()].concat());
         let der = PrivatePkcs8KeyDer::from(der.as_slice());
         Ok(Zeroizing::new(KeyPair::from_pkcs8_der_and_sign_algo(&der, &PKCS_ED25519).map_err(unusable)?))
     }
@@ -99,24 +128,21 @@ fn unusable(error: rcgen::Error) -> Error {
     ConfigError::Tls { what: "API key", problem: error.to_string() }.into()
 }
 
-fn checksum(seed: &[u8; SEED_LEN]) -> [u8; CHECKSUM_LEN] {
-    let [a, b, c, d, ..] = *sha256(&[PREFIX.as_bytes(), seed]).as_bytes();
-    [a, b, c, d]
-}
-
 /// Reads the text of a key, with white space around it or without.
 impl FromStr for ApiKey {
     type Err = ApiKeyError;
 
     fn from_str(text: &str) -> Result<Self, ApiKeyError> {
-        let digits = text.trim().strip_prefix(PREFIX).ok_or(ApiKeyError::Form)?;
+        let text = text.trim().strip_prefix(PREFIX).ok_or(ApiKeyError::Form)?;
+        let (digits, name) = text.split_once(SIGNS_AS).unwrap_or((text, ""));
         let mut bytes = Zeroizing::new([0; SEED_LEN + CHECKSUM_LEN]);
         hex::decode_to_slice(digits, bytes.as_mut()).map_err(|_| ApiKeyError::Form)?;
         let (seed, sum) = bytes.split_first_chunk::<SEED_LEN>().ok_or(ApiKeyError::Form)?;
-        if checksum(seed) != *sum {
+        let key = Self { seed: Zeroizing::new(*seed), signs_as: (!name.is_empty()).then(|| name.to_owned()) };
+        if key.checksum() != *sum {
             return Err(ApiKeyError::Checksum);
         }
-        Ok(Self(Zeroizing::new(*seed)))
+        Ok(key)
     }
 }
 
@@ -141,13 +167,25 @@ mod tests {
         assert_eq!(format!("{key:?}"), "ApiKey(..)");
     }
 
+    #[test]
+    fn a_signing_key_cannot_lose_or_change_its_name() {
+        let key = ApiKey::generate().unwrap().signing_as("ci:app/main").unwrap();
+        let text = key.reveal();
+        assert_eq!(text.parse::<ApiKey>().unwrap(), key);
+        assert_eq!(key.author().unwrap().1.public_key(), key.public_key().unwrap());
+        for other in [&text[..PREFIX.len() + 72], &text[..text.len() - 1]] {
+            assert_eq!(other.parse::<ApiKey>(), Err(ApiKeyError::Checksum));
+        }
+    }
+
     /// Keys that were handed out stay good: their text and their public key never change.
     #[test]
     fn the_text_of_a_known_key_is_fixed() {
         // The first key pair of RFC 8032 §7.1.
         let seed = "9d61b19deffd5a60ba844af492ec2cc44449c5697b326919703bac031cae7f60";
         let public = "d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a";
-        let key = ApiKey(Zeroizing::new(hex::decode(seed).unwrap().try_into().unwrap()));
+        let key =
+            ApiKey { seed: Zeroizing::new(hex::decode(seed).unwrap().try_into().unwrap()), signs_as: None };
         assert_eq!(*key.reveal(), format!("quorate_key_{seed}dfc5270f"));
         assert_eq!(hex::encode(key.public_key().unwrap()), format!("302a300506032b6570032100{public}"));
     }

@@ -99,7 +99,7 @@ impl ClientBuilder {
     }
 
     /// Sets the key by which the cluster knows this client. It needs TLS. Takes the place of a
-    /// [certificate](Self::identity_pem).
+    /// [certificate](Self::identity_pem). With a [signing key](ApiKey::signing_as), every transaction is signed.
     pub fn api_key(mut self, key: ApiKey) -> Self {
         self.tls.identity = Some(Identity::ApiKey(key));
         self
@@ -187,12 +187,16 @@ impl ClientBuilder {
         let addresses = self.endpoints.iter().map(parse).collect::<Result<Vec<_>, _>>()?;
         let trust = self.trust.unwrap_or_else(|| Arc::new(MemoryTrust::new()));
         let learnt = trust.load_routes(cluster.as_ref());
+        let signing = match &self.tls.identity {
+            Some(Identity::ApiKey(key)) => key.author(),
+            Some(Identity::Pem { .. }) | None => None,
+        };
         Ok(Client::new(Shared {
             replicas: Replicas::new(addresses, client_tls(&self.tls)?, learnt.as_deref())?,
             membership: MembershipTracker::new(Arc::new(policy), &cluster, Arc::clone(&trust)),
             cluster,
             trust,
-            settings: self.settings,
+            settings: Settings { signing, ..self.settings },
         }))
     }
 }

@@ -47,7 +47,7 @@ impl Client {
             return Ok(own);
         }
         let system = self.cluster().ledger(&LedgerName::system()).to_string();
-        if name.is_system() || own.log(&system).is_none() {
+        if name.is_registry() || own.log(&system).is_none() {
             let problem = format!(
                 "it lists neither the log of {origin} nor that of {system}, where its key could be looked up; add the \
                  log line of one of them (quorate policy export)"

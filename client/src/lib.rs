@@ -136,6 +136,8 @@ pub use {bytes::Bytes, futures::stream::BoxStream};
 
 /// Types of the core that calls take and return.
 pub use quorate_core::{
+    answer::Meta,
+    authorship::Signer,
     checkpoint::Checkpoint,
     entry::{CommitLeaf, OpKind},
     evidence::Evidence,

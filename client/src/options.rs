@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use quorate_core::authorship::AuthorKey;
 use quorate_core::position::{LogIndex, TreeSize};
 use quorate_proto::v1;
 
@@ -186,6 +187,8 @@ pub(crate) struct Settings {
     pub(crate) consistency: Consistency,
     pub(crate) freshness: Option<Duration>,
     pub(crate) author: Option<String>,
+    /// In whose name transactions are signed, and with which key.
+    pub(crate) signing: Option<(String, AuthorKey)>,
     pub(crate) agreement: Option<Agreement>,
     pub(crate) evidence: Option<EvidenceDir>,
     pub(crate) known_only: bool,
@@ -199,6 +202,7 @@ impl Default for Settings {
             consistency: Consistency::Linearizable,
             freshness: None,
             author: None,
+            signing: None,
             agreement: None,
             evidence: None,
             known_only: false,

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use prost::Message as _;
 use quorate_core::answer::SentOperation;
+use quorate_core::authorship::{self, WriteDigest};
 use quorate_core::entry::{MAX_IDEMPOTENCY_KEY, MAX_KEY_LEN, MAX_OPS, Salt};
 use quorate_core::position::{LogIndex, Micros, Revision};
 use quorate_proto::v1;
@@ -285,6 +286,19 @@ impl Precondition {
         }
     }
 
+    /// What an author signs of it.
+    pub(crate) fn signed(&self) -> (&[u8], authorship::Condition) {
+        use authorship::Condition;
+        match self {
+            Self::Exists(key) => (key, Condition::MustExist),
+            Self::Absent(key) => (key, Condition::MustNotExist),
+            Self::RevisionEquals(key, revision) => {
+                (key, Condition::RevisionEquals(revision.map_or(0, Revision::get)))
+            }
+            Self::NotModifiedAfter(key, index) => (key, Condition::NotModifiedAfter(index.get())),
+        }
+    }
+
     fn to_wire(&self) -> v1::Precondition {
         use v1::precondition::Condition;
         let condition = match self {
@@ -303,6 +317,18 @@ impl Write {
         match self {
             Self::Put { salt, .. } if salt.is_none() => Some(salt),
             Self::Put { .. } | Self::Delete { .. } | Self::Erase { .. } => None,
+        }
+    }
+
+    /// What an author signs of it, once it has its salt.
+    pub(crate) fn signed(&self) -> WriteDigest {
+        match self {
+            Self::Put { key, value, options, salt } => {
+                let expires_at = options.expires_at.map_or(0, Micros::get);
+                WriteDigest::put(key, &salt.unwrap_or_default(), &options.encoded(), value, expires_at)
+            }
+            Self::Delete { key } => WriteDigest::delete(key),
+            Self::Erase { key, revision } => WriteDigest::erase(key, revision.get()),
         }
     }
 

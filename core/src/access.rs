@@ -183,12 +183,24 @@ pub struct CredentialRecord {
     /// What it is for, for people to read; may be empty.
     #[prost(string, tag = "6")]
     pub note: String,
+    /// Whether it is a *signing key*: requests are [signed](crate::authorship) with it. Only Ed25519 keys can be.
+    #[prost(bool, tag = "7")]
+    pub signs: bool,
 }
 
 /// The id of a credential: SHA-256 over its public key.
 #[must_use]
 pub fn credential_id(public_key: &[u8]) -> Hash {
     sha256(&[public_key])
+}
+
+/// What precedes an Ed25519 public key in the DER of a `SubjectPublicKeyInfo` (RFC 8410 §4).
+pub(crate) const ED25519_HEAD: [u8; 12] = [0x30, 42, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70, 3, 33, 0];
+
+/// The Ed25519 key within the public key of a credential; `None` if it is of another type.
+#[must_use]
+pub fn ed25519_key(public_key: &[u8]) -> Option<[u8; 32]> {
+    public_key.strip_prefix(&ED25519_HEAD)?.try_into().ok()
 }
 
 /// The key of a principal's document.
@@ -282,6 +294,12 @@ impl CredentialRecord {
         credential_id(&self.public_key)
     }
 
+    /// Whether its principal writes only with a signature. That does not end by itself, when the key expires.
+    #[must_use]
+    pub const fn demands_signatures(&self) -> bool {
+        self.signs && !self.revoked
+    }
+
     /// Checks the form, and that it is for this cluster.
     ///
     /// # Errors
@@ -296,6 +314,9 @@ impl CredentialRecord {
         }
         if !(1..=MAX_PUBLIC_KEY).contains(&self.public_key.len()) {
             return Err(format!("public_key: 1 to {MAX_PUBLIC_KEY} bytes, not {}", self.public_key.len()));
+        }
+        if self.signs && ed25519_key(&self.public_key).is_none() {
+            return Err("public_key: only an Ed25519 key can be a signing key".to_owned());
         }
         if self.note.len() > MAX_NOTE {
             return Err(format!("note: at most {MAX_NOTE} bytes, not {}", self.note.len()));

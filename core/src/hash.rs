@@ -12,6 +12,8 @@
 //! | `0x04` | value of an operation |
 //! | `0x05` | meta of a transaction |
 //! | `0x06` | request id |
+//! | `0x07` | write of a signed request |
+//! | `0x08` | preconditions of a signed request |
 //!
 //! Blocks, notes and keys are hashed over text that starts with a printable letter.
 //!
@@ -37,6 +39,10 @@ pub const VALUE_PREFIX: u8 = 0x04;
 pub const META_PREFIX: u8 = 0x05;
 /// Prefix of a request id.
 pub const REQUEST_PREFIX: u8 = 0x06;
+/// Prefix of the digest of a write in a signed request.
+pub const WRITE_PREFIX: u8 = 0x07;
+/// Prefix of the digest of a signed request's preconditions.
+pub const PRECONDITIONS_PREFIX: u8 = 0x08;
 
 /// A SHA-256 value, 32 bytes. Ordered as bytes; printed as 64 lowercase hex digits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -12,7 +12,7 @@
 //! | to | look at |
 //! |---|---|
 //! | decide whether to trust a checkpoint | [`checkpoint`], [`note`], [`key`], [`policy`], [`agreement`], [`epochs`] |
-//! | verify an answer, a receipt, evidence | [`answer`], [`receipt`], [`evidence`] |
+//! | verify an answer, a receipt, evidence | [`answer`], [`receipt`], [`authorship`], [`evidence`] |
 //! | hash, build and verify the log's tree | [`hash`], [`tree`], [`proof`] |
 //! | hash, build and verify the state's tree | [`state_tree`] |
 //! | read what a ledger stores | [`entry`], [`block`], [`access`], [`login`], [`frozen`], [`lineage`], [`possession`] |
@@ -28,6 +28,7 @@
 pub mod access;
 pub mod agreement;
 pub mod answer;
+pub mod authorship;
 pub mod block;
 pub mod checkpoint;
 pub mod entry;

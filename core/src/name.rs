@@ -126,6 +126,12 @@ impl LedgerName {
         Self(Self::AUDIT.into())
     }
 
+    /// Whether it is `_system`, in which all other ledgers are registered, `_audit` too.
+    #[must_use]
+    pub fn is_registry(&self) -> bool {
+        self.as_str() == Self::SYSTEM
+    }
+
     /// Whether it is one of the two system ledgers, which no public call creates or writes.
     #[must_use]
     pub fn is_system(&self) -> bool {

@@ -12,6 +12,7 @@
 //! * [`witness`]: asks outside witnesses to cosign too
 //! * [`membership`]: who belongs to the cluster, and how that changes
 //! * [`tls`], [`peer`], [`http`], [`api`]: who may connect, and what is served to them
+//! * [`audit_trail`]: the ledger `_audit`: who changed the cluster, and who was refused
 //! * [`oidc`]: whether an identity provider signed a token
 //! * [`health`]: whether this node may serve, and take writes
 //! * [`background`]: work that yields to writes, such as scrubbing
@@ -22,6 +23,7 @@
 #![forbid(unsafe_code)]
 
 pub mod api;
+pub mod audit_trail;
 pub mod background;
 pub mod blocks;
 pub mod clock;

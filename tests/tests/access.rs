@@ -18,7 +18,7 @@ use quorate_tests::{
 const ENDS_WITHIN: Duration = Duration::from_secs(30);
 
 /// A running cluster that serves only those whom it knows.
-fn closed() -> Cluster {
+pub(crate) fn closed() -> Cluster {
     let mut cluster = Cluster::made_by(3, |out| {
         let mut init = Command::new(binary());
         init.args(["init", "--name", "test.example/closed", "--out"]).arg(out);
@@ -28,21 +28,34 @@ fn closed() -> Cluster {
     cluster
 }
 
+/// A running cluster that was restored from a backup of this one.
+pub(crate) fn restored(cluster: &Cluster) -> Cluster {
+    done(Shell::of(cluster).run(["backup", "create", "--to", "backup"]));
+    let backup = cluster.path().join("backup");
+    let mut restored = Cluster::made_by(3, |out| {
+        let mut restore = Command::new(binary());
+        restore.args(["backup", "restore"]).arg(&backup).arg("--out").arg(out);
+        restore
+    });
+    restored.start_all();
+    restored
+}
+
 #[track_caller]
-fn done(ran: Ran) -> Ran {
+pub(crate) fn done(ran: Ran) -> Ran {
     assert_eq!(ran.code, 0, "{}{}", ran.stdout, ran.stderr);
     ran
 }
 
 #[track_caller]
-fn refused(ran: &Ran, reason: &str) {
+pub(crate) fn refused(ran: &Ran, reason: &str) {
     assert_eq!(ran.code, 1, "{}{}", ran.stdout, ran.stderr);
     let last = ran.stderr.lines().last().unwrap_or_default();
     assert!(last.contains(&format!("\"reason\":\"{reason}\"")), "not {reason}: {last}");
 }
 
 /// A client that says who it is by this key.
-fn client(cluster: &Cluster, key: &str) -> Client {
+pub(crate) fn client(cluster: &Cluster, key: &str) -> Client {
     let policy = std::fs::read(cluster.path().join("client/_system.policy")).unwrap();
     let client = Client::builder().endpoints(cluster.endpoints()).ca_pem(cluster.authority_pem());
     let key: ApiKey = key.parse().unwrap();
@@ -50,7 +63,7 @@ fn client(cluster: &Cluster, key: &str) -> Client {
 }
 
 /// Adds a principal, and gives its API key.
-fn add(operator: &Shell, name: &str, role: &str, ledger: &str) -> String {
+pub(crate) fn add(operator: &Shell, name: &str, role: &str, ledger: &str) -> String {
     let ran = done(operator.run(["access", "add", name, "--role", role, "--ledger", ledger, "-o", "json"]));
     ran.document()["api_key"].as_str().unwrap().to_owned()
 }
@@ -174,14 +187,7 @@ async fn a_subscription_ends_when_its_key_does_and_a_restored_cluster_knows_no_o
     let write = || Transaction::new().put("after", "a restart");
     client(&cluster, &notary).ledger("default").commit(write()).await.unwrap();
 
-    done(operator.run(["backup", "create", "--to", "backup"]));
-    let backup = cluster.path().join("backup");
-    let mut restored = Cluster::made_by(3, |out| {
-        let mut restore = Command::new(binary());
-        restore.args(["backup", "restore"]).arg(&backup).arg("--out").arg(out);
-        restore
-    });
-    restored.start_all();
+    let restored = restored(&cluster);
     let refused = client(&restored, &notary).ledger("default").commit(write()).await.unwrap_err();
     assert_eq!(refused.denial(), Some("unauthenticated"), "{refused}");
     done(Shell::of(&restored).run(["put", "k", "w"]));

@@ -15,6 +15,7 @@ mod programs;
 mod retry;
 mod scripts;
 mod secrets;
+mod signing_keys;
 mod streams;
 mod subscribe;
 
@@ -49,6 +50,7 @@ mod replaced_founders;
 mod upgrade;
 
 // Who checks the nodes, and whether that finds anything.
+mod audit_trail;
 mod auditor;
 mod conformance;
 mod planted_faults;

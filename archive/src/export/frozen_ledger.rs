@@ -88,7 +88,7 @@ impl Export {
         mut each: impl FnMut(&LedgerName, &Block),
     ) -> Result<FrozenLedger, ArchiveError> {
         let (system, name) = match self.ledgers() {
-            [system, name] if system.is_system() && !name.is_system() => (system, name),
+            [system, name] if system.is_registry() && !name.is_system() => (system, name),
             _ => {
                 let problem = "an archived ledger is an export of _system and that ledger";
                 return Err(ArchiveError::file(self.path(INDEX), problem));

@@ -15,10 +15,10 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use quorate_audit::{
-    AuditError, Auditor, Bounds, FollowError, Followed, LogWitness, Options, Progress, Submissions,
-    Submitted, Witness, check_values, follow,
+    AuditError, Auditor, Bounds, FollowError, Followed, LogWitness, Options, Progress, SignatureCheck,
+    Submissions, Submitted, Witness, check_values, follow,
 };
-use quorate_client::{Ledger, LogIndex};
+use quorate_client::{Error, Ledger, LogIndex};
 use quorate_core::name::LedgerName;
 use quorate_core::policy::Policy;
 use serde::Serialize;
@@ -46,8 +46,9 @@ const SUBMISSIONS: usize = 64;
     after_help = "\
 Follows the cluster until it is stopped. It computes both trees, revisions, request ids and block
 times from the entries alone, and compares them with the checkpoint of each node, read over its own
-connection. Its progress is kept in --dir, so that it continues after a stop or a crash. If
-something does not match, it ends with exit code 10 and writes a file to the evidence directory.
+connection. It verifies the signatures of authors who have a signing key. Its progress is kept in
+--dir, so that it continues after a stop or a crash. If something does not match, it ends with exit
+code 10 and writes a file to the evidence directory.
 
   quorate audit --dir /var/lib/quorate-audit --all-ledgers --listen 127.0.0.1:7490
   quorate audit --dir audit --once              recompute everything so far, then stop
@@ -64,7 +65,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "DIR", required = true)]
     dir: Option<PathBuf>,
 
-    /// Audit every ledger of the cluster, _system too, instead of --ledger
+    /// Audit every ledger of the cluster, _system and _audit too, instead of --ledger
     #[arg(long)]
     all_ledgers: bool,
 
@@ -115,6 +116,8 @@ struct Audited {
     ledger: String,
     size: String,
     log_root: String,
+    /// How many signatures of authors this run verified; `null` if it could not check them.
+    signatures: Option<String>,
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
@@ -130,7 +133,7 @@ async fn audit(global: &Global, session: &Session, args: &Args) -> Result<Exit, 
     create_directory(directory)?;
     let names = ledgers(global, session, args).await?;
     let logs = (!args.witness_logs.is_empty()).then(|| policy_files::load(&args.witness_logs)).transpose()?;
-    let output = session.output;
+    let (output, signatures) = (session.output, &SignatureCheck::new(session.client.clone(), args.once));
     let (mut audits, mut all, mut audited) = (FuturesUnordered::new(), Vec::new(), BTreeMap::new());
     for name in names {
         let ledger = session.client.ledger(name.as_str());
@@ -149,12 +152,12 @@ async fn audit(global: &Global, session: &Session, args: &Args) -> Result<Exit, 
         session.output.hint(&format!("{name}: from log index {} on", auditor.next()));
         let progress = Arc::new(Progress::new());
         all.push((name.clone(), Arc::clone(&progress)));
-        let values = args.values.then(|| directory.join(format!("{name}.values")));
         audits.push(async move {
             let following = follow(&ledger, auditor, options, &progress);
-            let values = check_values_of(output, &ledger, values, args.once);
-            let audited = tokio::try_join!(following, values);
-            (name, audited.map(|(followed, ())| followed))
+            let values = check_values_of(output, &ledger, directory, args);
+            let signatures = check_signatures_of(output, &name, directory, signatures);
+            let audited = tokio::try_join!(following, values, signatures);
+            (name, audited)
         });
     }
     let witnessing = serve_witness(directory, args, logs, audited).await?;
@@ -167,7 +170,7 @@ async fn audit(global: &Global, session: &Session, args: &Args) -> Result<Exit, 
             () = &mut witnessing => return Err(CliError::other("the witness has stopped")),
             () = &mut serving => return Err(CliError::other("the HTTP server has stopped")),
             ended = audits.next() => match ended {
-                Some((name, Ok(followed))) => done.push(audited_ledger(&name, &followed)),
+                Some((name, Ok((followed, (), signatures)))) => done.push(audited_ledger(&name, &followed, signatures)),
                 Some((name, Err(error))) => return Err(failed(global, &name, error)),
                 None => break,
             },
@@ -177,26 +180,55 @@ async fn audit(global: &Global, session: &Session, args: &Args) -> Result<Exit, 
     session.output.result("audit", &Document { ledgers: done }, table)
 }
 
-/// Checks the values of a ledger, if there is a file that says how far that is.
+/// A file that says how far a ledger was checked. Without it the check begins anew, which costs only time.
+struct Bookmark(PathBuf);
+
+impl Bookmark {
+    fn read(&self) -> LogIndex {
+        LogIndex::new(fs::read_to_string(&self.0).ok().and_then(|text| text.trim().parse().ok()).unwrap_or(0))
+    }
+
+    fn write(&self, output: Output, next: LogIndex) {
+        if let Err(error) = write_atomically(&self.0, format!("{next}\n").as_bytes()) {
+            output.warn(&format!("how far the audit is cannot be kept: {}", error.full_message()));
+        }
+    }
+}
+
+/// Checks the values of a ledger, if that is asked for.
 async fn check_values_of(
     output: Output,
     ledger: &Ledger,
-    file: Option<PathBuf>,
-    once: bool,
+    directory: &Path,
+    args: &Args,
 ) -> Result<(), FollowError> {
-    let Some(file) = file else { return Ok(()) };
-    // Without it the check begins anew, which costs only time.
-    let from = fs::read_to_string(&file).ok().and_then(|text| text.trim().parse().ok()).unwrap_or(0);
-    let reached = |next: LogIndex| {
-        if let Err(error) = write_atomically(&file, format!("{next}\n").as_bytes()) {
-            output.warn(&format!("how far the values were read is not kept: {}", error.full_message()));
-        }
-    };
-    check_values(ledger, LogIndex::new(from), once, reached).await
+    if !args.values {
+        return Ok(());
+    }
+    let bookmark = Bookmark(directory.join(format!("{}.values", ledger.name())));
+    check_values(ledger, bookmark.read(), args.once, |next| bookmark.write(output, next)).await
 }
 
-fn audited_ledger(name: &LedgerName, followed: &Followed) -> Audited {
-    Audited { ledger: name.to_string(), size: followed.size.to_string(), log_root: followed.root.to_string() }
+async fn check_signatures_of(
+    output: Output,
+    name: &LedgerName,
+    directory: &Path,
+    check: &SignatureCheck,
+) -> Result<Option<u64>, FollowError> {
+    let bookmark = Bookmark(directory.join(format!("{name}.signatures")));
+    let hindered = |error: &Error| {
+        output.warn(&format!("{name}: the signatures of authors cannot be checked now: {error}"))
+    };
+    check.run(name, bookmark.read(), |next| bookmark.write(output, next), hindered).await
+}
+
+fn audited_ledger(name: &LedgerName, followed: &Followed, signatures: Option<u64>) -> Audited {
+    Audited {
+        ledger: name.to_string(),
+        size: followed.size.to_string(),
+        log_root: followed.root.to_string(),
+        signatures: signatures.map(|count| count.to_string()),
+    }
 }
 
 /// Serves as a witness, if that is asked for; never ends by itself.
@@ -225,9 +257,14 @@ async fn serve_witness(
 }
 
 fn table(document: &Document) -> String {
-    let mut table = Table::new(["LEDGER", "SIZE", "LOG ROOT"]);
+    let mut table = Table::new(["LEDGER", "SIZE", "LOG ROOT", "SIGNATURES VERIFIED"]);
     for audited in &document.ledgers {
-        table.row([&audited.ledger, &audited.size, &audited.log_root]);
+        table.row([
+            &audited.ledger,
+            &audited.size,
+            &audited.log_root,
+            audited.signatures.as_deref().unwrap_or("not checked"),
+        ]);
     }
     format!("{table}everything follows from the entries, and every node shows the same\n")
 }
@@ -237,6 +274,11 @@ async fn ledgers(global: &Global, session: &Session, args: &Args) -> Result<Vec<
         return Ok(vec![global.ledger_name()?]);
     }
     let mut names = vec![LedgerName::system()];
+    match session.client.ledger(LedgerName::AUDIT).policy().await {
+        Ok(_) => names.push(LedgerName::audit()),
+        Err(Error::NotFound { .. }) => {}
+        Err(error) => return Err(error.into()),
+    }
     for ledger in session.client.list_ledgers().await? {
         names.extend(LedgerName::new(&ledger.name).ok().filter(|name| !name.is_system()));
     }

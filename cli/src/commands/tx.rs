@@ -6,6 +6,7 @@ use quorate_client::{LogIndex, TransactionId, TransactionRecord};
 use serde::Serialize;
 
 use crate::args::Global;
+use crate::authorship::{self, signer_of};
 use crate::error::{CliError, Exit};
 use crate::files::write_atomically;
 use crate::output::json::{Checkpoint, Operation, operation_word};
@@ -42,8 +43,10 @@ struct Document {
     index: String,
     time: String,
     not_after: String,
-    /// As reported by the leader of that time.
+    /// As reported by the leader of that time, unless it is signed.
     author: Option<String>,
+    /// The id of the key with which the author signed.
+    signed_by: Option<String>,
     request_id: String,
     operations: Vec<Operation>,
     receipt: Option<String>,
@@ -64,35 +67,39 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         // The receipt carries the checkpoint, which the record does not.
         let receipt = session.ledger.receipt_for(record.index).await?;
         let policy = session.ledger.policy().await?;
-        let certified = policy.certify(receipt.note().clone()).map_err(|error| {
+        let verified = receipt.verify(&policy).map_err(|error| {
             CliError::unverified(
-                format!("the checkpoint of transaction {}: {error}", record.index),
+                format!("the receipt of transaction {}: {error}", record.index),
                 "`quorate policy show` shows whose signatures are required",
             )
         })?;
         if let Some(path) = &args.receipt {
             write_atomically(path, receipt.to_string().as_bytes())?;
         }
+        let certified = verified.checkpoint();
         let document = Document {
             ledger: session.ledger_name.clone(),
             index: record.index.to_string(),
             time: time::rfc3339(record.time),
             not_after: time::rfc3339(record.not_after),
             author: record.author.clone(),
+            signed_by: signer_of(&verified)?.map(|signer| signer.key_id().to_string()),
             request_id: record.request_id.to_string(),
             operations: record.operations.iter().map(Operation::of).collect(),
             receipt: args.receipt.as_ref().map(|path| path.display().to_string()),
             verified: true,
-            checkpoint: Some(Checkpoint::of(&certified)),
+            checkpoint: Some(Checkpoint::of(certified)),
         };
-        session.output.result("transaction", &document, |_| table(&record))?;
-        session.output.hint(&text::certified_by(&certified));
+        session
+            .output
+            .result("transaction", &document, |document| table(&record, document.signed_by.as_deref()))?;
+        session.output.hint(&text::certified_by(certified));
         Ok(Exit::Done)
     })
 }
 
-fn table(record: &TransactionRecord) -> String {
-    let author = record.author.as_deref().map_or_else(|| "not shown".to_owned(), text::line);
+fn table(record: &TransactionRecord, signed_by: Option<&str>) -> String {
+    let author = authorship::shown(record.author.as_deref(), signed_by);
     let mut table = Table::new(["OPERATION", "KEY", "REVISION", "VALUE"]);
     for operation in &record.operations {
         table.row([
@@ -103,7 +110,7 @@ fn table(record: &TransactionRecord) -> String {
         ]);
     }
     format!(
-        "index    {}\ntime     {}\nauthor   {author} (unverified, reported by the leader)\nrequest  {}\n\n{table}",
+        "index    {}\ntime     {}\nauthor   {author}\nrequest  {}\n\n{table}",
         record.index,
         time::rfc3339(record.time),
         record.request_id
@@ -134,6 +141,7 @@ mod tests {
             time: "2026-11-23T00:35:45.000001Z".into(),
             not_after: "2026-11-23T00:36:45.000001Z".into(),
             author: some("anonymous"),
+            signed_by: None,
             request_id: "cd".repeat(32),
             operations: vec![operation],
             receipt: None,
@@ -142,7 +150,7 @@ mod tests {
         };
         let request = "cd".repeat(32);
         let expected = format!(
-            r#"{{"schema": 1,"kind": "transaction","ledger": "default","index": "17","time": "2026-11-23T00:35:45.000001Z","not_after": "2026-11-23T00:36:45.000001Z","author": "anonymous","request_id": "{request}","operations": [{{"operation": "put","key": {{"utf8": "k"}},"revision": "1","previous_index": null,"expires_at": null,"value_length": "1","value_digest": "00","value": {{"utf8": "v"}}}}],"receipt": null,"verified": true,"checkpoint": {{{CHECKPOINT}}}}}"#
+            r#"{{"schema": 1,"kind": "transaction","ledger": "default","index": "17","time": "2026-11-23T00:35:45.000001Z","not_after": "2026-11-23T00:36:45.000001Z","author": "anonymous","signed_by": null,"request_id": "{request}","operations": [{{"operation": "put","key": {{"utf8": "k"}},"revision": "1","previous_index": null,"expires_at": null,"value_length": "1","value_digest": "00","value": {{"utf8": "v"}}}}],"receipt": null,"verified": true,"checkpoint": {{{CHECKPOINT}}}}}"#
         );
         assert_eq!(compact("transaction", &document), expected);
     }

@@ -10,6 +10,7 @@ use serde::Serialize;
 
 use crate::args::{Global, KeyAs};
 use crate::artifact::{Record, Source, Status, collect_one, sha256_of_file};
+use crate::authorship::{self, not_signed_by, parse_key_id, signer_of};
 use crate::error::{CliError, Exit};
 use crate::files::read_receipt;
 use crate::output::json::{Artifact, Bytes, Checkpoint, Item};
@@ -44,6 +45,10 @@ pub(crate) struct Args {
     #[command(flatten)]
     key_as: KeyAs,
 
+    /// Require that the author signed the transaction with the key of this id; may be repeated, and one is enough
+    #[arg(long, value_name = "KEY_ID", value_delimiter = ',', value_parser = parse_key_id)]
+    signed_by: Vec<Hash>,
+
     /// Policy of the old cluster, for a receipt from before a restore or recovery: the present cluster proves that it
     /// continues the old one; may be repeated
     #[arg(long, value_name = "FILE", value_delimiter = ',')]
@@ -59,6 +64,8 @@ struct Document {
     index: String,
     time: String,
     author: Option<String>,
+    /// The id of the key with which the author signed.
+    signed_by: Option<String>,
     items: Vec<Item>,
     artifact: Option<Artifact>,
     verified: bool,
@@ -84,7 +91,13 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let because = |source| CliError::Receipt { path: args.receipt.clone(), source };
     let receipt = Receipt::parse(&read_receipt(&args.receipt)?).map_err(because)?;
     let verified = receipt.verify(&policy).map_err(because)?;
+    let signer = signer_of(&verified)?;
+    if let Some(why) = not_signed_by(&args.signed_by, signer.as_ref()) {
+        let next = "it does not show that the holder of this key wrote it; only receipts of transactions carry signatures";
+        return Err(CliError::unverified(format!("what {} proves is {why}", args.receipt.display()), next));
+    }
     let mut document = describe(args, &verified);
+    document.signed_by = signer.map(|signer| signer.key_id().to_string());
     if let Some(key) = &args.key {
         let key = args.key_as.encoding.decode(key)?;
         document.items = vec![item_of_key(args, &verified, &key)?];
@@ -146,6 +159,7 @@ fn describe(args: &Args, verified: &VerifiedReceipt) -> Document {
         index: index.unwrap_or_default().to_string(),
         time: time::rfc3339(at),
         author,
+        signed_by: None,
         items,
         artifact: None,
         verified: true,
@@ -216,11 +230,8 @@ fn table(document: &Document, verified: &VerifiedReceipt) -> String {
     let origin = text::line(&document.checkpoint.origin);
     let what = match verified {
         VerifiedReceipt::Transaction(_) => {
-            let author = document.author.as_deref().map_or_else(|| "not shown".to_owned(), text::line);
-            format!(
-                "transaction {} of {origin}, {}, author {author} (unverified, reported by the leader)",
-                document.index, document.time
-            )
+            let author = authorship::shown(document.author.as_deref(), document.signed_by.as_deref());
+            format!("transaction {} of {origin}, {}, author {author}", document.index, document.time)
         }
         VerifiedReceipt::State(_) => {
             format!("state of {origin} at size {}, {}", document.checkpoint.size, document.time)
@@ -272,6 +283,7 @@ mod tests {
             index: "17".into(),
             time: "t".into(),
             author: some("anonymous"),
+            signed_by: None,
             items: vec![item()],
             artifact: Some(artifact()),
             verified: true,
@@ -279,7 +291,7 @@ mod tests {
             continued_by: None,
         };
         let expected = format!(
-            r#"{{"schema": 1,"kind": "receipt","receipt": "r","proves": "transaction","index": "17","time": "t","author": "anonymous","items": [{{{ITEM}}}],"artifact": {ARTIFACT},"verified": true,"checkpoint": {{{CHECKPOINT}}},"continued_by": null}}"#
+            r#"{{"schema": 1,"kind": "receipt","receipt": "r","proves": "transaction","index": "17","time": "t","author": "anonymous","signed_by": null,"items": [{{{ITEM}}}],"artifact": {ARTIFACT},"verified": true,"checkpoint": {{{CHECKPOINT}}},"continued_by": null}}"#
         );
         assert_eq!(compact("receipt", &document), expected);
     }

@@ -101,7 +101,10 @@ impl Client {
         let query = Query::Prefix(registry::PREFIX.to_vec());
         let entries = system.scan(query, ReadOptions::new()).all().await?;
         let mut freezes = self.freezes(answered.replica.endpoint()).await?;
-        let documents = entries.into_iter().filter_map(|entry| entry.value);
+        // Like `_system`, the audit trail is the cluster's own.
+        let audit = registry::key_of(&LedgerName::audit());
+        let documents =
+            entries.into_iter().filter(|entry| entry.key != audit).filter_map(|entry| entry.value);
         documents
             .map(|document| {
                 let record: LedgerRecord = prost::Message::decode(document.value).map_err(|_| {

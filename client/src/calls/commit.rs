@@ -3,8 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use quorate_core::answer::{AnswerError, SentRequest, TransactionProof};
-use quorate_core::entry::Salt;
+use quorate_core::authorship::{Statement, preconditions_digest};
+use quorate_core::entry::{Salt, request_id};
 use quorate_core::position::{LogIndex, Micros, TreeSize};
 use quorate_proto::v1;
 
@@ -14,7 +16,7 @@ use crate::ledger::Ledger;
 use crate::options::CheckpointOptions;
 use crate::routing::Answered;
 use crate::session::{Accepted, Session};
-use crate::transaction::{Transaction, Wait, encoded_attributes, sent_operations};
+use crate::transaction::{Precondition, Transaction, Wait, Write, encoded_attributes, sent_operations};
 use crate::transport::StreamableCommit;
 use crate::values::{Committed, RebuiltCommit, TransactionId};
 use crate::verify;
@@ -60,7 +62,7 @@ impl Ledger {
             transaction: &transaction,
             idempotency_key,
         };
-        let request = sent.to_wire(&session);
+        let request = sent.to_wire(&session, sent.signature(&session)?);
         let streamed = session.state.shared.settings.stream_commits && !transaction.erases();
         let answered = match streamed {
             true => session.call(&StreamableCommit(request)).await?,
@@ -104,7 +106,10 @@ impl Ledger {
             Wait::Committed => None,
         };
         let proof = session.or_reject(&replica, transaction_proof(response.transaction))?;
-        let author = session.state.shared.settings.author.as_deref();
+        let settings = &session.state.shared.settings;
+        // A request that is known may first have been sent without a key.
+        let signed_as = settings.signing.as_ref().filter(|_| !response.known).map(|(name, _)| name);
+        let author = settings.author.as_ref().or(signed_as).map(String::as_str);
         let rebuilt = match verify::rebuild(&sent.request(author, response.known, &[]), &proof) {
             Err(Distrust::Answer(AnswerError::KeyReused { index })) => {
                 if let Some(accepted) = &accepted {
@@ -144,7 +149,24 @@ impl Ledger {
 }
 
 impl Sent<'_> {
-    fn to_wire(&self, session: &Session) -> v1::CommitRequest {
+    /// Empty without a signing key.
+    fn signature(&self, session: &Session) -> Result<Bytes, Error> {
+        let Some((author, key)) = &session.state.shared.settings.signing else { return Ok(Bytes::new()) };
+        let request_id = request_id(author, &self.idempotency_key);
+        let statement = Statement {
+            origin: session.state.origin.clone(),
+            author,
+            request_id: request_id.map_err(|error| Error::invalid("idempotency_key", error.to_string()))?,
+            not_after: self.not_after,
+            preconditions: preconditions_digest(
+                self.transaction.preconditions.iter().map(Precondition::signed),
+            ),
+            writes: self.transaction.writes.iter().map(Write::signed).collect(),
+        };
+        Ok(Bytes::copy_from_slice(&key.sign(&statement)))
+    }
+
+    fn to_wire(&self, session: &Session, signature: Bytes) -> v1::CommitRequest {
         let transaction = self.transaction;
         let wait = match transaction.wait {
             Wait::Certified => v1::Wait::Certified,
@@ -162,6 +184,7 @@ impl Sent<'_> {
             min_cosigners: session.state.min_cosigners(transaction.min_cosigners),
             witnesses,
             min_witnesses,
+            signature,
         }
     }
 

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use quorate_core::answer::{Proven, Reading, TransactionProof};
+use quorate_core::authorship::Signer;
 use quorate_core::position::LogIndex;
 use quorate_core::receipt::Receipt;
 use quorate_proto::v1;
@@ -27,6 +28,21 @@ impl Ledger {
         included.map(|included| TransactionRecord::of(&proven, included)).map_err(|error| {
             // Cannot happen: verification has just found this index.
             Error::untrusted(&"the answer".into(), error)
+        })
+    }
+
+    /// Verifies who signed the transaction at a log index; `None` if its request was not signed. Compare
+    /// [`Signer::key_id`] with a key that you know: then no node has to be believed about the author.
+    ///
+    /// # Errors
+    /// As [`Ledger::transaction`]; [`Error::Untrusted`] if it has a signature that is not one of this transaction.
+    pub async fn signer(&self, index: LogIndex) -> Result<Option<Signer>, Error> {
+        let (_, proven, _) = self.proven_transaction(&TransactionId::Index(index), false, None).await?;
+        let included =
+            proven.transaction(index).map_err(|error| Error::untrusted(&"the answer".into(), error))?;
+        Signer::of(included, self.state().await?.origin.ledger()).map_err(|_| {
+            let what = "a transaction with a forged signature of its author";
+            Error::untrusted(&"the cluster".into(), Distrust::NotAsked { what })
         })
     }
 

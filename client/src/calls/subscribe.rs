@@ -17,8 +17,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::StreamExt as _;
 use futures::stream::{BoxStream, try_unfold};
+use futures::{StreamExt as _, TryStreamExt as _};
+use quorate_core::answer::Meta;
 use quorate_core::policy::CertifiedCheckpoint;
 use quorate_core::position::{LogIndex, TreeSize};
 use quorate_proto::convert::{EntryParts, path_from_wire};
@@ -47,6 +48,8 @@ const FIRST_PAUSE_MS: u64 = 20;
 /// ...up to this.
 const MAX_PAUSE_MS: u64 = 1_000;
 
+type SegmentWithMeta = (Segment, Vec<Option<Meta>>);
+
 /// A subscription to the log as it grows. Made by [`Ledger::subscribe`].
 ///
 /// Set it up, and then read it with [`Subscription::stream`].
@@ -57,6 +60,8 @@ pub struct Subscription {
     from: LogIndex,
     prefix: Vec<u8>,
     contents: bool,
+    /// Whether metas come along without contents, too.
+    meta: bool,
     silence: Duration,
     patience: Duration,
 }
@@ -70,6 +75,7 @@ impl Ledger {
             from,
             prefix: Vec::new(),
             contents: true,
+            meta: false,
             silence: SILENCE,
             patience: PATIENCE,
         }
@@ -166,16 +172,25 @@ impl Subscription {
     /// without values.
     #[must_use]
     pub fn segments(self) -> BoxStream<'static, Result<Segment, Error>> {
+        self.leaves().map_ok(|(segment, _)| segment).boxed()
+    }
+
+    /// The same with the meta of each leaf, as the replica sent it: the reader has to compare it with the digest in the
+    /// leaf. Replicas of a release without signing keys send none.
+    #[must_use]
+    pub fn segments_with_meta(self) -> BoxStream<'static, Result<SegmentWithMeta, Error>> {
+        Self { meta: true, ..self }.leaves()
+    }
+
+    fn leaves(self) -> BoxStream<'static, Result<SegmentWithMeta, Error>> {
         let reader = FeedReader::new(Self { contents: false, ..self });
         let segments = try_unfold(reader, |mut reader| async move {
             let Proven { entries, next, checkpoint, .. } = reader.next().await?;
-            let leaf = |entry: EntryParts| LogLeaf {
-                index: entry.index,
-                leaf: entry.leaf,
-                operations: entry.operations,
+            let leaf = |EntryParts { index, leaf, operations, meta, .. }| {
+                (LogLeaf { index, leaf, operations }, meta)
             };
-            let leaves = entries.into_iter().map(leaf).collect();
-            Ok(Some((Segment { leaves, next, checkpoint }, reader)))
+            let (leaves, metas) = entries.into_iter().map(leaf).unzip();
+            Ok(Some(((Segment { leaves, next, checkpoint }, metas), reader)))
         });
         segments.boxed()
     }
@@ -279,6 +294,7 @@ impl FeedReader {
             ledger: session.state.name(),
             from: self.position().get(),
             contents: self.asked.contents,
+            meta: self.asked.meta,
             prefix: self.asked.prefix.clone().into(),
             trusted_size: session.trusted_size().map_or(0, TreeSize::get),
             min_cosigners: session.state.min_cosigners(None),

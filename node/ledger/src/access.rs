@@ -1,10 +1,14 @@
 //! Who may write what, as `_system` says it.
 //!
 //! Contract: [`Access`] is a function of the documents, and judges by them and by the time of the block alone. The node that
-//! proposes a request vouches for its author, as it does for its time; `credential` says by which key the author is known. In an
+//! proposes a request vouches for its author, as it does for its time; `credential` says by which key the author is known. Who has
+//! a signing key is not taken on the proposer's word: each replica verifies the [signature](crate::signatures). In an
 //! open cluster everybody may write. What clients read is judged by each node's interface, with the same tables.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use prost::Message;
 use quorate_core::{
@@ -12,13 +16,17 @@ use quorate_core::{
         ACCESS_KEY, AccessRecord, CLUSTER, CREDENTIAL_PREFIX, CredentialRecord, Grant, LEDGER_PREFIX,
         OPERATOR, PRINCIPAL_PREFIX, PrincipalRecord, Right,
     },
+    authorship::{SignatureError, SignedMeta},
     hash::Hash,
     login::{ISSUER_PREFIX, IssuerRecord, LOGIN_PREFIX, LoginRecord, TokenId},
-    name::{ClusterId, LedgerName},
+    name::{ClusterId, ClusterOrigin, LedgerName},
     position::Micros,
 };
 
-use crate::block::{Request, Write};
+use crate::{
+    block::{Request, Write},
+    signatures,
+};
 
 /// The documents about access. Cheap to clone.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -26,6 +34,8 @@ pub struct Access {
     closed: bool,
     principals: Arc<BTreeMap<String, PrincipalRecord>>,
     credentials: Arc<BTreeMap<Hash, CredentialRecord>>,
+    /// The principals that write only with a signature, by `credentials`.
+    signers: Arc<BTreeSet<String>>,
     /// Those with rules, by name.
     issuers: Arc<BTreeMap<String, IssuerRecord>>,
     /// By the id of the key, then by token. Those that had not expired when `_system` last grew.
@@ -66,6 +76,15 @@ pub enum Denial {
     /// The principal has no grant that covers it.
     #[error("{principal} may not {what}")]
     NotGranted { principal: String, what: String },
+    #[error(
+        "{principal} has a signing key, and writes only what is signed with one: use that key, or revoke it (`quorate access \
+         list` shows it)"
+    )]
+    Unsigned { principal: String },
+    #[error("the request is not signed with a signing key of {principal}")]
+    NotSigningKey { principal: String },
+    #[error(transparent)]
+    Signature(#[from] SignatureError),
 }
 
 impl Access {
@@ -92,6 +111,7 @@ impl Access {
             access.put_login(token, record);
         }
         access.forget_logins(time);
+        access.find_signers();
         access
     }
 
@@ -137,7 +157,16 @@ impl Access {
     }
 
     pub(crate) fn put_credential(&mut self, record: CredentialRecord) {
-        Arc::make_mut(&mut self.credentials).insert(record.id(), record);
+        let signs = record.signs;
+        let before = Arc::make_mut(&mut self.credentials).insert(record.id(), record);
+        if signs || before.is_some_and(|before| before.signs) {
+            self.find_signers();
+        }
+    }
+
+    fn find_signers(&mut self) {
+        let keys = self.credentials.values().filter(|record| record.demands_signatures());
+        self.signers = Arc::new(keys.map(|record| record.principal.clone()).collect());
     }
 
     pub(crate) fn put_issuer(&mut self, record: IssuerRecord) {
@@ -192,6 +221,13 @@ impl Access {
         }
     }
 
+    /// Whose credential this is, also if it was revoked or has expired.
+    #[must_use]
+    pub fn registered_to(&self, credential: &Hash) -> Option<&str> {
+        let login = || Some(&self.logins.get(credential)?.values().next()?.principal);
+        self.credentials.get(credential).map(|record| &record.principal).or_else(login).map(String::as_str)
+    }
+
     /// Whether a principal has a right on a ledger, on some of its keys at least.
     #[must_use]
     pub fn may(&self, principal: &str, right: Right, ledger: &LedgerName) -> bool {
@@ -238,6 +274,34 @@ impl Access {
             Some(key) => denied(format!("ask about {} in ledger {ledger}", shown(key))),
             None => Ok(()),
         }
+    }
+
+    /// Judges the signature of a request that has passed [`Access::judge`], or that it has none.
+    pub(crate) fn judge_signature(
+        &self,
+        request: &Request,
+        cluster: &ClusterOrigin,
+        ledger: &LedgerName,
+    ) -> Result<(), Denial> {
+        if self.signers.is_empty() {
+            return Ok(());
+        }
+        let principal = || request.author.clone();
+        // Readers take the author from the meta.
+        let meta = SignedMeta::read(&request.meta)?;
+        if meta.author != request.author {
+            return Err(SignatureError::Malformed("author").into());
+        }
+        let Some(signed) = &meta.signature else {
+            // The nodes put the documents of `_system` together, so nobody else can have signed them.
+            let may = ledger.is_system() || !self.signers.contains(&request.author);
+            return may.then_some(()).ok_or_else(|| Denial::Unsigned { principal: principal() });
+        };
+        let key = signatures::verify(request, cluster.ledger(ledger), signed)?.key_id();
+        // The request's credential is the author's, and valid.
+        let is_own =
+            *request.credential == *key.as_bytes() && self.credentials.get(&key).is_some_and(|key| key.signs);
+        is_own.then_some(()).ok_or_else(|| Denial::NotSigningKey { principal: principal() })
     }
 
     fn check_credential(&self, request: &Request, time: Micros) -> Result<(), Denial> {

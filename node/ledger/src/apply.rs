@@ -24,6 +24,7 @@ use quorate_core::{
 };
 
 use crate::{
+    access::Denial,
     block::{Block, Request},
     effects::{Effects, LedgerEffects},
     error::ApplyError,
@@ -163,7 +164,7 @@ where
             if let Some(index) = sent_without_name(ledger, request)? {
                 return Ok(Judged::Done(RequestOutcome::Known { index }));
             }
-            if let Err(denial) = self.before.access.judge(request, ledger.name(), ledger.time()) {
+            if let Err(denial) = self.check_author(request, ledger) {
                 return Ok(Judged::rejected(denial.into()));
             }
         }
@@ -214,6 +215,13 @@ where
         ledger.commit((position, request), (request_id, again), operations);
         changes.into_iter().for_each(|change| self.change(change));
         Ok(Judged::Committed { ledger: id, transaction })
+    }
+
+    fn check_author(&self, request: &Request, ledger: &OpenLedger<'a, V>) -> Result<(), Denial> {
+        let ClusterState { access, origin, .. } = &self.before;
+        access.judge(request, ledger.name(), ledger.time())?;
+        let origin = origin.as_ref().expect("a cluster with a ledger is founded");
+        access.judge_signature(request, origin, ledger.name())
     }
 
     /// Opens a ledger if there was one of this name before the block.

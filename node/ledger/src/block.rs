@@ -78,6 +78,7 @@ pub struct Request {
 ///   independent model in `node/ledger/tests/ledger/support/model.rs`;
 /// - what is stored of it: `node/src/store/state/batch.rs`, `node/src/store/state/scrub.rs`;
 /// - how a client verifies the answer: `core/src/answer/commit.rs`;
+/// - what an author signs: `node/ledger/src/signatures.rs`;
 /// - `docs/formats.md`.
 ///
 /// It is also a new [feature](crate::features), and so is a new field of any message here: older replicas would read it as

@@ -10,7 +10,7 @@
 //!
 //! **A new feature** is a new last entry of [`Features::KNOWN`].
 
-use crate::{access, block::Request, registry::has_moved_node};
+use crate::{access, block::Request, registry::has_moved_node, signatures};
 
 /// Something that requests can hold since some release.
 #[derive(Debug, Clone, Copy)]
@@ -33,6 +33,7 @@ impl Features {
     pub const KNOWN: Self = Self::new(&[
         Feature { name: "access", is_in: access::is_in },
         Feature { name: "nodes that move", is_in: has_moved_node },
+        Feature { name: "signing keys", is_in: signatures::is_in },
     ]);
 
     /// The features of another release, to see how that one and this one get along.

@@ -26,6 +26,7 @@ mod open_ledger;
 pub mod outcome;
 pub mod registry;
 pub mod replay;
+pub mod signatures;
 pub mod state_tree;
 pub mod system;
 pub mod view;

@@ -21,7 +21,7 @@ use futures::{
     stream::{BoxStream, Stream, StreamExt as _},
 };
 use quorate_core::{
-    access::{ANONYMOUS, OPERATOR, Right},
+    access::{ANONYMOUS, Grant, OPERATOR, Right},
     hash::Hash,
     name::LedgerName,
 };
@@ -29,8 +29,8 @@ use quorate_ledger::{
     access::{Access, BadCredential},
     registry::NodeState,
 };
-use quorate_proto::v1;
-use tonic::Status;
+use quorate_proto::{convert, v1};
+use tonic::{Code, Status};
 
 use super::{callers::CallOrigin, errors::Reason, interface::Api, shares::Holder};
 use crate::tls::ConnectionInfo;
@@ -226,6 +226,11 @@ impl Caller {
             Need::On(Right::Log | Right::Read) if *ledger == LedgerName::system() => {
                 may(Right::Read) || (self.name != ANONYMOUS && self.is_known(access))
             }
+            // Backups and audits of all ledgers are not whole without it.
+            Need::On(right @ (Right::Log | Right::Read)) if ledger.as_str() == LedgerName::AUDIT => {
+                let is_on_all = |grant: &Grant| grant.ledger == "*" && grant.role().allows(right);
+                may(right) || (self.name != ANONYMOUS && access.grants(&self.name).iter().any(is_on_all))
+            }
             Need::On(Right::Write) => may(Right::Write) || may(Right::Erase),
             Need::On(right) => may(right),
             Need::Create => self.is_operator || access.may_create(&self.name, ledger),
@@ -388,18 +393,35 @@ impl Api {
     /// The same, but looks again before it refuses.
     pub(super) async fn authorise(
         &self,
-        call: &str,
+        call: &'static str,
         origin: &CallOrigin,
         subject: &(impl Subject + Sync),
     ) -> Result<Caller, Status> {
-        match self.permit(call, origin, subject) {
+        let answer = match self.permit(call, origin, subject) {
             // Who shows no key is not helped by news.
             Err(_) if origin.connection.is_some_and(|info| info.credential.is_some()) => {
                 self.catch_up().await;
                 self.permit(call, origin, subject)
             }
             answer => answer,
+        };
+        answer.inspect_err(|refusal| self.count_denial(call, origin, refusal))
+    }
+
+    /// Counts a refusal for the audit trail, if it is one for want of permission in a closed cluster.
+    pub(super) fn count_denial(&self, call: &'static str, origin: &CallOrigin, refusal: &Status) {
+        if !matches!(refusal.code(), Code::PermissionDenied | Code::Unauthenticated) {
+            return;
         }
+        let view = self.view();
+        let access = &view.cluster().access;
+        let Some(trail) = self.parts().audit_trail.as_ref().filter(|_| access.is_closed()) else { return };
+        let principal = origin.connection.and_then(|info| match info.operator {
+            true => Some(OPERATOR),
+            false => access.registered_to(&info.credential?),
+        });
+        let reason = convert::detail(refusal).unwrap_or_default().reason;
+        trail.count_denial(principal.unwrap_or(ANONYMOUS), call, reason);
     }
 
     /// Waits until this node has applied what was committed before the call. Callers share one question to the leader, and there are
@@ -443,6 +465,7 @@ impl Api {
             loop {
                 tokio::time::sleep(CHECK_STREAMS).await;
                 if let Err(refusal) = api.permit(call, &origin, &subject) {
+                    api.count_denial(call, &origin, &refusal);
                     return refusal;
                 }
             }

@@ -124,6 +124,7 @@ impl Api {
             expires_at: credential.expires_at,
             revoked: credential.revoked,
             note: credential.note,
+            signs: credential.signs,
         };
         match record.check(&cluster) {
             Ok(()) => Ok(record),
@@ -193,6 +194,7 @@ fn shown_credential(record: &CredentialRecord) -> v1::Credential {
         expires_at: record.expires_at,
         revoked: record.revoked,
         note: record.note.clone(),
+        signs: record.signs,
     }
 }
 
@@ -205,6 +207,7 @@ fn shown_login(login: &LoginRecord) -> v1::Credential {
         expires_at: login.expires_at,
         revoked: false,
         note: format!("login by a token of {}", login.issuer),
+        signs: false,
     }
 }
 

@@ -13,6 +13,8 @@ use quorate_proto::v1::{self, admin_server::Admin};
 use tonic::{Request, Response, Status};
 
 use super::{
+    access::{Caller, Subject},
+    actions::Administrative,
     errors::{Problem, Reason},
     interface::Api,
     ledgers,
@@ -25,6 +27,24 @@ use crate::{
 type Answer<T> = Result<Response<T>, Status>;
 
 impl Api {
+    /// A call that changes the cluster, and so is recorded.
+    async fn administer<Q, A, F>(
+        &self,
+        name: &'static str,
+        request: Request<Q>,
+        work: impl FnOnce(Api, Q, Caller) -> F + Send,
+    ) -> Answer<A>
+    where
+        Q: Subject + Administrative + Send + Sync,
+        A: Send,
+        F: Future<Output = Result<A, Problem>> + Send,
+    {
+        let recorded = |api: Api, asked: Q, _, caller: Caller| async move {
+            api.recorded(asked.action(), &caller, work(api.clone(), asked, caller.clone())).await
+        };
+        self.call_by(name, request, recorded).await
+    }
+
     fn membership(&self) -> Result<&MembershipService, Problem> {
         let membership = self.parts().membership.as_ref();
         membership.ok_or_else(|| Reason::NodeStopped.refuse("this node cannot change the cluster").into())
@@ -146,7 +166,7 @@ impl Admin for Api {
     }
 
     async fn invite(&self, request: Request<v1::InviteRequest>) -> Answer<v1::InviteResponse> {
-        self.call("Invite", request, |api, asked, _| async move { api.invite_node(asked).await }).await
+        self.administer("Invite", request, |api, asked, _| async move { api.invite_node(asked).await }).await
     }
 
     async fn promote(&self, request: Request<v1::PromoteRequest>) -> Answer<v1::ChangeResponse> {
@@ -154,7 +174,7 @@ impl Admin for Api {
             let id = node("node_id", asked.node_id)?;
             Ok(changed(api.membership()?.promote(id, asked.expected_epoch).await?))
         };
-        self.call("Promote", request, work).await
+        self.administer("Promote", request, work).await
     }
 
     async fn remove(&self, request: Request<v1::RemoveRequest>) -> Answer<v1::ChangeResponse> {
@@ -162,7 +182,7 @@ impl Admin for Api {
             let id = node("node_id", asked.node_id)?;
             Ok(changed(api.membership()?.remove(id, asked.expected_epoch).await?))
         };
-        self.call("Remove", request, work).await
+        self.administer("Remove", request, work).await
     }
 
     async fn replace(&self, request: Request<v1::ReplaceRequest>) -> Answer<v1::ChangeResponse> {
@@ -171,7 +191,7 @@ impl Admin for Api {
             let new = node("new_node_id", asked.new_node_id)?;
             Ok(changed(api.membership()?.replace(old, new, asked.expected_epoch).await?))
         };
-        self.call("Replace", request, work).await
+        self.administer("Replace", request, work).await
     }
 
     async fn move_nodes(&self, request: Request<v1::MoveNodesRequest>) -> Answer<v1::ChangeResponse> {
@@ -183,7 +203,7 @@ impl Admin for Api {
             let moves = moves.collect::<Result<Vec<_>, _>>()?;
             Ok(changed(api.membership()?.move_nodes(&moves, asked.expected_epoch).await?))
         };
-        self.call("MoveNodes", request, work).await
+        self.administer("MoveNodes", request, work).await
     }
 
     async fn transfer_leadership(
@@ -195,7 +215,7 @@ impl Admin for Api {
             let leader = api.membership()?.hand_over(to).await?;
             Ok(v1::TransferLeadershipResponse { leader: leader.get() })
         };
-        self.call("TransferLeadership", request, work).await
+        self.administer("TransferLeadership", request, work).await
     }
 
     async fn freeze(&self, request: Request<v1::FreezeRequest>) -> Answer<v1::FreezeResponse> {
@@ -203,7 +223,7 @@ impl Admin for Api {
             let about = (asked.ledger.as_str(), asked.reason.as_str());
             api.set_frozen(FreezeState::Frozen, about, asked.expected_revision).await
         };
-        self.call("Freeze", request, work).await
+        self.administer("Freeze", request, work).await
     }
 
     async fn thaw(&self, request: Request<v1::ThawRequest>) -> Answer<v1::FreezeResponse> {
@@ -211,7 +231,7 @@ impl Admin for Api {
             let about = (asked.ledger.as_str(), asked.reason.as_str());
             api.set_frozen(FreezeState::Thawed, about, asked.expected_revision).await
         };
-        self.call("Thaw", request, work).await
+        self.administer("Thaw", request, work).await
     }
 
     async fn list_access(&self, request: Request<v1::ListAccessRequest>) -> Answer<v1::ListAccessResponse> {
@@ -223,11 +243,11 @@ impl Admin for Api {
         &self,
         request: Request<v1::ChangeAccessRequest>,
     ) -> Answer<v1::ChangeAccessResponse> {
-        let work = |api: Api, asked, _, caller| async move { api.change_access(asked, &caller).await };
-        self.call_by("ChangeAccess", request, work).await
+        let work = |api: Api, asked, caller| async move { api.change_access(asked, &caller).await };
+        self.administer("ChangeAccess", request, work).await
     }
 
     async fn drain(&self, request: Request<v1::DrainRequest>) -> Answer<v1::DrainResponse> {
-        self.call("Drain", request, |api, asked, _| async move { api.drain_node(asked).await }).await
+        self.administer("Drain", request, |api, asked, _| async move { api.drain_node(asked).await }).await
     }
 }

@@ -10,18 +10,22 @@ use std::sync::Arc;
 use bytes::Bytes;
 use prost::Message;
 use quorate_core::{
+    access::ed25519_key,
     answer::{Contents, Meta, RevealedOperation, TransactionProof},
     entry::Salt,
+    name::LedgerName,
     position::{LogIndex, TreeSize},
 };
 use quorate_ledger::{
     block,
     outcome::{Committed, RequestOutcome},
+    signatures,
 };
 use quorate_proto::v1;
 
 use super::{
     access::Caller,
+    actions::Action,
     errors::{Problem, Reason},
     interface::{Api, Deadline, check_size},
     proofs::{self, Prover, Shown, misplaced},
@@ -54,10 +58,31 @@ impl Api {
         caller: Caller,
         caller_compares: bool,
     ) -> Result<v1::CommitResponse, Problem> {
+        match Action::erase(&request) {
+            None => self.write(request, deadline, &caller, caller_compares).await,
+            // Boxed, so that the future of an ordinary write stays small.
+            Some(erase) => {
+                Box::pin(self.recorded(
+                    erase,
+                    &caller,
+                    self.write(request, deadline, &caller, caller_compares),
+                ))
+                .await
+            }
+        }
+    }
+
+    async fn write(
+        &self,
+        request: v1::CommitRequest,
+        deadline: Deadline,
+        caller: &Caller,
+        caller_compares: bool,
+    ) -> Result<v1::CommitResponse, Problem> {
         let limits = WriteLimits { value_len: self.view().cluster().settings.max_value_len };
         let mut checked = CheckedCommit::new(request, limits)?;
         if checked.ledger.is_system() {
-            self.admit_announcement(&caller)?;
+            self.admit_announcement(caller)?;
         }
         self.check_cosigners(&checked.need, "min_cosigners")?;
         if checked.trusted > TreeSize::ZERO {
@@ -67,13 +92,17 @@ impl Api {
         let drawn = draw_missing(&mut checked.writes)?;
         let writes = (!caller_compares).then(|| checked.writes.clone());
         let wanted = CheckpointOptions { trusted: checked.trusted, need: checked.need };
-        let (request, meta) = completed(
+        let (mut request, mut meta) = completed(
             checked.ledger.as_str(),
             (checked.idempotency_key, checked.not_after),
             checked.writes,
             checked.preconditions,
-            &caller,
+            caller,
         )?;
+        if !checked.signature.is_empty() {
+            meta.bytes = self.signed_meta(&request, &checked.ledger, &checked.signature, caller)?;
+            request.meta = meta.bytes.clone().into();
+        }
         let mut sent = Sent { meta, drawn, writes };
         if checked.certified {
             self.backend().pause_batching();
@@ -104,6 +133,27 @@ impl Api {
             return Ok(v1::CommitResponse { transaction, checkpoint: None, known });
         }
         self.certify(&ledger, transaction, size, wanted, &deadline, known).await
+    }
+
+    /// The meta of a signed request. The signature is verified when it is applied, by every replica.
+    fn signed_meta(
+        &self,
+        request: &block::Request,
+        ledger: &LedgerName,
+        signature: &[u8],
+        caller: &Caller,
+    ) -> Result<Vec<u8>, Problem> {
+        let view = self.view();
+        let record = caller.credential.and_then(|id| view.cluster().access.credentials().get(&id));
+        let key = record.filter(|record| record.signs).and_then(|record| ed25519_key(&record.public_key));
+        let key = key.ok_or_else(|| {
+            let problem = "the caller showed no signing key that this cluster knows: `quorate access key NAME --sign` makes one";
+            Reason::SignatureInvalid.of("signature", problem)
+        })?;
+        let statement = signatures::statement(request, self.parts().node.cluster.origin.ledger(ledger));
+        let statement =
+            statement.ok_or_else(|| Reason::Malformed.refuse("such a request cannot be signed"))?;
+        Ok(statement.meta(&key, signature).encode_to_vec())
     }
 
     /// Waits until the first checkpoint that covers the transaction, or a newer one, is certified.

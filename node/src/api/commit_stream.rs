@@ -120,7 +120,8 @@ impl Api {
             Ok(caller) => {
                 let holder = self.holder(&caller);
                 let work = |until| self.answer_commit(request, until, caller, origin.compares_answers);
-                self.timed("Commit", (asked, &holder), work).await
+                let answer = self.timed("Commit", (asked, &holder), work).await;
+                answer.inspect_err(|refusal| self.count_denial("Commit", &origin, refusal))
             }
             Err(refusal) => Err(refusal),
         };

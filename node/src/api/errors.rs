@@ -129,6 +129,8 @@ reasons! {
     AccessChanged: "access_changed", FailedPrecondition, None;
     Unauthenticated: "unauthenticated", Unauthenticated, None;
     NotPermitted: "not_permitted", PermissionDenied, None;
+    SignatureMissing: "signature_missing", PermissionDenied, None;
+    SignatureInvalid: "signature_invalid", PermissionDenied, None;
     LoginRefused: "login_refused", PermissionDenied, None;
     TooManyLogins: "too_many_logins", ResourceExhausted, None;
     IssuerUnreachable: "issuer_unreachable", Unavailable, None;
@@ -285,6 +287,10 @@ impl From<Rejection> for Problem {
             Rejection::NotContinued => Reason::NotFounded.refuse(text),
             Rejection::Frozen { .. } => with_field(Reason::LedgerFrozen, "ledger", text),
             Rejection::Denied(Denial::Credential { .. }) => Reason::Unauthenticated.refuse(text),
+            Rejection::Denied(Denial::Unsigned { .. }) => Reason::SignatureMissing.refuse(text),
+            Rejection::Denied(Denial::Signature(_) | Denial::NotSigningKey { .. }) => {
+                Reason::SignatureInvalid.of("signature", text)
+            }
             Rejection::Denied(_) => Reason::NotPermitted.refuse(text),
             Rejection::TooManyLedgers => Reason::BlockFull.refuse(text),
         })

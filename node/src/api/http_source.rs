@@ -4,6 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use quorate_core::{
+    access::ANONYMOUS,
     name::LedgerName,
     position::TreeSize,
     tree::tile::{TileKind, TilePath},
@@ -24,6 +25,9 @@ impl HttpSource for Api {
     fn permit(&self, path: &'static str, ledger: Option<&LedgerName>) -> Result<(), SourceError> {
         if self.is_public(path, ledger) {
             return Ok(());
+        }
+        if let Some(trail) = &self.parts().audit_trail {
+            trail.count_denial(ANONYMOUS, path, "not_public".to_owned());
         }
         Err(SourceError::Forbidden(ledger.map_or_else(
             || "this is not public".to_owned(),

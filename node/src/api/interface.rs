@@ -29,6 +29,7 @@ use super::{
     validation::{Consistency, Options},
 };
 use crate::{
+    audit_trail::AuditTrail,
     background::{
         activity::Activity,
         throttle::{Load, Rates, Throttle},
@@ -67,6 +68,8 @@ pub struct ApiParts {
     pub disk: DiskGuard,
     /// Changes the members; `None` where that is not possible.
     pub membership: Option<MembershipService>,
+    /// Records actions and denials; `None` where that is not possible.
+    pub audit_trail: Option<AuditTrail>,
     /// Proofs that another node lied.
     pub evidence: EvidenceFiles,
     /// Background activity, for the status and the metrics.

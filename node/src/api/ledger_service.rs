@@ -50,10 +50,12 @@ impl Api {
         Q: Subject + Send + Sync,
         F: Future<Output = Result<A, Problem>> + Send,
     {
-        let caller = self.authorise(name, &CallOrigin::of(&request), request.get_ref()).await?;
+        let origin = CallOrigin::of(&request);
+        let caller = self.authorise(name, &origin, request.get_ref()).await?;
         let (asked, holder) = (timeout_of(request.metadata()), self.holder(&caller));
         let work = |deadline| work(self.clone(), request.into_inner(), deadline, caller);
-        self.timed(name, (asked, &holder), work).await.map(Response::new)
+        let answer = self.timed(name, (asked, &holder), work).await;
+        answer.map(Response::new).inspect_err(|refusal| self.count_denial(name, &origin, refusal))
     }
 
     /// Runs a call that passed the access check within the caller's timeout and share, and counts it.

@@ -27,7 +27,10 @@ use super::{
     proofs::{self, Prover, Shown, misplaced},
     validation::CheckedCreate,
 };
-use crate::store::state::{Freeze, StoredContent};
+use crate::{
+    sequencer::documents,
+    store::state::{Freeze, StoredContent},
+};
 
 impl Api {
     pub(super) async fn answer_create_ledger(
@@ -109,11 +112,7 @@ impl Api {
     }
 
     fn record_of(&self, name: &LedgerName) -> LedgerRecord {
-        LedgerRecord {
-            name: name.as_str().to_owned(),
-            origin: self.parts().node.cluster.origin.ledger(name).as_str().to_owned(),
-            log_vkey: self.backend().log_vkey(name),
-        }
+        documents::ledger_record(&self.parts().node, name, self.backend().log_vkey(name))
     }
 }
 

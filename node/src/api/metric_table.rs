@@ -57,6 +57,11 @@ const RELOADS: Labels = &[("certificate", &["server", "peer"]), ("result", &["ta
 /// Name, kind, meaning.
 pub(super) const METRICS: &[(&str, Kind, &str)] = &[
     ("quorate_calls_total", Counter(Some(ANSWERS)), "Answered calls by gRPC code"),
+    (
+        "quorate_trail_records_lost_total",
+        Counter(PLAIN),
+        "Records that are in this node's log, and missing in _audit",
+    ),
     ("quorate_call_seconds", Histogram, "Time from arrival to answer"),
     ("quorate_block_requests", Histogram, "Requests in a block that this node proposed"),
     (

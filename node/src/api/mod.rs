@@ -18,6 +18,7 @@
 //! | `intake`, `shares` | what is on its way is bounded, and shared fairly |
 //! | `admin_service`, `access_service` | the calls for operators and administrators |
 //! | `login`, `announcements` | tokens of identity providers |
+//! | `actions` | what the audit trail keeps of administrative actions |
 //! | `callers` | errors as each kind of caller reads them |
 //! | `stopped` | the interface of a node that does not take part |
 //! | `interface`, `backend` | the shared handle, and the parts behind it |
@@ -29,6 +30,7 @@
 
 mod access;
 mod access_service;
+mod actions;
 mod admin_service;
 mod announcements;
 mod backend;

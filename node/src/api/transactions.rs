@@ -204,6 +204,9 @@ pub(super) fn chunk(
 fn entry(ledger: &LedgerView, record: LogRecord, contents: &ContentsFilter) -> Result<EntryParts, Problem> {
     let LogRecord { index, leaf, operations } = record;
     let mut entry = EntryParts { index, leaf, operations, ..EntryParts::default() };
+    if *contents == ContentsFilter::Meta && !entry.operations.is_empty() {
+        entry.meta = proofs::meta(ledger, index)?;
+    }
     if !contents.are_of(&entry.operations) {
         return Ok(entry);
     }

@@ -142,7 +142,7 @@ impl Bootstrap {
             documents.extend(self.first_client(key));
         }
         let ledgers =
-            view.ledgers().iter().map(|ledger| &ledger.head().name).filter(|name| !name.is_system());
+            view.ledgers().iter().map(|ledger| &ledger.head().name).filter(|name| !name.is_registry());
         documents.extend(ledgers.map(|name| (system::ledger_key(name), self.record(name).encode_to_vec())));
         let new = vec![(lineage.key(), Condition::MustNotExist(true))];
         documents::request(lineage.key().into(), documents, new, &self.node.clock)
@@ -168,10 +168,6 @@ impl Bootstrap {
     }
 
     fn record(&self, ledger: &LedgerName) -> system::LedgerRecord {
-        system::LedgerRecord {
-            name: ledger.as_str().to_owned(),
-            origin: self.node.cluster.origin.ledger(ledger).as_str().to_owned(),
-            log_vkey: self.signer.log_key(ledger).verifier().to_string(),
-        }
+        documents::ledger_record(&self.node, ledger, self.signer.log_key(ledger).verifier().to_string())
     }
 }

@@ -12,6 +12,7 @@ use super::{
 };
 use crate::{
     api::{Api, ApiParts, NodeBackend},
+    audit_trail::AuditTrail,
     background::{
         activity::Activity,
         erase, scrub,
@@ -50,6 +51,7 @@ pub(super) struct Node {
     chain: Arc<Chain>,
     peers: Peers,
     membership: MembershipService,
+    trail: AuditTrail,
     /// What clients and monitoring use.
     servers: Servers,
     peer_port: PeerPort,
@@ -104,19 +106,30 @@ impl Node {
         witness::start(&node, &config.witness, signer.clone(), consensus.clone(), statuses)?;
         membership::start(&membership, vkey, known_peers, &peers);
         tokio::spawn(Bootstrap::new(&membership).run());
-        peer_port.open(consensus.clone(), signer.clone(), membership.clone(), Arc::clone(&chain));
+        let trail = AuditTrail::start(&node, &sequencer, &signer, &peers);
+        peer_port.open(
+            consensus.clone(),
+            signer.clone(),
+            membership.clone(),
+            Arc::clone(&chain),
+            trail.clone(),
+        );
         let api = Api::new(ApiParts {
             node: node.clone(),
             backend: NodeBackend::new(consensus.clone(), sequencer, signer),
             data_dir: config.node.data_dir.clone(),
             disk,
             membership: Some(membership.clone()),
+            audit_trail: Some(trail.clone()),
             evidence,
             activity,
             load: Load::new(move || log.appended_bytes()),
         });
-        let servers = Servers::new();
-        Ok((Self { context: node, consensus, chain, peers, membership, servers, peer_port, background }, api))
+        let (context, servers) = (node, Servers::new());
+        Ok((
+            Self { context, consensus, chain, peers, membership, trail, servers, peer_port, background },
+            api,
+        ))
     }
 
     /// Starts to serve clients.
@@ -153,6 +166,7 @@ impl Node {
     /// flight end while the log still arrives, and those that remain are refused because consensus has stopped.
     pub(super) async fn stop(mut self) -> Result<(), RunError> {
         self.context.health.begin_stop();
+        self.trail.write_denials().await;
         handover::before_stop(&self.membership).await;
         self.servers.stop().await;
         self.background.iter_mut().for_each(BackgroundThread::stop);

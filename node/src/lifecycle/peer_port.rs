@@ -12,6 +12,7 @@ use quorate_proto::peer::v1 as pb;
 
 use super::{directories::KnownDirectories, servers::Servers};
 use crate::{
+    audit_trail::AuditTrail,
     blocks::Chain,
     consensus::{Consensus, RaftHandler},
     health::Health,
@@ -57,8 +58,9 @@ impl PeerPort {
         signer: Signer,
         membership: MembershipService,
         chain: Arc<Chain>,
+        audit_trail: AuditTrail,
     ) {
-        self.node.fill(StartedNode { consensus, signer, membership, chain });
+        self.node.fill(StartedNode { consensus, signer, membership, chain, audit_trail });
     }
 }
 
@@ -84,6 +86,7 @@ struct StartedNode {
     signer: Signer,
     membership: MembershipService,
     chain: Arc<Chain>,
+    audit_trail: AuditTrail,
 }
 
 impl PeerHandler for StartedNode {
@@ -115,6 +118,10 @@ impl PeerHandler for StartedNode {
 
     fn epoch(&self, epoch: u64) -> BoxFuture<'_, (Bytes, Vec<pb::NodeCosignature>)> {
         self.membership.epoch(epoch).boxed()
+    }
+
+    fn record<'a>(&'a self, peer: NodeId, key: &'a str, value: String) -> BoxFuture<'a, bool> {
+        self.audit_trail.write_for(peer, key, value).boxed()
     }
 
     fn compare_blocks(&self, theirs: &[pb::BlockClaim]) -> Vec<pb::BlockClaim> {

@@ -122,6 +122,17 @@ impl Peers {
         self.call(node, TIMEOUT, call, |answer| answer.envelope.as_ref()).await
     }
 
+    /// Asks `node` to write a record of this one into the audit trail, and says whether it took it.
+    ///
+    /// # Errors
+    /// No answer: it may be written.
+    pub async fn record(&self, node: NodeId, key: String, value: String) -> Result<bool, PeerError> {
+        let call = move |mut client: Client, envelope| async move {
+            client.record(pb::RecordRequest { envelope, key, value }).await
+        };
+        Ok(self.call(node, TIMEOUT, call, |answer| answer.envelope.as_ref()).await?.taken)
+    }
+
     /// Shows `node` the blocks that are held here, and gives those that it holds in their places, where they are others.
     /// Nothing of the answer is checked.
     ///

@@ -89,6 +89,9 @@ pub trait PeerHandler: Send + Sync + 'static {
     /// What is held here for the same term, height and proposer as these, where it is another block. What two signatures
     /// prove is kept.
     fn compare_blocks(&self, theirs: &[pb::BlockClaim]) -> Vec<pb::BlockClaim>;
+
+    /// `peer` has a record for the audit trail, which nobody has checked. Says whether it is taken.
+    fn record<'a>(&'a self, peer: NodeId, key: &'a str, value: String) -> BoxFuture<'a, bool>;
 }
 
 /// What becomes of a node that asks to be registered.

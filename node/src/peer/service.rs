@@ -300,6 +300,20 @@ impl Peer for Service {
         Ok(Response::new(pb::GetEpochResponse { envelope, state_proof, cosignatures }))
     }
 
+    async fn record(
+        &self,
+        request: Request<pb::RecordRequest>,
+    ) -> Result<Response<pb::RecordResponse>, Status> {
+        let peer = self.authorized(&request)?;
+        let pb::RecordRequest { envelope, key, value } = request.into_inner();
+        let envelope = self.checked(peer, envelope.as_ref())?;
+        let taken = match self.handlers.node.get() {
+            Some(node) => node.record(peer, &key, value).await,
+            None => false,
+        };
+        Ok(Response::new(pb::RecordResponse { envelope, taken }))
+    }
+
     async fn compare_blocks(
         &self,
         request: Request<pb::CompareBlocksRequest>,

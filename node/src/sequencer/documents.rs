@@ -3,9 +3,12 @@
 use bytes::Bytes;
 use prost::Message;
 use quorate_core::{access::CLUSTER, name::LedgerName};
-use quorate_ledger::block::{Condition, Precondition, Put, Request, Write};
+use quorate_ledger::{
+    block::{Condition, Precondition, Put, Request, Write},
+    system::LedgerRecord,
+};
 
-use crate::clock::Clock;
+use crate::{clock::Clock, context::NodeContext};
 
 /// How long such a transaction stays valid, microseconds.
 const VALID_US: u64 = 60 * 1_000_000;
@@ -39,6 +42,11 @@ pub(crate) fn request(
         writes,
         credential: Bytes::new(),
     })
+}
+
+/// The document by which a ledger is created.
+pub(crate) fn ledger_record(node: &NodeContext, name: &LedgerName, log_vkey: String) -> LedgerRecord {
+    LedgerRecord { name: name.to_string(), origin: node.cluster.origin.ledger(name).to_string(), log_vkey }
 }
 
 /// A random salt, 16 bytes.

@@ -114,7 +114,7 @@ impl Sequencer {
     async fn sequence(&self, request: Request, patience: Duration) -> Result<RequestOutcome, SubmitError> {
         // Operators are admitted however long the wait is: they write little, and it may be what helps.
         let _place = match request.ledger.as_str() {
-            LedgerName::SYSTEM => None,
+            LedgerName::SYSTEM | LedgerName::AUDIT => None,
             _ => Some(self.admission.enter(patience).map_err(|expected| SubmitError::Late { expected })?),
         };
         let weight = request.encoded_len();

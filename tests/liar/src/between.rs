@@ -279,6 +279,10 @@ impl PeerHandler for Between {
         kept.boxed()
     }
 
+    fn record<'a>(&'a self, _: NodeId, _: &'a str, _: String) -> BoxFuture<'a, bool> {
+        Box::pin(async { false })
+    }
+
     fn compare_blocks(&self, _: &[pb::BlockClaim]) -> Vec<pb::BlockClaim> {
         Vec::new()
     }

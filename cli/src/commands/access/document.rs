@@ -42,6 +42,7 @@ struct Key {
     state: &'static str,
     expires_at: Option<String>,
     note: String,
+    signs: bool,
 }
 
 impl Document {
@@ -91,7 +92,7 @@ impl Key {
             _ => "valid",
         };
         let expires_at = (key.expires_at != 0).then(|| time::rfc3339(Micros::new(key.expires_at)));
-        Self { key_id: hex::encode(&key.id), state, expires_at, note: key.note.clone() }
+        Self { key_id: hex::encode(&key.id), state, expires_at, note: key.note.clone(), signs: key.signs }
     }
 }
 
@@ -114,7 +115,8 @@ pub(super) fn table(document: &Document) -> String {
         for key in known {
             let id = key.key_id.get(..ID_DIGITS).unwrap_or(&key.key_id);
             let until = key.expires_at.as_deref().unwrap_or("-");
-            keys.row([id, name, key.state, until, &key.note]);
+            let state = format!("{}{}", key.state, if key.signs { ", signs" } else { "" });
+            keys.row([id, name, &state, until, &key.note]);
         }
     }
     let mode = match document.closed {
@@ -160,7 +162,7 @@ mod tests {
     fn the_document_keeps_its_form() {
         let id = "ab".repeat(32);
         let expected = format!(
-            r#"{{"schema": 1,"kind": "access","closed": true,"principals": [{{"name": "ci","grants": [{{"role": "writer","ledger": "builds","key_prefix": {{"utf8": "app/"}}}},{{"role": "operator","ledger": null,"key_prefix": null}}],"keys": []}},{{"name": "old","grants": [],"keys": [{{"key_id": "{id}","state": "expired","expires_at": "1970-01-01T00:00:01.000000Z","note": "laptop"}}]}}]}}"#
+            r#"{{"schema": 1,"kind": "access","closed": true,"principals": [{{"name": "ci","grants": [{{"role": "writer","ledger": "builds","key_prefix": {{"utf8": "app/"}}}},{{"role": "operator","ledger": null,"key_prefix": null}}],"keys": []}},{{"name": "old","grants": [],"keys": [{{"key_id": "{id}","state": "expired","expires_at": "1970-01-01T00:00:01.000000Z","note": "laptop","signs": false}}]}}]}}"#
         );
         assert_eq!(compact("access", &Document::of(&access())), expected);
     }

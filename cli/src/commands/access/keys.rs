@@ -34,6 +34,9 @@ pub(super) struct KeyArgs {
     /// Register the public key of this certificate (PEM), whoever issued it, instead of making an API key
     #[arg(long, value_name = "FILE", conflicts_with = "out")]
     certificate: Option<PathBuf>,
+    /// Make it a signing key: each transaction is signed with it, and this name can no longer write unsigned
+    #[arg(long)]
+    sign: bool,
 }
 
 /// The document `api_key`.
@@ -61,6 +64,7 @@ pub(super) async fn add(
         Some(path) => (public_key_in(path)?, None),
         None => {
             let key = ApiKey::generate()?;
+            let key = if args.sign { key.signing_as(name)? } else { key };
             (key.public_key()?, Some(key))
         }
     };
@@ -73,6 +77,7 @@ pub(super) async fn add(
         expires_at,
         revoked: false,
         note: args.note.clone(),
+        signs: args.sign,
     };
     change(session, |now| {
         if now.credentials.contains(&credential) {
@@ -155,6 +160,12 @@ fn tell(
         ),
         None => format!("whoever has the private key of this certificate is {principal}{until}"),
     });
+    if args.sign {
+        session.output.hint(&format!(
+            "from now on {principal} writes only with a signing key; others check that with `--signed-by {}`",
+            document.key_id
+        ));
+    }
     Ok(Exit::Done)
 }
 

@@ -4,15 +4,19 @@ use prost::{Message, bytes::Bytes};
 use quorate_core::{
     access::{
         ACCESS_KEY, AccessRecord, CredentialRecord, Grant, PrincipalRecord, Role, credential_key,
-        principal_key,
+        ed25519_key, principal_key,
     },
+    authorship::AuthorKey,
+    name::LedgerName,
     position::Micros,
+    receipt::TransactionMeta,
 };
 use quorate_ledger::{
     access::{BadCredential, Denial},
     block::{Condition, Request, Write},
-    features::{self, FEATURES_KEY, FeaturesRecord},
+    features::{self, FEATURES_KEY, Features, FeaturesRecord},
     outcome::{Rejection, RequestOutcome},
+    signatures,
 };
 
 use super::support::{
@@ -23,7 +27,8 @@ use super::support::{
 const MINUTE: u64 = 60_000_000;
 
 fn by(author: &str, request: Request) -> Request {
-    Request { author: author.to_owned(), ..request }
+    let meta = TransactionMeta { author: author.to_owned() };
+    Request { meta: meta.encode_to_vec().into(), author: meta.author, ..request }
 }
 
 /// What the cluster's own nodes write.
@@ -215,4 +220,104 @@ fn what_a_document_may_not_say_is_refused() {
         );
     }
     assert_eq!(replica.store.cluster.access, before);
+}
+
+fn signing_key(principal: &str, seed: u8) -> CredentialRecord {
+    let public_key = AuthorKey::from_seed(&[seed; 32]).public_key().into();
+    CredentialRecord { public_key, signs: true, ..credential(principal, b"") }
+}
+
+/// A request of `notary`, which showed the key of this seed and signed with it.
+fn signed(seed: u8, request: Request) -> Request {
+    let (key, request) = (AuthorKey::from_seed(&[seed; 32]), by("notary", request));
+    let statement =
+        signatures::statement(&request, origin().ledger(&LedgerName::new(&request.ledger).unwrap())).unwrap();
+    let meta = statement.meta(&ed25519_key(&key.public_key()).unwrap(), &key.sign(&statement));
+    let credential = Bytes::copy_from_slice(signing_key("", seed).id().as_bytes());
+    Request { meta: meta.encode_to_vec().into(), credential, ..request }
+}
+
+/// The closed cluster, in which `notary` writes to all ledgers and signs with the key of seed 1. That of seed 2 is an ordinary
+/// key of it, that of seed 3 the signing key of `writer`.
+fn with_signing_keys() -> Replica {
+    let mut replica = closed();
+    let features = FeaturesRecord { newest: Features::KNOWN.newest() };
+    assert!(committed(
+        &replica.ask(START, documents("features", [put(FEATURES_KEY, &features.encode_to_vec())]))
+    ));
+    let keys = documents(
+        "keys",
+        [
+            put_principal("notary", &[Grant::new(Role::Notary, "*")]),
+            put_credential(&signing_key("notary", 1)),
+            put_credential(&CredentialRecord { signs: false, ..signing_key("notary", 2) }),
+            put_credential(&signing_key("writer", 3)),
+        ],
+    );
+    assert_eq!(Features::KNOWN.needed_by(&keys).unwrap().1, "signing keys");
+    assert!(committed(&replica.ask(START, keys)));
+    replica
+}
+
+#[test]
+fn a_leader_can_neither_forge_nor_change_the_request_of_who_signs() {
+    let mut replica = with_signing_keys();
+    let asked = request("a", "r", Micros::new(START + MINUTE), [put(b"k", b"v"), put(b"l", b"w")]);
+    let asked = provided(asked, b"k", Condition::MustNotExist(true));
+    let honest = signed(1, asked.clone());
+    let changes: [fn(&mut Request); 12] = [
+        |request| request.ledger = "b".to_owned(),
+        |request| request.idempotency_key = "again".into(),
+        |request| request.not_after += 1,
+        |request| request.preconditions.clear(),
+        |request| request.preconditions[0].condition = Some(Condition::RevisionEquals(0)),
+        |request| request.writes.truncate(1),
+        |request| request.writes.swap(0, 1),
+        |request| request.writes[1] = put(b"m", b"w"),
+        |request| request.writes[1] = put(b"l", b"x"),
+        |request| request.writes[1].put.as_mut().unwrap().attributes = "a".into(),
+        |request| request.writes[1].put.as_mut().unwrap().salt = vec![9; 16].into(),
+        |request| request.writes[1].put.as_mut().unwrap().expires_at = START + MINUTE,
+    ];
+    for (number, change) in changes.into_iter().enumerate() {
+        let mut changed = honest.clone();
+        change(&mut changed);
+        // The meta as it was, and one that fits the change but for its last part, the signature.
+        let mut fitting = signed(1, changed.clone()).meta.to_vec();
+        *fitting.last_chunk_mut::<64>().unwrap() = *honest.meta.last_chunk().unwrap();
+        for forged in [Request { meta: fitting.into(), ..changed.clone() }, changed] {
+            assert!(matches!(denial(replica.ask(START, forged)), Denial::Signature(_)), "change {number}");
+        }
+    }
+    let unsigned = by("notary", asked.clone());
+    for (forged, words) in [
+        (Request { credential: honest.credential.clone(), ..unsigned.clone() }, "has a signing key"),
+        (Request { author: "operator".to_owned(), ..unsigned.clone() }, "malformed (author)"),
+        (unsigned, "has a signing key"),
+        (signed(2, asked.clone()), "not signed with a signing key"),
+        (signed(3, asked.clone()), "belongs to writer"),
+        (Request { credential: Bytes::new(), ..signed(3, asked.clone()) }, "not signed with a signing key"),
+        (
+            Request { credential: honest.credential.clone(), ..signed(9, asked) },
+            "not signed with a signing key",
+        ),
+    ] {
+        let text = denial(replica.ask(START, forged)).to_string();
+        assert!(text.contains(words), "{text}");
+    }
+    assert!(committed(&replica.ask(START, honest.clone())));
+    assert!(matches!(replica.ask(START, honest), RequestOutcome::Known { .. }));
+}
+
+#[test]
+fn a_name_writes_unsigned_again_when_its_signing_key_is_revoked_and_not_when_it_expires() {
+    let mut replica = with_signing_keys();
+    for (name, key, may) in [
+        ("expired", CredentialRecord { expires_at: 1, ..signing_key("notary", 1) }, false),
+        ("revoked", CredentialRecord { revoked: true, ..signing_key("notary", 1) }, true),
+    ] {
+        assert!(committed(&replica.ask(START, documents(name, [put_credential(&key)]))));
+        assert!(matches!(denial(replica.ask(START, signed(1, to("a", name)))), Denial::Credential { .. }));
+        assert_eq!(committed(&replica.ask(START, by("notary", to("a", name)))), may, "{name}");
+    }
 }

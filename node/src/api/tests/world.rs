@@ -294,6 +294,7 @@ impl World {
             data_dir: home.path().to_owned(),
             disk: disk.clone(),
             membership: None,
+            audit_trail: None,
             evidence: crate::evidence::EvidenceFiles::open(home.path()),
             activity: crate::background::activity::Activity::default(),
             load: Load::new(move || counter.load(Ordering::Relaxed)),

@@ -12,6 +12,9 @@ use crate::{api::errors::Reason, signer::Requirement};
 /// Length of a salt, bytes.
 const SALT: usize = 16;
 
+/// Length of a signature, bytes.
+const SIGNATURE: usize = 64;
+
 /// Longest document that announces a key, bytes.
 const MAX_ANNOUNCEMENT: usize = 256;
 
@@ -31,6 +34,8 @@ pub(crate) struct CheckedCommit {
     /// In the client's order. The salt of a put is empty where the client sent none.
     pub(crate) writes: Vec<block::Write>,
     pub(crate) preconditions: Vec<block::Precondition>,
+    /// Empty if the request is not signed.
+    pub(crate) signature: Bytes,
     /// Whether the answer waits for certification.
     pub(crate) certified: bool,
     pub(crate) trusted: TreeSize,
@@ -64,6 +69,7 @@ impl CheckedCommit {
         Ok(Self {
             ledger,
             not_after,
+            signature: signature(&request)?,
             writes: writes(request.writes, limits)?,
             preconditions: preconditions(request.preconditions)?,
             idempotency_key: request.idempotency_key,
@@ -100,6 +106,22 @@ fn announces_key(request: &v1::CommitRequest) -> bool {
     // Of other keys, an outcome would tell whether they exist.
     let asks_only = request.preconditions.iter().all(|precondition| precondition.key == put.key);
     is_small && asks_only && put.key.starts_with(LOGIN_PREFIX)
+}
+
+fn signature(request: &v1::CommitRequest) -> Result<Bytes, Status> {
+    let lacks_salt =
+        |write: &v1::Write| matches!(&write.write, Some(v1::write::Write::Put(put)) if put.salt.is_empty());
+    match request.signature.len() {
+        0 => Ok(Bytes::new()),
+        SIGNATURE => match request.writes.iter().position(lacks_salt) {
+            None => Ok(request.signature.clone()),
+            Some(position) => {
+                let problem = "missing: the signature covers it, so the client has to draw it";
+                Err(Reason::SaltLength.of(format!("writes[{position}].put.salt"), problem))
+            }
+        },
+        len => Err(Reason::SignatureInvalid.of("signature", format_args!("{len} bytes, not {SIGNATURE}"))),
+    }
 }
 
 fn writes(writes: Vec<v1::Write>, limits: WriteLimits) -> Result<Vec<block::Write>, Status> {

@@ -198,6 +198,8 @@ pub(crate) struct CheckpointOptions {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum ContentsFilter {
     None,
+    /// No values, and the meta of all.
+    Meta,
     /// Those with an operation on a key with this prefix; all of them if it is empty.
     Under(Bytes),
 }
@@ -209,7 +211,7 @@ impl ContentsFilter {
 
     pub(crate) fn are_of(&self, operations: &[Vec<u8>]) -> bool {
         match self {
-            Self::None => false,
+            Self::None | Self::Meta => false,
             Self::Under(prefix) => operations.iter().any(|operation| {
                 operation.get(Operation::FIXED_LEN..).is_some_and(|key| key.starts_with(prefix))
             }),
@@ -237,7 +239,10 @@ pub(crate) fn subscription(request: &v1::SubscribeRequest) -> Result<Subscriptio
     Ok(Subscription {
         ledger,
         from: LogIndex::new(request.from),
-        contents: ContentsFilter::new(request.contents, request.prefix.clone()),
+        contents: match request.meta && !request.contents {
+            true => ContentsFilter::Meta,
+            false => ContentsFilter::new(request.contents, request.prefix.clone()),
+        },
         decoded: request.decoded,
         wanted: CheckpointOptions { trusted, need },
     })

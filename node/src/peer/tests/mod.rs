@@ -227,6 +227,10 @@ impl PeerHandler for Recorder {
     }
 
     /// It holds another block at every even height.
+    fn record<'a>(&'a self, _: NodeId, _: &'a str, _: String) -> BoxFuture<'a, bool> {
+        Box::pin(async { false })
+    }
+
     fn compare_blocks(&self, theirs: &[pb::BlockClaim]) -> Vec<pb::BlockClaim> {
         theirs.iter().filter(|block| block.height % 2 == 0).cloned().collect()
     }

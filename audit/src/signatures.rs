@@ -1,0 +1,162 @@
+//! The authors of a ledger: who has a signing key signed each of its transactions, and nobody signed in another's name.
+//!
+//! The keys are read from the proven history of `_system`, after the transactions that are judged by them. Where nobody has a
+//! signing key, the ledger is not read for this.
+
+use std::time::Duration;
+
+use futures::TryStreamExt as _;
+use prost::Message as _;
+use quorate_client::{Client, Delivery, Error, LogIndex, ReadOptions, TransactionRecord};
+use quorate_core::access::{ACCESS_KEY, CREDENTIAL_PREFIX, CredentialRecord};
+use quorate_core::lineage::LINEAGE_PREFIX;
+use quorate_core::name::LedgerName;
+use tokio::sync::{Mutex, MutexGuard};
+use tokio::time::Instant;
+
+use crate::finding::Finding;
+use crate::follow::{FollowError, PATIENCE, lacks_cosigners};
+use crate::signing_keys::SigningKeys;
+
+/// How often the caller learns how far this is.
+const NOTE_EVERY: Duration = Duration::from_secs(1);
+/// The pause while there is no signing key, or the keys cannot be read.
+const LOOK_EVERY: Duration = Duration::from_secs(10);
+
+/// Checks the signatures in the ledgers of one cluster.
+#[derive(Debug)]
+pub struct SignatureCheck {
+    client: Client,
+    /// Whether it ends when everything certified was read.
+    once: bool,
+    history: Mutex<KeyHistory>,
+}
+
+#[derive(Debug, Default)]
+struct KeyHistory {
+    keys: SigningKeys,
+    /// Where `_system` is read on from.
+    next: LogIndex,
+}
+
+/// How far the check of one ledger is.
+struct Position {
+    next: LogIndex,
+    signatures: u64,
+}
+
+impl SignatureCheck {
+    /// With `once`, a check ends when everything certified was read.
+    #[must_use]
+    pub fn new(client: Client, once: bool) -> Self {
+        Self { client, once, history: Mutex::default() }
+    }
+
+    /// Checks a ledger from a log index on, as it grows, and gives the number of signatures that were verified. `reached` is
+    /// called now and then with the index to go on from.
+    ///
+    /// Not everybody who may audit a ledger can read `_system`. While that fails, `hindered` is told why, and nothing is passed
+    /// over; with `once` the answer is then `None`.
+    ///
+    /// # Errors
+    /// [`FollowError::Audit`] if a signature is wrong or missing; [`FollowError::Client`] if an answer is wrong.
+    pub async fn run(
+        &self,
+        ledger: &LedgerName,
+        from: LogIndex,
+        reached: impl Fn(LogIndex),
+        hindered: impl Fn(&Error),
+    ) -> Result<Option<u64>, FollowError> {
+        // The nodes put its transactions together, so nobody can have signed them.
+        if ledger.is_system() {
+            return Ok(Some(0));
+        }
+        let (mut position, mut told) = (Position { next: from, signatures: 0 }, None);
+        loop {
+            let verified = match self.read(ledger, &mut position, &reached).await {
+                Ok(()) => Some(position.signatures),
+                Err(FollowError::Client(error)) if !error.is_untrusted() || lacks_cosigners(&error) => {
+                    if told.replace(position.next) != Some(position.next) {
+                        hindered(&error);
+                    }
+                    None
+                }
+                Err(error) => return Err(error),
+            };
+            if self.once {
+                return Ok(verified);
+            }
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
+    }
+
+    async fn read(
+        &self,
+        ledger: &LedgerName,
+        position: &mut Position,
+        reached: impl Fn(LogIndex),
+    ) -> Result<(), FollowError> {
+        if self.present_keys().await?.keys.is_empty() {
+            return Ok(());
+        }
+        let subscription = self.client.ledger(ledger.as_str()).subscribe(position.next);
+        let (mut segments, mut noted) =
+            (subscription.patience(PATIENCE).segments_with_meta(), Instant::now());
+        while let Some((segment, metas)) = segments.try_next().await? {
+            let history = self.present_keys().await?;
+            for (leaf, meta) in segment.leaves.iter().zip(&metas) {
+                let is_signed = history.keys.judge(ledger, leaf, meta.as_ref()).map_err(|what| {
+                    FollowError::from_finding(Finding { ledger: ledger.to_string(), index: leaf.index, what })
+                })?;
+                position.signatures += u64::from(is_signed);
+            }
+            position.next = segment.next;
+            let is_done = self.once && segment.next >= segment.checkpoint.checkpoint().size.next_index();
+            if is_done || noted.elapsed() >= NOTE_EVERY {
+                reached(segment.next);
+                noted = Instant::now();
+            }
+            if is_done {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// The keys, with every change that was committed before this call.
+    async fn present_keys(&self) -> Result<MutexGuard<'_, KeyHistory>, FollowError> {
+        let system = self.client.ledger(LedgerName::SYSTEM);
+        let end = system.get(ACCESS_KEY, ReadOptions::new().linearizable()).await?.size.next_index();
+        let mut history = self.history.lock().await;
+        let mut deliveries = system.subscribe(history.next).patience(PATIENCE).stream();
+        while history.next < end {
+            match deliveries.try_next().await? {
+                Some(Delivery::Transaction(transaction)) => history.take(&transaction)?,
+                Some(Delivery::UpTo { next, .. }) => history.next = next,
+                None => break,
+            }
+        }
+        Ok(history)
+    }
+}
+
+impl KeyHistory {
+    fn take(&mut self, transaction: &TransactionRecord) -> Result<(), FollowError> {
+        if transaction.operations.iter().any(|write| write.key.starts_with(LINEAGE_PREFIX)) {
+            self.keys.end_all(transaction.time);
+        }
+        for write in transaction.operations.iter().filter(|write| write.key.starts_with(CREDENTIAL_PREFIX)) {
+            let record = write.value.as_ref().and_then(|value| CredentialRecord::decode(&*value.value).ok());
+            let record = record.ok_or_else(|| {
+                let what = format!("the document {} is withheld or malformed", write.key.escape_ascii());
+                FollowError::from_finding(Finding {
+                    ledger: LedgerName::SYSTEM.to_owned(),
+                    index: transaction.index,
+                    what,
+                })
+            })?;
+            self.keys.put(record, transaction.time);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,77 @@
+//! Signed requests in blocks: the [feature](crate::features) `signing keys`.
+//!
+//! Contract: every replica makes the [`Statement`] anew from the request. A signed request that passes has exactly the meta that
+//! later verifiers need, so a leader can neither change what was asked for nor spoil the proof of it.
+
+use prost::Message;
+use quorate_core::{
+    access::{CREDENTIAL_PREFIX, CredentialRecord},
+    authorship::{
+        self, RequestSignature, SignatureError, Signer, Statement, WriteDigest, preconditions_digest,
+    },
+    entry::request_id,
+    name::{LedgerName, Origin},
+    position::Micros,
+};
+
+use crate::block::{Condition, Precondition, Request, Write};
+
+/// What the author of a request has to sign; `None` if the request is malformed.
+#[must_use]
+pub fn statement(request: &Request, origin: Origin) -> Option<Statement<'_>> {
+    let preconditions: Vec<_> = request.preconditions.iter().map(condition).collect::<Option<_>>()?;
+    Some(Statement {
+        origin,
+        author: &request.author,
+        request_id: request_id(&request.author, &request.idempotency_key).ok()?,
+        not_after: Micros::new(request.not_after),
+        preconditions: preconditions_digest(preconditions),
+        writes: request.writes.iter().map(digest).collect::<Option<_>>()?,
+    })
+}
+
+fn digest(write: &Write) -> Option<WriteDigest> {
+    match (&write.put, write.erase) {
+        (Some(put), None) => {
+            let salt = (*put.salt).try_into().ok()?;
+            Some(WriteDigest::put(&write.key, &salt, &put.attributes, &put.value, put.expires_at))
+        }
+        (None, Some(revision)) => Some(WriteDigest::erase(&write.key, revision)),
+        (None, None) => Some(WriteDigest::delete(&write.key)),
+        (Some(_), Some(_)) => None,
+    }
+}
+
+fn condition(precondition: &Precondition) -> Option<(&[u8], authorship::Condition)> {
+    let condition = match precondition.condition? {
+        Condition::MustExist(true) => authorship::Condition::MustExist,
+        Condition::MustNotExist(true) => authorship::Condition::MustNotExist,
+        Condition::RevisionEquals(revision) => authorship::Condition::RevisionEquals(revision),
+        Condition::NotModifiedAfter(index) => authorship::Condition::NotModifiedAfter(index),
+        Condition::MustExist(false) | Condition::MustNotExist(false) => return None,
+    };
+    Some((&precondition.key, condition))
+}
+
+/// Verifies the signature in the meta of a request to the ledger of this origin.
+pub(crate) fn verify(
+    request: &Request,
+    origin: Origin,
+    signed: &RequestSignature,
+) -> Result<Signer, SignatureError> {
+    let statement = statement(request, origin).ok_or(SignatureError::Malformed("request"))?;
+    if statement.meta(&signed.public_key, &signed.signature).encode_to_vec() != request.meta {
+        return Err(SignatureError::OtherWrites);
+    }
+    statement.verify(&signed.public_key, &signed.signature)
+}
+
+/// Whether a request registers a signing key. Signatures are judged only once there is one.
+pub(crate) fn is_in(request: &Request) -> bool {
+    let registers = |write: &Write| {
+        let document = write.put.as_ref().filter(|_| write.key.starts_with(CREDENTIAL_PREFIX));
+        document
+            .is_some_and(|put| CredentialRecord::decode(put.value.clone()).is_ok_and(|record| record.signs))
+    };
+    request.ledger == LedgerName::SYSTEM && request.writes.iter().any(registers)
+}

@@ -1,0 +1,181 @@
+//! Gets records into `_audit`: at once on the leader, or from any node as soon as one leads.
+
+use std::{
+    sync::{Arc, Mutex, PoisonError},
+    time::{Duration, UNIX_EPOCH},
+};
+
+use bytes::Bytes;
+use prost::Message as _;
+use quorate_core::{hash::sha256, name::LedgerName, position::NodeId};
+use quorate_ledger::{
+    block::{Condition, Request},
+    outcome::RequestOutcome,
+    system::ledger_key,
+};
+use serde_json::Value;
+use tokio::sync::Semaphore;
+
+use super::denials::Denials;
+use crate::{
+    context::NodeContext,
+    peer::Peers,
+    sequencer::{Sequencer, SubmitError, documents},
+    signer::Signer,
+};
+
+/// The largest record with its key, bytes.
+pub(crate) const MAX_RECORD: usize = 64 << 10;
+
+/// How often the counts of denials are written.
+const DENIALS_EVERY: Duration = Duration::from_secs(60);
+
+/// Records that wait for a leader, at most: the denials of a day.
+const WAITING: usize = 1_440;
+
+/// The pause after a record was not written. It doubles, up to [`DENIALS_EVERY`].
+const FIRST_PAUSE: Duration = Duration::from_millis(50);
+
+/// How long a caller waits for a record that can also be written later.
+const PATIENCE: Duration = Duration::from_millis(500);
+
+/// What is written under one key.
+#[derive(Debug, Clone)]
+pub(crate) struct Record {
+    key: String,
+    pub(crate) value: Value,
+}
+
+/// The audit trail of a node. Cheap to clone.
+#[derive(Clone)]
+pub struct AuditTrail(Arc<Inner>);
+
+struct Inner {
+    node: NodeContext,
+    sequencer: Sequencer,
+    signer: Signer,
+    peers: Peers,
+    denials: Mutex<Denials>,
+    waiting: Semaphore,
+}
+
+impl AuditTrail {
+    /// Starts to write the counts of denials.
+    pub(crate) fn start(node: &NodeContext, sequencer: &Sequencer, signer: &Signer, peers: &Peers) -> Self {
+        let trail = Self(Arc::new(Inner {
+            node: node.clone(),
+            sequencer: sequencer.clone(),
+            signer: signer.clone(),
+            peers: peers.clone(),
+            denials: Mutex::default(),
+            waiting: Semaphore::new(WAITING),
+        }));
+        let counting = trail.clone();
+        tokio::spawn(async move {
+            while counting.0.node.health.is_good() {
+                tokio::time::sleep(DENIALS_EVERY).await;
+                counting.write_denials().await;
+            }
+        });
+        trail
+    }
+
+    /// A record of this node and this moment.
+    pub(crate) fn record(&self, kind: &str, value: Value) -> Record {
+        let node = &self.0.node;
+        let time =
+            humantime::format_rfc3339_micros(UNIX_EPOCH + Duration::from_micros(node.clock.agreed().get()));
+        Record { key: format!("{kind}/{time}/node-{}", node.id), value }
+    }
+
+    pub(crate) fn count_denial(&self, principal: &str, call: &'static str, reason: String) {
+        self.0.denials.lock().unwrap_or_else(PoisonError::into_inner).count(principal, call, reason);
+    }
+
+    /// Writes what was counted since the last time.
+    pub(crate) async fn write_denials(&self) {
+        let denials = std::mem::take(&mut *self.0.denials.lock().unwrap_or_else(PoisonError::into_inner));
+        if let Some(value) = denials.into_record() {
+            self.write_soon(self.record("denials", value)).await;
+        }
+    }
+
+    /// Writes a record, if this node leads.
+    pub(crate) async fn write_now(&self, record: &Record) -> Result<(), SubmitError> {
+        self.put(&record.key, record.value.to_string()).await
+    }
+
+    /// Writes a record through whoever leads. Waits only a moment, and then goes on trying for as long as this node runs.
+    pub(crate) async fn write_soon(&self, record: Record) {
+        let trail = self.clone();
+        let writing = tokio::spawn(async move {
+            let Ok(_place) = trail.0.waiting.try_acquire() else {
+                return lost(&record.key, &record.value.to_string(), "too many records wait for a leader");
+            };
+            let mut pause = FIRST_PAUSE;
+            while !trail.try_write(&record).await {
+                tokio::time::sleep(pause).await;
+                pause = pause.saturating_mul(2).min(DENIALS_EVERY);
+            }
+        });
+        drop(tokio::time::timeout(PATIENCE, writing).await);
+    }
+
+    async fn try_write(&self, record: &Record) -> bool {
+        match self.write_now(record).await {
+            Err(SubmitError::NotLeader { leader: Some(leader) }) => self
+                .0
+                .peers
+                .record(leader, record.key.clone(), record.value.to_string())
+                .await
+                .unwrap_or(false),
+            written => written.is_ok(),
+        }
+    }
+
+    /// Writes the record of another node, if this one leads. A node speaks only for itself.
+    pub(crate) async fn write_for(&self, peer: NodeId, key: &str, value: String) -> bool {
+        let is_its_own = key.ends_with(&format!("/node-{peer}")) && key.len() + value.len() <= MAX_RECORD;
+        is_its_own && self.put(key, value).await.is_ok()
+    }
+
+    async fn put(&self, key: &str, value: String) -> Result<(), SubmitError> {
+        self.create_ledger().await?;
+        let once = Bytes::copy_from_slice(sha256(&[key.as_bytes(), value.as_bytes()]).as_bytes());
+        let request = documents::request(
+            once,
+            vec![(key.into(), value.clone().into())],
+            Vec::new(),
+            &self.0.node.clock,
+        );
+        let request =
+            Request { ledger: LedgerName::AUDIT.to_owned(), ..request.map_err(SubmitError::Stopped)? };
+        // What the cluster's settings never allow must not lock its operators out.
+        if let RequestOutcome::Rejected(rejection) = self.0.sequencer.submit(request).await? {
+            lost(key, &value, &rejection.to_string());
+        }
+        Ok(())
+    }
+
+    async fn create_ledger(&self) -> Result<(), SubmitError> {
+        let (Inner { node, sequencer, signer, .. }, name) = (&*self.0, LedgerName::audit());
+        let view = node.state.view();
+        if view.cluster().continues.is_some() {
+            return Err(SubmitError::NotFounded);
+        }
+        if view.ledger(&name).is_some() {
+            return Ok(());
+        }
+        let key = ledger_key(&name);
+        let record = documents::ledger_record(node, &name, signer.log_key(&name).verifier().to_string());
+        let (put, new) =
+            ((key.clone(), record.encode_to_vec()), (key.clone(), Condition::MustNotExist(true)));
+        let request = documents::request(key.into(), vec![put], vec![new], &node.clock);
+        sequencer.submit(request.map_err(SubmitError::Stopped)?).await.map(drop)
+    }
+}
+
+fn lost(key: &str, record: &str, why: &str) {
+    metrics::counter!("quorate_trail_records_lost_total").increment(1);
+    tracing::error!(key, record, why, "a record is missing in _audit");
+}
