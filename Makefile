@@ -7,12 +7,13 @@ export CARGO_TARGET_DIR
 export PATH := $(CURDIR)/tools/rocksdb:$(PATH)
 QUORATE := $(CARGO_TARGET_DIR)/debug/quorate
 
-.PHONY: help setup build build-all demo lies drills life hostile test fmt lint doc unit audit deploy-test python bench compare curves audit-figures completeness jepsen sick-nodes clean
+.PHONY: help setup build build-all demo lies drills life hostile test fmt lint doc unit audit deploy-test python bench compare curves audit-figures completeness jepsen sick-nodes package package-test clean
 
 help:
 	@echo 'make demo            three nodes, real files, a killed leader, every answer proven'
 	@echo 'make test            every check; its parts: fmt lint doc audit deploy-test python unit'
 	@echo 'make build           the quorate binary: $(QUORATE)'
+	@echo 'make package         a Debian package of it (docs/install.md); package-test installs and removes it, as root'
 	@echo 'make life            the whole life of a cluster with a million keys (KEYS=20000: fewer)'
 	@echo 'make hostile         ten minutes of hostile input while an honest client writes (SECONDS_OF_INPUT=60: less)'
 	@echo 'make drills          each fault of the runbook and each task of an operator; is all true that the nodes say?'
@@ -84,6 +85,13 @@ audit: setup
 
 deploy-test: build-all
 	tools/deploy-test $(QUORATE)
+
+package: build
+	rm -rf $(CARGO_TARGET_DIR)/package
+	tools/package $(QUORATE) $(CARGO_TARGET_DIR)/package
+
+package-test: build
+	tools/deploy-test $(QUORATE) package
 
 # The Python package, in a virtual environment of its own.
 python: build-all

@@ -8,8 +8,8 @@ use clap::{CommandFactory as _, Parser, Subcommand, ValueEnum as _};
 use crate::args::Global;
 use crate::commands::{
     access, audit, authenticate, backup, bench, certificates, checkpoint, completions, context, delete, dev,
-    doctor, erase, evidence, get, health, history, init, inspect, join, ledger, login, member, notarize,
-    plan, policy, put, recover, scan, server, status, tx, untrust, verify, watch,
+    doctor, erase, evidence, get, health, history, init, inspect, join, ledger, login, manual, member,
+    notarize, plan, policy, put, recover, scan, server, status, tx, untrust, verify, watch,
 };
 use crate::error::{CliError, Exit};
 use crate::output::{Format, Output};
@@ -86,6 +86,7 @@ enum Command {
     Logout(login::LogoutArgs),
     Context(context::Args),
     Completions(completions::Args),
+    Manual(manual::Args),
 }
 
 impl Cli {
@@ -129,6 +130,7 @@ impl Cli {
             Command::Logout(args) => login::logout(global, args),
             Command::Context(args) => context::run(global, args),
             Command::Completions(args) => completions::run(global, args, Self::command()),
+            Command::Manual(args) => manual::run(args, Self::command()),
         }
     }
 }

@@ -47,6 +47,7 @@ mod membership_steps;
 mod operator;
 mod recover;
 mod replaced_founders;
+mod supervisor;
 mod upgrade;
 
 // Who checks the nodes, and whether that finds anything.

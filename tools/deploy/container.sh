@@ -28,21 +28,9 @@ build() {
   buildah --root "$work/storage" --runroot "$work/run" --storage-driver vfs "$@"
 }
 
-# Makes a Debian base image of the release and from the archive that this machine uses.
 container_base() {
-  local release archive tar container
-  release="$(. /etc/os-release && echo "${VERSION_CODENAME:-}")"
-  archive="$(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' "Codename: $release" | head -n 1)"
-  tar="$cache/base-$release-authorities.tar"
-  [ -n "$release" ] && [ -n "$archive" ] || return 1
-  if [ ! -s "$tar" ]; then
-    echo "making a base system of $release, once"
-    timeout 200 debootstrap --variant=minbase --include=ca-certificates "$release" "$work/base" "$archive" >"$work/debootstrap.log" 2>&1 ||
-      { tail -n 5 "$work/debootstrap.log" >&2; return 1; }
-    rm -rf "$work"/base/var/cache/apt/archives/*.deb "$work"/base/var/lib/apt/lists/* "$work"/base/usr/share/{doc,man,locale}
-    tar -C "$work/base" -cf "$tar.new" . && mv "$tar.new" "$tar"
-    rm -rf "$work/base"
-  fi
+  local tar container
+  tar="$(base_system)" || return 1
   container="$(build from scratch)"
   build add "$container" "$tar" / >/dev/null
   build commit --rm "$container" localhost/quorate-base >"$work/base.log" 2>&1

@@ -115,6 +115,7 @@ fn every_command_of_the_documents_is_accepted() {
         "bench sweep --over-clients 1,4,16 --chart put.svg put --duration 5s",
         "bench sweep --over-rates 500,1000 -o json verified-get --no-load",
         "completions bash",
+        "manual --out man",
         "--endpoints https://a:1,https://b:1 --cacert c --trust-dir t -l x -o json --timeout 1m -q --no-verify get k",
         "get k -o json --plaintext",
     ] {

@@ -29,6 +29,7 @@ pub(crate) mod inspect;
 pub(crate) mod join;
 pub(crate) mod ledger;
 pub(crate) mod login;
+pub(crate) mod manual;
 pub(crate) mod member;
 pub(crate) mod notarize;
 pub(crate) mod plan;

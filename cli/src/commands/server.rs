@@ -77,7 +77,7 @@ async fn serve(config: NodeConfig, until_stdin_closes: bool, logging: Logging) -
         }
     });
     tracing::info!(node = id, version = env!("CARGO_PKG_VERSION"), "starting");
-    let ended = lifecycle::run(config, stopped, reload, |_| notify(sd_notify::READY)).await;
+    let ended = lifecycle::run(config, stopped, reload, |running| sd_notify::serving(running.http)).await;
     ended.map_err(|error| match error.is_configuration() {
         true => CliError::usage(error, "all nodes have the same cluster file: copy it from another one"),
         false => CliError::other(format!("node {id}: {error}")),

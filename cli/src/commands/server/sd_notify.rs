@@ -1,18 +1,72 @@
 //! Reporting the state of the process to a supervisor such as systemd: one datagram to `$NOTIFY_SOCKET`
 //! (<https://www.freedesktop.org/software/systemd/man/latest/sd_notify.html>).
 
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::io;
+use std::net::{self, Ipv4Addr, Ipv6Addr};
 use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
+use std::time::Duration;
 
-pub(super) const READY: &str = "READY=1";
+use crate::commands::health::http_get;
+
+const READY: &str = "READY=1";
 pub(super) const STOPPING: &str = "STOPPING=1";
+
+/// How often the line in `systemctl status` is renewed.
+const STATUS_EVERY: Duration = Duration::from_secs(2);
+
+/// Says that the node serves, and from then on how it is. `http` is where it listens.
+pub(super) fn serving(http: net::SocketAddr) {
+    if socket().is_none() {
+        return;
+    }
+    notify(READY);
+    tokio::spawn(report_status(http));
+    let limit = std::env::var("WATCHDOG_USEC").ok().and_then(|micros| micros.parse().ok());
+    if let Some(micros @ 1..) = limit {
+        tokio::spawn(feed_watchdog(Duration::from_micros(micros)));
+    }
+}
+
+/// Shows that tasks get to run, and no more. A restart helps neither a node with a fault nor one without a leader, and a flood at
+/// a port must not bring one about.
+async fn feed_watchdog(limit: Duration) {
+    loop {
+        notify("WATCHDOG=1");
+        tokio::time::sleep(limit / 3).await;
+    }
+}
+
+/// Passes on what monitoring sees.
+async fn report_status(mut http: net::SocketAddr) {
+    if http.ip().is_unspecified() {
+        http.set_ip(if http.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() });
+    }
+    let mut reported = String::new();
+    loop {
+        let status = match http_get(&http.to_string(), "/readyz", STATUS_EVERY).await {
+            Ok(answer) if answer.status == 200 => answer.body,
+            Ok(answer) => format!("not ready: {}", answer.body),
+            Err(error) => format!("the HTTP port does not answer: {error}"),
+        };
+        if status != reported {
+            // Each line would be a message of its own.
+            notify(&format!("STATUS={}", status.replace('\n', " ")));
+            reported = status;
+        }
+        tokio::time::sleep(STATUS_EVERY).await;
+    }
+}
+
+fn socket() -> Option<OsString> {
+    std::env::var_os("NOTIFY_SOCKET").filter(|socket| !socket.is_empty())
+}
 
 /// Sends `state` to the supervisor, if there is one.
 pub(super) fn notify(state: &str) {
-    let Some(socket) = std::env::var_os("NOTIFY_SOCKET").filter(|socket| !socket.is_empty()) else {
+    let Some(socket) = socket() else {
         return;
     };
     if let Err(error) = send(&socket, state) {

@@ -1,0 +1,22 @@
+//! `quorate manual`: the help of every command as a manual page.
+
+use std::path::PathBuf;
+
+use crate::error::{CliError, Exit};
+use crate::files::create_directory;
+
+/// Write manual pages, one for each command
+#[derive(Debug, clap::Args)]
+#[command(after_help = "  quorate manual --out ~/.local/share/man/man1")]
+pub(crate) struct Args {
+    /// Directory to write to
+    #[arg(long, value_name = "DIR")]
+    out: PathBuf,
+}
+
+/// `cli` is the whole command line.
+pub(crate) fn run(args: &Args, cli: clap::Command) -> Result<Exit, CliError> {
+    create_directory(&args.out)?;
+    clap_mangen::generate_to(cli, &args.out).map_err(CliError::io("write manual pages to", &args.out))?;
+    Ok(Exit::Done)
+}
