@@ -19,6 +19,7 @@ help:
 	@echo 'make lies            each lie of docs/trust.md is told; a table of how it is caught'
 	@echo 'make jepsen          faults on five real nodes, for three hours; needs root (docs/reliability.md)'
 	@echo 'make completeness    scans and histories of a million keys'
+	@echo 'make import          a real immudb is imported and compared; how fast imports are (docs/import.md)'
 	@echo 'measuring (docs/performance.md):'
 	@echo 'make bench           parts that need no cluster'
 	@echo 'make compare         whole clusters, compared with etcd'
@@ -103,6 +104,11 @@ curves: build
 # Takes under four minutes: the write rate beside an auditor, how far the auditor is behind, and its memory.
 audit-figures: build
 	tests/compare/auditor --quorate $(QUORATE)
+
+# Builds immudb the first time, which takes minutes. From then on `make test` imports a small one too.
+.PHONY: import
+import: build
+	tests/compare/import --quorate $(QUORATE) --programs $(CARGO_TARGET_DIR)/immudb
 
 # The test of the same name, with a million keys instead of 4,000.
 completeness: build

@@ -8,8 +8,8 @@ use clap::{CommandFactory as _, Parser, Subcommand, ValueEnum as _};
 use crate::args::Global;
 use crate::commands::{
     access, audit, authenticate, backup, bench, certificates, checkpoint, completions, context, delete, dev,
-    doctor, erase, evidence, get, health, history, init, inspect, join, ledger, login, member, notarize,
-    plan, policy, put, recover, scan, server, status, tx, untrust, verify, watch,
+    doctor, erase, evidence, get, health, history, import, init, inspect, join, ledger, login, member,
+    notarize, plan, policy, put, recover, scan, server, status, tx, untrust, verify, watch,
 };
 use crate::error::{CliError, Exit};
 use crate::output::{Format, Output};
@@ -53,6 +53,7 @@ enum Command {
     Tx(tx::Args),
     Watch(watch::Args),
     Ledger(ledger::Args),
+    Import(import::Args),
 
     Status(status::Args),
     Verify(verify::Args),
@@ -102,6 +103,7 @@ impl Cli {
             Command::Tx(args) => tx::run(global, args),
             Command::Watch(args) => watch::run(global, args),
             Command::Ledger(args) => ledger::run(global, args),
+            Command::Import(args) => import::run(global, args),
             Command::Status(args) => status::run(global, args),
             Command::Verify(args) => verify::run(global, args),
             Command::Checkpoint(args) => checkpoint::run(global, args),

@@ -2,7 +2,7 @@
 //! refused. A restored cluster continues the same history, and old receipts are still valid in it.
 
 #[path = "../../archive/s3/tests/store/mod.rs"]
-mod store;
+pub(crate) mod store;
 
 use std::{
     fs,

@@ -40,6 +40,7 @@ mod bench;
 mod contexts;
 mod erasure;
 mod frozen;
+mod import;
 mod life;
 mod membership;
 mod membership_steps;

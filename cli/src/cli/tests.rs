@@ -45,6 +45,13 @@ fn the_pages_that_need_other_machines_spell_their_commands_right() {
 }
 
 #[test]
+fn the_page_about_imports_spells_its_commands_right() {
+    let page = include_str!("../../../docs/import.md");
+    let commands = page.lines().filter_map(|line| line.strip_prefix("quorate "));
+    assert_eq!(commands.map(|line| parse(line).unwrap_or_else(|error| panic!("{line}: {error}"))).count(), 6);
+}
+
+#[test]
 fn an_erase_names_the_write() {
     parse("erase k --revision 2 --i-understand k --receipt r").unwrap();
     assert_eq!(refused("erase k"), ErrorKind::MissingRequiredArgument);
