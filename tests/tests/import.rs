@@ -74,6 +74,9 @@ fn a_later_export_of_a_table_adds_only_what_is_new() {
         (&json!("0"), &json!({"removed_from_ledger": "1"}))
     );
     refused(&shell, &import("printf 'big,%05000000d' 1", ""), 1, "row 1, key a/big");
+    // Together these values are more than a node puts into one answer.
+    assert_eq!(counts(&shell, &import("printf 'big%d,%04000000d\\n' $(seq 22)", "")), [0, 11]);
+    assert_eq!(counts(&shell, &import("printf 'big%d,%d\\n' $(seq 22)", "--update")), [0, 11]);
 }
 
 #[test]
@@ -191,6 +194,7 @@ fn changed_journals_are_refused(shell: &Shell) {
         ("published", "sed -i s/transactionInfo/other/ *.ion", "transactionInfo is missing"),
         ("published", "sed -i s/7kew/7kex/ *.ion", "do not hash to its blockHash"),
         ("published", "truncate -s 900 *.ion", "not Ion"),
+        ("published", "yes [ | head -n 100000 > *.ion", "nested more than"),
         ("published", "truncate -s 0 *.ion", "the blocks that its name says"),
         ("text", "sed -i 's/,{hash:{{[^}]*}}}]/]/' */*/*/*/*0-2.ion", "revisions is not among"),
         ("binary", "rm */*/*/*/*5-6.ion", "Strand.5-6.ion, which is missing"),

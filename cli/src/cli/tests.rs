@@ -47,8 +47,11 @@ fn the_pages_that_need_other_machines_spell_their_commands_right() {
 #[test]
 fn the_page_about_imports_spells_its_commands_right() {
     let page = include_str!("../../../docs/import.md");
-    let commands = page.lines().filter_map(|line| line.strip_prefix("quorate "));
-    assert_eq!(commands.map(|line| parse(line).unwrap_or_else(|error| panic!("{line}: {error}"))).count(), 6);
+    let commands: Vec<&str> = page.lines().filter_map(|line| line.strip_prefix("quorate ")).collect();
+    assert_eq!(commands.len(), 6);
+    for line in commands {
+        parse(line).unwrap_or_else(|error| panic!("{line}: {error}"));
+    }
 }
 
 #[test]

@@ -36,14 +36,17 @@ use crate::session::{Session, online};
 
 /// Copy the data of immudb, QLDB, or a table in CSV or JSON lines into a ledger
 #[derive(Debug, clap::Args)]
-#[command(after_help = "\
+#[command(
+    next_help_heading = "Options of all imports",
+    after_help = "\
 The source is checked before it is written. Run the same command again, on any machine, to continue
 after an interruption or to add what is new: nothing is written twice.
 
   quorate import immudb immudb.example.org:3322 --database builds --password-file password
   quorate import csv audit.csv --key event_id --prefix audit/ --dry-run
   zcat events.jsonl.gz | quorate import jsonl - --key order.id --history
-  quorate import qldb s3://exports/vehicle-registration")]
+  quorate import qldb s3://exports/vehicle-registration"
+)]
 pub(crate) struct Args {
     #[command(subcommand)]
     kind: Kind,

@@ -8,8 +8,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use indicatif::ProgressBar;
-use quorate_client::{Error, Read, ReadOptions, Value};
+use quorate_client::{Error, KeyState, ReadOptions, Revision};
 use quorate_core::entry::MAX_OPS;
+use quorate_core::hash::{Hash, sha256};
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
@@ -57,6 +58,13 @@ pub(super) struct Batch {
     pub(super) end: Position,
 }
 
+/// What the ledger holds under a key.
+pub(super) struct Held {
+    pub(super) state: KeyState,
+    /// With its SHA-256 in the place of the value, which may be large.
+    pub(super) value: Option<(Revision, Hash)>,
+}
+
 /// The batches of a source.
 pub(super) struct Batches {
     receiver: mpsc::Receiver<Batch>,
@@ -79,10 +87,25 @@ impl Job<'_> {
     }
 
     /// What the ledger holds under these keys, proven.
-    pub(super) async fn look_up(&self, keys: &[&Bytes]) -> Result<Vec<Read<Option<Value>>>, CliError> {
-        let ledger = &self.session.ledger;
-        let reads = keys.chunks(KEYS_PER_READ).map(|keys| ledger.get_many(keys, ReadOptions::new()));
+    pub(super) async fn look_up(&self, keys: &[&Bytes]) -> Result<Vec<Held>, CliError> {
+        let reads = keys.chunks(KEYS_PER_READ).map(|keys| self.look_up_some(keys));
         Ok(futures::future::try_join_all(reads).await?.into_iter().flatten().collect())
+    }
+
+    /// Asks for fewer keys at once if their values are too large for one answer.
+    async fn look_up_some(&self, keys: &[&Bytes]) -> Result<Vec<Held>, Error> {
+        let (mut held, mut at_once) = (Vec::new(), keys.len());
+        while let Some(some) = keys.get(held.len()..).and_then(|rest| rest.chunks(at_once).next()) {
+            match self.session.ledger.get_many(some, ReadOptions::new()).await {
+                Ok(reads) => held.extend(reads.into_iter().map(|read| Held {
+                    state: read.state,
+                    value: read.value.map(|value| (value.revision, sha256(&[&value.value]))),
+                })),
+                Err(Error::Rejected(why)) if why.reason == "answer_too_large" && at_once > 1 => at_once /= 2,
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(held)
     }
 
     /// Says which entry a node has refused for its size: the node knows only its place in the transaction.

@@ -4,6 +4,7 @@
 //! files are read a second time to be written, and must then have the same bytes.
 
 mod block;
+mod depth;
 mod export;
 mod hash;
 mod json;

@@ -5,6 +5,7 @@
 
 use bytes::Bytes;
 use quorate_client::{KeyState, Precondition, Transaction};
+use quorate_core::hash::sha256;
 
 use super::batch::{Batch, Job, is_conflict};
 use super::report::Tally;
@@ -83,8 +84,8 @@ async fn missing(
                 removed += 1;
                 continue;
             }
-            Some(Some(there)) if there.value == value => continue,
-            Some(Some(there)) if update => Some(there.revision),
+            Some(Some((_, hash))) if hash == sha256(&[value]) => continue,
+            Some(Some((revision, _))) if update => Some(revision),
             Some(Some(_)) => {
                 return Err(refused(
                     format!("row {row}: the ledger has another value under the key {}", text::key(key)),

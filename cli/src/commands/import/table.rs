@@ -106,6 +106,7 @@ impl Table {
         let (mut last, mut first_digest, mut digest) = (0, None, Hash::ZERO);
         // By hash, so that long keys take no more memory.
         let mut lines = HashMap::new();
+        let mut last_key = String::new();
         let read = format.read(&input, &mut |number, key, row| {
             let whole = ledger_key(prefix, key.as_bytes())
                 .map_err(|problem| input.refuse(row.line, &problem, "give another --key or --prefix"))?;
@@ -122,11 +123,17 @@ impl Table {
             }
             (last, digest) = (number, chain(&digest, &key, &row.value));
             first_digest.get_or_insert(digest);
+            last_key = key;
             bar.set_position(u64::try_from(row.line).unwrap_or(u64::MAX));
             Ok(())
         });
         bar.finish_and_clear();
         read?;
+        if last == 0 {
+            output.warn(&format!("{} has no rows: check that the export succeeded", input.name));
+        } else if ["total", "totals", "grand total", "sum"].contains(&last_key.to_lowercase().as_str()) {
+            output.warn(&format!("the last row has the key {last_key}; it is imported like any other"));
+        }
         let kind = if matches!(format, Format::Csv(_)) { "csv" } else { "jsonl" };
         let (mode, checked) = if args.history {
             // Named after its first row, which stays when the file is renamed or grows.

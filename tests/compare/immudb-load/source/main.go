@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/codenotary/immudb/pkg/api/schema"
+	"github.com/codenotary/immudb/pkg/auth"
 	immudb "github.com/codenotary/immudb/pkg/client"
 	"google.golang.org/protobuf/proto"
 )
@@ -91,6 +92,7 @@ func fill(client immudb.ImmuClient, first, end, each int) {
 }
 
 func special(client immudb.ImmuClient) {
+	must(0, client.CreateUser(ctx, []byte("reader"), []byte("Only-reads1!"), auth.PermissionR, "defaultdb"))
 	must(client.SetAll(ctx, &schema.SetRequest{KVs: []*schema.KeyValue{
 		{Key: []byte("deleted"), Value: []byte("first")},
 		{Key: []byte("back"), Value: []byte("first")},

@@ -190,7 +190,9 @@ fn candidates(input: &Input, dialect: &Dialect) -> Result<Vec<(u8, Record)>, Cli
             }
         }
     }
-    candidates.sort_by_key(|(_, record)| (record.line, usize::MAX - record.cells.len()));
+    // A wrong delimiter that cuts a quoted cell in two leaves quotes in both halves.
+    let stray = |record: &Record| record.cells.iter().any(|cell| !cell.is_quoted && cell.text.contains('"'));
+    candidates.sort_by_key(|(_, record)| (record.line, stray(record), usize::MAX - record.cells.len()));
     fault.filter(|_| candidates.is_empty()).map_or(Ok(candidates), Err)
 }
 

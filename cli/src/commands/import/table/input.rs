@@ -64,9 +64,8 @@ impl Input {
             let bytes = from.fill_buf().map_err(CliError::io("read", &input.name))?;
             let (result, read, written) =
                 decoder.decode_to_utf8_without_replacement(bytes, &mut text, bytes.is_empty());
-            let zero = text[..written].iter().position(|byte| *byte == 0);
-            input.lines += line_feeds(&text[..zero.unwrap_or(written)]);
-            if zero.is_some() || matches!(result, DecoderResult::Malformed(..)) {
+            input.lines += line_feeds(&text[..written]);
+            if matches!(result, DecoderResult::Malformed(..)) {
                 return Err(input.refuse(
                     input.lines + 1,
                     &format!("this is not text in {}", decoder.encoding().name()),

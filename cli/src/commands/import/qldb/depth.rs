@@ -1,0 +1,122 @@
+//! How deeply the values of an Ion file are nested. The parser recurses without a limit, so this is measured before it runs.
+
+/// Far more than documents have, and far less than a stack holds.
+pub(super) const MAX_DEPTH: usize = 200;
+
+pub(super) fn is_too_deep(file: &[u8]) -> bool {
+    if file.first() == Some(&0xe0) { binary(file) } else { text(file) }
+}
+
+fn text(mut rest: &[u8]) -> bool {
+    let (mut depth, mut in_lob) = (0_usize, false);
+    while depth <= MAX_DEPTH {
+        rest = match rest {
+            [] => return false,
+            [b'\'', b'\'', b'\'', rest @ ..] => after(rest, b"'''", true),
+            [quote @ (b'"' | b'\''), rest @ ..] => after(rest, &[*quote], true),
+            // Base64 has slashes too.
+            [b'/', b'/', rest @ ..] if !in_lob => after(rest, b"\n", false),
+            [b'/', b'*', rest @ ..] => after(rest, b"*/", false),
+            [open @ (b'[' | b'(' | b'{'), rest @ ..] => {
+                depth += 1;
+                in_lob |= *open == b'{' && rest.starts_with(b"{");
+                rest
+            }
+            [b']' | b')' | b'}', rest @ ..] => {
+                (depth, in_lob) = (depth.saturating_sub(1), false);
+                rest
+            }
+            [_, rest @ ..] => rest,
+        };
+    }
+    true
+}
+
+/// What follows the end of a string or a comment.
+fn after<'a>(mut rest: &'a [u8], end: &[u8], has_escapes: bool) -> &'a [u8] {
+    loop {
+        rest = match rest {
+            _ if rest.starts_with(end) => return &rest[end.len()..],
+            [] => return rest,
+            [b'\\', _, rest @ ..] if has_escapes => rest,
+            [_, rest @ ..] => rest,
+        };
+    }
+}
+
+/// Each value begins with its type and its length, half a byte each.
+fn binary(file: &[u8]) -> bool {
+    const STRUCT: u8 = 0xd;
+    const ANNOTATED: u8 = 0xe;
+    // The open containers: where each ends, and its type.
+    let (mut at, mut open) = (0, Vec::<(usize, u8)>::new());
+    while open.len() <= MAX_DEPTH {
+        while open.pop_if(|(end, _)| *end <= at).is_some() {}
+        if let Some((_, STRUCT)) = open.last() {
+            // The name of the field.
+            var_uint(file, &mut at);
+        }
+        let Some(&descriptor) = file.get(at) else { return false };
+        at += 1;
+        let (kind, length) = match (descriptor >> 4, descriptor & 0xf) {
+            // The version marker; then booleans and nulls.
+            (ANNOTATED, 0) => (0, 3),
+            (1, _) | (_, 0xf) => (0, 0),
+            (kind, 0xe) | (kind @ STRUCT, 1) => (kind, var_uint(file, &mut at)),
+            (kind, length) => (kind, usize::from(length)),
+        };
+        let end = at.saturating_add(length);
+        match kind {
+            0xb..=ANNOTATED => open.push((end, kind)),
+            _ => at = end,
+        }
+        if kind == ANNOTATED {
+            at = var_uint(file, &mut at).saturating_add(at);
+        }
+    }
+    true
+}
+
+fn var_uint(file: &[u8], at: &mut usize) -> usize {
+    let mut number = 0_usize;
+    while let Some(byte) = file.get(*at) {
+        *at += 1;
+        number = number.saturating_mul(128).saturating_add(usize::from(byte & 0x7f));
+        if byte & 0x80 != 0 {
+            break;
+        }
+    }
+    number
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_brackets_that_nest_count() {
+        let flat = "{a:\"\\\"[\", '(':'''it's [''', b:{{//8=}} /* [ */ } // [\n".repeat(500);
+        assert!(!is_too_deep(format!("{flat}{}", "[".repeat(MAX_DEPTH)).as_bytes()));
+        assert!(is_too_deep(format!("{flat}{}", "[".repeat(MAX_DEPTH + 1)).as_bytes()));
+    }
+
+    #[test]
+    fn binary_containers_are_followed() {
+        let nested = |depth| {
+            let wrap = |inner: Vec<u8>, _| {
+                let length = [(inner.len() + 1) / 128, 0x80 + (inner.len() + 1) % 128]
+                    .map(|part| u8::try_from(part).unwrap());
+                [&[0xde], &length[..], &[0x84], &inner].concat()
+            };
+            // Before it, many times `name::[true]`.
+            [
+                vec![0xe0, 1, 0, 0xea],
+                [0xe4, 0x81, 0x84, 0xb1, 0x11].repeat(500),
+                (0..depth).fold(vec![0x20], wrap),
+            ]
+            .concat()
+        };
+        assert!(ion_rs::Element::iter(&nested(MAX_DEPTH)[..]).unwrap().all(|value| value.is_ok()));
+        assert!(!is_too_deep(&nested(MAX_DEPTH)) && is_too_deep(&nested(MAX_DEPTH + 1)));
+    }
+}
