@@ -45,6 +45,16 @@ fn the_pages_that_need_other_machines_spell_their_commands_right() {
 }
 
 #[test]
+fn the_page_about_imports_spells_its_commands_right() {
+    let page = include_str!("../../../docs/import.md");
+    let commands: Vec<&str> = page.lines().filter_map(|line| line.strip_prefix("quorate ")).collect();
+    assert_eq!(commands.len(), 6);
+    for line in commands {
+        parse(line).unwrap_or_else(|error| panic!("{line}: {error}"));
+    }
+}
+
+#[test]
 fn an_erase_names_the_write() {
     parse("erase k --revision 2 --i-understand k --receipt r").unwrap();
     assert_eq!(refused("erase k"), ErrorKind::MissingRequiredArgument);
