@@ -1,6 +1,6 @@
-"""Measure the package beside the Rust client: verified writes of 256 bytes, so many under way.
+"""Measure the package: verified writes of 256 bytes beside the Rust client, and a large file beside ``sha256sum``.
 
-``QUORATE_BIN=quorate python -m tests.speed`` runs each in turn, three times, so that a busy machine slows all down.
+``client/python/speed QUORATE_BINARY`` runs each in turn, three times, so that a busy machine slows all down.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ import asyncio
 import itertools
 import json
 import os
+import subprocess
 import tempfile
 import threading
 import time
@@ -17,6 +18,7 @@ from pathlib import Path
 from statistics import median
 
 import quorate
+from quorate.notary import ImmudbWrapper
 
 from tests.cluster import Cluster
 
@@ -69,10 +71,35 @@ def of_rust(cluster: Cluster, count: int, seconds: float) -> float:
     return float(document["transactions_per_second"])
 
 
+def of_hashing(file: Path, mebibytes: int) -> dict[str, list[float]]:
+    """Hash a file that is in the page cache; return MiB in a second. Notarizing includes the verified write."""
+    with file.open("wb") as opened:
+        opened.writelines(itertools.repeat(os.urandom(1 << 20), mebibytes))
+        os.fsync(opened)
+    wrapper = ImmudbWrapper()
+    rates: dict[str, list[float]] = {"sha256sum": [], "notarize_file": []}
+    for _ in range(3):
+        start = time.monotonic()
+        digest = subprocess.check_output(["sha256sum", file], text=True)[:64]
+        between = time.monotonic()
+        assert wrapper.notarize_file(file)["key"] == digest
+        rates["notarize_file"].append(mebibytes / (time.monotonic() - between))
+        rates["sha256sum"].append(mebibytes / (between - start))
+    return rates
+
+
+def show(rates: dict[str, list[float]], unit: str) -> None:
+    """Print the medians, and their shares of the first."""
+    for name, measured in rates.items():
+        share = median(measured) / median(next(iter(rates.values())))
+        print(f"{name:15} {median(measured):8,.0f} {unit:8} {share:4.0%}  {[round(rate) for rate in measured]}")  # noqa: T201
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--clients", type=int, default=64)
     parser.add_argument("--seconds", type=float, default=5)
+    parser.add_argument("--mebibytes", type=int, default=1024, help="the size of the file")
     options = parser.parse_args()
     rates: dict[str, list[float]] = {"quorate bench": [], "asyncio": [], "threads": []}
     with tempfile.TemporaryDirectory() as folder, Cluster(Path(folder) / "cluster", "--open") as cluster:
@@ -81,9 +108,8 @@ def main() -> None:
             rates["quorate bench"].append(of_rust(cluster, options.clients, options.seconds))
             rates["asyncio"].append(of_tasks(options.clients, options.seconds))
             rates["threads"].append(of_threads(options.clients, options.seconds))
-    for name, measured in rates.items():
-        share = median(measured) / median(rates["quorate bench"])
-        print(f"{name:15} {median(measured):8,.0f}/s  {share:4.0%}  {[round(rate) for rate in measured]}")  # noqa: T201
+        show(rates, "writes/s")
+        show(of_hashing(Path(folder) / "large", options.mebibytes), "MiB/s")
 
 
 if __name__ == "__main__":

@@ -54,8 +54,11 @@ def test_a_file_and_its_record(ledger_name: str, tmp_path: Path, cluster: Cluste
         "Size": "2.62 KB",
         "Hash": digest,
         "Signer": "ci@example.org",
-        "Metadata": {"build": {"id": 4711}},
+        "Metadata": {"sbom_api_ver": "0.2", "build": {"id": 4711}},
     }
+    with file.open("rb") as opened:
+        opened.read(7)
+        assert wrapper.authenticate_file(opened) == written
 
     command = ("--ledger", ledger_name, "--quiet")
     cluster.run("authenticate", str(file), "--signer", "ci@example.org", *command)
@@ -65,6 +68,11 @@ def test_a_file_and_its_record(ledger_name: str, tmp_path: Path, cluster: Cluste
     assert wrapper.verified_get(digest)["value"]["Size"] == "2.62 KB"
     wrapper.notarize_file(file)
     assert wrapper.authenticate_file(file)["revision"] == 4
+    assert wrapper.verified_get(digest, 1) == wrapper.verified_get(digest, revision=-3) == written
+    assert wrapper.verified_get(digest, 5) == {"error": "it has no revision 5: the newest is 4"}
+    assert wrapper.notarize(digest, json.dumps(written["value"])) == wrapper.authenticate(digest.encode())
+    assert "app.rpm (file, 2.62 KB)" in cluster.run("inspect", str(file), *command).stdout
+    assert cluster.run("list", *command).stdout.count("app.rpm") == 5
 
 
 def test_the_key_of_a_commit(ledger_name: str, repository: Path, cluster: Cluster) -> None:
@@ -75,7 +83,7 @@ def test_the_key_of_a_commit(ledger_name: str, repository: Path, cluster: Cluste
         "Commit": commits[0],
         "Committer": person,
         "Message": "three\n\nand more\n",
-        "PGPSignature": None,
+        "PGPSignature": "",
         "Parents": commits[1:],
         "Tree": git(repository, "rev-parse", "HEAD^{tree}"),
     }
@@ -84,7 +92,7 @@ def test_the_key_of_a_commit(ledger_name: str, repository: Path, cluster: Cluste
     written = wrapper.notarize_git_repo(repository, {"job": 7})
     assert written["key"] == written["value"]["Hash"] == key
     assert written["value"]["Name"] == f"git@git.example.org:rpms/app.git@{commits[0][:7]}"
-    assert written["value"]["Metadata"] == {"git": described, "job": 7}
+    assert written["value"]["Metadata"] == {"git": described, "sbom_api_ver": "0.2", "job": 7}
     assert wrapper.authenticate_git_repo(repository) == written
 
     command = ("--ledger", ledger_name, "--quiet")
@@ -95,11 +103,18 @@ def test_the_key_of_a_commit(ledger_name: str, repository: Path, cluster: Cluste
     assert wrapper.authenticate_git_repo(repository) == {"error": "it was never notarized"}
 
 
-def test_a_clone_without_its_history_has_no_key(ledger_name: str, repository: Path, tmp_path: Path) -> None:
-    del ledger_name
+def test_a_shallow_clone_has_the_same_record(
+    ledger_name: str, repository: Path, tmp_path: Path, cluster: Cluster
+) -> None:
     git(tmp_path, "clone", "-q", "--depth=1", f"file://{repository}", "shallow")
-    with pytest.raises(ValueError, match="git fetch --unshallow"):
-        ImmudbWrapper().authenticate_git_repo(tmp_path / "shallow")
+    wrapper, shallow = ImmudbWrapper(), tmp_path / "shallow"
+    assert wrapper.authenticate_git_repo(shallow) == {"error": "it was never notarized"}
+    written = wrapper.notarize_git_repo(repository)
+    assert wrapper.authenticate_git_repo(shallow) == written
+
+    cluster.run("untrust", f"hash:{written['key']}", "--ledger", ledger_name)
+    assert wrapper.authenticate_git_repo(shallow) == {"error": "it is recorded as untrusted by nobody"}
+    assert cluster.run("authenticate", f"git://{shallow}", "--ledger", ledger_name, check=False).returncode == 4
 
 
 def test_an_outage_is_an_error_after_some_attempts(

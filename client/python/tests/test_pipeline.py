@@ -6,12 +6,14 @@ Meanwhile one node after the other is killed and started again.
 
 from __future__ import annotations
 
+import itertools
 import json
 import os
 import shutil
 import subprocess
 import sys
 import threading
+import uuid
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -75,13 +77,13 @@ class Killer(threading.Thread):
         self.killed = 0
 
     def run(self) -> None:
-        while not self._enough.is_set():
-            for number in self._cluster.nodes:
-                self._cluster.kill(number)
-                self.killed += 1
-                self._enough.wait(1)
-                self._cluster.start(number)
-                self._cluster.wait_ready()
+        for number in itertools.cycle(self._cluster.nodes):
+            self._cluster.kill(number)
+            self.killed += 1
+            if self._enough.wait(1):
+                return
+            self._cluster.start(number)
+            self._cluster.wait_ready()
 
     def stop(self) -> None:
         self._enough.set()
@@ -96,30 +98,41 @@ def test_only_what_is_notarized_is_built_and_installed(closed_cluster: Cluster, 
     (source / "DEBIAN/control").write_text(
         "Package: hello\nVersion: 1.0\nArchitecture: all\nMaintainer: Ada <ada@example.org>\nDescription: greets\n"
     )
-    (source / "hello").write_text("#!/bin/sh\necho hello\n")
     git(source, "init", "-q")
-    git(source, "add", ".")
-    git(source, "commit", "-q", "-m", "hello 1.0")
     killer = Killer(closed_cluster)
     killer.start()
     try:
-        commit = machines.run("git", "notarize-commit", source, key=key)
-        package = tmp_path / "hello_1.0_all.deb"
-        built = machines.run("builder", "build", source, package, key=key)
-        assert built["value"]["Metadata"] == {"build": {"commit": commit["key"]}}  # type: ignore[index]
-
-        # A reader has no key. It finds the record, and can write none.
-        assert machines.run("reader", "authenticate", package) == built
-        assert "not allowed" in str(machines.run("reader", "notarize", package)["error"])
-        with package.open("ab") as file:
-            file.write(b"\0")
-        assert machines.run("reader", "authenticate", package) == {"error": "it was never notarized"}
-
-        (source / "hello").write_text("#!/bin/sh\necho goodbye\n")
-        git(source, "commit", "-q", "-a", "-m", "hello 1.0")
-        refused = machines.run("builder", "build", source, tmp_path / "tampered.deb", key=key)
-        assert refused == {"error": "it was never notarized"}
-        assert not (tmp_path / "tampered.deb").exists()
+        # Until each node has died during the work, so the leader too.
+        while killer.killed <= len(closed_cluster.nodes):
+            assert killer.is_alive()
+            release(machines, key, source)
     finally:
         killer.stop()
-    assert killer.killed > 0
+
+
+def release(machines: Machines, key: str, source: Path) -> None:
+    """Take a new commit through the build system, and then a tampered one."""
+    script = f"#!/bin/sh\necho hello {uuid.uuid4()}\n"
+    (source / "hello").write_text(script)
+    git(source, "add", ".")
+    git(source, "commit", "-q", "-m", "hello 1.0")
+    commit = machines.run("git", "notarize-commit", source, key=key)
+    package = source.with_name("hello_1.0_all.deb")
+    built = machines.run("builder", "build", source, package, key=key)
+    assert built["value"]["Metadata"]["build"] == {"commit": commit["key"]}  # type: ignore[index]
+    assert commit["revision"] == built["revision"] == 1, "a write that was repeated is done once"
+    subprocess.run(["dpkg-deb", "--extract", package, source.with_name("installed")], check=True)
+    assert (source.with_name("installed") / "hello").read_text() == script
+
+    # A reader has no key. It finds the record, and can write none.
+    assert machines.run("reader", "authenticate", package) == built
+    assert "not allowed" in str(machines.run("reader", "notarize", package)["error"])
+    with package.open("ab") as file:
+        file.write(b"\0")
+    assert machines.run("reader", "authenticate", package) == {"error": "it was never notarized"}
+
+    (source / "hello").write_text("#!/bin/sh\necho goodbye\n")
+    git(source, "commit", "-q", "-a", "-m", "hello 1.0")
+    refused = machines.run("builder", "build", source, source.with_name("tampered.deb"), key=key)
+    assert refused == {"error": "it was never notarized"}
+    assert not source.with_name("tampered.deb").exists()

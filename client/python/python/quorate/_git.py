@@ -2,6 +2,9 @@
 
 A commit has two keys. `Commit.key` is that of ``immudb_wrapper``: the SHA-256 of a JSON text with all ancestors.
 `Commit.object_key` is that of ``quorate notarize git://``: the SHA-256 of the commit object.
+
+The text must be the same, byte for byte, as the one that ``immudb_wrapper`` makes with GitPython, or no commit is found
+that was notarized before. ``tests/test_git.py`` compares the two.
 """
 
 from __future__ import annotations
@@ -22,8 +25,6 @@ _OTHERS = ("GIT_DIR", "GIT_WORK_TREE", "GIT_COMMON_DIR", "GIT_INDEX_FILE")
 _AS_STORED = {
     "GIT_NO_REPLACE_OBJECTS": "1",
     "GIT_GRAFT_FILE": "/dev/null/none",
-    # An empty name: the history does not end where a shallow clone ends.
-    "GIT_SHALLOW_FILE": "",
     # Nothing is fetched.
     "GIT_ALLOW_PROTOCOL": "",
     "GIT_TERMINAL_PROMPT": "0",
@@ -78,26 +79,27 @@ def _describe(commit: str, content: bytes, ancestors: list[str]) -> dict[str, An
     lines = (line.partition(b" ") for line in re.split(rb"\n(?! )", head))
     fields = {name.decode(): value.replace(b"\n ", b"\n") for name, _, value in lines}
     encoding = fields.get("encoding", b"utf-8").decode()
-    signature = fields.get("gpgsig")
+    signature = fields.get("gpgsig", b"")
     return {
         "Author": _person(fields["author"].decode(encoding, "replace")),
         "Commit": commit,
         "Committer": _person(fields["committer"].decode(encoding, "replace")),
         "Message": message.decode(encoding, "replace"),
-        "PGPSignature": None if signature is None else signature.decode().rstrip("\n"),
+        "PGPSignature": signature.decode(encoding, "ignore").rstrip("\n"),
         "Parents": ancestors,
         "Tree": fields["tree"].decode(),
     }
 
 
 def _person(line: str) -> dict[str, str]:
-    name, _, rest = line.partition(" <")
-    email, _, when = rest.rpartition("> ")
-    seconds, _, offset = when.partition(" ")
-    minutes = int(offset[1:3]) * 60 + int(offset[3:5])
-    zone = timezone(timedelta(minutes=-minutes if offset.startswith("-") else minutes))
+    name, _, rest = line.partition("<")
+    email, _, when = rest.partition(">")
+    seconds, offset = when.split()[-2:]
+    shift = timedelta(hours=int(offset[1:-2]), minutes=int(offset[-2:]))
+    # Old tools have written zones that no clock has.
+    zone = timezone(-shift if offset.startswith("-") else shift) if shift.days == 0 else timezone.utc
     time = datetime.fromtimestamp(int(seconds), zone)
-    return {"Email": email, "Name": name, "When": time.strftime("%Y-%m-%dT%H:%M:%S%z")}
+    return {"Email": email, "Name": name.rstrip(), "When": time.strftime("%Y-%m-%dT%H:%M:%S%z")}
 
 
 def _place(folder: str | os.PathLike[str]) -> str:
@@ -108,7 +110,7 @@ def _place(folder: str | os.PathLike[str]) -> str:
         url = ""
     if "://" in url:
         parts = urlsplit(url)
-        host, path = parts.hostname, parts.path.lstrip("/")
+        host, path = parts.netloc.rpartition("@")[2], parts.path.lstrip("/")
     else:
         host, _, path = url.rpartition("@")[2].partition(":")
     return f"git@{host}:{path}" if host and path else f"git@localhost:{Path(folder).resolve().name}"
@@ -122,6 +124,4 @@ def _git(folder: str | os.PathLike[str], *arguments: str) -> bytes:
     if ran.returncode == 0:
         return ran.stdout
     said = ran.stderr.decode(errors="replace").strip()
-    if "Failed to traverse parents" in said:
-        said += "; the record of a commit names all ancestors, and this clone lacks some: git fetch --unshallow"
     raise ValueError(f"git in {os.fspath(folder)}: {said or 'no answer'}")

@@ -25,6 +25,7 @@ True
 
 from __future__ import annotations
 
+import contextlib
 import hashlib
 import json
 import logging
@@ -33,7 +34,7 @@ import time
 import uuid
 from importlib.metadata import version
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Callable, Union
+from typing import IO, TYPE_CHECKING, Any, Callable, Union
 
 from quorate import _git
 from quorate._client import Client
@@ -54,8 +55,12 @@ Answer = dict[str, Any]
 
 PathLike = Union[str, "os.PathLike[str]"]
 
-_PIECE = 1 << 20
+_PIECE = 1 << 16
 _JSON = "application/json"
+# AlmaLinux's SBOM tool chooses by this how to read the rest of the metadata.
+_METADATA = {"sbom_api_ver": "0.2"}
+# In the command line's record of a commit: the key of this module's record of it.
+_LINK = "git.record"
 
 
 class ImmudbWrapper:
@@ -131,25 +136,25 @@ class ImmudbWrapper:
         return _setting("DATABASE")
 
     @staticmethod
-    def get_size_format(size: float, factor: int = 1024, suffix: str = "B") -> str:
+    def get_size_format(value: float, factor: int = 1024, suffix: str = "B") -> str:
         """Write a number of bytes for people.
 
         >>> ImmudbWrapper.get_size_format(2683)
         '2.62 KB'
         """
         units = ["", "K", "M", "G", "T", "P", "E"]
-        while size >= factor and len(units) > 1:
-            size /= factor
+        while value >= factor and len(units) > 1:
+            value /= factor
             del units[0]
-        return f"{size:.2f} {units[0]}{suffix}"
+        return f"{value:.2f} {units[0]}{suffix}"
 
     def notarize_file(self, file: PathLike, user_metadata: dict[str, Any] | None = None) -> Answer:
         """Record a file as trusted, by its SHA-256."""
         digest, size = _hash_file(file)
         return self.notarize(digest, self._record(Path(file).name, "file", size, digest, user_metadata or {}))
 
-    def authenticate_file(self, file: PathLike) -> Answer:
-        """Return the record of a file, or an ``error`` if it is not trusted."""
+    def authenticate_file(self, file: PathLike | IO[bytes]) -> Answer:
+        """Return the record of a file, named or open, or an ``error`` if it is not trusted."""
         return self.authenticate(_hash_file(file)[0])
 
     def notarize_git_repo(self, repo_path: PathLike, user_metadata: dict[str, Any] | None = None) -> Answer:
@@ -159,14 +164,14 @@ class ImmudbWrapper:
         """
         commit = _git.head(repo_path)
         metadata = {"git": json.loads(commit.text), **(user_metadata or {})}
-        record = self._record(commit.name, "git", len(commit.text), commit.key, metadata)
+        record = self._record(commit.name, "git", _folder_size(repo_path), commit.key, metadata)
         second = {
             "Name": f"git:{commit.id}",
             "Kind": "git",
             "Size": len(commit.git_object),
             "Hash": commit.object_key,
             "Signer": self.username,
-            "Metadata": {"git.commit": commit.id, "git.subject": commit.subject},
+            "Metadata": {"git.commit": commit.id, "git.subject": commit.subject, _LINK: commit.key},
             "Status": "trusted",
         }
         return self._write({commit.key: record, commit.object_key: second})
@@ -174,23 +179,43 @@ class ImmudbWrapper:
     def authenticate_git_repo(self, repo_path: PathLike) -> Answer:
         """Return the record of the commit that is checked out, or an ``error`` if it is not trusted."""
         commit = _git.head(repo_path)
-        return self._read(_judge, commit.key, commit.object_key)
+
+        def read() -> Answer:
+            entries = self._ledger.get_many([commit.key, commit.object_key])
+            # A clone of another depth has other ancestors, and so another key, than the one that was notarized.
+            linked = _linked(entries[1])
+            if linked and linked != commit.key:
+                entries.insert(1, self._ledger.get(linked))
+            return self._first(_judge, entries)
+
+        return self._attempt(read)
 
     def notarize(self, key: str, value: Any) -> Answer:
         """Record something as trusted that has this SHA-256, in hex digits."""
         return self._write({key: value})
 
-    def authenticate(self, key: str) -> Answer:
+    def authenticate(self, key: Text) -> Answer:
         """Return the record under this hash, or an ``error`` if it is not trusted."""
-        return self._read(_judge, key)
+        return self._attempt(lambda: self._first(_judge, [self._ledger.get(key)]))
 
     def verified_set(self, key: Text, value: Any) -> Answer:
         """Write a value: a text, bytes, or what JSON can hold."""
         return self._write({key: value})
 
-    def verified_get(self, key: Text) -> Answer:
-        """Read a value, whatever it says."""
-        return self._read(_missing, key)
+    def verified_get(self, key: Text, revision: int | None = None) -> Answer:
+        """Read a value, whatever it says: the newest, that of a revision from 1 on, or with -1 the one before."""
+
+        def read() -> Answer:
+            entry = self._ledger.get(key)
+            if revision:
+                wanted = revision if revision > 0 else entry.revision + revision
+                index = next((write.index for write in self._ledger.history(key) if write.revision == wanted), None)
+                if index is None:
+                    return {"error": f"it has no revision {revision}: the newest is {entry.revision}"}
+                entry = self._ledger.get(key, at=index)
+            return self._first(_missing, [entry])
+
+        return self._attempt(read)
 
     def _record(self, name: str, kind: str, size: int, digest: str, metadata: dict[str, Any]) -> Answer:
         return {
@@ -199,7 +224,7 @@ class ImmudbWrapper:
             "Size": self.get_size_format(size),
             "Hash": digest,
             "Signer": self.username,
-            "Metadata": metadata,
+            "Metadata": _METADATA | metadata,
         }
 
     def _write(self, values: dict[Any, Any]) -> Answer:
@@ -213,25 +238,21 @@ class ImmudbWrapper:
         def write() -> Answer:
             done = self._ledger.commit(transaction, idempotency_key=name)
             key, value = next(iter(values.items()))
-            return _answer(to_bytes(key), value, done.index, done.revisions[0], done.time)
+            stored = to_bytes(value if isinstance(value, (str, bytes)) else json.dumps(value))
+            return _answer(to_bytes(key), _parse(stored), done.index, done.revisions[0], done.time)
 
         return self._attempt(write)
 
-    def _read(self, problem: Callable[[Entry], str | None], *keys: Text) -> Answer:
-        """Read the first of these keys that has a value, if there is no problem with any that has one."""
-
-        def read() -> Answer:
-            entries = self._ledger.get_many(keys)
-            entries = [entry for entry in entries if entry.value is not None] or entries[:1]
-            problems = [said for entry in entries if (said := problem(entry))]
-            if problems:
-                return {"error": problems[0]}
-            entry = entries[0]
-            assert entry.index is not None  # noqa: S101  # it has a value
-            written = self._ledger.transaction(entry.index).time
-            return _answer(entry.key, _parse(entry.value), entry.index, entry.revision, written)
-
-        return self._attempt(read)
+    def _first(self, problem: Callable[[Entry], str | None], entries: list[Entry]) -> Answer:
+        """Answer with the first entry that was ever written, if there is no problem with any that was."""
+        entries = [entry for entry in entries if entry.revision] or entries[:1]
+        problems = [said for entry in entries if (said := problem(entry))]
+        if problems:
+            return {"error": problems[0]}
+        entry = entries[0]
+        assert entry.index is not None  # noqa: S101  # it has a value
+        written = self._ledger.transaction(entry.index).time
+        return _answer(entry.key, _parse(entry.value), entry.index, entry.revision, written)
 
     def _attempt(self, call: Callable[[], Answer]) -> Answer:
         for attempt in range(self._max_retries + 1):
@@ -288,17 +309,40 @@ def _judge(entry: Entry) -> str | None:
     record = _parse(entry.value)
     if entry.value is None or not isinstance(record, dict):
         return _missing(entry)
-    if record.get("Hash", entry.key.decode()) != entry.key.decode():
+    key = entry.key.decode(errors="replace")
+    if record.get("Hash", key) != key:
         return "its record is about something else"
     status = record.get("Status", "trusted")
     return None if status == "trusted" else f"it is recorded as {status} by {record.get('Signer') or 'nobody'}"
 
 
-def _hash_file(path: PathLike) -> tuple[str, int]:
-    """Hash a file in pieces, while other threads run."""
-    digest, size, piece = hashlib.sha256(), 0, memoryview(bytearray(_PIECE))
-    with Path(path).open("rb", buffering=0) as file:
-        while read := file.readinto(piece):
-            digest.update(piece[:read])
-            size += read
+def _linked(entry: Entry) -> str | None:
+    try:
+        return str(_parse(entry.value)["Metadata"][_LINK])
+    except (KeyError, TypeError):
+        return None
+
+
+def _folder_size(folder: PathLike) -> int:
+    """Add up everything below a folder, ``.git`` and the folders themselves included."""
+    total = 0
+    for parent, folders, files in os.walk(folder):
+        for name in folders + files:
+            # A link that leads nowhere, or a file that git has just removed.
+            with contextlib.suppress(OSError):
+                total += Path(parent, name).stat().st_size
+    return total
+
+
+def _hash_file(file: PathLike | IO[bytes]) -> tuple[str, int]:
+    """Hash a file from its beginning, in pieces, while other threads run."""
+    if isinstance(file, (str, os.PathLike)):
+        with Path(file).open("rb", buffering=0) as opened:
+            return _hash_file(opened)
+    if file.seekable():
+        file.seek(0)
+    digest, size = hashlib.sha256(), 0
+    while piece := file.read(_PIECE):
+        digest.update(piece)
+        size += len(piece)
     return digest.hexdigest(), size
