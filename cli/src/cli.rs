@@ -8,8 +8,8 @@ use clap::{CommandFactory as _, Parser, Subcommand, ValueEnum as _};
 use crate::args::Global;
 use crate::commands::{
     access, audit, authenticate, backup, bench, certificates, checkpoint, completions, context, delete, dev,
-    doctor, erase, evidence, get, health, history, init, inspect, join, ledger, login, member, notarize,
-    plan, policy, put, recover, scan, server, status, tx, untrust, verify, watch,
+    doctor, erase, evidence, get, health, history, init, inspect, join, ledger, list, login, member,
+    notarize, plan, policy, put, recover, scan, server, status, tx, untrust, verify, watch,
 };
 use crate::error::{CliError, Exit};
 use crate::output::{Format, Output};
@@ -68,6 +68,7 @@ enum Command {
     #[command(about = "Record that artifacts are no longer maintained")]
     Unsupport(untrust::Args),
     Inspect(inspect::Args),
+    List(list::Args),
 
     Init(init::Args),
     Server(server::Args),
@@ -113,6 +114,7 @@ impl Cli {
             Command::Untrust(args) => untrust::run(global, args, untrust::UNTRUST),
             Command::Unsupport(args) => untrust::run(global, args, untrust::UNSUPPORT),
             Command::Inspect(args) => inspect::run(global, args),
+            Command::List(args) => list::run(global, args),
             Command::Init(args) => init::run(global, args),
             Command::Server(args) => server::run(global, args),
             Command::Health(args) => health::run(global, args),

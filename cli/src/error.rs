@@ -9,6 +9,7 @@
 //! | 4 | not found, or an artifact that is not trusted |
 //! | 5 | the ledger is frozen and accepts no writes |
 //! | 10 | verification failed: an answer, a receipt or a backup is not what it claims to be |
+//! | 20, 21, 22 | in the place of 4, with `authenticate --detailed-exit-codes`: untrusted, unknown, unsupported |
 //!
 //! In documents an error also has a `reason`, a word that stays ([`CliError::reason`]; `docs/programs.md` lists them).
 
@@ -36,6 +37,9 @@ pub(crate) enum Exit {
     NotFound,
     Frozen,
     Unverified,
+    Untrusted,
+    Unknown,
+    Unsupported,
 }
 
 impl Exit {
@@ -49,6 +53,9 @@ impl Exit {
             Self::NotFound => 4,
             Self::Frozen => 5,
             Self::Unverified => 10,
+            Self::Untrusted => 20,
+            Self::Unknown => 21,
+            Self::Unsupported => 22,
         }
     }
 
@@ -58,7 +65,7 @@ impl Exit {
             Self::Done | Self::Error => "failed",
             Self::Usage => "usage",
             Self::Unavailable => "unavailable",
-            Self::NotFound => "not_found",
+            Self::NotFound | Self::Untrusted | Self::Unknown | Self::Unsupported => "not_found",
             Self::Frozen => "ledger_frozen",
             Self::Unverified => "unverified",
         }

@@ -12,7 +12,7 @@
 //! session       a connected client, set up from all these
 //! identity      who the client says it is: API keys and certificates
 //! evidence      signed contradictions, kept in files
-//! artifact      files and commits to be hashed, and the records about them
+//! artifact      files, commits, images and SBOMs to be hashed, and the records about them
 //! policy_files  trust policies of several ledgers as one
 //! files         reading and writing files
 //! output        the two streams, tables, documents for programs

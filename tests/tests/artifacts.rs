@@ -8,7 +8,7 @@ use quorate_tests::{
 
 /// Runs a script that must end with this code.
 #[track_caller]
-fn run(shell: &Shell, code: i32, script: &str) -> Ran {
+pub(crate) fn run(shell: &Shell, code: i32, script: &str) -> Ran {
     let ran = shell.script(script);
     assert_eq!(ran.code, code, "{script}: {}{}", ran.stdout, ran.stderr);
     ran

@@ -118,7 +118,8 @@ impl Drop for Machine {
 }
 
 /// Pages whose blocks other tests run, and those tests.
-const RUN_ELSEWHERE: [(&str, &str); 3] = [
+const RUN_ELSEWHERE: [(&str, &str); 4] = [
+    ("docs/notarizing.md", "tests/tests/notarizing.rs"),
     ("docs/operations/runbook/", "tests/tests/runbook.rs"),
     ("docs/performance.md", "tests/tests/bench.rs"),
     ("docs/reliability.md", "jepsen/tests/short.rs"),

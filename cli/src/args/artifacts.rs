@@ -1,17 +1,26 @@
 //! Which artifacts a command is about, and what is said about them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use crate::artifact::{Artifact, Source, collect, digest_all, parse_attribute};
+use quorate_client::Hash;
+
+use crate::artifact::{Artifact, Kind, Source, collect, digest_all, parse_attribute};
 use crate::error::CliError;
 use crate::output::Output;
 
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct ArtifactArgs {
-    /// Files, directories with everything below them, git://PATH@REV for a commit, hash:HEX for a SHA-256 alone
-    #[arg(value_name = "ARTIFACT", required_unless_present_any = ["git", "hashes"])]
+    /// PATH              a file, or each file below a directory
+    /// dir://PATH        a directory as one artifact
+    /// git://PATH@REV    a commit
+    /// docker://IMAGE    an image that Docker has; also podman://IMAGE
+    /// oci://PATH        the images in an OCI layout or a saved archive; :TAG takes one
+    /// sbom://FILE       each component of an SBOM
+    /// pkg:TYPE/NAME@V   a package, by its package URL
+    /// hash:HEX          a SHA-256 alone
+    #[arg(value_name = "ARTIFACT", verbatim_doc_comment, required_unless_present_any = ["git", "hashes"])]
     artifacts: Vec<OsString>,
 
     /// All commits of a range, as `git rev-list` takes it: HEAD, v1.0..v1.1
@@ -37,8 +46,17 @@ pub(crate) struct Hashed {
     pub(crate) all: Vec<Artifact>,
     /// The first of each with the same bytes: they have one key.
     pub(crate) distinct: Vec<Artifact>,
+    /// Where the commits are that were named one by one.
+    pub(crate) repositories: BTreeMap<Hash, PathBuf>,
     /// What may not be as it was meant; shown already, and part of the documents.
     pub(crate) warnings: Vec<String>,
+}
+
+impl Hashed {
+    pub(crate) fn warn(&mut self, output: Output, warning: String) {
+        output.warn(&warning);
+        self.warnings.push(warning);
+    }
 }
 
 impl ArtifactArgs {
@@ -64,8 +82,16 @@ impl ArtifactArgs {
         bar.finish_and_clear();
         let all = hashed?;
         let mut seen = BTreeSet::new();
-        let distinct = all.iter().filter(|artifact| seen.insert(artifact.sha256)).cloned().collect();
-        Ok(Hashed { all, distinct, warnings: collected.warnings })
+        // What an SBOM says of an artifact does not replace the artifact itself.
+        let (listed, named): (Vec<_>, Vec<_>) =
+            all.iter().partition(|artifact| artifact.kind == Kind::Component);
+        let distinct = named
+            .into_iter()
+            .chain(listed)
+            .filter(|artifact| seen.insert(artifact.sha256))
+            .cloned()
+            .collect();
+        Ok(Hashed { all, distinct, repositories: collected.repositories, warnings: collected.warnings })
     }
 }
 

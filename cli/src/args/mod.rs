@@ -5,6 +5,7 @@ mod duration;
 mod global;
 mod key;
 mod nodes;
+mod time_range;
 mod write;
 
 pub(crate) use artifacts::{ArtifactArgs, Hashed, RecordArgs};
@@ -12,4 +13,5 @@ pub(crate) use duration::{parse_duration, parse_nonzero_duration};
 pub(crate) use global::Global;
 pub(crate) use key::{KeyArgs, KeyAs};
 pub(crate) use nodes::{NodeSpec, NodesArgs};
+pub(crate) use time_range::TimeRangeArgs;
 pub(crate) use write::{WaitFor, WriteArgs};

@@ -1,12 +1,16 @@
 //! Finds the artifacts that were named: walks directories, lists commits.
 
+use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use quorate_core::hash::Hash;
+
 use super::exclude::Excludes;
-use super::{Artifact, Found, Kind, Source, git, hash_list};
+use super::{Artifact, Found, Kind, Sbom, Source, folder, git, hash_list};
 use crate::error::CliError;
+use crate::files::read_list;
 
 /// What was found, in the order of the arguments; within a directory, in the order of the names' bytes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -17,6 +21,8 @@ pub(crate) struct Collected {
     pub(crate) links: usize,
     /// Sockets, pipes and devices: not read.
     pub(crate) special: usize,
+    /// Where the commits are that were named one by one.
+    pub(crate) repositories: BTreeMap<Hash, PathBuf>,
     /// What may not be as it was meant.
     pub(crate) warnings: Vec<String>,
 }
@@ -30,6 +36,11 @@ pub(crate) fn collect(sources: &[Source], excluded: &[String]) -> Result<Collect
             Source::Path(path) => collected.path(path, &mut excludes)?,
             Source::Commits { repository, revision, all } => {
                 let commits = git::commits(repository, revision, *all, &mut collected.warnings)?;
+                if !all {
+                    collected
+                        .repositories
+                        .extend(commits.iter().map(|commit| (commit.sha256, repository.clone())));
+                }
                 collected.found.extend(commits.into_iter().map(Found::Ready));
             }
             Source::Hash(hash) => collected.found.push(Found::Ready(Artifact {
@@ -39,6 +50,21 @@ pub(crate) fn collect(sources: &[Source], excluded: &[String]) -> Result<Collect
                 sha256: *hash,
                 metadata: [].into(),
             })),
+            Source::Folder(root) => {
+                let paths = below(root, &mut excludes)?.into_iter().map(|(path, _)| path).collect();
+                collected.found.push(Found::Ready(folder::artifact(root, paths)?));
+            }
+            Source::Image(place) => collected.found.extend(place.read()?.into_iter().map(Found::Ready)),
+            Source::Package(package) => {
+                let artifact = package.artifact(Kind::Package);
+                if package.version.is_empty() {
+                    collected
+                        .warnings
+                        .push(format!("{} does not stand for all versions: add @VERSION", artifact.name));
+                }
+                collected.found.push(Found::Ready(artifact));
+            }
+            Source::Components(path) => collected.components(path)?,
             Source::HashList(path) => {
                 collected.found.extend(hash_list::read(path)?.into_iter().map(Found::Ready));
             }
@@ -62,13 +88,13 @@ pub(crate) fn collect(sources: &[Source], excluded: &[String]) -> Result<Collect
     Ok(collected)
 }
 
-/// The single artifact that a commit or a hash names.
+/// The single artifact that an argument names that is no path.
 pub(crate) fn collect_one(source: Source, argument: &OsStr) -> Result<Artifact, CliError> {
     match <[Found; 1]>::try_from(collect(&[source], &[])?.found) {
         Ok([Found::Ready(artifact)]) => Ok(artifact),
         _ => Err(CliError::usage(
             format!("{} names more than one artifact", argument.to_string_lossy()),
-            "name a single one: a file, git://PATH@REV, or hash:HEX",
+            "name a single one: a file, git://PATH@REV, oci://PATH@sha256:HEX, or hash:HEX",
         )),
     }
 }
@@ -110,19 +136,9 @@ impl Collected {
         Ok(())
     }
 
-    /// Everything below a directory. A list instead of recursion: whoever made the directory chose its depth.
     fn directory(&mut self, directory: &Path, excludes: &mut Excludes) -> Result<(), CliError> {
-        let mut pending = entries(directory)?;
-        while let Some(path) = pending.pop() {
-            let kind = fs::symlink_metadata(&path).map(|metadata| metadata.file_type());
-            // What is left out may vanish meanwhile, as temporary files do.
-            if excludes.leave_out(&path, directory, kind.as_ref().is_ok_and(|kind| kind.is_dir())) {
-                continue;
-            }
-            let kind = kind.map_err(CliError::io("read", &path))?;
-            if kind.is_dir() {
-                pending.append(&mut entries(&path)?);
-            } else if kind.is_file() {
+        for (path, kind) in below(directory, excludes)? {
+            if kind.is_file() {
                 self.found.push(Found::File(path));
             } else if kind.is_symlink() {
                 self.links += 1;
@@ -132,6 +148,35 @@ impl Collected {
         }
         Ok(())
     }
+
+    fn components(&mut self, path: &Path) -> Result<(), CliError> {
+        let components = Sbom::parse(path.display(), &read_list(path)?)?.components;
+        if components.is_empty() {
+            let message = format!("the SBOM {} lists no component", path.display());
+            return Err(CliError::usage(message, "check what the tool that wrote it has looked at"));
+        }
+        self.found.extend(components.into_iter().map(Found::Ready));
+        Ok(())
+    }
+}
+
+/// Everything below a directory but directories. A list instead of recursion: whoever made it chose its depth.
+fn below(directory: &Path, excludes: &mut Excludes) -> Result<Vec<(PathBuf, fs::FileType)>, CliError> {
+    let (mut pending, mut found) = (entries(directory)?, Vec::new());
+    while let Some(path) = pending.pop() {
+        let kind = fs::symlink_metadata(&path).map(|metadata| metadata.file_type());
+        // What is left out may vanish meanwhile, as temporary files do.
+        if excludes.leave_out(&path, directory, kind.as_ref().is_ok_and(|kind| kind.is_dir())) {
+            continue;
+        }
+        let kind = kind.map_err(CliError::io("read", &path))?;
+        if kind.is_dir() {
+            pending.append(&mut entries(&path)?);
+        } else {
+            found.push((path, kind));
+        }
+    }
+    Ok(found)
 }
 
 /// The paths in a directory, by name, the last one first.

@@ -21,15 +21,30 @@ pub(crate) enum Kind {
     Git,
     /// Only the hash is known.
     Hash,
+    /// A folder as a whole.
+    Folder,
+    /// A container image for one platform.
+    Image,
+    /// A package that was named by its URL.
+    Package,
+    /// A package or a file that an SBOM lists.
+    Component,
 }
 
 impl Kind {
+    pub(super) const ALL: [Self; 7] =
+        [Self::File, Self::Git, Self::Hash, Self::Folder, Self::Image, Self::Package, Self::Component];
+
     /// The word in records and documents.
     pub(crate) const fn word(self) -> &'static str {
         match self {
             Self::File => "file",
             Self::Git => "git",
             Self::Hash => "hash",
+            Self::Folder => "folder",
+            Self::Image => "image",
+            Self::Package => "package",
+            Self::Component => "component",
         }
     }
 }

@@ -14,10 +14,10 @@ use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Stdio};
 
-use quorate_core::hash::sha256;
+use quorate_core::hash::{Hash, sha256};
 use sha1::{Digest as _, Sha1};
 
-use super::{Artifact, Kind};
+use super::{Artifact, Kind, wrapper_key};
 use crate::error::{CliError, Exit};
 
 /// Longest commit object that is read, bytes.
@@ -70,6 +70,14 @@ pub(crate) fn commits(
         return Err(CliError::git(repository, &format!("{revision} names no commit")));
     }
     read_objects(repository, &ids)
+}
+
+/// The key that `immudb_wrapper` gives a commit; `None` if this clone lacks some of its ancestors.
+pub(super) fn key_of_wrapper(repository: &Path, commit: &Artifact) -> Option<Hash> {
+    let id = commit.metadata.get("git.commit")?;
+    let (ancestors, _) = run(repository, &["rev-list", "--skip=1", id, "--"]).ok()?;
+    let object = git(repository).args(["cat-file", "commit", id]).stdin(Stdio::null()).output().ok()?.stdout;
+    wrapper_key::of_commit(id, &object, &ancestors).filter(|_| sha256(&[&object]) == commit.sha256)
 }
 
 /// Whether a revision or a range names something in the repository of this folder.

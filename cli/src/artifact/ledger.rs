@@ -10,7 +10,7 @@ use quorate_client::{
     TreeSize, Value,
 };
 
-use super::{Artifact, Record, Status, receipt_file, save_receipts};
+use super::{Artifact, Kind, Record, Status, git, receipt_file, save_receipts};
 use crate::error::CliError;
 use crate::files::create_directory;
 use crate::output::{json, text};
@@ -43,6 +43,32 @@ pub(crate) async fn read_records(
     let reads = futures::stream::iter(batches).map(read).buffered(IN_FLIGHT).try_collect::<Vec<_>>().await;
     bar.finish_and_clear();
     Ok(reads?.concat())
+}
+
+/// The key and the record of `immudb_wrapper` about a commit, if that counts in the place of the commit's `own`: there is no
+/// other, or the Python package wrote both and this one is no longer trusted. Only with a `repository` is the history walked.
+pub(crate) async fn wrapper_record(
+    session: &Session,
+    commit: &Artifact,
+    own: &Read<Option<Value>>,
+    repository: Option<&Path>,
+) -> Result<Option<(Hash, Read<Option<Value>>)>, CliError> {
+    if commit.kind != Kind::Git {
+        return Ok(None);
+    }
+    let trusted =
+        |key: Hash, read| Record::of_read(key, read).filter(|record| record.status == Status::Trusted);
+    let key = match own.written {
+        None => repository.and_then(|repository| git::key_of_wrapper(repository, commit)),
+        Some(_) => trusted(commit.sha256, own)
+            .and_then(|own| Hash::from_hex(own.metadata.get("git.record")?.as_str()?).ok()),
+    };
+    let Some(key) = key else {
+        return Ok(None);
+    };
+    let read = session.ledger.get(key.to_string(), session.read_options(None)).await?;
+    let counts = read.written.is_some() && (own.written.is_none() || trusted(key, &read).is_none());
+    Ok(counts.then_some((key, read)))
 }
 
 /// A record to be written.
@@ -216,8 +242,6 @@ fn partly(error: CliError, done: usize, all: usize) -> CliError {
 
 #[cfg(test)]
 mod tests {
-    use crate::artifact::Kind;
-
     use super::*;
 
     fn record(bytes: usize) -> NewRecord {

@@ -15,11 +15,13 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use quorate_client::{Hash, LogIndex, Read, Revision, Value};
 use serde::{Deserialize, Serialize};
 
 use super::{Artifact, Kind};
+use crate::output::json;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Status {
     #[default]
@@ -133,6 +135,29 @@ impl Record {
         serde_json::to_vec(self)
     }
 
+    /// How documents show it, with the place where it was written.
+    pub(crate) fn document(&self, index: LogIndex, revision: Revision) -> json::Artifact {
+        json::Artifact {
+            name: self.name.clone(),
+            artifact: Kind::ALL
+                .map(Kind::word)
+                .into_iter()
+                .find(|kind| *kind == self.kind)
+                .unwrap_or("other"),
+            sha256: self.hash.clone(),
+            status: self.status.word(),
+            claimed_signer: Some(self.signer.clone()).filter(|signer| !signer.is_empty()),
+            index: Some(index.to_string()),
+            revision: Some(revision.to_string()),
+            receipt: None,
+        }
+    }
+
+    /// The record that was read under an artifact's digest, if it is one.
+    pub(crate) fn of_read(sha256: Hash, read: &Read<Option<Value>>) -> Option<Self> {
+        Self::read(sha256.to_string().as_bytes(), &read.value.as_ref()?.value)
+    }
+
     /// Reads a value; `None` if it is not a record about the artifact with this key.
     pub(crate) fn read(key: &[u8], value: &[u8]) -> Option<Self> {
         let record: Self = serde_json::from_slice(value).ok()?;
@@ -142,8 +167,6 @@ impl Record {
 
 #[cfg(test)]
 mod tests {
-    use quorate_core::hash::Hash;
-
     use super::*;
 
     fn artifact() -> Artifact {

@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 use quorate_core::hash::Hash;
 
 use super::git;
+use super::image::ImagePlace;
+use super::package::Package;
 use crate::error::CliError;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,13 +27,19 @@ pub(crate) enum Source {
     Hash(Hash),
     /// The hashes in a list that `sha256sum` wrote.
     HashList(PathBuf),
+    /// A folder as one artifact.
+    Folder(PathBuf),
+    Image(ImagePlace),
+    Package(Package),
+    /// The components of an SBOM.
+    Components(PathBuf),
 }
 
 const GIT: &str = "git://";
 const HASH: &str = "hash:";
 
 impl Source {
-    /// Reads an argument: `hash:HEX`, `git://PATH@REV`, or a path. A path that begins like one of the others is
+    /// Reads an argument: `hash:HEX`, `SCHEME://…`, `pkg:…`, or a path. A path that begins like one of the others is
     /// written with `./` before it.
     pub(crate) fn parse(argument: &OsString) -> Result<Self, CliError> {
         let Some(text) = argument.to_str() else {
@@ -47,7 +55,7 @@ impl Source {
             });
         }
         let Some(rest) = text.strip_prefix(GIT) else {
-            return Ok(Self::Path(text.into()));
+            return Self::parse_other(text);
         };
         let (path, revision) = split_revision(rest);
         if path.is_empty() || revision.is_empty() {
@@ -57,6 +65,25 @@ impl Source {
             ));
         }
         Self::commits(path.into(), revision, is_range(revision))
+    }
+
+    fn parse_other(text: &str) -> Result<Self, CliError> {
+        if text.starts_with("pkg:") && !Path::new(text).exists() {
+            return Package::parse(text).map(Self::Package).ok_or_else(|| {
+                CliError::usage(
+                    format!("{text} is no package URL"),
+                    "write pkg:TYPE/NAME@VERSION, such as pkg:pypi/six@1.16.0",
+                )
+            });
+        }
+        match text.split_once("://") {
+            Some((scheme @ ("dir" | "sbom" | "oci"), "")) => {
+                Err(CliError::usage(format!("{text}: a path is expected"), format!("write {scheme}://PATH")))
+            }
+            Some(("dir", path)) => Ok(Self::Folder(path.into())),
+            Some(("sbom", path)) => Ok(Self::Components(path.into())),
+            _ => Ok(ImagePlace::parse(text).map_or_else(|| Self::Path(text.into()), Self::Image)),
+        }
     }
 
     /// All commits of a range (`--git RANGE`).

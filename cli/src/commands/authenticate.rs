@@ -1,16 +1,23 @@
 //! `quorate authenticate`: whether artifacts are recorded as trusted.
 
-use std::collections::BTreeMap;
+mod outcome;
+
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_client::{CertifiedCheckpoint, Hash, KeyState, LogIndex, Read, Revision, Value};
 use serde::Serialize;
 
+use self::outcome::Outcome;
 use super::notarize::LISTED;
 use crate::args::{ArtifactArgs, Global, Hashed};
-use crate::artifact::{Artifact, Record, Status, read_records, receipt_file, save_receipts};
+use crate::artifact::{
+    Artifact, Attachment, Kind, Record, Sbom, Status, package_of, read_records, receipt_file, save_receipts,
+    wrapper_record,
+};
 use crate::clock::Stopwatch;
 use crate::error::{CliError, Exit};
 use crate::files::create_directory;
@@ -27,6 +34,8 @@ record; the answer names the file that it was made for.
 
   quorate authenticate release.tar.gz --author ci
   quorate authenticate dist/ --receipt-dir receipts/
+  quorate authenticate docker://app:1.0 --components
+  quorate authenticate sbom://app.cdx.json --allow unknown
   quorate authenticate git://.@HEAD && make")]
 pub(crate) struct Args {
     #[command(flatten)]
@@ -40,6 +49,18 @@ pub(crate) struct Args {
     #[arg(long, value_name = "NAME", conflicts_with = "no_verify")]
     author: Option<String>,
 
+    /// Also check each component of the SBOM that is attached to each artifact; one without an SBOM fails
+    #[arg(long)]
+    components: bool,
+
+    /// Let components of SBOMs pass that have this status; may be repeated
+    #[arg(long, value_name = "STATUS", value_delimiter = ',')]
+    allow: Vec<Outcome>,
+
+    /// In the place of exit code 4: 20 if one is untrusted, else 21 if one is unknown, else 22 for unsupported
+    #[arg(long)]
+    detailed_exit_codes: bool,
+
     /// Save a receipt for each recorded artifact here, as SHA256.tlog-proof
     #[arg(long, value_name = "DIR", conflicts_with = "no_verify")]
     receipt_dir: Option<PathBuf>,
@@ -50,6 +71,7 @@ pub(crate) struct Args {
 struct Document {
     ledger: String,
     trusted: bool,
+    verdict: Outcome,
     demanded_signer: Option<String>,
     demanded_author: Option<String>,
     artifacts: Vec<Answer>,
@@ -68,6 +90,9 @@ struct Answer {
     /// The name in the record that the answer rests on: maybe that of another file with the same bytes.
     #[serde(skip_serializing_if = "Option::is_none")]
     recorded_as: Option<String>,
+    /// The artifact whose attached SBOM lists it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    component_of: Option<String>,
 }
 
 /// What the ledger says about an artifact.
@@ -78,6 +103,17 @@ struct Verdict {
     signer: Option<String>,
     recorded_as: Option<String>,
     written: Option<(LogIndex, Revision)>,
+    sbom: Option<Attachment>,
+}
+
+/// All that is judged: the artifacts that were named, then the components of their SBOMs.
+#[derive(Default)]
+struct Findings {
+    /// Each with the name of the artifact that it is a component of.
+    artifacts: Vec<(Artifact, Option<String>)>,
+    verdicts: BTreeMap<Hash, Verdict>,
+    /// The newest that an answer rests on.
+    checkpoint: Option<Arc<CertifiedCheckpoint>>,
 }
 
 const TRUSTED: &str = Status::Trusted.word();
@@ -86,26 +122,114 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     online(global, async |session| {
         let watch = Stopwatch::start();
         let hashed = args.artifacts.hash(session.output).await?;
-        let reads = read_records(session, &hashed.distinct).await?;
-        let checkpoints = reads.iter().filter_map(|read| read.checkpoint.as_deref());
-        let latest = checkpoints.max_by_key(|checkpoint| checkpoint.checkpoint().size);
-        let judged = hashed.distinct.iter().zip(&reads);
-        let mut verdicts: BTreeMap<Hash, Verdict> = judged
-            .map(|(artifact, read)| (artifact.sha256, judge(artifact, read, args.signer.as_deref())))
-            .collect();
+        let signer = args.signer.as_deref();
+        let mut findings = Findings::of_named(session, &hashed, signer).await?;
+        if args.components {
+            findings.add_components(session, signer).await?;
+        }
+        findings.add_withdrawn_packages(session, signer).await?;
         if let Some(author) = &args.author {
-            require_author(session, &mut verdicts, author).await?;
+            require_author(session, &mut findings.verdicts, author).await?;
         }
         if let Some(directory) = &args.receipt_dir {
-            fetch_receipts(session, directory, &verdicts).await?;
+            fetch_receipts(session, directory, &findings.verdicts).await?;
         }
-        report(session, args, &hashed, &verdicts, latest, watch.elapsed())
+        report(session, args, &findings, hashed.warnings, watch.elapsed())
     })
+}
+
+impl Findings {
+    async fn of_named(session: &Session, hashed: &Hashed, signer: Option<&str>) -> Result<Self, CliError> {
+        let (mut findings, mut keys) = (Self::default(), BTreeMap::new());
+        for (artifact, own) in hashed.distinct.iter().zip(read_records(session, &hashed.distinct).await?) {
+            let repository = hashed.repositories.get(&artifact.sha256).map(PathBuf::as_path);
+            let (sha256, read) =
+                wrapper_record(session, artifact, &own, repository).await?.unwrap_or((artifact.sha256, own));
+            keys.insert(artifact.sha256, sha256);
+            findings.note(&Artifact { sha256, ..artifact.clone() }, &read, signer);
+        }
+        let keyed =
+            |artifact: &Artifact| (Artifact { sha256: keys[&artifact.sha256], ..artifact.clone() }, None);
+        findings.artifacts = hashed.all.iter().map(keyed).collect();
+        Ok(findings)
+    }
+
+    /// An SBOM that several artifacts share is listed once, under the first.
+    async fn add_components(&mut self, session: &Session, signer: Option<&str>) -> Result<(), CliError> {
+        let (mut components, mut seen) = (Vec::new(), BTreeSet::new());
+        for (artifact, _) in self.artifacts.iter().filter(|(artifact, _)| artifact.kind != Kind::Component) {
+            match self.verdicts.get_mut(&artifact.sha256) {
+                Some(Verdict { sbom: Some(sbom), .. }) if seen.insert(sbom.clone()) => {
+                    let sbom = Sbom::parse(
+                        format!("what is attached to {}", artifact.name),
+                        &sbom.fetch(session).await?,
+                    )?;
+                    components
+                        .extend(sbom.components.into_iter().map(|one| (one, Some(artifact.name.clone()))));
+                }
+                Some(verdict @ Verdict { sbom: None, status: TRUSTED, .. }) => {
+                    (verdict.status, verdict.why) =
+                        ("no_sbom", "no SBOM is attached to its latest record".to_owned());
+                }
+                _ => {}
+            }
+        }
+        for (component, read) in self.read_new(session, &components).await? {
+            self.note(&component, &read, signer);
+        }
+        self.artifacts.append(&mut components);
+        Ok(())
+    }
+
+    /// The name of a package cannot make bytes trusted, but what is recorded against the name counts for them.
+    async fn add_withdrawn_packages(
+        &mut self,
+        session: &Session,
+        signer: Option<&str>,
+    ) -> Result<(), CliError> {
+        let packages =
+            self.artifacts.iter().filter_map(|(artifact, of)| Some((package_of(artifact)?, of.clone())));
+        let (mut packages, mut withdrawn) = (packages.collect::<Vec<_>>(), BTreeSet::new());
+        for (package, read) in self.read_new(session, &packages).await? {
+            if matches!(
+                Outcome::of(judge(&package, &read, None).status),
+                Outcome::Untrusted | Outcome::Unsupported
+            ) {
+                withdrawn.insert(package.sha256);
+                self.note(&package, &read, signer);
+            }
+        }
+        packages.retain(|(package, _)| withdrawn.contains(&package.sha256));
+        self.artifacts.append(&mut packages);
+        Ok(())
+    }
+
+    /// Reads the records of those that have no verdict yet, each once.
+    async fn read_new(
+        &self,
+        session: &Session,
+        artifacts: &[(Artifact, Option<String>)],
+    ) -> Result<Vec<(Artifact, Read<Option<Value>>)>, CliError> {
+        let mut seen = BTreeSet::new();
+        let new = artifacts
+            .iter()
+            .filter(|(it, _)| !self.verdicts.contains_key(&it.sha256) && seen.insert(it.sha256));
+        let new: Vec<Artifact> = new.map(|(artifact, _)| artifact.clone()).collect();
+        let reads = read_records(session, &new).await?;
+        Ok(new.into_iter().zip(reads).collect())
+    }
+
+    fn note(&mut self, artifact: &Artifact, read: &Read<Option<Value>>, signer: Option<&str>) {
+        self.verdicts.insert(artifact.sha256, judge(artifact, read, signer));
+        let both = self.checkpoint.take().into_iter().chain(read.checkpoint.clone());
+        self.checkpoint = both.max_by_key(|checkpoint| checkpoint.checkpoint().size);
+    }
 }
 
 fn judge(artifact: &Artifact, read: &Read<Option<Value>>, demanded: Option<&str>) -> Verdict {
     let written = read.written.as_ref().map(|written| (written.index, written.revision));
-    let verdict = |status, why: String, signer| Verdict { status, why, signer, recorded_as: None, written };
+    let verdict =
+        |status, why: String, signer| Verdict { status, why, signer, recorded_as: None, written, sbom: None };
     let Some(value) = &read.value else {
         let why = match read.state {
             KeyState::NeverWritten => "no record of it".to_owned(),
@@ -116,6 +240,7 @@ fn judge(artifact: &Artifact, read: &Read<Option<Value>>, demanded: Option<&str>
     let Some(record) = Record::read(artifact.key().as_bytes(), &value.value) else {
         return verdict("invalid", format!("the value at index {} is not a record of it", value.index), None);
     };
+    let sbom = Attachment::of(&record);
     let recorded_as = record.status_name().to_owned();
     let signer = Some(record.signer).filter(|signer| !signer.is_empty());
     let claimed = signer.clone().unwrap_or_else(|| "nobody".to_owned());
@@ -133,6 +258,7 @@ fn judge(artifact: &Artifact, read: &Read<Option<Value>>, demanded: Option<&str>
         let before = if verdict.why.is_empty() { "recorded" } else { "," };
         verdict.why.push_str(&format!("{before} as {recorded_as}"));
     }
+    verdict.sbom = sbom;
     verdict.recorded_as = Some(recorded_as);
     verdict
 }
@@ -187,44 +313,68 @@ async fn fetch_receipts(
     Ok(())
 }
 
+/// A line of the report.
+struct Row<'a> {
+    artifact: &'a Artifact,
+    component_of: Option<&'a str>,
+    verdict: &'a Verdict,
+    /// After `--allow`.
+    outcome: Outcome,
+}
+
 fn report(
     session: &Session,
     args: &Args,
-    hashed: &Hashed,
-    verdicts: &BTreeMap<Hash, Verdict>,
-    checkpoint: Option<&CertifiedCheckpoint>,
+    findings: &Findings,
+    warnings: Vec<String>,
     elapsed: Duration,
 ) -> Result<Exit, CliError> {
-    let all = &hashed.all;
-    let judged: Vec<(&Artifact, &Verdict)> =
-        all.iter().filter_map(|artifact| Some((artifact, verdicts.get(&artifact.sha256)?))).collect();
-    let refused =
-        judged.iter().filter(|(_, verdict)| verdict.status != TRUSTED).count() + (all.len() - judged.len());
+    let checkpoint = findings.checkpoint.as_deref();
+    let rows = findings.artifacts.iter().map(|(artifact, of)| {
+        let verdict = &findings.verdicts[&artifact.sha256];
+        let outcome = Outcome::of(verdict.status);
+        let is_allowed = artifact.kind == Kind::Component && args.allow.contains(&outcome);
+        Row {
+            artifact,
+            component_of: of.as_deref(),
+            verdict,
+            outcome: if is_allowed { Outcome::Passed } else { outcome },
+        }
+    });
+    let rows: Vec<Row<'_>> = rows.collect();
+    let not_trusted = rows.iter().filter(|row| row.verdict.status != TRUSTED).count();
+    let refused = rows.iter().filter(|row| row.outcome != Outcome::Passed).count();
+    let verdict = rows.iter().map(|row| row.outcome).max().unwrap_or(Outcome::Unknown);
     let document = Document {
         ledger: session.ledger_name.clone(),
-        trusted: refused == 0,
+        trusted: not_trusted == 0,
+        verdict,
         demanded_signer: args.signer.clone(),
         demanded_author: args.author.clone(),
-        artifacts: judged.iter().map(|(artifact, verdict)| entry(artifact, verdict, args)).collect(),
-        not_trusted: refused.to_string(),
+        artifacts: rows.iter().map(|row| entry(row, args)).collect(),
+        not_trusted: not_trusted.to_string(),
         seconds: time::seconds_exact(elapsed),
         verified: checkpoint.is_some(),
         checkpoint: checkpoint.map(Checkpoint::of),
-        warnings: hashed.warnings.clone(),
+        warnings,
     };
     session.output.result("authentication", &document, |_| {
         let proof = text::proof(checkpoint);
-        let count = text::count(all.len(), "artifact");
-        let summary = match refused {
-            0 => format!("authenticated {count}: all trusted"),
-            refused => format!("{} of {count} NOT trusted", text::thousands(refused)),
+        let count = text::count(rows.len(), "artifact");
+        let allowed = text::thousands(not_trusted - refused);
+        let summary = match (refused, not_trusted - refused) {
+            (0, 0) => format!("authenticated {count}: all trusted"),
+            (0, _) => format!("authenticated {count}: {allowed} not trusted but allowed"),
+            (_, 0) => format!("{} of {count} NOT trusted", text::thousands(refused)),
+            _ => format!("{} of {count} NOT trusted, besides {allowed} allowed", text::thousands(refused)),
         };
-        format!("{}{summary}, in {}; {proof}\n", table(&judged), time::seconds(elapsed))
+        format!("{}{summary}, in {}; {proof}\n", table(&rows), time::seconds(elapsed))
     })?;
-    Ok(if refused == 0 { Exit::Done } else { Exit::NotFound })
+    Ok(verdict.exit(args.detailed_exit_codes))
 }
 
-fn entry(artifact: &Artifact, verdict: &Verdict, args: &Args) -> Answer {
+fn entry(row: &Row<'_>, args: &Args) -> Answer {
+    let Row { artifact, verdict, .. } = row;
     let directory = args.receipt_dir.as_deref().filter(|_| verdict.written.is_some());
     let artifact = json::Artifact {
         name: artifact.name.clone(),
@@ -236,17 +386,23 @@ fn entry(artifact: &Artifact, verdict: &Verdict, args: &Args) -> Answer {
         revision: verdict.written.map(|(_, revision)| revision.to_string()),
         receipt: directory.map(|directory| receipt_file(directory, &artifact.key()).display().to_string()),
     };
-    Answer { artifact, recorded_as: verdict.recorded_as.clone() }
+    Answer {
+        artifact,
+        recorded_as: verdict.recorded_as.clone(),
+        component_of: row.component_of.map(str::to_owned),
+    }
 }
 
-/// The artifacts that are not trusted; if there are few, the others too.
-fn table(judged: &[(&Artifact, &Verdict)]) -> String {
-    let all = judged.len() <= LISTED;
+/// The artifacts that do not pass; if there are few, the others too.
+fn table(rows: &[Row<'_>]) -> String {
+    let all = rows.len() <= LISTED;
     let mut table = Table::new(["STATUS", "NAME", "SIGNER (CLAIMED)", "WHY", "SHA-256"]);
-    for (artifact, verdict) in judged.iter().filter(|(_, verdict)| all || verdict.status != TRUSTED) {
+    for Row { artifact, verdict, component_of, .. } in
+        rows.iter().filter(|row| all || row.outcome != Outcome::Passed)
+    {
         table.row([
             &verdict.status.replace('_', " "),
-            &artifact.name,
+            &component_of.map_or_else(|| artifact.name.clone(), |of| format!("{} in {of}", artifact.name)),
             verdict.signer.as_deref().unwrap_or_default(),
             &verdict.why,
             &artifact.key(),
@@ -260,7 +416,6 @@ mod tests {
     use quorate_client::TreeSize;
 
     use super::*;
-    use crate::artifact::Kind;
     use crate::output::golden::{self, ARTIFACT, CHECKPOINT, compact};
 
     #[test]
@@ -268,9 +423,10 @@ mod tests {
         let document = Document {
             ledger: "default".into(),
             trusted: true,
+            verdict: Outcome::Passed,
             demanded_signer: None,
             demanded_author: None,
-            artifacts: vec![Answer { artifact: golden::artifact(), recorded_as: None }],
+            artifacts: vec![Answer { artifact: golden::artifact(), recorded_as: None, component_of: None }],
             not_trusted: "0".into(),
             seconds: "0.213".into(),
             verified: true,
@@ -278,7 +434,7 @@ mod tests {
             warnings: Vec::new(),
         };
         let expected = format!(
-            r#"{{"schema": 1,"kind": "authentication","ledger": "default","trusted": true,"demanded_signer": null,"demanded_author": null,"artifacts": [{ARTIFACT}],"not_trusted": "0","seconds": "0.213","verified": true,"checkpoint": {{{CHECKPOINT}}}}}"#
+            r#"{{"schema": 1,"kind": "authentication","ledger": "default","trusted": true,"verdict": "passed","demanded_signer": null,"demanded_author": null,"artifacts": [{ARTIFACT}],"not_trusted": "0","seconds": "0.213","verified": true,"checkpoint": {{{CHECKPOINT}}}}}"#
         );
         assert_eq!(compact("authentication", &document), expected);
     }

@@ -1,32 +1,42 @@
 //! `quorate inspect`: everything that is recorded about a key or an artifact.
 
 use std::ffi::OsString;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use quorate_client::{HistoryEntry, Read, Value};
 use serde::Serialize;
 
 use super::history::writes_of;
-use crate::args::Global;
-use crate::artifact::{Record, Source, collect_one, sha256_of_file};
+use crate::args::{Global, TimeRangeArgs};
+use crate::artifact::{Attachment, Record, Source, collect_one, sha256_of_file, wrapper_record};
 use crate::error::{CliError, Exit};
+use crate::files::write_atomically;
 use crate::output::json::{Artifact, Bytes, Checkpoint, Item};
 use crate::output::{Table, text, time};
-use crate::session::online;
+use crate::session::{Session, online};
 
 /// Show everything recorded about a key or an artifact
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Shows the present value and every write; for an artifact, every status it was given and by whom
 (claimed). The name of an existing file, git://PATH@REV, hash:HEX and 64 hex digits mean an
-artifact; anything else is a key.
+artifact. So do the other forms that `notarize` takes, such as docker://IMAGE, unless a key has that
+name. Anything else is a key.
 
   quorate inspect greeting
-  quorate inspect release.tar.gz")]
+  quorate inspect release.tar.gz --since 2026-12-01 --until 2026-12-24
+  quorate inspect docker://app:1.0 --save-sbom app.cdx.json")]
 pub(crate) struct Args {
-    /// A key, a file, git://PATH@REV, hash:HEX or 64 hex digits
+    /// A key, one artifact, or 64 hex digits
     #[arg(value_name = "KEY|PATH|HASH")]
     what: OsString,
+
+    #[command(flatten)]
+    times: TimeRangeArgs,
+
+    /// Save the SBOM that is attached to the artifact's latest record
+    #[arg(long, value_name = "FILE")]
+    save_sbom: Option<PathBuf>,
 }
 
 /// The document `inspection`.
@@ -44,10 +54,21 @@ struct Document {
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
+    let range = args.times.range()?;
     online(global, async |session| {
-        let key = key_of(&args.what)?;
-        let read = session.ledger.get(&key, session.read_options(None)).await?;
-        let writes = writes_of(session, &key).await?;
+        let (key, read) = find(session, &args.what).await?;
+        if let Some(path) = &args.save_sbom {
+            save_sbom(session, &key, &read, path).await?;
+        }
+        let mut writes = writes_of(session, &key).await?;
+        let all = writes.len();
+        writes.retain(|write| write.time.is_none_or(|time| range.contains(&time)));
+        if writes.len() < all {
+            session.output.hint(&format!(
+                "outside of these times, and not shown: {}",
+                text::count(all - writes.len(), "write")
+            ));
+        }
         let records: Vec<(&HistoryEntry, Record)> = writes
             .iter()
             .filter_map(|entry| Some((entry, Record::read(&key, &entry.value.as_ref()?.value)?)))
@@ -57,7 +78,10 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             key: Bytes::of(&key),
             now: Item::of_read(&key, &read),
             writes: writes.iter().map(|entry| Item::of_history(&key, entry)).collect(),
-            notarizations: records.iter().map(|(entry, record)| notarization(&key, entry, record)).collect(),
+            notarizations: records
+                .iter()
+                .map(|(entry, record)| record.document(entry.index, entry.revision))
+                .collect(),
             verified: read.checkpoint.is_some(),
             checkpoint: read.checkpoint.as_deref().map(Checkpoint::of),
         };
@@ -65,6 +89,50 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         session.output.hint(&text::proof(read.checkpoint.as_deref()));
         Ok(if read.written.is_none() { Exit::NotFound } else { Exit::Done })
     })
+}
+
+/// The key that an argument means in this ledger, and what it holds.
+async fn find(session: &Session, argument: &OsString) -> Result<(Vec<u8>, Read<Option<Value>>), CliError> {
+    let get = async |key: Vec<u8>| {
+        let read = session.ledger.get(&key, session.read_options(None)).await?;
+        Ok::<_, CliError>((key, read))
+    };
+    let text = argument.to_string_lossy();
+    if Path::new(argument).is_file() {
+        return get(key_of(argument)?).await;
+    }
+    if let Ok(source) = Source::parse(argument)
+        && let Source::Commits { repository, .. } = &source
+    {
+        let commit = collect_one(source.clone(), argument)?;
+        let own = get(commit.key().into_bytes()).await?;
+        let other = wrapper_record(session, &commit, &own.1, Some(repository)).await?;
+        return Ok(other.map_or(own, |(key, read)| (key.to_string().into_bytes(), read)));
+    }
+    // People use such names as keys, too.
+    if text.starts_with("pkg:") || (text.contains("://") && !text.starts_with("git://")) {
+        let literal = get(argument.as_encoded_bytes().to_vec()).await?;
+        if literal.1.written.is_some() {
+            return Ok(literal);
+        }
+    }
+    get(key_of(argument)?).await
+}
+
+async fn save_sbom(
+    session: &Session,
+    key: &[u8],
+    read: &Read<Option<Value>>,
+    path: &Path,
+) -> Result<(), CliError> {
+    let attachment = read.value.as_ref().and_then(|value| Attachment::of(&Record::read(key, &value.value)?));
+    let attachment = attachment.ok_or_else(|| {
+        CliError::not_found(
+            format!("no SBOM is attached to {}", text::key(key)),
+            "`quorate notarize ARTIFACT --sbom FILE` attaches one",
+        )
+    })?;
+    write_atomically(path, &attachment.fetch(session).await?)
 }
 
 /// The key that an argument names.
@@ -83,24 +151,6 @@ fn key_of(argument: &OsString) -> Result<Vec<u8>, CliError> {
     }
 }
 
-fn notarization(key: &[u8], entry: &HistoryEntry, record: &Record) -> Artifact {
-    Artifact {
-        name: record.name.clone(),
-        artifact: match record.kind.as_str() {
-            "file" => "file",
-            "git" => "git",
-            "hash" => "hash",
-            _ => "other",
-        },
-        sha256: String::from_utf8_lossy(key).into_owned(),
-        status: record.status.word(),
-        claimed_signer: Some(record.signer.clone()).filter(|signer| !signer.is_empty()),
-        index: Some(entry.index.to_string()),
-        revision: Some(entry.revision.to_string()),
-        receipt: None,
-    }
-}
-
 fn table(
     key: &[u8],
     read: &Read<Option<Value>>,
@@ -114,7 +164,12 @@ fn table(
             written.revision, written.index, written.value_len
         ));
     }
-    if let Some((_, newest)) = records.first() {
+    // The latest record may lie outside of the times that were asked for.
+    let present = read.value.as_ref().and_then(|value| Record::read(key, &value.value));
+    if let Some(present) = &present {
+        shown.push_str(&format!("status now: {}\n", present.status.word()));
+    }
+    if let Some(newest) = present.as_ref().or(records.first().map(|(_, record)| record)) {
         shown.push_str(&format!(
             "artifact: {} ({}, {})\n",
             text::line(&newest.name),

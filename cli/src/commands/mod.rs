@@ -28,6 +28,7 @@ pub(crate) mod init;
 pub(crate) mod inspect;
 pub(crate) mod join;
 pub(crate) mod ledger;
+pub(crate) mod list;
 pub(crate) mod login;
 pub(crate) mod member;
 pub(crate) mod notarize;

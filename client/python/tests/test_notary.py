@@ -12,6 +12,8 @@ from quorate.notary import ImmudbWrapper
 if TYPE_CHECKING:
     from pathlib import Path
 
+    import quorate
+
     from tests.cluster import Cluster
 
 
@@ -115,6 +117,11 @@ def test_a_shallow_clone_has_the_same_record(
     cluster.run("untrust", f"hash:{written['key']}", "--ledger", ledger_name)
     assert wrapper.authenticate_git_repo(shallow) == {"error": "it is recorded as untrusted by nobody"}
     assert cluster.run("authenticate", f"git://{shallow}", "--ledger", ledger_name, check=False).returncode == 4
+
+
+def test_an_imported_record_keeps_its_time(ledger: quorate.Ledger) -> None:
+    ledger.put("old", "{}", attributes={"immudb.time": "2023-11-14T22:13:20Z"})
+    assert ImmudbWrapper().authenticate("old")["timestamp"] == 1_700_000_000
 
 
 def test_an_outage_is_an_error_after_some_attempts(

@@ -108,6 +108,7 @@ def test_only_what_is_notarized_is_built_and_installed(closed_cluster: Cluster, 
             release(machines, key, source)
     finally:
         killer.stop()
+    assert "hello_1.0_all.deb" in closed_cluster.run("list", "--since=1h", "--author=builds").stdout
 
 
 def release(machines: Machines, key: str, source: Path) -> None:

@@ -78,14 +78,14 @@ def _describe(commit: str, content: bytes, ancestors: list[str]) -> dict[str, An
     # A line that begins with a space continues the one before.
     lines = (line.partition(b" ") for line in re.split(rb"\n(?! )", head))
     fields = {name.decode(): value.replace(b"\n ", b"\n") for name, _, value in lines}
-    encoding = fields.get("encoding", b"utf-8").decode()
+    # GitPython reads every commit as UTF-8, whatever encoding it declares.
     signature = fields.get("gpgsig", b"")
     return {
-        "Author": _person(fields["author"].decode(encoding, "replace")),
+        "Author": _person(fields["author"].decode(errors="replace")),
         "Commit": commit,
-        "Committer": _person(fields["committer"].decode(encoding, "replace")),
-        "Message": message.decode(encoding, "replace"),
-        "PGPSignature": signature.decode(encoding, "ignore").rstrip("\n"),
+        "Committer": _person(fields["committer"].decode(errors="replace")),
+        "Message": message.decode(errors="replace"),
+        "PGPSignature": signature.decode(errors="ignore").rstrip("\n"),
         "Parents": ancestors,
         "Tree": fields["tree"].decode(),
     }

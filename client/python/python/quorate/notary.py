@@ -32,6 +32,7 @@ import logging
 import os
 import time
 import uuid
+from datetime import datetime
 from importlib.metadata import version
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any, Callable, Union
@@ -44,8 +45,6 @@ from quorate._transaction import Transaction
 from quorate._values import Text, to_bytes
 
 if TYPE_CHECKING:
-    from datetime import datetime
-
     from quorate._values import Entry
 
 __all__ = ["ImmudbWrapper"]
@@ -251,7 +250,7 @@ class ImmudbWrapper:
             return {"error": problems[0]}
         entry = entries[0]
         assert entry.index is not None  # noqa: S101  # it has a value
-        written = self._ledger.transaction(entry.index).time
+        written = _time_in_immudb(entry) or self._ledger.transaction(entry.index).time
         return _answer(entry.key, _parse(entry.value), entry.index, entry.revision, written)
 
     def _attempt(self, call: Callable[[], Answer]) -> Answer:
@@ -314,6 +313,14 @@ def _judge(entry: Entry) -> str | None:
         return "its record is about something else"
     status = record.get("Status", "trusted")
     return None if status == "trusted" else f"it is recorded as {status} by {record.get('Signer') or 'nobody'}"
+
+
+def _time_in_immudb(entry: Entry) -> datetime | None:
+    """Say when an imported record was first written. SBOMs give that as the time of the build."""
+    try:
+        return datetime.fromisoformat(entry.attributes["immudb.time"].replace("Z", "+00:00"))
+    except (KeyError, ValueError):
+        return None
 
 
 def _linked(entry: Entry) -> str | None:

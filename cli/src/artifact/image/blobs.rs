@@ -1,0 +1,187 @@
+//! The files of a layout or an archive, hashed as they are stored and as they are unpacked.
+//!
+//! Contract: an archive is read once, in its own order, so it may be a pipe. Nothing is written to disk, and only JSON is kept
+//! in memory. An archive in which one entry could replace another is refused: whoever loads it might get the other one.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, BufReader, Read};
+use std::path::{Component, Path, PathBuf};
+use std::sync::Arc;
+
+use flate2::bufread::MultiGzDecoder;
+use quorate_core::hash::Hash;
+use sha2::{Digest as _, Sha256};
+use tar::EntryType;
+
+/// The longest manifest or configuration, bytes. Registries take manifests of 4 MiB.
+const MAX_JSON: u64 = 16 << 20;
+/// All of them in an archive, bytes.
+const MAX_ALL_JSON: usize = 512 << 20;
+const BUFFER: usize = 256 << 10;
+
+pub(super) struct Blob {
+    pub(super) stored: Hash,
+    /// Digest and length without compression; `None` if it cannot be unpacked.
+    pub(super) unpacked: Option<(Hash, u64)>,
+    /// Empty unless it begins like JSON.
+    pub(super) json: Vec<u8>,
+}
+
+#[derive(Default)]
+pub(super) struct Blobs {
+    /// Where files are read from when they are first asked for; `None` for an archive.
+    folder: Option<PathBuf>,
+    files: BTreeMap<PathBuf, Arc<Blob>>,
+    /// `docker save` links a layer that occurs twice.
+    links: BTreeMap<PathBuf, PathBuf>,
+}
+
+impl Blobs {
+    pub(super) fn of_folder(folder: &Path) -> Self {
+        Self { folder: Some(folder.to_owned()), ..Self::default() }
+    }
+
+    pub(super) fn of_archive(from: impl Read) -> io::Result<Self> {
+        let (mut blobs, mut kept) = (Self::default(), 0);
+        let mut archive = tar::Archive::new(unpack(from)?);
+        for (number, entry) in archive.entries()?.enumerate() {
+            // The library would quote the bytes that it took for a header.
+            let entry = entry.map_err(|error| match error.kind() {
+                io::ErrorKind::Other if number == 0 => io::Error::other("it is no tar file"),
+                _ => error,
+            })?;
+            let path = inside(&entry.path()?)?;
+            if blobs.files.contains_key(&path)
+                || path.ancestors().any(|above| blobs.links.contains_key(above))
+            {
+                return Err(io::Error::other(format!("{} is in it twice, or below a link", path.display())));
+            }
+            let (kind, size) = (entry.header().entry_type(), entry.size());
+            if matches!(kind, EntryType::Symlink | EntryType::Link) {
+                let from = path.parent().filter(|_| kind.is_symlink()).unwrap_or(Path::new(""));
+                let target = inside(&from.join(entry.link_name()?.unwrap_or_default()))?;
+                if blobs.files.range(path.clone()..).next().is_some_and(|(next, _)| next.starts_with(&path)) {
+                    return Err(io::Error::other(format!("{} is a folder and a link", path.display())));
+                }
+                blobs.links.insert(path, target);
+            } else if !kind.is_dir() {
+                let blob = Blob::read(entry, size)?;
+                kept += blob.json.len();
+                if kept > MAX_ALL_JSON {
+                    return Err(io::Error::other(format!(
+                        "it has more than {} MiB of JSON",
+                        MAX_ALL_JSON >> 20
+                    )));
+                }
+                blobs.files.insert(path, Arc::new(blob));
+            }
+        }
+        // The padding at the end: whoever writes into a pipe fails if it is not taken.
+        io::copy(&mut archive.into_inner(), &mut io::sink())?;
+        Ok(blobs)
+    }
+
+    /// `None` if nothing has this name.
+    pub(super) fn get(&mut self, name: &str) -> io::Result<Option<Arc<Blob>>> {
+        let path = inside(name.as_ref())?;
+        if let Some(target) = self.links.get(&path) {
+            let blob = self.files.get(target).cloned();
+            return blob.map(Some).ok_or_else(|| io::Error::other("it is a link that leads to no file"));
+        }
+        let known = self.files.get(&path).cloned();
+        let (None, Some(folder)) = (&known, &self.folder) else {
+            return Ok(known);
+        };
+        let file = folder.join(&path);
+        let blob = match fs::metadata(&file) {
+            Ok(there) if there.is_file() => Arc::new(Blob::read(File::open(file)?, there.len())?),
+            Ok(_) => return Err(io::Error::other("it is no regular file")),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            Err(error) => return Err(error),
+        };
+        self.files.insert(path, Arc::clone(&blob));
+        Ok(Some(blob))
+    }
+}
+
+impl Blob {
+    fn read(from: impl Read, size: u64) -> io::Result<Self> {
+        let mut stored = Hashing::new(from);
+        let mut head = Vec::new();
+        stored.by_ref().take(512).read_to_end(&mut head)?;
+        let unpacked = is_compressed(&head)
+            .then(|| Hashing::new(unpack(head.as_slice().chain(&mut stored)).ok()?).finish().ok());
+        if size <= MAX_JSON && matches!(head.trim_ascii_start(), [b'{' | b'[', ..]) {
+            stored.read_to_end(&mut head)?;
+        } else {
+            head = Vec::new();
+        }
+        let (stored, read) = stored.finish()?;
+        if read != size {
+            return Err(io::Error::other("it ends in the middle of a file"));
+        }
+        Ok(Self { stored, unpacked: unpacked.unwrap_or(Some((stored, size))), json: head })
+    }
+}
+
+const GZIP: &[u8] = b"\x1f\x8b\x08";
+const ZSTD: &[u8] = b"\x28\xb5\x2f\xfd";
+
+fn is_compressed(head: &[u8]) -> bool {
+    head.starts_with(GZIP) || head.starts_with(ZSTD)
+}
+
+/// Goes by the first bytes, as Docker and Podman do, and not by a media type.
+fn unpack<'a>(mut from: impl Read + 'a) -> io::Result<Box<dyn Read + 'a>> {
+    let mut head = Vec::new();
+    from.by_ref().take(4).read_to_end(&mut head)?;
+    let whole = BufReader::with_capacity(BUFFER, io::Cursor::new(head.clone()).chain(from));
+    Ok(match head.as_slice() {
+        ZSTD => Box::new(super::zstd::Frames::new(whole)),
+        head if head.starts_with(GZIP) => Box::new(MultiGzDecoder::new(whole)),
+        _ => Box::new(whole),
+    })
+}
+
+/// The one spelling of a path that stays inside.
+fn inside(path: &Path) -> io::Result<PathBuf> {
+    let mut plain = PathBuf::new();
+    for part in path.components() {
+        match part {
+            Component::Normal(name) => plain.push(name),
+            Component::CurDir => {}
+            Component::ParentDir if plain.pop() => {}
+            _ => return Err(io::Error::other(format!("the path {} leads out of it", path.display()))),
+        }
+    }
+    Ok(plain)
+}
+
+/// Hashes what is read through it.
+struct Hashing<R> {
+    from: R,
+    hasher: Sha256,
+    len: u64,
+}
+
+impl<R: Read> Hashing<R> {
+    fn new(from: R) -> Self {
+        Self { from, hasher: Sha256::new(), len: 0 }
+    }
+
+    /// Reads the rest.
+    fn finish(mut self) -> io::Result<(Hash, u64)> {
+        io::copy(&mut BufReader::with_capacity(BUFFER, &mut self), &mut io::sink())?;
+        Ok((Hash::new(self.hasher.finalize().into()), self.len))
+    }
+}
+
+impl<R: Read> Read for Hashing<R> {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        let read = self.from.read(into)?;
+        self.hasher.update(&into[..read]);
+        self.len += read as u64;
+        Ok(read)
+    }
+}

@@ -1,0 +1,127 @@
+//! Folders, SBOMs, exit codes and lists, as docs/notarizing.md describes them.
+
+use std::fs;
+
+use quorate_tests::{cluster::Cluster, drill::code_lines, house, shell::Shell};
+use serde_json::json;
+
+use crate::artifacts::run;
+
+const CHECK: &str = "quorate authenticate --detailed-exit-codes";
+
+#[test]
+fn the_commands_of_the_page_work() {
+    let cluster = Cluster::start(1);
+    let shell = Shell::of(&cluster).with("SBOMS", house::root().join("cli/tests/sboms"));
+    run(&shell, 0, r#"mkdir dist && echo app > dist/app && cp "$SBOMS"/* ."#);
+    let page = fs::read_to_string(house::root().join("docs/notarizing.md")).unwrap();
+    for (_, line) in code_lines(&page).into_iter().filter(|(kind, _)| *kind == "sh") {
+        run(&shell, line.split_once("exit code ").map_or(0, |(_, code)| code.parse().unwrap()), line);
+    }
+    run(&shell, 0, "cmp copy.json app.cdx.json");
+    let ran = run(&shell, 0, "quorate notarize sbom://app.spdx");
+    assert!(ran.stderr.contains("six@1.16.0 stays untrusted"), "{}", ran.stderr);
+    let document = run(&shell, 20, &format!("{CHECK} dist/app --components -o json")).document();
+    assert_eq!([&document["verdict"], &document["not_trusted"]], ["untrusted", "1"]);
+    assert_eq!(document["artifacts"][3]["component_of"], "dist/app");
+    run(&shell, 0, "quorate put pkg:npm/key@1 mine && quorate inspect pkg:npm/key@1 | grep 'value: mine'");
+}
+
+#[test]
+fn a_folder_is_its_paths_bytes_and_links() {
+    let cluster = Cluster::start(1);
+    let shell = Shell::of(&cluster);
+    run(&shell, 0, "mkdir -p d/a && printf 1 > d/a/b && printf 2 > d/a.sh && chmod +x d/a.sh && ln -s a d/l");
+    run(&shell, 0, "quorate notarize dir://d");
+    let by_the_manual = r"h() { printf $1 | sha256sum | cut -c-64; }
+        printf 'quorate folder v1\nx %s a.sh\0f %s a/b\0l %s l\0' $(h 2) $(h 1) $(h a) | sha256sum";
+    run(&shell, 0, &format!("{by_the_manual} | {CHECK} --hashes -"));
+    for (code, change) in [
+        (0, "mkdir empty && chmod 600 a/b && touch x.log"),
+        (21, "rm a/b"),
+        (21, "touch new"),
+        (21, "printf 3 > a/b"),
+        (21, "chmod -x a.sh"),
+        (21, "ln -sfn a.sh l"),
+        (2, "mkfifo pipe"),
+    ] {
+        run(
+            &shell,
+            code,
+            &format!("rm -rf e && cp -a d e && cd e && {change} && {CHECK} dir://./ --exclude '*.log'"),
+        );
+    }
+}
+
+#[test]
+fn the_worst_component_decides() {
+    let cluster = Cluster::start(1);
+    let shell = Shell::of(&cluster);
+    let hash = run(&shell, 0, "echo app > app && echo lib > lib && sha256sum lib").stdout;
+    let components = json!([
+        {"name": "lib", "purl": "pkg:deb/debian/lib@1?arch=all", "hashes": [{"alg": "SHA-256", "content": hash[..64]}]},
+        {"name": "long", "version": "2", "description": "in two parts".repeat(50_000)},
+    ]);
+    let sbom = json!({"bomFormat": "CycloneDX", "components": components});
+    fs::write(shell.dir().with_file_name("bom"), sbom.to_string()).unwrap();
+    run(&shell, 2, "quorate notarize app --sbom lib");
+    for (change, allowed, code) in [
+        ("notarize app", "unknown", 21),
+        ("notarize app --sbom bom", "unknown", 0),
+        // A name does not vouch for bytes.
+        ("notarize pkg:generic/long@2 pkg:deb/debian/lib@1", "unsupported", 21),
+        ("unsupport pkg:deb/debian/lib@1", "unknown", 22),
+        ("notarize lib", "unsupported", 0),
+        ("unsupport app", "unsupported", 22),
+        ("untrust pkg:deb/debian/lib@1", "unknown,unsupported", 20),
+        ("put sbom/$(sha256sum bom | cut -c-64)/1 '\"}]}'", "unknown", 10),
+        ("notarize app sbom://bom --sbom bom", "unknown", 20),
+    ] {
+        run(&shell, code, &format!("quorate {change} && {CHECK} app --components --allow {allowed}"));
+    }
+    run(&shell, 21, &format!("{CHECK} bom --allow unknown"));
+    run(&shell, 21, &format!("quorate unsupport app && {CHECK} app bom"));
+    run(&shell, 20, &format!("quorate untrust lib && {CHECK} app lib bom"));
+}
+
+#[test]
+fn lists_hold_exactly_what_was_written_between_two_times() {
+    let cluster = Cluster::start(1);
+    let shell = Shell::of(&cluster);
+    let list = |options: &str, field: &str| -> Vec<String> {
+        let document = run(&shell, 0, &format!("quorate list -o json {options}")).document();
+        document["artifacts"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|row| row[field].as_str().unwrap().to_owned())
+            .collect()
+    };
+    assert!(list("--since 1h", "name").is_empty());
+    // More leaves than the first window has.
+    run(&shell, 0, "for n in {a..j}; do echo $n > $n && quorate notarize $n --attr n=$n || exit; done");
+    run(&shell, 0, "quorate put other value && quorate untrust b --signer security");
+    let times = list("--oldest-first", "time");
+    for (options, names) in [
+        ("", "bjihgfedcba"),
+        ("--oldest-first --since 1h", "abcdefghijb"),
+        ("--until 1h", ""),
+        ("--since 2999-01-01", ""),
+        (&format!("--since {} --until {}", times[2], times[5]), "edc"),
+        (&format!("--until {} --latest", times[3]), "ca"),
+        ("--status trusted --oldest-first --limit 2", "ac"),
+        ("--attr n=b", "bb"),
+        ("--signer security", "b"),
+        ("--name e", "e"),
+        ("--author somebody", ""),
+    ] {
+        assert_eq!(list(options, "name").concat(), names, "{options}");
+    }
+    let ran = run(&shell, 0, &format!("quorate inspect b --until {}", times[10]));
+    assert!(
+        ran.stdout.contains("status now: untrusted") && !ran.stdout.contains("security"),
+        "{}",
+        ran.stdout
+    );
+    run(&shell, 2, "quorate list --since 1h --until 2h");
+}
