@@ -31,7 +31,7 @@ impl Sbom {
         let text = text::read(bytes).map_err(|error| error.to_string())?;
         let (format, listed) = match text.trim_start().chars().next() {
             None => return Err("it is empty".to_owned()),
-            Some('{') => json::read(&text)?,
+            Some('{') => json::read(text.trim_end())?,
             Some('<') => ("CycloneDX", xml::read(&text)?),
             _ if text.lines().any(|line| line.trim_start().starts_with("SPDXVersion")) => {
                 ("SPDX", tag_value::read(&text)?)
