@@ -1,10 +1,33 @@
 //! Who wrote a transaction: proven by the author's signature, or reported by the leader.
 
-use quorate_client::{Hash, Signer, VerifiedReceipt};
+use quorate_client::{Hash, LogIndex, Receipt, Signer, VerifiedReceipt};
 use quorate_core::name::Origin;
 
 use crate::error::CliError;
 use crate::output::text;
+use crate::session::Session;
+
+/// The receipt of a transaction, and what it proves.
+pub(crate) async fn receipt_of(
+    session: &Session,
+    index: LogIndex,
+) -> Result<(Receipt, VerifiedReceipt), CliError> {
+    let receipt = session.ledger.receipt_for(index).await?;
+    let policy = session.ledger.policy().await?;
+    let verified = receipt.verify(&policy).map_err(|error| {
+        CliError::unverified(
+            format!("the receipt of transaction {index}: {error}"),
+            "`quorate policy show` shows whose signatures are required",
+        )
+    })?;
+    Ok((receipt, verified))
+}
+
+/// What the transaction of a receipt put under a key, if that is shown.
+pub(crate) fn value_in<'a>(receipt: &'a VerifiedReceipt, key: &[u8]) -> Option<&'a [u8]> {
+    let VerifiedReceipt::Transaction(receipt) = receipt else { return None };
+    Some(&receipt.transaction().operation_on(key)?.contents()?.value)
+}
 
 /// Who signed the transaction of a receipt; `None` if nobody did, or if it is a receipt of state.
 pub(crate) fn signer_of(receipt: &VerifiedReceipt) -> Result<Option<Signer>, CliError> {

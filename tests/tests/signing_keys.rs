@@ -42,6 +42,9 @@ fn the_receipt_of_one_artifact_proves_who_recorded_it() {
         (format!("verify --receipt {signed} --signed-by {other}"), 10, "signed by another key"),
         (format!("verify --receipt {unsigned} --signed-by {id}"), 10, "not signed"),
         (format!("verify --receipt {signed} --signed-by {}", &id[..16]), 2, "all 64"),
+        (format!("authenticate a b --signed-by {other},{id}"), 0, "all trusted"),
+        (format!("authenticate a --signed-by {other}"), 4, "signed by another key"),
+        (format!("authenticate a before --author ci --signed-by {id}"), 4, "1 of 2"),
     ] {
         let ran = anybody.run(command.split(' '));
         let said = format!("{}{}", ran.stdout, ran.stderr);

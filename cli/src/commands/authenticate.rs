@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_client::{CertifiedCheckpoint, Hash, KeyState, LogIndex, Read, Revision, Value};
+use quorate_core::hash::sha256;
 use serde::Serialize;
 
 use self::outcome::Outcome;
@@ -18,6 +19,7 @@ use crate::artifact::{
     Artifact, Attachment, Kind, Record, Sbom, Status, package_of, read_records, receipt_file, save_receipts,
     wrapper_record,
 };
+use crate::authorship::{not_signed_by, parse_key_id, receipt_of, signer_of, value_in};
 use crate::clock::Stopwatch;
 use crate::error::{CliError, Exit};
 use crate::files::create_directory;
@@ -48,6 +50,10 @@ pub(crate) struct Args {
     /// Require that this principal wrote the latest record (`quorate access list`); a signer is only a claim
     #[arg(long, value_name = "NAME", conflicts_with = "no_verify")]
     author: Option<String>,
+
+    /// Require that the latest record is signed with the key of this id; may be repeated, and one is enough
+    #[arg(long, value_name = "KEY_ID", value_delimiter = ',', value_parser = parse_key_id, conflicts_with = "no_verify")]
+    signed_by: Vec<Hash>,
 
     /// Also check each component of the SBOM that is attached to each artifact; one without an SBOM fails
     #[arg(long)]
@@ -103,6 +109,8 @@ struct Verdict {
     signer: Option<String>,
     recorded_as: Option<String>,
     written: Option<(LogIndex, Revision)>,
+    /// SHA-256 of the value that was judged.
+    record: Option<Hash>,
     sbom: Option<Attachment>,
 }
 
@@ -130,6 +138,9 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         findings.add_withdrawn_packages(session, signer).await?;
         if let Some(author) = &args.author {
             require_author(session, &mut findings.verdicts, author).await?;
+        }
+        if !args.signed_by.is_empty() {
+            require_signature(session, &mut findings.verdicts, &args.signed_by).await?;
         }
         if let Some(directory) = &args.receipt_dir {
             fetch_receipts(session, directory, &findings.verdicts).await?;
@@ -228,8 +239,16 @@ impl Findings {
 
 fn judge(artifact: &Artifact, read: &Read<Option<Value>>, demanded: Option<&str>) -> Verdict {
     let written = read.written.as_ref().map(|written| (written.index, written.revision));
-    let verdict =
-        |status, why: String, signer| Verdict { status, why, signer, recorded_as: None, written, sbom: None };
+    let record = read.value.as_ref().map(|value| sha256(&[&value.value]));
+    let verdict = |status, why: String, signer| Verdict {
+        status,
+        why,
+        signer,
+        recorded_as: None,
+        written,
+        record,
+        sbom: None,
+    };
     let Some(value) = &read.value else {
         let why = match read.state {
             KeyState::NeverWritten => "no record of it".to_owned(),
@@ -280,6 +299,32 @@ async fn require_author(
             None => None,
         };
         verdict.require_author(author.as_deref(), demanded);
+    }
+    Ok(())
+}
+
+/// Distrusts records that none of these keys signed. Each transaction is asked for once.
+async fn require_signature(
+    session: &Session,
+    verdicts: &mut BTreeMap<Hash, Verdict>,
+    keys: &[Hash],
+) -> Result<(), CliError> {
+    let mut by_index: BTreeMap<LogIndex, Vec<_>> = BTreeMap::new();
+    for (hash, verdict) in verdicts.iter_mut().filter(|(_, verdict)| verdict.status == TRUSTED) {
+        let index = verdict.written.map(|(index, _)| index);
+        by_index.entry(index.unwrap_or_default()).or_default().push((hash, verdict));
+    }
+    for (index, verdicts) in by_index {
+        let (_, receipt) = receipt_of(session, index).await?;
+        let signer = signer_of(&receipt)?;
+        for (hash, verdict) in verdicts {
+            // That this transaction wrote the record is otherwise only the word of the nodes.
+            let wrote_it = value_in(&receipt, hash.to_string().as_bytes()).map(|value| sha256(&[value]))
+                == verdict.record;
+            if let Some(why) = not_signed_by(keys, signer.as_ref().filter(|_| wrote_it)) {
+                (verdict.status, verdict.why) = ("other_author", why);
+            }
+        }
     }
     Ok(())
 }

@@ -6,7 +6,7 @@ use quorate_client::{LogIndex, TransactionId, TransactionRecord};
 use serde::Serialize;
 
 use crate::args::Global;
-use crate::authorship::{self, signer_of};
+use crate::authorship::{self, receipt_of, signer_of};
 use crate::error::{CliError, Exit};
 use crate::files::write_atomically;
 use crate::output::json::{Checkpoint, Operation, operation_word};
@@ -65,14 +65,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         };
         let record = session.ledger.transaction(id).await?;
         // The receipt carries the checkpoint, which the record does not.
-        let receipt = session.ledger.receipt_for(record.index).await?;
-        let policy = session.ledger.policy().await?;
-        let verified = receipt.verify(&policy).map_err(|error| {
-            CliError::unverified(
-                format!("the receipt of transaction {}: {error}", record.index),
-                "`quorate policy show` shows whose signatures are required",
-            )
-        })?;
+        let (receipt, verified) = receipt_of(session, record.index).await?;
         if let Some(path) = &args.receipt {
             write_atomically(path, receipt.to_string().as_bytes())?;
         }
