@@ -9,7 +9,7 @@ use crate::args::Global;
 use crate::commands::{
     access, audit, authenticate, backup, bench, certificates, checkpoint, completions, context, delete, dev,
     doctor, erase, evidence, get, health, history, init, inspect, join, ledger, login, member, notarize,
-    plan, policy, put, recover, scan, server, status, tx, untrust, verify, watch,
+    plan, policy, put, recover, scan, server, signer, status, tx, untrust, verify, watch,
 };
 use crate::error::{CliError, Exit};
 use crate::output::{Format, Output};
@@ -76,6 +76,7 @@ enum Command {
     Member(member::Args),
     Join(join::Args),
     Certificates(certificates::Args),
+    Signer(signer::Args),
     Backup(backup::Args),
     Recover(recover::Args),
     Plan(plan::Args),
@@ -120,6 +121,7 @@ impl Cli {
             Command::Member(args) => member::run(global, args),
             Command::Join(args) => join::run(global, args),
             Command::Certificates(args) => certificates::run(global, args),
+            Command::Signer(args) => signer::run(global, args),
             Command::Backup(args) => backup::run(global, args),
             Command::Recover(args) => recover::run(global, args),
             Command::Plan(args) => plan::run(global, args),

@@ -9,6 +9,7 @@
 //! * [`blocks`]: signed, chained blocks; [`sequencer`]: puts requests into them, on the leader
 //! * [`state_machine`]: committed blocks in, the next state out, through the pure `quorate-ledger`
 //! * [`signer`]: cosigns what was computed here, and counts the cosignatures of the other nodes
+//! * [`agent`]: a cosigner key in another process
 //! * [`witness`]: asks outside witnesses to cosign too
 //! * [`membership`]: who belongs to the cluster, and how that changes
 //! * [`tls`], [`peer`], [`http`], [`api`]: who may connect, and what is served to them
@@ -21,6 +22,7 @@
 //! * [`doctor`]: checks the machine of a node
 #![forbid(unsafe_code)]
 
+pub mod agent;
 pub mod api;
 pub mod background;
 pub mod blocks;

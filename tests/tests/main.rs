@@ -29,6 +29,7 @@ mod missing_data;
 mod overload;
 mod power_cut;
 mod sick_nodes;
+mod signer;
 
 // What operators do.
 mod access;

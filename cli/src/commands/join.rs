@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use quorate_node::agent::{AgentKey, PublicKey};
 use quorate_node::clock::Clock;
 use quorate_node::membership::invitation::Invitation;
 use quorate_node::membership::join::{self, JoinError};
@@ -36,6 +37,14 @@ pub(crate) struct Args {
     /// Data directory; a relative one is below the node's folder
     #[arg(long, value_name = "DIR", default_value = "data")]
     data_dir: PathBuf,
+
+    /// Make no cosigner key: use one behind this socket of `quorate signer serve`, or of an ssh-agent
+    #[arg(long, value_name = "SOCKET", requires = "cosigner_key")]
+    cosigner_agent: Option<PathBuf>,
+
+    /// File with the public half of that key, as `quorate signer generate` prints it
+    #[arg(long, value_name = "FILE", requires = "cosigner_agent")]
+    cosigner_key: Option<PathBuf>,
 }
 
 /// The document `joined`.
@@ -50,12 +59,15 @@ struct Document {
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let invitation = read(&args.invite)?;
+    let agent = agent(args)?;
     let output = global.output();
     let spinner = output.spinner();
     spinner.set_message("asking the cluster");
     let joined = block_on(async {
         let progress = |words: &str| spinner.set_message(words.to_owned());
-        join::join(&invitation, &args.dir, &args.data_dir, &Clock::system(), progress).await.map_err(failed)
+        join::join(&invitation, &args.dir, &args.data_dir, agent, &Clock::system(), progress)
+            .await
+            .map_err(failed)
     });
     spinner.finish_and_clear();
     let joined = joined?;
@@ -73,6 +85,13 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
          quorate member add {id} --promote"
     ));
     Ok(Exit::Done)
+}
+
+fn agent(args: &Args) -> Result<Option<AgentKey>, CliError> {
+    let (Some(socket), Some(key)) = (&args.cosigner_agent, &args.cosigner_key) else { return Ok(None) };
+    let key = PublicKey::load(key).map_err(|error| CliError::usage(error, "correct --cosigner-key"))?;
+    // In the configuration, a relative path would be relative to the node's folder.
+    Ok(Some(AgentKey::new(&std::path::absolute(socket).map_err(CliError::other)?, key)))
 }
 
 fn read(path: &Path) -> Result<Invitation, CliError> {

@@ -37,6 +37,7 @@ pub(crate) mod put;
 pub(crate) mod recover;
 pub(crate) mod scan;
 pub(crate) mod server;
+pub(crate) mod signer;
 pub(crate) mod status;
 pub(crate) mod tx;
 pub(crate) mod untrust;

@@ -82,6 +82,18 @@ pub(super) const METRICS: &[(&str, Kind, &str)] = &[
         Counter(PLAIN),
         "Cosignatures not delivered because a peer was slow or absent",
     ),
+    ("quorate_signer_failing", Gauge, "1 while the process that holds the cosigner key gives no signatures"),
+    (
+        "quorate_signer_failures_total",
+        Counter(Some(&[("reason", &["away", "timeout", "refused", "wrong"])])),
+        "Requests to the process that holds the cosigner key that failed",
+    ),
+    ("quorate_signer_seconds", Histogram, "Time for a signature by a key in another process"),
+    (
+        "quorate_signer_skipped_total",
+        Counter(PLAIN),
+        "Checkpoints not cosigned because that key was slow or away",
+    ),
     ("quorate_raft_term", Gauge, "Raft term"),
     ("quorate_raft_last_log_index", Gauge, "Last entry in the log"),
     ("quorate_raft_committed_index", Gauge, "Last entry known to be committed"),

@@ -100,7 +100,10 @@ impl Api {
     pub(super) fn limitation(&self) -> Option<String> {
         let unwell =
             || self.parts().node.health.ailment().map(|ailment| format!("it should not lead: {ailment}"));
-        self.parts().disk.low().or_else(unwell)
+        let signer =
+            self.parts().node.health.signer_problem().map(|why| format!("it does not cosign: {why}"));
+        let all = self.parts().disk.low().or_else(unwell).into_iter().chain(signer);
+        all.reduce(|one, other| format!("{one}; {other}"))
     }
 
     /// Refuses a write that this node would have to lead while its disk is nearly full. Another leader may

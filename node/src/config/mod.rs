@@ -2,9 +2,10 @@
 
 pub mod addresses;
 pub mod cluster;
+mod limits;
 mod node;
 
+pub use limits::Limits;
 pub use node::{
-    ConfigError, Identity, Keys, Limits, Listen, Log, LogFormat, NodeConfig, Raft, Scrub, Snapshot, Storage,
-    Tls,
+    ConfigError, Identity, Keys, Listen, Log, LogFormat, NodeConfig, Raft, Scrub, Snapshot, Storage, Tls,
 };

@@ -8,7 +8,6 @@ use std::{
     fmt::Write as _,
     net::SocketAddr,
     path::{Path, PathBuf},
-    time::Duration,
 };
 
 use figment::{
@@ -19,6 +18,7 @@ use figment::{
 use quorate_core::text;
 use serde::{Deserialize, Serialize};
 
+use super::limits::Limits;
 use crate::{
     health::MIN_RESERVE,
     witness::{WitnessSettings, settings},
@@ -26,10 +26,6 @@ use crate::{
 
 /// The lowest rate at which a snapshot may be sent, bytes per second: a chunk must arrive every half minute.
 const MIN_SNAPSHOT_RATE: u64 = 64 << 10;
-
-/// The lowest rate at which the log may be read, bytes per second: a message of the stream has 1 MiB, and
-/// clients wait ten seconds for it.
-const MIN_LOG_RATE: u64 = 1 << 20;
 
 /// The whole configuration of a node.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -95,8 +91,11 @@ pub struct Listen {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Keys {
-    /// The seed of this node's cosigner key, 64 hex digits.
+    /// The seed of this node's cosigner key, 64 hex digits; with `cosigner_agent`, its public key.
     pub cosigner: PathBuf,
+    /// The socket of an ssh-agent that holds the cosigner key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cosigner_agent: Option<PathBuf>,
     /// The seed of the key this node signs blocks with, 64 hex digits.
     pub block: PathBuf,
     /// The cluster's log secret, 64 hex digits, the same on every node.
@@ -117,83 +116,6 @@ pub struct Tls {
     pub peer_certificate: PathBuf,
     /// Its key, mode 0600.
     pub peer_key: PathBuf,
-}
-
-/// Limits of requests, connections and calls.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct Limits {
-    /// Largest gRPC message, bytes.
-    pub message_bytes: usize,
-    /// Requests waiting for a block; further ones are refused at once.
-    pub queued_requests: usize,
-    /// Bytes of requests waiting for a block; further requests are refused at once.
-    pub queued_bytes: usize,
-    /// Longest time that a write may wait, milliseconds; while the queue would take longer, further writes
-    /// are refused at once. 0: no limit.
-    pub write_wait_ms: u64,
-    pub block_requests: usize,
-    /// Bytes of requests in a block (one larger request still gets a block of its own).
-    pub block_bytes: usize,
-    /// Blocks in flight.
-    pub blocks_in_flight: usize,
-    /// Connections of clients.
-    pub connections: usize,
-    /// Calls of clients in flight.
-    pub calls: usize,
-    /// Longest time a call may take, milliseconds.
-    pub call_timeout_ms: u64,
-    /// Contents that all log streams together may read while clients write, bytes per second; 0: no limit.
-    pub busy_log_bytes_per_second: u64,
-}
-
-impl Limits {
-    /// The longest time that a write may wait, if there is a limit.
-    pub(crate) fn write_wait(&self) -> Option<Duration> {
-        (self.write_wait_ms > 0).then(|| Duration::from_millis(self.write_wait_ms))
-    }
-
-    fn check(&self) -> Result<(), String> {
-        for (name, value) in [
-            ("message_bytes", self.message_bytes),
-            ("queued_requests", self.queued_requests),
-            ("queued_bytes", self.queued_bytes),
-            ("block_requests", self.block_requests),
-            ("block_bytes", self.block_bytes),
-            ("blocks_in_flight", self.blocks_in_flight),
-            ("connections", self.connections),
-            ("calls", self.calls),
-        ] {
-            if value == 0 {
-                return Err(format!("limits.{name} is 0: nothing could be served"));
-            }
-        }
-        if (1..MIN_LOG_RATE).contains(&self.busy_log_bytes_per_second) {
-            return Err(format!(
-                "limits.busy_log_bytes_per_second must be 0 (no limit) or at least {MIN_LOG_RATE}: \
-                 at a lower rate, readers of the log would take this node for dead"
-            ));
-        }
-        Ok(())
-    }
-}
-
-impl Default for Limits {
-    fn default() -> Self {
-        Self {
-            message_bytes: 40 << 20,
-            queued_requests: 8_192,
-            queued_bytes: 128 << 20,
-            write_wait_ms: 500,
-            block_requests: 4_096,
-            block_bytes: 8 << 20,
-            blocks_in_flight: 2,
-            connections: 4_096,
-            calls: 8_192,
-            call_timeout_ms: 60_000,
-            busy_log_bytes_per_second: 16 << 20,
-        }
-    }
 }
 
 /// Memory and files.
@@ -354,7 +276,8 @@ impl NodeConfig {
     }
 
     fn relative_to(mut self, base: &Path) -> Self {
-        let Keys { cosigner, block, log_secret } = &mut self.keys;
+        let Keys { cosigner, cosigner_agent, block, log_secret } = &mut self.keys;
+        *cosigner_agent = cosigner_agent.take().map(|socket| base.join(socket));
         for path in [&mut self.node.data_dir, &mut self.node.cluster_file, cosigner, block, log_secret] {
             *path = base.join(&*path);
         }

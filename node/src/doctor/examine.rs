@@ -4,6 +4,7 @@ use std::path::Path;
 
 use super::{Finding, certificates, disk, files, ports, system};
 use crate::{
+    agent::{AgentKey, PublicKey},
     clock::Clock,
     config::{NodeConfig, cluster::Cluster},
     lifecycle,
@@ -31,6 +32,7 @@ pub async fn examine(config: &Path, clock: &Clock) -> (Vec<Finding>, Option<(Nod
         }
     };
     found.push(keys(&loaded, &cluster));
+    found.extend(signer(&loaded).await);
     found.extend(files::examine(&loaded, &cluster, clock));
     found.extend(certificates::examine(&loaded, &cluster, clock.now()));
     found.extend(disk::examine(&loaded, clock));
@@ -51,4 +53,17 @@ fn keys(config: &NodeConfig, cluster: &Cluster) -> Finding {
             Finding::fail("keys", place, error, next)
         }
     }
+}
+
+/// Has the agent sign, if there is one. A public key that cannot be read is reported by [`keys`].
+async fn signer(config: &NodeConfig) -> Option<Finding> {
+    let socket = config.keys.cosigner_agent.as_ref()?;
+    let mut key = AgentKey::new(socket, PublicKey::load(&config.keys.cosigner).ok()?);
+    let place = socket.display().to_string();
+    Some(match key.sign(AgentKey::TRIAL).await {
+        Ok(_) => Finding::ok("signer", place, "it signs with this node's cosigner key"),
+        Err(error) => {
+            Finding::fail("signer", place, format!("it {}", error.problem), "docs/operations/signer.md")
+        }
+    })
 }

@@ -22,6 +22,7 @@ struct Inner {
     fault: watch::Sender<Option<String>>,
     stopping: AtomicBool,
     ailment: Mutex<Option<Ailment>>,
+    signer_problem: Mutex<Option<String>>,
 }
 
 impl Health {
@@ -75,6 +76,22 @@ impl Health {
             (Some(_), None) => tracing::info!("this node is well again, and may lead"),
             _ => {}
         }
+    }
+
+    /// Why the process that holds this node's cosigner key gives no signatures.
+    pub fn signer_problem(&self) -> Option<String> {
+        self.0.signer_problem.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Notes it, and logs a change.
+    pub fn set_signer_problem(&self, problem: Option<String>) {
+        let mut known = self.0.signer_problem.lock().unwrap_or_else(PoisonError::into_inner);
+        match &problem {
+            _ if *known == problem => return,
+            Some(problem) => tracing::error!("this node does not cosign: {problem}"),
+            None => tracing::info!("this node cosigns again"),
+        }
+        *known = problem;
     }
 
     /// Waits for a fault.

@@ -66,7 +66,7 @@ impl Node {
         opened: Opened,
     ) -> Result<(Self, Api), RunError> {
         let Opened { keys, log, peers, known_peers, peer_port } = opened;
-        let vkey = keys.cosigner.verifier().to_string();
+        let vkey = keys.vkey.to_string();
         let disk = DiskGuard::new(&store_dirs(&config.node.data_dir), config.storage.disk_reserve_bytes);
         tokio::spawn(disk.clone().watch());
         let evidence = EvidenceFiles::open(&config.node.data_dir);

@@ -7,18 +7,20 @@ use std::{
 
 use quorate_core::{
     block::BlockKey,
-    key::{CosignerKey, KeyError},
+    key::{CosignerKey, KeyError, SignatureType, VerifierKey},
     position::NodeId,
 };
 use zeroize::Zeroizing;
 
 use crate::{
+    agent::{AgentKey, PublicKey, PublicKeyError},
     clock::Clock,
     config::{
         NodeConfig,
         cluster::{Cluster, ClusterError},
     },
     setup::provision::{ProvisionError, read_seed},
+    signer::{ExternalKey, OwnKey},
     store::{
         self,
         log::{Identity, LogConfig, LogFault, LogStore},
@@ -43,6 +45,8 @@ pub enum OpenError {
     /// A key file cannot be used.
     #[error(transparent)]
     Seed(#[from] ProvisionError),
+    #[error("keys.cosigner_agent is set, so keys.cosigner names a public key: {0}")]
+    PublicKey(PublicKeyError),
     /// A key is not the one the cluster file names.
     #[error("{}: this is not the {what} key of node {id} in the cluster file: its public key is {found}, expected {expected}", .path.display())]
     WrongKey {
@@ -82,7 +86,8 @@ pub enum OpenError {
 }
 
 pub(super) struct NodeKeys {
-    pub(super) cosigner: CosignerKey,
+    pub(super) cosigner: OwnKey,
+    pub(super) vkey: VerifierKey,
     pub(super) block: BlockKey,
     pub(super) log_secret: Zeroizing<[u8; 32]>,
 }
@@ -131,8 +136,7 @@ pub fn check_keys(config: &NodeConfig, cluster: &Cluster) -> Result<(), OpenErro
 /// Reads the keys, and compares a founder's with the cluster file. The keys of a node that joined later are
 /// compared with its record once that is applied here.
 pub(super) fn keys(config: &NodeConfig, cluster: &Cluster, id: NodeId) -> Result<NodeKeys, OpenError> {
-    let cosigner_seed = read_seed(&config.keys.cosigner)?;
-    let cosigner = CosignerKey::from_seed(&cluster.origin.node(id), &cosigner_seed)?;
+    let (vkey, cosigner) = cosigner(config, &cluster.origin.node(id))?;
     let block = BlockKey::from_seed(&*read_seed(&config.keys.block)?);
     let wrong = |path: &PathBuf, what, found: String, expected: String| OpenError::WrongKey {
         path: path.clone(),
@@ -142,8 +146,8 @@ pub(super) fn keys(config: &NodeConfig, cluster: &Cluster, id: NodeId) -> Result
         expected,
     };
     if let Some(member) = cluster.members.get(&id) {
-        if *cosigner.verifier() != member.cosigner {
-            let (found, expected) = (cosigner.verifier().to_string(), member.cosigner.to_string());
+        if vkey != member.cosigner {
+            let (found, expected) = (vkey.to_string(), member.cosigner.to_string());
             return Err(wrong(&config.keys.cosigner, "cosigner", found, expected));
         }
         if block.public() != member.block_key {
@@ -151,7 +155,18 @@ pub(super) fn keys(config: &NodeConfig, cluster: &Cluster, id: NodeId) -> Result
             return Err(wrong(&config.keys.block, "block", found, expected));
         }
     }
-    Ok(NodeKeys { cosigner, block, log_secret: read_seed(&config.keys.log_secret)? })
+    Ok(NodeKeys { cosigner, vkey, block, log_secret: read_seed(&config.keys.log_secret)? })
+}
+
+/// An agent is not asked here: a node starts without it.
+fn cosigner(config: &NodeConfig, name: &str) -> Result<(VerifierKey, OwnKey), OpenError> {
+    let Some(socket) = &config.keys.cosigner_agent else {
+        let key = CosignerKey::from_seed(name, &*read_seed(&config.keys.cosigner)?)?;
+        return Ok((key.verifier().clone(), OwnKey::InProcess(Box::new(key))));
+    };
+    let public = PublicKey::load(&config.keys.cosigner).map_err(OpenError::PublicKey)?;
+    let key = ExternalKey::new(AgentKey::new(socket, public));
+    Ok((VerifierKey::new(name, SignatureType::Cosignature, &public.0)?, OwnKey::External(Arc::new(key))))
 }
 
 pub(super) fn port_security(

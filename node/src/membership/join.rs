@@ -17,20 +17,25 @@ use std::{
 
 use prost::Message;
 use quorate_core::{
+    block::BlockKey,
+    key::{CosignerKey, KeyError, SignatureType, VerifierKey},
     name::ClusterId,
     position::{Micros, NodeId},
+    possession::NodeStatement,
 };
 use quorate_ledger::registry::{NodeRecord, NodeState};
 use zeroize::Zeroizing;
 
 use super::invitation::{Invitation, InvitationError};
 use crate::{
+    agent::{AgentError, AgentKey, PublicKey, PublicKeyError},
     clock::Clock,
-    config::{ConfigError, NodeConfig, cluster::Cluster},
+    config::{ConfigError, Keys, NodeConfig, cluster::Cluster},
     lifecycle::{RunError, prepare_directory},
     peer::{Joined, Peers},
     setup::provision::{
-        CLUSTER_FILE, CONFIG_FILE, LOG_SECRET_FILE, NodeSecrets, ProvisionError, config_text, write_seed,
+        CLUSTER_FILE, CONFIG_FILE, COSIGNER_PUBLIC_FILE, LOG_SECRET_FILE, NodeSecrets, ProvisionError,
+        config_text, random, read_seed, write_seed,
     },
     tls::{Credentials, PeerIdentity, PeerSecurity, PeerTls, Roots, TlsError, files},
 };
@@ -62,6 +67,17 @@ pub enum JoinError {
          continues from here"
     )]
     Silent(String),
+    #[error(
+        "{} was begun with another cosigner key or agent, which may be registered: give the same options as the first time",
+        .0.display()
+    )]
+    OtherKey(PathBuf),
+    #[error(transparent)]
+    Agent(#[from] AgentError),
+    #[error(transparent)]
+    PublicKey(#[from] PublicKeyError),
+    #[error(transparent)]
+    Key(#[from] KeyError),
     /// Files that could not be made.
     #[error(transparent)]
     Provision(#[from] ProvisionError),
@@ -87,6 +103,7 @@ pub struct JoinedNode {
 }
 
 /// Creates the node of an invitation in `dir`, and registers it. `says` is called with what it waits for.
+/// With `agent`, that is its cosigner key.
 ///
 /// # Errors
 /// [`JoinError`].
@@ -94,6 +111,7 @@ pub async fn join(
     invitation: &Invitation,
     dir: &Path,
     data_dir: &Path,
+    mut agent: Option<AgentKey>,
     clock: &Clock,
     says: impl Fn(&str),
 ) -> Result<JoinedNode, JoinError> {
@@ -103,7 +121,18 @@ pub async fn join(
         if clock.now() > Micros::new(invitation.expires_at) {
             return Err(JoinError::Ended { node: invitation.node_id });
         }
-        make(invitation, &cluster, dir, data_dir)?;
+        if let Some(agent) = &mut agent {
+            // Before a wrong key or socket is written anywhere.
+            agent.sign(AgentKey::TRIAL).await?;
+        }
+        make(invitation, &cluster, dir, data_dir, agent.as_ref())?;
+    } else if let Some(agent) = &agent {
+        let keys = NodeConfig::load(&dir.join(CONFIG_FILE))?.keys;
+        if keys.cosigner_agent.as_deref() != Some(agent.socket())
+            || PublicKey::load(&keys.cosigner)? != agent.public()
+        {
+            return Err(JoinError::OtherKey(dir.to_owned()));
+        }
     }
     let registered = register(invitation, &cluster, dir, clock, says).await;
     if let Err(JoinError::Refused(_)) = &registered
@@ -136,7 +165,13 @@ fn mark(invitation: &Invitation, cluster: ClusterId) -> String {
 }
 
 /// Creates the folder under another name, and renames it when it is complete.
-fn make(invitation: &Invitation, cluster: &Cluster, dir: &Path, data_dir: &Path) -> Result<(), JoinError> {
+fn make(
+    invitation: &Invitation,
+    cluster: &Cluster,
+    dir: &Path,
+    data_dir: &Path,
+    agent: Option<&AgentKey>,
+) -> Result<(), JoinError> {
     let making = beside(dir);
     if making.join(MARKER).exists() {
         // Left over from an interrupted run, which registered nothing with it.
@@ -145,8 +180,17 @@ fn make(invitation: &Invitation, cluster: &Cluster, dir: &Path, data_dir: &Path)
     files::create_private_dir(&making)?;
     files::write_public(&making.join(MARKER), mark(invitation, cluster.id).as_bytes())?;
     let plan = invitation.plan();
-    let secrets = NodeSecrets::random()?;
-    secrets.write(&making, None)?;
+    match agent {
+        None => NodeSecrets::random()?.write(&making, None)?,
+        Some(agent) => {
+            files::create_private_dir(&making.join("keys"))?;
+            write_seed(&making.join("keys/block.key"), &Zeroizing::new(random()?))?;
+            files::write_public(
+                &making.join(COSIGNER_PUBLIC_FILE),
+                format!("{}\n", agent.public()).as_bytes(),
+            )?;
+        }
+    }
     if let Some(certificates) = invitation.certificates() {
         let tls = making.join("tls");
         files::create_private_dir(&tls)?;
@@ -164,7 +208,8 @@ fn make(invitation: &Invitation, cluster: &Cluster, dir: &Path, data_dir: &Path)
     let file =
         toml::to_string(&invitation.file()?).map_err(|error| ProvisionError::Plan(error.to_string()))?;
     files::write_public(&making.join(CLUSTER_FILE), file.as_bytes())?;
-    let config = config_text(&plan, data_dir, invitation.certificates().is_none())?;
+    let config =
+        config_text(&plan, data_dir, invitation.certificates().is_none(), agent.map(AgentKey::socket))?;
     files::write_public(&making.join(CONFIG_FILE), config.as_bytes())?;
     fs::rename(&making, dir).map_err(|source| io("name", dir, source))
 }
@@ -190,30 +235,51 @@ async fn register(
     let path = dir.join(CONFIG_FILE);
     let config = NodeConfig::load(&path)?;
     let directory_id = prepare_directory(&config).await.map_err(|error| JoinError::Node(Box::new(error)))?;
-    let secrets = NodeSecrets::read(&config.keys.cosigner, &config.keys.block)?;
-    let member = secrets.member(&invitation.plan(), cluster.id, &cluster.origin)?;
-    let bytes = |hex: &str| hex::decode(hex).unwrap_or_default().into();
+    let (id, plan) = (NodeId::new(invitation.node_id), invitation.plan());
+    let block = BlockKey::from_seed(&*read_seed(&config.keys.block)?);
+    let statement = |cosigner| NodeStatement {
+        cluster: cluster.id,
+        node: id,
+        cosigner,
+        block: *block.public().as_bytes(),
+    };
+    let (vkey, cosigner_proof) = possess(&config.keys, &cluster.origin.node(id), statement).await?;
     let record = NodeRecord {
         node_id: invitation.node_id,
-        vkey: member.cosigner,
-        block_public_key: bytes(&member.block_key),
-        client_address: member.client,
-        peer_address: member.peer,
+        vkey: vkey.to_string(),
+        block_public_key: block.public().as_bytes().to_vec().into(),
+        client_address: plan.client_address(),
+        peer_address: plan.peer_address(),
         state: NodeState::Joining.into(),
-        cosigner_proof: bytes(&member.cosigner_proof),
-        block_proof: bytes(&member.block_proof),
+        cosigner_proof: cosigner_proof.to_vec().into(),
+        block_proof: block.possess(&statement(*vkey.public_key())).to_vec().into(),
         invitation_secret: invitation.secret()?.to_vec().into(),
         life: directory_id.to_bytes(),
         removed_in_epoch: 0,
         moved_at: 0,
     };
-    let own = PeerIdentity { cluster: cluster.id, node: NodeId::new(invitation.node_id) };
+    let own = PeerIdentity { cluster: cluster.id, node: id };
     let peers = Peers::new(own, security(&config, own, clock)?, config.limits.message_bytes);
     let secret = ask(&peers, cluster.peers(), record.encode_to_vec().into(), clock, says).await?;
     let file = config.keys.log_secret.parent().unwrap_or(dir).join(LOG_SECRET_FILE);
     keep(&file, &secret)?;
     fs::remove_file(dir.join(MARKER)).map_err(|source| io("remove", &dir.join(MARKER), source))?;
     Ok(JoinedNode { id: own.node, config: path })
+}
+
+/// The cosigner key under this name, and its signature of the statement about it.
+async fn possess(
+    keys: &Keys,
+    name: &str,
+    statement: impl Fn([u8; 32]) -> NodeStatement,
+) -> Result<(VerifierKey, [u8; 64]), JoinError> {
+    let Some(socket) = &keys.cosigner_agent else {
+        let key = CosignerKey::from_seed(name, &*read_seed(&keys.cosigner)?)?;
+        return Ok((key.verifier().clone(), key.possess(&statement(*key.verifier().public_key()))));
+    };
+    let public = PublicKey::load(&keys.cosigner)?;
+    let proof = AgentKey::new(socket, public).sign(&statement(public.0).bytes()).await?;
+    Ok((VerifierKey::new(name, SignatureType::Cosignature, &public.0)?, proof))
 }
 
 /// Stores the log secret. If we crash here there is none under its final name, and the same command asks for

@@ -148,7 +148,10 @@ fn make(
         secret.write(&folder, Some(&log_secret))?;
         write_certificates(&folder, node, id, &authority, now)?;
         files::write_public(&folder.join(CLUSTER_FILE), cluster_toml.as_bytes())?;
-        files::write_public(&folder.join(CONFIG_FILE), config_text(node, &plan.data_dir, false)?.as_bytes())?;
+        files::write_public(
+            &folder.join(CONFIG_FILE),
+            config_text(node, &plan.data_dir, false, None)?.as_bytes(),
+        )?;
     }
     Ok(cluster)
 }
@@ -194,11 +197,6 @@ impl NodeSecrets {
         })
     }
 
-    /// Reads them from their files.
-    pub(crate) fn read(cosigner: &Path, block: &Path) -> Result<Self, ProvisionError> {
-        Ok(Self { cosigner: read_seed(cosigner)?, block: read_seed(block)? })
-    }
-
     /// Writes the secrets of a node into its folder, with the log secret if it is known.
     pub(crate) fn write(&self, folder: &Path, log_secret: Option<&[u8; 32]>) -> Result<(), ProvisionError> {
         let keys = folder.join("keys");
@@ -211,11 +209,17 @@ impl NodeSecrets {
     }
 }
 
+/// Where the public key is in the folder of a node whose cosigner key an agent holds.
+pub(crate) const COSIGNER_PUBLIC_FILE: &str = "keys/cosigner.pub";
+
 /// Name of the file with the log secret, beside the keys.
 pub(crate) const LOG_SECRET_FILE: &str = "log.secret";
 
 /// Reads 32 secret bytes from a file with 64 hex digits.
-pub(crate) fn read_seed(path: &Path) -> Result<Zeroizing<[u8; 32]>, ProvisionError> {
+///
+/// # Errors
+/// [`ProvisionError`], also if others can read the file.
+pub fn read_seed(path: &Path) -> Result<Zeroizing<[u8; 32]>, ProvisionError> {
     let text = files::read_secret(path)?;
     let mut seed = Zeroizing::new([0; 32]);
     hex::decode_to_slice(text.trim_ascii(), seed.as_mut())
@@ -312,6 +316,7 @@ pub(crate) fn config_text(
     node: &NodePlan,
     data_dir: &Path,
     plaintext: bool,
+    agent: Option<&Path>,
 ) -> Result<String, ProvisionError> {
     let socket = |port| std::net::SocketAddr::new(node.listen, port);
     let tls = |name: &str| PathBuf::from("tls").join(name);
@@ -328,7 +333,8 @@ pub(crate) fn config_text(
             insecure_plaintext: plaintext,
         },
         keys: config::Keys {
-            cosigner: "keys/cosigner.key".into(),
+            cosigner: agent.map_or("keys/cosigner.key", |_| COSIGNER_PUBLIC_FILE).into(),
+            cosigner_agent: agent.map(Path::to_owned),
             block: "keys/block.key".into(),
             log_secret: "keys/log.secret".into(),
         },

@@ -16,6 +16,7 @@
 //! | When is a checkpoint certified? | `certification`: `is_certified` |
 //! | Why is it signed up to 50 ms late? | `batching` |
 //! | What may this node sign, and what is durable first? | `signing_guard` |
+//! | What if the key is in another process, and slow or away? | `external_key`, `backlog` |
 //! | Who has cosigned which checkpoint, and who lied? | `cosignatures` |
 //! | When is a checkpoint signed again, and for whom? | `renewal` |
 //! | How do cosignatures reach the other nodes and the disk? | `peer_cosignatures` |
@@ -23,9 +24,11 @@
 //! | How does a request wait for its certificate? | `waiting` |
 //! | Is a received snapshot to be believed? | `snapshot_signers` |
 
+mod backlog;
 mod batching;
 mod certification;
 mod cosignatures;
+mod external_key;
 mod peer_cosignatures;
 mod renewal;
 #[expect(clippy::module_inception, reason = "the signer itself is looked for under its own name")]
@@ -37,6 +40,7 @@ mod witness_cosignatures;
 
 pub use certification::Requirement;
 pub(crate) use certification::{MAX_NAMED_WITNESSES, SignedRoot};
-pub use signer::{Outbox, Signer};
+pub use external_key::ExternalKey;
+pub use signer::{Outbox, OwnKey, Signer};
 pub use waiting::{CosignatureError, CosignedNote, CosignedView};
 pub(crate) use witness_cosignatures::WitnessDemand;

@@ -16,7 +16,7 @@ use quorate_proto::peer::v1 as pb;
 
 use super::{
     certification::Requirement,
-    signer::{Signer, lock, to_wire},
+    signer::{OwnKey, Signer, lock, to_wire},
     signing_guard::CheckpointToSign,
 };
 
@@ -145,11 +145,23 @@ impl Signer {
             cosignatures.checkpoint(ledger, size).and_then(|head| {
                 let own = head.by_nodes.get(&self.0.context.id)?;
                 let root = head.root.filter(|root| own.root == *root && own.time < since)?;
-                Some(CheckpointToSign { ledger: ledger.clone(), size, root, refresh: true })
+                Some(CheckpointToSign {
+                    ledger: ledger.clone(),
+                    size,
+                    root,
+                    refresh: true,
+                    begins_epoch: false,
+                })
             })
         };
         if let Some(again) = again {
+            let size = again.size;
             self.sign(&[again]).await;
+            if let OwnKey::External(key) = &self.0.key
+                && self.0.context.health.signer_problem().is_none()
+            {
+                key.wait_for(ledger, size).await;
+            }
         }
     }
 

@@ -22,7 +22,8 @@ use super::{
     batching::{Batching, MAX_BATCH},
     certification::{CosignerKeys, Disagreement, SignedRoot},
     cosignatures::{Change, Cosignatures},
-    signing_guard::{CheckpointToSign, SigningGuard, check_state},
+    external_key::ExternalKey,
+    signing_guard::{CheckpointToSign, SigningGuard, Statement, check_state, epoch_statements},
     snapshot_signers::{KnownSigners, check_snapshot},
     witness_cosignatures::WitnessCosignatures,
 };
@@ -30,11 +31,18 @@ use crate::{
     context::NodeContext,
     evidence::EvidenceFiles,
     state_machine::{CheckpointSink, head_checkpoints},
-    store::{faults::StoreFault, log::LogStore, state::ReadView},
+    store::{
+        faults::StoreFault,
+        log::LogStore,
+        state::{ReadView, StoredCosignature},
+    },
 };
 
 /// How long the signatures of a snapshot's heads are waited for.
 const SNAPSHOT_SIGNED_IN: Duration = Duration::from_secs(10);
+
+/// How often to look how far the replay after a start has come.
+const REPLAY_LOOK: Duration = Duration::from_millis(100);
 
 /// The way to the other members. Nothing but [`Outbox::ask`] waits.
 pub trait Outbox: Send + Sync + 'static {
@@ -55,6 +63,13 @@ pub trait Outbox: Send + Sync + 'static {
     ) -> BoxFuture<'static, Result<Vec<pb::Cosignature>, String>>;
 }
 
+/// This node's cosigner key.
+#[derive(Debug)]
+pub enum OwnKey {
+    InProcess(Box<CosignerKey>),
+    External(Arc<ExternalKey>),
+}
+
 /// The signer of a node. Cheap to clone.
 #[derive(Clone)]
 pub struct Signer(pub(super) Arc<Inner>);
@@ -63,6 +78,7 @@ pub(super) struct Inner {
     pub(super) context: NodeContext,
     pub(super) evidence: EvidenceFiles,
     pub(super) outbox: Arc<dyn Outbox>,
+    pub(super) key: OwnKey,
     log: LogStore,
     log_secret: Zeroizing<[u8; 32]>,
     log_keys: Mutex<BTreeMap<LedgerName, Arc<LogKey>>>,
@@ -95,20 +111,21 @@ impl Signer {
         context: &NodeContext,
         log: LogStore,
         evidence: EvidenceFiles,
-        key: CosignerKey,
+        key: OwnKey,
         log_secret: Zeroizing<[u8; 32]>,
         witnesses: Vec<VerifierKey>,
         outbox: Arc<dyn Outbox>,
     ) -> Result<(Self, mpsc::UnboundedReceiver<NewCheckpoint>), String> {
         let view = context.state.view();
         check_state(&log, &view)?;
-        let guard = SigningGuard::open(key, context.cluster.origin.clone(), log.clone());
+        let guard = SigningGuard::open(log.clone());
         let founders = context.cluster.members.values().map(|member| (member.id, member.cosigner.clone()));
         let (to_sign, checkpoints) = mpsc::unbounded_channel();
         let signer = Self(Arc::new(Inner {
             context: context.clone(),
             evidence,
             outbox,
+            key,
             log,
             log_secret,
             log_keys: Mutex::default(),
@@ -132,6 +149,30 @@ impl Signer {
         tokio::spawn(self.clone().sign_all(checkpoints));
         tokio::spawn(self.clone().save_regularly());
         tokio::spawn(self.clone().ask_for_missing());
+        tokio::spawn(self.clone().sign_epochs_again());
+        if let OwnKey::External(key) = &self.0.key {
+            let (key, signer) = (Arc::clone(key), self.clone());
+            tokio::spawn(async move {
+                key.run(&signer.0.context, |statement, signature| signer.publish(&[(statement, signature)]))
+                    .await;
+            });
+        }
+    }
+
+    /// Signs what this node stated about the beginnings of epochs before it started: its key may have been away then.
+    async fn sign_epochs_again(self) {
+        let statements = match epoch_statements(&self.0.log) {
+            Ok(statements) => statements,
+            Err(fault) => return self.0.context.health.fail(fault.to_string()),
+        };
+        for statement in statements {
+            while lock(&self.0.cosignatures).head_size(&statement.ledger) < statement.size {
+                tokio::time::sleep(REPLAY_LOOK).await;
+            }
+            if self.0.context.health.is_good() {
+                self.sign_statements(vec![statement]);
+            }
+        }
     }
 
     /// Somebody waits for a certificate, or will when the request that is about to be made is applied: for a second,
@@ -188,7 +229,8 @@ impl Signer {
         if !health.is_good() {
             return None;
         }
-        let to_sign = |ledger, size, root| CheckpointToSign { ledger, size, root, refresh: false };
+        let to_sign =
+            |ledger, size, root| CheckpointToSign { ledger, size, root, refresh: false, begins_epoch: false };
         for NewCheckpoint { ledger, size, root, sets, .. } in arrived.drain(..) {
             let in_force = self.keys_of(&sets).map_err(|fault| health.fail(fault.to_string())).ok()?;
             // A node that does not count signs nothing.
@@ -197,7 +239,7 @@ impl Signer {
             let change = lock(&self.0.cosignatures).computed(&ledger, &origin, size, root, in_force);
             self.act_on(&ledger, change);
             if counts {
-                batch.push(to_sign(ledger, size, root));
+                batch.push(CheckpointToSign { begins_epoch: sets.len() > 1, ..to_sign(ledger, size, root) });
             }
         }
         let mut cosignatures = lock(&self.0.cosignatures);
@@ -210,22 +252,46 @@ impl Signer {
 
     /// Signs, keeps and sends. A node with a fault signs nothing any more, whoever asks.
     pub(super) async fn sign(&self, batch: &[CheckpointToSign]) {
-        let NodeContext { id, clock, health, .. } = &self.0.context;
-        let signed = {
-            let mut guard = self.0.guard.lock().await;
-            if !health.is_good() {
-                return;
-            }
-            match guard.sign(batch, clock.now().as_secs()).await {
-                Ok(signed) => signed,
-                Err(fault) => return health.fail(fault.to_string()),
-            }
+        let NodeContext { clock, health, .. } = &self.0.context;
+        let mut guard = self.0.guard.lock().await;
+        if !health.is_good() {
+            return;
+        }
+        match guard.promise(batch, clock.now().as_secs()).await {
+            Ok(statements) => self.sign_statements(statements),
+            Err(fault) => health.fail(fault.to_string()),
+        }
+    }
+
+    fn sign_statements(&self, statements: Vec<Statement>) {
+        let NodeContext { cluster, health, .. } = &self.0.context;
+        let key = match &self.0.key {
+            OwnKey::InProcess(key) => key,
+            OwnKey::External(key) => return key.submit(statements),
         };
+        let signed = statements.iter().map(|one| {
+            key.cosign(&one.checkpoint(&cluster.origin), one.time).map(|made| (one, made.signature))
+        });
+        match signed.collect::<Result<Vec<_>, _>>() {
+            Ok(signed) => self.publish(&signed),
+            Err(error) => health.fail(error.to_string()),
+        }
+    }
+
+    /// Keeps and sends this node's own signatures.
+    fn publish(&self, signed: &[(&Statement, [u8; 64])]) {
+        let NodeContext { id, health, .. } = &self.0.context;
         let mut messages = Vec::with_capacity(signed.len());
-        for (ledger, size, root) in signed {
-            messages.push(to_wire(&ledger, size, &root));
-            let change = lock(&self.0.cosignatures).add_own(&ledger, *id, size, root);
-            self.act_on(&ledger, change);
+        for &(&Statement { ref ledger, size, root, time, begins_epoch }, signature) in signed {
+            let root = SignedRoot { root, time, signature };
+            messages.push(to_wire(ledger, size, &root));
+            let change = lock(&self.0.cosignatures).add_own(ledger, *id, size, root);
+            self.act_on(ledger, change);
+            // One from before the start is not in memory.
+            let stored = StoredCosignature { node: *id, time_s: time, signature };
+            if begins_epoch && let Err(fault) = self.save_epoch_cosignature(size, stored) {
+                return health.fail(fault.to_string());
+            }
         }
         if !messages.is_empty() {
             self.0.outbox.send(messages);

@@ -5,6 +5,10 @@
 //! written before the signature is handed out. *Crash before the record is durable:* nobody saw the signature; the
 //! checkpoint is signed again after the restart. *Crash after:* the replay of the same block signs the same
 //! statement with the same time, and Ed25519 is deterministic: the very same signature.
+//!
+//! A key in another process signs later, so a crash can come after the record and before the signature. That costs nothing where
+//! a newer checkpoint covers the older. The beginning of an epoch needs signatures of its own, so its statement is kept too, under
+//! `epoch-statement/<size>`.
 
 use std::collections::BTreeMap;
 
@@ -12,18 +16,18 @@ use bytes::Bytes;
 use quorate_core::{
     checkpoint::Checkpoint,
     hash::Hash,
-    key::CosignerKey,
     name::{ClusterOrigin, LedgerName},
+    note::Cosignature,
     position::TreeSize,
 };
 
-use super::certification::SignedRoot;
 use crate::store::{
     log::{LogFault, LogStore},
     state::ReadView,
 };
 
 const PREFIX: &[u8] = b"signed/";
+const EPOCHS: &[u8] = b"epoch-statement/";
 
 /// Why this node must not sign any more. Fatal for it.
 #[derive(Debug, thiserror::Error)]
@@ -80,63 +84,89 @@ pub(super) struct CheckpointToSign {
     pub(super) root: Hash,
     /// Whether to sign it again with the present time if it was the last one signed.
     pub(super) refresh: bool,
+    pub(super) begins_epoch: bool,
 }
 
-/// The only holder of the cosigner key: whoever wants a signature asks here.
+/// What this node has bound itself to. No two contradict each other, whenever and in whatever order they are signed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Statement {
+    pub(super) ledger: LedgerName,
+    pub(super) size: TreeSize,
+    pub(super) root: Hash,
+    /// Seconds since the Unix epoch.
+    pub(super) time: u64,
+    pub(super) begins_epoch: bool,
+}
+
+impl Statement {
+    fn new(ledger: LedgerName, LastSigned { size, root, time }: LastSigned, begins_epoch: bool) -> Self {
+        Self { ledger, size, root, time, begins_epoch }
+    }
+
+    pub(super) fn checkpoint(&self, cluster: &ClusterOrigin) -> Checkpoint {
+        Checkpoint {
+            origin: cluster.ledger(&self.ledger).as_str().to_owned(),
+            size: self.size,
+            root: self.root,
+        }
+    }
+}
+
+/// The only source of statements: the cosigner key signs no other checkpoint.
 #[derive(Debug)]
 pub(super) struct SigningGuard {
-    key: CosignerKey,
-    origin: ClusterOrigin,
     log: LogStore,
     last: BTreeMap<LedgerName, LastSigned>,
 }
 
 impl SigningGuard {
-    pub(super) fn open(key: CosignerKey, origin: ClusterOrigin, log: LogStore) -> Result<Self, SigningFault> {
+    pub(super) fn open(log: LogStore) -> Result<Self, SigningFault> {
         let last = last_signed(&log)?;
-        Ok(Self { key, origin, log, last })
+        Ok(Self { log, last })
     }
 
-    /// Signs the checkpoints in order, with the time `now` (seconds) or the last one signed, whichever is later.
-    /// Returns when the record of it is durable. Smaller sizes than the last signed are skipped: they were signed
+    /// Makes statements of the checkpoints in order, with the time `now` (seconds) or the last one signed, whichever is later.
+    /// Returns when the record of it is durable. Smaller sizes than the last signed are skipped: they had their turn
     /// before a crash.
-    pub(super) async fn sign(
+    pub(super) async fn promise(
         &mut self,
         checkpoints: &[CheckpointToSign],
         now: u64,
-    ) -> Result<Vec<(LedgerName, TreeSize, SignedRoot)>, SigningFault> {
-        let mut signed = Vec::with_capacity(checkpoints.len());
+    ) -> Result<Vec<Statement>, SigningFault> {
+        if now > Cosignature::MAX_TIME {
+            return Err(SigningFault::Time(now));
+        }
+        let (mut statements, mut records) = (Vec::with_capacity(checkpoints.len()), Vec::new());
         let mut changed: BTreeMap<LedgerName, LastSigned> = BTreeMap::new();
         for wanted in checkpoints {
             let last = changed.get(&wanted.ledger).or_else(|| self.last.get(&wanted.ledger));
             let Some(next) = permitted(wanted, last, now)? else {
                 continue;
             };
-            let origin = self.origin.ledger(&wanted.ledger).as_str().to_owned();
-            let checkpoint = Checkpoint { origin, size: next.size, root: next.root };
-            let cosignature =
-                self.key.cosign(&checkpoint, next.time).map_err(|_| SigningFault::Time(next.time))?;
-            let root = SignedRoot { root: next.root, time: next.time, signature: cosignature.signature };
-            signed.push((wanted.ledger.clone(), next.size, root));
+            statements.push(Statement::new(wanted.ledger.clone(), next, wanted.begins_epoch));
             if last != Some(&next) {
                 changed.insert(wanted.ledger.clone(), next);
+                if wanted.begins_epoch {
+                    records.push(([EPOCHS, &next.size.to_be_bytes()].concat(), next.encode()));
+                }
             }
         }
-        self.record(changed).await?;
-        Ok(signed)
-    }
-
-    /// Returns when the records are durable.
-    async fn record(&mut self, changed: BTreeMap<LedgerName, LastSigned>) -> Result<(), SigningFault> {
-        if changed.is_empty() {
-            return Ok(());
-        }
         let key = |ledger: &LedgerName| [PREFIX, ledger.as_str().as_bytes()].concat();
-        let records = changed.iter().map(|(ledger, last)| (key(ledger), last.encode())).collect();
-        self.log.put_records(records)?.await;
+        records.extend(changed.iter().map(|(ledger, last)| (key(ledger), last.encode())));
+        if !records.is_empty() {
+            self.log.put_records(records)?.await;
+        }
         self.last.extend(changed);
-        Ok(())
+        Ok(statements)
     }
+}
+
+/// What this node has stated about the beginnings of epochs.
+pub(super) fn epoch_statements(log: &LogStore) -> Result<Vec<Statement>, SigningFault> {
+    let records = log.records_with_prefix(EPOCHS).into_iter();
+    let statements = records
+        .map(|(_, record)| Some(Statement::new(LedgerName::system(), LastSigned::decode(&record)?, true)));
+    statements.collect::<Option<_>>().ok_or_else(|| SigningFault::Record(LedgerName::SYSTEM.to_owned()))
 }
 
 /// What this node last signed, per ledger.
@@ -199,14 +229,20 @@ fn permitted(
 
 #[cfg(test)]
 mod tests {
-    use quorate_core::{hash::sha256, name::ClusterId, position::NodeId};
+    use quorate_core::hash::sha256;
 
     use super::*;
     use crate::store::log::{Identity, LogConfig};
 
     fn wanted(size: u64, root: u8, refresh: bool) -> CheckpointToSign {
         let ledger = LedgerName::new("default").unwrap();
-        CheckpointToSign { ledger, size: TreeSize::new(size), root: sha256(&[&[root]]), refresh }
+        CheckpointToSign {
+            ledger,
+            size: TreeSize::new(size),
+            root: sha256(&[&[root]]),
+            refresh,
+            begins_epoch: false,
+        }
     }
 
     fn last(size: u64, root: u8, time: u64) -> LastSigned {
@@ -266,9 +302,7 @@ mod tests {
             LogStore::create(directory, identity).unwrap();
         }
         let log = LogStore::open(directory, identity, LogConfig::default()).unwrap();
-        let origin = ClusterOrigin::new("test", &ClusterId::new([7; 16])).unwrap();
-        let key = CosignerKey::from_seed(&origin.node(NodeId::new(1)), &[1; 32]).unwrap();
-        SigningGuard::open(key, origin, log).unwrap()
+        SigningGuard::open(log).unwrap()
     }
 
     /// Rule 2 of docs/trust.md, with its crash: the disk is as it was when the signature was handed out.
@@ -277,14 +311,14 @@ mod tests {
         let home = tempfile::tempdir().unwrap();
         let (disk, image) = (home.path().join("log"), home.path().join("image"));
         let mut before = guard(&disk);
-        let signed = before.sign(&[wanted(4, 1, false), wanted(5, 1, false)], 10).await.unwrap();
+        let signed = before.promise(&[wanted(4, 1, false), wanted(5, 1, false)], 10).await.unwrap();
         copy(&disk, &image);
         let mut after = guard(&image);
-        let other = after.sign(&[wanted(5, 2, false)], 20).await;
+        let other = after.promise(&[wanted(5, 2, false)], 20).await;
         assert!(matches!(other, Err(SigningFault::TwoRoots { .. })), "{other:?}");
-        assert!(after.sign(&[wanted(4, 2, false)], 20).await.unwrap().is_empty());
+        assert!(after.promise(&[wanted(4, 2, false)], 20).await.unwrap().is_empty());
         // The same block again: the same statement, byte for byte.
-        let again = after.sign(&[wanted(5, 1, false)], 20).await.unwrap();
+        let again = after.promise(&[wanted(5, 1, false)], 20).await.unwrap();
         assert_eq!(again, signed[1..]);
     }
 }

@@ -180,6 +180,7 @@ fn page_about(status: &Status) -> &'static str {
     match status.limitation.as_str() {
         _ if status.role == "waiting" => NODE_DOWN,
         disk if disk.starts_with("read-only: ") => "docs/operations/runbook/disk-full.md",
+        signer if signer.contains("it does not cosign: ") => "docs/operations/signer.md",
         clock if clock.contains("its clock is ") => "docs/operations/runbook/clock-wrong.md",
         _ => "docs/operations/runbook/slow-disk.md",
     }

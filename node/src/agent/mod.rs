@@ -1,0 +1,13 @@
+//! A key in another process, behind the ssh-agent protocol (docs/operations/signer.md).
+//!
+//! Contract: the agent is not trusted. Every question to it has a deadline, every answer a largest size, and a signature
+//! leaves [`AgentKey`] only after it was verified. [`protocol`] has the messages of both sides.
+
+mod client;
+pub mod protocol;
+mod public_key;
+#[cfg(test)]
+mod tests;
+
+pub use client::{AgentError, AgentKey, AgentProblem};
+pub use public_key::{PublicKey, PublicKeyError};
