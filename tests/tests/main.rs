@@ -45,6 +45,7 @@ mod life;
 mod membership;
 mod membership_steps;
 mod operator;
+mod quotas;
 mod recover;
 mod replaced_founders;
 mod upgrade;

@@ -1,9 +1,9 @@
 //! `quorate server`: one node of a cluster, in this process.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use quorate_node::config::NodeConfig;
+use quorate_node::config::{NodeConfig, SharedQuotas};
 use quorate_node::{api, health::abort, lifecycle};
 use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio::signal::unix::SignalKind;
@@ -24,8 +24,8 @@ use sd_notify::notify;
 #[command(after_help = "\
 All settings are in the configuration file, which `quorate init` and `quorate dev` write. SIGINT or
 SIGTERM stops the node cleanly; a second signal stops it at once. SIGHUP makes it look for new
-certificates at once, which it otherwise does every half minute, and read [log] again: so the log
-level changes without a restart. The log goes to stderr.
+certificates at once, which it otherwise does every half minute, and read [log] and [quota] again:
+so these change without a restart. The log goes to stderr.
 
   quorate server --config node-1/quorate.toml")]
 pub(crate) struct Args {
@@ -51,12 +51,12 @@ pub(crate) fn run(_: &Global, args: &Args) -> Result<Exit, CliError> {
     if api::recorder().is_none() {
         tracing::warn!("metrics cannot be recorded: /metrics stays empty");
     }
-    block_on(serve(config, args.until_stdin_closes, logging))
+    block_on(serve(config, args, logging))
 }
 
-async fn serve(config: NodeConfig, until_stdin_closes: bool, logging: Logging) -> Result<Exit, CliError> {
+async fn serve(config: NodeConfig, args: &Args, logging: Logging) -> Result<Exit, CliError> {
     let mut stop = StopSignal::listen()?;
-    if until_stdin_closes {
+    if args.until_stdin_closes {
         stop = stop.or_stdin_closes();
     }
     let id = config.node.id;
@@ -68,11 +68,16 @@ async fn serve(config: NodeConfig, until_stdin_closes: bool, logging: Logging) -
     };
     let reload = Arc::new(Notify::new());
     let mut hangup = process::on(SignalKind::hangup())?;
+    let (file, quotas) = (args.config.clone(), config.quota.clone());
     let asking = Arc::clone(&reload);
     tokio::spawn(async move {
         while hangup.recv().await.is_some() {
-            tracing::info!(node = id, "SIGHUP: looking for new certificates, and reading [log] again");
+            tracing::info!(
+                node = id,
+                "SIGHUP: looking for new certificates, and reading [log] and [quota] again"
+            );
             logging.reload();
+            reload_quotas(&file, &quotas);
             asking.notify_one();
         }
     });
@@ -84,6 +89,16 @@ async fn serve(config: NodeConfig, until_stdin_closes: bool, logging: Logging) -
     })?;
     tracing::info!(node = id, "stopped");
     Ok(Exit::Done)
+}
+
+fn reload_quotas(file: &Path, quotas: &SharedQuotas) {
+    match NodeConfig::load(file) {
+        Ok(config) => {
+            quotas.replace(config.quota.into());
+            tracing::info!("[quota] was read again");
+        }
+        Err(problem) => tracing::error!(%problem, "[quota] cannot be read again, and stays as it was"),
+    }
 }
 
 /// Exits at the next signal. Nothing is lost: the next start recovers as it does after a power cut.

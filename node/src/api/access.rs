@@ -110,7 +110,7 @@ fn need_of(name: &str) -> Need {
 const CHECK_STREAMS: Duration = Duration::from_millis(500);
 
 /// The least time between two questions to the leader before refusals.
-const ASK_EVERY: Duration = Duration::from_millis(20);
+const ASK_EVERY: Duration = Duration::from_millis(200);
 
 /// A node that has not heard from a leader for so long serves only what is public.
 const LONGEST_SILENCE: Duration = Duration::from_secs(60);

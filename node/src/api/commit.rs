@@ -78,7 +78,9 @@ impl Api {
         if checked.certified {
             self.backend().pause_batching();
         }
+        let reserved = self.charge_write(&request, &checked.ledger, &caller.name).await?;
         let outcome = self.backend().submit(request, deadline.remaining()).await?;
+        drop(reserved);
         let view = self.view();
         let ledger = view.ledger(&checked.ledger).cloned();
         let ledger = || {

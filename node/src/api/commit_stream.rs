@@ -151,7 +151,9 @@ where
                     Err(_) => return,
                 },
                 () = answers.closed() => return,
-                () = tokio::time::sleep(self.patience.remaining()), if !self.ready.is_empty() => return,
+                () = tokio::time::sleep(self.patience.remaining()), if !self.ready.is_empty() => {
+                    return metrics::counter!("quorate_over_limit_total", "limit" => "slow_reader").increment(1);
+                }
                 message = self.incoming.next(), if reads => self.read(message),
                 // The sender belongs to the interface, so it outlives this loop.
                 _ = stopping.wait_for(|stopping| *stopping), if self.end.is_none() => self.end = Some(End::Done),

@@ -119,6 +119,8 @@ reasons! {
     DiskNearlyFull: "disk_nearly_full", ResourceExhausted, None;
     QueueFull: "queue_full", ResourceExhausted, None;
     TooManyCalls: "too_many_calls", ResourceExhausted, None;
+    RateLimited: "rate_limited", ResourceExhausted, None;
+    QuotaExceeded: "quota_exceeded", FailedPrecondition, None;
     AnswersUnread: "answers_unread", ResourceExhausted, Unknown;
     NotFounded: "not_founded", Unavailable, None;
     NodesTooOld: "nodes_too_old", FailedPrecondition, None;
@@ -185,6 +187,7 @@ pub(super) fn with_reason(status: Status) -> Status {
     if status.code() != Code::OutOfRange || !status.details().is_empty() {
         return status;
     }
+    metrics::counter!("quorate_over_limit_total", "limit" => "message_bytes").increment(1);
     let sizes = status.message().rsplit_once(": found ").map_or(status.message(), |(_, sizes)| sizes);
     Reason::RequestTooLarge.refuse(format!(
         "the request is larger than a message to this node may be (limits.message_bytes), so nothing was done: {sizes}"

@@ -3,7 +3,8 @@
 //! Contract: this layer sees every request of every service before anything is read of it. Connections, requests in progress, bytes
 //! of unfinished messages and bytes of large answers are each bounded, in fair [`shares`](super::shares). So whoever sends slowly,
 //! reads slowly or does neither costs little memory, and of its own share. A request whose message does not arrive in time is given
-//! up; what is behind a connection that no longer answers ends with the connection (`serve`).
+//! up, and a connection is cut on which a large answer is not read in time. What is behind a connection that no longer answers
+//! ends with the connection (`serve`).
 
 use std::{
     pin::Pin,
@@ -18,12 +19,21 @@ use hyper::{
     HeaderMap, Request, Response,
     body::{Body as HttpBody, Frame},
 };
-use tokio::io::AsyncWriteExt as _;
+use quorate_core::access::ANONYMOUS;
+use tokio::{
+    io::{AsyncReadExt as _, AsyncWriteExt as _},
+    task::JoinSet,
+    time::{Sleep, sleep},
+};
 use tonic::{Status, body::Body};
 use tower::Service;
 
 use super::{
+    access::AnyLedger,
+    callers::CallOrigin,
     errors::Reason,
+    interface::Api,
+    paced::{ConnectionHandle, Paced, Stranger},
     shares::{Holder, Pool, Share},
 };
 use crate::{
@@ -40,13 +50,17 @@ const STREAMS: usize = 2_048;
 /// How long a client may take to read why its connection is closed.
 const FAREWELL: Duration = Duration::from_secs(1);
 
-/// Says whose share a connection takes from.
-pub(super) type Holders = Arc<dyn Fn(Option<&ConnectionInfo>) -> Holder + Send + Sync>;
+/// The most bytes in the names and values of a request's headers.
+pub(super) const HEADER_BYTES: u32 = 16 << 10;
+
+/// The largest message of a stranger, bytes: room for any token.
+const STRANGER_BYTES: usize = 64 << 10;
 
 /// The bounds of one port. Cheap to clone.
 #[derive(Clone)]
 pub(super) struct Intake {
-    holders: Holders,
+    /// Knows who is calling; `None` in a node that does not take part.
+    api: Option<Api>,
     connections: Arc<Pool>,
     requests: Arc<Pool>,
     received: Arc<Pool>,
@@ -56,11 +70,11 @@ pub(super) struct Intake {
 }
 
 impl Intake {
-    pub(super) fn new(limits: &Limits, holders: Holders) -> Self {
+    pub(super) fn new(limits: &Limits, api: Option<Api>) -> Self {
         // The largest message has room, however small the queue is.
         let bytes = limits.queued_bytes.saturating_mul(4).max(limits.message_bytes);
         Self {
-            holders,
+            api,
             connections: Pool::new("connections", limits.connections),
             requests: Pool::new("requests", limits.calls.saturating_add(STREAMS)),
             received: Pool::new("received_bytes", bytes),
@@ -70,11 +84,19 @@ impl Intake {
         }
     }
 
+    /// Whose share a connection takes from.
+    fn holder(&self, connection: &ConnectionInfo) -> Holder {
+        self.api.as_ref().map_or(Holder::Unbound, |api| api.holder_behind(Some(connection)))
+    }
+
     /// The connection, if its client may have one more; otherwise the client is told why not.
-    pub(super) fn admit(&self, connection: Connection) -> Option<Connection> {
-        let holder = (self.holders)(Some(&connection.info()));
+    pub(super) fn admit(&self, connection: Connection) -> Option<Paced> {
+        let info = connection.info();
+        let holder = self.holder(&info);
         if let Some(share) = self.connections.take(&holder, 1) {
-            return Some(connection.also_holding(Box::new(share)));
+            let stranger = self.api.clone().filter(|api| is_stranger(api, &info));
+            let stranger = stranger.map(|api| Stranger::new(move || is_stranger(&api, &info), self.longest));
+            return Some(Paced::new(connection.also_holding(Box::new(share)), stranger));
         }
         let remote = connection.info().remote;
         tracing::debug!(%remote, ?holder, "too many connections of one client");
@@ -92,8 +114,9 @@ async fn dismiss(mut connection: Connection) -> std::io::Result<()> {
     let length = u8::try_from(WHY.len().saturating_add(8)).unwrap_or(u8::MAX);
     connection.write_all(&[SETTINGS, &[0, 0, length], GOAWAY, WHY].concat()).await?;
     connection.shutdown().await?;
-    // With unread bytes left, the kernel would reset the connection, and the client lose the reason.
-    tokio::io::copy(&mut connection, &mut tokio::io::sink()).await.map(drop)
+    // With unread bytes left, the kernel would reset the connection, and the client lose the reason. Flow control lets it send
+    // half as much as is read here.
+    tokio::io::copy(&mut connection.take(128 << 10), &mut tokio::io::sink()).await.map(drop)
 }
 
 /// A service behind an [`Intake`].
@@ -117,24 +140,42 @@ where
         self.inner.poll_ready(context)
     }
 
-    fn call(&mut self, request: Request<Body>) -> Self::Future {
-        let intake = &self.intake;
-        let holder = (intake.holders)(request.extensions().get());
-        let Some(share) = intake.requests.take(&holder, 1) else {
-            let refusal =
-                Reason::TooManyCalls.refuse("too many requests are in progress: try again in a moment");
-            return futures::future::ready(Ok(refusal.into_http())).boxed();
+    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
+        let refuse = |refusal: Status| futures::future::ready(Ok(refusal.into_http())).boxed();
+        let Some(connection) = request.extensions_mut().remove::<Arc<ConnectionHandle>>() else {
+            return refuse(Status::internal("a request without a connection"));
         };
-        let received = (Arc::clone(&intake.received), holder.clone());
-        let request = request
-            .map(|body| Body::new(Arriving { body, message: Message::default(), bytes: None, received }));
-        let answer = tokio::time::timeout(intake.longest, self.inner.call(request));
+        request.extensions_mut().insert(connection.info);
+        let (intake, is_stranger) = (&self.intake, connection.begin_call());
+        let (holder, longest) = (intake.holder(&connection.info), intake.longest);
+        if let Err(refusal) = check_headers(request.headers()) {
+            return refuse(refusal);
+        }
+        let Some(share) = intake.requests.take(&holder, 1) else {
+            return refuse(
+                Reason::TooManyCalls.refuse("too many requests are in progress: try again in a moment"),
+            );
+        };
+        let request = request.map(|body| {
+            Body::new(Arriving {
+                body,
+                message: Message::default(),
+                bytes: None,
+                received: (Arc::clone(&intake.received), holder.clone()),
+                longest,
+                late: None,
+                known: intake
+                    .api
+                    .as_ref()
+                    .filter(|_| is_stranger)
+                    .map(|api| check_known(api.clone(), connection.info).boxed()),
+                held: None,
+            })
+        });
+        let answer = tokio::time::timeout(longest, self.inner.call(request));
         let answered = Arc::clone(&intake.answered);
         async move {
-            let response = match answer.await {
-                Ok(answer) => answer?,
-                Err(_) => Reason::Timeout.refuse("the request did not arrive in time").into_http(),
-            };
+            let response = answer.await.unwrap_or_else(|_| Ok(too_slow().into_http()))?;
             Ok(response.map(|body| {
                 Body::new(Leaving {
                     body,
@@ -143,12 +184,42 @@ where
                     answered,
                     holder,
                     ended: false,
+                    connection,
+                    longest,
+                    watchdog: None,
                     _request: share,
                 })
             }))
         }
         .boxed()
     }
+}
+
+/// Whether the caller can do nothing but log in: it is not known, and nothing is public.
+fn is_stranger(api: &Api, connection: &ConnectionInfo) -> bool {
+    api.holder_behind(Some(connection)) == Holder::Unknown
+        && api.view().cluster().access.grants(ANONYMOUS).is_empty()
+}
+
+/// Refuses a stranger as its call would, unless this node only had yet to hear of its key.
+async fn check_known(api: Api, connection: ConnectionInfo) -> Result<(), Status> {
+    let origin = CallOrigin { connection: Some(connection), ..CallOrigin::default() };
+    api.authorise("CommitStream", &origin, &AnyLedger).await.map(drop)
+}
+
+fn check_headers(headers: &HeaderMap) -> Result<(), Status> {
+    let bytes: usize = headers.iter().map(|(name, value)| name.as_str().len() + value.len()).sum();
+    if bytes <= HEADER_BYTES as usize {
+        return Ok(());
+    }
+    metrics::counter!("quorate_over_limit_total", "limit" => "header_bytes").increment(1);
+    Err(Reason::RequestTooLarge
+        .refuse(format!("the headers have {bytes} bytes, and may have {HEADER_BYTES}: send less metadata")))
+}
+
+fn too_slow() -> Status {
+    metrics::counter!("quorate_over_limit_total", "limit" => "slow_writer").increment(1);
+    Reason::Timeout.refuse("the request did not arrive in time")
 }
 
 /// Follows the messages in a body (gRPC over HTTP/2, "Length-Prefixed-Message").
@@ -194,6 +265,40 @@ struct Arriving {
     message: Message,
     bytes: Option<Share>,
     received: (Arc<Pool>, Holder),
+    /// How long a message may take from its first byte on, and when that is over.
+    longest: Duration,
+    late: Option<Pin<Box<Sleep>>>,
+    /// Of a stranger: must succeed before a large message is read, or room is made for it.
+    known: Option<BoxFuture<'static, Result<(), Status>>>,
+    /// Waits for `known`.
+    held: Option<Frame<Bytes>>,
+}
+
+impl Arriving {
+    fn count(&mut self, data: &[u8]) -> Result<(), Status> {
+        let unfinished = self.message.take(data);
+        if unfinished < data.len() {
+            // Another message has begun, or none.
+            self.late = None;
+        }
+        let has_room = match &mut self.bytes {
+            _ if unfinished == 0 => {
+                self.bytes = None;
+                true
+            }
+            Some(share) => share.resize(unfinished),
+            none => {
+                *none = self.received.0.take(&self.received.1, unfinished);
+                none.is_some()
+            }
+        };
+        match has_room {
+            true => Ok(()),
+            false => {
+                Err(Reason::QueueFull.refuse("too many large requests are arriving: try again in a moment"))
+            }
+        }
+    }
 }
 
 impl HttpBody for Arriving {
@@ -205,32 +310,30 @@ impl HttpBody for Arriving {
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         let this = &mut *self;
-        let frame = ready!(Pin::new(&mut this.body).poll_frame(context));
-        if let Some(Ok(frame)) = &frame
-            && let Some(data) = frame.data_ref()
-        {
-            let unfinished = this.message.take(data);
-            let has_room = match &mut this.bytes {
-                _ if unfinished == 0 => {
-                    this.bytes = None;
-                    true
+        if this.held.is_none() {
+            let frame = match Pin::new(&mut this.body).poll_frame(context) {
+                Poll::Ready(Some(Ok(frame))) => frame,
+                Poll::Pending if this.message.missing > 0 => {
+                    let late = this.late.get_or_insert_with(|| Box::pin(sleep(this.longest)));
+                    return late.as_mut().poll(context).map(|()| Some(Err(too_slow())));
                 }
-                Some(share) => share.resize(unfinished),
-                none => {
-                    *none = this.received.0.take(&this.received.1, unfinished);
-                    none.is_some()
-                }
+                other => return other,
             };
-            if !has_room {
-                let problem = "too many large requests are arriving: try again in a moment";
-                return Poll::Ready(Some(Err(Reason::QueueFull.refuse(problem))));
-            }
+            frame.data_ref().map_or(Ok(()), |data| this.count(data))?;
+            this.held = Some(frame);
         }
-        Poll::Ready(frame)
+        if this.message.missing.saturating_add(this.message.arrived) > STRANGER_BYTES
+            && let Some(known) = &mut this.known
+        {
+            let known = ready!(known.poll_unpin(context));
+            this.known = None;
+            known?;
+        }
+        Poll::Ready(this.held.take().map(Ok))
     }
 
     fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
+        self.held.is_none() && self.body.is_end_stream()
     }
 }
 
@@ -242,6 +345,10 @@ struct Leaving {
     answered: Arc<Pool>,
     holder: Holder,
     ended: bool,
+    connection: Arc<ConnectionHandle>,
+    longest: Duration,
+    /// Cuts the connection unless it is dropped in time. A task, because nobody polls a body whose reader has no room.
+    watchdog: Option<JoinSet<()>>,
     _request: Share,
 }
 
@@ -257,7 +364,7 @@ impl HttpBody for Leaving {
             return Poll::Ready(None);
         }
         if self.rest.is_empty() {
-            self.bytes = None;
+            (self.bytes, self.watchdog) = (None, None);
             let frame = match ready!(Pin::new(&mut self.body).poll_frame(context)) {
                 Some(Ok(frame)) => frame,
                 other => return Poll::Ready(other),
@@ -272,6 +379,8 @@ impl HttpBody for Leaving {
                 self.ended = true;
                 return Poll::Ready(Some(Ok(Frame::trailers(unread()))));
             }
+            let (connection, late) = (Arc::clone(&self.connection), sleep(self.longest));
+            self.watchdog.insert(JoinSet::new()).spawn(late.map(move |()| connection.cut("slow_reader")));
         }
         let piece = self.rest.len().min(PIECE);
         Poll::Ready(Some(Ok(Frame::data(self.rest.split_to(piece)))))

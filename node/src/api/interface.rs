@@ -21,6 +21,7 @@ use quorate_ledger::view::LedgerId;
 use tokio::sync::watch;
 
 use super::{
+    accounts::Accounts,
     announcements::Announcements,
     backend::Backend,
     errors::{Problem, Reason},
@@ -34,6 +35,7 @@ use crate::{
         throttle::{Load, Rates, Throttle},
     },
     clock::Clock,
+    config::SharedQuotas,
     context::NodeContext,
     evidence::EvidenceFiles,
     health::DiskGuard,
@@ -73,6 +75,7 @@ pub struct ApiParts {
     pub activity: Activity,
     /// How much clients write; reads of the log are slower while they do.
     pub load: Load,
+    pub quotas: SharedQuotas,
 }
 
 /// The interface of a node. Cheap to clone.
@@ -83,6 +86,8 @@ pub(super) struct Inner {
     pub(super) parts: ApiParts,
     /// Calls in flight.
     pub(super) calls: Arc<Pool>,
+    /// What counts towards rates and quotas.
+    pub(super) accounts: Accounts,
     /// Log streams.
     pub(super) streams: Arc<Pool>,
     pub(super) commit_streams: Arc<Pool>,
@@ -140,6 +145,7 @@ impl Api {
             issuer_keys: IssuerKeys::new(parts.node.clock.clone()),
             parts,
             calls,
+            accounts: Accounts::default(),
             streams: Pool::new("streams", MAX_STREAMS),
             commit_streams: Pool::new("commit_streams", MAX_COMMIT_STREAMS),
             stopping: watch::Sender::new(false),

@@ -51,6 +51,8 @@ impl Api {
         F: Future<Output = Result<A, Problem>> + Send,
     {
         let caller = self.authorise(name, &CallOrigin::of(&request), request.get_ref()).await?;
+        self.charge_read(name, request.get_ref().ledger(), &caller.name)
+            .map_err(|over| self.refusal(over))?;
         let (asked, holder) = (timeout_of(request.metadata()), self.holder(&caller));
         let work = |deadline| work(self.clone(), request.into_inner(), deadline, caller);
         self.timed(name, (asked, &holder), work).await.map(Response::new)

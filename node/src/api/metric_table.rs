@@ -44,12 +44,33 @@ const ANSWERS: Labels =
     &[("call", CALLS), ("code", &["OK", "UNAVAILABLE", "RESOURCE_EXHAUSTED", "INTERNAL"])];
 
 /// Where refused connections are counted, and why they are.
-const REFUSED: Labels = &[("listener", &["client", "peer", "http"]), ("reason", &["limit", "handshake"])];
+const REFUSED: Labels =
+    &[("listener", &["client", "peer", "http"]), ("reason", &["limit", "handshake", "rate"])];
 
-/// What is shared among callers (`shares`).
+/// The limits that callers can meet (docs/operations/limits.md).
 const LIMITS: Labels = &[(
     "limit",
-    &["connections", "requests", "received_bytes", "answer_bytes", "calls", "streams", "commit_streams"],
+    &[
+        "connections",
+        "requests",
+        "received_bytes",
+        "answer_bytes",
+        "calls",
+        "streams",
+        "commit_streams",
+        "header_bytes",
+        "message_bytes",
+        "slow_writer",
+        "slow_reader",
+        "stranger_rate",
+        "silent_stranger",
+        "operations",
+        "bytes",
+        "keys",
+        "operations_per_second",
+        "bytes_per_second",
+        "reads_per_second",
+    ],
 )];
 
 const RELOADS: Labels = &[("certificate", &["server", "peer"]), ("result", &["taken", "refused"])];
@@ -130,6 +151,7 @@ pub(super) const METRICS: &[(&str, Kind, &str)] = &[
         Counter(Some(LIMITS)),
         "What was refused because its caller, or all together, had as much as they may have",
     ),
+    ("quorate_quota_used", Gauge, "What a principal that [quota] names has written, or all together (*)"),
     ("quorate_certificate_expiry_seconds", Gauge, "When the certificate in use expires, Unix time"),
     ("quorate_certificate_reloads_total", Counter(Some(RELOADS)), "New certificates taken or refused"),
     ("quorate_snapshots_sent_total", Counter(PLAIN), "Snapshots that a follower installed from this leader"),

@@ -11,7 +11,13 @@ use metrics::{counter, gauge, histogram};
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 use tonic::Code;
 
-use super::{interface::Api, metric_table, resources, shares::Pool, status::certification_lag};
+use super::{
+    accounts::{AMOUNTS, TOTAL},
+    interface::Api,
+    metric_table, resources,
+    shares::Pool,
+    status::certification_lag,
+};
 use crate::{background::activity::Direction, consensus::Role, health::Ailment};
 
 /// Buckets of histograms of seconds.
@@ -90,6 +96,23 @@ impl Api {
         }
         self.measure_activity();
         self.measure_witnesses();
+        self.measure_usage();
+    }
+
+    fn measure_usage(&self) {
+        let (view, quotas) = (self.view(), self.parts().quotas.now().unwrap_or_default());
+        for principal in quotas.principal.keys().map(|name| Some(name.as_str())).chain([None]) {
+            let used = match view.usage(principal) {
+                Ok(used) => used,
+                Err(fault) => return self.parts().node.health.fail(fault.to_string()),
+            };
+            for (of, used) in AMOUNTS.into_iter().zip(used.amounts()) {
+                set(
+                    gauge!("quorate_quota_used", "principal" => principal.unwrap_or(TOTAL).to_owned(), "of" => of),
+                    used,
+                );
+            }
+        }
     }
 
     fn measure_condition(&self) {

@@ -15,7 +15,8 @@
 //! |---|---|
 //! | `ledger_service`, `serve` | the calls, their bounds and timeouts; the server |
 //! | `access`, `unnamed_callers` | who may make which call, and who is not known |
-//! | `intake`, `shares` | what is on its way is bounded, and shared fairly |
+//! | `intake`, `shares`, `paced` | what is on its way is bounded, and shared fairly |
+//! | `quotas`, `accounts`, `rate` | how much each principal may use, and how fast |
 //! | `admin_service`, `access_service` | the calls for operators and administrators |
 //! | `login`, `announcements` | tokens of identity providers |
 //! | `callers` | errors as each kind of caller reads them |
@@ -29,6 +30,7 @@
 
 mod access;
 mod access_service;
+mod accounts;
 mod admin_service;
 mod announcements;
 mod backend;
@@ -49,8 +51,11 @@ mod log;
 mod login;
 mod metric_table;
 mod metrics;
+mod paced;
 mod page_token;
 mod proofs;
+mod quotas;
+mod rate;
 mod read;
 mod resources;
 mod same_request;

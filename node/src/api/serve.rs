@@ -1,6 +1,6 @@
 //! Serves the interface on connections of our own accept loop: the ledger service, gRPC health, reflection.
 
-use std::{future::Future, pin::pin, sync::Arc, time::Duration};
+use std::{future::Future, pin::pin, time::Duration};
 
 use futures::{StreamExt as _, future};
 use quorate_proto::v1::{
@@ -14,7 +14,7 @@ use tower::layer::layer_fn;
 
 use super::{
     callers::Readable,
-    intake::{Bounded, Holders, Intake},
+    intake::{Bounded, HEADER_BYTES, Intake},
     interface::Api,
 };
 use crate::tls::Incoming;
@@ -66,9 +66,7 @@ impl Api {
             api.0.stopping.send_replace(true);
         };
         let admin = AdminServer::new(self.clone());
-        let callers = self.clone();
-        let holders: Holders = Arc::new(move |connection| callers.holder_behind(connection));
-        let intake = Intake::new(&self.parts().node.limits, holders);
+        let intake = Intake::new(&self.parts().node.limits, Some(self.clone()));
         serve((service, Some(admin)), move || self.unready().is_none(), (incoming, intake), stop).await
     }
 }
@@ -96,6 +94,8 @@ pub(super) async fn serve<L: Ledger>(
         .initial_stream_window_size(WINDOW)
         .initial_connection_window_size(WINDOW)
         .max_concurrent_streams(MAX_CALLS_PER_CONNECTION)
+        // Up to here the intake says what is wrong. Beyond it, HTTP/2 refuses without reading.
+        .http2_max_header_list_size(2 * HEADER_BYTES)
         .layer(layer_fn(Readable))
         .layer(layer_fn(move |inner| Bounded { inner, intake: bounds.clone() }))
         .add_service(service)

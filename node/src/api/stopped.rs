@@ -21,7 +21,6 @@ use super::{
     intake::Intake,
     metrics, resources,
     serve::{ServeError, serve},
-    shares::Holder,
     status::refused_peers,
     subscribe::Feed,
     transactions::Entries,
@@ -83,7 +82,7 @@ impl Stopped {
         incoming: Incoming,
         shutdown: impl Future<Output = ()>,
     ) -> Result<(), ServeError> {
-        let intake = Intake::new(&Limits::default(), Arc::new(|_| Holder::Unbound));
+        let intake = Intake::new(&Limits::default(), None);
         serve((LedgerServer::new(self), None), || false, (incoming, intake), shutdown).await
     }
 

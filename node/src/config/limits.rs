@@ -1,6 +1,6 @@
 //! The section `[limits]` of the configuration.
 
-use std::time::Duration;
+use std::{num::NonZeroUsize, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
@@ -28,6 +28,9 @@ pub struct Limits {
     pub blocks_in_flight: usize,
     /// Connections of clients.
     pub connections: usize,
+    /// TLS handshakes that clients may begin in a second; `None`: the listener's default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub handshakes_per_second: Option<NonZeroUsize>,
     /// Calls of clients in flight.
     pub calls: usize,
     /// Longest time a call may take, milliseconds.
@@ -78,6 +81,7 @@ impl Default for Limits {
             block_bytes: 8 << 20,
             blocks_in_flight: 2,
             connections: 4_096,
+            handshakes_per_second: None,
             calls: 8_192,
             call_timeout_ms: 60_000,
             busy_log_bytes_per_second: 16 << 20,

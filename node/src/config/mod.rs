@@ -4,8 +4,10 @@ pub mod addresses;
 pub mod cluster;
 mod limits;
 mod node;
+mod quota;
 
 pub use limits::Limits;
 pub use node::{
     ConfigError, Identity, Keys, Listen, Log, LogFormat, NodeConfig, Raft, Scrub, Snapshot, Storage, Tls,
 };
+pub use quota::{Quota, Quotas, SharedQuotas};

@@ -18,7 +18,7 @@ use figment::{
 use quorate_core::text;
 use serde::{Deserialize, Serialize};
 
-use super::limits::Limits;
+use super::{limits::Limits, quota::SharedQuotas};
 use crate::{
     health::MIN_RESERVE,
     witness::{WitnessSettings, settings},
@@ -40,6 +40,9 @@ pub struct NodeConfig {
     /// Limits, each enforced before any work is done.
     #[serde(default)]
     pub limits: Limits,
+    /// How much may be written, and how fast.
+    #[serde(default, skip_serializing_if = "SharedQuotas::is_empty")]
+    pub quota: SharedQuotas,
     /// Memory and files.
     #[serde(default)]
     pub storage: Storage,
@@ -328,6 +331,7 @@ impl NodeConfig {
             }
         }
         settings::check_all(&self.witness).map_err(|error| error.to_string())?;
+        self.quota.now().map_or(Ok(()), |quotas| quotas.check())?;
         self.limits.check()
     }
 }
@@ -506,6 +510,21 @@ log_secret = "log.secret"
             let error = with(&lines).unwrap_err().to_string();
             assert!(error.contains(words), "{lines}: {error}");
         }
+    }
+
+    #[test]
+    fn a_quota_with_a_mistake_is_named() {
+        for (lines, words) in [
+            ("[quota.each]\nbyte = 1", "did you mean \"bytes\""),
+            ("[quota.total]\nbytes_per_second = 0", "quota.total.bytes_per_second"),
+            ("[quota.principal.ci]\nkeys = -1", "quota.principal.ci.keys"),
+            ("[quota.principal.'*']", "quota.principal \"*\""),
+        ] {
+            let error = load(&format!("{GOOD}{lines}")).unwrap_err().to_string();
+            assert!(error.contains(words), "{error}");
+        }
+        let config = load(&format!("{GOOD}[quota.principal.'team.A/ci']\nkeys = 7")).unwrap();
+        assert_eq!(config.quota.now().unwrap().of(Some("team.A/ci")).keys, Some(7));
     }
 
     #[test]

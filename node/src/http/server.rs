@@ -1,16 +1,34 @@
 //! Connections of the HTTP port.
+//!
+//! Contract: idle connections keep nobody out. Half of the listener's places are served, and the rest is for those who arrive:
+//! each takes the place of the connection that has begun no request for the longest time.
 
-use std::{convert::Infallible, future::Future, pin::pin, sync::Arc, time::Duration};
+use std::{
+    convert::Infallible,
+    future::Future,
+    pin::pin,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
 
 use hyper::{Request, body::Incoming as RequestBody, server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
-use tokio::{sync::watch, task::JoinSet};
+use tokio::{
+    sync::watch,
+    task::{AbortHandle, JoinSet},
+};
 
 use super::{
     respond::{respond, timed_out},
     source::HttpSource,
 };
-use crate::tls::{Connection, Incoming};
+use crate::{
+    clock::Clock,
+    tls::{Connection, Incoming},
+};
 
 /// How long a client may take.
 #[derive(Clone, Copy, Debug)]
@@ -51,6 +69,7 @@ pub async fn serve<S: HttpSource>(
 ) {
     let (stop, stopping) = watch::channel(());
     let mut tasks = JoinSet::new();
+    let mut open: Vec<(LastUse, AbortHandle)> = Vec::new();
     let mut shutdown = pin!(shutdown);
     loop {
         let connection = tokio::select! {
@@ -59,21 +78,51 @@ pub async fn serve<S: HttpSource>(
         };
         let Some(connection) = connection else { break };
         while tasks.try_join_next().is_some() {}
-        tasks.spawn(serve_connection(connection, Arc::clone(&source), deadlines, stopping.clone()));
+        make_room(&mut open, incoming.limit() / 2);
+        let used = LastUse::default();
+        used.note();
+        let serving =
+            serve_connection(connection, used.clone(), Arc::clone(&source), deadlines, stopping.clone());
+        open.push((used, tasks.spawn(serving)));
     }
     drop((incoming, stop));
     while tasks.join_next().await.is_some() {}
 }
 
+/// When a connection was made, or began its last request: monotonic, nanoseconds.
+#[derive(Clone, Default)]
+struct LastUse(Arc<AtomicU64>);
+
+impl LastUse {
+    fn note(&self) {
+        let now = Clock::system().monotonic().as_nanos();
+        self.0.store(u64::try_from(now).unwrap_or(u64::MAX), Ordering::Relaxed);
+    }
+}
+
+/// Ends a connection if `most` are open.
+fn make_room(open: &mut Vec<(LastUse, AbortHandle)>, most: usize) {
+    open.retain(|(_, task)| !task.is_finished());
+    if open.len() >= most
+        && let Some(oldest) = (0..open.len()).min_by_key(|at| open[*at].0.0.load(Ordering::Relaxed))
+    {
+        open.swap_remove(oldest).1.abort();
+        metrics::counter!("quorate_connections_refused_total", "listener" => "http", "reason" => "limit")
+            .increment(1);
+    }
+}
+
 /// `stopping` changes when the server stops.
 async fn serve_connection<S: HttpSource>(
     connection: Connection,
+    used: LastUse,
     source: Arc<S>,
     deadlines: Deadlines,
     mut stopping: watch::Receiver<()>,
 ) {
     let remote = connection.info().remote;
     let service = service_fn(move |request: Request<RequestBody>| {
+        used.note();
         let source = Arc::clone(&source);
         async move {
             let answer = tokio::time::timeout(deadlines.answer, respond(&*source, &request)).await;

@@ -84,7 +84,10 @@ async fn start() -> Server {
 }
 
 async fn start_with(deadlines: Deadlines) -> Server {
-    let listener = listen("http", "127.0.0.1:0", Security::Plaintext, Limits::default()).await.unwrap();
+    let listener =
+        listen("http", "127.0.0.1:0", Security::Plaintext, Limits { connections: 16, ..Limits::default() })
+            .await
+            .unwrap();
     let address = listener.local_addr().to_string();
     let source = Arc::new(Fake::default());
     let (stop, stopped) = oneshot::channel();
@@ -212,4 +215,16 @@ async fn connections_are_kept_and_a_stop_ends_them() {
     server.stop.send(()).unwrap();
     tokio::time::timeout(Duration::from_secs(4), server.done).await.unwrap().unwrap();
     assert_eq!(stream.read(&mut [0]).await.unwrap(), 0);
+}
+
+#[tokio::test]
+async fn idle_connections_make_room_for_those_who_ask() {
+    let server = start().await;
+    let (mut busy, mut idle) = (TcpStream::connect(&server.address).await.unwrap(), Vec::new());
+    for _ in 0..50 {
+        idle.push(TcpStream::connect(&server.address).await.unwrap());
+        assert_eq!(get(&server, "/livez").await.1, "ok\n");
+        busy.write_all(b"GET /livez HTTP/1.1\r\nhost: x\r\n\r\n").await.unwrap();
+        assert!(busy.read(&mut [0; 1_024]).await.unwrap() > 0, "who keeps asking keeps its connection");
+    }
 }

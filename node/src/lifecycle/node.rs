@@ -113,6 +113,7 @@ impl Node {
             membership: Some(membership.clone()),
             evidence,
             activity,
+            quotas: config.quota.clone(),
             load: Load::new(move || log.appended_bytes()),
         });
         let servers = Servers::new();

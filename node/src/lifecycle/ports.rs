@@ -19,8 +19,8 @@ use crate::{
 /// Maximum connections of other nodes.
 const PEER_CONNECTIONS: usize = 64;
 
-/// Maximum connections on the HTTP port.
-const HTTP_CONNECTIONS: usize = 512;
+/// Maximum connections on the HTTP port, half of which are served at a time.
+const HTTP_CONNECTIONS: usize = 1_024;
 
 /// Where a running node is reached.
 #[derive(Debug, Clone, Copy)]
@@ -54,7 +54,11 @@ impl Ports {
         let own = PeerIdentity { cluster: cluster.id, node: NodeId::new(config.node.id) };
         let PortSecurity { client, peer: peer_security, reloader } = open::port_security(config, own, clock)?;
         let listen = &config.listen;
-        let client = bind("client", listen.client, client, config.limits.connections).await?;
+        let mut limits = tls::Limits { connections: config.limits.connections, ..tls::Limits::default() };
+        if let Some(most) = config.limits.handshakes_per_second {
+            limits.handshakes_per_second = most.get();
+        }
+        let client = tls::listen("client", &listen.client.to_string(), client, limits).await?;
         let peer = bind("peer", listen.peer, peer_security.listening(), PEER_CONNECTIONS).await?;
         let http = http(config).await?;
         let running =

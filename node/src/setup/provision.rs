@@ -346,6 +346,7 @@ pub(crate) fn config_text(
             peer_key: tls("peer.key"),
         }),
         limits: config::Limits::default(),
+        quota: config::SharedQuotas::default(),
         storage: config::Storage::default(),
         snapshot: config::Snapshot::default(),
         scrub: config::Scrub::default(),

@@ -26,8 +26,9 @@ use tokio_rustls::TlsAcceptor;
 
 use super::{
     Connection, IdentityError, PeerIdentity, PeerSecurity, PeerTls, ServerTls, clients::ClientIdentity,
-    connection, verify,
+    connection, handshake_rate::HandshakeRate, verify,
 };
+use crate::clock::Clock;
 
 /// Connections accepted and waiting to be taken.
 const READY: usize = 64;
@@ -75,6 +76,8 @@ pub struct Limits {
     pub connections: usize,
     /// Handshakes under way; further clients wait.
     pub handshakes: usize,
+    /// TLS handshakes that may begin in a second; further connections are closed.
+    pub handshakes_per_second: usize,
     /// A handshake that takes longer is given up.
     pub handshake_timeout: Duration,
     /// The same while others wait for its place.
@@ -86,6 +89,7 @@ impl Default for Limits {
         Self {
             connections: 4_096,
             handshakes: 1_024,
+            handshakes_per_second: 4_096,
             handshake_timeout: Duration::from_secs(5),
             hurried_handshake: Duration::from_secs(2),
         }
@@ -152,7 +156,7 @@ impl Listener {
         };
         // Ends by itself when the other end of `ready` is dropped.
         tokio::spawn(Arc::new(accepting).run(self.socket));
-        Incoming { connections }
+        Incoming { connections, limit: self.limits.connections }
     }
 }
 
@@ -160,9 +164,15 @@ impl Listener {
 #[derive(Debug)]
 pub struct Incoming {
     connections: mpsc::Receiver<Connection>,
+    limit: usize,
 }
 
 impl Incoming {
+    /// How many connections may be open.
+    pub(crate) const fn limit(&self) -> usize {
+        self.limit
+    }
+
     /// The next connection; `None` only when the process is being torn down.
     pub async fn accept(&mut self) -> Option<Connection> {
         self.connections.recv().await
@@ -193,6 +203,7 @@ impl Accepting {
     async fn run(self: Arc<Self>, socket: Arc<TcpListener>) {
         // Aborts handshakes under way when this ends.
         let mut tasks = JoinSet::new();
+        let mut rate = HandshakeRate::default();
         loop {
             while tasks.try_join_next().is_some() {}
             let next = async {
@@ -205,7 +216,9 @@ impl Accepting {
             };
             match (turn, accepted) {
                 (Ok(turn), Ok((stream, remote))) => {
-                    tasks.spawn(Arc::clone(&self).welcome(stream, remote, turn));
+                    if self.is_within(&mut rate, remote) {
+                        tasks.spawn(Arc::clone(&self).welcome(stream, remote, turn));
+                    }
                 }
                 (Err(_), _) => return,
                 (_, Err(error)) => {
@@ -214,6 +227,21 @@ impl Accepting {
                 }
             }
         }
+    }
+
+    /// Whether one more handshake may begin now.
+    fn is_within(&self, rate: &mut HandshakeRate, remote: SocketAddr) -> bool {
+        let limit = self.limits.handshakes_per_second;
+        if matches!(self.security, Security::Plaintext)
+            || rate.admit(remote.ip(), limit, Clock::system().monotonic())
+        {
+            return true;
+        }
+        refused(self.name, "rate");
+        if self.may_speak() {
+            tracing::warn!(listener = self.name, %remote, limit, "too many handshakes in a second");
+        }
+        false
     }
 
     /// Hands a connection out after its handshake, if there is room for it. Only then does it count towards the limit: who ends

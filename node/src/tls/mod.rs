@@ -24,6 +24,7 @@ mod authority;
 mod clients;
 mod config;
 mod connection;
+mod handshake_rate;
 mod identity;
 mod listener;
 mod peers;

@@ -12,8 +12,8 @@ use quorate_node::tls::{self, Limits, Security};
 
 use crate::error::CliError;
 
-/// At a time.
-const CONNECTIONS: usize = 64;
+/// Half of them are served at a time.
+const CONNECTIONS: usize = 128;
 
 struct Audits(Vec<(LedgerName, Arc<Progress>)>);
 

@@ -2,21 +2,40 @@
 
 use std::{error::Error, time::Duration};
 
+use bytes::Bytes;
+use futures::{StreamExt as _, stream};
+use http_body_util::StreamBody;
+use hyper::body::Frame;
 use quorate_core::access::{Grant, Role};
 use quorate_proto::{
     convert::detail,
     v1::{self, ledger_client::LedgerClient},
 };
+use tokio::{io::AsyncReadExt as _, time::timeout};
 use tonic::{Code, Status, transport::Channel};
+use tower::ServiceExt as _;
 
 use super::{
     closed::Closed,
     world::{World, put},
 };
-use crate::config::Limits;
+use crate::{
+    api::{
+        interface::{MAX_COMMIT_STREAMS, MAX_STREAMS},
+        recorder,
+        shares::Holder,
+    },
+    config::Limits,
+    tls::{
+        Authority,
+        tests::{client_config, connect},
+    },
+};
 
 /// As many bytes may be on their way in each direction.
 const BYTES: usize = 256 << 10;
+
+const PATIENCE: Duration = Duration::from_secs(30);
 
 async fn closed() -> Closed {
     let limits =
@@ -31,7 +50,7 @@ async fn ask(client: &mut LedgerClient<Channel>, key: String) -> Result<v1::GetR
     client.get(request).await.map(tonic::Response::into_inner)
 }
 
-fn reason(refusal: &Status) -> String {
+pub(super) fn reason(refusal: &Status) -> String {
     detail(refusal).map(|detail| detail.reason).unwrap_or_default()
 }
 
@@ -78,6 +97,9 @@ async fn a_stranger_may_not_send_much() {
     let own = closed.principal("reader", [Grant::new(Role::Reader, "default")]).await;
     let key = "k".repeat(BYTES / 2);
     let refused = ask(&mut LedgerClient::new(closed.channel(None)), key.clone()).await.unwrap_err();
+    assert_eq!(reason(&refused), "unauthenticated", "before it has arrived");
+    closed.grant("anonymous", [Grant::new(Role::Reader, "default")]).await;
+    let refused = ask(&mut LedgerClient::new(closed.channel(None)), key.clone()).await.unwrap_err();
     assert_eq!((refused.code(), reason(&refused).as_str()), (Code::ResourceExhausted, "queue_full"));
     assert_eq!(reason(&ask(&mut closed.client(&own), key).await.unwrap_err()), "key_too_long");
 }
@@ -103,4 +125,105 @@ async fn answers_that_are_not_read_leave_no_room_for_more() {
     assert_eq!((refused.code(), reason(&refused).as_str()), (Code::ResourceExhausted, "answers_unread"));
     while unread.message().await.unwrap().is_some() {}
     assert!(ask(&mut client, "large".to_owned()).await.is_ok());
+}
+
+/// How often a limit was met in this process, since this was first called.
+pub(super) fn met(limit: &str) -> u64 {
+    let (all, name) =
+        (recorder().unwrap().render(), format!("quorate_over_limit_total{{limit=\"{limit}\"}} "));
+    all.lines().find_map(|line| line.strip_prefix(&name)).unwrap().parse().unwrap()
+}
+
+/// Waits a second for what is slow.
+async fn impatient() -> Closed {
+    Closed::from(World::with(Limits { call_timeout_ms: 500, ..Limits::default() }).await).await
+}
+
+#[tokio::test]
+async fn large_headers_and_messages_are_refused_and_counted() {
+    let (closed, before) = (closed().await, (met("header_bytes"), met("message_bytes")));
+    let mut client = LedgerClient::new(closed.channel(Some(&closed.operator())));
+    let with = |bytes| {
+        let mut request = tonic::Request::new(v1::StatusRequest {});
+        request.metadata_mut().insert("filler", "x".repeat(bytes).parse().unwrap());
+        request
+    };
+    client.status(with(15 << 10)).await.unwrap();
+    assert_eq!(reason(&client.status(with(17 << 10)).await.unwrap_err()), "request_too_large");
+    assert_eq!(reason(&ask(&mut client, "k".repeat(BYTES)).await.unwrap_err()), "request_too_large");
+    assert!(met("header_bytes") > before.0 && met("message_bytes") > before.1);
+}
+
+#[tokio::test]
+async fn a_stream_too_many_is_refused() {
+    let closed = closed().await;
+    let mut client = LedgerClient::new(closed.channel(Some(&closed.operator())));
+    let api = &closed.world.api.0;
+    let _all = (
+        api.streams.take(&Holder::Unbound, MAX_STREAMS),
+        api.commit_streams.take(&Holder::Unbound, MAX_COMMIT_STREAMS),
+    );
+    let log = v1::SubscribeRequest { ledger: "default".to_owned(), ..Default::default() };
+    assert_eq!(reason(&client.subscribe(log).await.unwrap_err()), "too_many_calls");
+    assert_eq!(reason(&client.commit_stream(stream::pending()).await.unwrap_err()), "too_many_calls");
+}
+
+#[tokio::test]
+async fn a_message_that_stops_halfway_is_given_up() {
+    let closed = impatient().await;
+    for call in ["Commit", "CommitStream"] {
+        let half = stream::iter([Ok::<_, Status>(Frame::data(Bytes::from_static(&[0, 0, 0, 0, 9, 1])))]);
+        let body = tonic::body::Body::new(StreamBody::new(half.chain(stream::pending())));
+        let request = hyper::Request::post(format!("/quorate.v1.Ledger/{call}")).body(body).unwrap();
+        let (head, body) =
+            closed.channel(Some(&closed.operator())).oneshot(request).await.unwrap().into_parts();
+        let body = timeout(PATIENCE, http_body_util::BodyExt::collect(body)).await.unwrap().unwrap();
+        let refusal = Status::from_header_map(body.trailers().unwrap_or(&head.headers)).unwrap();
+        assert_eq!(refusal.message(), "the request did not arrive in time", "{call}");
+    }
+}
+
+#[tokio::test]
+async fn who_does_not_read_is_cut_and_who_waits_for_more_is_not() {
+    let closed = impatient().await;
+    let world = &closed.world;
+    world.commit_as_operator(world.request(vec![put("large", &"x".repeat(BYTES))])).await.unwrap();
+    let subscribe = async || {
+        let log = v1::SubscribeRequest { ledger: "default".to_owned(), contents: true, ..Default::default() };
+        LedgerClient::new(closed.channel(Some(&closed.operator()))).subscribe(log).await.unwrap().into_inner()
+    };
+    let reading = tokio::spawn(subscribe().await.count());
+    let _unread = subscribe().await;
+    let cut = async {
+        while world.api.0.streams.taken() > 1 {
+            tokio::time::sleep(Duration::from_millis(300)).await;
+        }
+    };
+    timeout(PATIENCE, cut).await.unwrap();
+    assert!(world.api.0.streams.taken() == 1 && !reading.is_finished());
+}
+
+#[tokio::test]
+async fn a_stranger_who_makes_no_call_loses_its_place() {
+    let closed = impatient().await;
+    let mut silent =
+        connect(&closed.address.to_string(), client_config(&closed.authority, None)).await.unwrap();
+    drop(timeout(PATIENCE, silent.read_to_end(&mut Vec::new())).await.unwrap());
+}
+
+#[tokio::test]
+async fn a_stranger_is_read_slowly_until_it_is_known() {
+    let (closed, before) = (Closed::new().await, met("stranger_rate"));
+    let own = Authority::self_signed_client().unwrap();
+    let mut client = closed.client(&own);
+    let flood = (0..40).map(|_| async { ask(&mut client.clone(), "k".repeat(100)).await });
+    for answer in futures::future::join_all(flood).await {
+        assert_eq!(reason(&answer.unwrap_err()), "unauthenticated");
+    }
+    assert!(met("stranger_rate") > before);
+    closed.grant("known", [Grant::new(Role::Reader, "default")]).await;
+    closed.register("known", &own, |_| ()).await;
+    // Two minutes of a stranger's bytes.
+    let refused = timeout(PATIENCE, ask(&mut client, "k".repeat(8 << 20))).await.unwrap().unwrap_err();
+    assert_eq!(reason(&refused), "key_too_long");
 }

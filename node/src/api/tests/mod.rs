@@ -14,6 +14,7 @@ mod log;
 mod login;
 mod model;
 mod plain;
+mod quotas;
 mod refusals;
 mod scan;
 mod served;

@@ -296,6 +296,7 @@ impl World {
             membership: None,
             evidence: crate::evidence::EvidenceFiles::open(home.path()),
             activity: crate::background::activity::Activity::default(),
+            quotas: crate::config::SharedQuotas::default(),
             load: Load::new(move || counter.load(Ordering::Relaxed)),
         });
         let requests = AtomicU64::new(0);

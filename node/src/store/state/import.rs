@@ -39,6 +39,7 @@ use super::{
     rows,
     store::StateStore,
     tiles::TileCache,
+    usage::Tally,
     view::ReadView,
 };
 use crate::store::{
@@ -85,6 +86,7 @@ pub struct Importer {
     open: Option<Open>,
     /// Contents that are missing, and whose erase operation has not come yet: ledger, log index and key.
     missing: BTreeSet<(LedgerId, LogIndex, Vec<u8>)>,
+    usage: Tally,
 }
 
 /// The ledger whose blocks are being added. Its state is in memory; a thread writes its other rows.
@@ -238,7 +240,7 @@ impl Importer {
             ledgers: Vec::new(),
         };
         let state_trees = StateTrees::new(options.state_tree_cache_bytes);
-        Ok(Self { view, state_trees, open: None, missing: BTreeSet::new() })
+        Ok(Self { view, state_trees, open: None, missing: BTreeSet::new(), usage: Tally::default() })
     }
 
     /// The finished ledgers.
@@ -272,6 +274,7 @@ impl Importer {
                 ImportError::History { ledger: name.clone(), problem: error.to_string() }
             }
         })?;
+        self.usage.count(&effects);
         Ok(open.rows.write(effects)?)
     }
 
@@ -333,6 +336,9 @@ impl Importer {
 
     fn finish(mut self, identity: Identity, successor: Successor) -> Result<(), ImportError> {
         self.end()?;
+        let mut batch = self.view.database.batch(0);
+        self.usage.put(&self.view.database, &mut batch)?;
+        self.view.database.write(batch)?;
         let system = LedgerName::system();
         let wrong = |problem: String| ImportError::History { ledger: system.clone(), problem };
         if let Some((ledger, index, _)) = self.missing.first() {

@@ -29,6 +29,7 @@ use super::{
     options::{StateOptions, Table},
     rows,
     tiles::{Edge, TileCache},
+    usage,
     view::ReadView,
 };
 use crate::store::faults::StoreFault;
@@ -63,6 +64,7 @@ pub(crate) fn load(
         names: Arc::new(names),
         ledgers,
     };
+    usage::check(&view.database)?;
     documents::check(&view)?;
     view.cluster.registry = Arc::new(documents::registry(&view)?);
     view.cluster.frozen = Arc::new(documents::frozen(&view)?);

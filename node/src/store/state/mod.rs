@@ -9,7 +9,7 @@
 //!
 //! | table | row |
 //! |---|---|
-//! | `default` | what was applied and the cluster's state ([`meta`]); each ledger's head; the proof that each epoch began ([`epochs`]); erased values that are still on the disk ([`erased`]) |
+//! | `default` | what was applied and the cluster's state ([`meta`]); each ledger's head; the proof that each epoch began ([`epochs`]); erased values that are still on the disk ([`erased`]); what each author wrote ([`usage`]) |
 //! | `blocks` | leaves and operations, in chunks ([`leaf_chunks`]) |
 //! | `contents` | values, attributes, meta, salts: what can be erased ([`contents`]) |
 //! | `leaves` | key → newest write: log index, position, operation ([`keys`]) |
@@ -50,6 +50,7 @@ mod store;
 #[cfg(test)]
 pub(crate) mod tests;
 mod tiles;
+mod usage;
 mod view;
 
 pub use contents::{StoredContent, StoredMeta, TransactionContents};
@@ -68,4 +69,5 @@ pub use meta::Applied;
 pub use options::StateOptions;
 pub use snapshot::{SnapshotError, StateCopy};
 pub use store::StateStore;
+pub use usage::Usage;
 pub use view::ReadView;

@@ -13,6 +13,13 @@ pub(crate) const APPLIED: &[u8] = b"applied";
 pub(crate) const HEADS: &[u8] = b"head/";
 pub(crate) const EPOCHS: &[u8] = b"epoch/";
 pub(crate) const ERASED: &[u8] = b"erased/";
+/// What all authors have written.
+pub(crate) const USAGE: &[u8] = b"usage";
+
+/// What one author has written: `usage/` ‖ author.
+pub(crate) fn usage(author: &[u8]) -> Vec<u8> {
+    [USAGE, b"/", author].concat()
+}
 
 /// The proof of the beginning of an epoch: `epoch/` ‖ epoch u64.
 pub(crate) fn epoch(epoch: Epoch) -> Vec<u8> {

@@ -30,6 +30,7 @@ use super::{
     options::{StateOptions, Table},
     rows,
     tiles::Edge,
+    usage::Tally,
     view::ReadView,
 };
 use crate::store::{
@@ -147,9 +148,12 @@ impl StateStore {
             after.cluster = effects.cluster.clone();
             let weight = effects.ledgers.iter().map(batch::weight).sum();
             let mut batch = before.database.batch(weight);
+            let mut usage = Tally::default();
             for ledger in &effects.ledgers {
+                usage.count(ledger);
                 after.put(put_ledger(before, ledger, &writer.state_trees, id.index, &mut batch)?)?;
             }
+            usage.put(&before.database, &mut batch)?;
             self.commit(&after, batch)?;
             if after.cluster.epoch != before.cluster.epoch {
                 epochs::record(&after)?;

@@ -196,3 +196,13 @@ async fn an_operator_is_who_shows_a_certificate_of_one_of_this_cluster() {
     let forged = super::authority().issue_operator(CLUSTER, now()).unwrap();
     assert!(operator(&authority, Some(&forged)).await.is_err(), "another authority's certificate");
 }
+
+#[tokio::test]
+async fn handshakes_over_the_rate_are_not_begun() {
+    let authority = authority();
+    let security = Security::Server(ServerTls::new(&server(&authority)).unwrap());
+    let address = serve(security, Limits { handshakes_per_second: 1, ..Limits::default() }).await;
+    let all =
+        futures::future::join_all((0..20).map(|_| connect(&address, client_config(&authority, None)))).await;
+    assert!(all.iter().any(Result::is_ok) && all.iter().any(Result::is_err));
+}

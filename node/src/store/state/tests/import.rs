@@ -149,6 +149,10 @@ fn table(view: &ReadView, table: Table) -> Vec<(Vec<u8>, Vec<u8>)> {
         if row.0.starts_with(rows::ERASED) {
             row.1.clear();
         }
+        // Bytes that were erased are not imported, and so not counted.
+        if row.0.starts_with(rows::USAGE) {
+            row.1[8..16].fill(0);
+        }
         // Proofs of the epochs of another cluster are of no use to this one.
         if row.0 != rows::APPLIED && !row.0.starts_with(rows::EPOCHS) {
             all.push(row);
