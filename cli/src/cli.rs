@@ -9,7 +9,7 @@ use crate::args::Global;
 use crate::commands::{
     access, audit, authenticate, backup, bench, certificates, checkpoint, completions, context, delete, dev,
     doctor, erase, evidence, get, health, history, import, init, inspect, join, ledger, list, login, manual,
-    member, notarize, plan, policy, put, recover, scan, server, status, tx, untrust, verify, watch,
+    member, notarize, plan, policy, put, recover, scan, server, signer, status, tx, untrust, verify, watch,
 };
 use crate::error::{CliError, Exit};
 use crate::output::{Format, Output};
@@ -78,6 +78,7 @@ enum Command {
     Member(member::Args),
     Join(join::Args),
     Certificates(certificates::Args),
+    Signer(signer::Args),
     Backup(backup::Args),
     Recover(recover::Args),
     Plan(plan::Args),
@@ -125,6 +126,7 @@ impl Cli {
             Command::Member(args) => member::run(global, args),
             Command::Join(args) => join::run(global, args),
             Command::Certificates(args) => certificates::run(global, args),
+            Command::Signer(args) => signer::run(global, args),
             Command::Backup(args) => backup::run(global, args),
             Command::Recover(args) => recover::run(global, args),
             Command::Plan(args) => plan::run(global, args),

@@ -30,6 +30,7 @@ mod missing_data;
 mod overload;
 mod power_cut;
 mod sick_nodes;
+mod signer;
 
 // What operators do.
 mod access;
@@ -48,6 +49,7 @@ mod membership;
 mod membership_steps;
 mod notarizing;
 mod operator;
+mod quotas;
 mod recover;
 mod replaced_founders;
 mod supervisor;

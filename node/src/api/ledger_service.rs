@@ -52,6 +52,8 @@ impl Api {
     {
         let origin = CallOrigin::of(&request);
         let caller = self.authorise(name, &origin, request.get_ref()).await?;
+        self.charge_read(name, request.get_ref().ledger(), &caller.name)
+            .map_err(|over| self.refusal(over))?;
         let (asked, holder) = (timeout_of(request.metadata()), self.holder(&caller));
         let work = |deadline| work(self.clone(), request.into_inner(), deadline, caller);
         let answer = self.timed(name, (asked, &holder), work).await;

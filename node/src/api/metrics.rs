@@ -11,7 +11,13 @@ use metrics::{counter, gauge, histogram};
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 use tonic::Code;
 
-use super::{interface::Api, metric_table, resources, shares::Pool, status::certification_lag};
+use super::{
+    accounts::{AMOUNTS, TOTAL},
+    interface::Api,
+    metric_table, resources,
+    shares::Pool,
+    status::certification_lag,
+};
 use crate::{background::activity::Direction, consensus::Role, health::Ailment};
 
 /// Buckets of histograms of seconds.
@@ -90,11 +96,29 @@ impl Api {
         }
         self.measure_activity();
         self.measure_witnesses();
+        self.measure_usage();
+    }
+
+    fn measure_usage(&self) {
+        let (view, quotas) = (self.view(), self.parts().quotas.now().unwrap_or_default());
+        for principal in quotas.principal.keys().map(|name| Some(name.as_str())).chain([None]) {
+            let used = match view.usage(principal) {
+                Ok(used) => used,
+                Err(fault) => return self.parts().node.health.fail(fault.to_string()),
+            };
+            for (of, used) in AMOUNTS.into_iter().zip(used.amounts()) {
+                set(
+                    gauge!("quorate_quota_used", "principal" => principal.unwrap_or(TOTAL).to_owned(), "of" => of),
+                    used,
+                );
+            }
+        }
     }
 
     fn measure_condition(&self) {
         let ailment = self.parts().node.health.ailment();
         set(gauge!("quorate_unwell"), u64::from(ailment.is_some()));
+        set(gauge!("quorate_signer_failing"), u64::from(self.parts().node.health.signer_problem().is_some()));
         let error_us = match ailment {
             Some(Ailment::Clock { ahead_us }) => ahead_us.unsigned_abs(),
             Some(Ailment::Slow { .. }) | None => 0,

@@ -15,7 +15,8 @@
 //! |---|---|
 //! | `ledger_service`, `serve` | the calls, their bounds and timeouts; the server |
 //! | `access`, `unnamed_callers` | who may make which call, and who is not known |
-//! | `intake`, `shares` | what is on its way is bounded, and shared fairly |
+//! | `intake`, `shares`, `paced` | what is on its way is bounded, and shared fairly |
+//! | `quotas`, `accounts`, `rate` | how much each principal may use, and how fast |
 //! | `admin_service`, `access_service` | the calls for operators and administrators |
 //! | `login`, `announcements` | tokens of identity providers |
 //! | `actions` | what the audit trail keeps of administrative actions |
@@ -30,6 +31,7 @@
 
 mod access;
 mod access_service;
+mod accounts;
 mod actions;
 mod admin_service;
 mod announcements;
@@ -51,8 +53,11 @@ mod log;
 mod login;
 mod metric_table;
 mod metrics;
+mod paced;
 mod page_token;
 mod proofs;
+mod quotas;
+mod rate;
 mod read;
 mod resources;
 mod same_request;

@@ -297,6 +297,7 @@ impl World {
             audit_trail: None,
             evidence: crate::evidence::EvidenceFiles::open(home.path()),
             activity: crate::background::activity::Activity::default(),
+            quotas: crate::config::SharedQuotas::default(),
             load: Load::new(move || counter.load(Ordering::Relaxed)),
         });
         let requests = AtomicU64::new(0);
