@@ -69,8 +69,7 @@ impl Node {
     ) -> Result<(Self, Api), RunError> {
         let Opened { keys, log, peers, known_peers, peer_port } = opened;
         let vkey = keys.vkey.to_string();
-        let disk = DiskGuard::new(&store_dirs(&config.node.data_dir), config.storage.disk_reserve_bytes);
-        tokio::spawn(disk.clone().watch());
+        let disk = watch_disk(config);
         let evidence = EvidenceFiles::open(&config.node.data_dir);
         let chain = Arc::new(Chain::new(&node, log.clone(), evidence.clone()));
         let witnesses = config.witness.iter().map(WitnessSettings::key).collect::<Result<_, _>>()?;
@@ -102,8 +101,13 @@ impl Node {
             scrub::start(&node, &log, &config.scrub, &activity.scrub),
             erase::start(&node, &log, &consensus, &config.scrub, &activity.erasing),
         ];
-        let statuses = activity.witnesses.clone();
-        witness::start(&node, &config.witness, signer.clone(), consensus.clone(), statuses)?;
+        witness::start(
+            &node,
+            &config.witness,
+            signer.clone(),
+            consensus.clone(),
+            activity.witnesses.clone(),
+        )?;
         membership::start(&membership, vkey, known_peers, &peers);
         tokio::spawn(Bootstrap::new(&membership).run());
         let trail = AuditTrail::start(&node, &sequencer, &signer, &peers);
@@ -178,6 +182,12 @@ impl Node {
         }
         Ok(())
     }
+}
+
+fn watch_disk(config: &NodeConfig) -> DiskGuard {
+    let disk = DiskGuard::new(&store_dirs(&config.node.data_dir), config.storage.disk_reserve_bytes);
+    tokio::spawn(disk.clone().watch());
+    disk
 }
 
 /// The directories where a node stores data; each may be a file system of its own.
