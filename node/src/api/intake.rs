@@ -146,7 +146,7 @@ where
             return refuse(Status::internal("a request without a connection"));
         };
         request.extensions_mut().insert(connection.info);
-        let (intake, is_stranger) = (&self.intake, connection.begin_call());
+        let (intake, stranger) = (&self.intake, connection.begin_call());
         let (holder, longest) = (intake.holder(&connection.info), intake.longest);
         if let Err(refusal) = check_headers(request.headers()) {
             return refuse(refusal);
@@ -167,8 +167,8 @@ where
                 known: intake
                     .api
                     .as_ref()
-                    .filter(|_| is_stranger)
-                    .map(|api| check_known(api.clone(), connection.info).boxed()),
+                    .filter(|_| stranger.is_some())
+                    .map(|api| check_known(api.clone(), Arc::clone(&connection)).boxed()),
                 held: None,
             })
         });
@@ -176,6 +176,9 @@ where
         let answered = Arc::clone(&intake.answered);
         async move {
             let response = answer.await.unwrap_or_else(|_| Ok(too_slow().into_http()))?;
+            if let Some(call) = stranger {
+                call.answered(response.headers());
+            }
             Ok(response.map(|body| {
                 Body::new(Leaving {
                     body,
@@ -201,10 +204,11 @@ fn is_stranger(api: &Api, connection: &ConnectionInfo) -> bool {
         && api.view().cluster().access.grants(ANONYMOUS).is_empty()
 }
 
-/// Refuses a stranger as its call would, unless this node only had yet to hear of its key.
-async fn check_known(api: Api, connection: ConnectionInfo) -> Result<(), Status> {
-    let origin = CallOrigin { connection: Some(connection), ..CallOrigin::default() };
-    api.authorise("CommitStream", &origin, &AnyLedger).await.map(drop)
+/// Dismisses a stranger with the refusal that its call would get, unless this node only had yet to hear of its key.
+async fn check_known(api: Api, connection: Arc<ConnectionHandle>) -> Result<(), Status> {
+    connection.dismiss();
+    let origin = CallOrigin { connection: Some(connection.info), ..CallOrigin::default() };
+    api.authorise("CommitStream", &origin, &AnyLedger).await.map(|_| connection.wake())
 }
 
 fn check_headers(headers: &HeaderMap) -> Result<(), Status> {

@@ -63,7 +63,7 @@ const LIMITS: Labels = &[(
         "slow_writer",
         "slow_reader",
         "stranger_rate",
-        "silent_stranger",
+        "stranger_cut",
         "operations",
         "bytes",
         "keys",

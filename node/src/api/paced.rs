@@ -1,12 +1,13 @@
 //! A client's connection that can be slowed down and cut.
 //!
 //! Contract: a *stranger*, who can do nothing here but log in, is read slowly. Whatever it sends beyond that waits in the kernel,
-//! where it costs no decryption, no parsing and no refusal. That ends as soon as the node knows the caller. Everybody else is
-//! read at full speed.
+//! where it costs no decryption, no parsing and no refusal. One that does what no login does is *dismissed*: not read any more, and
+//! cut when its refusals have left. All that ends as soon as the node knows the caller. Everybody else is read at full speed.
 
 use std::{
     io,
     num::NonZeroU64,
+    ops::RangeInclusive,
     pin::Pin,
     sync::{
         Arc,
@@ -17,6 +18,7 @@ use std::{
 };
 
 use futures::task::AtomicWaker;
+use hyper::HeaderMap;
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
     time::{Sleep, sleep},
@@ -33,28 +35,48 @@ use crate::{
 const BYTES_PER_SECOND: NonZeroU64 = NonZeroU64::new(64 << 10).expect("not zero");
 /// ...where a call counts as so many: at most 16 calls.
 const CALL_BYTES: u64 = 4 << 10;
-/// Bytes that are read of a stranger at once.
-const PIECE: usize = 1 << 10;
+/// Bytes that are read of a stranger in one turn: the least after new calls, and more while a message arrives.
+const PIECE: RangeInclusive<usize> = 512..=8 << 10;
+/// Between two turns. HTTP/2 reads all that it can before any call begins, and those of the last piece have to count first.
+const TURN: Duration = Duration::from_millis(1);
 /// The shortest pause, so that a flood wakes the node seldom.
 const PAUSE: Duration = Duration::from_millis(250);
+/// A stranger is dismissed after so many calls that were given up or malformed, without a success between them...
+const BROKEN_CALLS: u64 = 2;
+/// ...and cut so much later.
+const FAREWELL: Duration = Duration::from_secs(1);
 
 /// What the requests of a connection have of it.
 #[derive(Debug)]
 pub(super) struct ConnectionHandle {
     pub(super) info: ConnectionInfo,
     is_stranger: AtomicBool,
-    /// Calls of a stranger that its rate does not count yet.
+    /// Calls that it made as a stranger.
     calls: AtomicU64,
+    broken_calls: AtomicU64,
+    is_dismissed: AtomicBool,
     is_cut: AtomicBool,
     task: AtomicWaker,
 }
 
 impl ConnectionHandle {
-    /// Notes a new call. True if it is a stranger's.
-    pub(super) fn begin_call(&self) -> bool {
-        let is_stranger = self.is_stranger.load(Ordering::Relaxed);
-        self.calls.fetch_add(is_stranger.into(), Ordering::Relaxed);
-        is_stranger
+    /// Notes a new call, if it is a stranger's.
+    pub(super) fn begin_call(self: &Arc<Self>) -> Option<StrangerCall> {
+        self.is_stranger.load(Ordering::Relaxed).then(|| {
+            self.calls.fetch_add(1, Ordering::Relaxed);
+            StrangerCall(Some(Arc::clone(self)))
+        })
+    }
+
+    /// Has no effect on a caller that is known, or becomes known before it is cut.
+    pub(super) fn dismiss(&self) {
+        self.is_dismissed.store(true, Ordering::Release);
+        self.wake();
+    }
+
+    /// Has the connection look again who its caller is.
+    pub(super) fn wake(&self) {
+        self.task.wake();
     }
 
     /// Ends the connection with all its calls, because of this limit.
@@ -78,6 +100,30 @@ impl ConnectionHandle {
     }
 }
 
+/// A call of a stranger, which counts as broken if it is dropped without an answer.
+pub(super) struct StrangerCall(Option<Arc<ConnectionHandle>>);
+
+impl StrangerCall {
+    /// Takes note of the headers of its answer. A refusal without details is tonic's: the request was malformed, or broke off.
+    pub(super) fn answered(mut self, headers: &HeaderMap) {
+        if headers.contains_key("grpc-status-details-bin") {
+            self.0 = None;
+        } else if let Some(connection) = self.0.take_if(|_| !headers.contains_key("grpc-status")) {
+            connection.broken_calls.store(0, Ordering::Relaxed);
+        }
+    }
+}
+
+impl Drop for StrangerCall {
+    fn drop(&mut self) {
+        if let Some(connection) = &self.0
+            && connection.broken_calls.fetch_add(1, Ordering::Relaxed) + 1 >= BROKEN_CALLS
+        {
+            connection.dismiss();
+        }
+    }
+}
+
 /// How a stranger is read.
 pub(super) struct Stranger {
     is_still: Box<dyn Fn() -> bool + Send>,
@@ -85,36 +131,52 @@ pub(super) struct Stranger {
     pause: Option<Pin<Box<Sleep>>>,
     /// Until the first call: when it is too late for that.
     first_call: Option<Pin<Box<Sleep>>>,
-    has_read: bool,
+    /// Once it is dismissed: when it is cut.
+    farewell: Option<Pin<Box<Sleep>>>,
+    counted_calls: u64,
+    /// Bytes of this turn, and how many of them are not read yet.
+    piece: usize,
+    left: usize,
 }
 
 impl Stranger {
     pub(super) fn new(is_still: impl Fn() -> bool + Send + 'static, first_call: Duration) -> Self {
         let first_call = Some(Box::pin(sleep(first_call)));
-        Self { is_still: Box::new(is_still), rate: Rate::default(), pause: None, first_call, has_read: false }
+        Self {
+            is_still: Box::new(is_still),
+            rate: Rate::default(),
+            pause: None,
+            first_call,
+            farewell: None,
+            counted_calls: 0,
+            piece: *PIECE.start(),
+            left: *PIECE.start(),
+        }
     }
 
     fn poll_turn(&mut self, context: &mut Context<'_>, handle: &ConnectionHandle) -> Poll<()> {
-        if std::mem::take(&mut self.has_read) {
-            // HTTP/2 reads all that it can before it begins any call, and those of the last piece have to count.
-            context.waker().wake_by_ref();
+        if handle.is_dismissed.load(Ordering::Acquire) {
+            ready!(self.farewell.get_or_insert_with(|| Box::pin(sleep(FAREWELL))).as_mut().poll(context));
+            handle.cut("stranger_cut");
             return Poll::Pending;
         }
-        let (calls, now) = (handle.calls.swap(0, Ordering::Relaxed), Clock::system().monotonic());
-        self.rate.spend(calls.saturating_mul(CALL_BYTES), BYTES_PER_SECOND, now);
-        self.first_call.take_if(|_| calls > 0);
+        self.first_call.take_if(|_| handle.calls.load(Ordering::Relaxed) > 0);
         if self.first_call.as_mut().is_some_and(|late| late.as_mut().poll(context).is_ready()) {
-            handle.cut("silent_stranger");
+            handle.cut("stranger_cut");
         }
-        if self.pause.is_none()
-            && let Some(wait) = self.rate.wait(now)
-        {
-            metrics::counter!("quorate_over_limit_total", "limit" => "stranger_rate").increment(1);
-            self.pause = Some(Box::pin(sleep(wait.max(PAUSE))));
-        }
-        if let Some(pause) = &mut self.pause {
-            ready!(pause.as_mut().poll(context));
-            self.pause = None;
+        while self.left == 0 {
+            ready!(self.pause.get_or_insert_with(|| Box::pin(sleep(TURN))).as_mut().poll(context));
+            let (calls, now) = (handle.calls.load(Ordering::Relaxed), Clock::system().monotonic());
+            let calls = calls - std::mem::replace(&mut self.counted_calls, calls);
+            let piece = std::mem::take(&mut self.piece);
+            self.rate.spend(calls.saturating_mul(CALL_BYTES) + piece as u64, BYTES_PER_SECOND, now);
+            self.pause = self.rate.wait(now).map(|wait| Box::pin(sleep(wait.max(PAUSE))));
+            if self.pause.is_some() {
+                metrics::counter!("quorate_over_limit_total", "limit" => "stranger_rate").increment(1);
+            } else {
+                self.piece = if calls > 0 { 0 } else { piece * 4 }.clamp(*PIECE.start(), *PIECE.end());
+                self.left = self.piece;
+            }
         }
         Poll::Ready(())
     }
@@ -133,6 +195,8 @@ impl Paced {
             info: connection.info(),
             is_stranger: stranger.is_some().into(),
             calls: 0.into(),
+            broken_calls: 0.into(),
+            is_dismissed: false.into(),
             is_cut: false.into(),
             task: AtomicWaker::new(),
         };
@@ -146,12 +210,11 @@ impl Paced {
         let connection = Pin::new(&mut self.connection);
         let Some(stranger) = &mut self.stranger else { return connection.poll_read(context, buffer) };
         ready!(stranger.poll_turn(context, &self.handle));
-        let mut piece = ReadBuf::new(buffer.initialize_unfilled_to(buffer.remaining().min(PIECE)));
+        let mut piece = ReadBuf::new(buffer.initialize_unfilled_to(buffer.remaining().min(stranger.left)));
         ready!(connection.poll_read(context, &mut piece))?;
         let bytes = piece.filled().len();
         buffer.advance(bytes);
-        stranger.rate.spend(bytes as u64, BYTES_PER_SECOND, Clock::system().monotonic());
-        stranger.has_read = true;
+        stranger.left -= bytes;
         Poll::Ready(Ok(()))
     }
 }

@@ -304,6 +304,10 @@ fn refused(listener: &'static str, reason: &'static str) {
 }
 
 async fn handshake(stream: TcpStream, security: &Security) -> io::Result<Connection> {
+    // Nothing is set up for a client that never says a word.
+    if !matches!(security, Security::Plaintext) && stream.peek(&mut [0]).await? == 0 {
+        return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "closed before the handshake began"));
+    }
     let (local, remote) = connection::prepare(&stream)?;
     let Some(config) = security.config() else {
         return Ok(Connection::plain(stream, local, remote));

@@ -11,7 +11,10 @@ use quorate_proto::{
     convert::detail,
     v1::{self, ledger_client::LedgerClient},
 };
-use tokio::{io::AsyncReadExt as _, time::timeout};
+use tokio::{
+    io::{AsyncReadExt as _, AsyncWriteExt as _},
+    time::timeout,
+};
 use tonic::{Code, Status, transport::Channel};
 use tower::ServiceExt as _;
 
@@ -96,8 +99,6 @@ async fn a_stranger_may_not_send_much() {
     let closed = closed().await;
     let own = closed.principal("reader", [Grant::new(Role::Reader, "default")]).await;
     let key = "k".repeat(BYTES / 2);
-    let refused = ask(&mut LedgerClient::new(closed.channel(None)), key.clone()).await.unwrap_err();
-    assert_eq!(reason(&refused), "unauthenticated", "before it has arrived");
     closed.grant("anonymous", [Grant::new(Role::Reader, "default")]).await;
     let refused = ask(&mut LedgerClient::new(closed.channel(None)), key.clone()).await.unwrap_err();
     assert_eq!((refused.code(), reason(&refused).as_str()), (Code::ResourceExhausted, "queue_full"));
@@ -226,4 +227,35 @@ async fn a_stranger_is_read_slowly_until_it_is_known() {
     // Two minutes of a stranger's bytes.
     let refused = timeout(PATIENCE, ask(&mut client, "k".repeat(8 << 20))).await.unwrap().unwrap_err();
     assert_eq!(reason(&refused), "key_too_long");
+}
+
+#[tokio::test]
+async fn a_stranger_who_gives_up_calls_or_sends_much_is_cut() {
+    let frame = |kind, flags, stream, payload: &[u8]| {
+        [&[0, 0, u8::try_from(payload.len()).unwrap(), kind, flags, 0, 0, 0, stream], payload].concat()
+    };
+    // POST, https and the path (RFC 7541).
+    let call = |stream| frame(1, 4, stream, b"\x83\x87\x04\x16/quorate.v1.Ledger/Get");
+    let reset = |stream| frame(3, 0, stream, &[0, 0, 0, 8]);
+    let closed = Closed::new().await;
+    for frames in
+        [vec![call(1), reset(1), call(3), reset(3)], vec![call(1), frame(0, 0, 1, &[0, 1, 0, 0, 0])]]
+    {
+        let config = client_config(&closed.authority, None);
+        let mut stranger = connect(&closed.address.to_string(), config).await.unwrap();
+        let sent = [b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec(), frame(4, 0, 0, &[]), frames.concat()];
+        let before = met("stranger_cut");
+        stranger.write_all(&sent.concat()).await.unwrap();
+        // Before a ping without an answer would end it.
+        drop(timeout(PATIENCE / 2, stranger.read_to_end(&mut Vec::new())).await.unwrap());
+        assert!(met("stranger_cut") > before);
+    }
+}
+
+#[tokio::test]
+async fn a_large_message_of_a_stranger_is_refused_before_it_has_arrived() {
+    let closed = Closed::new().await;
+    let refused =
+        timeout(PATIENCE, ask(&mut LedgerClient::new(closed.channel(None)), "k".repeat(8 << 20))).await;
+    assert_eq!(reason(&refused.unwrap().unwrap_err()), "unauthenticated");
 }
