@@ -79,6 +79,7 @@ doc: setup
 	RUSTDOCFLAGS='-D warnings -A rustdoc::private_intra_doc_links' cargo doc --locked --workspace --no-deps --document-private-items
 
 unit: build-all
+	@tools/setup --tests
 	QUORATE_BIN=$(QUORATE) cargo test --locked --workspace
 
 audit: setup
