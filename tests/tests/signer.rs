@@ -193,7 +193,7 @@ async fn nodes_join_with_keys_that_they_never_see() {
     write(&cluster, 3).await;
 }
 
-/// Without that signature, no client could ever follow the change of members.
+/// Without that signature, the change of members would never end.
 #[test]
 fn an_epoch_that_began_without_the_signer_is_signed_after_a_restart() {
     let mut cluster = Cluster::prepare(1);
@@ -217,7 +217,7 @@ fn an_epoch_that_began_without_the_signer_is_signed_after_a_restart() {
     let _signer = Signer::of_token(&shell);
     cluster.start_node(1);
     cluster.wait_ready();
-    sh(&shell, "quorate put key value && quorate policy export --follow --timeout 20s", 0);
+    operate(&cluster, &["member", "promote", "2", "--wait", "20s"]);
 }
 
 #[test]
