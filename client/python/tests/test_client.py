@@ -120,6 +120,8 @@ def test_other_threads_run_while_one_waits(ledger: Ledger) -> None:
 
 
 def test_ctrl_c_ends_a_wait(ledger: Ledger) -> None:
+    # A shell starts its background jobs with the signal ignored, and then the wait would never end.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
     log = ledger.subscribe(ledger.put("last", "1").size)
     interrupt = threading.Timer(0.3, os.kill, (os.getpid(), signal.SIGINT))
     interrupt.start()
