@@ -43,11 +43,11 @@ fn actions_are_recorded_before_they_are_done_and_outlive_a_restore() {
     let alice = first.clone().with("QUORATE_API_KEY", alice);
     let follower = a_follower(&cluster).to_string();
     done(first.run(["put", "secret-key", "secret-value"]));
-    done(operator.run("erase secret-key --revision 1".split(' ')));
+    done(operator.run("erase secret-key --revision 1 --i-understand secret-key".split(' ')));
     done(alice.run(["ledger", "freeze", "default", "--reason", "\"quoted\"\nand more"]));
     done(alice.run(["member", "drain", &follower]));
     done(alice.run(["member", "transfer"]));
-    assert_ne!(operator.run("erase secret-key --revision 2".split(' ')).code, 0);
+    assert_ne!(operator.run("erase secret-key --revision 2 --i-understand secret-key".split(' ')).code, 0);
     let expected = [
         "operator access done",
         "operator erase done",
