@@ -78,8 +78,8 @@ impl Stages {
     }
 
     /// Runs the call whose stages these are.
-    pub(crate) async fn of<F: Future>(&self, call: F) -> F::Output {
-        CURRENT.scope(self.clone(), call).await
+    pub(crate) fn of<F: Future>(&self, call: F) -> impl Future<Output = F::Output> + use<F> {
+        CURRENT.scope(self.clone(), call)
     }
 
     /// Those of the call that this task works on, if it does.

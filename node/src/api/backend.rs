@@ -3,7 +3,7 @@
 //! A boundary with two implementations: [`NodeBackend`] over the running parts of a node, and for tests a
 //! ledger in a single process.
 
-use std::{sync::Arc, time::Duration};
+use std::{pin::pin, sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
 use quorate_core::{hash::Hash, name::LedgerName, position::TreeSize};
@@ -109,11 +109,13 @@ impl Backend for NodeBackend {
         request: Request,
         patience: Duration,
     ) -> BoxFuture<'_, Result<RequestOutcome, SubmitError>> {
-        Box::pin(during(Stage::Block, self.sequencer.submit_within(request, patience)))
+        Box::pin(
+            async move { during(Stage::Block, pin!(self.sequencer.submit_within(request, patience))).await },
+        )
     }
 
     fn read_barrier(&self) -> BoxFuture<'_, Result<(), ReadError>> {
-        Box::pin(async { during(Stage::Barrier, self.consensus.read_barrier()).await.map(drop) })
+        Box::pin(async { during(Stage::Barrier, pin!(self.consensus.read_barrier())).await.map(drop) })
     }
 
     fn consensus(&self) -> Status {
@@ -134,7 +136,7 @@ impl Backend for NodeBackend {
     ) -> BoxFuture<'a, Result<CosignedNote, CosignatureError>> {
         Box::pin(async move {
             let signed = self.signer.wait_for_cosignatures(ledger, size, root, &need, timeout);
-            during(Stage::Certify, signed).await
+            during(Stage::Certify, pin!(signed)).await
         })
     }
 

@@ -3,7 +3,7 @@
 //! A call is refused at once if too many are in flight or the node has a fault. It may take as long as the
 //! caller allows, up to the node's own limit. A store fault on the way stops the node.
 
-use std::{future::Future, time::Duration};
+use std::{future::Future, pin::pin, time::Duration};
 
 use quorate_core::position::NodeId;
 use quorate_proto::{
@@ -76,7 +76,9 @@ impl Api {
         let time = asked.map_or(limit, |asked| asked.min(limit));
         let deadline = Deadline::after(clock, time);
         let stages = Stages::start(clock);
-        let result = stages.of(self.admitted(holder, deadline.clone(), work(deadline))).await;
+        // Each async function that took it by value would hold it twice, and every call would copy all of that.
+        let work = pin!(work(deadline.clone()));
+        let result = stages.of(self.admitted(holder, deadline, work)).await;
         let code = result.as_ref().map_or_else(Status::code, |_| Code::Ok);
         let took = clock.monotonic().saturating_sub(started);
         metrics::answered(name, code, took);
