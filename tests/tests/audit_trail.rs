@@ -10,7 +10,7 @@ use crate::access::{add, closed, done, refused, restored};
 fn values(shell: &Shell, command: &[&str]) -> Vec<(String, Value)> {
     let listing = done(shell.run(command.iter().chain(&["-l", "_audit", "-o", "json"]))).document();
     let text = |bytes: &Value| bytes["utf8"].as_str().unwrap().to_owned();
-    let items = listing["items"].as_array().unwrap().iter();
+    let items = listing.get("writes").unwrap_or(&listing["items"]).as_array().unwrap().iter();
     items.map(|item| (text(&item["key"]), text(&item["value"]).parse().unwrap())).collect()
 }
 
