@@ -1,10 +1,14 @@
 //! What goes wrong with nodes and between them, and how it is put right again.
 
-use std::{fmt, time::Duration};
+use std::{fmt, process::Stdio, time::Duration};
 
 use quorate_tests::{process, strace::Faulty};
 
-use crate::{delay::Delayed, network::Network, nodes::Nodes};
+use crate::{damage::damage, delay::Delayed, network::Network, nodes::Nodes, states::State};
+
+const SYNCS: &str = "fdatasync,fsync";
+/// How long a disk lies before it loses power.
+const LYING: Duration = Duration::from_secs(2);
 
 /// Something that goes wrong.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,6 +29,18 @@ pub enum Fault {
     Clock(u64, i64),
     /// Each sync of a node's log takes so much longer.
     SlowSync(u64, Duration),
+    /// The syncs of each thread of a node fail, from this one on. What they should have written is lost.
+    FailingSync(u64, u32),
+    /// The syncs of a node do nothing; then it loses power, and comes back without what it had promised.
+    LyingSync(u64),
+    /// Another program leaves so many MiB of a node's disk free.
+    FullDisk(u64, u64),
+    /// Machines lose power, and with it everything that was not synced.
+    PowerCut(Vec<u64>),
+    /// A node is killed, and comes back with a file damaged as this seed says.
+    Damage(u64, u64),
+    /// An operator removes a node from the cluster. Afterwards a new one is added.
+    Leave(u64),
 }
 
 /// A fault that has begun. [`Begun::heal`] ends it.
@@ -33,7 +49,9 @@ pub enum Fault {
 pub struct Begun {
     fault: Fault,
     /// Ends with what holds it up.
-    _held: Option<Held>,
+    held: Option<Held>,
+    /// What was done to which file.
+    damage: Option<String>,
 }
 
 #[derive(Debug)]
@@ -42,12 +60,14 @@ enum Held {
     Packets(Delayed),
     #[expect(dead_code, reason = "only dropped")]
     Calls(Faulty),
+    #[expect(dead_code, reason = "only dropped")]
+    Command(tokio::process::Child),
 }
 
 impl Fault {
     /// Makes it go wrong.
     pub fn begin(self, nodes: &mut Nodes) -> Begun {
-        let mut held = None;
+        let (mut held, mut done) = (None, None);
         match &self {
             Self::Crash(ids) => ids.iter().for_each(|id| nodes.cluster.kill(*id)),
             Self::Stop(id) => drop(nodes.cluster.terminate(*id)),
@@ -62,8 +82,32 @@ impl Fault {
                 let fault = format!("delay_exit={}", delay.as_micros());
                 held = Some(Held::Calls(Faulty::attach(&nodes.cluster, *id, "fdatasync", &fault)));
             }
+            Self::FailingSync(id, first) => {
+                let fault = format!("error=EIO:when={first}+");
+                held = Some(Held::Calls(Faulty::attach(&nodes.cluster, *id, SYNCS, &fault)));
+            }
+            Self::LyingSync(id) => {
+                let _lying = Faulty::attach(&nodes.cluster, *id, SYNCS, "retval=0");
+                std::thread::sleep(LYING);
+                cut_power(nodes, &[*id]);
+                // What a majority has lost is lost, so the others must have what it acknowledged before it votes again.
+                std::thread::sleep(LYING);
+                power_up(nodes, &[*id]);
+            }
+            Self::FullDisk(id, free_mib) => nodes.disks[id].fill(*free_mib),
+            Self::PowerCut(ids) => cut_power(nodes, ids),
+            Self::Damage(id, seed) => {
+                nodes.cluster.kill(*id);
+                done = Some(damage(&nodes.folder(*id).join("data"), *seed).expect("files of ours"));
+                nodes.start_node(*id);
+            }
+            Self::Leave(id) => {
+                let mut remove = tokio::process::Command::from(nodes.operator.command(&nodes.removal(*id)));
+                remove.stdout(Stdio::null()).stderr(Stdio::null()).kill_on_drop(true);
+                held = Some(Held::Command(remove.spawn().expect("the quorate binary can be run")));
+            }
         }
-        Begun { fault: self, _held: held }
+        Begun { fault: self, held, damage: done }
     }
 
     /// Whether it needs nodes with networks of their own.
@@ -73,8 +117,30 @@ impl Fault {
 }
 
 impl Begun {
-    /// Puts it right.
-    pub fn heal(self, nodes: &mut Nodes) {
+    /// The node for which it is right to give up.
+    pub const fn may_stop(&self) -> Option<u64> {
+        match self.fault {
+            Fault::FailingSync(id, _)
+            | Fault::LyingSync(id)
+            | Fault::FullDisk(id, 0)
+            | Fault::Damage(id, _) => Some(id),
+            _ => None,
+        }
+    }
+
+    /// In words, with what has become of a node that may give up.
+    pub fn describe(&self, nodes: &Nodes) -> String {
+        let damage = self.damage.as_ref().map(|damage| format!(": {damage}"));
+        let state = self.may_stop().map(|id| format!(" ({:?})", State::of(nodes.cluster.nodes[&id].http)));
+        format!("{}{}{}", self.fault, damage.unwrap_or_default(), state.unwrap_or_default().to_lowercase())
+    }
+
+    /// Puts it right, as the runbook says. A node whose disk cannot be trusted is replaced, whether it has noticed that or not.
+    ///
+    /// # Errors
+    /// A change of members that the cluster does not carry out.
+    pub fn heal(self, nodes: &mut Nodes) -> Result<(), String> {
+        drop(self.held);
         match &self.fault {
             Fault::Crash(ids) => ids.iter().for_each(|id| nodes.start_node(*id)),
             Fault::Stop(id) => nodes.start_node(*id),
@@ -83,7 +149,37 @@ impl Begun {
             Fault::Lose(..) => network(nodes).lose_nothing(),
             Fault::Clock(id, _) => nodes.set_clock(*id, 0),
             Fault::Delay(..) | Fault::SlowSync(..) => {}
+            Fault::FailingSync(id, _) => {
+                cut_power(nodes, &[*id]);
+                power_up(nodes, &[*id]);
+            }
+            Fault::FullDisk(id, free_mib) => {
+                nodes.disks[id].empty();
+                if *free_mib == 0 {
+                    nodes.cluster.kill(*id);
+                    nodes.start_node(*id);
+                }
+            }
+            Fault::PowerCut(ids) => power_up(nodes, ids),
+            Fault::LyingSync(id) | Fault::Damage(id, _) => nodes.replace(*id)?,
+            Fault::Leave(id) => nodes.remove_and_add(*id)?,
         }
+        Ok(())
+    }
+}
+
+/// The processes stand still first, so that none learns of it from its disk.
+fn cut_power(nodes: &mut Nodes, ids: &[u64]) {
+    let running: Vec<u64> = ids.iter().copied().filter(|id| nodes.cluster.runs(*id)).collect();
+    signal(nodes, &running, "STOP");
+    ids.iter().for_each(|id| nodes.disks[id].cut_power());
+    ids.iter().for_each(|id| nodes.cluster.kill(*id));
+}
+
+fn power_up(nodes: &mut Nodes, ids: &[u64]) {
+    for id in ids {
+        nodes.disks[id].power_up();
+        nodes.start_node(*id);
     }
 }
 
@@ -100,12 +196,6 @@ fn network(nodes: &Nodes) -> &Network {
     nodes.machines.network.as_ref().expect("nodes with networks of their own")
 }
 
-impl fmt::Display for Begun {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.fault.fmt(f)
-    }
-}
-
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -117,6 +207,12 @@ impl fmt::Display for Fault {
             Self::Delay(id, delay, jitter) => write!(f, "delay {delay:?} to {:?} at {id}", *delay + *jitter),
             Self::Clock(id, ahead_us) => write!(f, "clock of {id} by {ahead_us} us"),
             Self::SlowSync(id, delay) => write!(f, "syncs of {id} take {delay:?}"),
+            Self::FailingSync(id, first) => write!(f, "syncs of {id} fail from number {first} on"),
+            Self::LyingSync(id) => write!(f, "syncs of {id} did nothing before a power cut"),
+            Self::FullDisk(id, free_mib) => write!(f, "disk of {id} has {free_mib} MiB free"),
+            Self::PowerCut(ids) => write!(f, "power cut {ids:?}"),
+            Self::Damage(id, _) => write!(f, "damage at {id}"),
+            Self::Leave(id) => write!(f, "{id} leaves"),
         }
     }
 }

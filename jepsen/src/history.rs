@@ -9,6 +9,8 @@ use std::{
 use quorate_core::hash::Hash;
 use quorate_tests::clock::now;
 
+use crate::schedule::Kind;
+
 /// A write of a key; `None` deletes it.
 pub type Write = (String, Option<String>);
 
@@ -78,6 +80,17 @@ pub struct Operation {
     /// Microseconds since the run began.
     pub begun: u64,
     pub ended: u64,
+}
+
+/// A step of the schedule as it happened.
+#[derive(Debug, Clone)]
+pub struct Fired {
+    pub kinds: Vec<Kind>,
+    /// Each fault in words.
+    pub what: Vec<String>,
+    /// Microseconds since the run began.
+    pub begun: u64,
+    pub healed: u64,
 }
 
 /// Collects the operations of all clients.

@@ -5,23 +5,29 @@
 //! ```text
 //! sandbox           a run has namespaces of its own, so that nothing of it can remain
 //! network, delay    packets between nodes are dropped and held back
-//! nodes             a cluster of real processes
-//! fault             what goes wrong, and how it is put right
+//! nodes, operator   a cluster of real processes, and the commands of who runs it
+//! fault, damage     what goes wrong, and how it is put right
 //! sick              what one sick node costs everybody: a table
 //! quiet             a healthy cluster at full load holds no elections
-//! trial             a run: clients ask (workload), faults come and go (schedule), and the history is judged (judge, record)
+//! trial             a run: clients ask (workload), faults come and go (schedule, nemesis), and the history is judged (judge)
+//! record, picture   what remains of a run; states: what the nodes said of themselves in it
 //! ```
 
+pub mod damage;
 pub mod delay;
 pub mod fault;
 pub mod history;
 pub mod judge;
+pub mod nemesis;
 pub mod network;
 pub mod nodes;
+pub mod operator;
+pub mod picture;
 pub mod quiet;
 pub mod record;
 pub mod sandbox;
 pub mod schedule;
 pub mod sick;
+pub mod states;
 pub mod trial;
 pub mod workload;

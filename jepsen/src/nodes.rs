@@ -1,6 +1,9 @@
 //! A cluster of real processes, each in a network of its own or all on the loopback address, whose clocks can be moved.
+//!
+//! Nodes go by the number of their machine. One that is replaced leaves machine, folder and client address to its successor.
 
 use std::{
+    collections::BTreeMap,
     fs,
     path::{Path, PathBuf},
     process::Command,
@@ -11,15 +14,19 @@ use std::{
 use quorate_client::Client;
 use quorate_tests::{
     cluster::{self, Cluster},
+    disk::Disk,
     http,
     shell::Shell,
     skew,
 };
 
-use crate::network::Network;
+use crate::{network::Network, operator::Operator};
 
 /// Most nodes of a cluster.
 pub const MAX_NODES: u64 = 7;
+
+/// Size of a disk, MiB. Only what is written to it takes space.
+const DISK_MIB: u64 = 2_048;
 
 /// Where nodes run.
 #[derive(Debug)]
@@ -41,6 +48,11 @@ impl Machines {
 /// A cluster. Its processes and files go with it.
 #[derive(Debug)]
 pub struct Nodes {
+    /// None on the loopback address. Before `cluster`, so that they are unmounted before its folder is removed.
+    pub disks: BTreeMap<u64, Disk>,
+    pub operator: Operator,
+    /// The id by which the cluster knows the node on each machine.
+    members: BTreeMap<u64, String>,
     /// The processes and their files.
     pub cluster: Cluster,
     /// Where they run.
@@ -49,22 +61,105 @@ pub struct Nodes {
 }
 
 impl Nodes {
-    /// Starts a cluster of nodes 1 to `count`, and waits until all are ready. `change` edits their configurations.
-    pub fn start(machines: &Arc<Machines>, count: u64, change: impl Fn(String) -> String) -> Self {
-        let init = |out: &Path| cluster::init(&machines.quorate, out);
+    /// Starts an open cluster on machines 1 to `count`, which every release can, and waits until all are ready.
+    pub fn start(machines: &Arc<Machines>, count: u64) -> Self {
+        Self::prepare(machines, count, |out| cluster::init(&machines.quorate, out)).started()
+    }
+
+    /// Starts a closed cluster whose proofs are public, with short logs, and on disks of its own where they can be had.
+    pub fn start_for_faults(machines: &Arc<Machines>, count: u64) -> Self {
+        let mut nodes = Self::prepare(machines, count, |out| {
+            let mut init = Command::new(&machines.quorate);
+            init.args(["init", "--name", "test.example/cluster", "--out"]).arg(out);
+            init
+        });
+        (1..=count).for_each(|id| nodes.equip(id));
+        let nodes = nodes.started();
+        nodes
+            .operator
+            .insist("access grant anonymous --role verifier --ledger default")
+            .expect("a healthy cluster");
+        nodes
+    }
+
+    fn prepare(machines: &Arc<Machines>, count: u64, init: impl FnOnce(&Path) -> Command) -> Self {
         let cluster = match machines.network {
             Some(_) => Cluster::made_at((1..=count).map(|id| (id, Network::host(id))), init),
             None => Cluster::made_by(count, init),
         };
-        let skew = skew::library(&cluster.path());
-        let mut nodes = Self { cluster, machines: Arc::clone(machines), skew };
-        for id in 1..=count {
-            nodes.cluster.configure(id, &change);
-            nodes.set_clock(id, 0);
-            nodes.start_node(id);
+        Self {
+            disks: BTreeMap::new(),
+            operator: Operator::of(&cluster, &machines.quorate),
+            members: (1..=count).map(|id| (id, id.to_string())).collect(),
+            skew: skew::library(&cluster.path()),
+            machines: Arc::clone(machines),
+            cluster,
         }
-        nodes.cluster.wait_ready();
-        nodes
+    }
+
+    fn equip(&mut self, id: u64) {
+        self.cluster.configure(id, short_logs);
+        if self.machines.network.is_some() {
+            self.disks.insert(id, Disk::of(&self.cluster, id, DISK_MIB));
+        }
+    }
+
+    fn started(mut self) -> Self {
+        for id in self.ids() {
+            self.set_clock(id, 0);
+            self.start_node(id);
+        }
+        self.cluster.wait_ready();
+        self
+    }
+
+    /// The folder of the node on a machine.
+    pub fn folder(&self, id: u64) -> PathBuf {
+        self.cluster.path().join(format!("node-{id}"))
+    }
+
+    /// The command that removes the node on a machine from the cluster.
+    pub fn removal(&self, id: u64) -> String {
+        format!("member remove {} --wait 30s", self.members[&id])
+    }
+
+    /// Has a new node take the place of a member on its machine.
+    ///
+    /// # Errors
+    /// The command that does not succeed.
+    pub fn replace(&mut self, id: u64) -> Result<(), String> {
+        let old = self.members[&id].clone();
+        let new = self.reinstall(id)?;
+        self.operator.insist(&format!("member replace {old} --by {new} --wait 30s")).map(drop)
+    }
+
+    /// Finishes the removal of the node on a machine, and adds a new one there.
+    ///
+    /// # Errors
+    /// The command that does not succeed.
+    pub fn remove_and_add(&mut self, id: u64) -> Result<(), String> {
+        self.operator.insist(&self.removal(id))?;
+        let new = self.reinstall(id)?;
+        self.operator.insist(&format!("member add {new} --promote --wait 30s")).map(drop)
+    }
+
+    /// Wipes a machine, and lets a new node on it join and catch up. Gives its id.
+    fn reinstall(&mut self, id: u64) -> Result<String, String> {
+        self.cluster.kill(id);
+        self.disks.remove(&id);
+        fs::remove_dir_all(self.folder(id)).expect("a folder of ours");
+        let (node, [peer]) = (&self.cluster.nodes[&id], cluster::free_ports());
+        let host = format!("{}:{peer}:{}", node.client, node.http.port());
+        let file = format!("invitation-after-{}", self.members[&id]);
+        let invited = self
+            .operator
+            .insist(&format!("member invite --authority authority --host {host} --out {file}"))?;
+        let new = invited["node"].as_str().expect("an invitation names its node").to_owned();
+        self.operator.insist(&format!("join --invite {file} --dir node-{id}"))?;
+        self.members.insert(id, new.clone());
+        self.equip(id);
+        self.start_node(id);
+        self.operator.insist(&format!("member add {new} --wait 30s")).map(|_| new)
     }
 
     /// The ids of all nodes.
@@ -123,6 +218,14 @@ impl Nodes {
         command.env_clear().env("HOME", shell.dir()).envs(shell.variables());
         command
     }
+}
+
+/// Logs so short that a node that was away for some seconds gets a snapshot.
+fn short_logs(config: String) -> String {
+    let short = config.replace("snapshot_entries = 20000", "snapshot_entries = 1000");
+    let short = short.replace("kept_entries = 10000", "kept_entries = 200");
+    assert!(short.contains("= 1000") && short.contains("= 200"), "other defaults than expected: {short}");
+    short
 }
 
 /// For calls that have to end some time, whatever is wrong.

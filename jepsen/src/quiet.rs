@@ -20,7 +20,7 @@ pub struct Arguments {
 
 /// Loads the cluster, and counts the elections.
 pub async fn run(machines: &Arc<Machines>, arguments: &Arguments) -> ExitCode {
-    let nodes = Nodes::start(machines, 3, |config| config);
+    let nodes = Nodes::start(machines, 3);
     let client = nodes.cluster.client("trust");
     nodes.cluster.leader(&client).await;
     let before = nodes.term(&nodes.ids());

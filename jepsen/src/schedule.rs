@@ -33,10 +33,22 @@ pub enum Kind {
     Delay,
     Clock,
     SlowSync,
+    FailingSync,
+    /// Syncs do nothing, and then the power fails.
+    LyingSync,
+    FullDisk,
+    PowerCutOne,
+    PowerCutMajority,
+    PowerCutAll,
+    /// A file is removed, cut off or changed.
+    Damage,
+    /// A node is removed, and another one added.
+    Leave,
 }
 
-/// What a kind needs, and with which others it can come together: not with those of its own family.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// What a kind needs, and with which others it can come together: not with those of its own family. Faults begin in this order
+/// and end in the other, so that members change in a whole network.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Family {
     Process,
     Ways,
@@ -54,6 +66,8 @@ pub struct Step {
     pub leader_first: bool,
     /// From 1 to 100.
     pub strength: u32,
+    /// Decides what else a fault leaves to chance.
+    pub seed: u64,
     /// How long it lasts.
     pub lasts: Duration,
     /// How long all is well afterwards.
@@ -63,26 +77,43 @@ pub struct Step {
 impl Kind {
     const fn family(self) -> Family {
         match self {
-            Self::CrashOne | Self::CrashMajority | Self::CrashAll | Self::Stop => Family::Process,
-            Self::Pause | Self::PauseMajority | Self::SlowSync => Family::Process,
             Self::CutPair | Self::CutOneWay | Self::Isolate | Self::Bridge | Self::Ring => Family::Ways,
             Self::Lose | Self::Delay => Family::Packets,
             Self::Clock => Family::Clocks,
+            _ => Family::Process,
         }
     }
 
-    /// Whether it can be made: most need networks, and some shapes five nodes.
-    pub const fn is_possible(self, nodes: u64, has_network: bool) -> bool {
+    /// Whether it can be made: most need machines with networks and disks of their own, and some shapes five nodes.
+    pub const fn is_possible(self, nodes: u64, has_machines: bool) -> bool {
         let is_large = nodes >= 5 || !matches!(self, Self::Bridge | Self::Ring);
-        is_large && (has_network || !matches!(self.family(), Family::Ways | Family::Packets))
+        let needs_disk = matches!(
+            self,
+            Self::FailingSync
+                | Self::LyingSync
+                | Self::FullDisk
+                | Self::PowerCutOne
+                | Self::PowerCutMajority
+                | Self::PowerCutAll
+        );
+        is_large && (has_machines || !(needs_disk || matches!(self.family(), Family::Ways | Family::Packets)))
+    }
+
+    pub const fn needs_strace(self) -> bool {
+        matches!(self, Self::SlowSync | Self::FailingSync | Self::LyingSync)
+    }
+
+    /// Whether a node and its data are gone for good afterwards.
+    pub const fn loses_a_node(self) -> bool {
+        matches!(self, Self::LyingSync | Self::Damage | Self::Leave)
     }
 
     /// What it does to nodes in this order.
-    pub fn faults(self, order: &[u64], strength: u32) -> Vec<Fault> {
+    pub fn fault(self, order: &[u64], strength: u32, seed: u64) -> Fault {
         let first = order[0];
         let (majority, half) = (order.len() / 2 + 1, order.len() / 2);
         let millis = |times: u32| Duration::from_millis(u64::from(strength * times));
-        vec![match self {
+        match self {
             Self::CrashOne => Fault::Crash(vec![first]),
             Self::CrashMajority => Fault::Crash(order[..majority].to_vec()),
             Self::CrashAll => Fault::Crash(order.to_vec()),
@@ -101,7 +132,16 @@ impl Kind {
                 i64::from(strength) * if strength.is_multiple_of(2) { 3_000_000 } else { -3_000_000 },
             ),
             Self::SlowSync => Fault::SlowSync(first, millis(10)),
-        }]
+            Self::FailingSync => Fault::FailingSync(first, 1 + strength / 10),
+            Self::LyingSync => Fault::LyingSync(first),
+            // To the last byte, or only below the node's reserve.
+            Self::FullDisk => Fault::FullDisk(first, if strength.is_multiple_of(2) { 0 } else { 400 }),
+            Self::PowerCutOne => Fault::PowerCut(vec![first]),
+            Self::PowerCutMajority => Fault::PowerCut(order[..majority].to_vec()),
+            Self::PowerCutAll => Fault::PowerCut(order.to_vec()),
+            Self::Damage => Fault::Damage(first, seed),
+            Self::Leave => Fault::Leave(first),
+        }
     }
 }
 
@@ -127,8 +167,11 @@ pub fn schedule(seed: u64, nodes: u64, kinds: &[Kind], length: Duration) -> Vec<
         let joins = other.family() != first.family() && random.random_bool(0.3);
         let mut order: Vec<u64> = (1..=nodes).collect();
         order.shuffle(&mut random);
+        let mut together = if joins { vec![first, other] } else { vec![first] };
+        together.sort_by_key(|kind| kind.family());
         let step = Step {
-            kinds: if joins { vec![first, other] } else { vec![first] },
+            kinds: together,
+            seed: random.random(),
             order,
             leader_first: random.random_bool(0.5),
             strength: random.random_range(1..=100),
@@ -156,18 +199,19 @@ mod tests {
 
     #[test]
     fn a_seed_gives_the_same_schedule_again_and_every_kind_comes() {
-        let minutes = Duration::from_secs(120);
+        let minutes = Duration::from_secs(180);
         let text = |seed| format!("{:?}", schedule(seed, 5, Kind::value_variants(), minutes));
         assert_eq!(text(1), text(1));
         assert_ne!(text(1), text(2));
         let steps = schedule(1, 5, Kind::value_variants(), minutes);
-        let firsts: std::collections::BTreeSet<Kind> = steps.iter().map(|step| step.kinds[0]).collect();
-        assert_eq!(firsts.len(), Kind::value_variants().len());
+        let all: std::collections::BTreeSet<Kind> =
+            steps.iter().flat_map(|step| step.kinds.clone()).collect();
+        assert_eq!(all.len(), Kind::value_variants().len());
     }
 
     #[test]
     fn partitions_have_their_shapes() {
-        let cut = |kind: Kind| match kind.faults(&[1, 2, 3, 4, 5], 1).remove(0) {
+        let cut = |kind: Kind| match kind.fault(&[1, 2, 3, 4, 5], 1, 0) {
             Fault::Cut(mut ways) => {
                 ways.sort_unstable();
                 ways

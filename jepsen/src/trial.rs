@@ -10,27 +10,33 @@ use std::{
 
 use clap::ValueEnum as _;
 use quorate_client::{Client, ReadOptions};
-use quorate_tests::{clock::now, folder, house, http, strace};
+use quorate_tests::{folder, house, strace};
 use serde_json::{Value, json};
 
 use crate::{
-    fault::{Begun, Fault},
-    history::Recorder,
+    history::{Fired, Recorder},
     judge::{
-        all::{HEALED_IN, compare},
+        all::compare,
         coverage::{self, Findings, answers, happened},
     },
+    nemesis,
     nodes::{Machines, Nodes},
+    picture::picture,
     record::{VERDICT, write_history},
-    schedule::{Kind, Step, schedule},
-    workload::{clients::Clients, subscribers::Subscriber},
+    schedule::{Kind, schedule},
+    states::Watchers,
+    workload::{
+        clients::Clients,
+        promises::{self, Promises},
+        subscribers::Subscriber,
+    },
 };
 
 /// What is asked for.
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
-    /// How long faults come and go, seconds
-    #[arg(long, default_value_t = 60)]
+    /// How long faults come and go, seconds. The time for replacing nodes is added
+    #[arg(long, default_value_t = 180)]
     seconds: u64,
 
     /// Decides what clients ask, and which faults happen when
@@ -49,6 +55,10 @@ pub struct Arguments {
     #[arg(long, default_value_t = 12)]
     clients: usize,
 
+    /// How long each client rests between its calls, milliseconds: for a machine that has other work
+    #[arg(long, default_value_t = 0)]
+    pause_ms: u64,
+
     /// Only these kinds of faults [default: all that are possible]
     #[arg(long, value_delimiter = ',')]
     faults: Vec<Kind>,
@@ -57,13 +67,13 @@ pub struct Arguments {
     #[arg(long)]
     stale_reads: bool,
 
-    /// Where each run leaves its history and its verdict. If something is wrong, the files of all nodes, too
+    /// Where each run leaves its history, its verdict and a picture. If something is wrong, the files of all nodes, too
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
 }
 
-/// How long it may take until every client is served again, once all nodes are ready, microseconds.
-const PATIENCE_US: u64 = 30_000_000;
+/// How long it may take until every client is served again, once all nodes are ready.
+const PATIENCE: Duration = Duration::from_secs(30);
 /// Problems that are printed; the verdict has all.
 const SHOWN: usize = 10;
 
@@ -85,7 +95,7 @@ pub async fn run(machines: &Arc<Machines>, arguments: &Arguments) -> ExitCode {
 /// One run; whether it is valid.
 async fn one(machines: &Arc<Machines>, arguments: &Arguments, seed: u64, out: &Path) -> bool {
     let kinds = kinds(machines, arguments);
-    let mut nodes = Nodes::start(machines, arguments.nodes, short_logs);
+    let mut nodes = Nodes::start_for_faults(machines, arguments.nodes);
     let all = nodes.cluster.client("trust");
     let recorder = Arc::new(Recorder::default());
     let connections = connections(&nodes, &all, arguments.clients);
@@ -93,43 +103,50 @@ async fn one(machines: &Arc<Machines>, arguments: &Arguments, seed: u64, out: &P
         true => ReadOptions::new().max_staleness(Duration::from_secs(60)),
         false => ReadOptions::new().linearizable(),
     };
-    let clients = Clients::start(connections, seed, reads, &recorder).await;
+    let (promises, watchers) = (Promises::start(&nodes, seed), Watchers::start(&nodes, &recorder));
+    let pause = Duration::from_millis(arguments.pause_ms);
+    let clients = Clients::start(connections, seed, reads, pause, &recorder).await;
     let followers = [Subscriber::start(&all), Subscriber::start(&nodes.cluster.client("follower"))];
 
     let steps = schedule(seed, arguments.nodes, &kinds, Duration::from_secs(arguments.seconds));
     let mut findings = Findings::default();
-    let fired = make_faults(&mut nodes, &steps, &recorder, &mut findings).await;
-    let seconds = recorder.time() / 1_000_000;
-    let healed = wait_healed(&nodes).await;
-    let healed_at = recorder.time();
-    while recorder.served_since(healed_at).len() < arguments.clients
-        && recorder.time() < healed_at + PATIENCE_US
-    {
-        tokio::time::sleep(Duration::from_millis(100)).await;
+    let mut timeline = Vec::new();
+    let healed = nemesis::run(&mut nodes, &steps, &recorder, &mut timeline).await;
+    let (healed_at, steps) = (recorder.time(), &steps[..timeline.len()]);
+    let seconds = healed_at / 1_000_000;
+    if healed.is_ok() {
+        wait_served(&recorder, arguments.clients, healed_at).await;
     }
     clients.stop().await;
-    findings.wrong.extend(ended_alone(&mut nodes));
-    let operations = recorder.take();
-    findings.doubts.extend(coverage::doubts(&operations, seconds, healed_at, &kinds, &steps));
+    let promised = promises.stop(if healed.is_ok() { PATIENCE } else { Duration::ZERO }).await;
+    let (states, operations) = (watchers.stop(), recorder.take());
+    findings.wrong.extend(promised.broken);
     match healed {
-        Ok(()) => findings.wrong.extend(compare(&nodes, &all, &operations, followers).await),
+        Ok(()) => {
+            findings.wrong.extend(compare(&nodes, &all, &operations, followers).await);
+            findings.doubts.extend(coverage::doubts(&operations, seconds, healed_at, &kinds, steps));
+            let unchecked = promises::KINDS.iter().filter(|kind| !promised.kept.contains_key(*kind));
+            findings.doubts.extend(unchecked.map(|kind| format!("nothing was seen to stay {kind}")));
+        }
         Err(unwell) => findings.wrong.push(unwell),
     }
 
     write_history(out, &operations).expect("the history can be written");
     let verdict = findings.verdict();
-    if verdict == "invalid" {
-        nodes.cluster.kill_all();
-        let kept = folder::copy(&nodes.cluster.path(), &out.join("cluster"));
-        kept.expect("the files of the nodes can be kept");
+    if verdict != "valid" {
+        keep_files(&mut nodes, out);
     }
+    let title = format!("seed {seed}: {verdict}, {} operations in {seconds} s", operations.len());
+    fs::write(out.join("run.svg"), picture(&title, &timeline, &states, &operations))
+        .expect("a picture can be written");
     let document = json!({
         "verdict": verdict, "commit": commit(), "seed": seed, "seconds": seconds, "nodes": arguments.nodes,
-        "operations": operations.len(), "answers": answers(&operations), "faults": happened(&steps),
-        "wrong": findings.wrong, "doubts": findings.doubts, "timeline": fired,
+        "operations": operations.len(), "answers": answers(&operations), "faults": happened(steps),
+        "wrong": findings.wrong, "doubts": findings.doubts, "promises_kept": promised.kept,
+        "timeline": as_json(&timeline),
     });
     fs::write(out.join(VERDICT), format!("{document:#}\n")).expect("the verdict can be written");
-    println!("seed {seed}: {verdict}, {} operations in {seconds} s: {}", operations.len(), out.display());
+    println!("{title}: {}", out.display());
     findings.wrong.iter().chain(&findings.doubts).take(SHOWN).for_each(|problem| println!("  {problem}"));
     verdict == "valid"
 }
@@ -137,33 +154,39 @@ async fn one(machines: &Arc<Machines>, arguments: &Arguments, seed: u64, out: &P
 /// The kinds of faults that are asked for and can be made here.
 fn kinds(machines: &Machines, arguments: &Arguments) -> Vec<Kind> {
     let asked = if arguments.faults.is_empty() { Kind::value_variants() } else { &arguments.faults };
-    let (has_network, can_slow_syncs) = (machines.network.is_some(), strace::available());
-    let is_possible = |kind: &Kind| {
-        kind.is_possible(arguments.nodes, has_network) && (can_slow_syncs || *kind != Kind::SlowSync)
-    };
+    let (has_machines, has_strace) = (machines.network.is_some(), strace::available());
+    let is_possible =
+        |kind: &Kind| kind.is_possible(arguments.nodes, has_machines) && (has_strace || !kind.needs_strace());
     asked.iter().copied().filter(is_possible).collect()
 }
 
-/// Makes all faults of the schedule, one step after the other, and puts each right. Gives what happened when.
-async fn make_faults(
-    nodes: &mut Nodes,
-    steps: &[Step],
-    recorder: &Recorder,
-    findings: &mut Findings,
-) -> Vec<Value> {
-    let mut timeline = Vec::new();
-    for step in steps {
-        let since = recorder.time();
-        let faults = begin(nodes, step);
-        let what: Vec<String> = faults.iter().map(ToString::to_string).collect();
-        println!("{:>6} s  {}", since / 1_000_000, what.join(", "));
-        tokio::time::sleep(step.lasts).await;
-        findings.wrong.extend(ended_alone(nodes));
-        faults.into_iter().rev().for_each(|fault| fault.heal(nodes));
-        timeline.push(json!({ "faults": what, "begun_us": since, "healed_us": recorder.time() }));
-        tokio::time::sleep(step.rest).await;
+/// Waits until every client was served again.
+async fn wait_served(recorder: &Recorder, clients: usize, since: u64) {
+    let served = async {
+        while recorder.served_since(since).len() < clients {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    };
+    // The judge names those that were not.
+    tokio::time::timeout(PATIENCE, served).await.ok();
+}
+
+/// Keeps the files of all nodes, without the images of their disks.
+fn keep_files(nodes: &mut Nodes, out: &Path) {
+    nodes.cluster.kill_all();
+    for id in nodes.ids() {
+        fs::copy(nodes.cluster.log_file(id), out.join(format!("node-{id}.log"))).expect("a log can be kept");
+        if let Err(error) = folder::copy(&nodes.folder(id), &out.join(format!("node-{id}"))) {
+            eprintln!("warning: the files of machine {id} cannot be kept: {error}");
+        }
     }
+}
+
+fn as_json(timeline: &[Fired]) -> Vec<Value> {
     timeline
+        .iter()
+        .map(|one| json!({ "faults": one.what, "begun_us": one.begun, "healed_us": one.healed }))
+        .collect()
 }
 
 /// Some clients know all nodes. The others know one each, so that nodes are asked, too, that others would avoid.
@@ -171,53 +194,6 @@ fn connections(nodes: &Nodes, all: &Client, count: usize) -> Vec<Client> {
     let own = nodes.ids().into_iter().map(|id| nodes.cluster.client_of(id));
     let each: Vec<Client> = std::iter::once(all.clone()).chain(own).collect();
     each.iter().cycle().take(count).cloned().collect()
-}
-
-fn begin(nodes: &mut Nodes, step: &Step) -> Vec<Begun> {
-    let mut order = step.order.clone();
-    if step.leader_first {
-        let leads = |id: &u64| http::metric(nodes.cluster.nodes[id].http, "quorate_is_leader") == Some(1);
-        if let Some(place) = order.iter().position(leads) {
-            order.swap(0, place);
-        }
-    }
-    let faults = step.kinds.iter().flat_map(|kind| kind.faults(&order, step.strength));
-    faults.map(|fault: Fault| fault.begin(nodes)).collect()
-}
-
-/// Logs so short that a node that was away for some seconds gets a snapshot.
-fn short_logs(config: String) -> String {
-    let short = config.replace("snapshot_entries = 20000", "snapshot_entries = 1000");
-    let short = short.replace("kept_entries = 10000", "kept_entries = 200");
-    assert!(short.contains("= 1000") && short.contains("= 200"), "other defaults than expected: {short}");
-    short
-}
-
-/// Nodes that nobody stopped, and that do not run.
-fn ended_alone(nodes: &mut Nodes) -> Vec<String> {
-    let started: Vec<u64> =
-        nodes.ids().into_iter().filter(|id| nodes.cluster.running(*id).is_some()).collect();
-    let ended = started.into_iter().filter(|id| !nodes.cluster.runs(*id)).collect::<Vec<_>>();
-    ended.into_iter().map(|id| format!("node {id} ended by itself:\n{}", nodes.cluster.log(id))).collect()
-}
-
-/// Waits until every node says that it is ready.
-async fn wait_healed(nodes: &Nodes) -> Result<(), String> {
-    let begun = now();
-    for (id, node) in &nodes.cluster.nodes {
-        loop {
-            let said = http::get(node.http, "/readyz");
-            if said.as_ref().is_ok_and(|answer| answer.status == 200) {
-                break;
-            }
-            if begun.elapsed() > HEALED_IN {
-                let said = said.map(|answer| String::from_utf8_lossy(&answer.body).into_owned());
-                return Err(format!("node {id} is not ready {HEALED_IN:?} after the last fault: {said:?}"));
-            }
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-    }
-    Ok(())
 }
 
 /// The commit of this source tree.

@@ -69,13 +69,13 @@ pub struct Disk {
 }
 
 impl Disk {
-    /// A new disk of so many MiB for the data of a node that never ran.
+    /// A new disk of so many MiB for the data of a node that never ran. It begins with what `quorate join` has stored.
     pub fn of(cluster: &Cluster, node: u64, mib: u64) -> Self {
         let image = cluster.path().join(format!("disk-{node}"));
         let at = cluster.path().join(format!("node-{node}/data"));
         File::create(&image).expect("an image").set_len(mib << 20).expect("a sparse file");
-        run(Command::new("mkfs.ext4").args(["-q", "-F", "-m", "0"]).arg(&image));
         fs::create_dir_all(&at).expect("a mount point");
+        run(Command::new("mkfs.ext4").args(["-q", "-F", "-m", "0", "-d"]).args([&at, &image]));
         let disk = Self { image, at };
         disk.mount();
         fs::set_permissions(&disk.at, fs::Permissions::from_mode(0o700)).expect("a private directory");
@@ -108,6 +108,10 @@ impl Disk {
     pub fn fill(&self, leave_mib: u64) {
         let path = self.ballast();
         let mut ballast = File::options().create(true).append(true).open(path).expect("a file can be made");
+        // Most of it is only allocated, which takes no time. If a node writes meanwhile, less is to be had.
+        let most = ballast.metadata().expect("a file of ours").len()
+            + (self.free_mib().saturating_sub(leave_mib + 2) << 20);
+        process::output(Command::new("fallocate").args(["-l", &most.to_string()]).arg(self.ballast()), LIMIT);
         let piece = vec![7; 1 << 20];
         while leave_mib == 0 || self.free_mib() > leave_mib {
             if ballast.write_all(&piece).and_then(|()| ballast.sync_all()).is_err() {

@@ -105,7 +105,7 @@ pub async fn run(machines: &Arc<Machines>, arguments: &Arguments) -> ExitCode {
             measure(machines, ROLLING, Role::Leader, async |nodes, id, others| {
                 for id in others.iter().chain([&id]) {
                     let stopped = Fault::Stop(*id).begin(nodes);
-                    stopped.heal(nodes);
+                    stopped.heal(nodes).expect("a node can be started");
                     nodes.cluster.wait_ready();
                 }
                 Vec::new()
@@ -126,7 +126,7 @@ async fn measure(
     role: Role,
     be_sick: impl AsyncFnOnce(&mut Nodes, u64, &[u64]) -> Vec<crate::fault::Begun>,
 ) -> Felt {
-    let mut nodes = Nodes::start(machines, 3, |config| config);
+    let mut nodes = Nodes::start(machines, 3);
     let (id, others) = choose(&nodes, role).await;
     let client = nodes.client(id);
     let first = client.ledger("default").commit(Transaction::new().put("k", "v")).await;
@@ -140,7 +140,7 @@ async fn measure(
     let sick = be_sick(&mut nodes, id, &others).await;
     let seen = watch.stop();
     let elections = nodes.term(&others).saturating_sub(before);
-    sick.into_iter().for_each(|fault| fault.heal(&mut nodes));
+    sick.into_iter().for_each(|fault| fault.heal(&mut nodes).expect("no node is replaced"));
     // The subscriber ends with the next transaction, so the writers are last.
     let (commands, reads) = (commands.stop(begun).await, readers.stop(begun).await);
     let subscription = subscriber.stop(begun).await;

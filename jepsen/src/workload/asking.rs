@@ -10,7 +10,7 @@ use quorate_client::{
 use crate::history::{Answer, Call, Condition, Found, Write};
 
 /// How long a call may take.
-const LIMIT: Duration = Duration::from_secs(5);
+pub const LIMIT: Duration = Duration::from_secs(5);
 /// Keys of a page: few, so that a list takes several.
 const PAGE: u32 = 3;
 /// Writes of a key that are listed.

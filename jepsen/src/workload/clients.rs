@@ -1,8 +1,11 @@
 //! The calls that each client makes, one after the other, by chance from a seed.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, Ordering},
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
 };
 
 use quorate_client::{Client, Ledger, ReadOptions};
@@ -27,6 +30,7 @@ impl Clients {
         connections: Vec<Client>,
         seed: u64,
         reads: ReadOptions,
+        pause: Duration,
         recorder: &Arc<Recorder>,
     ) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
@@ -46,6 +50,7 @@ impl Clients {
             tasks.push(tokio::spawn(async move {
                 while !stop.load(Ordering::Relaxed) {
                     one.act().await;
+                    tokio::time::sleep(pause).await;
                 }
             }));
         }

@@ -3,6 +3,7 @@
 //! ```text
 //! asking        one call of the client library, and its answer as the history has it
 //! clients       the calls that each client makes, by chance from a seed
+//! promises      erased and expired values, revoked keys and repeated requests
 //! subscribers   those who follow the log
 //! ```
 //!
@@ -16,6 +17,7 @@
 
 pub mod asking;
 pub mod clients;
+pub mod promises;
 pub mod subscribers;
 
 /// How many keys of each kind there are, but for accounts.

@@ -1,0 +1,104 @@
+//! Carries out a schedule: makes the faults of each step, puts them right, and notices nodes that fail without a cause.
+
+use std::{fs, time::Duration};
+
+use quorate_tests::{clock::now, http};
+
+use crate::{
+    fault::Begun,
+    history::{Fired, Recorder},
+    judge::all::HEALED_IN,
+    nodes::Nodes,
+    schedule::Step,
+    states::State,
+};
+
+/// Takes one step after the other and notes it in `timeline`; then waits until all nodes are ready.
+///
+/// # Errors
+/// The first thing that a node did wrong. No step follows it, so that the files show the cause.
+pub async fn run(
+    nodes: &mut Nodes,
+    steps: &[Step],
+    recorder: &Recorder,
+    timeline: &mut Vec<Fired>,
+) -> Result<(), String> {
+    for step in steps {
+        if step.kinds.iter().any(|kind| kind.loses_a_node()) {
+            wait_ready(nodes).await?;
+        }
+        let begun = recorder.time();
+        let faults = begin(nodes, step);
+        tokio::time::sleep(step.lasts).await;
+        let what: Vec<String> = faults.iter().map(|fault| fault.describe(nodes)).collect();
+        println!("{:>6} s  {}", begun / 1_000_000, what.join(", "));
+        let excused: Vec<u64> = faults.iter().filter_map(Begun::may_stop).collect();
+        let mut healed = check_processes(nodes, &excused);
+        for fault in faults.into_iter().rev() {
+            healed = healed.and_then(|()| fault.heal(nodes));
+        }
+        timeline.push(Fired { kinds: step.kinds.clone(), what, begun, healed: recorder.time() });
+        healed?;
+        tokio::time::sleep(step.rest).await;
+        check_nodes(nodes)?;
+    }
+    wait_ready(nodes).await
+}
+
+fn begin(nodes: &mut Nodes, step: &Step) -> Vec<Begun> {
+    let mut order = step.order.clone();
+    let leads = |id: &u64| State::of(nodes.cluster.nodes[id].http) == State::Leads;
+    if step.leader_first
+        && let Some(place) = order.iter().position(leads)
+    {
+        order.swap(0, place);
+    }
+    step.kinds.iter().map(|kind| kind.fault(&order, step.strength, step.seed).begin(nodes)).collect()
+}
+
+/// No node has ended that nobody stopped. Those that are `excused` may, with a message instead of a panic.
+fn check_processes(nodes: &mut Nodes, excused: &[u64]) -> Result<(), String> {
+    for id in nodes.ids() {
+        let has_ended = nodes.cluster.running(id).is_some() && !nodes.cluster.runs(id);
+        let panicked =
+            || fs::read_to_string(nodes.cluster.log_file(id)).is_ok_and(|log| log.contains("panicked at"));
+        if has_ended && (!excused.contains(&id) || panicked()) {
+            return Err(format!("the node on machine {id} ended by itself:\n{}", nodes.cluster.log(id)));
+        }
+    }
+    Ok(())
+}
+
+/// While nothing is wrong, every node runs, and none has given up.
+fn check_nodes(nodes: &mut Nodes) -> Result<(), String> {
+    check_processes(nodes, &[])?;
+    match nodes.ids().into_iter().find(|id| State::of(nodes.cluster.nodes[id].http) == State::Stopped) {
+        Some(id) => {
+            Err(format!("the node on machine {id} has stopped: {}", unready(nodes, id).unwrap_or_default()))
+        }
+        None => Ok(()),
+    }
+}
+
+async fn wait_ready(nodes: &mut Nodes) -> Result<(), String> {
+    let begun = now();
+    for id in nodes.ids() {
+        while let Some(why) = unready(nodes, id) {
+            check_nodes(nodes)?;
+            if begun.elapsed() > HEALED_IN {
+                return Err(format!(
+                    "the node on machine {id} is not ready {HEALED_IN:?} after a fault: {why}"
+                ));
+            }
+            tokio::time::sleep(Duration::from_millis(200)).await;
+        }
+    }
+    Ok(())
+}
+
+fn unready(nodes: &Nodes, id: u64) -> Option<String> {
+    match http::get(nodes.cluster.nodes[&id].http, "/readyz") {
+        Ok(answer) => (answer.status != 200).then(|| String::from_utf8_lossy(&answer.body).trim().to_owned()),
+        Err(error) => Some(error.to_string()),
+    }
+}
