@@ -85,7 +85,8 @@ impl Ledger {
             return Ok(session);
         }
         let deadline = session.deadline;
-        let (first, accepted) = self.accepted_checkpoint_for(session, CheckpointOptions::latest()).await?;
+        let (first, accepted) =
+            Box::pin(self.accepted_checkpoint_for(session, CheckpointOptions::latest())).await?;
         first.finish(&accepted).await?;
         let mut session = self.begin(transaction.timeout).await?;
         session.deadline = deadline;
@@ -116,7 +117,7 @@ impl Ledger {
                     let in_log = verify::prove_leaf(&proof, &accepted.checkpoint.certified);
                     session.or_reject(&replica, in_log)?;
                 }
-                let salts = self.salts_of_same_request(sent, index).await?;
+                let salts = Box::pin(self.salts_of_same_request(sent, index)).await?;
                 verify::rebuild(&sent.request(author, response.known, &salts), &proof)
             }
             rebuilt => rebuilt,

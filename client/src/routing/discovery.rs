@@ -82,7 +82,7 @@ impl Replicas {
             tokio::select! {
                 biased;
                 Ok(()) = places.changed() => {}
-                () = self.ask_who_leads(asked) => {}
+                () = Box::pin(self.ask_who_leads(asked)) => {}
             }
         }
     }

@@ -20,7 +20,7 @@ use crate::transport::{EndpointAddress, Replica, Route};
 const MAX_REPLICAS: usize = 32;
 /// How long a read waits for one replica alone at first, milliseconds: several times what an answer and the connection for it
 /// take in one place, and less than a person notices.
-const READ_PATIENCE_MS: u32 = 75;
+const READ_PATIENCE_MS: u32 = 50;
 /// How long a write waits before the other replicas are asked who leads. It takes longer: a majority has to have it on disk.
 const WRITE_PATIENCE_MS: u32 = 150;
 /// Later processes begin their reads elsewhere than at the first endpoint for this long, seconds: it may be well again.

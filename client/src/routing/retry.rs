@@ -16,11 +16,12 @@
 //! An overloaded leader is asked again after a pause, and nobody else is: the others would only name the leader.
 //! Whether an *answer* is trusted is decided later, and never leads to another attempt.
 
+use std::future::poll_fn;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
-use futures::StreamExt as _;
-use futures::stream::FuturesUnordered;
+use futures::FutureExt as _;
 
 use super::Replicas;
 use super::progress::{Next, Progress};
@@ -76,15 +77,15 @@ impl Replicas {
     ) -> Result<Answered<R::Response>, Error> {
         let limits = Limits { deadline, wait };
         let mut progress = Progress::new();
-        let mut attempts = FuturesUnordered::new();
+        let mut attempts = Vec::new();
         let mut next = Next::now(self.first(R::ROUTE));
         while deadline.remaining().is_some() {
             let Some((position, replica)) = self.usable_at(next.position) else { break };
             progress.begin(position, &replica);
-            attempts.push(self.attempt(request, limits, position, next.pause));
+            attempts.push(Box::pin(self.attempt(request, limits, position, next.pause)));
             let ended = tokio::select! {
                 biased;
-                Some(ended) = attempts.next() => ended,
+                ended = first_of(&mut attempts) => ended,
                 other = self.other(R::ROUTE, &progress, next.pause.saturating_add(wait)) => {
                     if R::ROUTE == Route::Leader {
                         attempts.clear();
@@ -116,7 +117,8 @@ impl Replicas {
                     break;
                 }
             };
-            next = self.next_after(position, failure, &mut progress).await?;
+            // Boxed, like all that is rare here: every call copies its whole future several times.
+            next = Box::pin(self.next_after(position, failure, &mut progress)).await?;
         }
         Err(progress.give_up(R::ROUTE))
     }
@@ -223,6 +225,20 @@ impl Replicas {
         }
         Ok(if self.len() > known { Next::now(known) } else { next })
     }
+}
+
+/// Takes out the attempt that ends first. Nearly always there is one, for which `FuturesUnordered` would wake the task twice.
+async fn first_of<F: Future + Unpin>(attempts: &mut Vec<F>) -> F::Output {
+    let (place, ended) = poll_fn(|context| {
+        let mut polled = attempts
+            .iter_mut()
+            .enumerate()
+            .map(|(place, one)| one.poll_unpin(context).map(|ended| (place, ended)));
+        polled.find(Poll::is_ready).unwrap_or(Poll::Pending)
+    })
+    .await;
+    attempts.swap_remove(place);
+    ended
 }
 
 /// A third of the time that is left, so that a replica that hangs does not use all of it. All of it if there is no

@@ -1,6 +1,7 @@
 //! The calls: where each request goes, and what it is answered with.
 
 use std::future::Future;
+use std::pin::pin;
 use std::time::Duration;
 
 use futures::StreamExt as _;
@@ -68,7 +69,9 @@ macro_rules! unary {
                 let mut client = replica.$service();
                 let mut request = Request::new(self);
                 request.set_timeout(timeout);
-                within(replica, timeout, client.$method(request)).await
+                // Passed by value, it would be in this future twice.
+                let answer = pin!(client.$method(request));
+                within(replica, timeout, answer).await
             }
 
             $(fn min_cosigners(&mut self) -> Option<&mut u32> {
@@ -130,7 +133,7 @@ impl Rpc for StreamableCommit {
         let in_flight = replica.commits().begin();
         match in_flight.send_on_stream(&self.0, timeout).await {
             Some(answer) => answer,
-            None => self.0.send(replica, deadline.remaining().unwrap_or_default()).await,
+            None => Box::pin(self.0.send(replica, deadline.remaining().unwrap_or_default())).await,
         }
     }
 
