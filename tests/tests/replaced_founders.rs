@@ -71,3 +71,14 @@ async fn founders_that_were_replaced_are_nobodys_trouble() {
     cluster.start_node(1);
     cluster.wait_unready(1, "no longer hears a leader");
 }
+
+/// Cosignatures are stored with the state, which is not flushed this early, and a node signs no size below its last one anew.
+#[test]
+fn members_can_change_after_all_founders_crashed_young() {
+    let mut cluster = Cluster::start(3);
+    operate(&cluster, &["ledger", "create", "later"]);
+    cluster.kill_all();
+    cluster.start_all();
+    let new = cluster.new_node();
+    operate(&cluster, &["member", "replace", "3", "--by", &new.to_string(), "--wait", "30s"]);
+}

@@ -11,7 +11,7 @@ use futures::{FutureExt as _, future::BoxFuture};
 use quorate_core::{
     key::{CosignerKey, LogKey, VerifierKey},
     name::LedgerName,
-    position::{NodeId, TreeSize},
+    position::{Epoch, NodeId, TreeSize},
 };
 use quorate_ledger::{outcome::NewCheckpoint, registry::CosignerSet, view::LedgerHead};
 use quorate_proto::peer::v1 as pb;
@@ -159,7 +159,8 @@ impl Signer {
         }
     }
 
-    /// Signs what this node stated about the beginnings of epochs before it started: its key may have been away then.
+    /// Signs what this node stated about the beginnings of epochs before it started: its key may have been away then, or all
+    /// nodes may have crashed before they flushed the signatures.
     async fn sign_epochs_again(self) {
         let statements = match epoch_statements(&self.0.log) {
             Ok(statements) => statements,
@@ -239,7 +240,11 @@ impl Signer {
             let change = lock(&self.0.cosignatures).computed(&ledger, &origin, size, root, in_force);
             self.act_on(&ledger, change);
             if counts {
-                batch.push(CheckpointToSign { begins_epoch: sets.len() > 1, ..to_sign(ledger, size, root) });
+                let begins_epoch = self
+                    .begins_epoch(&ledger, size, &sets)
+                    .map_err(|fault| health.fail(fault.to_string()))
+                    .ok()?;
+                batch.push(CheckpointToSign { begins_epoch, ..to_sign(ledger, size, root) });
             }
         }
         let mut cosignatures = lock(&self.0.cosignatures);
@@ -248,6 +253,18 @@ impl Signer {
             batch.extend(again.into_iter().map(|(ledger, size, root)| to_sign(ledger, size, root)));
         }
         Some(())
+    }
+
+    /// Whether the newest of the sets that certify a checkpoint begins with it. The first epoch has no set before it, and clients
+    /// need the proof of its beginning as much as that of any other.
+    fn begins_epoch(
+        &self,
+        ledger: &LedgerName,
+        size: TreeSize,
+        sets: &[Arc<CosignerSet>],
+    ) -> Result<bool, StoreFault> {
+        let Some(newest) = sets.last().filter(|_| ledger.is_registry()) else { return Ok(false) };
+        Ok(self.0.context.state.view().epoch_size(Epoch::new(newest.epoch))? == Some(size))
     }
 
     /// Signs, keeps and sends. A node with a fault signs nothing any more, whoever asks.
