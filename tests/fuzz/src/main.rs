@@ -1,0 +1,42 @@
+//! Gives libFuzzer's inputs to the target that `FUZZ_TARGET` names. Without one, it writes the seeds of all targets into folders of
+//! the current one.
+//!
+//! No input may make a target panic, hang or take much memory. Each also checks what must hold of an input that it accepts.
+
+#![no_main]
+#![expect(clippy::unwrap_used, reason = "a panic is a finding")]
+
+mod blocks;
+mod decoders;
+#[expect(dead_code, clippy::cast_possible_truncation, reason = "its model is for the tests of the ledger")]
+#[path = "../../../node/ledger/tests/ledger/support/mod.rs"]
+mod support;
+mod target;
+mod verifiers;
+
+use std::{fs, sync::LazyLock};
+
+use target::Target;
+
+static TARGET: LazyLock<Target> = LazyLock::new(|| {
+    let mut all = decoders::targets().into_iter().chain(verifiers::targets()).chain([blocks::target()]);
+    let name = std::env::var("FUZZ_TARGET").unwrap_or_default();
+    if name.is_empty() {
+        all.for_each(|target| write_seeds(&target));
+        std::process::exit(0);
+    }
+    all.find(|target| target.name == name).expect("FUZZ_TARGET is the name of a target")
+});
+
+fn write_seeds(Target { name, seeds, accepts }: &Target) {
+    fs::create_dir_all(name).unwrap();
+    for (number, seed) in seeds.iter().enumerate() {
+        // Otherwise the fuzzer would never get past the first check.
+        assert!(accepts(seed), "{name} refuses its seed {number}");
+        fs::write(format!("{name}/seed-{number}"), seed).unwrap();
+    }
+}
+
+libfuzzer_sys::fuzz_target!(init: { LazyLock::force(&TARGET); }, |input: &[u8]| {
+    (TARGET.accepts)(input);
+});
