@@ -91,7 +91,7 @@ pub(crate) fn committed(committed: &Committed, receipt: bool) -> CommittedAnswer
         committed.time.get(),
         committed.revisions.iter().copied().map(Revision::get).collect(),
         committed.known,
-        committed.receipt().filter(|_| receipt).map(|receipt| receipt.to_string()),
+        receipt.then(|| committed.receipt()).flatten().map(|receipt| receipt.to_string()),
     )
 }
 

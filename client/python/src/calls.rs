@@ -3,6 +3,7 @@
 //! Contract: whoever waits has let go of the interpreter, so other threads of Python run meanwhile, and Ctrl-C ends the wait. A
 //! process that was forked gets threads and connections of its own: those of its parent are not in it.
 
+use std::cell::Cell;
 use std::convert::Infallible;
 use std::process;
 use std::sync::{Mutex, PoisonError};
@@ -11,7 +12,9 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use pyo3::IntoPyObjectExt as _;
 use pyo3::exceptions::PyRuntimeError;
+use pyo3::intern;
 use pyo3::prelude::*;
+use pyo3::sync::PyOnceLock;
 use quorate_client::Error;
 use tokio::runtime::Runtime;
 use tokio::task::AbortHandle;
@@ -102,43 +105,75 @@ impl Call {
 
     /// Runs the call in the background, and returns a future of the running event loop. Cancelling that ends the call.
     fn start<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
-        let event_loop = py.import("asyncio")?.call_method0("get_running_loop")?;
-        let future = event_loop.call_method0("create_future")?;
-        let (event_loop, waiting) = (event_loop.unbind(), future.clone().unbind());
-        let work = self.take()?;
-        let task = runtime()?.spawn(async move {
-            let answer = work.await;
-            // `None` if the interpreter is shutting down: then nobody waits.
-            Python::try_attach(|py| {
-                let settle = Settle { future: waiting, answer: Mutex::new(Some(answer(py))) };
-                // It fails if the event loop was closed: then nobody waits either.
-                event_loop.call_method1(py, "call_soon_threadsafe", (settle,)).ok()
-            });
-        });
-        future.call_method1("add_done_callback", (Abort(task.abort_handle()),))?;
+        static RUNNING_LOOP: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
+        let event_loop = RUNNING_LOOP.import(py, "asyncio", "get_running_loop")?.call0()?;
+        let future = event_loop.call_method0(intern!(py, "create_future"))?;
+        let (inbox, waiting, work) = (Inbox::of(event_loop)?, future.clone().unbind(), self.take()?);
+        let task = runtime()?.spawn(async move { Inbox::deliver(&inbox, waiting, work.await) });
+        future.call_method1(intern!(py, "add_done_callback"), (Abort(task.abort_handle()),))?;
         Ok(future)
     }
 }
 
-/// Gives a future its result, on the thread of its event loop.
+/// Answers on their way to the futures of an event loop. Those of one block arrive together, and only the first of them waits for
+/// the interpreter and wakes the loop.
 #[pyclass(frozen)]
-struct Settle {
-    future: Py<PyAny>,
-    answer: Mutex<Option<PyResult<Py<PyAny>>>>,
+struct Inbox {
+    event_loop: Py<PyAny>,
+    answers: Mutex<Vec<(Py<PyAny>, Answer)>>,
+}
+
+impl Inbox {
+    /// That of the loop that runs on this thread.
+    fn of(event_loop: Bound<'_, PyAny>) -> PyResult<Py<Self>> {
+        thread_local!(static LAST: Cell<Option<Py<Inbox>>> = const { Cell::new(None) });
+        let py = event_loop.py();
+        let inbox = match LAST.take().filter(|last| last.get().event_loop.is(&event_loop)) {
+            Some(inbox) => inbox,
+            None => Py::new(py, Self { event_loop: event_loop.unbind(), answers: Mutex::default() })?,
+        };
+        LAST.set(Some(inbox.clone_ref(py)));
+        Ok(inbox)
+    }
+
+    fn deliver(inbox: &Py<Self>, future: Py<PyAny>, answer: Answer) {
+        let Self { event_loop, answers } = inbox.get();
+        let is_first = {
+            let mut answers = answers.lock().unwrap_or_else(PoisonError::into_inner);
+            answers.push((future, answer));
+            answers.len() == 1
+        };
+        if is_first {
+            // It fails if the interpreter is shutting down or the loop was closed: then nobody waits.
+            Python::try_attach(|py| {
+                event_loop.call_method1(py, intern!(py, "call_soon_threadsafe"), (inbox,)).ok()
+            });
+        }
+    }
 }
 
 #[pymethods]
-impl Settle {
+impl Inbox {
+    /// Gives every future its result, also after one has failed.
     fn __call__(&self, py: Python<'_>) -> PyResult<()> {
-        let answer = self.answer.lock().unwrap_or_else(PoisonError::into_inner).take();
-        // It may have been cancelled meanwhile.
-        let is_done = self.future.call_method0(py, "done")?.extract::<bool>(py)?;
-        match answer.filter(|_| !is_done) {
-            None => return Ok(()),
-            Some(Ok(value)) => self.future.call_method1(py, "set_result", (value,))?,
-            Some(Err(error)) => self.future.call_method1(py, "set_exception", (error,))?,
-        };
-        Ok(())
+        let answers = std::mem::take(&mut *self.answers.lock().unwrap_or_else(PoisonError::into_inner));
+        let mut settled = Ok(());
+        for (future, answer) in answers {
+            settled = settled.and(settle(future.bind(py), answer));
+        }
+        settled
+    }
+}
+
+fn settle(future: &Bound<'_, PyAny>, answer: Answer) -> PyResult<()> {
+    let py = future.py();
+    // It may have been cancelled meanwhile.
+    if future.call_method0(intern!(py, "done"))?.is_truthy()? {
+        return Ok(());
+    }
+    match answer(py) {
+        Ok(value) => future.call_method1(intern!(py, "set_result"), (value,)).map(drop),
+        Err(error) => future.call_method1("set_exception", (error,)).map(drop),
     }
 }
 

@@ -65,7 +65,8 @@ def of_tasks(count: int, seconds: float) -> float:
 
 def of_rust(cluster: Cluster, count: int, seconds: float) -> float:
     """Write with ``quorate bench``; return writes in a second."""
-    as_the_library = ("--stream", "--connections", "1")
+    # The runs of Python include the time for connecting, too.
+    as_the_library = ("--stream", "--connections", "1", "--warm-up", "0s")
     arguments = ("--clients", str(count), "--duration", f"{seconds:.0f}s", "-o", "json")
     document = json.loads(cluster.run("bench", "put", *arguments, *as_the_library).stdout)
     return float(document["transactions_per_second"])
