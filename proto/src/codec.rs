@@ -8,9 +8,15 @@ use std::marker::PhantomData;
 use prost::Message;
 use tonic::{
     Status,
-    codec::{Codec, EncodeBuf, Encoder},
+    codec::{BufferSettings, Codec, EncodeBuf, Encoder},
 };
 use tonic_prost::ProstDecoder;
+
+/// Each call has two buffers, which grow to the length of a message in one step. Tonic begins each with 8 KiB, which most calls never
+/// fill. A stream's messages are still sent together up to tonic's 32 KiB.
+fn buffers() -> BufferSettings {
+    BufferSettings::new(512, 32 << 10)
+}
 
 /// Sends messages `T` and receives messages `U`.
 #[derive(Debug, Clone)]
@@ -41,7 +47,7 @@ where
     }
 
     fn decoder(&mut self) -> ProstDecoder<U> {
-        ProstDecoder::default()
+        ProstDecoder::new(buffers())
     }
 }
 
@@ -53,5 +59,9 @@ impl<T: Message> Encoder for SizedEncoder<T> {
         buffer.reserve(item.encoded_len());
         item.encode_raw(buffer);
         Ok(())
+    }
+
+    fn buffer_settings(&self) -> BufferSettings {
+        buffers()
     }
 }

@@ -56,8 +56,7 @@ pub(super) const HEADER_BYTES: u32 = 16 << 10;
 /// The largest message of a stranger, bytes: room for any token.
 const STRANGER_BYTES: usize = 64 << 10;
 
-/// The bounds of one port. Cheap to clone.
-#[derive(Clone)]
+/// The bounds of one port.
 pub(super) struct Intake {
     /// Knows who is calling; `None` in a node that does not take part.
     api: Option<Api>,
@@ -123,7 +122,8 @@ async fn dismiss(mut connection: Connection) -> std::io::Result<()> {
 #[derive(Clone)]
 pub(super) struct Bounded<S> {
     pub(super) inner: S,
-    pub(super) intake: Intake,
+    /// Shared, because the server clones its service for each request.
+    pub(super) intake: Arc<Intake>,
 }
 
 impl<S> Service<Request<Body>> for Bounded<S>

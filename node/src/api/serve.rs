@@ -1,6 +1,6 @@
 //! Serves the interface on connections of our own accept loop: the ledger service, gRPC health, reflection.
 
-use std::{future::Future, pin::pin, time::Duration};
+use std::{future::Future, pin::pin, sync::Arc, time::Duration};
 
 use futures::{StreamExt as _, future};
 use quorate_proto::v1::{
@@ -84,7 +84,8 @@ pub(super) async fn serve<L: Ledger>(
         builder.register_encoded_file_descriptor_set(quorate_proto::DESCRIPTORS)
     };
     let (stop, mut stopping) = watch::channel(false);
-    let bounds = intake.clone();
+    let intake = Arc::new(intake);
+    let bounds = Arc::clone(&intake);
     let incoming = incoming.filter_map(move |connection| {
         future::ready(connection.map(|connection| intake.admit(connection)).transpose())
     });
@@ -97,7 +98,7 @@ pub(super) async fn serve<L: Ledger>(
         // Up to here the intake says what is wrong. Beyond it, HTTP/2 refuses without reading.
         .http2_max_header_list_size(2 * HEADER_BYTES)
         .layer(layer_fn(Readable))
-        .layer(layer_fn(move |inner| Bounded { inner, intake: bounds.clone() }))
+        .layer(layer_fn(move |inner| Bounded { inner, intake: Arc::clone(&bounds) }))
         .add_service(service)
         .add_optional_service(admin)
         .add_service(health)
