@@ -19,6 +19,8 @@ help:
 	@echo 'make drills          each fault of the runbook and each task of an operator; is all true that the nodes say?'
 	@echo 'make lies            each lie of docs/trust.md is told; a table of how it is caught'
 	@echo 'make jepsen          faults on five real nodes, for three hours; needs root (docs/reliability.md)'
+	@echo 'make planted-bugs    bugs are planted in a copy; a table of what finds each; needs root'
+	@echo 'make fuzz            ten million inputs for each decoder and verifier'
 	@echo 'make completeness    scans and histories of a million keys'
 	@echo 'make import          a real immudb is imported and compared; how fast imports are (docs/import.md)'
 	@echo 'measuring (docs/performance.md):'
@@ -132,6 +134,17 @@ RUNS ?= 6
 jepsen: build
 	$(JEPSEN) run --seconds $(SECONDS_EACH) --seed $(SEED) --runs $(RUNS) --out $(CARGO_TARGET_DIR)/jepsen
 	$(JEPSEN) summary $(CARGO_TARGET_DIR)/jepsen
+
+# Compiles a copy of everything the first time.
+.PHONY: planted-bugs fuzz fuzz-short
+planted-bugs: build
+	jepsen/planted-bugs --judge $(CARGO_TARGET_DIR)/debug/quorate-jepsen --folder $(CARGO_TARGET_DIR)/planted-bugs
+
+fuzz: setup
+	tests/fuzz/run long
+
+fuzz-short: setup
+	tests/fuzz/run short
 
 sick-nodes: build
 	$(JEPSEN) sick

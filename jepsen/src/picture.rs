@@ -23,7 +23,7 @@ const STATES: [(State, &str, &str); 5] = [
     (State::Stopped, "stopped", "#d55e00"),
     (State::Silent, "silent", "#444"),
 ];
-const ANSWERS: [(&str, &str); 2] = [("answered", "#009e73"), ("failed", "#cc79a7")];
+const ANSWERS: [(&str, &str); 2] = [("answered", "#009e73"), ("not done", "#cc79a7")];
 
 pub fn picture(
     title: &str,
