@@ -9,7 +9,8 @@ use crate::args::Global;
 use crate::commands::{
     access, audit, authenticate, backup, bench, certificates, checkpoint, completions, context, delete, dev,
     doctor, erase, evidence, get, health, history, import, init, inspect, join, ledger, list, login, manual,
-    member, notarize, plan, policy, put, recover, scan, server, signer, status, tx, untrust, verify, watch,
+    member, metrics, notarize, plan, policy, put, recover, scan, server, signer, status, tx, untrust, verify,
+    watch,
 };
 use crate::error::{CliError, Exit};
 use crate::output::{Format, Output};
@@ -56,6 +57,7 @@ enum Command {
     Import(import::Args),
 
     Status(status::Args),
+    Top(status::top::Args),
     Verify(verify::Args),
     Checkpoint(checkpoint::Args),
     Policy(policy::Args),
@@ -75,6 +77,7 @@ enum Command {
     Server(server::Args),
     Health(health::Args),
     Doctor(doctor::Args),
+    Metrics(metrics::Args),
     Member(member::Args),
     Join(join::Args),
     Certificates(certificates::Args),
@@ -108,6 +111,7 @@ impl Cli {
             Command::Ledger(args) => ledger::run(global, args),
             Command::Import(args) => import::run(global, args),
             Command::Status(args) => status::run(global, args),
+            Command::Top(args) => status::top::run(global, args),
             Command::Verify(args) => verify::run(global, args),
             Command::Checkpoint(args) => checkpoint::run(global, args),
             Command::Policy(args) => policy::run(global, args),
@@ -123,6 +127,7 @@ impl Cli {
             Command::Server(args) => server::run(global, args),
             Command::Health(args) => health::run(global, args),
             Command::Doctor(args) => doctor::run(global, args),
+            Command::Metrics(args) => metrics::run(global, args),
             Command::Member(args) => member::run(global, args),
             Command::Join(args) => join::run(global, args),
             Command::Certificates(args) => certificates::run(global, args),

@@ -53,6 +53,7 @@ mod quotas;
 mod recover;
 mod replaced_founders;
 mod supervisor;
+mod top;
 mod upgrade;
 
 // Who checks the nodes, and whether that finds anything.

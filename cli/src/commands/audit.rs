@@ -36,6 +36,8 @@ mod http;
 mod key;
 mod witness;
 
+pub(super) use http::metric_list;
+
 /// Submissions of a ledger that wait for its audit, at most.
 const SUBMISSIONS: usize = 64;
 

@@ -33,6 +33,7 @@ pub(crate) mod list;
 pub(crate) mod login;
 pub(crate) mod manual;
 pub(crate) mod member;
+pub(crate) mod metrics;
 pub(crate) mod notarize;
 pub(crate) mod plan;
 pub(crate) mod policy;

@@ -4,6 +4,7 @@
 //! signed it and it is consistent with earlier ones; those that count are compared at one size.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use quorate_client::{ClusterHealth, Comparison, NodeState};
 use quorate_node::clock::Clock;
@@ -19,6 +20,7 @@ use crate::session::{Session, online};
 
 mod activity;
 mod replica;
+pub(crate) mod top;
 
 use activity::Activity;
 use replica::{KeptEvidence, Replica};
@@ -50,10 +52,37 @@ struct Document {
     replicas: Vec<Replica>,
 }
 
+/// What was found by asking every replica once.
+struct Survey {
+    document: Document,
+    health: ClusterHealth,
+    /// Why no checkpoints were compared, unless that was asked for.
+    uncompared: Option<String>,
+}
+
+/// An exit code, what it means, and what to try next.
+type Judgement = (Exit, String, String);
+
 pub(crate) fn run(global: &Global, _: &Args) -> Result<Exit, CliError> {
+    conclude(global, async |session| {
+        let survey = survey(global, session).await?;
+        if let Some(why) = &survey.uncompared {
+            session.output.warn(why);
+        }
+        let changing = changing(&survey.health);
+        session.output.result("status", &survey.document, |status| format!("{}{changing}", table(status)))?;
+        Ok(Some(judgement(global, &survey)))
+    })
+}
+
+/// Runs `show`, and ends as it judges.
+fn conclude(
+    global: &Global,
+    show: impl AsyncFnOnce(&Session) -> Result<Option<Judgement>, CliError>,
+) -> Result<Exit, CliError> {
     let mut judged = None;
     let ended = online(global, async |session| {
-        judged = Some(show(global, session).await?);
+        judged = show(session).await?;
         Ok(())
     });
     // Said after all remarks, so that the last line is an error, and also if the session then ended with another one.
@@ -65,9 +94,8 @@ pub(crate) fn run(global: &Global, _: &Args) -> Result<Exit, CliError> {
     ended.map(|()| exit)
 }
 
-/// Prints the result. Gives the exit code, what it means, and what to try next.
-async fn show(global: &Global, session: &Session) -> Result<(Exit, String, String), CliError> {
-    let (health, compared) = tokio::join!(session.client.health(), compare(session));
+async fn survey(global: &Global, session: &Session) -> Result<Survey, CliError> {
+    let (health, (compared, uncompared)) = tokio::join!(session.client.health(), compare(session));
     if let Some(denied) = health.denial() {
         return Err(denied.clone().into());
     }
@@ -95,31 +123,30 @@ async fn show(global: &Global, session: &Session) -> Result<(Exit, String, Strin
         evidence: kept.as_ref().map(|file| file.display().to_string()),
         replicas,
     };
-    let changing = changing(&health);
-    session.output.result("status", &document, |document| format!("{}{changing}", table(document)))?;
-    let (exit, message) = judge(&document, &health);
+    Ok(Survey { document, health, uncompared })
+}
+
+fn judgement(global: &Global, Survey { document, health, .. }: &Survey) -> Judgement {
+    let (exit, message) = judge(document, health);
     if exit == Exit::Unavailable
         && let Some(refused) = doctor::operator(global, &Clock::system())
         && refused.verdict == Verdict::Fail
     {
         let Finding { check, subject, found, next, .. } = refused;
-        return Ok((exit, format!("{message}; {check} {subject}: {found}"), next));
+        return (exit, format!("{message}; {check} {subject}: {found}"), next);
     }
-    let next = kept.map_or_else(|| advice(exit).to_owned(), |file| evidence_advice(&file));
-    Ok((exit, message, next))
+    let kept = document.evidence.as_ref().map(Path::new);
+    (exit, message, kept.map_or_else(|| advice(exit).to_owned(), evidence_advice))
 }
 
-/// The certified checkpoints of all replicas; `None` with --no-verify, or if none can be had.
-async fn compare(session: &Session) -> Option<Comparison> {
+/// The certified checkpoints of all replicas, or why none can be had; neither with --no-verify.
+async fn compare(session: &Session) -> (Option<Comparison>, Option<String>) {
     if !session.verify {
-        return None;
+        return (None, None);
     }
     match session.ledger.compare_replicas().await {
-        Ok(compared) => Some(compared),
-        Err(error) => {
-            session.output.warn(&format!("the replicas' checkpoints cannot be compared: {error}"));
-            None
-        }
+        Ok(compared) => (Some(compared), None),
+        Err(error) => (None, Some(format!("the replicas' checkpoints cannot be compared: {error}"))),
     }
 }
 
@@ -225,18 +252,13 @@ fn table(status: &Document) -> String {
         "LOG ROOT",
         "STATE ROOT",
     ]);
-    let mut notes = String::new();
     for replica in &status.replicas {
         table.row([
             replica.node.as_deref().unwrap_or("-"),
             &replica.endpoint,
             replica.version.as_deref().unwrap_or("-"),
             replica.wire.as_deref().unwrap_or("-"),
-            match &replica.error {
-                Some(_) if replica.is_removed() => "removed",
-                Some(_) => "no answer",
-                None => replica.role.as_deref().unwrap_or("-"),
-            },
+            replica.shown_role(),
             replica.term.as_deref().unwrap_or("-"),
             replica.size.as_deref().unwrap_or("-"),
             replica.certified_size.as_deref().unwrap_or("-"),
@@ -245,6 +267,19 @@ fn table(status: &Document) -> String {
             &short(&replica.log_root),
             &short(&replica.state_root),
         ]);
+    }
+    format!("{}\n{table}{}", heading(status), all_notes(status))
+}
+
+fn heading(status: &Document) -> String {
+    let cluster = status.cluster.as_deref().map(text::line).unwrap_or_default();
+    format!("ledger {} of {cluster}", status.ledger)
+}
+
+/// The lines under the table.
+fn all_notes(status: &Document) -> String {
+    let mut notes = String::new();
+    for replica in &status.replicas {
         for note in self::notes(replica) {
             notes.push_str(&format!("{}: {}\n", replica.endpoint, text::line(&note)));
         }
@@ -266,8 +301,7 @@ fn table(status: &Document) -> String {
     if let Some(file) = &status.evidence {
         notes.push_str(&format!("evidence: {}\n", text::line(file)));
     }
-    let cluster = status.cluster.as_deref().map(text::line).unwrap_or_default();
-    format!("ledger {} of {cluster}\n{table}{notes}", status.ledger)
+    notes
 }
 
 /// What is to be said about a replica under the table.

@@ -1,4 +1,4 @@
-//! Every metric: its kind and its meaning, which `/metrics` shows too.
+//! Every metric: its kind and its meaning, which `/metrics` shows too. After a change, run `make monitoring`.
 
 use metrics::{Label, counter, describe_counter, describe_gauge, describe_histogram};
 
@@ -212,6 +212,15 @@ pub(super) const METRICS: &[(&str, Kind, &str)] = &[
     ("quorate_peers_refused", Gauge, "Nodes that support none of this node's protocol versions"),
     ("quorate_disk_free_bytes", Gauge, "Free space for this node's data; the smallest of its file systems"),
 ];
+
+/// Name, Prometheus type and meaning of each metric of a node.
+pub fn metric_list() -> impl Iterator<Item = [&'static str; 3]> {
+    METRICS.iter().map(|&(name, kind, meaning)| match kind {
+        Counter(_) => [name, "counter", meaning],
+        Gauge => [name, "gauge", meaning],
+        Histogram => [name, "histogram", meaning],
+    })
+}
 
 /// Tells the recorder what each metric means, and begins the counters.
 pub(super) fn describe() {

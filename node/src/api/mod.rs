@@ -76,6 +76,7 @@ mod validation;
 
 pub use backend::{Backend, NodeBackend};
 pub use interface::{Api, ApiParts};
+pub use metric_table::metric_list;
 pub use metrics::recorder;
 pub use serve::ServeError;
 pub use stopped::{Absence, Stopped};

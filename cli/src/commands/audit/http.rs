@@ -61,10 +61,8 @@ impl HttpSource for Audits {
                 text.push_str(&format!("{metric}{{ledger=\"{name}\"}} {}\n", value(progress)));
             }
         }
-        let metric = "quorate_audit_replicas";
-        text.push_str(&format!(
-            "# HELP {metric} Replicas by what the last comparison found\n# TYPE {metric} gauge\n"
-        ));
+        let [metric, kind, help] = REPLICAS;
+        text.push_str(&format!("# HELP {metric} {help}\n# TYPE {metric} {kind}\n"));
         for (name, progress) in &self.0 {
             let counts = progress.snapshot().standings;
             for (standing, count) in ["agrees", "behind", "silent", "different"].iter().zip(counts) {
@@ -95,6 +93,13 @@ impl HttpSource for Audits {
 fn not_here() -> SourceError {
     SourceError::NotFound("an auditor serves no tiles; the nodes do".to_owned())
 }
+
+/// Name, Prometheus type and meaning of each metric of an auditor.
+pub(crate) fn metric_list() -> impl Iterator<Item = [&'static str; 3]> {
+    METRICS.into_iter().map(|(name, help, kind, _)| [name, kind, help]).chain([REPLICAS])
+}
+
+const REPLICAS: [&str; 3] = ["quorate_audit_replicas", "gauge", "Replicas by what the last comparison found"];
 
 type Metric = (&'static str, &'static str, &'static str, fn(&Progress) -> u64);
 

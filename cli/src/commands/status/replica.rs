@@ -116,6 +116,15 @@ impl Replica {
         self.state == Some(NodeState::Removed.name())
     }
 
+    /// Its role, or why it has none, for a table.
+    pub(super) fn shown_role(&self) -> &str {
+        match &self.error {
+            Some(_) if self.is_removed() => "removed",
+            Some(_) => "no answer",
+            None => self.role.as_deref().unwrap_or("-"),
+        }
+    }
+
     /// Adds what the replica's checkpoint proves.
     pub(super) fn prove(&mut self, shown: &ReplicaCheckpoint, compared: &Comparison, cluster: &str) {
         self.history = Some(match shown.standing {

@@ -1,0 +1,41 @@
+//! `quorate metrics`: what nodes and auditors measure. Dashboards and alert rules are generated from it (deploy/monitoring).
+
+use serde::Serialize;
+
+use super::audit;
+use crate::args::Global;
+use crate::error::{CliError, Exit};
+use crate::output::Table;
+
+/// List the metrics that nodes and auditors of this release export
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+It asks no cluster. The values are at /metrics on the HTTP port of each node, for Prometheus;
+`quorate top` shows a running cluster.")]
+pub(crate) struct Args {}
+
+/// The document `metrics`.
+#[derive(Debug, Serialize)]
+struct Document {
+    metrics: Vec<Metric>,
+}
+
+#[derive(Debug, Serialize)]
+struct Metric {
+    name: &'static str,
+    r#type: &'static str,
+    help: &'static str,
+}
+
+pub(crate) fn run(global: &Global, _: &Args) -> Result<Exit, CliError> {
+    let all = quorate_node::api::metric_list().chain(audit::metric_list());
+    let mut metrics: Vec<Metric> = all.map(|[name, r#type, help]| Metric { name, r#type, help }).collect();
+    metrics.sort_by_key(|metric| metric.name);
+    global.output().result("metrics", &Document { metrics }, |document| {
+        let mut table = Table::new(["NAME", "TYPE", "MEANING"]);
+        for metric in &document.metrics {
+            table.row([metric.name, metric.r#type, metric.help]);
+        }
+        table.to_string()
+    })
+}
