@@ -17,7 +17,7 @@
 //! * [`oidc`]: whether an identity provider signed a token
 //! * [`health`]: whether this node may serve, and take writes
 //! * [`background`]: work that yields to writes, such as scrubbing
-//! * [`stages`]: where the time of a slow call went
+//! * [`stages`]: where the time of a slow call went; [`traces`]: the same for OpenTelemetry
 //! * [`mod@evidence`]: proofs that another node lied, in files
 //! * [`lifecycle`]: starts, runs and stops all of it
 //! * [`doctor`]: checks the machine of a node
@@ -47,4 +47,5 @@ pub mod stages;
 pub mod state_machine;
 pub mod store;
 pub mod tls;
+pub mod traces;
 pub mod witness;

@@ -67,13 +67,22 @@ struct Spent {
     each: [Duration; STAGES],
     /// How long the caller asked to wait for something.
     asked: Duration,
+    /// From when to when it was in each stage but `Other`.
+    #[cfg(feature = "otel")]
+    waits: Vec<(Stage, std::ops::Range<Duration>)>,
 }
 
 impl Stages {
     pub(crate) fn start(clock: &Clock) -> Self {
         let since = clock.monotonic();
-        let spent =
-            Spent { stage: Stage::Other, since, each: [Duration::ZERO; STAGES], asked: Duration::ZERO };
+        let spent = Spent {
+            stage: Stage::Other,
+            since,
+            each: [Duration::ZERO; STAGES],
+            asked: Duration::ZERO,
+            #[cfg(feature = "otel")]
+            waits: Vec::new(),
+        };
         Self { clock: clock.clone(), spent: Arc::new(Mutex::new(spent)) }
     }
 
@@ -99,6 +108,13 @@ impl Stages {
         let mut spent = self.lock();
         let begun = now.saturating_sub(time).max(spent.since);
         spent.enter(stage, begun);
+    }
+
+    /// Ends the last stage, and gives what the call waited for, with monotonic times.
+    #[cfg(feature = "otel")]
+    pub(crate) fn take_waits(&self) -> Vec<(Stage, std::ops::Range<Duration>)> {
+        self.enter(Stage::Other);
+        std::mem::take(&mut self.lock().waits)
     }
 
     /// Logs the call if it was slow.
@@ -153,6 +169,10 @@ pub(crate) fn asked_to_wait(time: Duration) {
 impl Spent {
     fn enter(&mut self, stage: Stage, now: Duration) {
         self.each[self.stage as usize] += now.saturating_sub(self.since);
+        #[cfg(feature = "otel")]
+        if self.stage != Stage::Other {
+            self.waits.push((self.stage, self.since..now.max(self.since)));
+        }
         (self.stage, self.since) = (stage, now);
     }
 

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use quorate_node::config::{NodeConfig, SharedQuotas};
-use quorate_node::{api, health::abort, lifecycle};
+use quorate_node::{api, health::abort, lifecycle, traces};
 use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio::signal::unix::SignalKind;
 use tokio::sync::Notify;
@@ -51,6 +51,10 @@ pub(crate) fn run(_: &Global, args: &Args) -> Result<Exit, CliError> {
     if api::recorder().is_none() {
         tracing::warn!("metrics cannot be recorded: /metrics stays empty");
     }
+    let _exporter = traces::Exporter::start(config.node.id).map_err(|problem| {
+        let next = "correct the variables OTEL_EXPORTER_OTLP_*, or unset them (docs/operations/traces.md)";
+        CliError::usage(format!("traces cannot be sent: {problem}"), next)
+    })?;
     block_on(serve(config, args, logging))
 }
 

@@ -31,6 +31,7 @@ use super::{
     interface::{Api, Deadline},
     shares::Share,
 };
+use crate::traces::Trace;
 
 /// Maximum requests of a stream in flight, or answered and not yet taken by the client.
 pub(super) const MAX_IN_FLIGHT: usize = 1_024;
@@ -120,7 +121,7 @@ impl Api {
             Ok(caller) => {
                 let holder = self.holder(&caller);
                 let work = |until| self.answer_commit(request, until, caller, origin.compares_answers);
-                let answer = self.timed("Commit", (asked, &holder), work).await;
+                let answer = self.timed("Commit", (asked, &holder), Trace::default(), work).await;
                 answer.inspect_err(|refusal| self.count_denial("Commit", &origin, refusal))
             }
             Err(refusal) => Err(refusal),

@@ -23,7 +23,7 @@ use super::{
     subscribe::Feed,
     transactions::Entries,
 };
-use crate::stages::Stages;
+use crate::{stages::Stages, traces::Trace};
 
 impl Api {
     pub(super) async fn call<Q, A, F>(
@@ -55,8 +55,9 @@ impl Api {
         self.charge_read(name, request.get_ref().ledger(), &caller.name)
             .map_err(|over| self.refusal(over))?;
         let (asked, holder) = (timeout_of(request.metadata()), self.holder(&caller));
+        let trace = Trace::of_caller(request.metadata().as_ref());
         let work = |deadline| work(self.clone(), request.into_inner(), deadline, caller);
-        let answer = self.timed(name, (asked, &holder), work).await;
+        let answer = self.timed(name, (asked, &holder), trace, work).await;
         answer.map(Response::new).inspect_err(|refusal| self.count_denial(name, &origin, refusal))
     }
 
@@ -65,6 +66,7 @@ impl Api {
         &self,
         name: &'static str,
         (asked, holder): (Option<Duration>, &Holder),
+        #[cfg_attr(not(feature = "otel"), expect(unused_variables, reason = "it is empty"))] trace: Trace,
         work: impl FnOnce(Deadline) -> F,
     ) -> Result<A, Status>
     where
@@ -83,6 +85,8 @@ impl Api {
         let took = clock.monotonic().saturating_sub(started);
         metrics::answered(name, code, took);
         stages.log_if_slow(name, code, took);
+        #[cfg(feature = "otel")]
+        trace.answered((name, metrics::code_name(code)), clock, started, &stages);
         result
     }
 

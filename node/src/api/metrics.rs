@@ -193,7 +193,7 @@ fn set(gauge: metrics::Gauge, value: u64) {
 }
 
 /// The name of a code as gRPC spells it.
-const fn code_name(code: Code) -> &'static str {
+pub(super) const fn code_name(code: Code) -> &'static str {
     match code {
         Code::Ok => "OK",
         Code::Cancelled => "CANCELLED",
