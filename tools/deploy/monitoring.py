@@ -1,0 +1,121 @@
+"""Prometheus scrapes three nodes and an auditor that is their witness: every panel shows a number, every rule finds its series, and
+the alerts follow when processes are killed. Usage: monitoring.py QUORATE PROMETHEUS NEW_FOLDER"""
+
+import json
+import re
+import string
+import sys
+import urllib.error
+import urllib.parse
+import urllib.request
+from pathlib import Path
+
+from cluster import Cluster, until
+
+SHIPPED = Path(__file__).resolve().parents[2] / "deploy/monitoring"
+
+
+class Prometheus:
+    """One with the shipped configuration, but for addresses and times."""
+
+    def __init__(self, program, cluster, auditor):
+        config = (SHIPPED / "prometheus.yml").read_text().replace("15s", "2s").replace("auditor.example:7490", auditor)
+        config = re.sub(r"ledger-(\d)\.example:7402", lambda node: cluster.http[int(node[1])], config)
+        (cluster.folder / "prometheus.yml").write_text(config)
+        # How long an alert waits is tested by promtool.
+        (cluster.folder / "alerts.yml").write_text(re.sub(r" +for: .*\n", "", (SHIPPED / "alerts.yml").read_text()))
+        self.address = cluster.address()
+        cluster.start("prometheus", program, "--config.file=prometheus.yml", "--storage.tsdb.path=series",
+                      f"--web.listen-address={self.address}")
+        until("Prometheus", lambda: "Server is ready" not in cluster.log("prometheus"))
+
+    def get(self, path, **query):
+        direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        try:
+            with direct.open(f"http://{self.address}/api/v1/{path}?{urllib.parse.urlencode(query)}", timeout=300) as answer:
+                return json.load(answer)["data"]
+        except urllib.error.HTTPError as error:
+            sys.exit(f"{path} {query}: {error.read().decode()}")
+
+    def shows(self, query, labels):
+        """Whether the query gives a number with these labels."""
+        found = self.get("query", query=query)["result"]
+        return any(one["value"][1] != "NaN" and set(labels) <= set(one["metric"]) for one in found)
+
+    def rules(self):
+        return [rule for group in self.get("rules")["groups"] for rule in group["rules"]]
+
+    def expect(self, what, *firing):
+        """Waits until these alerts fire, and no other but those that a busy machine causes."""
+        load = {"DiskSlow", "DiskFillsUp", "NodeSlow", "LeaderFlapping", "CallsFail", "ConnectionsRefused", "OverLimit",
+                "WitnessBehind", "AuditorBehind", "AuditTrailIncomplete"}
+
+        def unexpected():
+            rules = self.rules()
+            broken = [(rule["name"], rule.get("lastError")) for rule in rules if rule["health"] != "ok"]
+            return broken or ({rule["name"].removeprefix("Quorate") for rule in rules if rule["alerts"]} - load) ^ set(firing)
+
+        until(f"the alerts of {what}", unexpected)
+        print(f"{what}: {', '.join(firing) or 'no alert'}")
+
+
+def start_cluster(cluster):
+    """Gives the nodes, the auditor, and where its metrics are."""
+    metrics, witness = cluster.address(), cluster.address()
+    vkey = re.search(r"auditor\.example\+\S+", cluster.run("audit", "key", "--dir", "audit", "--name", "auditor.example").stdout)[0]
+    for config in cluster.folder.glob("cluster/node-*/quorate.toml"):
+        config.write_text(f'{config.read_text()}\n[[witness]]\nname = "auditor"\nurl = "http://{witness}"\nvkey = "{vkey}"\n')
+    nodes = cluster.start_nodes()
+    auditor = cluster.start("auditor", cluster.quorate, "audit", "--dir", "audit", "--listen", metrics,
+                            "--witness-listen", witness, "--witness-logs", "cluster/client/default.policy")
+    return nodes, auditor, metrics
+
+
+def dashboard_queries(node):
+    """Each with the labels that its legend or variable needs."""
+    chosen = {"job": "quorate", "auditor": "quorate-auditor", "instance": node, "__rate_interval": "5m"}
+    for file in SHIPPED.glob("*.json"):
+        dashboard = json.loads(file.read_text())
+        for target in (target for panel in dashboard["panels"] for target in panel["targets"]):
+            yield string.Template(target["expr"]).substitute(chosen), re.findall(r"{{(\w+)}}", target["legendFormat"])
+        for variable in dashboard["templating"]["list"]:
+            for query, label in re.findall(r"label_values\((.*), (\w+)\)", variable["query"]):
+                yield string.Template(query).substitute(chosen), [label]
+
+
+def rule_queries(rules):
+    """What the rules read; the first metric of each with the labels that its summary names."""
+    for rule in rules:
+        labels = re.findall(r"\$labels\.(\w+)", rule["annotations"]["summary"])
+        for selector in re.findall(r"quorate_\w+(?:\{.*?\})?", rule["query"]):
+            # A result of a witness has a series only once it has happened.
+            yield selector.replace("other_root", "accepted"), labels
+            labels = []
+
+
+def main(quorate, program, folder):
+    with Cluster(quorate, folder) as cluster:
+        nodes, auditor, metrics = start_cluster(cluster)
+        prometheus = Prometheus(program, cluster, metrics)
+        queries = [*dashboard_queries(cluster.http[1]), *rule_queries(prometheus.rules())]
+        assert len(queries) > 80, queries
+
+        def empty():
+            for command in (["put", "key", "value"], ["get", "key"], ["status"]):
+                cluster.run(*command, check=False)
+            return [query for query in queries if not prometheus.shows(*query)]
+
+        until("a number from every query", empty)
+        print(f"{len(queries)} queries of dashboards and rules gave numbers")
+        prometheus.expect("a healthy cluster")
+        nodes[3].kill()
+        prometheus.expect("one node killed", "NodeDown")
+        nodes[2].kill()
+        auditor.kill()
+        prometheus.expect("two nodes and the auditor killed", "NodeDown", "NodeNotReady", "NoLeader", "AuditorDown")
+        nodes[1].kill()
+        prometheus.expect("all killed", "NodeDown", "NoLeader", "AuditorDown", "NotScraped")
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])

@@ -1,0 +1,174 @@
+#!/usr/bin/env python3
+"""Makes alert rules and Grafana dashboards from the files beside this one and the metrics that `quorate metrics` lists."""
+
+import argparse
+import json
+import re
+import subprocess
+import sys
+import tomllib
+from pathlib import Path
+
+HERE = Path(__file__).resolve().parent
+PAGES = HERE.parents[1] / "docs/operations"
+DATA_SOURCE = {"type": "prometheus", "uid": "${datasource}"}
+# Below one, and from one up.
+COLOURS = {"plain": ("text", "text"), "zero": ("green", "red"), "some": ("red", "green")}
+
+
+def metrics_in(query, metrics):
+    """The metrics that a query names. One that the program does not export is an error."""
+    names = dict.fromkeys(name.removesuffix("_bucket") for name in re.findall(r"quorate_\w+", query))
+    if unknown := [name for name in names if name not in metrics]:
+        sys.exit(f"`quorate metrics` does not list {', '.join(unknown)}: correct the query {query}")
+    return [metrics[name] for name in names]
+
+
+def meaning(query, metrics):
+    return " ".join(f"{metric['name']}: {metric['help']}." for metric in metrics_in(query, metrics))
+
+
+def check_documented(name, page):
+    file, _, anchor = page.partition("#")
+    text = (PAGES / file).read_text("utf-8") if (PAGES / file).is_file() else ""
+    anchors = [title.lower().replace(" ", "-") for title in re.findall(r"^#+ (.*)", text, re.M)]
+    if not text or (anchor and anchor not in anchors):
+        sys.exit(f"{name}: there is no docs/operations/{page}")
+    if f"`{name}`" not in (PAGES / "monitoring.md").read_text("utf-8"):
+        sys.exit(f"{name}: add it to docs/operations/monitoring.md")
+
+
+def rules(alerts, metrics, manual):
+    """The rule file. A string of JSON is one of YAML, too."""
+    lines = ["# Generated from tools/monitoring/alerts.toml by `make monitoring`.", "groups:"]
+    for severity, group in alerts.items():
+        lines += [f"  - name: quorate-{severity}", "    rules:"]
+        for name, alert in group.items():
+            check_documented(name, alert["page"])
+            lines += [
+                f"      - alert: {name}",
+                "        expr: |-",
+                *(f"          {line}" for line in alert["expr"].splitlines()),
+                *([f"        for: {alert['for']}"] if "for" in alert else []),
+                "        labels:",
+                f"          severity: {severity}",
+                "        annotations:",
+                f"          summary: {json.dumps(alert['summary'])}",
+                f"          description: {json.dumps(meaning(alert['expr'], metrics))}",
+                f"          runbook_url: {json.dumps(manual + '/operations/' + alert['page'])}",
+            ]
+    return "\n".join(lines) + "\n"
+
+
+def series(selector, values):
+    labels = {"job": '"ledger"', "instance": '"a"'} | dict(re.findall(r'(\w+)=("[^"]*")', selector))
+    pairs = ",".join(f"{label}={value}" for label, value in labels.items())
+    return {"series": f"{selector.partition('{')[0]}{{{pairs}}}", "values": values}
+
+
+def rule_tests(alerts):
+    tests = []
+    for name, alert in (item for group in alerts.values() for item in group.items()):
+        firing = f'count(ALERTS{{alertname="{name}",alertstate="firing"}})'
+        for case, samples in (("fires", [{"labels": "{}", "value": 1}]), ("quiet", [])):
+            tests.append({
+                "interval": "1m",
+                "input_series": [series(*item) for item in alert[case].items()],
+                "promql_expr_test": [{"expr": firing, "eval_time": "30m", "exp_samples": samples}],
+            })
+    return {"rule_files": ["alerts.yml"], "tests": tests}
+
+
+def query_of(source, metric):
+    """The query that suits the type of a metric."""
+    labels = ",".join(["@", *re.findall(r"\{(.*)\}", source["metric"])])
+    name, by = metric["name"], source.get("by", [])
+    return {
+        "gauge": f"max by ({', '.join(by)}) ({name}{{{labels}}})",
+        "counter": f"sum by ({', '.join(by)}) (rate({name}{{{labels}}}[$__rate_interval]))",
+        "histogram": f"histogram_quantile(0.99, sum by ({', '.join([*by, 'le'])}) "
+                     f"(rate({name}_bucket{{{labels}}}[$__rate_interval])))",
+    }[metric["type"]].replace(" by () ", "")
+
+
+def panel(title, source, scope, metrics):
+    metric = metrics_in(source.get("expr") or source["metric"], metrics)[0]
+    query = (source.get("expr") or query_of(source, metric)).replace("@", scope)
+    is_stat = "stat" in source
+    units = {"seconds": "s", "bytes": "bytes", "total": "short" if is_stat else "ops"}
+    defaults = {"unit": source.get("unit") or units.get(metric["name"].rpartition("_")[2], "short")}
+    if is_stat:
+        steps = [{"color": colour, "value": value} for colour, value in zip(COLOURS[source["stat"]], (None, 1))]
+        defaults["thresholds"] = {"mode": "absolute", "steps": steps}
+    else:
+        defaults |= {"min": 0, "custom": {"showPoints": "never", "fillOpacity": 10}}
+    legend = " ".join("{{" + label + "}}" for label in source.get("by", [])) or title
+    return {
+        "type": "stat" if is_stat else "timeseries",
+        "title": title,
+        "description": meaning(query, metrics),
+        "datasource": DATA_SOURCE,
+        # A number is that of now: the last one of a range would stay green after its node has died.
+        "targets": [{"refId": "A", "expr": query, "legendFormat": legend, "instant": is_stat}],
+        "fieldConfig": {"defaults": defaults, "overrides": []},
+    }
+
+
+def variable(name, label, values):
+    return {"type": "query", "name": name, "label": label, "datasource": DATA_SOURCE,
+            "query": f"label_values({values})", "refresh": 2, "sort": 1}
+
+
+def dashboard(name, sources, metrics):
+    scope = 'job="$job"'
+    variables = [{"type": "datasource", "name": "datasource", "label": "Data source", "query": "prometheus"},
+                 variable("job", "Cluster", "quorate_ready, job")]
+    if name == "node":
+        variables.append(variable("instance", "Node", f"up{{{scope}}}, instance"))
+        scope += ',instance="$instance"'
+    if name == "trust":
+        variables.append(variable("auditor", "Auditor", "quorate_audit_ready, job"))
+    panels, x, y = [], 0, 0
+    for number, (title, source) in enumerate(sources.items(), 1):
+        width, height = (6, 4) if "stat" in source else (12, 8)
+        place = {"id": number, "gridPos": {"x": x, "y": y, "w": width, "h": height}}
+        panels.append(panel(title, source, scope, metrics) | place)
+        x, y = (x + width, y) if x + width < 24 else (0, y + height)
+    return {
+        "uid": f"quorate-{name}",
+        "title": f"Quorate: {name}",
+        "description": "Generated from tools/monitoring/dashboards.toml by `make monitoring`.",
+        "tags": ["quorate"],
+        "schemaVersion": 39,
+        "time": {"from": "now-1h", "to": "now"},
+        "refresh": "30s",
+        "graphTooltip": 1,
+        "links": [{"type": "dashboards", "tags": ["quorate"], "includeVars": True, "keepTime": True}],
+        "templating": {"list": variables},
+        "panels": panels,
+    }
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("quorate", help="the binary")
+    parser.add_argument("out", type=Path, help="the folder to write to")
+    parser.add_argument("--manual", metavar="URL", default="https://github.com/quorate/quorate/tree/main/docs",
+                        help="where those who get an alert can read docs/")
+    parser.add_argument("--tests", action="store_true", help="write tests.yml too, for `promtool test rules`")
+    args = parser.parse_args()
+    listed = json.loads(subprocess.check_output([args.quorate, "metrics", "-o", "json"]))
+    metrics = {metric["name"]: metric for metric in listed["metrics"]}
+    alerts, dashboards = (tomllib.loads((HERE / name).read_text("utf-8")) for name in ("alerts.toml", "dashboards.toml"))
+    files = {"alerts.yml": rules(alerts, metrics, args.manual.rstrip("/"))}
+    for name, sources in dashboards.items():
+        files[f"{name}.json"] = json.dumps(dashboard(name, sources, metrics), indent=2) + "\n"
+    if args.tests:
+        files["tests.yml"] = json.dumps(rule_tests(alerts))
+    args.out.mkdir(parents=True, exist_ok=True)
+    for name, text in files.items():
+        (args.out / name).write_text(text, "utf-8")
+
+
+if __name__ == "__main__":
+    main()
