@@ -13,7 +13,10 @@ help:
 	@echo 'make demo            three nodes, real files, a killed leader, every answer proven'
 	@echo 'make test            every check; its parts: fmt lint doc audit deploy-test python unit'
 	@echo 'make build           the quorate binary: $(QUORATE)'
-	@echo 'make package         a Debian package of it (docs/install.md); package-test installs and removes it, as root'
+	@echo 'make package         a Debian package of it (docs/install.md); package-test runs a cluster from it, as root'
+	@echo 'make archive         a tar archive for any Linux with glibc 2.28; archive-test runs it on Debian 11, as root'
+	@echo 'make monitoring      deploy/monitoring anew, after a change of metrics or of tools/monitoring'
+	@echo 'make traces-test     nodes with the feature otel send to a real receiver (docs/operations/traces.md)'
 	@echo 'make life            the whole life of a cluster with a million keys (KEYS=20000: fewer)'
 	@echo 'make hostile         ten minutes of hostile input while an honest client writes (SECONDS_OF_INPUT=60: less)'
 	@echo 'make drills          each fault of the runbook and each task of an operator; is all true that the nodes say?'
@@ -73,10 +76,10 @@ fmt:
 	cargo fmt --all --check
 
 lint: setup
-	cargo clippy --locked --workspace --all-targets -- -D warnings
+	cargo clippy --locked --workspace --all-targets --features otel -- -D warnings
 
 doc: setup
-	RUSTDOCFLAGS='-D warnings -A rustdoc::private_intra_doc_links' cargo doc --locked --workspace --no-deps --document-private-items
+	RUSTDOCFLAGS='-D warnings -A rustdoc::private_intra_doc_links' cargo doc --locked --workspace --features otel --no-deps --document-private-items
 
 unit: build-all
 	@tools/setup --tests
@@ -89,11 +92,33 @@ deploy-test: build-all
 	tools/deploy-test $(QUORATE)
 
 package: build
-	rm -rf $(CARGO_TARGET_DIR)/package
+	rm -f $(CARGO_TARGET_DIR)/package/*.deb*
 	tools/package $(QUORATE) $(CARGO_TARGET_DIR)/package
 
 package-test: build
-	tools/deploy-test $(QUORATE) package
+	tools/deploy-test $(QUORATE) package debian
+
+.PHONY: portable archive archive-test monitoring traces-test
+PORTABLE := $(CARGO_TARGET_DIR)/portable/bin/quorate
+
+# Of the last commit, by the command that docs/install.md gives to those without a clone.
+portable: setup
+	@git diff --quiet HEAD || { echo 'the archive is built from the last commit: commit or stash your changes' >&2; exit 1; }
+	tools/portable cargo install --locked --profile dev --git file://$(CURDIR) --rev $$(git rev-parse HEAD) \
+		--root $(CARGO_TARGET_DIR)/portable quorate-cli
+
+archive: portable
+	tools/archive $(PORTABLE) $(CARGO_TARGET_DIR)/package
+
+archive-test: portable
+	tools/deploy-test $(PORTABLE) archive
+
+monitoring: build
+	tools/monitoring/generate.py $(QUORATE) deploy/monitoring
+
+traces-test: setup
+	cargo build --locked --workspace --features otel
+	tools/deploy-test $(QUORATE) traces
 
 # The Python package, in a virtual environment of its own.
 python: build-all

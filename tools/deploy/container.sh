@@ -3,24 +3,39 @@
 
 container() {
   say "container: deploy/container/Containerfile"
-  if [ "$(id -u)" != 0 ]; then skip "container: needs root"; return; fi
+  local container
+  container_prepare || return 0
+  container_image node "$quorate" quorate
+  container_promises localhost/quorate-test
+  container_node "$container"
+}
+
+# The image of the binary in QUORATE_OPERATOR_BIN.
+operator_image() {
+  say "container: deploy/container/Containerfile.operator"
+  local container
+  container_prepare || return 0
+  container_image operator "${QUORATE_OPERATOR_BIN:?name the binary of the operator}" quorate-operator
+}
+
+container_prepare() {
+  if [ "$(id -u)" != 0 ]; then skip "container: needs root"; return 1; fi
   have buildah buildah && have debootstrap debootstrap && have ip iproute2 ||
-    { skip "container: buildah or debootstrap is missing and cannot be installed"; return; }
-  container_base || { skip "container: no base system could be made"; return; }
-  local context="$work/context" image container
-  mkdir -p "$context"
-  cp deploy/container/Containerfile "$context/"
-  strip -o "$context/quorate" "$quorate" 2>/dev/null || cp "$quorate" "$context/quorate"
-  image=localhost/quorate-test
-  build build --isolation chroot --format docker --build-arg BASE=localhost/quorate-base -t "$image" "$context" \
-    >"$work/build.log" 2>&1 || { cat "$work/build.log"; fail "the image cannot be built"; }
-  container_promises "$image"
-  container="$(build from "$image")"
-  echo "image: $(build run --isolation chroot "$container" -- quorate --version)"
+    { skip "container: buildah or debootstrap is missing and cannot be installed"; return 1; }
+  container_base || { skip "container: no base system could be made"; return 1; }
+}
+
+# container_image KIND BINARY PROGRAM: builds an image, checks what both kinds promise, and sets `container` to one made of it.
+container_image() {
+  printf '[storage]\ndriver = "vfs"\ngraphroot = "%s/storage"\nrunroot = "%s/run"\n' "$work" "$work" >"$work/storage.conf"
+  CONTAINERS_STORAGE_CONF="$work/storage.conf" BUILDER=buildah BUILDAH_ISOLATION=chroot \
+    tools/image "$1" "$2" localhost/quorate-base "localhost/$3-test" >"$work/build.log" 2>&1 ||
+    { cat "$work/build.log"; fail "the image cannot be built"; }
+  container="$(build from "localhost/$3-test")"
+  build run --isolation chroot "$container" -- "$3" --version || fail "$3 does not run in its image"
   [ "$(build run --isolation chroot "$container" -- id -u)" = 65532 ] || fail "the image runs as root"
   build run --isolation chroot "$container" -- grep -q 'BEGIN CERTIFICATE' /etc/ssl/certs/ca-certificates.crt ||
     fail "the image has no certificate authorities"
-  container_node "$container"
 }
 
 # Runs buildah with its storage in the folder of this test.

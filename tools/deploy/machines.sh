@@ -37,7 +37,7 @@ machines_network() {
     ip -n "$ns-$name" addr add "10.77.0.$number/24" dev eth0
     ip -n "$ns-$name" link set eth0 up
     mkdir -p "/etc/netns/$ns-$name"
-    printf '127.0.0.1 localhost\n10.77.0.1 ledger-1.example\n10.77.0.2 ledger-2.example\n10.77.0.3 ledger-3.example\n' \
+    printf '%s.example\n' "${MACHINES[@]}" | awk 'BEGIN { print "127.0.0.1 localhost" } { print "10.77.0." NR, $0 }' \
       >"/etc/netns/$ns-$name/hosts"
   done
 }
@@ -64,23 +64,31 @@ machines_blocks() {
   ' "$1"
 }
 
-# Runs a block on its machine, in the home directory. Its output must contain every line of the text block after it.
+# Runs a block on its machine, or on the one that is named, in the home directory. Its output must contain every line of the text
+# block after it.
 machines_run() {
   local block="$1" name home command line
   name="$(basename "$block" .sh)"
-  name="${name#*.}"
+  name="${2:-${name#*.}}"
   home="$work/machines/$name"
   echo "-- $name"
   sed 's/^/   /' "$block"
   command=(env -i HOME="$home" PATH="$work/bin:/usr/sbin:/usr/bin:/sbin:/bin" timeout 60 bash -euo pipefail "$block")
   if [ "$machine_mode" = namespaces ]; then
     command=(ip netns exec "$ns-$name" "${command[@]}")
+  elif [ "$machine_mode" = booted ]; then
+    command=(nsenter --all --target "$(cat "$work/roots/$name.pid")"
+      env -i -C /root HOME=/root PATH=/usr/sbin:/usr/bin timeout 300 bash -euo pipefail -c "$(cat "$block")")
   else
     sed -i 's/ledger-\([123]\)\.example/127.0.1.\1/g; s/ledger-\$node\.example/127.0.1.$node/g' "$block"
   fi
   if ! (cd "$home" && "${command[@]}") >"$block.out" 2>&1 </dev/null; then
     cat "$block.out"
-    tail -n 20 "$work"/machines/ledger-*/quorate.log
+    if [ "$machine_mode" = booted ]; then
+      journalctl --root "$work/roots/$name" --unit quorate --lines 20 --no-pager
+    else
+      tail -n 20 "$work"/machines/ledger-*/quorate.log
+    fi
     fail "a command of the page failed on $name"
   fi
   [ -f "${block%.sh}.expect" ] || return 0
