@@ -92,7 +92,7 @@ deploy-test: build-all
 	tools/deploy-test $(QUORATE)
 
 package: build
-	rm -f $(CARGO_TARGET_DIR)/package/*.deb*
+	rm -f $(CARGO_TARGET_DIR)/package/{*.deb*,SHA256SUMS*}
 	tools/package $(QUORATE) $(CARGO_TARGET_DIR)/package
 
 package-test: build

@@ -46,3 +46,18 @@ fn it_shows_writes_and_outlasts_the_nodes() {
     assert!(views.count() < 500 && process::wait(&mut top, Duration::from_secs(60)));
     assert_eq!(top.wait().unwrap().code(), Some(0));
 }
+
+#[test]
+fn it_ends_when_a_history_was_rewritten() {
+    let mut cluster = Cluster::start(1);
+    let shell = Shell::of(&cluster);
+    let other = Shell::of(&cluster).with("QUORATE_TRUST_DIR", cluster.path().join("other-trust"));
+    for (step, writer) in [("cp -a data before", &shell), ("rm -r data && mv before data", &other)] {
+        cluster.terminate(1);
+        assert_eq!(shell.script(&format!("cd '{}/node-1' && {step}", cluster.path().display())).code, 0);
+        cluster.start_all();
+        assert_eq!(writer.run(["put", "key", step]).code, 0);
+    }
+    let ran = shell.run(["top"]);
+    assert!(ran.code == 10 && ran.stdout.contains("evidence: "), "{}{}", ran.stdout, ran.stderr);
+}
