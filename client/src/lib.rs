@@ -91,6 +91,7 @@ mod evidence_dir;
 mod ledger;
 mod membership;
 mod options;
+mod policies;
 mod random;
 mod registry;
 mod routing;
@@ -114,6 +115,7 @@ pub use calls::{
     LineageLedger, Member, RefusedPeer, Scan, ScanPage, SnapshotTransfer, Status, Subscription,
     WitnessStatus,
 };
+pub use calls::{Relay, RelayTarget};
 pub use client::Client;
 pub use error::{ConfigError, Distrust, Error, FailedPrecondition, Outcome, Rejection, TrustError};
 pub use evidence_dir::EvidenceDir;

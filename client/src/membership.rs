@@ -14,20 +14,18 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::Duration;
 
 use prost::Message as _;
-use quorate_core::answer::Bundle;
-use quorate_core::epochs::{EpochChain, EpochError, EpochLink};
+use quorate_core::epochs::EpochChain;
 use quorate_core::key::VerifierKey;
 use quorate_core::name::{ClusterOrigin, LedgerName};
-use quorate_core::note::SignedNote;
 use quorate_core::policy::Policy;
 use quorate_core::position::{Epoch, NodeId};
-use quorate_proto::convert::{CheckpointParts, ItemParts};
 use quorate_proto::v1;
 
 use crate::clock::Deadline;
 use crate::error::{Distrust, Error, TrustError};
 use crate::routing::Replicas;
 use crate::trust::TrustStore;
+use crate::verify;
 
 /// How often the cluster is asked for changes.
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
@@ -260,36 +258,11 @@ impl KnownEpochs {
     /// Verifies one change. Changes before the set that the policy names are skipped.
     fn follow(&mut self, proof: v1::EpochProof) -> Result<(), Distrust> {
         let Some(chain) = &mut self.chain else { return Ok(()) };
-        let has_begun = chain.epoch().is_some();
-        match chain.follow(link(&proof)?) {
-            Ok(_) => {
-                let members = chain.members().iter();
-                self.addresses
-                    .extend(members.map(|member| (member.node(), member.client_address().to_owned())));
-                self.proofs.push(proof);
-                Ok(())
-            }
-            Err(
-                EpochError::NotByOld { .. } | EpochError::NotThePolicys { .. } | EpochError::NotByNew { .. },
-            ) if !has_begun => Ok(()),
-            Err(error) => Err(error.into()),
+        if verify::follow_epoch(chain, &proof)? {
+            let members = chain.members().iter();
+            self.addresses.extend(members.map(|member| (member.node(), member.client_address().to_owned())));
+            self.proofs.push(proof);
         }
+        Ok(())
     }
-}
-
-/// Reads a change from the wire; it is not verified yet.
-fn link(proof: &v1::EpochProof) -> Result<EpochLink, Distrust> {
-    let missing = |part| Distrust::Missing { part };
-    let checkpoint = proof.checkpoint.clone().ok_or_else(|| missing("the checkpoint of an epoch"))?;
-    let parts = CheckpointParts::try_from(checkpoint).map_err(|error| error.within("checkpoint"))?;
-    let item = proof.item.clone().ok_or_else(|| missing("the cosigner set of an epoch"))?;
-    let item = ItemParts::try_from(item).map_err(|error| error.within("item"))?;
-    let note = SignedNote::parse(&parts.note).map_err(|error| Distrust::Policy(error.into()))?;
-    let bundle = Bundle {
-        commit: Some(parts.commit),
-        state_proofs: vec![proof.state_proof.to_vec()],
-        contents: item.contents.into_iter().collect(),
-        ..Bundle::default()
-    };
-    Ok(EpochLink { note, bundle })
 }

@@ -26,6 +26,7 @@ mod error;
 mod fixed;
 mod item;
 mod range;
+#[cfg(feature = "grpc")]
 mod status;
 #[cfg(test)]
 mod tests;
@@ -37,4 +38,5 @@ pub use entry::EntryParts;
 pub use error::{WireError, WireProblem};
 pub use fixed::{hash_from_wire, path_from_wire, path_to_wire, salt_from_wire};
 pub use item::ItemParts;
+#[cfg(feature = "grpc")]
 pub use status::{Reader, detail, encoded_for, status};

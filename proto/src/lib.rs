@@ -6,6 +6,7 @@
 //! the other.
 #![deny(missing_docs)]
 
+#[cfg(feature = "grpc")]
 pub mod codec;
 pub mod convert;
 
@@ -19,10 +20,11 @@ pub mod v1 {
         clippy::allow_attributes_without_reason,
         reason = "generated; documented in the .proto files"
     )]
-    tonic::include_proto!("quorate.v1");
+    include!(concat!(env!("OUT_DIR"), "/quorate.v1.rs"));
 }
 
 /// The interface between nodes, package `quorate.peer.v1`.
+#[cfg(feature = "grpc")]
 pub mod peer {
     /// Version 1 of the interface between nodes.
     pub mod v1 {

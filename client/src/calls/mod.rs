@@ -14,6 +14,7 @@ mod login;
 mod members;
 mod proofs;
 mod receipts;
+mod relay;
 mod scan;
 mod subscribe;
 
@@ -29,5 +30,6 @@ pub use history::{History, HistoryPage};
 pub use lineage::{Continuation, Lineage, LineageLedger};
 pub use login::Login;
 pub use members::{Admin, Frozen, InvitationInfo, Invited, MemberInfo, Members, MovedNode, PeerAddress};
+pub use relay::{Relay, RelayTarget};
 pub use scan::{Scan, ScanPage};
 pub use subscribe::Subscription;

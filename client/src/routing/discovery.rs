@@ -56,7 +56,7 @@ impl Replicas {
 
     /// Asks the known replicas which others there are, when none of them can serve a call: the user may have named only one
     /// that is cut off, or the leader has moved.
-    pub(super) async fn find_others(&self) {
+    pub(crate) async fn find_others(&self) {
         let mut last_asked = self.others_asked.lock().await;
         if last_asked.as_ref().is_some_and(|asked| asked.elapsed() < OTHERS_INTERVAL) {
             return;

@@ -145,6 +145,17 @@ impl Replicas {
         self.known().iter().filter(|replica| !replica.has_left()).cloned().collect()
     }
 
+    /// The same, but for other addresses of nodes that the user named.
+    pub(crate) fn distinct(&self) -> Vec<Arc<Replica>> {
+        let known = self.known();
+        let present = known.iter().enumerate().filter(|(_, replica)| !replica.has_left());
+        let named = present.clone().filter(|(place, _)| *place < self.named);
+        let named: Vec<NodeId> = named.filter_map(|(_, replica)| replica.node()).collect();
+        let is_new = |replica: &Replica| replica.node().is_none_or(|node| !named.contains(&node));
+        let distinct = present.filter(|(place, replica)| *place < self.named || is_new(replica));
+        distinct.map(|(_, replica)| Arc::clone(replica)).collect()
+    }
+
     /// The position where a call begins. As long as no leader is known, a write begins at a replica that answers.
     pub(super) fn first(&self, route: Route) -> usize {
         let Places { leader, reader, .. } = *self.places.borrow();

@@ -5,10 +5,14 @@
 //! reason why the answer failed verification ([`Distrust`](crate::error::Distrust)).
 //!
 //! The signatures of a note are verified once: [`NoteCache`] remembers it by its text.
+//!
+//! `client/web/wasm` compiles this module for browsers, with `error`, `policies`, `registry` and `values`: these five use no
+//! other module of the client.
 
 mod answer;
 mod commit;
 mod entries;
+mod epoch;
 mod get;
 mod history;
 mod note_cache;
@@ -19,6 +23,7 @@ mod tests;
 pub(crate) use answer::{AnswerCheckpoint, AnswerParts, AsOfIndex};
 pub(crate) use commit::{prove_leaf, rebuild, same_request_as};
 pub(crate) use entries::{LeafCheck, record};
+pub(crate) use epoch::follow_epoch;
 pub(crate) use get::{get, get_many, get_transaction};
 pub(crate) use history::{HistoryPosition, history};
 pub(crate) use note_cache::NoteCache;
