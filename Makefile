@@ -11,8 +11,9 @@ QUORATE := $(CARGO_TARGET_DIR)/debug/quorate
 
 help:
 	@echo 'make demo            three nodes, real files, a killed leader, every answer proven'
-	@echo 'make test            every check; its parts: fmt lint doc audit deploy-test python unit'
+	@echo 'make test            every check; its parts: fmt lint doc audit deploy-test python web unit'
 	@echo 'make build           the quorate binary: $(QUORATE)'
+	@echo 'make page            the page for browsers, which the next build contains, and the npm package (docs/web.md)'
 	@echo 'make package         a Debian package of it (docs/install.md); package-test installs and removes it, as root'
 	@echo 'make life            the whole life of a cluster with a million keys (KEYS=20000: fewer)'
 	@echo 'make hostile         ten minutes of hostile input while an honest client writes (SECONDS_OF_INPUT=60: less)'
@@ -33,13 +34,15 @@ setup:
 
 # Always the whole workspace: cargo chooses features by the packages it is given, and other features would compile the
 # dependencies again.
-build: setup
+build: setup page
 	cargo build --locked --workspace
 
-build-all: setup
+build-all: setup page
 	cargo build --locked --workspace --all-targets
 
-demo: build
+# Without the page, which it does not show.
+demo: setup
+	cargo build --locked --workspace
 	tools/demo $(QUORATE) $(CARGO_TARGET_DIR)/debug/quorate-liar
 
 # Tests print these tables; `make test` runs them too. One at a time, so that their lines do not mix.
@@ -67,7 +70,7 @@ hostile: setup
 	QUORATE_BIN=$(QUORATE) $(CARGO_TARGET_DIR)/debug/examples/hostile --seconds $(SECONDS_OF_INPUT) --seed $(SEED)
 
 # The tests come last, so that the output ends with their summary.
-test: setup fmt lint doc audit deploy-test python unit
+test: setup page fmt lint doc audit deploy-test python web unit
 
 fmt:
 	cargo fmt --all --check
@@ -98,6 +101,16 @@ package-test: build
 # The Python package, in a virtual environment of its own.
 python: build-all
 	client/python/check $(QUORATE)
+
+# Before cargo, which puts the page into the program: afterwards, the command line would be compiled twice.
+.PHONY: page web
+page: setup
+	client/web/build
+
+# The page and the npm package, in Chromium.
+web: build-all
+	@tools/setup --tests
+	client/web/check $(QUORATE)
 
 # With the profile of the shipped binary, so that its dependencies are not compiled again.
 bench: setup

@@ -7,9 +7,10 @@ use clap::{CommandFactory as _, Parser, Subcommand, ValueEnum as _};
 
 use crate::args::Global;
 use crate::commands::{
-    access, audit, authenticate, backup, bench, certificates, checkpoint, completions, context, delete, dev,
-    doctor, erase, evidence, get, health, history, import, init, inspect, join, ledger, list, login, manual,
-    member, notarize, plan, policy, put, recover, scan, server, signer, status, tx, untrust, verify, watch,
+    access, audit, authenticate, backup, bench, certificates, checkpoint, completions, console, context,
+    delete, dev, doctor, erase, evidence, get, health, history, import, init, inspect, join, ledger, list,
+    login, manual, member, notarize, plan, policy, put, recover, scan, server, signer, status, tx, untrust,
+    verify, watch,
 };
 use crate::error::{CliError, Exit};
 use crate::output::{Format, Output};
@@ -56,6 +57,7 @@ enum Command {
     Import(import::Args),
 
     Status(status::Args),
+    Console(console::Args),
     Verify(verify::Args),
     Checkpoint(checkpoint::Args),
     Policy(policy::Args),
@@ -108,6 +110,7 @@ impl Cli {
             Command::Ledger(args) => ledger::run(global, args),
             Command::Import(args) => import::run(global, args),
             Command::Status(args) => status::run(global, args),
+            Command::Console(args) => console::run(global, args),
             Command::Verify(args) => verify::run(global, args),
             Command::Checkpoint(args) => checkpoint::run(global, args),
             Command::Policy(args) => policy::run(global, args),

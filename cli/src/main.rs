@@ -38,6 +38,7 @@ mod output;
 mod policy_files;
 mod process;
 mod session;
+mod web;
 
 use std::process::ExitCode;
 

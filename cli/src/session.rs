@@ -7,12 +7,14 @@ use std::time::Duration;
 use quorate_client::{
     ApiKey, Client, ClientBuilder, Error, FileTrust, Ledger, LedgerInfo, LogIndex, ReadOptions,
 };
-use quorate_core::key::VerifierKey;
+use quorate_core::key::{LogKey, VerifierKey};
 use quorate_core::name::LedgerName;
 use quorate_core::text::restore;
 use quorate_node::config::cluster::Cluster;
 use quorate_node::config::{NodeConfig, Tls};
 use quorate_node::doctor;
+use quorate_node::tls::files;
+use zeroize::Zeroizing;
 
 use crate::args::Global;
 use crate::context::{Context, default_trust_dir};
@@ -193,6 +195,28 @@ pub(crate) fn client_of_node(
     log_key: &VerifierKey,
     timeout: Duration,
 ) -> Result<Client, CliError> {
+    Ok(builder_of_node(config, cluster, ledger, log_key)?.timeout(timeout).build()?)
+}
+
+/// The public key of a ledger's log, from the secret that every node has.
+pub(crate) fn log_key_of_node(
+    config: &NodeConfig,
+    cluster: &Cluster,
+    ledger: &LedgerName,
+) -> Result<VerifierKey, CliError> {
+    let text = files::read_secret(&config.keys.log_secret).map_err(CliError::other)?;
+    let mut secret = Zeroizing::new([0; 32]);
+    hex::decode_to_slice(text.trim_ascii(), secret.as_mut()).map_err(CliError::other)?;
+    Ok(LogKey::derive(&secret, &cluster.origin.ledger(ledger)).verifier().clone())
+}
+
+/// What [`client_of_node`] is built from. It shows the node's certificate.
+pub(crate) fn builder_of_node(
+    config: &NodeConfig,
+    cluster: &Cluster,
+    ledger: &LedgerName,
+    log_key: &VerifierKey,
+) -> Result<ClientBuilder, CliError> {
     let tls = config.tls.as_ref().filter(|_| !config.listen.insecure_plaintext);
     let scheme = if tls.is_some() { "https" } else { "http" };
     let others = cluster.members.values().filter(|member| member.id.get() != config.node.id);
@@ -201,9 +225,8 @@ pub(crate) fn client_of_node(
     let own = std::iter::once(doctor::client_address(config));
     let builder = Client::builder()
         .endpoints(own.chain(others).map(|address| format!("{scheme}://{address}")))
-        .policy(cluster.policy(ledger, log_key).map_err(CliError::other)?)
-        .timeout(timeout);
-    let builder = match tls {
+        .policy(cluster.policy(ledger, log_key).map_err(CliError::other)?);
+    Ok(match tls {
         Some(tls) => {
             let read = fs::read(&tls.authority);
             let builder =
@@ -215,8 +238,7 @@ pub(crate) fn client_of_node(
             }
         }
         None => builder.plaintext(),
-    };
-    Ok(builder.build()?)
+    })
 }
 
 /// The certificate by which other nodes know this one, unless it cannot be read or has expired: nodes end the connection then.

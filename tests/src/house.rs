@@ -42,6 +42,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     ("node/ledger/Cargo.toml", &["quorate-core"]),
     ("node/Cargo.toml", &["quorate-core", "quorate-proto", "quorate-archive", "quorate-ledger"]),
     ("client/Cargo.toml", &["quorate-core", "quorate-proto"]),
+    ("client/web/wasm/Cargo.toml", &["quorate-core", "quorate-proto"]),
     ("client/python/Cargo.toml", &["quorate-client"]),
     (
         "cli/Cargo.toml",
@@ -177,7 +178,7 @@ pub fn files(endings: &[&str]) -> Vec<String> {
             let path = entry.path();
             let name = entry.file_name().to_string_lossy().into_owned();
             if path.is_dir() {
-                if !name.starts_with('.') && name != "target" {
+                if !name.starts_with('.') && name != "target" && name != "node_modules" {
                     folders.push(path);
                 }
             } else if endings.iter().any(|ending| name.ends_with(ending))

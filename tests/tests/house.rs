@@ -86,19 +86,22 @@ fn comments_do_not_count_and_allowed_places_may() {
 }
 
 #[test]
-fn the_python_package_has_the_lints_of_the_others() {
+fn the_other_workspaces_have_the_lints_of_the_root() {
     let lints = |manifest: &str| {
         let text = read(manifest);
         let (_, lints) = text.split_once("[workspace.lints.rust]").expect("lints at the end of the manifest");
         lints.trim().to_owned()
     };
     assert_eq!(lints("client/python/Cargo.toml"), lints("Cargo.toml"));
+    // To export a function by its name counts as unsafe.
+    assert_eq!(lints("client/web/wasm/Cargo.toml"), lints("Cargo.toml").replace("forbid", "deny"));
 }
 
 #[test]
 fn licences_of_all_dependencies_are_allowed() {
     check_licences("");
     check_licences("client/python");
+    check_licences("client/web/wasm");
 }
 
 /// Checks those of the workspace in this folder.
@@ -111,7 +114,7 @@ fn check_licences(workspace: &str) {
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let metadata: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     let packages = metadata["packages"].as_array().unwrap();
-    assert!(packages.len() > 100, "metadata names only {} packages", packages.len());
+    assert!(packages.len() > 50, "metadata names only {} packages", packages.len());
     let refused: Vec<String> = packages
         .iter()
         .filter(|package| !licence_allowed(package["license"].as_str().unwrap_or("none")))

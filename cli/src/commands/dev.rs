@@ -16,11 +16,14 @@
 
 use std::path::{Path, PathBuf};
 
+use quorate_client::Client;
+
 use crate::args::Global;
 use crate::context::{Context, Contexts, contexts_file, default_dev_dir};
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use crate::process::{StopSignal, block_on, program};
+use crate::{policy_files, web};
 
 mod folder;
 mod node;
@@ -104,6 +107,11 @@ async fn watch(
     let written =
         contexts_file().ok().map(|path| write_context(&path, folder.path(), &document)).transpose()?;
     document.tell_context(written, &program);
+    if web::IS_BUILT {
+        // The cluster is of use without it.
+        let served = serve_console(&document).await;
+        document.console = served.inspect_err(|error| output.warn(&format!("no console: {error}"))).ok();
+    }
     output.result("dev", &document, Document::text)?;
     while !nodes.all_gone() {
         tokio::select! {
@@ -115,6 +123,18 @@ async fn watch(
         }
     }
     Err(CliError::other(format!("no node is left; their logs are in {}", folder.path().display())))
+}
+
+/// Serves the page with the operator's rights, which the context has too. Gives its address.
+async fn serve_console(document: &Document) -> Result<String, CliError> {
+    let read = |path: &String| std::fs::read(path).map_err(CliError::io("read", path));
+    let policy = policy_files::load(&document.policies.iter().map(PathBuf::from).collect::<Vec<_>>())?;
+    let builder = Client::builder()
+        .endpoints(&document.endpoints)
+        .policy(policy)
+        .ca_pem(read(&document.cacert)?)
+        .identity_pem(read(&document.cert)?, read(&document.cert_key)?);
+    web::serve_for_user(builder, 0, None).await
 }
 
 /// Writes the context of the cluster in the folder. It becomes the default, so that commands need no flags, unless the default is

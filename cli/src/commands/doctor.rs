@@ -5,21 +5,18 @@
 use std::path::{Path, PathBuf};
 
 use quorate_client::{Client, NodeId};
-use quorate_core::key::LogKey;
 use quorate_core::name::LedgerName;
 use quorate_node::clock::Clock;
 use quorate_node::config::NodeConfig;
 use quorate_node::config::cluster::Cluster;
 use quorate_node::doctor::{self, Finding, Verdict};
-use quorate_node::tls::files;
 use serde::Serialize;
-use zeroize::Zeroizing;
 
 use crate::args::Global;
 use crate::error::{CliError, Exit};
 use crate::output::Table;
 use crate::process::block_on;
-use crate::session::{Session, client_of_node};
+use crate::session::{Session, client_of_node, log_key_of_node};
 
 mod cluster;
 
@@ -115,12 +112,9 @@ pub(super) fn operator(global: &Global, clock: &Clock) -> Option<Finding> {
 
 /// A client that knows the log of `_system`, where it finds the nodes that took the founders' places.
 fn client(global: &Global, config: &NodeConfig, members: &Cluster) -> Result<Client, CliError> {
-    let text = files::read_secret(&config.keys.log_secret).map_err(CliError::other)?;
-    let mut secret = Zeroizing::new([0; 32]);
-    hex::decode_to_slice(text.trim_ascii(), secret.as_mut()).map_err(CliError::other)?;
     let ledger = LedgerName::system();
-    let log_key = LogKey::derive(&secret, &members.origin.ledger(&ledger));
-    client_of_node(config, members, &ledger, log_key.verifier(), global.timeout)
+    let log_key = log_key_of_node(config, members, &ledger)?;
+    client_of_node(config, members, &ledger, &log_key, global.timeout)
 }
 
 fn document(findings: Vec<Finding>, worst: Verdict) -> Document {

@@ -15,6 +15,7 @@ pub(crate) mod bench;
 pub(crate) mod certificates;
 pub(crate) mod checkpoint;
 pub(crate) mod completions;
+pub(crate) mod console;
 pub(crate) mod context;
 pub(crate) mod delete;
 pub(crate) mod dev;

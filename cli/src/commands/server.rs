@@ -12,6 +12,7 @@ use tokio::sync::Notify;
 use crate::args::Global;
 use crate::error::{CliError, Exit};
 use crate::process::{self, StopSignal, block_on};
+use crate::web;
 
 mod logging;
 mod sd_notify;
@@ -82,6 +83,7 @@ async fn serve(config: NodeConfig, args: &Args, logging: Logging) -> Result<Exit
         }
     });
     tracing::info!(node = id, version = env!("CARGO_PKG_VERSION"), "starting");
+    web::serve_for_node(&config).await?;
     let ended = lifecycle::run(config, stopped, reload, |running| sd_notify::serving(running.http)).await;
     ended.map_err(|error| match error.is_configuration() {
         true => CliError::usage(error, "all nodes have the same cluster file: copy it from another one"),

@@ -59,8 +59,8 @@ impl Need {
     }
 }
 
-/// Every call of `quorate.v1`, and every path of the HTTP port. The other services of the client port, `grpc.health.v1.Health` and
-/// `grpc.reflection`, tell nothing about any ledger.
+/// Every call of `quorate.v1`, and every path of the HTTP port and the console port. The other services of the client port,
+/// `grpc.health.v1.Health` and `grpc.reflection`, tell nothing about any ledger.
 pub(super) const TABLE: &[(&str, Need)] = &[
     ("Commit", Need::On(Right::Write)),
     ("CommitStream", Need::Known),
@@ -99,7 +99,18 @@ pub(super) const TABLE: &[(&str, Need)] = &[
     ("/<ledger>/checkpoint", Need::On(Right::Prove)),
     ("/<ledger>/tile/<L>/<N>", Need::On(Right::Prove)),
     ("/<ledger>/tile/entries/<N>", Need::On(Right::Prove)),
+    ("/console/<file>", Need::Nothing),
+    // These make calls at the client ports, without a key. Each of them is judged there by its own row.
+    ("/console/config.json", Need::Nothing),
+    ("/console/relay", Need::Nothing),
+    ("/console/relay/<call>", Need::Nothing),
 ];
+
+/// Whether a node serves a path of this form on its console port, where nobody can say who they are.
+#[must_use]
+pub fn is_for_everybody(path: &str) -> bool {
+    need_of(path) == Need::Nothing
+}
 
 /// What a call or a path needs.
 fn need_of(name: &str) -> Need {

@@ -74,6 +74,7 @@ mod transactions;
 mod unnamed_callers;
 mod validation;
 
+pub use access::is_for_everybody;
 pub use backend::{Backend, NodeBackend};
 pub use interface::{Api, ApiParts};
 pub use metrics::recorder;

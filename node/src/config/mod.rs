@@ -2,6 +2,7 @@
 
 pub mod addresses;
 pub mod cluster;
+pub mod console;
 mod limits;
 mod node;
 mod quota;

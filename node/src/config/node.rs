@@ -18,7 +18,7 @@ use figment::{
 use quorate_core::text;
 use serde::{Deserialize, Serialize};
 
-use super::{limits::Limits, quota::SharedQuotas};
+use super::{console::Console, limits::Limits, quota::SharedQuotas};
 use crate::{
     health::MIN_RESERVE,
     witness::{WitnessSettings, settings},
@@ -55,6 +55,9 @@ pub struct NodeConfig {
     /// Outside witnesses that are asked to cosign checkpoints.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub witness: Vec<WitnessSettings>,
+    /// The page for browsers; off without this section.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub console: Option<Console>,
     /// Timings of Raft.
     #[serde(default)]
     pub raft: Raft,
@@ -295,6 +298,7 @@ impl NodeConfig {
                 *path = base.join(&*path);
             }
         }
+        self.console.iter_mut().for_each(|console| console.relative_to(base));
         self.witness.iter_mut().for_each(|witness| witness.relative_to(base));
         self
     }
@@ -308,6 +312,7 @@ impl NodeConfig {
                 "[tls] is missing: name the certificates, or set listen.insecure_plaintext = true".to_owned()
             );
         }
+        self.console.iter().try_for_each(Console::check)?;
         if self.raft.election_min_ms <= self.raft.heartbeat_ms.saturating_mul(2) {
             return Err("raft.election_min_ms must be more than twice raft.heartbeat_ms".to_owned());
         }

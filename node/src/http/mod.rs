@@ -26,5 +26,5 @@ mod source;
 #[cfg(test)]
 mod tests;
 
-pub use server::{Deadlines, serve};
+pub use server::{Deadlines, serve, serve_with};
 pub use source::{HttpSource, ProbeAnswer, SourceError, TileIndex, TileWidth};

@@ -14,7 +14,9 @@ use std::{
     time::Duration,
 };
 
-use hyper::{Request, body::Incoming as RequestBody, server::conn::http1, service::service_fn};
+use bytes::Bytes;
+use http_body_util::Full;
+use hyper::{Request, Response, body::Incoming as RequestBody, server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::{
     sync::watch,
@@ -62,8 +64,22 @@ const MAX_HEAD: usize = 16 << 10;
 /// Serves `source` on all connections of `incoming` until `shutdown` completes. Then it accepts no more, gives requests
 /// in progress their grace time, and returns.
 pub async fn serve<S: HttpSource>(
-    mut incoming: Incoming,
+    incoming: Incoming,
     source: Arc<S>,
+    deadlines: Deadlines,
+    shutdown: impl Future<Output = ()>,
+) {
+    let handler = move |request| {
+        let source = Arc::clone(&source);
+        async move { respond(&*source, &request).await }
+    };
+    serve_with(incoming, handler, deadlines, shutdown).await;
+}
+
+/// The same limits for a port with other paths: `handler` answers its requests.
+pub async fn serve_with<A: Future<Output = Response<Full<Bytes>>> + Send + 'static>(
+    mut incoming: Incoming,
+    handler: impl Fn(Request<RequestBody>) -> A + Clone + Send + 'static,
     deadlines: Deadlines,
     shutdown: impl Future<Output = ()>,
 ) {
@@ -82,7 +98,7 @@ pub async fn serve<S: HttpSource>(
         let used = LastUse::default();
         used.note();
         let serving =
-            serve_connection(connection, used.clone(), Arc::clone(&source), deadlines, stopping.clone());
+            serve_connection(connection, used.clone(), handler.clone(), deadlines, stopping.clone());
         open.push((used, tasks.spawn(serving)));
     }
     drop((incoming, stop));
@@ -113,19 +129,19 @@ fn make_room(open: &mut Vec<(LastUse, AbortHandle)>, most: usize) {
 }
 
 /// `stopping` changes when the server stops.
-async fn serve_connection<S: HttpSource>(
+async fn serve_connection<A: Future<Output = Response<Full<Bytes>>>>(
     connection: Connection,
     used: LastUse,
-    source: Arc<S>,
+    handler: impl Fn(Request<RequestBody>) -> A,
     deadlines: Deadlines,
     mut stopping: watch::Receiver<()>,
 ) {
     let remote = connection.info().remote;
     let service = service_fn(move |request: Request<RequestBody>| {
         used.note();
-        let source = Arc::clone(&source);
+        let answer = handler(request);
         async move {
-            let answer = tokio::time::timeout(deadlines.answer, respond(&*source, &request)).await;
+            let answer = tokio::time::timeout(deadlines.answer, answer).await;
             Ok::<_, Infallible>(answer.unwrap_or_else(|_| timed_out()))
         }
     });

@@ -351,6 +351,7 @@ pub(crate) fn config_text(
         snapshot: config::Snapshot::default(),
         scrub: config::Scrub::default(),
         witness: Vec::new(),
+        console: None,
         raft: config::Raft::default(),
         log: config::Log::default(),
     };

@@ -29,6 +29,8 @@ pub(super) struct Document {
     nodes: Vec<Node>,
     /// To be pasted into any other terminal.
     first_command: String,
+    /// The address of the page for browsers; `null` if the program was built without it.
+    pub(super) console: Option<String>,
 }
 
 /// A context that was written for the cluster.
@@ -75,6 +77,7 @@ impl Document {
             trust_dir: dir.join("trust").display().to_string(),
             nodes,
             first_command: format!("{program} put greeting hello && {program} get greeting"),
+            console: None,
         }
     }
 
@@ -121,8 +124,9 @@ impl Document {
         let policy = self.policies.first().map_or("", String::as_str);
         write!(
             text,
-            "\n  policy   {policy}\n  context  {context}\n\n\
+            "\n  policy   {policy}\n  context  {context}\n  console  {console}\n\n\
              In another terminal:\n\n  {command}\n\nCtrl-C stops the cluster; the same command continues it.\n",
+            console = self.console.as_deref().unwrap_or("none; `quorate console` says why"),
             context = self.about_context,
             command = self.first_command
         )
@@ -218,7 +222,8 @@ mod tests {
       "restart_command": "quorate server --config /d/node-1/quorate.toml"
     }
   ],
-  "first_command": "quorate put greeting hello && quorate get greeting"
+  "first_command": "quorate put greeting hello && quorate get greeting",
+  "console": null
 }
 "#;
         assert_eq!(crate::output::json::document("dev", &report).unwrap(), expected);

@@ -1,0 +1,18 @@
+//! Puts the page for browsers into the program if `make page` has built it. Cargo never builds it: that takes Node.js and Rust's
+//! WebAssembly target (docs/decisions/0031-the-page-verifies.md).
+use std::{env, error::Error, fs, io::ErrorKind, path::PathBuf};
+
+fn main() -> Result<(), Box<dyn Error>> {
+    // The folder is in the repository: cargo takes a path that is missing for one that has changed, at every build.
+    let built = PathBuf::from("../client/web/embedded");
+    println!("cargo:rerun-if-changed={}", built.display());
+    let out = PathBuf::from(env::var("OUT_DIR")?);
+    for name in ["index.html", "console.css", "console.js", "quorate.wasm"] {
+        let file = match fs::read(built.join(name)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
+            read => read?,
+        };
+        fs::write(out.join(name), file)?;
+    }
+    Ok(())
+}

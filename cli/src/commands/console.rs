@@ -1,0 +1,98 @@
+//! `quorate console`: the page for browsers, served from this machine or written to a file.
+
+use std::path::PathBuf;
+
+use quorate_core::name::{LedgerName, Origin};
+use quorate_core::policy::{Log, Policy};
+use reqwest::Url;
+use serde::Serialize;
+
+use crate::args::Global;
+use crate::error::{CliError, Exit};
+use crate::files::write_atomically;
+use crate::output::text;
+use crate::process::{StopSignal, block_on};
+use crate::session::{client_builder, online};
+use crate::{policy_files, web};
+
+/// Check artifacts, read ledgers and watch the cluster in a browser
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Serves the page on this machine and prints its address. The browser verifies every answer with your
+policy. The page reads with your rights and cannot write; its address holds a secret, so do not pass
+it on. Ctrl-C stops it.
+
+--export writes the page with your policy as one file, for your site or to be signed and handed out.
+It holds no secret, and reads what is public.
+
+  quorate console
+  quorate console --context prod --ledger builds
+  quorate console --export verify.html --relay https://ledger.example/console/")]
+pub(crate) struct Args {
+    /// Port on 127.0.0.1 [default: any free one]
+    #[arg(long, value_name = "PORT", conflicts_with = "export")]
+    port: Option<u16>,
+
+    /// Write the page to this file instead of serving it
+    #[arg(long, value_name = "FILE")]
+    export: Option<PathBuf>,
+
+    /// Console of a node, through which the exported page reads [default: none; it verifies receipts only]
+    #[arg(long, value_name = "URL", requires = "export", value_parser = parse_relay)]
+    relay: Option<Url>,
+}
+
+/// The document `console`.
+#[derive(Debug, Serialize)]
+struct Document {
+    url: Option<String>,
+    file: Option<String>,
+}
+
+pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
+    web::require_built()?;
+    let (settings, output) = (global.settings()?, global.output());
+    let ledger = global.ledger.as_ref().map(|_| global.ledger_name()).transpose()?;
+    if let Some(path) = &args.export {
+        let policy = exported_policy(global, policy_files::load(&settings.policy)?, ledger.as_ref())?;
+        let page = web::single_file(&policy, ledger.as_ref(), args.relay.as_ref());
+        write_atomically(path, page.as_bytes())?;
+        let file = path.display().to_string();
+        let said = format!("the page is in {}\n", text::line(&file));
+        return output.result("console", &Document { url: None, file: Some(file) }, |_| said);
+    }
+    block_on(async {
+        let mut stop = StopSignal::listen()?.or_terminal_closes()?;
+        let url =
+            web::serve_for_user(client_builder(global, &settings)?, args.port.unwrap_or(0), ledger).await?;
+        let said = format!("{url}\n");
+        output.result("console", &Document { url: Some(url), file: None }, |_| said)?;
+        output.hint("open this address in a browser; whoever has it reads with your rights. Ctrl-C stops it");
+        stop.received().await;
+        Ok(Exit::Done)
+    })
+}
+
+/// Adds the key of the ledger if it is missing: the public may not look it up.
+fn exported_policy(global: &Global, given: Policy, ledger: Option<&LedgerName>) -> Result<Policy, CliError> {
+    let is_wanted =
+        |log: &Log| Origin::parse(log.key().name()).is_ok_and(|origin| Some(origin.ledger()) == ledger);
+    if ledger.is_none() || given.logs().iter().any(is_wanted) {
+        return Ok(given);
+    }
+    let registered = online(global, async |session| Ok(session.ledger.policy().await?))?;
+    let keys: Vec<_> = given.logs().iter().chain(registered.logs()).map(Log::key).collect();
+    policy_files::with_logs(&keys, &given).map_err(CliError::other)
+}
+
+/// The host becomes part of a content security policy, which has no way to name an IPv6 address.
+fn parse_relay(text: &str) -> Result<Url, &'static str> {
+    let is_name = |host: &str| host.chars().all(|c| c.is_ascii_alphanumeric() || ".-".contains(c));
+    let is_plain =
+        |url: &Url| url.username().is_empty() && url.password().is_none() && url.fragment().is_none();
+    let url = Url::parse(text).ok().filter(|url| ["http", "https"].contains(&url.scheme()));
+    url.filter(|url| url.host_str().is_some_and(is_name) && is_plain(url)).ok_or(
+        "expected the address of a node's console, such as https://ledger.example/console/: with a host name or an IPv4 \
+         address, and without a password or a secret",
+    )
+}

@@ -1,0 +1,161 @@
+/** Check an artifact: finds out what was dropped or pasted, and asks about it. */
+
+import { QuorateError, sha256 } from '../src/index.js'
+import { parseHash } from '../src/ledger.js'
+import { address, type Context } from './context.js'
+import { type Child, code, field, fill, form, h, heading, name, p, submit, VERBATIM } from './dom.js'
+import { card, later } from './parts.js'
+import { matchCard, receiptCard, verdictCard } from './verdict.js'
+
+const RECEIPT = 'c2sp.org/tlog-proof@'
+const MAX_RECEIPT = 256 << 20
+const MAX_FILES = 100
+
+export function check(context: Context): Child {
+  const results = h('div', { class: 'stack', id: 'results', 'aria-live': 'polite' })
+  let running = new AbortController()
+  context.signal.addEventListener('abort', () => running.abort())
+  const show = (hash: string | null, work: (context: Context) => Promise<Child>) => {
+    running.abort()
+    running = new AbortController()
+    history.replaceState(null, '', address(context.ledger.name, 'check', { sha256: hash ?? '' }))
+    fill(results, later(work({ ...context, signal: running.signal })))
+    results.scrollIntoView({ block: 'nearest' })
+  }
+  const showText = (text: string) => show(parseHash(text), (context) => checkText(context, text))
+  const given = context.params.get('sha256')
+  const text = h('textarea', { rows: '1', required: true, ...VERBATIM }, given)
+  text.addEventListener('keydown', (event) => {
+    if (event.key !== 'Enter' || event.shiftKey) return
+    event.preventDefault()
+    text.form?.requestSubmit()
+  })
+  if (given) showText(given)
+  return [
+    heading('Check an artifact', 'Who vouches for it, and since when? Your browser verifies the answer.'),
+    dropZone(context.signal, (files) => {
+      text.value = ''
+      show(null, (context) => checkFiles(context, files))
+    }),
+    form(() => showText(text.value), field('Or paste a SHA-256, a receipt or a git commit', text), submit('Check')),
+    results,
+  ]
+}
+
+function dropZone(signal: AbortSignal, take: (files: File[]) => void): HTMLElement {
+  const input = h('input', { type: 'file', multiple: true, class: 'unseen' })
+  input.addEventListener('change', () => {
+    if (input.files?.length) take([...input.files])
+    // So that the same file can be chosen again.
+    input.value = ''
+  })
+  const zone = h(
+    'label',
+    { class: 'drop' },
+    input,
+    h('strong', {}, 'Choose a file, or drop it here'),
+    h('span', { class: 'muted' }, 'It is hashed on this device and never uploaded.'),
+  )
+  // Anywhere on the page: a file that misses the zone would be opened in the page's place.
+  for (const type of ['dragover', 'dragleave', 'drop'] as const) {
+    addEventListener(
+      type,
+      (event) => {
+        if (!event.dataTransfer?.types.includes('Files')) return
+        event.preventDefault()
+        zone.classList.toggle('over', type === 'dragover')
+        if (type === 'drop') take([...event.dataTransfer.files])
+      },
+      { signal },
+    )
+  }
+  return zone
+}
+
+async function checkHash({ ledger, relay }: Context, hash: string, subject: Child, caveat?: Child): Promise<Child> {
+  if (!relay) throw new QuorateError('input', 'this page asks no cluster: choose the file together with its receipt')
+  return verdictCard(ledger.name, await ledger.check(hash), subject, caveat)
+}
+
+async function checkText(context: Context, pasted: string): Promise<Child> {
+  const text = pasted.trim()
+  const hash = parseHash(text)
+  if (hash) return checkHash(context, hash, 'this hash')
+  if (text.startsWith(RECEIPT)) return receiptCard(await context.client.verifyReceipt(`${text}\n`), !!context.relay)
+  if (/^tree [0-9a-f]{40,64}\n/.test(text)) return checkCommit(context, pasted.trimStart())
+  const id = /^(?:commit )?([0-9a-f]{40})$/i.exec(text)?.[1]
+  if (id) return findCommit(context, id)
+  throw new QuorateError(
+    'input',
+    'expected one SHA-256 (64 hex digits), a receipt, a commit’s whole id (40 hex digits), or what `git cat-file commit HEAD` prints',
+  )
+}
+
+/** Most commits end with one newline and some with none, and copying loses or adds one. */
+async function checkCommit(context: Context, text: string): Promise<Child> {
+  const bare = text.replace(/\n+$/, '')
+  const hashes = await Promise.all([text, `${bare}\n`, bare].map((one) => sha256(new Blob([one]))))
+  for (const hash of new Set(hashes)) {
+    if ((await context.ledger.get(hash)).entry.index !== null) return checkHash(context, hash, 'this commit')
+  }
+  return checkHash(context, hashes[1] as string, 'this commit', 'Copying may have changed its bytes. Try its id too.')
+}
+
+async function findCommit(context: Context, commit: string): Promise<Child> {
+  const better = ['paste what ', code(`git cat-file commit ${commit.slice(0, 12)}`), ' prints.']
+  for await (const {
+    items: [hit],
+  } of context.ledger.search({ commit })) {
+    context.signal.throwIfAborted()
+    const caveat = ['Found by a search: the id is what this record’s author wrote. To check the commit itself, ', better]
+    if (hit) return checkHash(context, hit.record.sha256, 'a commit with this id', caveat)
+  }
+  return card('plain', 'No record found', p('A search cannot prove that there is none. For a proof, ', better))
+}
+
+async function isReceipt(file: File): Promise<boolean> {
+  const beginning = await file
+    .slice(0, 128)
+    .text()
+    .catch(() => {
+      throw new QuorateError('input', `cannot read ${file.name}: if it is a folder, check it with \`quorate authenticate\``)
+    })
+  // Also after a byte order mark, and in UTF-16.
+  return file.size <= MAX_RECEIPT && beginning.replace(/[^!-~]/g, '').startsWith(RECEIPT)
+}
+
+async function checkFiles(context: Context, files: File[]): Promise<Child> {
+  if (files.length > MAX_FILES)
+    throw new QuorateError('input', `at most ${MAX_FILES} files at once: \`quorate authenticate\` checks more`)
+  const receipts: Uint8Array[] = []
+  const artifacts: File[] = []
+  for (const file of files) {
+    if (await isReceipt(file)) receipts.push(new Uint8Array(await file.arrayBuffer()))
+    else artifacts.push(file)
+  }
+  if (artifacts.length === 0) {
+    return receipts.map((file) =>
+      later(context.client.verifyReceipt(file).then((receipt) => receiptCard(receipt, !!context.relay))),
+    )
+  }
+  let before: Promise<unknown> = Promise.resolve()
+  return artifacts.map((file) => {
+    const progress = h('progress', { value: '0', 'aria-label': 'Hashed' })
+    const work = before.then(() => checkFile(context, file, receipts, progress))
+    before = Promise.allSettled([work])
+    return later(work, ['Checking ', name(file.name), ' ', progress])
+  })
+}
+
+async function checkFile(context: Context, file: File, receipts: Uint8Array[], progress: HTMLProgressElement): Promise<Child> {
+  const hash = await sha256(file, (done) => {
+    context.signal.throwIfAborted()
+    progress.value = done
+  })
+  // Not the name alone: anybody can give one trusted file the name of another.
+  const subject = ['the contents of ', name(file.name)]
+  if (receipts.length === 0) return checkHash(context, hash, subject)
+  const verified = await Promise.all(receipts.map((receipt) => context.client.verifyReceipt(receipt, hash)))
+  // What holds now comes first. It is asked of the reader's ledger, whichever the receipt names.
+  return [context.relay && later(checkHash(context, hash, subject)), matchCard(verified, hash, name(file.name))]
+}

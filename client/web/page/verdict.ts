@@ -1,0 +1,130 @@
+/** Says what is proven about an artifact, or by a receipt. */
+
+import { toText } from '../src/bytes.js'
+import { type ArtifactRecord, type Receipt, recordOf, type Verdict } from '../src/index.js'
+import { link } from './context.js'
+import { type Child, code, facts, h, muted, name, p, table } from './dom.js'
+import {
+  author,
+  capital,
+  card,
+  count,
+  keyLink,
+  operations,
+  proofOf,
+  signers,
+  TONES,
+  time,
+  transactionLink,
+  valueCell,
+} from './parts.js'
+
+const lead = (...children: Child[]) => h('p', { class: 'lead' }, children)
+
+function recordFacts(record: ArtifactRecord | null): [string, Child][] {
+  if (!record) return []
+  const size = typeof record.size === 'number' ? count(record.size, 'byte') : record.size
+  const metadata = Object.entries(record.metadata).map(([key, value]) =>
+    h('div', {}, code(`${key} = ${typeof value === 'string' ? value : JSON.stringify(value)}`)),
+  )
+  return [
+    ['Recorded as', [name(record.name), ` (${record.kind}, ${size})`]],
+    ['Claimed signer', record.claimedSigner],
+    ['Attributes', metadata.length > 0 && metadata],
+  ]
+}
+
+function statement({ status, entry, transaction }: Verdict, subject: Child, ledger: string): Child {
+  const place = ['the ledger ', name(ledger)]
+  if (!transaction) return ['Nobody has ever recorded ', subject, ' in ', place]
+  if (status === 'unknown')
+    return ['The record of ', subject, ' in ', place, entry.state === 'expired' ? ' has expired' : ` was ${entry.state}`]
+  const who = transaction.author ? name(transaction.author) : 'Somebody'
+  const did =
+    status === 'invalid' ? [' wrote something that is not a record for ', subject] : [' recorded ', subject, ` as ${status}`]
+  return [who, did, ' in ', place, ' on ', time(transaction.time), ', and that still stands']
+}
+
+export function verdictCard(ledger: string, verdict: Verdict, subject: Child, caveat?: Child): HTMLElement {
+  const { status, sha256, record, entry, transaction, checkpoint } = verdict
+  const key = toText(entry.key)
+  return card(
+    TONES[status],
+    capital(status),
+    lead(statement(verdict, subject, ledger), `: proven by the signatures of ${signers(checkpoint)}.`),
+    caveat && muted(caveat),
+    facts(
+      ['SHA-256', code(sha256)],
+      ...recordFacts(record),
+      ['Author', transaction && author(transaction)],
+      ['Transaction', transaction && [transactionLink(ledger, entry.index), ' · ', keyLink(ledger, entry.key, 'History')]],
+      ['As of', time(checkpoint.time)],
+    ),
+    proofOf(verdict, sha256.slice(0, 12), record ? `hash:${key}` : `--key ${key}`),
+  )
+}
+
+const THEN = 'A receipt proves what was true then: trust may have been withdrawn since.'
+
+const shownIn = (receipt: Receipt) => receipt.transaction?.operations ?? receipt.entries
+
+export function receiptCard(receipt: Receipt, canAsk: boolean): HTMLElement {
+  const { ledger, transaction, entries, checkpoint } = receipt
+  const records = shownIn(receipt).flatMap((shown) => recordOf(shown) ?? [])
+  const [only] = records.length === 1 && canAsk ? records : []
+  const what = transaction
+    ? [`Transaction ${transaction.index} was committed to the ledger `, name(ledger), ' on ', time(transaction.time)]
+    : ['This is a part of what the ledger ', name(ledger), ' held on ', time(checkpoint.time)]
+  const rows = entries.map(({ key, value, state }) => [keyLink(ledger, key), valueCell(key, value, state)])
+  // Not green: that it is genuine says nothing about any file.
+  return card(
+    'plain',
+    'Genuine receipt',
+    lead(what, `: proven by the signatures of ${signers(checkpoint)}.`),
+    transaction
+      ? [facts(['Author', author(transaction)]), operations(ledger, transaction)]
+      : table('Keys', ['Key', 'Value'], rows).element,
+    muted(
+      THEN,
+      ' Drop a file together with its receipt to see whether they belong together. ',
+      only && link(ledger, 'check', { sha256: only.sha256 }, 'Check its status now'),
+    ),
+    proofOf(receipt, 'receipt'),
+  )
+}
+
+/** What the newest of these receipts that is about a file says of it. They were verified with its hash as the key. */
+export function matchCard(receipts: Receipt[], sha256: string, subject: Child): HTMLElement {
+  const about = (receipt: Receipt) =>
+    shownIn(receipt).find((one) => toText(one.key) === sha256 && ('state' in one || one.value || one.kind === 'delete'))
+  const place = (receipt: Receipt) => receipt.transaction?.index ?? receipt.checkpoint.size - 1
+  const [receipt] = receipts.filter(about).sort((a, b) => place(b) - place(a))
+  const shown = receipt && about(receipt)
+  if (!shown) {
+    return card(
+      'bad',
+      'Not the file of this receipt',
+      p('No receipt here is about ', subject, '. It was changed, or the receipt is another file’s.'),
+      facts(['SHA-256', code(sha256)]),
+    )
+  }
+  const { ledger, transaction, checkpoint } = receipt
+  const record = recordOf(shown)
+  const status = record?.status ?? (shown.value ? 'invalid' : 'unknown')
+  return card(
+    TONES[status],
+    `${capital(status)}, by its receipt`,
+    lead(
+      'On ',
+      time(transaction?.time ?? checkpoint.time),
+      ', ',
+      subject,
+      ` was ${status} in the ledger `,
+      name(ledger),
+      `: proven by the signatures of ${signers(checkpoint)}.`,
+    ),
+    muted(THEN),
+    facts(['SHA-256', code(sha256)], ...recordFacts(record), ['Author', transaction && author(transaction)]),
+    proofOf(receipt, sha256.slice(0, 12), record ? `hash:${sha256}` : `--key ${sha256}`),
+  )
+}

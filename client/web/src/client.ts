@@ -1,0 +1,58 @@
+/** A client of one cluster. */
+
+import { type Bytes, toBase64 } from './bytes.js'
+import { caught, QuorateError } from './error.js'
+import { Ledger } from './ledger.js'
+import { type Options, Session } from './session.js'
+import type { Policy, Receipt, ReplicaStatus } from './types.js'
+import { Verifier } from './verifier.js'
+
+export class Client {
+  private constructor(private readonly session: Session) {}
+
+  /** Loads the verifier and reads the policy. The cluster is not asked yet. */
+  static async create(options: Options): Promise<Client> {
+    return new Client(new Session(await Verifier.create(), options))
+  }
+
+  /** The policy that was given. */
+  get policy(): Policy {
+    return this.session.given
+  }
+
+  ledger(name = 'default'): Ledger {
+    return new Ledger(this.session, name)
+  }
+
+  /** The ledgers that the caller is told of. Not verified: the public may not read the registry that would prove it. */
+  async ledgers(): Promise<ReplicaStatus['ledgers']> {
+    return (await this.session.unverified<ReplicaStatus>({ ask: 'status' })).ledgers
+  }
+
+  /**
+   * Verifies a receipt. It proves what was true at its checkpoint, not what is true now. The relay is asked only if the policy
+   * does not list its ledger, or the nodes that signed it.
+   * @param key For a receipt of state: `entries` is what it proves about this key, also that it is absent; or empty.
+   */
+  async verifyReceipt(receipt: Bytes, key?: Bytes): Promise<Receipt> {
+    const { session } = this
+    const { cluster, ledger } = session.verifier.offline<{ cluster: string; ledger: string }>({ ask: 'origin' }, receipt)
+    if (cluster !== this.policy.cluster) {
+      throw new QuorateError('policy', `the receipt is of the cluster ${cluster}, and the policy of ${this.policy.cluster}`)
+    }
+    const keys = key === undefined ? [] : [toBase64(key)]
+    const verify = async (nodes: Policy): Promise<Receipt> => {
+      const policy = await session.policyFor(ledger, nodes)
+      return { ...session.verifier.offline<Receipt>({ ask: 'receipt', policy, keys }, receipt), ledger, policy }
+    }
+    return verify(this.policy).catch(async (error) => {
+      if (caught(error).kind !== 'unverified') throw error
+      await session.follow(0)
+      for (const { policy } of session.epochs.slice(1)) {
+        const verified = await verify(policy).catch(caught)
+        if (!(verified instanceof QuorateError)) return verified
+      }
+      throw error
+    })
+  }
+}

@@ -1,0 +1,130 @@
+/** Searches the log for records, newest first. A replica's leaves say where to look; each hit is then proven on its own. */
+
+import { toBase64 } from './bytes.js'
+import { QuorateError } from './error.js'
+import { type ArtifactRecord, linkOf, overrules, recordOf, type Status, statusOf } from './record.js'
+import type { Session } from './session.js'
+import type { Entry, Page, Transaction } from './types.js'
+
+export interface Query {
+  /** A part of the name, in any case. */
+  name?: string
+  author?: string
+  /** The id of a git commit, or its beginning. */
+  commit?: string
+  since?: Date
+  /** Exclusive. */
+  until?: Date
+}
+
+export interface Hit {
+  record: ArtifactRecord
+  transaction: Transaction
+  /** The artifact's status now, which a later record may have changed. */
+  status: Status
+}
+
+/** Each hit is proven. That none is missing is not. */
+export interface Hits {
+  items: Hit[]
+  /** How many leaves are still to be searched. */
+  remaining: number
+  last: boolean
+}
+
+type Leaf = Pick<Transaction, 'index' | 'time' | 'author'> & { operations: Pick<Entry, 'key' | 'value'>[] }
+
+/** The log can only be read forwards, so it is read in windows. They grow while they hold few records. */
+const WINDOW = { first: 16, most: 1024, records: 500 }
+const HITS_AT_ONCE = 50
+
+function matches(leaf: Leaf, { name, author, commit, since, until }: Query): ArtifactRecord[] {
+  if ((author && leaf.author !== author) || (since && leaf.time < since) || (until && leaf.time >= until)) return []
+  return leaf.operations
+    .flatMap((operation) => recordOf(operation) ?? [])
+    .filter((record) => {
+      const id = record.metadata['git.commit'] ?? (record.metadata.git as { Commit?: unknown } | undefined)?.Commit
+      const isCommit = !commit || (record.kind === 'git' && typeof id === 'string' && id.startsWith(commit.toLowerCase()))
+      return isCommit && record.name.toLowerCase().includes(name?.toLowerCase() ?? '')
+    })
+}
+
+export class Search {
+  constructor(
+    private readonly session: Session,
+    private readonly ledger: string,
+    private readonly query: Query,
+  ) {}
+
+  async *run(size: number): AsyncGenerator<Hits, void> {
+    const { since, until } = this.query
+    const start = since ? await this.firstFrom(since, size) : 0
+    let end = until ? await this.firstFrom(until, size) : size
+    for (let window = WINDOW.first; end > start; ) {
+      const from = Math.max(start, end - window)
+      const { indexes, records } = await this.candidates(from, end)
+      for (const index of indexes.reverse()) {
+        for await (const items of this.prove(index)) yield { items, remaining: index - start, last: false }
+      }
+      end = from
+      window = records < WINDOW.records ? Math.min(window * 2, WINDOW.most) : Math.ceil(window / 2)
+      if (end > start) yield { items: [], remaining: end - start, last: false }
+    }
+    yield { items: [], remaining: 0, last: true }
+  }
+
+  private leaves(index: number, limit: number, values: boolean): Promise<Leaf[]> {
+    return this.session.unverified({ ask: 'leaves', ledger: this.ledger, index, limit, values })
+  }
+
+  /** The times in a log never fall. */
+  private async firstFrom(time: Date, size: number): Promise<number> {
+    if (Number.isNaN(time.getTime())) throw new QuorateError('input', 'a date of the search is not valid')
+    let [low, high] = [0, size]
+    while (low < high) {
+      const middle = Math.floor((low + high) / 2)
+      const [leaf] = await this.leaves(middle, 1, false)
+      if (leaf && leaf.time < time) low = middle + 1
+      else high = middle
+    }
+    return low
+  }
+
+  private async candidates(from: number, end: number) {
+    const found = { indexes: [] as number[], records: 0 }
+    for (let next = from; next < end; ) {
+      for (const leaf of await this.leaves(next, end - next, true)) {
+        if (matches(leaf, this.query).length > 0) found.indexes.push(leaf.index)
+        found.records += leaf.operations.length
+        next++
+      }
+    }
+    return found
+  }
+
+  private async *prove(index: number): AsyncGenerator<Hit[]> {
+    const { transaction } = await this.session.read<{ transaction: Transaction }>(this.ledger, {
+      ask: 'transaction',
+      index,
+      values: true,
+    })
+    const records = matches(transaction, this.query)
+    for (let at = 0; at < records.length; at += HITS_AT_ONCE) {
+      const some = records.slice(at, at + HITS_AT_ONCE)
+      const own = await this.entries(some.map((record) => record.sha256))
+      const linked = await this.entries([...own.values()].flatMap((entry) => linkOf(entry) ?? []))
+      yield some.map((record) => {
+        const entry = own.get(record.sha256) as Entry
+        const other = linked.get(linkOf(entry) ?? '')
+        return { record, transaction, status: statusOf(other && overrules(other) ? other : entry) }
+      })
+    }
+  }
+
+  private async entries(wanted: string[]): Promise<Map<string, Entry>> {
+    const keys = [...new Set(wanted)]
+    if (keys.length === 0) return new Map()
+    const { items } = await this.session.read<Page<Entry>>(this.ledger, { ask: 'getMany', keys: keys.map(toBase64) })
+    return new Map(items.map((entry, at) => [keys[at] as string, entry]))
+  }
+}

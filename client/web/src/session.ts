@@ -1,0 +1,136 @@
+/** What a client trusts: the policy for the present nodes, the key of each ledger, and its newest checkpoint. */
+
+import { type Bytes, toBase64 } from './bytes.js'
+import { caught, isUnmetPolicy, QuorateError } from './error.js'
+import { Relay } from './relay.js'
+import type { Checkpoint, Entry, Epoch, Policy } from './types.js'
+import type { Call, Question, Verifier } from './verifier.js'
+
+export interface Options {
+  /** The contents of a policy file, or of several of one cluster. Everything rests on it: do not take it from a node. */
+  policy: Bytes | Bytes[]
+  /** The console of a node, such as `https://ledger.example/console/`. Without it, only receipts can be verified. */
+  relay?: string | URL
+  /** The secret in the address that `quorate console` prints, if that is the relay. */
+  secret?: string
+  /** How old the signatures under an answer about the present may be, by this device's clock. Default: 300. */
+  maxAgeSeconds?: number
+  /** Keeps the newest checkpoints, which later answers must continue; `localStorage` will do. Default: memory. */
+  storage?: { getItem(name: string): string | null; setItem(name: string, note: string): void }
+  /** Is told of every answer that fails verification, also if another replica then gives a good one. */
+  onLie?: (error: QuorateError) => void
+}
+
+const SYSTEM = '_system'
+/** How often the cluster is asked whether nodes were replaced. */
+const EPOCHS_MS = 60_000
+/** The proof of a change is there a moment after the first notes that only the new nodes have signed. */
+const EPOCH_PROOF_MS = 1000
+
+export class Session {
+  readonly given: Policy
+  epochs: Epoch[] = []
+  private followed: { done: Promise<unknown>; at: number } | undefined
+  private readonly registered = new Map<string, Uint8Array>()
+  private readonly storage: NonNullable<Options['storage']>
+  private readonly connection: Relay | undefined
+
+  constructor(
+    readonly verifier: Verifier,
+    private readonly options: Options,
+  ) {
+    this.given = verifier.offline({ ask: 'policy' }, ...[options.policy ?? []].flat())
+    this.connection = options.relay ? new Relay(options.relay, options.secret, options.onLie) : undefined
+    const notes = new Map<string, string>()
+    this.storage = options.storage ?? {
+      getItem: (name) => notes.get(name) ?? null,
+      setItem: (name, note) => notes.set(name, note),
+    }
+  }
+
+  get relay(): Relay {
+    if (!this.connection) throw new QuorateError('unavailable', 'no relay is set, so the ledger cannot be asked')
+    return this.connection
+  }
+
+  /** The policy for the newest set of nodes that is proven. */
+  get current(): Policy {
+    return this.epochs.at(-1)?.policy ?? this.given
+  }
+
+  /** Follows changes of the nodes. If nobody answers, the policy stays, and the read that comes next says what is wrong. */
+  async follow(maxAge = EPOCHS_MS): Promise<void> {
+    if (!this.followed || performance.now() - this.followed.at >= maxAge) {
+      const done = Promise.resolve(this.connection?.any((call) => this.followAt(call)).catch(caught))
+      this.followed = { done, at: performance.now() }
+    }
+    await this.followed.done
+  }
+
+  private async followAt(call: Call): Promise<void> {
+    if (!this.given.ledgers.includes(SYSTEM)) return
+    const epochs = await this.verifier.online<Epoch[]>({ ask: 'epochs', policy: this.given.text, ledger: SYSTEM }, call)
+    if (epochs.length > this.epochs.length) this.epochs = epochs
+  }
+
+  /** The policy file for a ledger. Its key is read from `_system`, with proof, if the policy does not list it. */
+  async policyFor(ledger: string, policy = this.current): Promise<string> {
+    if (policy.ledgers.includes(ledger)) return policy.text
+    const missing = `the policy does not list the ledger ${ledger}`
+    if (!policy.ledgers.includes(SYSTEM) || !this.connection) {
+      throw new QuorateError('policy', `${missing}: add the one that \`quorate policy export\` prints for it`)
+    }
+    let document = this.registered.get(ledger)
+    if (!document) {
+      const read = await this.read<{ entry: Entry }>(SYSTEM, { ask: 'get', keys: [toBase64(`ledgers/${ledger}`)] }).catch(caught)
+      if (read instanceof QuorateError) {
+        throw read.kind === 'denied' ? new QuorateError('denied', `${missing}, and you may not look it up`) : read
+      }
+      if (!read.entry.value) throw new QuorateError('not found', `the cluster has no ledger ${ledger}`)
+      document = read.entry.value
+      this.registered.set(ledger, document)
+    }
+    return this.verifier.offline({ ask: 'ledgerPolicy', policy: policy.text, ledger }, document)
+  }
+
+  /** A verified read at any replica. */
+  async read<T>(ledger: string, question: Question, verifier = this.verifier) {
+    await this.follow()
+    // Before a replica is chosen, which would be blamed for a failure.
+    await this.policyFor(ledger)
+    return this.relay.any(async (call) => {
+      const before = this.current.fingerprint
+      try {
+        return await this.attempt<T>(ledger, question, verifier, call)
+      } catch (error) {
+        // An honest answer fails like this if nodes were replaced since the last look.
+        const { kind, evidence } = caught(error)
+        if (evidence || (kind !== 'unverified' && kind !== 'input')) throw error
+        if (isUnmetPolicy(caught(error))) await new Promise((done) => setTimeout(done, EPOCH_PROOF_MS))
+        await this.followAt(call).catch(caught)
+        if (this.current.fingerprint === before) throw error
+        return this.attempt<T>(ledger, question, verifier, call)
+      }
+    })
+  }
+
+  private async attempt<T>(ledger: string, question: Question, verifier: Verifier, call: Call) {
+    const policy = await this.policyFor(ledger)
+    // What a weaker policy has accepted must not bind a stronger one.
+    const name = `quorate checkpoint ${this.given.fingerprint} ${ledger}`
+    const stored = () => this.storage.getItem(name) ?? ''
+    const trusted = stored()
+    const maxAge = this.options.maxAgeSeconds ?? 300
+    const result = await verifier.online<T & { checkpoint: Checkpoint }>({ ...question, policy, ledger, trusted, maxAge }, call)
+    // If another read has stored one meanwhile, nothing proves that this one continues it.
+    if (stored() === trusted && result.checkpoint.size >= Number(trusted.split('\n')[1] ?? 0)) {
+      this.storage.setItem(name, result.checkpoint.note)
+    }
+    return { ...result, policy }
+  }
+
+  /** What any replica says. Not verified. */
+  unverified<T>(question: Question): Promise<T> {
+    return this.relay.any((call) => this.verifier.online<T>(question, call))
+  }
+}

@@ -1,0 +1,112 @@
+/** What reads return. Everything here was verified, unless its comment says otherwise. */
+
+/** A trust policy: whose signatures count. */
+export interface Policy {
+  /** As a file for `quorate --policy`. */
+  text: string
+  fingerprint: string
+  cluster: string
+  /** The ledgers whose keys it lists. Those of others are looked up in `_system`. */
+  ledgers: string[]
+  nodes: number[]
+  /** The fewest cosignatures that satisfy it. */
+  threshold: number
+}
+
+/** A set of nodes that cosign, with the policy for it. */
+export interface Epoch {
+  epoch: number
+  policy: Policy
+}
+
+/** A ledger's size and root, signed by a quorum of the policy. */
+export interface Checkpoint {
+  origin: string
+  size: number
+  root: string
+  /** Since when a whole quorum has signed; `null` if the policy asks for no cosignature. */
+  time: Date | null
+  cosigners: { name: string; time: Date }[]
+  note: string
+}
+
+/** What a key holds. */
+export interface Entry {
+  key: Uint8Array
+  state: 'present' | 'never written' | 'deleted' | 'expired' | 'erased'
+  value: Uint8Array | null
+  /** The log index of its newest write. */
+  index: number | null
+  revision: number | null
+}
+
+/** One write in the history of a key. */
+export interface Revision {
+  index: number
+  revision: number
+  time: Date
+  kind: 'put' | 'delete'
+  value: Uint8Array | null
+  /** The log index of the transaction that erased the value. */
+  erasedBy: number | null
+}
+
+export interface Operation {
+  kind: 'put' | 'delete' | 'erase'
+  key: Uint8Array
+  revision: number
+  /** `null` if it is not shown, which does not prove that it was erased. */
+  value: Uint8Array | null
+}
+
+export interface Transaction {
+  index: number
+  time: Date
+  /** Without `signedBy`, this is what the leader of that time reported. */
+  author: string | null
+  /** The id of the key with which the author signed. */
+  signedBy: string | null
+  operations: Operation[]
+}
+
+/** A page of a listing. Nothing is missing in it, or between it and the one before. */
+export interface Page<T> {
+  items: T[]
+  last: boolean
+  checkpoint: Checkpoint
+}
+
+/** What an answer is proven by. */
+export interface Proof {
+  checkpoint: Checkpoint
+  /** The file for `quorate verify --receipt`; `null` for a value that was erased. */
+  receipt: string | null
+  /** The file for its `--policy`. */
+  policy: string
+}
+
+/** What a receipt proves: a transaction, or what keys held at its checkpoint. */
+export interface Receipt extends Proof {
+  ledger: string
+  transaction: Transaction | null
+  entries: Entry[]
+}
+
+/** A replica, as the relay names it. Not verified. */
+export interface Replica {
+  endpoint: string
+  node: number | null
+}
+
+/** What a replica says about itself. Not verified. */
+export interface ReplicaStatus {
+  node: number
+  role: string
+  term: number
+  version: string
+  committed: number
+  applied: number
+  evidenceFiles: number
+  problem: string
+  ledgers: { name: string; size: number; certifiedSize: number; frozen: boolean }[]
+}

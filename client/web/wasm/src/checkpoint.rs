@@ -1,0 +1,109 @@
+//! Which checkpoint a read asks for, and whether the one in the answer is accepted.
+
+use std::sync::Arc;
+
+use quorate_core::agreement::{Advance, advance};
+use quorate_core::name::{LedgerName, Origin};
+use quorate_core::note::SignedNote;
+use quorate_core::policy::{CertifiedCheckpoint, Policy, PolicyError, Witness};
+use quorate_proto::convert::CheckpointParts;
+use quorate_proto::v1;
+
+use crate::error::Distrust;
+use crate::exchange::{Outcome, Question, Stop};
+use crate::policies::cluster_of;
+use crate::verify::AnswerCheckpoint;
+
+/// What the checkpoint of an answer has to meet.
+pub(crate) struct Requirement<'a> {
+    question: &'a Question,
+    pub(crate) policy: Policy,
+    pub(crate) origin: Origin,
+    trusted: Option<SignedNote>,
+}
+
+impl<'a> Requirement<'a> {
+    pub(crate) fn of(question: &'a Question) -> Outcome<Self> {
+        let policy = question.policy()?;
+        let ledger = LedgerName::new(&question.ledger).map_err(Stop::input)?;
+        let origin = cluster_of(&policy).map_err(Stop::policy)?.ledger(&ledger);
+        let trusted = Some(question.trusted.as_str()).filter(|note| !note.is_empty()).map(SignedNote::parse);
+        let damaged = |error| {
+            Stop::input(format!("the stored checkpoint is damaged ({error}): clear this site's data"))
+        };
+        Ok(Self { question, policy, origin, trusted: trusted.transpose().map_err(damaged)? })
+    }
+
+    fn is_replica(&self, key_name: &str) -> bool {
+        self.origin.cluster().node_of(key_name).is_some()
+    }
+
+    pub(crate) fn options(&self) -> Option<v1::ReadOptions> {
+        let is_outside = |witness: &Witness| !self.is_replica(witness.key().name());
+        let outside = self.policy.counted_witnesses().filter(|witness| is_outside(witness));
+        Some(v1::ReadOptions {
+            prove: true,
+            trusted_size: self.trusted.as_ref().map_or(0, |note| note.checkpoint().size.get()),
+            min_cosigners: u32::try_from(self.policy.threshold()).unwrap_or(u32::MAX),
+            witnesses: outside.map(|witness| u32::from_be_bytes(*witness.key().id().as_bytes())).collect(),
+            min_witnesses: u32::try_from(self.policy.least_of(is_outside)).unwrap_or(u32::MAX),
+            ..v1::ReadOptions::default()
+        })
+    }
+
+    /// Reads a checkpoint of this ledger. Its signatures are not verified yet.
+    pub(crate) fn parse(&self, wire: Option<v1::CheckpointProof>) -> Outcome<(SignedNote, CheckpointParts)> {
+        let parts = CheckpointParts::try_from(wire.ok_or(Distrust::Missing { part: "the checkpoint" })?)?;
+        let note = SignedNote::parse(&parts.note).map_err(PolicyError::from)?;
+        let (wanted, got) =
+            (&self.origin, Origin::parse(&note.checkpoint().origin).map_err(Stop::unverified)?);
+        if got.cluster() != wanted.cluster() {
+            let (wanted, got) = (wanted.cluster().to_string(), got.cluster().to_string());
+            return Err(Distrust::OtherCluster { wanted, got }.into());
+        }
+        if got != *wanted {
+            return Err(Distrust::OtherLedger { wanted: wanted.to_string(), got: got.to_string() }.into());
+        }
+        Ok((note, parts))
+    }
+
+    /// Accepts a checkpoint that satisfies the policy and is consistent with the trusted one: enough for what never changes.
+    pub(crate) fn accept(&self, wire: Option<v1::CheckpointProof>) -> Outcome<(AnswerCheckpoint, Advance)> {
+        let (note, parts) = self.parse(wire)?;
+        let certified = Arc::new(self.policy.certify(note)?);
+        let step = match &self.trusted {
+            Some(trusted) => advance(trusted, &certified, &parts.consistency, self.policy.keys())?,
+            None => Advance::Forward,
+        };
+        Ok((AnswerCheckpoint { certified, commit: parts.commit }, step))
+    }
+
+    /// The same for an answer about the present, which must not be old.
+    pub(crate) fn accept_present(&self, wire: Option<v1::CheckpointProof>) -> Outcome<AnswerCheckpoint> {
+        let (accepted, step) = self.accept(wire)?;
+        if let (Advance::Stale, Some(trusted)) = (step, &self.trusted) {
+            let (trusted, got) = (trusted.checkpoint().size, accepted.certified.checkpoint().size);
+            return Err(Distrust::OlderThanTrusted { trusted, got }.into());
+        }
+        let age = self.signed_at(&accepted.certified).map(|time| self.question.now.saturating_sub(time));
+        match age.filter(|age| *age > self.question.max_age) {
+            Some(age_secs) => {
+                Err(Distrust::NotFresh { age_secs, allowed_secs: self.question.max_age }.into())
+            }
+            None => Ok(accepted),
+        }
+    }
+
+    /// Since when as many replicas have signed as the policy needs. Outside witnesses do not sign again while a ledger stands
+    /// still, so their times count only if it needs no replica.
+    fn signed_at(&self, certified: &CertifiedCheckpoint) -> Option<u64> {
+        let needed = self.policy.least_of(|witness| self.is_replica(witness.key().name()));
+        if needed == 0 {
+            return certified.kth_newest_time();
+        }
+        let times =
+            || certified.cosigners().filter(|(key, _)| self.is_replica(key.name())).map(|(_, time)| time);
+        let is_met = |since: &u64| times().filter(|time| time >= since).count() >= needed;
+        times().filter(is_met).max().or(certified.kth_newest_time())
+    }
+}

@@ -1,0 +1,121 @@
+//! Questions about the cluster and single replicas. Each function says how much of its result is verified.
+
+use quorate_core::epochs::EpochChain;
+use quorate_core::policy::PolicyError;
+use quorate_core::position::Micros;
+use quorate_proto::v1;
+use serde_json::Value;
+
+use crate::checkpoint::Requirement;
+use crate::error::Distrust;
+use crate::exchange::{Exchange, Outcome, Stop};
+use crate::offline::describe;
+use crate::shapes::{base64, millis, object};
+use crate::values::author_from_meta;
+use crate::verify::follow_epoch;
+
+/// Most pages of changes that are read.
+const MAX_PAGES: usize = 100;
+/// While clients write, some replica is always a moment behind.
+const CATCH_UP_MS: u32 = 1_000;
+
+/// The cosigner sets from that of the policy on, each with its policy. All verified.
+pub(crate) fn epochs(exchange: &Exchange) -> Outcome<Value> {
+    let Requirement { policy, origin, .. } = Requirement::of(&exchange.question)?;
+    let mut epochs = Vec::new();
+    // A policy may allow for no other replicas than its own.
+    let Ok(mut chain) = EpochChain::begin(policy, origin.cluster().clone()) else { return Ok(epochs.into()) };
+    let (mut from_epoch, mut proofs) = (1, Vec::new());
+    for _ in 0..MAX_PAGES {
+        let page: v1::ListEpochsResponse =
+            exchange.call("ListEpochs", &v1::ListEpochsRequest { from_epoch, limit: 0 })?;
+        let Some(last) = page.epochs.last() else { break };
+        from_epoch = last.epoch.saturating_add(1);
+        proofs.extend(page.epochs);
+    }
+    for proof in &proofs {
+        if follow_epoch(&mut chain, proof)? {
+            epochs.push(object! {epoch: chain.epoch().map(u64::from), policy: describe(chain.policy())?});
+        }
+    }
+    Ok(epochs.into())
+}
+
+/// A replica's checkpoint at a size, or its newest, with the nodes whose signatures under it are verified. They need not be a
+/// quorum: a root that one replica has signed alone is what a comparison is to find.
+pub(crate) fn signed_root(exchange: &Exchange) -> Outcome<Value> {
+    let question = &exchange.question;
+    let required = Requirement::of(question)?;
+    let request = v1::GetCheckpointRequest {
+        ledger: question.ledger.clone(),
+        size: question.index,
+        wait_ms: if question.index == 0 { 0 } else { CATCH_UP_MS },
+        ..Default::default()
+    };
+    let response: v1::GetCheckpointResponse = exchange.call("GetCheckpoint", &request)?;
+    let (note, parts) = required.parse(response.checkpoint)?;
+    let opened = note.open(required.policy.keys()).map_err(PolicyError::from)?;
+    let checkpoint = opened.checkpoint();
+    if ![0, checkpoint.size.get()].contains(&request.size) {
+        return Err(Distrust::NotAsked { what: "a checkpoint of another size" }.into());
+    }
+    let signers = opened.cosigners().filter_map(|(key, _)| required.origin.cluster().node_of(key.name()));
+    Ok(object! {
+        size: checkpoint.size.get(),
+        root: checkpoint.root.to_string(),
+        signers: signers.map(u64::from).collect::<Value>(),
+        note: parts.note
+    })
+}
+
+/// What a replica says about itself. Not verified.
+pub(crate) fn status(exchange: &Exchange) -> Outcome<Value> {
+    let status: v1::StatusResponse = exchange.call("Status", &v1::StatusRequest {})?;
+    let ledger = |one: v1::LedgerStatus| object! {name: one.name, size: one.size, certifiedSize: one.certified_size, frozen: one.frozen};
+    Ok(object! {
+        node: status.node_id,
+        role: status.role,
+        term: status.term,
+        version: status.version,
+        committed: status.committed_index,
+        applied: status.applied_index,
+        evidenceFiles: status.evidence_files,
+        problem: if status.fault.is_empty() { status.limitation } else { status.fault },
+        ledgers: status.ledgers.into_iter().map(ledger).collect::<Value>()
+    })
+}
+
+/// At least one leaf from an index on. Not verified: a search learns from them what to have proven.
+pub(crate) fn leaves(exchange: &Exchange) -> Outcome<Value> {
+    let question = &exchange.question;
+    let (from, to) = (question.index, question.index.saturating_add(question.limit.into()));
+    let request = v1::ListTransactionsRequest {
+        ledger: question.ledger.clone(),
+        from,
+        to,
+        contents: question.values,
+        decoded: true,
+    };
+    let response: v1::ListTransactionsResponse = exchange.call("ListTransactions", &request)?;
+    if response.entries.is_empty() {
+        return Err(Stop::Failed {
+            kind: "unavailable",
+            message: "it sent no leaves in time".to_owned(),
+            evidence: None,
+        });
+    }
+    let leaf = |(index, entry): (u64, v1::LogEntry)| {
+        // Only artifacts are searched for, whose keys are hashes in hex digits.
+        let writes =
+            entry.decoded.iter().zip(&entry.contents).filter(|(operation, _)| operation.key.len() == 64);
+        let writes = writes
+            .map(|(operation, content)| object! {key: base64(&operation.key), value: base64(&content.value)});
+        object! {
+            index: index,
+            time: millis(Micros::new(entry.time)),
+            author: author_from_meta(&entry.meta),
+            operations: writes.collect::<Value>()
+        }
+    };
+    Ok((from..to).zip(response.entries).map(leaf).collect())
+}

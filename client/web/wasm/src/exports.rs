@@ -1,0 +1,82 @@
+//! What JavaScript calls. It writes into buffers that this module owns, so no pointer from outside is ever followed.
+#![expect(unsafe_code, reason = "functions are exported by name; there is no unsafe block")]
+
+use std::cell::RefCell;
+
+use quorate_core::hash::Hash;
+use serde_json::Value;
+use sha2::{Digest as _, Sha256};
+
+use crate::exchange::{Exchange, Outcome, Stop};
+use crate::reads::Cursor;
+use crate::shapes::{base64, object};
+use crate::{cluster, offline, reads};
+
+/// A listing, and a file that is hashed, each have an instance of the module to themselves.
+#[derive(Default)]
+struct Instance {
+    inputs: Vec<Vec<u8>>,
+    output: String,
+    cursor: Cursor,
+    hasher: Sha256,
+}
+
+thread_local! {
+    static INSTANCE: RefCell<Instance> = RefCell::default();
+}
+
+/// Adds a buffer for the next [`run`]: first the question in JSON, then the answers.
+#[unsafe(no_mangle)]
+extern "C" fn input(length: usize) -> *mut u8 {
+    INSTANCE.with_borrow_mut(|instance| instance.inputs.push_mut(vec![0; length]).as_mut_ptr())
+}
+
+/// Uses the buffers up. Gives the length of the JSON at [`output`].
+#[unsafe(no_mangle)]
+extern "C" fn run() -> usize {
+    INSTANCE.with_borrow_mut(|instance| {
+        let reply = match instance.answer() {
+            Ok(result) => object! {result: result},
+            Err(Stop::Need { call, request }) => object! {call: call, request: base64(&request)},
+            Err(Stop::Failed { kind, message, evidence }) => {
+                object! {kind: kind, message: message, evidence: evidence}
+            }
+        };
+        instance.output = reply.to_string();
+        instance.output.len()
+    })
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn output() -> *const u8 {
+    INSTANCE.with_borrow(|instance| instance.output.as_ptr())
+}
+
+impl Instance {
+    fn answer(&mut self) -> Outcome<Value> {
+        let exchange = &Exchange::new(std::mem::take(&mut self.inputs))?;
+        match exchange.question.ask.as_str() {
+            "hash" => {
+                exchange.rest().iter().for_each(|chunk| self.hasher.update(chunk));
+                Ok(Hash::new(self.hasher.clone().finalize().into()).to_string().into())
+            }
+            "policy" => offline::policy(exchange),
+            "receipt" => offline::receipt(exchange),
+            "origin" => offline::origin(exchange),
+            "evidence" => offline::evidence(exchange),
+            "ledgerPolicy" => offline::ledger_policy(exchange),
+            "get" => reads::get(exchange),
+            "getMany" => reads::get_many(exchange),
+            "scan" => reads::scan(exchange, &mut self.cursor),
+            "history" => reads::history(exchange, &mut self.cursor),
+            "transaction" => reads::transaction(exchange),
+            "epochs" => cluster::epochs(exchange),
+            "signedRoot" => cluster::signed_root(exchange),
+            "status" => cluster::status(exchange),
+            "leaves" => cluster::leaves(exchange),
+            other => Err(Stop::input(format!(
+                "quorate.wasm cannot answer {other}: it is of another version than the script"
+            ))),
+        }
+    }
+}

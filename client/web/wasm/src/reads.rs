@@ -1,0 +1,140 @@
+//! Verified reads. Each result has the checkpoint that it is proven under.
+
+use bytes::Bytes;
+use quorate_core::answer::{Direction, KeyRange, Reading};
+use quorate_core::position::LogIndex;
+use quorate_core::receipt::Receipt;
+use quorate_proto::convert::LeafAt;
+use quorate_proto::v1;
+use serde_json::Value;
+
+use crate::checkpoint::Requirement;
+use crate::error::Distrust;
+use crate::exchange::{Exchange, Outcome};
+use crate::shapes::{self, object};
+use crate::verify::{self, AnswerCheckpoint, AsOfIndex, HistoryPosition, ScanPosition};
+
+/// Where a listing goes on. It moves only when a page was verified.
+#[derive(Default)]
+pub(crate) struct Cursor {
+    scan: Option<ScanPosition>,
+    history: Option<HistoryPosition>,
+    token: Bytes,
+}
+
+pub(crate) fn get(exchange: &Exchange) -> Outcome<Value> {
+    let question = &exchange.question;
+    let (required, key) = (Requirement::of(question)?, question.key()?);
+    let request =
+        v1::GetRequest { ledger: question.ledger.clone(), key: key.clone(), options: required.options() };
+    let response: v1::GetResponse = exchange.call("Get", &request)?;
+    let accepted = required.accept_present(response.checkpoint)?;
+    let reading = verify::get(&accepted, None, &key, response.state_proof.to_vec(), response.item)?;
+    let value = reading.value().map(|value| (value.write().operation().encode(), value.contents().clone()));
+    let note = accepted.certified.note().clone();
+    let receipt =
+        Receipt::of_state(note, accepted.commit, response.state_proof.into(), Vec::from_iter(value))?;
+    // A receipt of state cannot show an erasure.
+    let receipt = (!matches!(reading, Reading::Erased(_))).then(|| receipt.to_string());
+    Ok(
+        object! {entry: shapes::entry(reading), receipt: receipt, checkpoint: shapes::checkpoint(&accepted.certified)},
+    )
+}
+
+pub(crate) fn get_many(exchange: &Exchange) -> Outcome<Value> {
+    let question = &exchange.question;
+    let required = Requirement::of(question)?;
+    let request = v1::GetManyRequest {
+        ledger: question.ledger.clone(),
+        keys: question.keys()?,
+        options: required.options(),
+    };
+    let response: v1::GetManyResponse = exchange.call("GetMany", &request)?;
+    let accepted = required.accept_present(response.checkpoint)?;
+    let readings = verify::get_many(&accepted, None, &request.keys, response.answers)?;
+    Ok(page(readings.into_iter().map(shapes::entry).collect(), true, &accepted))
+}
+
+pub(crate) fn scan(exchange: &Exchange, cursor: &mut Cursor) -> Outcome<Value> {
+    let question = &exchange.question;
+    let (required, range) = (Requirement::of(question)?, KeyRange::prefix(&question.key()?));
+    let request = v1::ScanRequest {
+        ledger: question.ledger.clone(),
+        keys: Some(v1::scan_request::Keys::Range(range.clone().into())),
+        limit: question.limit,
+        page_token: cursor.token.clone(),
+        options: required.options(),
+        ..v1::ScanRequest::default()
+    };
+    let mut response: v1::ScanResponse = exchange.call("Scan", &request)?;
+    let accepted = cursor.accept(&required, response.checkpoint.take())?;
+    let position = cursor.scan.get_or_insert(ScanPosition::new(range, Direction::Ascending, None));
+    let size = accepted.certified.checkpoint().size;
+    // Later pages show the ledger as the first one did, also if it has grown since.
+    let mut as_of = None;
+    if let Some(index) = position.at().filter(|at| Some(*at) != size.last_index()) {
+        let request =
+            v1::InclusionProofRequest { ledger: request.ledger, index: index.get(), size: size.get() };
+        let leaf: v1::InclusionProofResponse = exchange.call("InclusionProof", &request)?;
+        as_of = Some(AsOfIndex { index, leaf: Some(LeafAt::try_from(leaf)?.proof) });
+    }
+    let token = response.next_page_token.clone();
+    let readings = verify::scan(&accepted, as_of.as_ref(), position, response)?;
+    cursor.token = token;
+    Ok(page(readings.into_iter().map(shapes::entry).collect(), position.is_done(), &accepted))
+}
+
+pub(crate) fn history(exchange: &Exchange, cursor: &mut Cursor) -> Outcome<Value> {
+    let question = &exchange.question;
+    let required = Requirement::of(question)?;
+    let request = v1::HistoryRequest {
+        ledger: question.ledger.clone(),
+        key: question.key()?,
+        oldest_first: false,
+        limit: question.limit,
+        page_token: cursor.token.clone(),
+        options: required.options(),
+    };
+    let mut response: v1::HistoryResponse = exchange.call("History", &request)?;
+    let accepted = cursor.accept(&required, response.checkpoint.take())?;
+    let position = cursor.history.get_or_insert(HistoryPosition::new(&request.key, Direction::Descending));
+    let token = response.next_page_token.clone();
+    let writes = verify::history(&accepted, None, position, response)?;
+    cursor.token = token;
+    Ok(page(writes.into_iter().map(shapes::revision).collect(), position.is_done(), &accepted))
+}
+
+pub(crate) fn transaction(exchange: &Exchange) -> Outcome<Value> {
+    let question = &exchange.question;
+    let (required, index) = (Requirement::of(question)?, LogIndex::new(question.index));
+    let request = v1::GetTransactionRequest {
+        ledger: question.ledger.clone(),
+        which: Some(v1::get_transaction_request::Which::Index(index.get())),
+        options: required.options(),
+        contents: question.values,
+    };
+    let response: v1::GetTransactionResponse = exchange.call("GetTransaction", &request)?;
+    let (accepted, _) = required.accept(response.checkpoint)?;
+    let shown = response.transaction.ok_or(Distrust::Missing { part: "the transaction" })?;
+    let (proven, proof) = verify::get_transaction(&accepted, &index.into(), None, shown)?;
+    Ok(object! {
+        transaction: shapes::transaction(proven.transaction(index)?, required.origin.ledger())?,
+        receipt: Receipt::of_transaction(accepted.certified.note().clone(), &proof).to_string(),
+        checkpoint: shapes::checkpoint(&accepted.certified)
+    })
+}
+
+impl Cursor {
+    /// Only the first page is about the present: it fixes what the others hold.
+    fn accept(
+        &self,
+        required: &Requirement<'_>,
+        wire: Option<v1::CheckpointProof>,
+    ) -> Outcome<AnswerCheckpoint> {
+        if self.token.is_empty() { required.accept_present(wire) } else { Ok(required.accept(wire)?.0) }
+    }
+}
+
+fn page(items: Value, last: bool, accepted: &AnswerCheckpoint) -> Value {
+    object! {items: items, last: last, checkpoint: shapes::checkpoint(&accepted.certified)}
+}
