@@ -31,6 +31,7 @@ export function cluster({ client, ledger, signal }: Context): Child {
     let said: HTMLElement
     try {
       const now = { ...(await ledger.compareReplicas()), at: performance.now() }
+      if (isPaused) return
       said = verdict(now)
       fill(
         details,

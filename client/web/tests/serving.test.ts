@@ -233,3 +233,15 @@ test('the manual’s badge says "verified" only of what is', () => {
     node.url,
   )
 })
+
+test('the checks of a visit find planted faults', async () => {
+  write('site/faulty.html', `<!doctype html><h1>Faulty</h1><img src="${node.url}planted">`)
+  await assert.rejects(
+    visit(`${site}/faulty.html`, async (page) => {
+      await assert.rejects(inspect(page, 'faulty'), /image-alt/)
+      await page.evaluate('document.body.style.width = "2000px"')
+      await assert.rejects(inspect(page, 'faulty'), /the width/)
+    }),
+    /console\/planted/,
+  )
+})
