@@ -204,6 +204,16 @@ async fn what_would_do_harm_is_refused_with_the_reason() {
 }
 
 #[test]
+fn a_cluster_does_not_shrink_to_one_member() {
+    let mut cluster = Cluster::start(1);
+    let new = cluster.new_node().to_string();
+    refused(&operator(&cluster, &["member", "replace", "1", "--by", &new]), "a single member would be left");
+    operate(&cluster, &["member", "promote", &new]);
+    refused(&operator(&cluster, &["member", "remove", "1"]), "a single member would be left");
+    operate(&cluster, &["ledger", "create", "still-certified"]);
+}
+
+#[test]
 fn of_two_operators_at_once_one_is_refused() {
     let cluster = Cluster::start(5);
     let ask = |node: &'static str| {

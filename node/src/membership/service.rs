@@ -447,6 +447,14 @@ impl MembershipService {
 
     /// Refuses if the remaining voters could not commit anything.
     fn keeps_quorum(&self, after: &Registry) -> Result<(), Refusal> {
+        // A majority of two cosigners is both, and a node does not sign the epoch that begins without it.
+        if self.look(after, true, |situation| situation.in_state(NodeState::Member).count()) == 1 {
+            return Err(Refusal::State(
+                "a single member would be left, which cannot prove that to clients: add another node first, or restore a \
+                 backup into a cluster of one"
+                    .to_owned(),
+            ));
+        }
         let problem = self.look(after, true, |situation| {
             let voters: BTreeSet<u64> = situation.in_state(NodeState::Member).collect();
             if voters.is_empty() {
