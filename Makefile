@@ -107,9 +107,9 @@ package-test: build
 PORTABLE := $(CARGO_TARGET_DIR)/portable/bin/quorate
 
 # Of the last commit, by the command that docs/install.md gives to those without a clone.
-portable: setup
+portable: setup page
 	@git diff --quiet HEAD || { echo 'the archive is built from the last commit: commit or stash your changes' >&2; exit 1; }
-	tools/portable cargo install --locked --profile dev --git file://$(CURDIR) --rev $$(git rev-parse HEAD) \
+	QUORATE_PAGE=$(CURDIR)/client/web/embedded tools/portable cargo install --locked --profile dev --git file://$(CURDIR) --rev $$(git rev-parse HEAD) \
 		--root $(CARGO_TARGET_DIR)/portable quorate-cli
 
 archive: portable
