@@ -1,0 +1,13 @@
+{{- if not (has .Values.mode (list "operator" "statefulset" "none")) }}
+{{- fail "mode must be operator, statefulset or none" }}
+{{- end }}
+{{- if eq .Values.mode "operator" }}
+apiVersion: quorate.dev/v1alpha1
+kind: QuorateCluster
+metadata:
+  name: {{ .Release.Name | quote }}
+spec:
+  origin: {{ required "set cluster.origin to a domain of yours and a path, such as ledger.example/prod" .Values.cluster.origin | quote }}
+  version: {{ .Values.cluster.version | default .Chart.AppVersion | quote }}
+  {{- omit .Values.cluster "origin" "version" | toYaml | nindent 2 }}
+{{- end }}

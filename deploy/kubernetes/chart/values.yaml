@@ -1,0 +1,38 @@
+# What runs the nodes:
+#   operator     a QuorateCluster with the name of the release (docs/kubernetes.md)
+#   statefulset  a StatefulSet, with Secrets that you make first (docs/operations/statefulset.md)
+#   none         no nodes: only the operator is installed
+mode: operator
+
+# With the operator: any field of `kubectl explain quoratecluster.spec`. A StatefulSet takes those below, but not origin.
+cluster:
+  # Required: a domain of yours and a path, such as ledger.example/prod. It can never be changed.
+  origin: ""
+  image: registry.example/quorate
+  # Default: that of the chart.
+  version: ""
+  imagePullSecrets: []
+  members: 3
+  storage:
+    size: 10Gi
+    # storageClassName: fast
+  resources:
+    requests:
+      cpu: 500m
+      memory: 1Gi
+
+operator:
+  # Turn it off where an operator manages this namespace already.
+  install: true
+  # false: it manages the namespace of the release, and has no permission elsewhere.
+  allNamespaces: false
+  image: registry.example/quorate-operator
+  # Default: that of the chart.
+  version: ""
+  imagePullSecrets: []
+  # One works, and the other takes over when its machine fails.
+  replicas: 2
+  resources:
+    requests:
+      cpu: 50m
+      memory: 64Mi

@@ -1,0 +1,8 @@
+# Three nodes without an operator. Their Secrets come first: docs/operations/statefulset.md.
+apiVersion: kustomize.config.k8s.io/v1beta1
+kind: Kustomization
+resources:
+  - nodes.yaml
+images:
+  - name: registry.example/quorate
+    newName: registry.example/quorate # put yours here

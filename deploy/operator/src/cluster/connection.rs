@@ -1,0 +1,99 @@
+//! The operator's clients of one cluster, kept from round to round.
+//!
+//! A verifying client follows the addresses that the cluster records, which may lead out of Kubernetes. So members are watched
+//! and changed through a client for each, which stays at the address that it was given.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Result, anyhow, ensure};
+use k8s_openapi::api::core::v1::Secret;
+use quorate_client::{Client, MemoryTrust, Policy, Status};
+use tokio::sync::Mutex;
+
+use super::certificates::pair;
+use super::found::Identity;
+use crate::authority::Pair;
+use crate::kubernetes::entry;
+use crate::objects::names::CLIENT_PORT;
+use crate::plan::state::Id;
+
+/// Longer than a transfer of leadership may take.
+const TIMEOUT: Duration = Duration::from_secs(12);
+
+#[derive(PartialEq, Eq)]
+pub(super) struct Credentials {
+    identity: Identity,
+    operator: Pair,
+    pub(super) authority: String,
+}
+
+impl Credentials {
+    pub(super) fn new(identity: Identity, secret: &Secret) -> Result<Self> {
+        Ok(Self { identity, operator: pair(secret)?, authority: entry(secret, "ca.crt")? })
+    }
+}
+
+pub(crate) struct Connection {
+    pub(super) credentials: Credentials,
+    /// The checkpoints that this process has verified: what members show later has to continue them.
+    trust: Arc<MemoryTrust>,
+    direct: Mutex<BTreeMap<String, Client>>,
+    /// With the addresses that it was made for.
+    verifying: Mutex<Option<(Vec<String>, Client)>>,
+}
+
+pub(super) fn address(host: &str) -> String {
+    format!("{host}:{CLIENT_PORT}")
+}
+
+impl Connection {
+    pub(super) fn new(credentials: Credentials) -> Self {
+        Self { credentials, trust: Arc::default(), direct: Mutex::default(), verifying: Mutex::default() }
+    }
+
+    fn build(&self, addresses: &[String], trust: Arc<MemoryTrust>) -> Result<Client> {
+        let Credentials { identity, operator, authority } = &self.credentials;
+        let builder = Client::builder()
+            .endpoints(addresses.iter().map(|address| format!("https://{address}")))
+            .policies(identity.policies.iter().map(Policy::parse).collect::<Result<Vec<_>, _>>()?)
+            .ca_pem(authority.as_str())
+            .identity_pem(operator.certificate.as_str(), operator.key.as_str());
+        Ok(builder.trust(trust).timeout(TIMEOUT).build()?)
+    }
+
+    /// For calls to one member whose answers are not proven.
+    pub(super) async fn direct(&self, host: &str) -> Result<Client> {
+        let mut clients = self.direct.lock().await;
+        if !clients.contains_key(host) {
+            clients.insert(host.to_owned(), self.build(&[address(host)], Arc::default())?);
+        }
+        Ok(clients[host].clone())
+    }
+
+    /// For verified calls to the members at these addresses.
+    pub(super) async fn verifying(&self, addresses: Vec<String>) -> Result<Client> {
+        let mut kept = self.verifying.lock().await;
+        if let Some((_, client)) = kept.as_ref().filter(|(before, _)| *before == addresses) {
+            return Ok(client.clone());
+        }
+        // Some of them may be for members that are gone.
+        self.direct.lock().await.clear();
+        let client = self.build(&addresses, Arc::clone(&self.trust))?;
+        *kept = Some((addresses, client.clone()));
+        Ok(client)
+    }
+
+    /// What the member `id` says of itself at this host.
+    pub(super) async fn status(&self, host: &str, id: Id) -> Result<Status> {
+        let answers = self.direct(host).await?.status().await;
+        // It has learnt of other members, or its connection leads to a Pod that is gone.
+        if !matches!(answers.as_slice(), [(_, Ok(_))]) {
+            self.direct.lock().await.remove(host);
+        }
+        let status = answers.into_iter().next().ok_or_else(|| anyhow!("{host} was not asked"))?.1?;
+        ensure!(status.node_id == id, "member {} answers at {host}", status.node_id);
+        Ok(status)
+    }
+}

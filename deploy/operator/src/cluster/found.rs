@@ -1,0 +1,82 @@
+//! Founding: a Pod makes the first member on its volume, and reports the cluster's id and policies as its termination
+//! message. They are kept in a ConfigMap, and the cluster is founded once that exists.
+
+use anyhow::{Context as _, Result, ensure};
+use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod};
+use quorate_client::Policy;
+use serde_json::json;
+
+use crate::api::cluster::QuorateCluster;
+use crate::kubernetes::{Kubernetes, is_made_from};
+use crate::objects::member;
+use crate::objects::names::{FOUNDER, MEMBER, member_of};
+use crate::plan::state::Phase;
+use crate::pod_status;
+
+/// What never changes about a cluster.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Identity {
+    /// 32 hex digits.
+    pub(super) id: String,
+    /// Those of `default` and `_system`, with the founder as the only cosigner.
+    pub(super) policies: [String; 2],
+}
+
+impl Identity {
+    pub(super) async fn load(kube: &Kubernetes, cluster: &QuorateCluster) -> Result<Option<Self>> {
+        let name = cluster.child("identity");
+        let Some(map) = kube.get::<ConfigMap>(&name).await? else { return Ok(None) };
+        let data = map.data.unwrap_or_default();
+        let field =
+            |key: &str| data.get(key).cloned().with_context(|| format!("the ConfigMap {name} has no {key}"));
+        let origin = field("origin")?;
+        ensure!(
+            origin == cluster.spec.origin,
+            "the ConfigMap {name} is of an earlier cluster with the origin {origin}: create the QuorateCluster with that \
+             origin to continue it, or under another name"
+        );
+        Ok(Some(Self { id: field("id")?, policies: [field("default.policy")?, field("_system.policy")?] }))
+    }
+
+    /// Reads what `found.sh` reports.
+    fn parse(report: &str) -> Option<Self> {
+        let [id, default, system] = report.split("\n---\n").collect::<Vec<_>>().try_into().ok()?;
+        let policies = [format!("{default}\n"), system.to_owned()];
+        let are_whole = policies.iter().all(|policy| Policy::parse(policy).is_ok());
+        are_whole.then_some(Self { id: id.split('"').nth(1)?.to_owned(), policies })
+    }
+}
+
+/// Takes the next step of founding, and says how far it is.
+pub(super) async fn advance(kube: &Kubernetes, cluster: &QuorateCluster) -> Result<String> {
+    let volumes: Vec<PersistentVolumeClaim> = kube.list(&[MEMBER]).await?;
+    ensure!(
+        volumes.iter().all(|volume| member_of(volume) == Some(FOUNDER)),
+        "there are volumes of an earlier cluster, and its ConfigMap {} is missing: put it back, or choose another name",
+        cluster.child("identity")
+    );
+    if volumes.is_empty() {
+        kube.create(&member::volume(cluster, FOUNDER)).await?;
+    }
+    let (name, wanted) = (cluster.child("founder"), member::founder(cluster));
+    let waiting = format!("waiting for the Pod {name}");
+    let Some(pod) = kube.get::<Pod>(&name).await? else {
+        kube.create(&wanted).await?;
+        return Ok(waiting);
+    };
+    match pod_status::result(&pod, "found") {
+        // A Pod of an earlier QuorateCluster with this name may report on a volume that is gone.
+        _ if !is_made_from(&pod, &wanted) => kube.delete(&json!(pod)).await?,
+        Some(report) => {
+            let Identity { id, policies: [default, system] } = Identity::parse(report)
+                .with_context(|| format!("the Pod {name} reported no cluster: {report}"))?;
+            let data = json!({"id": id, "origin": cluster.spec.origin, "default.policy": default, "_system.policy": system});
+            let metadata = cluster.kept(&cluster.child("identity"), None);
+            kube.create(&json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "immutable": true, "data": data}))
+                .await?;
+        }
+        None if pod_status::phase(&pod) == Phase::Ended => kube.delete(&json!(pod)).await?,
+        None => {}
+    }
+    Ok(pod_status::problem(&pod).map_or(waiting.clone(), |problem| format!("{waiting}: {problem}")))
+}

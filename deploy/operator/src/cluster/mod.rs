@@ -1,0 +1,15 @@
+//! The controller of QuorateClusters. Each round ([`reconcile`]) observes, takes one step of the [plan](crate::plan), and
+//! reports.
+//!
+//! Contract: all that a round needs is in Kubernetes or in the cluster, so the operator may be killed anywhere.
+
+mod access;
+mod certificates;
+pub(crate) mod connection;
+mod found;
+mod observe;
+pub(crate) mod reconcile;
+mod report;
+mod roots;
+mod steps;
+mod upkeep;

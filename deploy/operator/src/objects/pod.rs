@@ -1,0 +1,105 @@
+//! What all Pods have in common: the node's image, the restricted Pod Security Standard, and no access to the API server.
+
+use serde_json::{Value, json};
+
+use crate::api::backup::Location;
+use crate::api::cluster::QuorateCluster;
+
+/// The user of the image.
+const USER: u32 = 65532;
+
+/// The volumes and the environment of a Pod, which all its containers get.
+pub(super) struct PodBuilder<'a> {
+    cluster: &'a QuorateCluster,
+    volumes: Vec<Value>,
+    mounts: Vec<Value>,
+    env: Vec<Value>,
+    env_from: Vec<Value>,
+}
+
+impl<'a> PodBuilder<'a> {
+    pub(super) const fn new(cluster: &'a QuorateCluster) -> Self {
+        Self { cluster, volumes: Vec::new(), mounts: Vec::new(), env: Vec::new(), env_from: Vec::new() }
+    }
+
+    pub(super) fn mount(&mut self, name: &str, path: &str, mut source: Value) {
+        source["name"] = name.into();
+        self.volumes.push(source);
+        self.mounts.push(json!({"name": name, "mountPath": path}));
+    }
+
+    /// Mounts a Secret at `/etc/quorate/NAME`, with the one mode in which the node takes a key that root owns.
+    pub(super) fn secret(&mut self, name: &str, mut source: Value) {
+        source["defaultMode"] = 0o440.into();
+        self.mount(name, &format!("/etc/quorate/{name}"), json!({"secret": source}));
+    }
+
+    pub(super) fn env(&mut self, name: &str, value: &str) {
+        // The kubelet would replace $(NAME).
+        self.env.push(json!({"name": name, "value": value.replace('$', "$$")}));
+    }
+
+    /// Makes `$BACKUP` the place of a backup.
+    pub(super) fn backup(&mut self, location: &Location) {
+        if let Some(bucket) = &location.s3 {
+            self.env("BACKUP", &bucket.url);
+            self.env_from.push(json!({"secretRef": {"name": bucket.secret_name}}));
+        }
+        if let Some(folder) = &location.volume {
+            self.env("BACKUP", &format!("/backup/{}", folder.path));
+            self.mount(
+                "backup",
+                "/backup",
+                json!({"persistentVolumeClaim": {"claimName": folder.claim_name}}),
+            );
+        }
+    }
+
+    pub(super) fn container(&self, name: &str) -> Value {
+        let spec = &self.cluster.spec;
+        json!({
+            "name": name,
+            "image": format!("{}:{}", spec.image, spec.version),
+            "env": self.env,
+            "envFrom": self.env_from,
+            "volumeMounts": self.mounts,
+            "resources": spec.resources,
+            // So the status can say why it failed.
+            "terminationMessagePolicy": "FallbackToLogsOnError",
+            "securityContext": {
+                "allowPrivilegeEscalation": false,
+                "readOnlyRootFilesystem": true,
+                "capabilities": {"drop": ["ALL"]},
+            },
+        })
+    }
+
+    pub(super) fn script(&self, name: &str, script: &str) -> Value {
+        let mut container = self.container(name);
+        container["command"] = json!(["sh", "-euc", script]);
+        container
+    }
+
+    pub(super) fn spec(&self, container: &Value, restart_policy: &str) -> Value {
+        let spec = &self.cluster.spec;
+        json!({
+            "containers": [container],
+            "volumes": self.volumes,
+            "restartPolicy": restart_policy,
+            "imagePullSecrets": spec.image_pull_secrets,
+            "nodeSelector": spec.placement.node_selector,
+            "tolerations": spec.placement.tolerations,
+            "automountServiceAccountToken": false,
+            // A Service named quorate--x would become a variable that the node takes for a setting.
+            "enableServiceLinks": false,
+            "securityContext": {
+                "runAsNonRoot": true,
+                "runAsUser": USER,
+                "runAsGroup": USER,
+                "fsGroup": USER,
+                "fsGroupChangePolicy": "OnRootMismatch",
+                "seccompProfile": {"type": "RuntimeDefault"},
+            },
+        })
+    }
+}
