@@ -219,8 +219,9 @@ impl Replicas {
         }
     }
 
+    /// Where a node is asked now. It may have been known at another address before, such as that of a load balancer.
     pub(super) fn position_of(&self, node: NodeId) -> Option<usize> {
-        self.known().iter().position(|replica| replica.node() == Some(node))
+        self.known().iter().position(|replica| replica.node() == Some(node) && !replica.has_left())
     }
 
     /// Adds a replica that is proven to be a member of the cluster, unless the user asked for another cluster
