@@ -263,3 +263,36 @@ async fn the_old_cluster_does_not_answer_for_one_that_was_restored() {
     restored.state().cluster = model::cluster().to_string();
     client(&[restored], trust.path()).ledger("default").commit(put()).await.unwrap();
 }
+
+#[tokio::test]
+async fn a_leader_that_was_first_reached_under_another_name_is_found_after_a_change() {
+    let cluster = cluster().await;
+    let balancer = cluster.nodes[0].endpoint().replace("127.0.0.1", "localhost");
+    let client = Client::builder()
+        .endpoints([balancer, cluster.nodes[1].endpoint()])
+        .policy(model::policy(2))
+        .trust(Arc::new(quorate_client::MemoryTrust::default()))
+        .build()
+        .unwrap();
+    assert_eq!(client.status().await[0].1.as_ref().unwrap().leader, 1);
+    let epochs = [
+        change(&cluster, &set(&cluster, 1, &[1, 2, 3]), &[1, 2]),
+        change(&cluster, &set(&cluster, 2, &[1, 2, 4]), &[1, 2]),
+    ];
+    show(&cluster, &epochs, &[1, 2]);
+    client.ledger("default").commit(Transaction::new().put("a", "1")).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_majority_stays_a_majority_on_the_way_through_two_replicas() {
+    let cluster = cluster().await;
+    cluster.put("a", "1");
+    let epochs = [
+        change(&cluster, &set(&cluster, 1, &[1, 2, 3]), &[1, 2]),
+        change(&cluster, &set(&cluster, 2, &[1, 2]), &[1, 2]),
+        change(&cluster, &set(&cluster, 3, &[1, 2, 4]), &[1, 2]),
+    ];
+    show(&cluster, &epochs, &[1, 4]);
+    let trust = tempfile::tempdir().unwrap();
+    assert_eq!(value(&client(&cluster.nodes[..2], trust.path())).await.unwrap(), "1");
+}

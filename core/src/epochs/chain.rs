@@ -26,6 +26,8 @@ pub struct EpochLink {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EpochChain {
     cluster: ClusterOrigin,
+    /// The policy that it began with. Each later one is made from this: two of two no longer says that it was a majority.
+    first: Policy,
     policy: Policy,
     epoch: Option<Epoch>,
     members: Vec<Member>,
@@ -52,6 +54,7 @@ impl EpochChain {
             keys: keys.iter().filter_map(|key| Some((*key.public_key(), node(key)?))).collect(),
             nodes: keys.iter().filter_map(node).collect(),
             cluster,
+            first: policy.clone(),
             policy,
             epoch: None,
             members: Vec::new(),
@@ -106,7 +109,7 @@ impl EpochChain {
             self.check_is_the_policys(epoch, &members)?;
         }
         let keys: Vec<VerifierKey> = members.iter().map(|member| member.key.clone()).collect();
-        let policy = self.policy.with_replicas(&self.cluster, &keys)?;
+        let policy = self.first.with_replicas(&self.cluster, &keys)?;
         policy.certify(link.note).map_err(|source| EpochError::NotByNew { epoch, source })?;
         self.accept(epoch, members, policy);
         Ok(epoch)

@@ -32,7 +32,7 @@ impl Policy {
     /// The same policy with these replicas of a cluster in place of those that it names. Logs, other witnesses
     /// and other groups stay. All replicas must be members of one group, whose threshold follows the number of
     /// members: all stays all, a majority stays a majority, and any other share stays at least that share and a
-    /// majority.
+    /// majority. One of one is a majority; two of two are all.
     ///
     /// # Errors
     /// [`ReplaceError`], if the replicas are spread over several groups: what to ask of others is then not
@@ -103,7 +103,8 @@ fn name_of(cluster: &ClusterOrigin, key: &VerifierKey) -> Vec<u8> {
 /// How many of `new` members correspond to `k` of `n`.
 fn threshold(k: usize, n: usize, new: usize) -> usize {
     let majority = |count: usize| (count / 2).saturating_add(1);
-    if k == n {
+    // The policy of a cluster of one. As "all", it would fail whenever a node of the grown cluster is down.
+    if k == n && n > 1 {
         return new;
     }
     if k == majority(n) {
@@ -123,7 +124,8 @@ mod tests {
             (2, 3, 5, 3),
             (3, 5, 3, 2),
             (3, 3, 5, 5),
-            (1, 1, 3, 3),
+            (1, 1, 3, 2),
+            (2, 2, 3, 3),
             (4, 5, 7, 6),
             (5, 7, 5, 4),
             (3, 4, 6, 4),
