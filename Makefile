@@ -11,7 +11,7 @@ QUORATE := $(CARGO_TARGET_DIR)/debug/quorate
 
 help:
 	@echo 'make demo            three nodes, real files, a killed leader, every answer proven'
-	@echo 'make test            every check; its parts: fmt lint doc audit deploy-test python unit'
+	@echo 'make test            every check; its parts: fmt lint doc audit deploy-test python operator unit'
 	@echo 'make build           the quorate binary: $(QUORATE)'
 	@echo 'make package         a Debian package of it (docs/install.md); package-test installs and removes it, as root'
 	@echo 'make life            the whole life of a cluster with a million keys (KEYS=20000: fewer)'
@@ -19,6 +19,7 @@ help:
 	@echo 'make drills          each fault of the runbook and each task of an operator; is all true that the nodes say?'
 	@echo 'make lies            each lie of docs/trust.md is told; a table of how it is caught'
 	@echo 'make jepsen          faults on five real nodes, for three hours; needs root (docs/reliability.md)'
+	@echo 'make kubernetes      the operator under a real control plane, as a table of scenarios; needs root and micromamba'
 	@echo 'make completeness    scans and histories of a million keys'
 	@echo 'make import          a real immudb is imported and compared; how fast imports are (docs/import.md)'
 	@echo 'measuring (docs/performance.md):'
@@ -67,7 +68,7 @@ hostile: setup
 	QUORATE_BIN=$(QUORATE) $(CARGO_TARGET_DIR)/debug/examples/hostile --seconds $(SECONDS_OF_INPUT) --seed $(SEED)
 
 # The tests come last, so that the output ends with their summary.
-test: setup fmt lint doc audit deploy-test python unit
+test: setup fmt lint doc audit deploy-test python operator unit
 
 fmt:
 	cargo fmt --all --check
@@ -98,6 +99,17 @@ package-test: build
 # The Python package, in a virtual environment of its own.
 python: build-all
 	client/python/check $(QUORATE)
+
+# The scenarios are skipped until `make kubernetes` has installed their programs.
+.PHONY: operator kubernetes
+operator: build-all
+	deploy/operator/check
+	tests/kubernetes/run manifests newcomer
+
+kubernetes: build
+	tests/kubernetes/install $(CARGO_TARGET_DIR)/kubernetes
+	deploy/operator/check
+	QUORATE_NEED_KUBERNETES=1 tests/kubernetes/run
 
 # With the profile of the shipped binary, so that its dependencies are not compiled again.
 bench: setup

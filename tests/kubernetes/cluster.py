@@ -99,11 +99,15 @@ class Cluster:
     def quorate(self, *words):
         return run("quorate", *words, env=self.settings())
 
-    def check_holds(self, keys):
-        """Each of the writer's keys is in a listing that is proven complete, and was written once."""
+    def lacks(self, keys):
+        """Those of the writer's keys that a listing, proven complete, does not show as written once."""
         items = json.loads(self.quorate("scan", "--prefix", "w/", "-o", "json"))["items"]
         found = {item["key"]["utf8"] for item in items if item["value"] == item["key"] and item["revision"] == "1"}
-        assert keys and not set(keys) - found, f"{self.name} lost acknowledged writes: {sorted(set(keys) - found)}"
+        return sorted(set(keys) - found)
+
+    def check_holds(self, keys):
+        lost = self.lacks(keys)
+        assert keys and not lost, f"{self.name} lost acknowledged writes: {lost}"
 
 
 class Writer:

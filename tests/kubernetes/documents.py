@@ -91,9 +91,12 @@ def newcomer(world):
         elif heading == "upgrade":
             before_backup = world.writer.acknowledged()
         elif heading == "restore":
-            Cluster(world, "restored").check_holds(before_backup)
+            restored = Cluster(world, "restored")
+            restored.check_holds(before_backup)
+            assert restored.lacks(["w/late"]), "a write after the backup is lost, and the check has to see that"
         yield heading
         if heading == "back up":
+            world.writer.cluster.quorate("put", "w/late", "w/late")
             world.stop_writer()
 
 

@@ -37,6 +37,7 @@ def life(world):
 
 def scale(world, cluster):
     assert len(cluster.change(members=3).ready().ids()) == 3
+    until("new clients ask for two of three", lambda: "group cosigners 2 " in cluster.get("configmaps/life-client")["data"]["policy"])
     yield "scale 1 → 3"
     cluster.change(members=5)
     until("a fourth member is invited", lambda: cluster.get("secrets/life-invitation"))

@@ -69,12 +69,13 @@ def snapshot(world):
         cluster.kubectl("delete", "pod", "snapshot-1")
         run("sh", "-ec", script, cwd=disk)
         cluster.change(paused=False)
-        until("it runs again", lambda: "True" in cluster.kubectl("get", "pod", "snapshot-1", "--ignore-not-found", "-o",
-                                                                 "jsonpath={.status.conditions[?(@.type=='Ready')].status}"))
 
     while_stopped("cp -a node copy")
     cluster.quorate("put", "balance", "100")
     while_stopped("rm -r node; mv copy node")
+    # A client that knows nothing of the first write. The Service may leave the member out already.
+    newcomer = {"QUORATE_TRUST_DIR": "other-trust", "QUORATE_ENDPOINTS": "https://snapshot-1.snapshot-members.default.svc:7400"}
+    run("quorate", "put", "balance", "0", env=cluster.settings() | newcomer)
     check_fenced(world, cluster, 1)
     yield "a single member is put back to a copy of its disk: fenced"
     cluster.delete()

@@ -55,6 +55,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "quorate-audit",
         ],
     ),
+    ("deploy/operator/Cargo.toml", &["quorate-client"]),
     ("audit/Cargo.toml", &["quorate-core", "quorate-ledger", "quorate-client"]),
     ("jepsen/Cargo.toml", &["quorate-core", "quorate-client", "quorate-tests"]),
 ];

@@ -86,19 +86,21 @@ fn comments_do_not_count_and_allowed_places_may() {
 }
 
 #[test]
-fn the_python_package_has_the_lints_of_the_others() {
+fn every_workspace_has_the_same_lints() {
     let lints = |manifest: &str| {
         let text = read(manifest);
         let (_, lints) = text.split_once("[workspace.lints.rust]").expect("lints at the end of the manifest");
         lints.trim().to_owned()
     };
     assert_eq!(lints("client/python/Cargo.toml"), lints("Cargo.toml"));
+    assert_eq!(lints("deploy/operator/Cargo.toml"), lints("Cargo.toml"));
 }
 
 #[test]
 fn licences_of_all_dependencies_are_allowed() {
     check_licences("");
     check_licences("client/python");
+    check_licences("deploy/operator");
 }
 
 /// Checks those of the workspace in this folder.

@@ -70,6 +70,11 @@ pub(super) async fn advance(kube: &Kubernetes, cluster: &QuorateCluster) -> Resu
         Some(report) => {
             let Identity { id, policies: [default, system] } = Identity::parse(report)
                 .with_context(|| format!("the Pod {name} reported no cluster: {report}"))?;
+            ensure!(
+                default.contains(&format!("log {}/", cluster.spec.origin)),
+                "the volume {} holds an earlier cluster with another origin: delete it, or choose another name",
+                cluster.child(FOUNDER)
+            );
             let data = json!({"id": id, "origin": cluster.spec.origin, "default.policy": default, "_system.policy": system});
             let metadata = cluster.kept(&cluster.child("identity"), None);
             kube.create(&json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "immutable": true, "data": data}))

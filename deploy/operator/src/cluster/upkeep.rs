@@ -141,11 +141,16 @@ impl Upkeep<'_> {
 
     /// The policy names the present cosigners, proven from the founder on: new clients never trust a former member's key.
     async fn client_settings(&self, leader: &Leader) -> Result<()> {
+        let policy = leader.verifying.policy();
+        // A client that began with two of two would ask for all members from then on. The policy before leads here, too.
+        if policy.witnesses().len() == 2 {
+            return Ok(());
+        }
         let host = self.cluster.external_host(None).unwrap_or_else(|| self.cluster.service_host());
         let data = json!({
             "endpoints": format!("https://{}", address(&host)),
             "authority.crt": self.connection.credentials.authority,
-            "policy": leader.verifying.policy().to_string(),
+            "policy": policy.to_string(),
         });
         let metadata = self.cluster.owned(&self.cluster.child("client"), None);
         self.kube

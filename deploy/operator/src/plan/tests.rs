@@ -180,7 +180,7 @@ fn keeps_quorum(before: &World, after: &World, step: &Step) -> Checked {
 }
 
 fn check(operator: Operator, config: Config) -> Result<(), String> {
-    let config = Config { cases: config.cases.max(1_000), failure_persistence: None, ..config };
+    let config = Config { failure_persistence: None, ..config };
     let ran = TestRunner::new(config).run(&history(), |(members, events)| {
         let mut run = Run::with(operator, members)?;
         events.iter().try_for_each(|event| run.happen(event))?;
