@@ -20,7 +20,8 @@ def manifest(name, **spec):
 def condition(found, kind):
     """That of the present specification; empty while there is none."""
     current = (kind, found["metadata"]["generation"])
-    return next((one for one in found.get("status", {}).get("conditions", []) if (one["type"], one["observedGeneration"]) == current), {})
+    conditions = found.get("status", {}).get("conditions", [])
+    return next((one for one in conditions if (one["type"], one["observedGeneration"]) == current), {})
 
 
 class Cluster:

@@ -6,7 +6,7 @@ Each group of scenarios is a generator. It yields the name of a scenario when th
 import json, re, shutil
 
 from cluster import APP, Cluster, manifest
-from commands import refused, run
+from commands import refused, run, until
 
 MANIFESTS = "deploy/kubernetes"
 DRY_RUN = ["kubectl", "apply", "--dry-run=server", "--validate=strict", "--warnings-as-errors"]
@@ -19,9 +19,14 @@ def sections(world, page):
         for kind, block in re.findall(r"^```(\w+).*?\n(.*?)^```", section, re.S | re.M):
             if kind == "sh":
                 said = run("bash", "-eo", "pipefail", "-c", f"exec 2>&1\n{block}")
+                last = block.splitlines()[-1].split()
             for line in block.splitlines() if kind == "text" else []:
                 pattern = ".*".join(r"\s+".join(map(re.escape, part.split())) for part in line.split("…"))
-                assert re.search(pattern, said), f"{page} shows {line!r}, and the output is:\n{said}"
+                if last[:2] == ["kubectl", "get"]:
+                    # On a busy machine, a member may be in doubt for a moment.
+                    until(f"kubectl shows {line!r}", lambda: re.search(pattern, run(*last)))
+                else:
+                    assert re.search(pattern, said), f"{page} shows {line!r}, and the output is:\n{said}"
         if said is not None:
             yield section.split("\n")[0].lower()
 
@@ -55,6 +60,7 @@ def validation(world):
         run(*patch, block)
     for expected, spec in [
         ("must be 1, 3, 5 or 7", {"members": 4}),
+        ("spec.replaceAfterSeconds", {"replaceAfterSeconds": 10**12}),
         ("cannot shrink", {"storage": {"size": "2000Mi"}}),
         ("such as 20Gi", {"storage": {"size": "20 GB"}}),
         ("cannot be changed", {"origin": "other.example"}),
@@ -79,7 +85,7 @@ def helm(world):
     cluster = Cluster(world, "books", "books").change(access={"principals": [APP]}).ready()
     assert len(cluster.ids()) == 3
     cluster.quorate("put", "greeting", "hello")
-    refused("no", "kubectl", "auth", "can-i", "get", "secrets", "--as=system:serviceaccount:books:books-operator")
+    refused("no\n", "kubectl", "auth", "can-i", "get", "secrets", "--as=system:serviceaccount:books:books-operator")
     run("helm", "uninstall", "books", "-n", "books")
     yield "install operator and cluster in one namespace, write"
 

@@ -55,7 +55,8 @@ def cert_manager(world):
     run("kubectl", "apply", "--server-side", "-f", world.options.parts / "cert-manager-crds")
     run("kubectl", "wait", "--for=condition=Established", "--timeout=10m", "crd", "--all")
     start(world.work / "logs/cert-manager", "cert-manager")
-    run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-days", 999, "-subj", "/CN=ours", "-keyout", "ours.key", "-out", "ours.crt")
+    run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-days", 999, "-subj", "/CN=ours",
+        "-keyout", "ours.key", "-out", "ours.crt")
     run("kubectl", "create", "secret", "tls", "ours", "--cert=ours.crt", "--key=ours.key")
     apply(resource("Issuer", "ours", {"ca": {"secretName": "ours"}}, "cert-manager.io/v1"))
     world.start_writer(cluster.ready())

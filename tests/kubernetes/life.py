@@ -1,9 +1,9 @@
-"""Scenarios of one cluster's life. A client that was set up when there was one member writes through all of them."""
+"""Scenarios of a cluster's life: changes, faults, and changes that are taken back."""
 
 import base64, json, shutil, signal, sys, time, urllib.request
 
 from cluster import APP, Cluster
-from commands import attempt, refused, run, until
+from commands import apply, attempt, refused, run, until
 from documents import install_operator
 
 ACCOUNT = "--as=system:serviceaccount:quorate-system:quorate-operator"
@@ -21,7 +21,35 @@ def metrics(world):
     return urllib.request.urlopen(f"http://{leading_operator(world).address}:8080/metrics").read().decode()
 
 
+def single(world):
+    install_operator(world)
+    apply({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "single"}, "spec": {"ports": [{"port": 80}]}})
+    cluster = Cluster(world, "single").create(members=1, expose={"domain": "ledger.example"})
+    cluster.says("the Service single exists and is not of this cluster")
+    cluster.kubectl("delete", "service", "single")
+    cluster.ready().quorate("put", "a", "b")
+    yield "somebody else's Service of the same name is not overwritten"
+    cluster.change(version="missing", resources={"limits": {"memory": 4_000_000_000}})
+    until("the status says why", lambda: "failed to pull image" in str(cluster.status()))
+    assert cluster.change(version="next").ready().quorate("get", "a").strip() == "b"
+    yield "upgrade the only member, first to a bad image"
+    cluster.change(expose=None, networkPolicy=False, access={"open": True}).ready()
+    anonymous = cluster.settings() | {"QUORATE_TRUST_DIR": "anonymous-trust"}
+    del anonymous["QUORATE_API_KEY"]
+    run("quorate", "put", "a", "c", env=anonymous)
+    left = cluster.kubectl("get", "service,networkpolicy", "-l", "quorate.dev/cluster=single", "-o", "name")
+    assert left.split() == ["service/single", "service/single-members"], left
+    yield "take back expose and the NetworkPolicy, open the cluster"
+    run("kubectl", "cordon", "-l", "kubernetes.io/hostname")
+    cluster.change(members=3).says("unschedulable")
+    assert cluster.change(members=1).ready().ids() == [1]
+    run("kubectl", "uncordon", "-l", "kubernetes.io/hostname")
+    yield "scale up without a free machine, and take it back"
+    cluster.delete()
+
+
 def life(world):
+    """A client that was set up when there was one member writes through all of these."""
     install_operator(world)
     cluster = Cluster(world, "life").create(members=1, placement={"neverShare": ["kubernetes.io/hostname"]}).ready()
     world.start_writer(cluster)
@@ -61,8 +89,8 @@ def protection(world, cluster):
     for member in cluster.ids():
         key = (cluster.pod(member).volumes.paths["data"] / "node/keys/cosigner.key").read_bytes().strip()
         assert not any(key in base64.b64decode(secret) for secret in secrets)
-    refused("no", "kubectl", "auth", "can-i", "delete", "persistentvolumeclaims", ACCOUNT)
-    refused("no", "kubectl", "auth", "can-i", "list", "secrets", ACCOUNT)
+    refused("no\n", "kubectl", "auth", "can-i", "delete", "persistentvolumeclaims", ACCOUNT)
+    refused("no\n", "kubectl", "auth", "can-i", "list", "secrets", ACCOUNT)
     first, second, _ = cluster.ids()
     connect = f"import socket, sys; socket.create_connection(('{cluster.pod(first).address}', sys.argv[1]), 2)"
     run(*leading_operator(world).enter(), sys.executable, "-c", connect, 7400)
@@ -71,7 +99,8 @@ def protection(world, cluster):
 
     def evict(member):
         path = f"/api/v1/namespaces/default/pods/life-{member}/eviction"
-        return world.api.call("POST", path, {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": f"life-{member}"}}, absent=[429])
+        eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": f"life-{member}"}}
+        return world.api.call("POST", path, eviction, absent=[429])
 
     cluster.change(paused=True).says("spec.paused")
     # At its next mount, every file of this volume is opened to the group.

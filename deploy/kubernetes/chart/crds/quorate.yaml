@@ -355,6 +355,7 @@ spec:
                 default: 600
                 description: "A member is replaced when the leader has not heard it and its Pod was not ready for this long. 0: never."
                 format: int32
+                maximum: 31536000.0
                 minimum: 0.0
                 type: integer
               resources:

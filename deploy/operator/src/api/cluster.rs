@@ -95,7 +95,7 @@ pub(crate) struct ClusterSpec {
     pub(crate) restore: Option<Restore>,
     /// A member is replaced when the leader has not heard it and its Pod was not ready for this long. 0: never.
     #[serde(default)]
-    #[schemars(range(min = 0), extend("default" = 600))]
+    #[schemars(range(min = 0, max = 31_536_000), extend("default" = 600))]
     pub(crate) replace_after_seconds: i32,
     /// Ids of members to replace now. Ids are never used again, so they may stay on the list.
     #[serde(default)]
@@ -124,11 +124,14 @@ pub(crate) struct Storage {
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+// IntOrString holds 32 bits. A larger number of bytes could not be read, and would stop the watch of all clusters.
 pub(crate) struct Resources {
     /// As for a container, such as cpu: 500m and memory: 1Gi.
-    requests: BTreeMap<String, IntOrString>,
+    #[schemars(with = "BTreeMap<String, IntOrString>")]
+    requests: BTreeMap<String, serde_json::Value>,
     /// As for a container.
-    limits: BTreeMap<String, IntOrString>,
+    #[schemars(with = "BTreeMap<String, IntOrString>")]
+    limits: BTreeMap<String, serde_json::Value>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]

@@ -123,7 +123,10 @@ impl Upkeep<'_> {
                 volume.status.as_ref().is_some_and(|status| status.phase.as_deref() == Some("Bound"));
             let is_used = self.seen.inventory.volume(*id) == Some(Volume::InUse);
             if is_bound && is_used && volume.annotations().get(SIZE) != Some(size) {
-                let patch = json!({"metadata": {"annotations": {SIZE: size}}, "spec": {"resources": {"requests": {"storage": size}}}});
+                let patch = json!({
+                    "metadata": {"annotations": {SIZE: size}},
+                    "spec": {"resources": {"requests": {"storage": size}}},
+                });
                 self.kube.merge::<PersistentVolumeClaim>(&volume.name_any(), patch).await?;
             }
         }

@@ -83,7 +83,14 @@ pub(crate) fn pod(cluster: &QuorateCluster, id: Id) -> Result<Value> {
 }
 
 fn server_container(mut container: Value) -> Value {
-    let probe = |path: &str, period: u32, failures: u32| json!({"httpGet": {"path": path, "port": "http"}, "periodSeconds": period, "timeoutSeconds": 5, "failureThreshold": failures});
+    let probe = |path: &str, period: u32, failures: u32| {
+        json!({
+            "httpGet": {"path": path, "port": "http"},
+            "periodSeconds": period,
+            "timeoutSeconds": 5,
+            "failureThreshold": failures,
+        })
+    };
     let ports = [("client", CLIENT_PORT), ("peer", PEER_PORT), ("http", HTTP_PORT)];
     container["args"] = json!(["server", "--config", "/var/lib/quorate/node/quorate.toml"]);
     container["ports"] = json!(ports.map(|(name, port)| json!({"name": name, "containerPort": port})));
