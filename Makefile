@@ -11,7 +11,7 @@ QUORATE := $(CARGO_TARGET_DIR)/debug/quorate
 
 help:
 	@echo 'make demo            three nodes, real files, a killed leader, every answer proven'
-	@echo 'make test            every check; its parts: fmt lint doc audit deploy-test python web unit'
+	@echo 'make test            every check; its parts: fmt lint doc audit deploy-test python web operator fuzz-short unit'
 	@echo 'make build           the quorate binary: $(QUORATE)'
 	@echo 'make package         a Debian package of it (docs/install.md); package-test runs a cluster from it, as root'
 	@echo 'make archive         a tar archive for any Linux with glibc 2.28; archive-test runs it on Debian 11, as root'
@@ -25,6 +25,7 @@ help:
 	@echo 'make jepsen          faults on five real nodes, for three hours; needs root (docs/reliability.md)'
 	@echo 'make planted-bugs    bugs are planted in a copy; a table of what finds each; needs root'
 	@echo 'make fuzz            ten million inputs for each decoder and verifier'
+	@echo 'make kubernetes      the operator under a real control plane, as a table of scenarios; needs root and micromamba'
 	@echo 'make completeness    scans and histories of a million keys'
 	@echo 'make import          a real immudb is imported and compared; how fast imports are (docs/import.md)'
 	@echo 'measuring (docs/performance.md):'
@@ -75,7 +76,7 @@ hostile: setup
 	QUORATE_BIN=$(QUORATE) $(CARGO_TARGET_DIR)/debug/examples/hostile --seconds $(SECONDS_OF_INPUT) --seed $(SEED)
 
 # The tests come last, so that the output ends with their summary.
-test: setup page fmt lint doc audit deploy-test python web unit
+test: setup page fmt lint doc audit deploy-test python web operator fuzz-short unit
 
 fmt:
 	cargo fmt --all --check
@@ -138,6 +139,18 @@ page: setup
 web: build-all
 	@tools/setup --tests
 	client/web/check $(QUORATE)
+
+# The scenarios are skipped until `make kubernetes` has installed their programs.
+.PHONY: operator kubernetes
+operator: build-all
+	deploy/operator/check
+	tests/kubernetes/run manifests newcomer
+
+kubernetes: build
+	tests/kubernetes/install $(CARGO_TARGET_DIR)/kubernetes
+	deploy/operator/check
+	QUORATE_NEED_KUBERNETES=1 tests/kubernetes/run
+	QUORATE_OPERATOR_BIN=$(CARGO_TARGET_DIR)/operator/debug/quorate-operator tools/deploy-test $(QUORATE) operator_image
 
 # With the profile of the shipped binary, so that its dependencies are not compiled again.
 bench: setup

@@ -56,6 +56,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "quorate-audit",
         ],
     ),
+    ("deploy/operator/Cargo.toml", &["quorate-client"]),
     ("audit/Cargo.toml", &["quorate-core", "quorate-ledger", "quorate-client"]),
     ("jepsen/Cargo.toml", &["quorate-core", "quorate-client", "quorate-tests"]),
 ];
@@ -79,6 +80,7 @@ pub const LICENCES: &[&str] = &[
     "CDLA-Permissive-2.0",
     "BSL-1.0",
     "MIT-0",
+    "NCSA",
 ];
 
 /// What is wrong with a source file: `path` is relative to the root, with forward slashes.

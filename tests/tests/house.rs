@@ -86,13 +86,15 @@ fn comments_do_not_count_and_allowed_places_may() {
 }
 
 #[test]
-fn the_other_workspaces_have_the_lints_of_the_root() {
+fn every_workspace_has_the_same_lints() {
     let lints = |manifest: &str| {
         let text = read(manifest);
         let (_, lints) = text.split_once("[workspace.lints.rust]").expect("lints at the end of the manifest");
         lints.trim().to_owned()
     };
-    assert_eq!(lints("client/python/Cargo.toml"), lints("Cargo.toml"));
+    for workspace in ["client/python", "deploy/operator", "tests/fuzz"] {
+        assert_eq!(lints(&format!("{workspace}/Cargo.toml")), lints("Cargo.toml"));
+    }
     // To export a function by its name counts as unsafe.
     assert_eq!(lints("client/web/wasm/Cargo.toml"), lints("Cargo.toml").replace("forbid", "deny"));
 }
@@ -102,6 +104,8 @@ fn licences_of_all_dependencies_are_allowed() {
     check_licences("");
     check_licences("client/python");
     check_licences("client/web/wasm");
+    check_licences("deploy/operator");
+    check_licences("tests/fuzz");
 }
 
 /// Checks those of the workspace in this folder.
