@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
 use k8s_openapi::api::core::v1::Secret;
-use quorate_client::{Client, MemoryTrust, Policy, Status};
+use quorate_client::{
+    Checkpoint, Client, MemoryTrust, Policy, SignedNote, Status, Swap, TrustError, TrustStore,
+};
 use tokio::sync::Mutex;
 
 use super::certificates::pair;
@@ -35,10 +37,28 @@ impl Credentials {
     }
 }
 
+/// A trust store without the changes of members. With them, a new client would begin at addresses that may be gone.
+#[derive(Debug, Default)]
+struct Checkpoints(MemoryTrust);
+
+impl TrustStore for Checkpoints {
+    fn load(&self, origin: &str) -> Result<Option<SignedNote>, TrustError> {
+        self.0.load(origin)
+    }
+
+    fn compare_and_swap(&self, expected: Option<&Checkpoint>, new: &SignedNote) -> Result<Swap, TrustError> {
+        self.0.compare_and_swap(expected, new)
+    }
+
+    fn is_instant(&self) -> bool {
+        true
+    }
+}
+
 pub(crate) struct Connection {
     pub(super) credentials: Credentials,
     /// The checkpoints that this process has verified: what members show later has to continue them.
-    trust: Arc<MemoryTrust>,
+    trust: Arc<Checkpoints>,
     direct: Mutex<BTreeMap<String, Client>>,
     /// With the addresses that it was made for.
     verifying: Mutex<Option<(Vec<String>, Client)>>,
@@ -53,7 +73,7 @@ impl Connection {
         Self { credentials, trust: Arc::default(), direct: Mutex::default(), verifying: Mutex::default() }
     }
 
-    fn build(&self, addresses: &[String], trust: Arc<MemoryTrust>) -> Result<Client> {
+    fn build(&self, addresses: &[String], trust: Arc<Checkpoints>) -> Result<Client> {
         let Credentials { identity, operator, authority } = &self.credentials;
         let builder = Client::builder()
             .endpoints(addresses.iter().map(|address| format!("https://{address}")))
@@ -83,6 +103,11 @@ impl Connection {
         let client = self.build(&addresses, Arc::clone(&self.trust))?;
         *kept = Some((addresses, client.clone()));
         Ok(client)
+    }
+
+    /// Makes the next verified call begin at the recorded addresses again, and ask who the members are.
+    pub(super) async fn start_over(&self) {
+        *self.verifying.lock().await = None;
     }
 
     /// What the member `id` says of itself at this host.

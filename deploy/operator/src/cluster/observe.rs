@@ -109,6 +109,9 @@ impl Observation {
         let addresses = join_all(ids.iter().map(|id| seen.address(cluster, connection, *id))).await;
         seen.addresses = ids.into_iter().zip(addresses).collect();
         if let Some(verdict) = seen.compare(cluster).await {
+            if verdict.roots == state::Roots::Unknown {
+                connection.start_over().await;
+            }
             seen.verdict = verdict;
         }
         seen
