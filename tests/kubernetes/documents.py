@@ -60,6 +60,7 @@ def validation(world):
         run(*patch, block)
     for expected, spec in [
         ("must be 1, 3, 5 or 7", {"members": 4}),
+        ("cannot shrink to one", {"members": 1}),
         ("spec.replaceAfterSeconds", {"replaceAfterSeconds": 10**12}),
         ("cannot shrink", {"storage": {"size": "2000Mi"}}),
         ("such as 20Gi", {"storage": {"size": "20 GB"}}),

@@ -66,7 +66,7 @@ def cert_manager(world):
     cluster.kubectl("delete", "secret", "managed-1-server", "managed-operator")
     until("the new certificate is in use",
           lambda: ssl.get_server_certificate((cluster.pod(1).address, 7400)) == cluster.secret("1-server", "tls.crt"))
-    cluster.change(members=1).ready()
-    assert len(cluster.kubectl("get", "certificates", "-o", "name").split()) == 3
-    yield "certificates are issued anew; scale 3 → 1"
+    cluster.change(replace=[3]).ready()
+    assert len(cluster.kubectl("get", "certificates", "-o", "name").split()) == 7
+    yield "certificates are issued anew, and go with a replaced member"
     cluster.delete()

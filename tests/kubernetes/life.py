@@ -40,9 +40,10 @@ def single(world):
     left = cluster.kubectl("get", "service,networkpolicy", "-l", "quorate.dev/cluster=single", "-o", "name")
     assert left.split() == ["service/single", "service/single-members"], left
     yield "take back expose and the NetworkPolicy, open the cluster"
+    members = cluster.change(members=3).ready().ids()
     run("kubectl", "cordon", "-l", "kubernetes.io/hostname")
-    cluster.change(members=3).says("unschedulable")
-    assert cluster.change(members=1).ready().ids() == [1]
+    cluster.change(members=5).says("unschedulable")
+    assert cluster.change(members=3).ready().ids() == members
     run("kubectl", "uncordon", "-l", "kubernetes.io/hostname")
     yield "scale up without a free machine, and take it back"
     cluster.delete()
@@ -174,7 +175,7 @@ def failures(world, cluster):
     time.sleep(5)
     world.network.cuts = [(operator, cluster.pod(member).address) for member in before]
     cluster.says("until a leader answers")
-    cluster.change(members=1, version="0.1.0").says("until a leader answers")
+    cluster.change(members=5, version="0.1.0").says("until a leader answers")
     cluster.change(members=3, version="next", replaceAfterSeconds=600).says("until a leader answers")
     world.network.cuts = []
     assert cluster.ready().pods() == before and all(reason == "Retrying" for reason, _ in cluster.events()[seen:])

@@ -244,6 +244,8 @@ spec:
                 x-kubernetes-validations:
                 - message: "must be 1, 3, 5 or 7: an even number survives no more failures than one less"
                   rule: self in [1, 3, 5, 7]
+                - message: "a cluster cannot shrink to one member: restore a backup into a new one"
+                  rule: self != 1 || oldSelf == 1
               networkPolicy:
                 default: true
                 description: >-

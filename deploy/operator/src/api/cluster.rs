@@ -58,6 +58,7 @@ pub(crate) struct ClusterSpec {
     /// Number of voting members: 1, 3, 5 or 7.
     #[schemars(extend("default" = 3, "x-kubernetes-validations" = [
         {"rule": "self in [1, 3, 5, 7]", "message": "must be 1, 3, 5 or 7: an even number survives no more failures than one less"},
+        {"rule": "self != 1 || oldSelf == 1", "message": "a cluster cannot shrink to one member: restore a backup into a new one"},
     ]))]
     #[serde(default)]
     pub(crate) members: i32,
