@@ -9,8 +9,6 @@ use std::{
 use quorate_core::hash::Hash;
 use quorate_tests::clock::now;
 
-use crate::schedule::Kind;
-
 /// A write of a key; `None` deletes it.
 pub type Write = (String, Option<String>);
 
@@ -85,7 +83,7 @@ pub struct Operation {
 /// A step of the schedule as it happened.
 #[derive(Debug, Clone)]
 pub struct Fired {
-    pub kinds: Vec<Kind>,
+    pub kinds: Vec<String>,
     /// Each fault in words.
     pub what: Vec<String>,
     /// Microseconds since the run began.

@@ -37,7 +37,8 @@ pub async fn run(
         for fault in faults.into_iter().rev() {
             healed = healed.and_then(|()| fault.heal(nodes));
         }
-        timeline.push(Fired { kinds: step.kinds.clone(), what, begun, healed: recorder.time() });
+        let kinds = step.kinds.iter().map(ToString::to_string).collect();
+        timeline.push(Fired { kinds, what, begun, healed: recorder.time() });
         healed?;
         tokio::time::sleep(step.rest).await;
         check_nodes(nodes)?;

@@ -39,9 +39,8 @@ pub fn picture(
         shapes.extend([bar((x, x + 10), 29, 10, colour), text(x + 14, 38, name)]);
     }
     for fired in faults {
-        let kinds: Vec<String> = fired.kinds.iter().map(ToString::to_string).collect();
         shapes.push(bar((x(fired.begun), x(fired.healed)), TOP - 8, bottom - TOP + 8, "#e6e6e6"));
-        let (place, name) = (x(fired.begun) + 8, text(0, 0, &kinds.join(" + ")));
+        let (place, name) = (x(fired.begun) + 8, text(0, 0, &fired.kinds.join(" + ")));
         shapes.push(format!("<g transform='translate({place} {}) rotate(-50)'>{name}</g>", TOP - 10));
     }
     for (lane, (id, changes)) in (0..).zip(nodes) {

@@ -1,6 +1,10 @@
 //! The transition function. Every replica applies what a leader proposes, so one request that makes it fail would stop them all, at
 //! every start. Whatever the requests are, each gets an outcome, and the stored state can be opened again.
 
+#[expect(dead_code, clippy::cast_possible_truncation, reason = "its model is for the tests of the ledger")]
+#[path = "../../../node/ledger/tests/ledger/support/mod.rs"]
+mod support;
+
 use prost::Message;
 use quorate_core::{
     access::{CLUSTER, Grant, Role},
@@ -15,15 +19,13 @@ use quorate_ledger::{
     system::{self, AccessRecord, FeaturesRecord, PrincipalRecord, SettingsRecord},
 };
 
-use crate::{
-    support::{
-        nodes::{founders, invitation, joining, put_invitation, put_node},
-        replica::{Replica, START, birth, block, origin},
-        requests::{delete, erase, provided, put, put_until, request},
-        store::Store,
-    },
-    target::Target,
+use self::support::{
+    nodes::{founders, invitation, joining, put_invitation, put_node},
+    replica::{Replica, START, birth, block, origin},
+    requests::{delete, erase, provided, put, put_until, request},
+    store::Store,
 };
+use crate::target::Target;
 
 const CACHE_BYTES: usize = 4_096;
 const LATER: u64 = START + 60_000_000;

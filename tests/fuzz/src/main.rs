@@ -8,9 +8,6 @@
 
 mod blocks;
 mod decoders;
-#[expect(dead_code, clippy::cast_possible_truncation, reason = "its model is for the tests of the ledger")]
-#[path = "../../../node/ledger/tests/ledger/support/mod.rs"]
-mod support;
 mod target;
 mod verifiers;
 
