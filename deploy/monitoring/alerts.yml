@@ -80,6 +80,25 @@ groups:
           summary: "The auditor does not answer: it also exits when it finds something wrong"
           description: "quorate_audit_ready: 1 while the audit is up to date and nothing is wrong."
           runbook_url: "https://github.com/quorate/quorate/tree/main/docs/operations/auditor.md#what-it-says"
+      - alert: QuorateClusterRootsDiffer
+        expr: |-
+          quorate_operator_cluster_condition{condition="RootsConsistent",status="False"} == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: "QuorateCluster {{ $labels.name }} has members whose roots differ"
+          description: "quorate_operator_cluster_condition: 1 for the present status of each condition of a QuorateCluster."
+          runbook_url: "https://github.com/quorate/quorate/tree/main/docs/operations/operator.md#when-roots-differ"
+      - alert: QuorateClusterUnavailable
+        expr: |-
+          quorate_operator_cluster_condition{condition="Available",status="False"} == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "QuorateCluster {{ $labels.name }} does not serve"
+          description: "quorate_operator_cluster_condition: 1 for the present status of each condition of a QuorateCluster."
+          runbook_url: "https://github.com/quorate/quorate/tree/main/docs/operations/operator.md#alerts"
   - name: quorate-warning
     rules:
       - alert: QuorateNotScraped

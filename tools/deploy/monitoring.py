@@ -84,10 +84,10 @@ def dashboard_queries(node):
 
 
 def rule_queries(rules):
-    """What the rules read; the first metric of each with the labels that its summary names."""
+    """What the rules read of nodes and auditors; the first metric of each with the labels that its summary names."""
     for rule in rules:
         labels = re.findall(r"\$labels\.(\w+)", rule["annotations"]["summary"])
-        for selector in re.findall(r"quorate_\w+(?:\{.*?\})?", rule["query"]):
+        for selector in re.findall(r"quorate_(?!operator_)\w+(?:\{.*?\})?", rule["query"]):
             # A result of a witness has a series only once it has happened.
             yield selector.replace("other_root", "accepted"), labels
             labels = []

@@ -16,6 +16,13 @@ DATA_SOURCE = {"type": "prometheus", "uid": "${datasource}"}
 COLOURS = {"plain": ("text", "text"), "zero": ("green", "red"), "some": ("red", "green")}
 
 
+def operator_metrics():
+    """Those of the Kubernetes operator. From its source, so that it need not be built for this."""
+    source = (HERE.parents[1] / "deploy/operator/src/metrics.rs").read_text("utf-8")
+    names = dict(re.findall(r'const (\w+): &str = "(quorate_\w+)"', source))
+    return [{"name": names[name], "help": text} for name, text in re.findall(r'gauge\((\w+), "(.*)\."\)', source)]
+
+
 def metrics_in(query, metrics):
     """The metrics that a query names. One that the program does not export is an error."""
     names = dict.fromkeys(name.removesuffix("_bucket") for name in re.findall(r"quorate_\w+", query))
@@ -158,7 +165,7 @@ def main():
     parser.add_argument("--tests", action="store_true", help="write tests.yml too, for `promtool test rules`")
     args = parser.parse_args()
     listed = json.loads(subprocess.check_output([args.quorate, "metrics", "-o", "json"]))
-    metrics = {metric["name"]: metric for metric in listed["metrics"]}
+    metrics = {metric["name"]: metric for metric in listed["metrics"] + operator_metrics()}
     alerts, dashboards = (tomllib.loads((HERE / name).read_text("utf-8")) for name in ("alerts.toml", "dashboards.toml"))
     files = {"alerts.yml": rules(alerts, metrics, args.manual.rstrip("/"))}
     for name, sources in dashboards.items():
