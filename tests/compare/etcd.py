@@ -6,15 +6,22 @@ from machine import Member, Party, free_ports, need, run_json, until
 
 HERE = pathlib.Path(__file__).resolve().parent
 QUOTA = 64 << 30
-NOTHING = "there is nothing to compare with; install it (Debian: etcd-server)"
-BUILDS = "it builds etcd's load generator; install it (https://go.dev/dl)"
+NOTHING = "there is nothing to compare with; leave out --etcd, and it is built"
+BUILDS = "it builds etcd and its load generator; install it (https://go.dev/dl)"
 CERTIFIES = "it makes etcd's certificates; install it (Debian: openssl)"
 
 
 def check_peers(program):
     """Ends, and says who is missing, before anything is started."""
     for one, why in ((program, NOTHING), ("go", BUILDS), ("openssl", CERTIFIES)):
-        need(one, why)
+        if one:
+            need(one, why)
+
+
+def build(module, package, folder):
+    """Takes minutes the first time; then Go has it in its cache."""
+    subprocess.run([need("go", BUILDS), "build", "-o", folder / module, package], cwd=HERE / module, check=True, timeout=1800)
+    return folder / module
 
 
 class Etcd(Party):
@@ -22,8 +29,9 @@ class Etcd(Party):
     settings = "defaults (fsync on), but for room of 64 GiB instead of 2; TLS to clients and between members"
 
     def __init__(self, program, folder):
-        self.program, self.folder = need(program, NOTHING), folder
         folder.mkdir()
+        self.folder = folder
+        self.program = need(program, NOTHING) if program else build("etcd-server", "go.etcd.io/etcd/server/v3", folder)
         self.make_certificates(need("openssl", CERTIFIES))
         ports = free_ports(6)
         self.clients = {f"member{n}": f"https://127.0.0.1:{ports[n]}" for n in range(3)}
@@ -31,9 +39,7 @@ class Etcd(Party):
         cluster = ",".join(f"{name}={url}" for name, url in peers.items())
         self.members = [self.member(name, peers[name], cluster) for name in self.clients]
         self.tls = ssl.create_default_context(cafile=folder / "ca.crt")
-        go = need("go", BUILDS)
-        self.load_program = folder / "etcd-load"
-        subprocess.run([go, "build", "-o", self.load_program, "."], cwd=HERE / "etcd-load", check=True, timeout=600)
+        self.load_program = build("etcd-load", ".", folder)
         self.start()
 
     def make_certificates(self, openssl):
