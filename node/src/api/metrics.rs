@@ -5,7 +5,7 @@
 //!
 //! Ledger names are the only labels that callers choose, and creating a ledger is a write.
 
-use std::{path::Path, sync::OnceLock, time::Duration};
+use std::{path::Path, sync::OnceLock, thread, time::Duration};
 
 use metrics::{counter, gauge, histogram};
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
@@ -20,6 +20,8 @@ use super::{
 };
 use crate::{background::activity::Direction, consensus::Role, health::Ailment};
 
+/// How often values are sorted into buckets.
+const UPKEEP: Duration = Duration::from_secs(5);
 /// Buckets of histograms of seconds.
 const SECONDS: [f64; 12] = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0];
 
@@ -41,9 +43,22 @@ pub fn recorder() -> Option<&'static PrometheusHandle> {
         };
         let recorder = UNITS.into_iter().try_fold(PrometheusBuilder::new(), with)?.install_recorder().ok()?;
         metric_table::describe();
+        keep_up(recorder.clone());
         Some(recorder)
     };
     HANDLE.get_or_init(install).as_ref()
+}
+
+/// A histogram keeps each value until it is sorted into its bucket. Without this, a node whose metrics nobody reads would grow
+/// with every call.
+fn keep_up(recorder: PrometheusHandle) {
+    let sorting = move || loop {
+        thread::sleep(UPKEEP);
+        recorder.run_upkeep();
+    };
+    if let Err(error) = thread::Builder::new().name("metrics".to_owned()).spawn(sorting) {
+        tracing::error!(%error, "a thread cannot be started: memory grows unless /metrics is read");
+    }
 }
 
 /// Records an answered call.
