@@ -167,37 +167,44 @@ pub(crate) struct Part {
 
 /// Reads the part at `position`. Values share the memory of `row`.
 pub(crate) fn decode(position: u16, row: Vec<u8>) -> Result<Part, ContentsError> {
-    let mut reader = Reader(row.into());
-    if reader.byte()? != FORMAT {
-        return Err(ContentsError::Malformed);
-    }
-    let meta = if position == 0 { Some(reader.meta()?) } else { None };
+    let row = Bytes::from(row);
+    let (mut reader, share) = (Reader(&row), |bytes: &[u8]| row.slice_ref(bytes));
+    let meta = reader.head(position, share)?;
     let mut slots = Vec::new();
     while !reader.0.is_empty() {
-        slots.push(reader.slot()?);
+        slots.push(reader.slot(share)?);
     }
     Ok(Part { meta, slots })
 }
 
-struct Reader(Bytes);
-
-impl Reader {
-    fn take(&mut self, len: usize) -> Result<Bytes, ContentsError> {
-        if len > self.0.len() {
-            return Err(ContentsError::Malformed);
-        }
-        Ok(self.0.split_to(len))
+/// Reads one slot of the part at `position`, and copies nothing else.
+fn decode_slot(position: u16, row: &[u8], slot: usize) -> Result<StoredContent, ContentsError> {
+    let (mut reader, skip) = (Reader(row), |_: &[u8]| Bytes::new());
+    reader.head(position, skip)?;
+    for _ in 0..slot {
+        reader.slot(skip)?;
     }
+    reader.slot(Bytes::copy_from_slice)
+}
 
-    fn byte(&mut self) -> Result<u8, ContentsError> {
-        self.take(1).map(|byte| byte[0])
+/// The position of a part, from the key of its row.
+fn position_of(key: &[u8]) -> u16 {
+    u16::from_be_bytes(key.last_chunk().copied().unwrap_or_default())
+}
+
+/// The rest of a row. Callers say how the bytes that it finds are to be kept.
+struct Reader<'r>(&'r [u8]);
+
+impl<'r> Reader<'r> {
+    fn take(&mut self, len: usize) -> Result<&'r [u8], ContentsError> {
+        self.0.split_off(..len).ok_or(ContentsError::Malformed)
     }
 
     fn array<const N: usize>(&mut self) -> Result<[u8; N], ContentsError> {
-        self.take(N)?.as_ref().try_into().map_err(|_| ContentsError::Malformed)
+        self.take(N)?.try_into().map_err(|_| ContentsError::Malformed)
     }
 
-    fn bytes(&mut self) -> Result<Bytes, ContentsError> {
+    fn bytes(&mut self) -> Result<&'r [u8], ContentsError> {
         let len = u32::from_be_bytes(self.array()?);
         self.take(usize::try_from(len).map_err(|_| ContentsError::Malformed)?)
     }
@@ -206,26 +213,35 @@ impl Reader {
         self.array().map(LogIndex::from_be_bytes)
     }
 
-    fn meta(&mut self) -> Result<StoredMeta, ContentsError> {
-        match self.byte()? {
-            PRESENT => {
-                let salt = self.take(SALT)?;
-                Ok(StoredMeta::Present { meta: self.bytes()?, salt })
-            }
-            ERASED => Ok(StoredMeta::Erased { by: self.index()? }),
+    /// What is before the slots.
+    fn head(
+        &mut self,
+        position: u16,
+        keep: impl Fn(&[u8]) -> Bytes,
+    ) -> Result<Option<StoredMeta>, ContentsError> {
+        if self.array()? != [FORMAT] {
+            return Err(ContentsError::Malformed);
+        }
+        (position == 0).then(|| self.meta(keep)).transpose()
+    }
+
+    fn meta(&mut self, keep: impl Fn(&[u8]) -> Bytes) -> Result<StoredMeta, ContentsError> {
+        match self.array()? {
+            [PRESENT] => Ok(StoredMeta::Present { salt: keep(self.take(SALT)?), meta: keep(self.bytes()?) }),
+            [ERASED] => Ok(StoredMeta::Erased { by: self.index()? }),
             _ => Err(ContentsError::Malformed),
         }
     }
 
-    fn slot(&mut self) -> Result<StoredContent, ContentsError> {
-        match self.byte()? {
-            NOTHING => Ok(StoredContent::Nothing),
-            PRESENT => Ok(StoredContent::Present(Content {
-                salt: self.take(SALT)?,
-                attributes: self.bytes()?,
-                value: self.bytes()?,
+    fn slot(&mut self, keep: impl Fn(&[u8]) -> Bytes) -> Result<StoredContent, ContentsError> {
+        match self.array()? {
+            [NOTHING] => Ok(StoredContent::Nothing),
+            [PRESENT] => Ok(StoredContent::Present(Content {
+                salt: keep(self.take(SALT)?),
+                attributes: keep(self.bytes()?),
+                value: keep(self.bytes()?),
             })),
-            ERASED => Ok(StoredContent::Erased { by: self.index()? }),
+            [ERASED] => Ok(StoredContent::Erased { by: self.index()? }),
             _ => Err(ContentsError::Malformed),
         }
     }
@@ -257,8 +273,7 @@ impl LedgerView {
 
     /// What the operation at `position` of the transaction at `index` wrote. The operation must exist.
     pub fn content(&self, index: LogIndex, position: u16) -> Result<StoredContent, StoreFault> {
-        let (_, at, mut part) = self.part_at(index, position)?;
-        Ok(part.slots.swap_remove(at))
+        self.with_row(index, position, |key, row, slot| decode_slot(position_of(key), row, slot))
     }
 
     /// The meta of the transaction at `index`, which must exist.
@@ -297,25 +312,35 @@ impl LedgerView {
 
     /// The part with what an operation wrote: its row's key, the operation's slot, and the part.
     fn part_at(&self, index: LogIndex, position: u16) -> Result<(Vec<u8>, usize, Part), StoreFault> {
+        self.with_row(index, position, |key, row, slot| {
+            let part = decode(position_of(key), row.to_vec())?;
+            (slot < part.slots.len()).then(|| (key.to_vec(), slot, part)).ok_or(ContentsError::Malformed)
+        })
+    }
+
+    /// Calls `read` with the key and the row that have what an operation wrote, and the number of its slot.
+    fn with_row<T>(
+        &self,
+        index: LogIndex,
+        position: u16,
+        read: impl FnOnce(&[u8], &[u8], usize) -> Result<T, ContentsError>,
+    ) -> Result<T, StoreFault> {
         let wanted = rows::contents_part(self.id(), index, position);
         let missing = || self.database.damaged(Table::Contents, &wanted, "these contents are missing");
-        let found = if position == 0 {
-            self.database.get(Table::Contents, &wanted)?.map(|row| (wanted.to_vec(), row.to_vec()))
-        } else {
-            self.database.last_up_to(Table::Contents, &rows::contents(self.id(), index), &wanted)?
+        let read = |key: &[u8], row: &[u8]| {
+            let slot = position.checked_sub(position_of(key)).ok_or_else(missing)?;
+            read(key, row, slot.into()).map_err(|error| self.database.damaged(Table::Contents, key, error))
         };
-        let (key, row) = found.ok_or_else(missing)?;
-        let (first, part) = self.part(&key, row)?;
-        let at = usize::from(position.checked_sub(first).ok_or_else(missing)?);
-        if at >= part.slots.len() {
-            return Err(missing());
-        }
-        Ok((key, at, part))
+        let found = if position == 0 {
+            self.database.get(Table::Contents, &wanted)?.map(|row| read(&wanted, &row)).transpose()?
+        } else {
+            self.database.last_up_to(Table::Contents, &rows::contents(self.id(), index), &wanted, read)?
+        };
+        found.ok_or_else(missing)
     }
 
     fn part(&self, key: &[u8], row: Vec<u8>) -> Result<(u16, Part), StoreFault> {
-        let position = key.last_chunk::<2>().copied().unwrap_or_default();
-        let first = u16::from_be_bytes(position);
+        let first = position_of(key);
         let part = decode(first, row);
         Ok((first, part.map_err(|error| self.database.damaged(Table::Contents, key, error))?))
     }

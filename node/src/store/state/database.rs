@@ -66,9 +66,6 @@ impl std::fmt::Debug for Database {
     }
 }
 
-/// Key and value.
-pub(crate) type Row = (Vec<u8>, Vec<u8>);
-
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Access {
     /// The directory must not exist.
@@ -136,13 +133,14 @@ impl Database {
         Ok(found.map(|row| row.to_vec()))
     }
 
-    /// The last row at or before `key`, if its key starts with `prefix`.
-    pub(crate) fn last_up_to(
+    /// Calls `read` with the last row at or before `key`, if its key starts with `prefix`.
+    pub(crate) fn last_up_to<T>(
         &self,
         table: Table,
         prefix: &[u8],
         key: &[u8],
-    ) -> Result<Option<Row>, StoreFault> {
+        read: impl FnOnce(&[u8], &[u8]) -> Result<T, StoreFault>,
+    ) -> Result<Option<T>, StoreFault> {
         let mut reads = ReadOptions::default();
         reads.set_iterate_lower_bound(prefix);
         let mut rows = self.db.raw_iterator_cf_opt(self.handle(table)?, reads);
@@ -152,7 +150,7 @@ impl Database {
             return Ok(None);
         };
         self.count(row.len().max(SEEK_BYTES));
-        Ok(found.starts_with(prefix).then(|| (found.to_vec(), row.to_vec())))
+        found.starts_with(prefix).then(|| read(found, row)).transpose()
     }
 
     /// The rows with `first` ≤ key < `end`, ascending or descending.

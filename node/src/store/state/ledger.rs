@@ -171,14 +171,15 @@ impl LedgerView {
         read: impl FnOnce(&Chunk<'_>) -> Result<T, NotAChunk>,
     ) -> Result<T, StoreFault> {
         let wanted = rows::chunk(self.id(), index);
-        let found = self.database.last_up_to(Table::Blocks, &rows::ledger(self.id()), &wanted)?;
-        let (key, row) = found.ok_or_else(|| self.damaged_leaf(index, "the leaf is missing"))?;
-        let chunk =
-            parse_chunk(&key, &row).map_err(|error| self.database.damaged(Table::Blocks, &key, error))?;
-        if chunk.entry(index).map_err(|error| self.damaged_leaf(index, error))?.is_none() {
-            return Err(self.damaged_leaf(index, "the leaf is missing"));
-        }
-        read(&chunk).map_err(|error| self.database.damaged(Table::Blocks, &key, error))
+        let missing = || self.damaged_leaf(index, "the leaf is missing");
+        let found =
+            self.database.last_up_to(Table::Blocks, &rows::ledger(self.id()), &wanted, |key, row| {
+                let damaged = |error| self.database.damaged(Table::Blocks, key, error);
+                let chunk = parse_chunk(key, row).map_err(damaged)?;
+                chunk.entry(index).map_err(|error| self.damaged_leaf(index, error))?.ok_or_else(missing)?;
+                read(&chunk).map_err(damaged)
+            })?;
+        found.ok_or_else(missing)
     }
 
     pub(super) fn damaged_leaf(&self, index: LogIndex, problem: impl std::fmt::Display) -> StoreFault {
