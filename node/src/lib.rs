@@ -3,6 +3,7 @@
 //! The modules, from the bottom up (ARCHITECTURE.md follows a write and a read through them):
 //!
 //! * [`context`]: what every part of a node needs
+//! * [`host`]: threads and the network, or a simulator in their place
 //! * [`config`]: the configuration and the cluster file; [`setup`]: creates a cluster's files
 //! * [`store`]: all of RocksDB: the Raft log, and the state that follows from it
 //! * [`consensus`]: all of openraft: agreement on the order of blocks
@@ -35,6 +36,7 @@ pub mod context;
 pub mod doctor;
 pub mod evidence;
 pub mod health;
+pub mod host;
 pub mod http;
 pub mod lifecycle;
 pub mod membership;

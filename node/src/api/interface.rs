@@ -40,6 +40,7 @@ use crate::{
     context::NodeContext,
     evidence::EvidenceFiles,
     health::DiskGuard,
+    host,
     membership::MembershipService,
     oidc::IssuerKeys,
     signer::Requirement,
@@ -333,7 +334,7 @@ pub(crate) fn check_index(
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, Problem> + Send + 'static,
 ) -> Result<T, Problem> {
-    match tokio::task::spawn_blocking(work).await {
+    match host::blocking(work).await {
         Ok(result) => result,
         Err(error) => Err(StoreFault::io("a thread that reads", error).into()),
     }

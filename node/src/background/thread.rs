@@ -8,6 +8,8 @@ use std::{
     thread::JoinHandle,
 };
 
+use crate::host;
+
 /// Tells a thread to end. Clones share it.
 #[derive(Debug, Clone, Default)]
 pub struct Stop(Arc<AtomicBool>);
@@ -31,6 +33,9 @@ impl BackgroundThread {
     /// Starts a thread. If there is none to be had, nothing of this work is done, and the log says so.
     #[must_use]
     pub fn start(name: &str, work: impl FnOnce(Stop) + Send + 'static) -> Self {
+        if host::is_simulated() {
+            return Self::default();
+        }
         let stop = Stop::default();
         let asked = stop.clone();
         let thread = std::thread::Builder::new().name(name.to_owned()).spawn(move || work(asked));

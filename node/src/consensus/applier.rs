@@ -2,17 +2,11 @@
 //!
 //! Applying is CPU work and disk reads; it must neither hold up an async worker nor run on two threads.
 
-use std::{
-    path::PathBuf,
-    sync::{
-        Arc,
-        mpsc::{self, Sender},
-    },
-};
+use std::{path::PathBuf, sync::Arc};
 
 use tokio::sync::oneshot;
 
-use crate::store::faults::StoreFault;
+use crate::{host::Worker, store::faults::StoreFault};
 
 use super::replicated_state::{CommittedEntry, Outcome, Position, ReplicatedState};
 
@@ -31,17 +25,16 @@ pub(crate) enum ApplyError {
 }
 
 /// Handle of the apply thread. The thread ends when the last handle is dropped.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(crate) struct Applier {
-    jobs: Sender<Job>,
+    worker: Arc<Worker<Job>>,
 }
 
 impl Applier {
     pub(crate) fn start(state: Arc<dyn ReplicatedState>) -> std::io::Result<Self> {
-        let (jobs, receiver) = mpsc::channel();
-        std::thread::Builder::new().name("apply".to_owned()).spawn(move || {
+        let worker = Worker::start("apply", move |jobs| {
             // The caller may be gone (shutdown); then nobody needs the answer.
-            while let Ok(job) = receiver.recv() {
+            for job in jobs {
                 match job {
                     Job::Apply(entries, answer) => {
                         answer.send(state.apply(entries)).ok();
@@ -52,20 +45,20 @@ impl Applier {
                 }
             }
         })?;
-        Ok(Self { jobs })
+        Ok(Self { worker: Arc::new(worker) })
     }
 
     /// Applies entries; gives the outcomes of the blocks among them.
     pub(crate) async fn apply(&self, entries: Vec<CommittedEntry>) -> Result<Vec<Outcome>, ApplyError> {
         let (answer, result) = oneshot::channel();
-        self.jobs.send(Job::Apply(entries, answer)).map_err(|_| ApplyError::Stopped)?;
+        self.worker.queue(Job::Apply(entries, answer));
         Ok(result.await.map_err(|_| ApplyError::Stopped)??)
     }
 
     /// Replaces the state by a snapshot.
     pub(crate) async fn install(&self, position: Position, dir: PathBuf) -> Result<(), ApplyError> {
         let (answer, result) = oneshot::channel();
-        self.jobs.send(Job::Install(position, dir, answer)).map_err(|_| ApplyError::Stopped)?;
+        self.worker.queue(Job::Install(position, dir, answer));
         Ok(result.await.map_err(|_| ApplyError::Stopped)??)
     }
 }

@@ -14,6 +14,7 @@ use std::{
 };
 
 use openraft::{Instant as _, RaftMetrics, ServerState};
+use tokio::sync::Notify;
 
 use crate::clock::Clock;
 
@@ -28,12 +29,13 @@ pub(crate) struct Contact {
     clock: Clock,
     /// Monotonic milliseconds.
     heard_ms: Arc<AtomicU64>,
+    stream_ended: Arc<Notify>,
 }
 
 impl Contact {
     /// Starts as if a leader had just been heard.
     pub(crate) fn new() -> Self {
-        let contact = Self { clock: Clock::system(), heard_ms: Arc::default() };
+        let contact = Self { clock: Clock::system(), heard_ms: Arc::default(), stream_ended: Arc::default() };
         contact.heard();
         contact
     }
@@ -41,6 +43,16 @@ impl Contact {
     /// A leader was heard, or a majority has elected this node.
     pub(crate) fn heard(&self) {
         self.heard_ms.store(self.now_ms(), Ordering::Relaxed);
+    }
+
+    /// When that last was, monotonic milliseconds.
+    pub(crate) fn last_heard(&self) -> u64 {
+        self.heard_ms.load(Ordering::Relaxed)
+    }
+
+    /// Completes when a [`LeaderStream`] was dropped since this last completed.
+    pub(crate) async fn stream_ended(&self) {
+        self.stream_ended.notified().await;
     }
 
     /// Time without contact.
@@ -56,7 +68,7 @@ impl Contact {
                 self.heard_ms.fetch_max(millis(then), Ordering::Relaxed);
             }
         }
-        Duration::from_millis(self.now_ms().saturating_sub(self.heard_ms.load(Ordering::Relaxed)))
+        Duration::from_millis(self.now_ms().saturating_sub(self.last_heard()))
     }
 
     /// Monotonic time.
@@ -66,6 +78,21 @@ impl Contact {
 
     fn now_ms(&self) -> u64 {
         millis(self.now())
+    }
+}
+
+/// The contact by one append stream, which lives as long as the stream.
+pub(crate) struct LeaderStream(pub(crate) Contact);
+
+impl LeaderStream {
+    pub(crate) fn heard(&self) {
+        self.0.heard();
+    }
+}
+
+impl Drop for LeaderStream {
+    fn drop(&mut self) {
+        self.0.stream_ended.notify_one();
     }
 }
 
@@ -120,7 +147,7 @@ mod tests {
     #[test]
     fn a_node_that_no_longer_leads_was_in_contact_until_then() {
         let (clock, hand) = Clock::manual(Micros::new(0));
-        let contact = Contact { clock, heard_ms: Arc::default() };
+        let contact = Contact { clock, heard_ms: Arc::default(), ..Contact::new() };
         let members = [1, 2, 3].map(|id| (id, Member::default()));
         let membership = Membership { configs: vec![[1, 2, 3].into()], members: members.into() };
         let mut metrics = RaftMetrics::<TypeConfig>::new_initial(1);

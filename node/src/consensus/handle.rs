@@ -26,6 +26,7 @@ use super::{
     condition::Condition,
     contact::Isolation,
     envelope::Envelopes,
+    failover,
     inbound::{BlockGuard, Inbound},
     maintenance,
     membership::{Member, NodeId},
@@ -34,7 +35,7 @@ use super::{
     openraft_types::{Applied, Block, OwnFault, TypeConfig},
     outbound::{Outbound, PeersApplied, VoterState},
     peer_transport::{PeerTransport, RaftHandler},
-    read_index::{ReadError, ReadRounds, leader_round, member_round},
+    read_index::{ReadError, ReadRounds},
     replicated_state::{Outcome, ReplicatedState},
     settings::ConsensusConfig,
     snapshot_current::CurrentSnapshot,
@@ -200,13 +201,9 @@ impl Consensus {
         let raft = raft.map_err(|e| StartError::Recovery(fault.or(&e)))?;
         let condition = Condition::new(config);
         let (status, follow) = status::follow(&raft, fault, condition.clone());
-        let leading = raft.clone();
-        let (leader_reads, lead) = ReadRounds::start(move || Box::pin(leader_round(leading.clone())));
-        let (own, reading, local, remote) =
-            (config.node_id, raft.clone(), leader_reads.clone(), outbound.clone());
-        let (member_reads, read) = ReadRounds::start(move || {
-            Box::pin(member_round(own, reading.clone(), local.clone(), remote.clone()))
-        });
+        let failover = failover::start(config, &raft, &outbound, &condition);
+        let (leader_reads, lead) = ReadRounds::of_leader(&raft);
+        let (member_reads, read) = ReadRounds::of_member(config.node_id, &raft, &leader_reads, &outbound);
         let snapshots = SnapshotReceiver {
             raft: raft.clone(),
             log: log.clone(),
@@ -229,7 +226,7 @@ impl Consensus {
             status: status.clone(),
             condition,
         };
-        let tasks = [follow, maintain, lead, read].iter().map(|task| task.abort_handle()).collect();
+        let tasks = [follow, failover, maintain, lead, read].iter().map(|task| task.abort_handle()).collect();
         let offer_again = Duration::from_millis((config.heartbeat_ms / 4).max(1));
         let inner = Inner { raft, offer_again, log, inbound, outbound, member_reads, status, applied, tasks };
         Ok(Self { inner: Arc::new(inner) })

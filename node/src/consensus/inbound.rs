@@ -20,6 +20,7 @@ use crate::store::log::{LogEntry, LogId, LogStore};
 use super::{
     codec::{self, CheckedAppend},
     condition::Condition,
+    contact::LeaderStream,
     envelope::Envelopes,
     membership::NodeId,
     openraft_state_machine::Raft,
@@ -148,7 +149,7 @@ impl RaftHandler for Inbound {
         requests: BoxStream<'static, pb::AppendRequest>,
     ) -> BoxStream<'static, Result<pb::AppendResponse, Refusal>> {
         let unanswered = SharedUnanswered::default();
-        let (contact, mut status) = (self.condition.contact.clone(), self.status.clone());
+        let (contact, mut status) = (LeaderStream(self.condition.contact.clone()), self.status.clone());
         let stopped = async move { status.wait_for(|status| status.role == Role::Stopped).await.is_ok() };
         let requests = requests.inspect(move |_| contact.heard()).take_until(stopped.boxed()).boxed();
         let accepted = self.raft.stream_append(self.checked(peer, requests, Arc::clone(&unanswered)).boxed());

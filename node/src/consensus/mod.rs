@@ -26,6 +26,7 @@
 //! | `snapshot_send`, `snapshot_receive`, `snapshot_files` | its way to another node |
 //! | `maintenance` | when the state is flushed and the log purged |
 //! | `membership`, `membership_changes` | who takes part, and how that changes |
+//! | `failover` | a leader whose process has ended is replaced at once |
 //! | `read_index` | the read barrier |
 //! | `condition`, `contact`, `delay`, `candidacy` | how this node is: who hears whom, how quick it is, whether it should lead |
 //! | `settings`, `status` | timings and bounds; what consensus says about itself |
@@ -44,6 +45,7 @@ mod condition;
 mod contact;
 mod delay;
 mod envelope;
+mod failover;
 mod failure;
 mod handle;
 mod inbound;

@@ -16,7 +16,10 @@ use openraft::{
     storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage},
 };
 
-use crate::store::log::{LogEntry, LogStore};
+use crate::{
+    host,
+    store::log::{LogEntry, LogStore},
+};
 
 use super::openraft_types::{
     OwnFault, RaftEntryOf, RaftLogId, RaftVoteOf, TypeConfig, from_raft_entry, from_raft_id, from_raft_vote,
@@ -43,7 +46,7 @@ impl RaftLog {
             return Ok(entries);
         }
         let store = self.store.clone();
-        let read = tokio::task::spawn_blocking(move || store.read(start, end, max_bytes));
+        let read = host::blocking(move || store.read(start, end, max_bytes));
         read.await.map_err(|e| self.fault.of(e))?.map_err(|e| self.fault.of(e))
     }
 

@@ -58,10 +58,25 @@ pub(crate) struct ReadRounds {
 }
 
 impl ReadRounds {
-    /// Serves reads with `round`; the task ends when all handles are dropped.
-    pub(crate) fn start(
-        round: impl Fn() -> BoxFuture<'static, Answer> + Send + 'static,
+    /// The reads that this node serves as the leader.
+    pub(crate) fn of_leader(raft: &Raft) -> (Self, JoinHandle<()>) {
+        let raft = raft.clone();
+        Self::start(move || Box::pin(leader_round(raft.clone())))
+    }
+
+    /// The reads of this node's clients, whoever leads.
+    pub(crate) fn of_member(
+        own: NodeId,
+        raft: &Raft,
+        local: &Self,
+        outbound: &Outbound,
     ) -> (Self, JoinHandle<()>) {
+        let (raft, local, outbound) = (raft.clone(), local.clone(), outbound.clone());
+        Self::start(move || Box::pin(member_round(own, raft.clone(), local.clone(), outbound.clone())))
+    }
+
+    /// Serves reads with `round`; the task ends when all handles are dropped.
+    fn start(round: impl Fn() -> BoxFuture<'static, Answer> + Send + 'static) -> (Self, JoinHandle<()>) {
         let (queue, mut waiting) = mpsc::channel::<oneshot::Sender<Answer>>(QUEUE);
         let task = tokio::spawn(async move {
             let mut readers = Vec::new();
@@ -85,7 +100,7 @@ impl ReadRounds {
 }
 
 /// One round of a node that believes it leads.
-pub(crate) async fn leader_round(raft: Raft) -> Answer {
+async fn leader_round(raft: Raft) -> Answer {
     let option = LinearizerOption::from(ReadPolicy::ReadIndex);
     match raft.get_read_log_id(option).await {
         Ok((read, _)) => Ok(from_raft_id(read.log_id())),
@@ -98,7 +113,7 @@ pub(crate) async fn leader_round(raft: Raft) -> Answer {
 }
 
 /// One round of any node: its own if it leads, the leader's otherwise.
-pub(crate) async fn member_round(own: NodeId, raft: Raft, local: ReadRounds, outbound: Outbound) -> Answer {
+async fn member_round(own: NodeId, raft: Raft, local: ReadRounds, outbound: Outbound) -> Answer {
     let leader = match raft.current_leader().await {
         Some(leader) if leader != own => leader,
         _ => match local.ask().await {

@@ -18,7 +18,7 @@ pub struct ConsensusConfig {
     /// The shortest election timeout in milliseconds; well above the heartbeat.
     pub election_min_ms: u64,
     /// The longest election timeout in milliseconds. A follower that heard a leader refuses to elect another
-    /// one for this long, so it sets the failover time.
+    /// one for this long, so it sets the failover time when a leader falls silent.
     pub election_max_ms: u64,
     /// Entries in one append request, at most.
     pub max_append_entries: u64,

@@ -30,6 +30,7 @@ use sha2::{Digest, Sha256};
 use crate::{
     background::throttle::{Load, Throttle},
     clock::Clock,
+    host,
     store::{faults::StoreFault, log::LogId},
 };
 
@@ -170,7 +171,7 @@ impl CurrentSnapshot {
         let _once = self.0.hashing.lock().await;
         let (snapshot, mut throttle) = (Arc::clone(transfer.snapshot()), self.throttle());
         if snapshot.files.get().is_none() {
-            let listed = tokio::task::spawn_blocking(move || {
+            let listed = host::blocking(move || {
                 let files = list(snapshot.handle.dir(), &mut throttle)?;
                 snapshot.files.get_or_init(|| files);
                 Ok(())
@@ -198,7 +199,7 @@ impl CurrentSnapshot {
     async fn make(&self) -> Result<Arc<CertifiedSnapshot>, NotRenewed> {
         let written = self.0.load.written();
         let state = Arc::clone(&self.0.state);
-        let NewSnapshot { files, notes } = tokio::task::spawn_blocking(move || state.snapshot()).await??;
+        let NewSnapshot { files, notes } = host::blocking(move || state.snapshot()).await??;
         let notes = match notes.await {
             Ok(notes) => notes,
             Err(missing) => {
@@ -208,7 +209,7 @@ impl CurrentSnapshot {
         };
         let made = Arc::new(CertifiedSnapshot::new(files.certified(notes), self.0.clock.monotonic()));
         let this = self.clone();
-        Ok(tokio::task::spawn_blocking(move || this.replace(made, written)).await??)
+        Ok(host::blocking(move || this.replace(made, written)).await??)
     }
 
     /// Replaces the current snapshot, unless that is in use. Gives the one that is current then. One at a time.
@@ -282,7 +283,7 @@ fn remove(replaced: Option<Arc<CertifiedSnapshot>>) {
 /// Removing files takes a moment: on a thread that may block.
 fn off_this_thread<T: Send + 'static>(files: T) {
     match tokio::runtime::Handle::try_current() {
-        Ok(runtime) => drop(runtime.spawn_blocking(move || drop(files))),
+        Ok(_) => drop(host::blocking(move || drop(files))),
         Err(_) => drop(files),
     }
 }

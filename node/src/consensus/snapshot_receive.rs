@@ -20,6 +20,7 @@ use tokio::sync::{Mutex, oneshot};
 use crate::{
     background::activity::{Direction, Moving, Transfers},
     clock::Clock,
+    host,
     store::log::{LogId, LogStore, Vote, show},
 };
 
@@ -259,7 +260,7 @@ impl SnapshotReceiver {
         };
         *receiving = None;
         let state = Arc::clone(&self.state);
-        let discarded = tokio::task::spawn_blocking(move || {
+        let discarded = host::blocking(move || {
             let _nobody_receives = receiving;
             state.discard_install()
         });
@@ -272,7 +273,7 @@ impl SnapshotReceiver {
 }
 
 async fn blocking<T: Send + 'static>(f: impl FnOnce() -> T + Send + 'static) -> Result<T, Refusal> {
-    tokio::task::spawn_blocking(f).await.map_err(|e| Refusal::Fault(e.to_string()))
+    host::blocking(f).await.map_err(|e| Refusal::Fault(e.to_string()))
 }
 
 /// Priority of a thread whose work can wait, as `nice` counts: of a busy core it gets a tenth.
@@ -281,6 +282,9 @@ const LOW_PRIORITY: i32 = 10;
 /// The same on a thread of its own, at a lower priority than everything else on this machine: checking a snapshot keeps a
 /// core busy until it is done, and no write waits for it.
 async fn at_low_priority<T: Send + 'static>(f: impl FnOnce() -> T + Send + 'static) -> Result<T, Refusal> {
+    if host::is_simulated() {
+        return blocking(f).await;
+    }
     let (done, result) = oneshot::channel();
     let work = move || {
         if let Err(error) = rustix::process::nice(LOW_PRIORITY) {

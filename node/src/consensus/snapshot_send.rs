@@ -6,7 +6,8 @@
 
 use std::{
     fs::File,
-    io::{self, Read, Seek, SeekFrom},
+    io,
+    os::unix::fs::FileExt as _,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -25,6 +26,7 @@ use crate::{
         throttle::Throttle,
     },
     clock::Clock,
+    host,
     store::log::{LogId, MissingField, Vote, show},
 };
 
@@ -85,8 +87,8 @@ pub(crate) async fn send(
         taken: Arc::clone(&taken),
         moving: moving.clone(),
     };
-    // Reads ahead of the connection on a thread that may block; ends when the call ends.
-    let reading = tokio::task::spawn_blocking(move || reader.run());
+    // Reads ahead of the connection; ends when the call ends.
+    let reading = tokio::spawn(reader.run());
     let call = outbound.transport.install_snapshot(node, ReceiverStream::new(receiver).boxed());
     let patience = Patience { idle: outbound.timeouts.snapshot_idle, check: checking_time(outbound, total) };
     let answer = patience.wait(node, call, &taken, missing).await;
@@ -212,43 +214,47 @@ struct Reader {
 }
 
 impl Reader {
-    fn run(&self) -> io::Result<()> {
+    async fn run(self) -> io::Result<()> {
         let mut throttle = self.current.throttle();
-        if !self.give(pb::snapshot_chunk::Step::Header(self.header.clone())) {
+        if !self.give(pb::snapshot_chunk::Step::Header(self.header.clone())).await {
             return Ok(());
         }
         for part in &self.parts {
-            if !self.file(*part, &mut throttle)? {
+            if !self.file(*part, &mut throttle).await? {
                 return Ok(());
             }
         }
         self.moving.checking();
-        self.give(pb::snapshot_chunk::Step::End(pb::SnapshotEnd {}));
+        self.give(pb::snapshot_chunk::Step::End(pb::SnapshotEnd {})).await;
         Ok(())
     }
 
     /// Sends a step; `false` when the call has ended: then its own error is the one that counts.
-    fn give(&self, step: pb::snapshot_chunk::Step) -> bool {
+    async fn give(&self, step: pb::snapshot_chunk::Step) -> bool {
         let chunk = pb::SnapshotChunk { envelope: Some(self.envelope.clone()), step: Some(step) };
-        self.pieces.blocking_send(chunk).is_ok()
+        self.pieces.send(chunk).await.is_ok()
     }
 
     /// Sends the pieces of one file from an offset on; `false` when the call has ended.
-    fn file(&self, (number, offset): Part, throttle: &mut Throttle) -> io::Result<bool> {
+    async fn file(&self, (number, offset): Part, throttle: &mut Throttle) -> io::Result<bool> {
         let announced = self.snapshot.files().get(number).ok_or_else(|| io::Error::other("no such file"))?;
-        let mut file = File::open(self.snapshot.handle.dir().join(&announced.name))?;
-        file.seek(SeekFrom::Start(offset))?;
+        let path = self.snapshot.handle.dir().join(&announced.name);
+        let file = Arc::new(host::blocking(move || File::open(path)).await??);
         let (number, mut offset) = (u32::try_from(number).map_err(io::Error::other)?, offset);
         loop {
             let left = announced.size.saturating_sub(offset);
             let size = usize::try_from(left).unwrap_or(usize::MAX).min(self.chunk_bytes);
-            let mut piece = vec![0; size];
-            file.read_exact(&mut piece)?;
+            let (file, mut piece) = (Arc::clone(&file), vec![0; size]);
+            let piece =
+                host::blocking(move || file.read_exact_at(&mut piece, offset).map(|()| piece)).await??;
             let length = u64::try_from(size).map_err(io::Error::other)?;
-            throttle.spend(length);
+            let pause = throttle.charge(length);
+            if !pause.is_zero() {
+                tokio::time::sleep(pause).await;
+            }
             let last = left == length;
             let data = pb::SnapshotData { file: number, offset, data: piece.into(), last };
-            if !self.give(pb::snapshot_chunk::Step::Data(data)) {
+            if !self.give(pb::snapshot_chunk::Step::Data(data)).await {
                 return Ok(false);
             }
             self.taken.fetch_add(length, Ordering::Relaxed);

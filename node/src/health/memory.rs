@@ -9,6 +9,8 @@ use std::{
     time::Duration,
 };
 
+use crate::host;
+
 /// Where the kernel counts the stalls, and what it said last.
 #[derive(Debug)]
 pub struct MemoryStalls(Option<(PathBuf, Duration)>);
@@ -17,7 +19,7 @@ impl MemoryStalls {
     /// Those of this process's control group, or else of the machine; none where the kernel does not tell.
     #[must_use]
     pub fn of_process() -> Self {
-        Self::under(Path::new("/"))
+        if host::is_simulated() { Self(None) } else { Self::under(Path::new("/")) }
     }
 
     fn under(root: &Path) -> Self {

@@ -45,4 +45,4 @@ pub use error::RunError;
 pub use open::{OpenError, check_keys};
 pub use ports::Running;
 pub(crate) use run::prepare_directory;
-pub use run::run;
+pub use run::{run, run_observed};

@@ -46,8 +46,8 @@ pub(super) struct Opened {
 
 /// A running node.
 pub(super) struct Node {
-    context: NodeContext,
-    consensus: Consensus,
+    pub(super) context: NodeContext,
+    pub(super) consensus: Consensus,
     chain: Arc<Chain>,
     peers: Peers,
     membership: MembershipService,

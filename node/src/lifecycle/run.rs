@@ -21,6 +21,7 @@ use crate::{
     background::activity::RefusedPeers,
     clock::Clock,
     config::{NodeConfig, cluster::Cluster},
+    consensus::Consensus,
     context::NodeContext,
     health::{Health, abort},
     membership::known_peers::KnownPeers,
@@ -46,6 +47,20 @@ pub async fn run(
     shutdown: impl Future<Output = ()> + Send,
     reload: Arc<Notify>,
     started: impl FnOnce(Running),
+) -> Result<(), RunError> {
+    run_observed(config, shutdown, reload, started, |_| {}).await
+}
+
+/// The same for a simulation: `observe` gets the parts of the node once it takes part, or the damage that keeps it from that.
+///
+/// # Errors
+/// As [`run`].
+pub async fn run_observed(
+    config: NodeConfig,
+    shutdown: impl Future<Output = ()> + Send,
+    reload: Arc<Notify>,
+    started: impl FnOnce(Running),
+    observe: impl FnOnce(Result<(&NodeContext, &Consensus), &RunError>),
 ) -> Result<(), RunError> {
     abort::forbid_core_dumps();
     let cluster = Arc::new(Cluster::load(&config.node.cluster_file).map_err(OpenError::from)?);
@@ -77,6 +92,7 @@ pub async fn run(
         Err(error) if error.is_damage() => {
             // The signer may have started before consensus refused: this stops it.
             start.health.fail(error.to_string());
+            observe(Err(&error));
             let for_status = ports.for_status();
             // So that nobody waits for an answer on the peer port.
             drop(ports);
@@ -88,6 +104,7 @@ pub async fn run(
         Err(error) => return Err(error),
     };
     tracing::info!(client = %running.client, peer = %running.peer, http = %running.http, "serving");
+    observe(Ok((&node.context, &node.consensus)));
     serving();
     tokio::select! {
         () = shutdown => tracing::info!("stopping"),

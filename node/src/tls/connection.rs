@@ -20,6 +20,8 @@ use tokio_rustls::TlsStream;
 
 use super::clients::ClientIdentity;
 
+use crate::host::Link;
+
 /// A quiet connection is probed after this time...
 const KEEPALIVE_IDLE: Duration = Duration::from_secs(15);
 /// ...then this often; the kernel gives up after a few probes.
@@ -49,14 +51,24 @@ pub struct Connection {
 
 enum Io {
     Plain(TcpStream),
+    Simulated(Box<dyn Link>),
     Tls(Box<TlsStream<TcpStream>>),
 }
 
 impl Connection {
     pub(super) fn plain(stream: TcpStream, local: SocketAddr, remote: SocketAddr) -> Self {
+        Self::unencrypted(Io::Plain(stream), local, remote)
+    }
+
+    pub(super) fn simulated(link: Box<dyn Link>) -> Self {
+        let (local, remote) = link.ends();
+        Self::unencrypted(Io::Simulated(link), local, remote)
+    }
+
+    fn unencrypted(io: Io, local: SocketAddr, remote: SocketAddr) -> Self {
         let info =
             ConnectionInfo { local, remote, encrypted: false, peer: None, operator: false, credential: None };
-        Self { io: Io::Plain(stream), info, slot: None, share: None }
+        Self { io, info, slot: None, share: None }
     }
 
     pub(super) fn tls(
@@ -120,6 +132,7 @@ impl AsyncRead for Connection {
     ) -> Poll<io::Result<()>> {
         match &mut self.io {
             Io::Plain(stream) => Pin::new(stream).poll_read(cx, buf),
+            Io::Simulated(stream) => Pin::new(stream).poll_read(cx, buf),
             Io::Tls(stream) => Pin::new(stream.as_mut()).poll_read(cx, buf),
         }
     }
@@ -129,6 +142,7 @@ impl AsyncWrite for Connection {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         match &mut self.io {
             Io::Plain(stream) => Pin::new(stream).poll_write(cx, buf),
+            Io::Simulated(stream) => Pin::new(stream).poll_write(cx, buf),
             Io::Tls(stream) => Pin::new(stream.as_mut()).poll_write(cx, buf),
         }
     }
@@ -136,6 +150,7 @@ impl AsyncWrite for Connection {
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match &mut self.io {
             Io::Plain(stream) => Pin::new(stream).poll_flush(cx),
+            Io::Simulated(stream) => Pin::new(stream).poll_flush(cx),
             Io::Tls(stream) => Pin::new(stream.as_mut()).poll_flush(cx),
         }
     }
@@ -143,6 +158,7 @@ impl AsyncWrite for Connection {
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match &mut self.io {
             Io::Plain(stream) => Pin::new(stream).poll_shutdown(cx),
+            Io::Simulated(stream) => Pin::new(stream).poll_shutdown(cx),
             Io::Tls(stream) => Pin::new(stream.as_mut()).poll_shutdown(cx),
         }
     }
@@ -154,6 +170,7 @@ impl AsyncWrite for Connection {
     ) -> Poll<io::Result<usize>> {
         match &mut self.io {
             Io::Plain(stream) => Pin::new(stream).poll_write_vectored(cx, bufs),
+            Io::Simulated(stream) => Pin::new(stream).poll_write_vectored(cx, bufs),
             Io::Tls(stream) => Pin::new(stream.as_mut()).poll_write_vectored(cx, bufs),
         }
     }
@@ -161,6 +178,7 @@ impl AsyncWrite for Connection {
     fn is_write_vectored(&self) -> bool {
         match &self.io {
             Io::Plain(stream) => stream.is_write_vectored(),
+            Io::Simulated(stream) => stream.is_write_vectored(),
             Io::Tls(stream) => stream.is_write_vectored(),
         }
     }

@@ -28,7 +28,7 @@ use super::{
     Connection, IdentityError, PeerIdentity, PeerSecurity, PeerTls, ServerTls, clients::ClientIdentity,
     connection, handshake_rate::HandshakeRate, verify,
 };
-use crate::clock::Clock;
+use crate::{clock::Clock, host};
 
 /// Connections accepted and waiting to be taken.
 const READY: usize = 64;
@@ -101,10 +101,27 @@ impl Default for Limits {
 #[derive(Clone, Debug)]
 pub struct Listener {
     name: &'static str,
-    socket: Arc<TcpListener>,
+    socket: Socket,
     local: SocketAddr,
     security: Security,
     limits: Limits,
+}
+
+#[derive(Clone, Debug)]
+enum Socket {
+    Tcp(Arc<TcpListener>),
+    Simulated(Arc<dyn host::Port>),
+}
+
+impl Socket {
+    /// Gives the address in use, too.
+    async fn bind(address: SocketAddr) -> io::Result<(SocketAddr, Self)> {
+        if let Some(simulator) = host::simulator() {
+            return Ok((address, Self::Simulated(simulator.listen(address).await?)));
+        }
+        let socket = TcpListener::bind(address).await?;
+        Ok((socket.local_addr()?, Self::Tcp(Arc::new(socket))))
+    }
 }
 
 /// Binds `address` ("host:port"; port 0 takes any free one). `name` says in errors, logs and metrics what the
@@ -123,11 +140,8 @@ pub async fn listen(
         resolved.map_err(|source| ListenError::Address { name, address: address.to_owned(), source })?;
     let mut failure = io::Error::from(io::ErrorKind::AddrNotAvailable);
     for candidate in resolved {
-        match TcpListener::bind(candidate).await.and_then(|socket| socket.local_addr().map(|at| (socket, at)))
-        {
-            Ok((socket, local)) => {
-                return Ok(Listener { name, socket: Arc::new(socket), local, security, limits });
-            }
+        match Socket::bind(candidate).await {
+            Ok((local, socket)) => return Ok(Listener { name, socket, local, security, limits }),
             Err(error) => failure = error,
         }
     }
@@ -155,7 +169,10 @@ impl Listener {
             voice: Arc::new(Semaphore::new(1)),
         };
         // Ends by itself when the other end of `ready` is dropped.
-        tokio::spawn(Arc::new(accepting).run(self.socket));
+        match self.socket {
+            Socket::Tcp(socket) => tokio::spawn(Arc::new(accepting).run(socket)),
+            Socket::Simulated(port) => tokio::spawn(accepting.run_simulated(port)),
+        };
         Incoming { connections, limit: self.limits.connections }
     }
 }
@@ -225,6 +242,15 @@ impl Accepting {
                     tracing::warn!(listener = self.name, %error, "cannot accept a connection");
                     tokio::time::sleep(ACCEPT_PAUSE).await;
                 }
+            }
+        }
+    }
+
+    async fn run_simulated(self, port: Arc<dyn host::Port>) {
+        loop {
+            tokio::select! {
+                Ok(link) = port.accept() => drop(self.ready.send(Connection::simulated(link)).await),
+                () = self.ready.closed() => return,
             }
         }
     }

@@ -24,6 +24,8 @@ use super::{
     verify::{self, DialledPeer, IncomingPeer},
 };
 
+use crate::host;
+
 /// This node's side of every connection to and from its peers. Clones share the certificates.
 #[derive(Clone)]
 pub struct PeerTls {
@@ -197,18 +199,22 @@ impl PeerSecurity {
     ) -> Result<Connection, DialError> {
         let connect = match self {
             Self::Tls(tls) => return tls.dial(address, expected, timeout).await,
-            Self::Plaintext => TcpStream::connect(address),
+            Self::Plaintext => connect_plain(address),
         };
-        let connected = tokio::time::timeout(timeout, connect).await;
-        let prepared = match connected {
-            Ok(tcp) => tcp.and_then(|tcp| connection::prepare(&tcp).map(|ends| (tcp, ends))),
-            Err(_) => {
-                return Err(DialError::Timeout { address: address.to_owned(), node: expected, timeout });
-            }
-        };
-        let (tcp, (local, remote)) = prepared.map_err(|source| DialError::io(address, expected, source))?;
-        Ok(Connection::plain(tcp, local, remote))
+        match tokio::time::timeout(timeout, connect).await {
+            Ok(connected) => connected.map_err(|source| DialError::io(address, expected, source)),
+            Err(_) => Err(DialError::Timeout { address: address.to_owned(), node: expected, timeout }),
+        }
     }
+}
+
+async fn connect_plain(address: &str) -> io::Result<Connection> {
+    if let Some(simulator) = host::simulator() {
+        return simulator.connect(address).await.map(Connection::simulated);
+    }
+    let tcp = TcpStream::connect(address).await?;
+    let (local, remote) = connection::prepare(&tcp)?;
+    Ok(Connection::plain(tcp, local, remote))
 }
 
 impl fmt::Debug for PeerTls {

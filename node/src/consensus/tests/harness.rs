@@ -283,11 +283,12 @@ impl Cluster {
 
     /// Cuts a node off from all others, both ways.
     pub(super) fn isolate(&self, node: NodeId) {
-        let mut cut = self.net.cut.lock().unwrap();
-        for other in 1..=9 {
-            cut.insert((node, other));
-            cut.insert((other, node));
-        }
+        (1..=9).for_each(|other| self.part(node, other));
+    }
+
+    /// Cuts both ways between two nodes.
+    pub(super) fn part(&self, one: NodeId, other: NodeId) {
+        self.net.cut.lock().unwrap().extend([(one, other), (other, one)]);
     }
 
     /// Cuts every transfer of a snapshot after so many pieces.

@@ -2,6 +2,7 @@
 
 mod cluster;
 mod current_snapshot;
+mod failover;
 mod harness;
 mod hostile;
 mod suite;

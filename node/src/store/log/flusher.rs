@@ -8,17 +8,11 @@
 //! A failed sync is never retried: the kernel may have dropped the pages, and would then report the next sync as
 //! successful. The process stops ([`crate::health::abort::fatal`]).
 
-use std::{
-    sync::{
-        Arc,
-        mpsc::{self, Receiver, Sender},
-    },
-    thread::JoinHandle,
-};
+use std::sync::Arc;
 
 use rocksdb::{DB, WriteBatch};
 
-use crate::clock::Clock;
+use crate::{clock::Clock, host::Worker};
 
 use super::{
     fault::LogFault,
@@ -49,24 +43,17 @@ pub(crate) enum Work {
 }
 
 /// Handle of the flush thread. Dropping it finishes all queued work first.
-pub(crate) struct Flusher {
-    queue: Option<Sender<Work>>,
-    thread: Option<JoinHandle<()>>,
-}
+pub(crate) struct Flusher(Option<Worker<Work>>);
 
 impl Flusher {
-    pub(crate) fn start(db: Arc<DB>, floor: Floor) -> Result<Self, LogFault> {
-        let (queue, receiver) = mpsc::channel();
-        let thread = std::thread::Builder::new()
-            .name("log-flush".to_owned())
-            .spawn(move || run(&db, floor, &receiver))
-            .map_err(LogFault::io("log-flush thread"))?;
-        Ok(Self { queue: Some(queue), thread: Some(thread) })
+    pub(crate) fn start(db: Arc<DB>, mut floor: Floor) -> Result<Self, LogFault> {
+        let worker = Worker::start("log-flush", move |group| run(&db, &mut floor, group));
+        Ok(Self(Some(worker.map_err(LogFault::io("log-flush thread"))?)))
     }
 
     /// The queue needs no bound: it holds only what consensus has in flight, which is bounded there.
     pub(crate) fn queue(&self, work: Work) {
-        let sent = self.queue.as_ref().is_some_and(|queue| queue.send(work).is_ok());
+        let sent = self.0.as_ref().is_some_and(|worker| worker.queue(work));
         if !sent {
             crate::health::abort::fatal("log store", "the flush thread is gone");
         }
@@ -75,24 +62,18 @@ impl Flusher {
 
 impl Drop for Flusher {
     fn drop(&mut self) {
-        drop(self.queue.take());
-        // A completion may drop the last handle, on the flush thread itself, which cannot wait for itself.
-        let Some(thread) = self.thread.take() else { return };
-        if thread.thread().id() != std::thread::current().id() && thread.join().is_err() {
+        if self.0.take().is_some_and(|worker| worker.finish().is_err()) {
             tracing::error!("the log flush thread panicked");
         }
     }
 }
 
-fn run(db: &DB, mut floor: Floor, queue: &Receiver<Work>) {
-    while let Ok(first) = queue.recv() {
-        let group = std::iter::once(first).chain(queue.try_iter());
-        // Kept until the process has stopped. Otherwise those who wait would see a closed channel, and might stop the
-        // process first and give that as the reason.
-        let mut waiting = Vec::new();
-        if let Err(fault) = run_group(db, &mut floor, group, &mut waiting) {
-            crate::health::abort::fatal("log store", fault);
-        }
+fn run(db: &DB, floor: &mut Floor, mut group: impl Iterator<Item = Work>) {
+    // Kept until the process has stopped. Otherwise those who wait would see a closed channel, and might stop the
+    // process first and give that as the reason.
+    let mut waiting = Vec::new();
+    if let Err(fault) = run_group(db, floor, &mut group, &mut waiting) {
+        crate::health::abort::fatal("log store", fault);
     }
 }
 

@@ -4,6 +4,8 @@ use rocksdb::{ColumnFamilyDescriptor, DBCompressionType, DBRecoveryMode, LogLeve
 
 use super::rows;
 
+use crate::host;
+
 /// Bounds of a log store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogConfig {
@@ -39,6 +41,7 @@ pub(crate) fn database(config: &LogConfig, create: bool) -> Options {
     options.set_max_total_wal_size(wal_limit);
     options.set_max_background_jobs(2);
     options.set_max_open_files(256);
+    options.set_max_file_opening_threads(1);
     options.set_keep_log_file_num(2);
     options.set_log_level(LogLevel::Warn);
     options
@@ -54,6 +57,9 @@ pub(crate) fn families(config: &LogConfig) -> [ColumnFamilyDescriptor; 3] {
     log.set_target_file_size_base(u64::try_from(config.write_buffer_bytes).unwrap_or(u64::MAX));
     let mut meta = Options::default();
     meta.set_write_buffer_size(4 << 20);
+    for family in [&mut log, &mut meta] {
+        family.set_disable_auto_compactions(host::is_simulated());
+    }
     [
         ColumnFamilyDescriptor::new(rocksdb::DEFAULT_COLUMN_FAMILY_NAME, Options::default()),
         ColumnFamilyDescriptor::new(rows::LOG, log),

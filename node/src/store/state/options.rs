@@ -11,6 +11,8 @@ use rocksdb::{
     WriteOptions,
 };
 
+use crate::host;
+
 #[derive(Debug, Clone)]
 pub struct StateOptions {
     /// Cache of RocksDB's blocks, indexes and filters.
@@ -132,6 +134,8 @@ pub(crate) fn database(options: &StateOptions) -> Options {
     db.set_paranoid_checks(true);
     db.set_db_write_buffer_size(options.write_buffer_bytes);
     db.set_max_background_jobs(2);
+    // By default it starts 15 threads for each table, also to look into a snapshot.
+    db.set_max_file_opening_threads(1);
     db.set_max_log_file_size(INFO_LOG_BYTES);
     db.set_keep_log_file_num(INFO_LOG_FILES);
     db.set_stats_dump_period_sec(0);
@@ -186,7 +190,7 @@ fn table_options(table: Table, options: &StateOptions, cache: &Cache) -> Result<
     }
     own.set_block_based_table_factory(&blocks);
     own.set_write_buffer_size(options.write_buffer_bytes);
-    own.set_disable_auto_compactions(options.bulk);
+    own.set_disable_auto_compactions(options.bulk || host::is_simulated());
     // One being filled and one being flushed: writers wait rather than take more memory.
     own.set_max_write_buffer_number(2);
     Ok(own)
@@ -225,6 +229,6 @@ pub(crate) fn persisted_reads() -> ReadOptions {
 
 pub(crate) fn flushes(wait: bool) -> FlushOptions {
     let mut flushes = FlushOptions::default();
-    flushes.set_wait(wait);
+    flushes.set_wait(wait || host::is_simulated());
     flushes
 }
