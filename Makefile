@@ -46,9 +46,9 @@ build: setup page
 build-all: setup page
 	cargo build --locked --workspace --all-targets
 
-# Without the page, which it does not show.
+# Only what it shows: without the page and the other programs.
 demo: setup
-	cargo build --locked --workspace
+	cargo build --locked --workspace --bin quorate --bin quorate-liar
 	tools/demo $(QUORATE) $(CARGO_TARGET_DIR)/debug/quorate-liar
 
 # Tests print these tables; `make test` runs them too. One at a time, so that their lines do not mix.

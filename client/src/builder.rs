@@ -1,11 +1,13 @@
 //! Setting up a client.
 
 use std::fmt;
+use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::policy::Policy;
+use tokio::io::{AsyncRead, AsyncWrite};
 use zeroize::Zeroizing;
 
 use crate::api_key::ApiKey;
@@ -17,7 +19,7 @@ use crate::options::{Agreement, Consistency, Settings};
 use crate::policies::{cluster_of, one_policy};
 use crate::routing::Replicas;
 use crate::session::Shared;
-use crate::transport::{EndpointAddress, Identity, TlsFiles, client_tls};
+use crate::transport::{Connector, Dialling, EndpointAddress, Identity, TlsFiles, client_tls};
 use crate::trust::{MemoryTrust, TrustStore};
 
 /// Builds a [`Client`]. Made by [`Client::builder`].
@@ -30,6 +32,7 @@ pub struct ClientBuilder {
     policies: Vec<Policy>,
     trust: Option<Arc<dyn TrustStore>>,
     tls: TlsFiles,
+    connector: Option<Connector>,
     plaintext: bool,
     settings: Settings,
 }
@@ -118,6 +121,17 @@ impl ClientBuilder {
         self
     }
 
+    /// Sets how a connection to a host and port is opened: through a proxy, a tunnel or a simulated network. TLS goes on top
+    /// of it. Default: the name is looked up, and TCP is used.
+    pub fn connect_with<F, S>(mut self, connect: impl Fn(&str, u16) -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = io::Result<S>> + Send + 'static,
+        S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
+    {
+        self.connector = Some(Connector::new(connect));
+        self
+    }
+
     /// Sets how long a call may take, with all its attempts. Default: 10 seconds.
     pub const fn timeout(mut self, timeout: Duration) -> Self {
         self.settings.timeout = timeout;
@@ -197,8 +211,9 @@ impl ClientBuilder {
             Some(Identity::ApiKey(key)) => key.author(),
             Some(Identity::Pem { .. }) | None => None,
         };
+        let dialling = Dialling { tls: client_tls(&self.tls)?, connector: self.connector };
         Ok(Client::new(Shared {
-            replicas: Replicas::new(addresses, client_tls(&self.tls)?, learnt.as_deref())?,
+            replicas: Replicas::new(addresses, dialling, learnt.as_deref())?,
             membership: MembershipTracker::new(Arc::new(policy), &cluster, Arc::clone(&trust)),
             cluster,
             trust,

@@ -9,6 +9,8 @@
 #[cfg(feature = "grpc")]
 pub mod codec;
 pub mod convert;
+#[cfg(feature = "grpc")]
+pub mod gathered;
 
 /// The public interface, package `quorate.v1`.
 pub mod v1 {

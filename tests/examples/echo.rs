@@ -200,7 +200,10 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         .initial_connection_window_size(WINDOW)
         .max_concurrent_streams(MAX_CALLS_PER_CONNECTION)
         .add_service(LedgerServer::new(Echo).max_decoding_message_size(64 << 20))
-        .serve_with_incoming(listener.incoming())
+        .serve_with_incoming(futures::TryStreamExt::map_ok(
+            listener.incoming(),
+            quorate_proto::gathered::Gathered::new,
+        ))
         .await?;
     Ok(())
 }

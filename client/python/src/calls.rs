@@ -6,6 +6,7 @@
 use std::cell::Cell;
 use std::convert::Infallible;
 use std::process;
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -90,15 +91,18 @@ impl Call {
 
 #[pymethods]
 impl Call {
-    /// Runs the call on this thread.
+    /// Runs the call in the background, and waits for it. On this thread, it would be woken for each step of the call.
     fn wait(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
-        let (mut work, runtime) = (self.take()?, runtime()?);
+        let ((done, mut ended), work) = (mpsc::sync_channel(1), self.take()?);
+        let task = runtime()?.spawn(async move { drop(done.send(work.await)) });
         loop {
-            let waited =
-                py.detach(|| runtime.block_on(async { tokio::time::timeout(SIGNALS, &mut work).await }));
-            match waited {
+            let ended = &mut ended;
+            match py.detach(move || ended.recv_timeout(SIGNALS)) {
                 Ok(answer) => return answer(py),
-                Err(_) => py.check_signals()?,
+                Err(RecvTimeoutError::Timeout) => py.check_signals().inspect_err(|_| task.abort())?,
+                Err(RecvTimeoutError::Disconnected) => {
+                    return Err(PyRuntimeError::new_err("the call has panicked"));
+                }
             }
         }
     }

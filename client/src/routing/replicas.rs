@@ -6,7 +6,6 @@
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
 
 use quorate_core::position::NodeId;
-use rustls::ClientConfig;
 use tokio::sync::{OnceCell, watch};
 
 use super::learnt::Learnt;
@@ -14,7 +13,7 @@ use super::patience::{Patience, SecondReads};
 use super::write_limit::WriteLimit;
 use crate::clock::{self, Stopwatch};
 use crate::error::ConfigError;
-use crate::transport::{EndpointAddress, Replica, Route};
+use crate::transport::{Dialling, EndpointAddress, Replica, Route};
 
 /// Most replicas that a client can know, whatever other replicas tell it.
 const MAX_REPLICAS: usize = 32;
@@ -33,7 +32,7 @@ pub(crate) struct Replicas {
     known: RwLock<Vec<Arc<Replica>>>,
     /// How many the user named.
     pub(super) named: usize,
-    tls: Option<Arc<ClientConfig>>,
+    dialling: Dialling,
     /// Calls that wait for a replica are told when this changes.
     pub(super) places: watch::Sender<Places>,
     pub(super) read_patience: Patience,
@@ -76,17 +75,18 @@ impl Replicas {
     /// [say](Self::news) about them.
     pub(crate) fn new(
         addresses: Vec<EndpointAddress>,
-        tls: Option<Arc<ClientConfig>>,
+        dialling: Dialling,
         learnt: Option<&str>,
     ) -> Result<Self, ConfigError> {
-        let known = addresses.into_iter().map(|address| Replica::new(address, tls.clone()).map(Arc::new));
+        let known =
+            addresses.into_iter().map(|address| Replica::new(address, dialling.clone()).map(Arc::new));
         let known = known.collect::<Result<Vec<_>, _>>()?;
         let endpoints: Vec<String> = known.iter().map(|replica| replica.endpoint().to_string()).collect();
         let learnt = learnt.and_then(Learnt::parse).filter(|learnt| learnt.endpoints == endpoints);
         let replicas = Self {
             named: known.len(),
             known: RwLock::new(known),
-            tls,
+            dialling,
             places: watch::Sender::new(Places { leader: None, reader: 0, reader_since: 0 }),
             read_patience: Patience::new(READ_PATIENCE_MS),
             write_patience: Patience::new(WRITE_PATIENCE_MS),
@@ -278,7 +278,7 @@ impl Replicas {
         if known.len() >= MAX_REPLICAS {
             return None;
         }
-        known.push(Arc::new(Replica::new(address, self.tls.clone()).ok()?));
+        known.push(Arc::new(Replica::new(address, self.dialling.clone()).ok()?));
         known.len().checked_sub(1)
     }
 

@@ -5,15 +5,18 @@
 //! handshake: a frozen process accepts TCP connections too, in its kernel.
 
 use std::collections::VecDeque;
+use std::fmt;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use futures::StreamExt as _;
+use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
+use futures::{FutureExt as _, StreamExt as _, TryFutureExt as _};
 use hyper_util::rt::TokioIo;
+use quorate_proto::gathered::Gathered;
 use rustls::{CertificateError, ClientConfig};
 use rustls_pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -89,7 +92,7 @@ impl EndpointAddress {
     /// another authority.
     pub(crate) fn channel(
         &self,
-        tls: Option<Arc<ClientConfig>>,
+        dialling: Dialling,
         is_of_other_authority: Arc<AtomicBool>,
     ) -> Result<Channel, ConfigError> {
         let endpoint = Endpoint::from(self.uri()?)
@@ -102,7 +105,7 @@ impl EndpointAddress {
             .buffer_size(QUEUE)
             .user_agent(USER_AGENT)
             .expect("the name of a package and a version are a valid header");
-        let dial = Arc::new(self.dialler(tls)?);
+        let dial = Arc::new(self.dialler(dialling)?);
         Ok(endpoint.connect_with_connector_lazy(tower::service_fn(move |_: Uri| {
             let dial = Arc::clone(&dial);
             let is_of_other_authority = Arc::clone(&is_of_other_authority);
@@ -110,7 +113,7 @@ impl EndpointAddress {
                 let connected = dial.connect().await;
                 let is_other = connected.as_ref().is_err_and(was_issued_by_other);
                 is_of_other_authority.store(is_other, Ordering::Relaxed);
-                connected.map(TokioIo::new)
+                connected.map(Gathered::new).map(TokioIo::new)
             }
         })))
     }
@@ -122,7 +125,7 @@ impl EndpointAddress {
         })
     }
 
-    fn dialler(&self, tls: Option<Arc<ClientConfig>>) -> Result<Dialler, ConfigError> {
+    fn dialler(&self, Dialling { tls, connector }: Dialling) -> Result<Dialler, ConfigError> {
         let tls = match (self.encrypted, tls) {
             (false, _) => None,
             (true, None) => {
@@ -136,7 +139,38 @@ impl EndpointAddress {
                 Some((TlsConnector::from(config), name))
             }
         };
-        Ok(Dialler { host: self.host.clone(), port: self.port, tls })
+        Ok(Dialler { host: self.host.clone(), port: self.port, tls, connector })
+    }
+}
+
+/// How the connections of a client are opened.
+#[derive(Debug, Clone)]
+pub(crate) struct Dialling {
+    pub(crate) tls: Option<Arc<ClientConfig>>,
+    pub(crate) connector: Option<Connector>,
+}
+
+type Connect = dyn Fn(&str, u16) -> BoxFuture<'static, io::Result<Box<dyn Stream>>> + Send + Sync;
+
+/// The user's own way to a host and port.
+#[derive(Clone)]
+pub(crate) struct Connector(Arc<Connect>);
+
+impl Connector {
+    pub(crate) fn new<F, S>(connect: impl Fn(&str, u16) -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = io::Result<S>> + Send + 'static,
+        S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
+    {
+        Self(Arc::new(move |host, port| {
+            connect(host, port).map_ok(|stream| Box::new(stream) as Box<dyn Stream>).boxed()
+        }))
+    }
+}
+
+impl fmt::Debug for Connector {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Connector")
     }
 }
 
@@ -145,6 +179,7 @@ struct Dialler {
     host: String,
     port: u16,
     tls: Option<(TlsConnector, ServerName<'static>)>,
+    connector: Option<Connector>,
 }
 
 /// A byte stream, encrypted or not.
@@ -153,6 +188,9 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 
 impl Dialler {
     async fn connect(&self) -> io::Result<Box<dyn Stream>> {
+        if let Some(Connector(connect)) = &self.connector {
+            return self.secure(connect(&self.host, self.port).await?).await;
+        }
         let addresses = tokio::net::lookup_host((self.host.as_str(), self.port)).await?.collect();
         self.connect_to_any(addresses).await
     }
@@ -175,6 +213,10 @@ impl Dialler {
     async fn connect_to(&self, address: SocketAddr) -> io::Result<Box<dyn Stream>> {
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
+        self.secure(stream).await
+    }
+
+    async fn secure(&self, stream: impl Stream + 'static) -> io::Result<Box<dyn Stream>> {
         match &self.tls {
             None => Ok(Box::new(stream)),
             Some((tls, name)) => Ok(Box::new(tls.connect(name.clone(), stream).await?)),
@@ -226,7 +268,7 @@ mod tests {
         let (listener, closed) = (listener.unwrap(), closed.unwrap());
         let (good, refuses) = (listener.local_addr().unwrap(), closed.local_addr().unwrap());
         drop(closed);
-        let dialler = Dialler { host: String::new(), port: 0, tls: None };
+        let dialler = Dialler { host: String::new(), port: 0, tls: None, connector: None };
         assert!(dialler.connect_to_any([refuses, good, refuses].into()).await.is_ok());
         assert!(dialler.connect_to_any([refuses, refuses].into()).await.is_err());
         assert!(dialler.connect_to_any(VecDeque::new()).await.is_err());

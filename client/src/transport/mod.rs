@@ -12,7 +12,7 @@ mod replica;
 mod rpc;
 mod tls;
 
-pub(crate) use connect::EndpointAddress;
+pub(crate) use connect::{Connector, Dialling, EndpointAddress};
 pub(crate) use failure::Failure;
 pub(crate) use replica::Replica;
 pub(crate) use rpc::{EntryStream, FeedStream, Route, Rpc, StreamableCommit};

@@ -5,11 +5,10 @@ use std::sync::{Arc, OnceLock};
 
 use quorate_core::position::NodeId;
 use quorate_proto::v1::{admin_client::AdminClient, ledger_client::LedgerClient};
-use rustls::ClientConfig;
 use tonic::transport::Channel;
 
-use super::EndpointAddress;
 use super::commit_stream::CommitSender;
+use super::{Dialling, EndpointAddress};
 use crate::error::ConfigError;
 
 /// Largest answer that is read, bytes: a page of large values.
@@ -34,9 +33,9 @@ pub(crate) struct Replica {
 
 impl Replica {
     /// A replica at this address; nothing is dialled yet.
-    pub(crate) fn new(address: EndpointAddress, tls: Option<Arc<ClientConfig>>) -> Result<Self, ConfigError> {
+    pub(crate) fn new(address: EndpointAddress, dialling: Dialling) -> Result<Self, ConfigError> {
         let is_of_other_authority = Arc::default();
-        let channel = address.channel(tls, Arc::clone(&is_of_other_authority))?;
+        let channel = address.channel(dialling, Arc::clone(&is_of_other_authority))?;
         let admin = AdminClient::new(channel.clone());
         let client = LedgerClient::new(channel)
             .max_decoding_message_size(MAX_ANSWER)

@@ -1,7 +1,7 @@
 //! A cache of verified notes, so that the signatures of a block are verified once.
 
 use std::collections::{HashMap, VecDeque};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use quorate_core::hash::{Hash, sha256};
 use quorate_core::policy::{CertifiedCheckpoint, Policy, PolicyError};
@@ -9,7 +9,9 @@ use quorate_core::policy::{CertifiedCheckpoint, Policy, PolicyError};
 /// How many notes are remembered.
 const CAPACITY: usize = 1_024;
 
-/// A policy, and the notes that have satisfied it lately.
+type Verdict = Result<Arc<CertifiedCheckpoint>, PolicyError>;
+
+/// A policy, and what it has said of notes lately.
 #[derive(Debug)]
 pub(crate) struct NoteCache {
     policy: Arc<Policy>,
@@ -19,7 +21,7 @@ pub(crate) struct NoteCache {
 #[derive(Debug, Default)]
 struct Opened {
     /// By the SHA-256 of the text.
-    notes: HashMap<Hash, Arc<CertifiedCheckpoint>>,
+    notes: HashMap<Hash, Arc<OnceLock<Verdict>>>,
     /// From the oldest to the newest.
     order: VecDeque<Hash>,
 }
@@ -32,25 +34,25 @@ impl NoteCache {
     /// Verifies a note, unless it was verified before.
     ///
     /// # Errors
-    /// [`PolicyError`]. Failures are not remembered: they are rare.
-    pub(crate) fn open(&self, note: &str) -> Result<Arc<CertifiedCheckpoint>, PolicyError> {
-        let digest = sha256(&[note.as_bytes()]);
-        if let Some(known) = self.lock().notes.get(&digest) {
-            return Ok(Arc::clone(known));
-        }
-        // Without the lock: several calls may verify the same note, but none of them waits for another.
-        let certified = Arc::new(self.policy.open(note)?);
+    /// [`PolicyError`].
+    pub(crate) fn open(&self, note: &str) -> Verdict {
+        // The answers of a block arrive together: one call verifies, and the others wait for it.
+        let verdict = self.place_of(sha256(&[note.as_bytes()]));
+        verdict.get_or_init(|| self.policy.open(note).map(Arc::new)).clone()
+    }
+
+    fn place_of(&self, digest: Hash) -> Arc<OnceLock<Verdict>> {
         let mut opened = self.lock();
-        if opened.notes.insert(digest, Arc::clone(&certified)).is_none() {
-            opened.order.push_back(digest);
+        if let Some(known) = opened.notes.get(&digest) {
+            return Arc::clone(known);
         }
+        opened.order.push_back(digest);
         if opened.order.len() > CAPACITY
             && let Some(oldest) = opened.order.pop_front()
         {
             opened.notes.remove(&oldest);
         }
-        drop(opened);
-        Ok(certified)
+        Arc::clone(opened.notes.entry(digest).or_default())
     }
 
     /// A panic while it was held leaves at worst a note that is never removed.

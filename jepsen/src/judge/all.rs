@@ -15,7 +15,7 @@ use super::{
 use crate::{
     history::{Answer, Operation},
     nodes::Nodes,
-    workload::subscribers::Subscriber,
+    workload::subscribers::{Followed, Subscriber},
 };
 
 /// How long it may take after the last fault until all is well.
@@ -32,20 +32,24 @@ pub async fn compare(
         Ok(agreed) => agreed,
         Err(problem) => return vec![problem],
     };
+    let (begun, size) = (now(), agreed.records.len() as u64);
+    while followers.iter().any(|follower| follower.next() < size) && begun.elapsed() < HEALED_IN {
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    problems(&agreed, operations, &followers.map(Subscriber::stop))
+}
+
+/// What cannot be true if this is the log.
+pub fn problems(agreed: &Agreed, operations: &[Operation], followed: &[Followed]) -> Vec<String> {
     let model = match Model::replay(&agreed.records) {
         Ok(model) => model,
         Err(problem) => return vec![problem],
     };
-    let begun = now();
-    while followers.iter().any(|follower| follower.next() < model.size) && begun.elapsed() < HEALED_IN {
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-    let followed = followers.map(Subscriber::stop);
     let mut problems = writes::problems(&model, operations);
     problems.extend(reads::problems(&model, &agreed.roots, operations));
     problems.extend(order::problems(&model, operations));
     problems.extend(registers::problems(&model, operations));
-    problems.extend(followers::problems(&model, &followed));
+    problems.extend(followers::problems(&model, followed));
     problems.extend(operations.iter().filter_map(|operation| match &operation.answer {
         Answer::Wrong(what) => Some(format!("client {}, {:?}: {what}", operation.client, operation.call)),
         _ => None,

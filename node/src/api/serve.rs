@@ -2,15 +2,19 @@
 
 use std::{future::Future, pin::pin, sync::Arc, time::Duration};
 
-use futures::{StreamExt as _, future};
-use quorate_proto::v1::{
-    admin_server::AdminServer,
-    ledger_server::{Ledger, LedgerServer},
+use futures::{FutureExt as _, StreamExt as _, future};
+use hyper::Request;
+use quorate_proto::{
+    gathered::Gathered,
+    v1::{
+        admin_server::AdminServer,
+        ledger_server::{Ledger, LedgerServer},
+    },
 };
 use tokio::sync::watch;
-use tonic::transport::Server;
+use tonic::{body::Body, service::Routes, transport::Server};
 use tonic_health::{ServingStatus, server::HealthReporter};
-use tower::layer::layer_fn;
+use tower::{Service as _, service_fn};
 
 use super::{
     callers::Readable,
@@ -19,6 +23,8 @@ use super::{
 };
 use crate::tls::Incoming;
 
+/// How the paths of nearly all calls begin.
+const LEDGER: &str = "/quorate.v1.Ledger/";
 /// Maximum concurrent calls per connection; further ones wait in the client.
 const MAX_CALLS_PER_CONNECTION: u32 = 1_024;
 
@@ -73,7 +79,7 @@ impl Api {
 
 /// Serves the services, reflection, and the gRPC health that `ready` reports, as far as the intake lets them in.
 pub(super) async fn serve<L: Ledger>(
-    (service, admin): (LedgerServer<L>, Option<AdminServer<Api>>),
+    (mut service, admin): (LedgerServer<L>, Option<AdminServer<Api>>),
     ready: impl Fn() -> bool,
     (incoming, intake): (Incoming, Intake),
     shutdown: impl Future<Output = ()>,
@@ -87,7 +93,18 @@ pub(super) async fn serve<L: Ledger>(
     let intake = Arc::new(intake);
     let bounds = Arc::clone(&intake);
     let incoming = incoming.filter_map(move |connection| {
-        future::ready(connection.map(|connection| intake.admit(connection)).transpose())
+        future::ready(connection.map(|connection| intake.admit(connection).map(Gathered::new)).transpose())
+    });
+    let mut others =
+        Routes::new(health).add_service(reflection().build_v1()?).add_service(reflection().build_v1alpha()?);
+    if let Some(admin) = admin {
+        others = others.add_service(admin);
+    }
+    let others = others.prepare();
+    // Past the router, which costs a dozen allocations for each call.
+    let services = service_fn(move |request: Request<Body>| match request.uri().path().starts_with(LEDGER) {
+        true => service.call(request).left_future(),
+        false => others.clone().call(request).right_future(),
     });
     let serving = Server::builder()
         .http2_keepalive_interval(Some(PING_INTERVAL))
@@ -97,17 +114,14 @@ pub(super) async fn serve<L: Ledger>(
         .max_concurrent_streams(MAX_CALLS_PER_CONNECTION)
         // Up to here the intake says what is wrong. Beyond it, HTTP/2 refuses without reading.
         .http2_max_header_list_size(2 * HEADER_BYTES)
-        .layer(layer_fn(Readable))
-        .layer(layer_fn(move |inner| Bounded { inner, intake: Arc::clone(&bounds) }))
-        .add_service(service)
-        .add_optional_service(admin)
-        .add_service(health)
-        .add_service(reflection().build_v1()?)
-        .add_service(reflection().build_v1alpha()?)
-        .serve_with_incoming_shutdown(incoming, async move {
-            // An error means that the sender is gone, which is a stop too.
-            drop(stopping.wait_for(|stop| *stop).await);
-        });
+        .serve_with_incoming_shutdown(
+            Readable(Bounded { inner: services, intake: bounds }),
+            incoming,
+            async move {
+                // An error means that the sender is gone, which is a stop too.
+                drop(stopping.wait_for(|stop| *stop).await);
+            },
+        );
     let (mut serving, mut reporting) = (pin!(serving), pin!(report(ready, reporter)));
     tokio::select! {
         ended = &mut serving => return Ok(ended?),
