@@ -11,7 +11,7 @@ QUORATE := $(CARGO_TARGET_DIR)/debug/quorate
 
 help:
 	@echo 'make demo            three nodes, real files, a killed leader, every answer proven'
-	@echo 'make test            every check; its parts: fmt lint doc audit deploy-test python web operator fuzz-short unit'
+	@echo 'make test            every check; its parts: fmt lint doc audit deploy-test python web operator fuzz-short simulation-short unit'
 	@echo 'make build           the quorate binary: $(QUORATE)'
 	@echo 'make package         a Debian package of it (docs/install.md); package-test runs a cluster from it, as root'
 	@echo 'make archive         a tar archive for any Linux with glibc 2.28; archive-test runs it on Debian 11, as root'
@@ -23,6 +23,7 @@ help:
 	@echo 'make drills          each fault of the runbook and each task of an operator; is all true that the nodes say?'
 	@echo 'make lies            each lie of docs/trust.md is told; a table of how it is caught'
 	@echo 'make jepsen          faults on five real nodes, for three hours; needs root (docs/reliability.md)'
+	@echo 'make simulation      a hundred simulated hours of faults, from 2,000 seeds (SEEDS=100: fewer)'
 	@echo 'make planted-bugs    bugs are planted in a copy; a table of what finds each; needs root'
 	@echo 'make fuzz            ten million inputs for each decoder and verifier'
 	@echo 'make kubernetes      the operator under a real control plane, as a table of scenarios; needs root and micromamba'
@@ -76,7 +77,7 @@ hostile: setup
 	QUORATE_BIN=$(QUORATE) $(CARGO_TARGET_DIR)/debug/examples/hostile --seconds $(SECONDS_OF_INPUT) --seed $(SEED)
 
 # The tests come last, so that the output ends with their summary.
-test: setup page fmt lint doc audit deploy-test python web operator fuzz-short unit
+test: setup page fmt lint doc audit deploy-test python web operator fuzz-short simulation-short unit
 
 fmt:
 	cargo fmt --all --check
@@ -186,10 +187,22 @@ jepsen: build
 	$(JEPSEN) run --seconds $(SECONDS_EACH) --seed $(SEED) --runs $(RUNS) --out $(CARGO_TARGET_DIR)/jepsen
 	$(JEPSEN) summary $(CARGO_TARGET_DIR)/jepsen
 
+.PHONY: simulation simulation-short
+SIMULATE := $(CARGO_TARGET_DIR)/debug/examples/simulate
+SEEDS ?= 2000
+
+# Goes on where it was, as long as the commit is the same.
+simulation: build-all
+	$(SIMULATE) --seed $(SEED) --runs $(SEEDS) --record $(CARGO_TARGET_DIR)/simulation-$$(git describe --always --dirty).jsonl
+
+simulation-short: build-all
+	$(SIMULATE) --runs 8 --twice
+
 # Compiles a copy of everything the first time.
 .PHONY: planted-bugs fuzz fuzz-short
 planted-bugs: build
 	jepsen/planted-bugs --judge $(CARGO_TARGET_DIR)/debug/quorate-jepsen --folder $(CARGO_TARGET_DIR)/planted-bugs
+	jepsen/planted-bugs --simulation --folder $(CARGO_TARGET_DIR)/planted-bugs
 
 fuzz: setup
 	tests/fuzz/run long

@@ -5,20 +5,20 @@ from xml.sax.saxutils import escape
 
 # Rows of the table: what is compared, the least that is asked for and what is aimed at, and whether less is better.
 GOALS = {
-    "committed": ("put, committed, 256 clients", 1.5, 2.2, False),
-    "streamed": ("put, committed, 256 clients, together on streams", None, None, False),
-    "one_client": ("put, committed, 1 client: p50", 1.3, 1.0, True),
-    "certified": ("put, certified and verified, 256 clients", 1.0, 1.8, False),
+    "committed": ("put, committed, 256 clients", 2.2, 3.0, False),
+    "streamed": ("put, committed, 256 clients, together on streams", 3.5, 5.0, False),
+    "one_client": ("put, committed, 1 client: p50", 1.0, 0.8, True),
+    "certified": ("put, certified and verified, 256 clients", 1.8, 2.5, False),
     "certified_share": ("put, certified ÷ committed, both by 256 clients", 0.6, 0.8, False),
-    "batched": ("put in batches of 1,000, certified and verified", 8.0, 20.0, False),
-    "verified_get": ("verified get of the newest value, 64 clients", 0.7, 1.2, False),
+    "batched": ("put in batches of 1,000, certified and verified", 10.0, 15.0, False),
+    "verified_get": ("verified get of the newest value, 64 clients", 2.0, 3.0, False),
     "overhead": ("put, committed, 256 clients, against a bare echo", 0.45, 0.6, False),
     "immudb_set": ("put, committed, 64 clients; immudb: Set", None, None, False),
     "immudb_verified_set": ("put, certified, 64 clients; immudb: VerifiedSet", None, None, False),
     "immudb_batch": ("batches of 1,000, 4 clients, certified; immudb: SetAll", None, None, False),
     "immudb_verified_get": ("verified get, 64 clients; immudb: VerifiedGet", None, None, False),
-    "growth": ("rate with many keys ÷ rate with few", 0.7, 0.9, False),
-    "failover": ("failover: kill -9 of the leader to the next write, median", 1.5, 1.0, True),
+    "growth": ("rate with many keys ÷ rate with few", 0.8, 0.95, False),
+    "failover": ("failover: kill -9 of the leader to the next write, median", 0.7, 0.3, True),
 }
 
 

@@ -52,7 +52,6 @@ pub(crate) fn configuration(folder: &Path) -> Result<NodeConfig> {
     config.listen.insecure_plaintext = true;
     config.storage.snapshot_entries = random(20..200);
     config.storage.kept_entries = random(1..20);
-    config.storage.write_buffer_bytes = 4 << 20;
     // These would depend on the real machine: its free space, and a thread that sleeps.
     config.storage.disk_reserve_bytes = 0;
     (config.snapshot.bytes_per_second, config.snapshot.busy_bytes_per_second) = (0, 0);

@@ -136,8 +136,9 @@ fn checked(arguments: &Arguments, seed: u64) -> Result<Passed> {
 fn one(arguments: &Arguments, seed: u64) -> Result<Passed> {
     let folder = tempfile::Builder::new().prefix("quorate-simulation-").tempdir_in("/dev/shm")?;
     let mut command = Command::new(env::current_exe()?);
-    // Variables would change the configuration of the nodes.
-    command.env_clear().arg("--inside").arg(folder.path());
+    // These would change the configuration of the nodes.
+    let variables = env::vars_os().filter(|(name, _)| !name.to_string_lossy().starts_with("QUORATE_"));
+    command.env_clear().envs(variables).arg("--inside").arg(folder.path());
     command.args([format!("--seed={seed}"), format!("--seconds={}", arguments.seconds)]);
     if let Some(filter) = &arguments.log {
         command.args(["--log", filter]).stderr(Stdio::inherit());

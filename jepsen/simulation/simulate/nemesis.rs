@@ -79,7 +79,10 @@ fn begin(world: &mut World, client: &Client, fault: &Fault) -> Result {
         Fault::Clock(id, _) if one_in(4) => {
             world.machines[&id].troubles().drifts_since = Some(kernel::elapsed())
         }
-        Fault::Clock(id, ahead_us) => world.machines[&id].troubles().clock_ahead_us = ahead_us,
+        Fault::Clock(id, ahead_us) => {
+            let mut troubles = world.machines[&id].troubles();
+            (troubles.clock_ahead_us, troubles.drifts_since) = (ahead_us, None);
+        }
         Fault::SlowSync(id, delay) => world.machines[&id].troubles().sync_delay = delay,
         Fault::Damage(id, _) => {
             world.end(id, End::Killed);
@@ -112,6 +115,7 @@ fn heal(world: &mut World, client: &Client, fault: &Fault) -> Result {
             others(world, id).for_each(|other| world.sim.set_link_fail_rate(name(id), other, 0.0))
         }
         Fault::Delay(id, ..) => set_latency(world, id, LATENCY),
+        // A drift lasts until the clock is next set.
         Fault::Clock(id, _) => world.machines[&id].troubles().clock_ahead_us = 0,
         Fault::SlowSync(id, _) => world.machines[&id].troubles().sync_delay = Duration::ZERO,
         Fault::Damage(id, _) => {

@@ -87,6 +87,11 @@ impl Observer {
             None => Statement::default(),
         };
         let signatures = view.cosignatures(ledger.id(), TreeSize::new(promised.size))?;
+        if promised.size == 0
+            && view.cosignatures(ledger.id(), ledger.size())?.iter().any(|one| one.node == self.node.id)
+        {
+            return Err(format!("it has signed for {name} without a record of that").into());
+        }
         let is_signed = signatures.iter().any(|one| one.node == self.node.id && one.time_s == promised.time);
         Ok(Ledger {
             name,

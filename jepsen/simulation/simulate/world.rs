@@ -96,7 +96,7 @@ impl World {
 
     /// A new client that knows these machines, and the policy of the founders.
     pub(crate) fn client(&mut self, machines: &[u64]) -> Result<Client> {
-        let policy = Policy::parse(&fs::read_to_string(self.folder.join("client/default.policy"))?)?;
+        let policy = Policy::parse(&fs::read_to_string(self.folder.join("client/_system.policy"))?)?;
         let client =
             Client::builder().endpoints(machines.iter().copied().map(machine::endpoint)).policy(policy);
         let client = client.connect_with(|host, port| TcpStream::connect(format!("{host}:{port}")));
@@ -146,6 +146,7 @@ impl World {
         if let Some(observer) = machine.observer.borrow_mut().as_mut()
             && let Some(seen) = observer.observe()?
         {
+            tracing::debug!(?seen);
             (kernel::elapsed(), &seen).hash(&mut self.digest);
             self.invariants.check(&seen)?;
         }
