@@ -6,10 +6,7 @@
 //! turn it back or make it jump ([`Clock::manual`]).
 
 use std::{
-    sync::{
-        Arc, Mutex, OnceLock, PoisonError,
-        atomic::{AtomicI64, Ordering},
-    },
+    sync::{Arc, Mutex, OnceLock, PoisonError},
     time::{Duration, Instant, SystemTime},
 };
 
@@ -19,8 +16,9 @@ use quorate_core::position::Micros;
 #[derive(Clone, Debug)]
 pub struct Clock {
     source: Source,
-    /// By how much the wall time is ahead of that of the other nodes, microseconds; only in the clock of a node.
-    error: Option<Arc<AtomicI64>>,
+    /// What the clocks of the other nodes showed when this one was last found wrong; only in the clock of a node. It goes on by
+    /// the monotonic time: a difference would be wrong from the moment in which somebody sets the clock.
+    others: Option<Arc<Mutex<Option<Reading>>>>,
 }
 
 #[derive(Clone, Debug)]
@@ -29,7 +27,7 @@ enum Source {
     Manual(Arc<Mutex<Reading>>),
 }
 
-/// What a manual clock shows.
+/// Both times at one moment.
 #[derive(Clone, Copy, Debug)]
 struct Reading {
     now: Micros,
@@ -40,13 +38,13 @@ impl Clock {
     /// The machine's clocks.
     #[must_use]
     pub const fn system() -> Self {
-        Self { source: Source::System, error: None }
+        Self { source: Source::System, others: None }
     }
 
     /// The machine's clocks, for a node that finds out whether they are right.
     #[must_use]
     pub fn of_node() -> Self {
-        Self { error: Some(Arc::default()), ..Self::system() }
+        Self { others: Some(Arc::default()), ..Self::system() }
     }
 
     /// A clock that stays at `now` until its handle moves it; its monotonic time starts at 0.
@@ -54,7 +52,7 @@ impl Clock {
     pub fn manual(now: Micros) -> (Self, ManualClock) {
         let reading = Arc::new(Mutex::new(Reading { now, monotonic: Duration::ZERO }));
         let source = Source::Manual(Arc::clone(&reading));
-        (Self { source, error: Some(Arc::default()) }, ManualClock(reading))
+        (Self { source, others: Some(Arc::default()) }, ManualClock(reading))
     }
 
     /// Wall time in microseconds since the Unix epoch; 0 if the machine's clock is set to before it. May jump
@@ -70,14 +68,19 @@ impl Clock {
     /// The time for blocks: [`Clock::now`], unless the other nodes agree that it is wrong; then theirs.
     #[must_use]
     pub fn agreed(&self) -> Micros {
-        let error = self.error.as_ref().map_or(0, |error| error.load(Ordering::Relaxed));
-        Micros::new(self.now().get().saturating_add_signed(error.saturating_neg()))
+        let others =
+            self.others.as_ref().and_then(|others| *others.lock().unwrap_or_else(PoisonError::into_inner));
+        let Some(then) = others else { return self.now() };
+        let passed = self.monotonic().saturating_sub(then.monotonic);
+        Micros::new(then.now.get().saturating_add(u64::try_from(passed.as_micros()).unwrap_or(u64::MAX)))
     }
 
     /// Notes by how much the wall time is ahead of that of the other nodes, microseconds; 0 if it is right.
     pub fn set_error(&self, ahead_us: i64) {
-        if let Some(error) = &self.error {
-            error.store(ahead_us, Ordering::Relaxed);
+        if let Some(others) = &self.others {
+            let now = Micros::new(self.now().get().saturating_add_signed(ahead_us.saturating_neg()));
+            *others.lock().unwrap_or_else(PoisonError::into_inner) =
+                (ahead_us != 0).then(|| Reading { now, monotonic: self.monotonic() });
         }
     }
 
@@ -147,5 +150,7 @@ mod tests {
         assert_eq!(clock.agreed(), Micros::new(2_005));
         hand.jump_to(Micros::new(7));
         assert_eq!((clock.now(), clock.monotonic()), (Micros::new(7), Duration::from_micros(5)));
+        hand.advance(Duration::from_micros(1));
+        assert_eq!(clock.agreed(), Micros::new(2_006), "setting the clock does not move that of the others");
     }
 }

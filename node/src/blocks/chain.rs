@@ -20,7 +20,10 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicU64, Ordering},
+    },
 };
 
 use bytes::Bytes;
@@ -68,6 +71,8 @@ pub struct Chain {
     log: LogStore,
     state: Arc<StateStore>,
     clock: Clock,
+    /// Of the last block that was refused for it, microseconds.
+    refused_date: AtomicU64,
     evidence: EvidenceFiles,
     known: Mutex<BTreeMap<(u64, u64), Known>>,
     keys: Mutex<Keys>,
@@ -124,6 +129,7 @@ impl Chain {
             log,
             state: Arc::clone(&node.state),
             clock: node.clock.clone(),
+            refused_date: AtomicU64::new(0),
             evidence,
             known: Mutex::default(),
             keys: Mutex::default(),
@@ -301,6 +307,10 @@ impl Chain {
         ))
     }
 
+    fn is_ahead(&self, date_us: u64) -> bool {
+        date_us > self.clock.agreed().get().saturating_add(MAX_AHEAD_US)
+    }
+
     fn check_entry(&self, id: LogId, payload: bytes::Bytes, previous: Option<Link>) -> Result<Link, String> {
         let refuse = |problem: String| format!("entry {id}: {problem}");
         let block =
@@ -319,8 +329,9 @@ impl Chain {
         block.verify(key.as_ref(), previous).map_err(|error| refuse(error.to_string()))?;
         let body = Block::decode(block.body.clone()).map_err(|error| refuse(error.to_string()))?;
         let time = Micros::new(body.time);
-        let now = self.clock.agreed();
-        if time.get() > now.get().saturating_add(MAX_AHEAD_US) {
+        if self.is_ahead(body.time) {
+            self.refused_date.store(body.time, Ordering::Relaxed);
+            let now = self.clock.agreed();
             return Err(refuse(format!("the block is dated {time} µs, and the clock here says {now} µs")));
         }
         self.announce(&body);
@@ -355,6 +366,10 @@ fn signed(cluster: ClusterId, claim: &pb::BlockClaim) -> Option<SignedBlock> {
 }
 
 impl BlockGuard for Chain {
+    fn awaits_date(&self) -> bool {
+        self.is_ahead(self.refused_date.load(Ordering::Relaxed))
+    }
+
     fn check(&self, prev: Option<LogId>, entries: &[LogEntry]) -> Result<(), String> {
         let applied = Applied::read(&self.state);
         let prev_is_applied = prev.is_none_or(|prev| applied.index.is_some_and(|index| prev.index <= index));

@@ -225,6 +225,7 @@ impl Consensus {
             applied: applied.clone(),
             status: status.clone(),
             condition,
+            refused_term: Arc::default(),
         };
         let tasks = [follow, failover, maintain, lead, read].iter().map(|task| task.abort_handle()).collect();
         let offer_again = Duration::from_millis((config.heartbeat_ms / 4).max(1));

@@ -7,7 +7,10 @@
 
 use std::{
     collections::VecDeque,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicU64, Ordering},
+    },
 };
 
 use futures::{FutureExt, Stream, StreamExt, future, stream, stream::BoxStream};
@@ -42,6 +45,9 @@ pub trait BlockGuard: Send + Sync + 'static {
     /// # Errors
     /// The reason to refuse all of them.
     fn check(&self, prev: Option<LogId>, entries: &[LogEntry]) -> Result<(), String>;
+
+    /// Whether a block was refused for its date, and would be again.
+    fn awaits_date(&self) -> bool;
 }
 
 /// What answering other nodes needs. Cheap to clone.
@@ -58,6 +64,8 @@ pub(crate) struct Inbound {
     /// Ends open streams when consensus stops.
     pub(crate) status: watch::Receiver<Status>,
     pub(crate) condition: Condition,
+    /// The term of the last leader whose block was refused.
+    pub(crate) refused_term: Arc<AtomicU64>,
 }
 
 /// The requests of one append stream that Raft has not answered yet, and why the stream was refused.
@@ -105,11 +113,19 @@ impl Inbound {
         request: pb::AppendRequest,
     ) -> Result<(Vec<LogId>, AppendEntriesRequest<TypeConfig>), Refusal> {
         self.envelopes.check(request.envelope.as_ref(), peer)?;
+        let term = request.vote.map_or(0, |vote| vote.term);
         let checked = CheckedAppend::new(request, peer)?;
         let ids: Vec<LogId> = checked.prev.into_iter().chain(checked.entries.iter().map(|e| e.id)).collect();
         self.no_contradiction(&ids)?;
         if !checked.entries.is_empty() {
-            self.guard.check(checked.prev, &checked.entries).map_err(Refusal::Block)?;
+            let taken = self.guard.check(checked.prev, &checked.entries).map_err(Refusal::Block);
+            taken.inspect_err(|_| self.refused_term.store(term, Ordering::Relaxed))?;
+        } else if self.refused_term.load(Ordering::Relaxed) == term && self.guard.awaits_date() {
+            // That leader can neither take the block back nor commit anything behind it. Its heartbeats must not keep
+            // the others from electing one without it.
+            return Err(Refusal::Block(
+                "this leader's log has a block that is dated too far ahead".to_owned(),
+            ));
         }
         Ok((ids, checked.into_raft()?))
     }
@@ -151,8 +167,9 @@ impl RaftHandler for Inbound {
         let unanswered = SharedUnanswered::default();
         let (contact, mut status) = (LeaderStream(self.condition.contact.clone()), self.status.clone());
         let stopped = async move { status.wait_for(|status| status.role == Role::Stopped).await.is_ok() };
-        let requests = requests.inspect(move |_| contact.heard()).take_until(stopped.boxed()).boxed();
-        let accepted = self.raft.stream_append(self.checked(peer, requests, Arc::clone(&unanswered)).boxed());
+        let checked =
+            self.checked(peer, requests.take_until(stopped.boxed()).boxed(), Arc::clone(&unanswered));
+        let accepted = self.raft.stream_append(checked.inspect(move |_| contact.heard()).boxed());
         let this = self.clone();
         let after = Arc::clone(&unanswered);
         let answers = accepted.map(move |result| match result {

@@ -452,3 +452,14 @@ async fn a_leader_without_room_finds_a_voter_that_has_some() {
     cluster.write("after", 3).await;
     cluster.settled(3).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_with_a_block_that_is_dated_ahead_is_replaced() {
+    let cluster = Cluster::start(3, quick).await;
+    cluster.write("before", 1).await;
+    let (leader, term) = cluster.leader().await;
+    let _never_committed = cluster.node(leader).consensus.submit(term, "ahead".into()).await.unwrap();
+    cluster.leader_other_than(leader).await;
+    cluster.write("after", 1).await;
+    assert_eq!(cluster.settled(2).await, ["before-0", "after-0"]);
+}

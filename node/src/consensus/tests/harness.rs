@@ -4,7 +4,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{
         Arc, Mutex,
-        atomic::{AtomicUsize, Ordering},
+        atomic::{AtomicBool, AtomicUsize, Ordering},
     },
     time::Duration,
 };
@@ -177,12 +177,21 @@ impl PeerTransport for TestTransport {
 }
 
 /// Refuses blocks that say so.
-pub(super) struct Guard;
+#[derive(Default)]
+pub(super) struct Guard {
+    awaits_date: AtomicBool,
+}
 
 impl BlockGuard for Guard {
     fn check(&self, _prev: Option<LogId>, entries: &[LogEntry]) -> Result<(), String> {
-        let bad = entries.iter().any(|entry| entry.payload == Payload::Block(Bytes::from_static(b"forged")));
-        if bad { Err("a forged block".to_owned()) } else { Ok(()) }
+        let has =
+            |text: &'static str| entries.iter().any(|entry| entry.payload == Payload::Block(text.into()));
+        self.awaits_date.fetch_or(has("ahead"), Ordering::Relaxed);
+        if has("forged") || has("ahead") { Err("a forged block".to_owned()) } else { Ok(()) }
+    }
+
+    fn awaits_date(&self) -> bool {
+        self.awaits_date.load(Ordering::Relaxed)
     }
 }
 
@@ -267,7 +276,8 @@ impl Cluster {
         (self.tune)(&mut config);
         let transport = Arc::new(TestTransport { net: Arc::clone(&self.net), own: node });
         let state: Arc<Toy> = Arc::clone(&toy);
-        let consensus = Consensus::start(&config, log.unwrap(), state, transport, Arc::new(Guard)).await?;
+        let consensus =
+            Consensus::start(&config, log.unwrap(), state, transport, Arc::new(Guard::default())).await?;
         self.net.running.lock().unwrap().insert(node, consensus.clone());
         self.nodes.insert(node, Node { consensus, toy });
         Ok(())
