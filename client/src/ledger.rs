@@ -169,6 +169,12 @@ impl Ledger {
                 _ => again.inspect_err(|error| session.reject(replica, error)),
             };
         }
+        // Nobody is accused while it is not known who the replicas are.
+        if accepted.as_ref().is_err_and(|error| error.evidence().is_none())
+            && let Some(unavailable) = session.state.shared.membership.unavailable().await
+        {
+            return Err(unavailable);
+        }
         accepted.inspect_err(|error| session.reject(replica, error))
     }
 

@@ -69,6 +69,8 @@ struct KnownEpochs {
     /// Where clients reached each member of any set so far.
     addresses: BTreeSet<(NodeId, String)>,
     is_loaded: bool,
+    /// Why the cluster did not say what has changed, when it was last asked.
+    unanswered: Option<Error>,
 }
 
 impl MembershipTracker {
@@ -81,6 +83,7 @@ impl MembershipTracker {
             proofs: Vec::new(),
             addresses: BTreeSet::new(),
             is_loaded: false,
+            unanswered: None,
         };
         Self {
             current: RwLock::new(Arc::new(Membership { policy, earlier_keys: Vec::new(), number: 0 })),
@@ -134,6 +137,11 @@ impl MembershipTracker {
         let interval = if answered? { CHECK_INTERVAL } else { RETRY_INTERVAL };
         *self.next_check() = Some(Deadline::after(interval));
         Ok(())
+    }
+
+    /// [`Error::Unavailable`] if the cluster could not be asked for changes the last time.
+    pub(crate) async fn unavailable(&self) -> Option<Error> {
+        self.epochs.lock().await.unanswered.clone().filter(|error| matches!(error, Error::Unavailable { .. }))
     }
 
     /// Uses the policy for the newest known set from now on.
@@ -206,7 +214,9 @@ impl KnownEpochs {
         for _ in 0..MAX_PAGES {
             let request = v1::ListEpochsRequest { from_epoch: from, limit: 0 };
             // Clusters of earlier versions do not know this request; they do not change either.
-            let Ok(answered) = replicas.call(&request, Deadline::after(TIMEOUT)).await else {
+            let answered = replicas.call(&request, Deadline::after(TIMEOUT)).await;
+            self.unanswered = answered.as_ref().err().cloned();
+            let Ok(answered) = answered else {
                 return Ok(false);
             };
             let endpoint = answered.replica.endpoint();

@@ -296,3 +296,13 @@ async fn a_majority_stays_a_majority_on_the_way_through_two_replicas() {
     let trust = tempfile::tempdir().unwrap();
     assert_eq!(value(&client(&cluster.nodes[..2], trust.path())).await.unwrap(), "1");
 }
+
+#[tokio::test]
+async fn new_replicas_are_not_accused_while_nobody_can_tell_of_the_change() {
+    let (cluster, trust) = (cluster().await, tempfile::tempdir().unwrap());
+    cluster.put("a", "1");
+    show(&cluster, &moved(&cluster), &[4, 5, 6]);
+    cluster.nodes.iter().for_each(|node| node.state().has_no_epochs = true);
+    let error = value(&client(&cluster.nodes[..3], trust.path())).await.unwrap_err();
+    assert!(matches!(error, Error::Unavailable { .. }), "{error}");
+}

@@ -71,6 +71,8 @@ pub(crate) struct State {
     pub(crate) alter: Alterations,
     /// The changes of replicas that it tells of.
     pub(crate) epochs: Vec<v1::EpochProof>,
+    /// Whether it cannot tell of them for want of a leader.
+    pub(crate) has_no_epochs: bool,
     /// Whether it is of a version without streams of commits.
     pub(crate) has_no_streams: bool,
     /// A stream of commits ends after so many messages.
@@ -144,6 +146,7 @@ impl Node {
             cosign_time: 2_000_000_000,
             alter: Alterations::default(),
             epochs: Vec::new(),
+            has_no_epochs: false,
             has_no_streams: false,
             cut_after: None,
             tokens: Vec::new(),

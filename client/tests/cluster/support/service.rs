@@ -333,6 +333,9 @@ impl ledger_server::Ledger for Node {
         &self,
         request: Request<v1::ListEpochsRequest>,
     ) -> Result<Response<v1::ListEpochsResponse>, Status> {
+        if self.state().has_no_epochs {
+            return Err(Status::unavailable("no leader"));
+        }
         let from = request.into_inner().from_epoch;
         // Two at a time.
         let epochs =
