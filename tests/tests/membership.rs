@@ -397,3 +397,18 @@ async fn who_was_away_over_four_changes_goes_on_with_the_policy_of_the_beginning
         assert!(ran.status.success() && out.contains("after"), "{out}{errors}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_saw_only_the_invitation_of_its_leader_follows_it() {
+    let mut cluster = Cluster::start(3);
+    let (new, invited) = cluster.invite();
+    // A read there waits until it has applied the invitation.
+    cluster.client_of(3).ledger("default").get("key", ReadOptions::new()).await.unwrap();
+    assert_eq!(cluster.terminate(3), Some(0));
+    assert_eq!(cluster.join(new, &invited).code, 0);
+    cluster.start_node(new);
+    operate(&cluster, &["member", "add", "4", "--promote", "--wait", "30s"]);
+    operate(&cluster, &["member", "transfer", "4"]);
+    cluster.start_node(3);
+    cluster.wait_ready();
+}

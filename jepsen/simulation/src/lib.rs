@@ -74,6 +74,10 @@ impl Invariants {
     pub fn check(&mut self, seen: &Observation) -> Result<(), String> {
         self.committed = self.committed.max(seen.committed);
         if let Some((index, term)) = seen.applied {
+            // The process before may have committed, applied and flushed it in its last step, which nobody saw.
+            if seen.is_first {
+                self.committed = self.committed.max(Some(index));
+            }
             at_most("applied ≤ committed", Some(index), self.committed)?;
             unique("applied ≤ committed", &mut self.terms, index, &term)?;
         }

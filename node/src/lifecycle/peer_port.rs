@@ -16,7 +16,11 @@ use crate::{
     blocks::Chain,
     consensus::{Consensus, RaftHandler},
     health::Health,
-    membership::{MembershipService, known_peers::KnownPeers},
+    membership::{
+        MembershipService,
+        known_peers::{KnownPeers, Stranger},
+        vouching::Vouching,
+    },
     peer::{self, Admission, Enrolled, HandlerSlot, Handlers, Joined, PeerHandler, Peers, Unauthorized},
     signer::Signer,
     store::log::DirectoryId,
@@ -40,7 +44,7 @@ impl PeerPort {
     ) -> Self {
         let node = HandlerSlot::default();
         let mut servers = Servers::new();
-        let admission = Arc::new(NodeAdmission { known_peers, directories });
+        let admission = Arc::new(NodeAdmission { known_peers, vouching: Vouching::new(peers), directories });
         let handlers = Handlers { admission, node: node.clone(), versions: peers.versions() };
         let (incoming, own, stopping) = (port.incoming(), peers.own(), servers.stopping());
         servers.spawn(async move {
@@ -67,12 +71,16 @@ impl PeerPort {
 /// Which nodes may make calls, from the applied state, and which ones took part before.
 struct NodeAdmission {
     known_peers: KnownPeers,
+    vouching: Vouching,
     directories: KnownDirectories,
 }
 
 impl Admission for NodeAdmission {
     fn authorize(&self, peer: NodeId) -> Result<(), Unauthorized> {
-        Ok(self.known_peers.admit(peer)?)
+        match self.known_peers.admit(peer) {
+            Err(Stranger::Invited(_)) if self.vouching.admits(peer) => Ok(()),
+            admitted => Ok(admitted?),
+        }
     }
 
     fn enroll(&self, peer: NodeId, directory_id: DirectoryId) -> BoxFuture<'_, Result<Enrolled, String>> {

@@ -73,6 +73,8 @@ impl KnownPeers {
             }
             Some(_) => Ok(()),
             None if node > registry.highest_id() => Ok(()),
+            // It was registered when this node was invited, which may be later than the snapshot that this node got.
+            None if self.cluster.peers().contains_key(&node) => Ok(()),
             None if registry.invitation(node).is_some() => Err(Stranger::Invited(node)),
             None => Err(Stranger::Unknown(node)),
         }

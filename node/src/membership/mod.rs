@@ -15,6 +15,7 @@
 //! | part | what |
 //! |---|---|
 //! | [`known_peers`] | which nodes are admitted, and their addresses, from the applied state |
+//! | [`vouching`] | a leader that this node knows only as invited |
 //! | [`plan`] | the next step, as a pure function |
 //! | [`driver`] | takes the steps, on the leader |
 //! | [`service`] | the requests of operators and joining nodes |
@@ -38,6 +39,7 @@ pub(crate) mod plan;
 pub(crate) mod refusal;
 pub(crate) mod service;
 mod start;
+pub(crate) mod vouching;
 
 pub use addresses::Move;
 pub use freeze::{Freezing, Frozen};

@@ -87,6 +87,19 @@ impl Peers {
         Ok(Enrolled { directory_id, takes_part: answer.takes_part })
     }
 
+    /// The other node that `node` follows, if it answers that there is one.
+    pub(crate) async fn followed_by(&self, node: NodeId) -> Option<NodeId> {
+        let call = |mut client: Client, envelope| async move {
+            client.read_index(pb::ReadIndexRequest { envelope }).await
+        };
+        match self.call(node, TIMEOUT, call, |answer| answer.envelope.as_ref()).await.ok()?.result? {
+            pb::read_index_response::Result::NotLeader(other) if other.leader != 0 => {
+                Some(NodeId::new(other.leader))
+            }
+            _ => None,
+        }
+    }
+
     /// Asks `node` to register this node with an encoded record.
     ///
     /// # Errors
