@@ -10,7 +10,7 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use futures::future::BoxFuture;
+use futures::future::{AbortHandle, BoxFuture, FutureExt as _, abortable};
 use pyo3::IntoPyObjectExt as _;
 use pyo3::exceptions::PyRuntimeError;
 use pyo3::intern;
@@ -18,7 +18,6 @@ use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
 use quorate_client::Error;
 use tokio::runtime::Runtime;
-use tokio::task::AbortHandle;
 
 use crate::errors::to_python;
 
@@ -112,52 +111,78 @@ impl Call {
         static RUNNING_LOOP: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
         let event_loop = RUNNING_LOOP.import(py, "asyncio", "get_running_loop")?.call0()?;
         let future = event_loop.call_method0(intern!(py, "create_future"))?;
-        let (inbox, waiting, work) = (Inbox::of(event_loop)?, future.clone().unbind(), self.take()?);
-        let task = runtime()?.spawn(async move { Inbox::deliver(&inbox, waiting, work.await) });
-        future.call_method1(intern!(py, "add_done_callback"), (Abort(task.abort_handle()),))?;
+        let (mailbox, waiting, work) = (Mailbox::of(event_loop)?, future.clone().unbind(), self.take()?);
+        let (to, (work, abort)) = (mailbox.clone_ref(py), abortable(work));
+        future.call_method1(intern!(py, "add_done_callback"), (Abort(abort),))?;
+        let call = work.map(move |ended| {
+            if let Ok(answer) = ended {
+                Mailbox::deliver(&to, waiting, answer);
+            }
+        });
+        Mailbox::post(mailbox.bind(py), call.boxed())?;
         Ok(future)
     }
 }
 
-/// Answers on their way to the futures of an event loop. Those of one block arrive together, and only the first of them waits for
+/// Calls and answers on their way from and to an event loop. The calls of one turn of the loop begin together, so they wake one
+/// thread, and share a message and a block.
+///
+/// The answers of one block arrive together, and only the first of them waits for
 /// the interpreter and wakes the loop.
 #[pyclass(frozen)]
-struct Inbox {
+struct Mailbox {
     event_loop: Py<PyAny>,
+    calls: Mutex<Vec<BoxFuture<'static, ()>>>,
     answers: Mutex<Vec<(Py<PyAny>, Answer)>>,
 }
 
-impl Inbox {
+impl Mailbox {
     /// That of the loop that runs on this thread.
     fn of(event_loop: Bound<'_, PyAny>) -> PyResult<Py<Self>> {
-        thread_local!(static LAST: Cell<Option<Py<Inbox>>> = const { Cell::new(None) });
+        thread_local!(static LAST: Cell<Option<Py<Mailbox>>> = const { Cell::new(None) });
         let py = event_loop.py();
-        let inbox = match LAST.take().filter(|last| last.get().event_loop.is(&event_loop)) {
-            Some(inbox) => inbox,
-            None => Py::new(py, Self { event_loop: event_loop.unbind(), answers: Mutex::default() })?,
+        let mailbox = match LAST.take().filter(|last| last.get().event_loop.is(&event_loop)) {
+            Some(mailbox) => mailbox,
+            None => Py::new(
+                py,
+                Self { event_loop: event_loop.unbind(), calls: Mutex::default(), answers: Mutex::default() },
+            )?,
         };
-        LAST.set(Some(inbox.clone_ref(py)));
-        Ok(inbox)
+        LAST.set(Some(mailbox.clone_ref(py)));
+        Ok(mailbox)
     }
 
-    fn deliver(inbox: &Py<Self>, future: Py<PyAny>, answer: Answer) {
-        let Self { event_loop, answers } = inbox.get();
-        let is_first = {
-            let mut answers = answers.lock().unwrap_or_else(PoisonError::into_inner);
-            answers.push((future, answer));
-            answers.len() == 1
-        };
-        if is_first {
+    fn post(mailbox: &Bound<'_, Self>, call: BoxFuture<'static, ()>) -> PyResult<()> {
+        let (py, Self { event_loop, calls, .. }) = (mailbox.py(), mailbox.get());
+        if enqueue(calls, call) {
+            event_loop.call_method1(
+                py,
+                intern!(py, "call_soon"),
+                (mailbox.getattr(intern!(py, "begin"))?,),
+            )?;
+        }
+        Ok(())
+    }
+
+    fn deliver(mailbox: &Py<Self>, future: Py<PyAny>, answer: Answer) {
+        let Self { event_loop, answers, .. } = mailbox.get();
+        if enqueue(answers, (future, answer)) {
             // It fails if the interpreter is shutting down or the loop was closed: then nobody waits.
             Python::try_attach(|py| {
-                event_loop.call_method1(py, intern!(py, "call_soon_threadsafe"), (inbox,)).ok()
+                event_loop.call_method1(py, intern!(py, "call_soon_threadsafe"), (mailbox,)).ok()
             });
         }
     }
 }
 
 #[pymethods]
-impl Inbox {
+impl Mailbox {
+    fn begin(&self) -> PyResult<()> {
+        let calls = std::mem::take(&mut *self.calls.lock().unwrap_or_else(PoisonError::into_inner));
+        runtime()?.spawn(async { calls.into_iter().for_each(|call| drop(tokio::spawn(call))) });
+        Ok(())
+    }
+
     /// Gives every future its result, also after one has failed.
     fn __call__(&self, py: Python<'_>) -> PyResult<()> {
         let answers = std::mem::take(&mut *self.answers.lock().unwrap_or_else(PoisonError::into_inner));
@@ -167,6 +192,13 @@ impl Inbox {
         }
         settled
     }
+}
+
+/// Adds to a queue; true if it was empty.
+fn enqueue<T>(queue: &Mutex<Vec<T>>, item: T) -> bool {
+    let mut queue = queue.lock().unwrap_or_else(PoisonError::into_inner);
+    queue.push(item);
+    queue.len() == 1
 }
 
 fn settle(future: &Bound<'_, PyAny>, answer: Answer) -> PyResult<()> {

@@ -1,12 +1,13 @@
 """Measure the package: verified writes of 256 bytes beside the Rust client, and a large file beside ``sha256sum``.
 
-``client/python/speed QUORATE_BINARY`` runs each in turn, three times, so that a busy machine slows all down.
+``client/python/speed QUORATE_BINARY`` runs each in turn, several times, so that a busy machine slows all down.
 """
 
 from __future__ import annotations
 
 import argparse
 import asyncio
+import functools
 import itertools
 import json
 import os
@@ -105,10 +106,10 @@ def main() -> None:
     rates: dict[str, list[float]] = {"quorate bench": [], "asyncio": [], "threads": []}
     with tempfile.TemporaryDirectory() as folder, Cluster(Path(folder) / "cluster", "--open") as cluster:
         os.environ.update(cluster.variables())
-        for _ in range(3):
-            rates["quorate bench"].append(of_rust(cluster, options.clients, options.seconds))
-            rates["asyncio"].append(of_tasks(options.clients, options.seconds))
-            rates["threads"].append(of_threads(options.clients, options.seconds))
+        runs = {"quorate bench": functools.partial(of_rust, cluster), "asyncio": of_tasks, "threads": of_threads}
+        # In every order: the ledger grows, so whoever comes first has it easier.
+        for name in itertools.chain.from_iterable(itertools.permutations(runs)):
+            rates[name].append(runs[name](options.clients, options.seconds))
         show(rates, "writes/s")
         show(of_hashing(Path(folder) / "large", options.mebibytes), "MiB/s")
 
