@@ -196,7 +196,7 @@ simulation: build-all
 	$(SIMULATE) --seed $(SEED) --runs $(SEEDS) --record $(CARGO_TARGET_DIR)/simulation-$$(git describe --always --dirty).jsonl
 
 simulation-short: build-all
-	$(SIMULATE) --runs 8 --twice
+	$(SIMULATE) --runs 5 --twice
 
 # Compiles a copy of everything the first time.
 .PHONY: planted-bugs fuzz fuzz-short

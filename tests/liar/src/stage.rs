@@ -71,7 +71,17 @@ impl Stage {
     /// A client of these addresses, with a trust store of its own.
     pub fn client(&self, endpoints: &[SocketAddr], policy: Policy, trust: &str) -> Client {
         let authority = fs::read(self.cluster.path().join("client/authority.crt")).expect("the authority");
+        // Who knows only liars reaches only them: a read that is slow would go to an honest node that it has heard of.
+        let is_captive = self.cluster.nodes.values().all(|node| !endpoints.contains(&node.client));
+        let ports: Vec<u16> = endpoints.iter().map(SocketAddr::port).collect();
+        let connect = move |host: &str, port| {
+            let address = (!is_captive || ports.contains(&port)).then(|| format!("{host}:{port}"));
+            async {
+                tokio::net::TcpStream::connect(address.ok_or(std::io::ErrorKind::ConnectionRefused)?).await
+            }
+        };
         Client::builder()
+            .connect_with(connect)
             .endpoints(endpoints.iter().map(|address| format!("https://{address}")))
             .policy(policy)
             .ca_pem(authority)
