@@ -69,6 +69,8 @@ struct KnownEpochs {
     /// Where clients reached each member of any set so far.
     addresses: BTreeSet<(NodeId, String)>,
     is_loaded: bool,
+    /// Whether changes were followed that are neither stored nor in use yet: the call that asked may have been dropped.
+    has_news: bool,
     /// Why the cluster did not say what has changed, when it was last asked.
     unanswered: Option<Error>,
 }
@@ -83,6 +85,7 @@ impl MembershipTracker {
             proofs: Vec::new(),
             addresses: BTreeSet::new(),
             is_loaded: false,
+            has_news: false,
             unanswered: None,
         };
         Self {
@@ -128,11 +131,12 @@ impl MembershipTracker {
             }
             self.use_newest(&epochs, replicas);
         }
-        let known = epochs.proofs.len();
+
         let answered = epochs.ask(replicas).await;
-        if epochs.proofs.len() > known {
+        if epochs.has_news {
             self.save(&epochs)?;
             self.use_newest(&epochs, replicas);
+            epochs.has_news = false;
         }
         let interval = if answered? { CHECK_INTERVAL } else { RETRY_INTERVAL };
         *self.next_check() = Some(Deadline::after(interval));
@@ -272,6 +276,7 @@ impl KnownEpochs {
             let members = chain.members().iter();
             self.addresses.extend(members.map(|member| (member.node(), member.client_address().to_owned())));
             self.proofs.push(proof);
+            self.has_news = self.is_loaded;
         }
         Ok(())
     }

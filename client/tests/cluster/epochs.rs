@@ -306,3 +306,16 @@ async fn new_replicas_are_not_accused_while_nobody_can_tell_of_the_change() {
     let error = value(&client(&cluster.nodes[..3], trust.path())).await.unwrap_err();
     assert!(matches!(error, Error::Unavailable { .. }), "{error}");
 }
+
+#[tokio::test]
+async fn changes_count_although_the_call_that_followed_them_was_dropped() {
+    let (cluster, trust) = (cluster().await, tempfile::tempdir().unwrap());
+    cluster.put("a", "1");
+    show(&cluster, &moved(&cluster), &[4, 5, 6]);
+    let hang = |hangs| cluster.nodes.iter().for_each(|node| node.state().hangs_after_epochs = hangs);
+    let client = client(&cluster.nodes[..3], trust.path());
+    hang(true);
+    drop(tokio::time::timeout(std::time::Duration::from_millis(500), value(&client)).await);
+    hang(false);
+    assert_eq!(value(&client).await.unwrap(), "1");
+}

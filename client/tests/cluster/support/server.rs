@@ -73,6 +73,8 @@ pub(crate) struct State {
     pub(crate) epochs: Vec<v1::EpochProof>,
     /// Whether it cannot tell of them for want of a leader.
     pub(crate) has_no_epochs: bool,
+    /// Whether it hangs where it would say that there are no more of them.
+    pub(crate) hangs_after_epochs: bool,
     /// Whether it is of a version without streams of commits.
     pub(crate) has_no_streams: bool,
     /// A stream of commits ends after so many messages.
@@ -147,6 +149,7 @@ impl Node {
             alter: Alterations::default(),
             epochs: Vec::new(),
             has_no_epochs: false,
+            hangs_after_epochs: false,
             has_no_streams: false,
             cut_after: None,
             tokens: Vec::new(),

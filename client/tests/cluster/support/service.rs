@@ -338,8 +338,11 @@ impl ledger_server::Ledger for Node {
         }
         let from = request.into_inner().from_epoch;
         // Two at a time.
-        let epochs =
+        let epochs: Vec<_> =
             self.state().epochs.iter().filter(|proof| proof.epoch >= from).take(2).cloned().collect();
+        if epochs.is_empty() && self.state().hangs_after_epochs {
+            std::future::pending::<()>().await;
+        }
         self.answer(v1::ListEpochsResponse { epochs }).await
     }
 
