@@ -412,3 +412,21 @@ async fn a_node_that_saw_only_the_invitation_of_its_leader_follows_it() {
     cluster.start_node(3);
     cluster.wait_ready();
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_signatures_of_nodes_that_have_left_outlast_a_crash_of_all() {
+    let mut cluster = Cluster::start(3);
+    let new = [cluster.new_node(), cluster.new_node()];
+    for (old, new) in [1, 2].into_iter().zip(new) {
+        operate(&cluster, &["member", "replace", &old.to_string(), "--by", &new.to_string()]);
+        cluster.forget(old);
+    }
+    cluster.kill_all();
+    cluster.start_all();
+    // It knows only the founders, so it needs the proof of every change.
+    let (ledger, patience) = (cluster.client("newcomer").ledger("default"), Duration::from_secs(30));
+    let begun = clock::now();
+    while let Err(error) = ledger.get("key", ReadOptions::new()).await {
+        assert!(begun.elapsed() < patience, "{error}");
+    }
+}

@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_client::{
     Client, Committed, Error, Micros, Precondition, Receipt, Transaction, TransactionId, VerifiedReceipt,
 };
-use quorate_tests::{audit, clock, cluster::Cluster};
+use quorate_tests::{audit, clock, cluster::Cluster, shell::operate};
 
 const NAME: &str = "build-4711";
 
@@ -62,19 +62,9 @@ async fn ask_again(cluster: &Cluster, client: &Client, not_after: Micros, first:
     assert_eq!(record.index.get(), first.index, "{when}");
 }
 
-/// A cluster in which node 3 is by far the first to ask for an election.
-fn cluster() -> Cluster {
-    Cluster::start_with(3, |text| match text.contains("id = 3\n") {
-        true => text,
-        false => text
-            .replace("election_min_ms = 400", "election_min_ms = 1500")
-            .replace("election_max_ms = 800", "election_max_ms = 2000"),
-    })
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_request_has_one_answer_for_ever() {
-    let mut cluster = cluster();
+    let mut cluster = Cluster::start(3);
     let client = cluster.client("trust");
     let not_after = Micros::new(clock::micros_from_now(Duration::from_secs(600)));
     cluster.kill(LATE);
@@ -93,6 +83,7 @@ async fn one_request_has_one_answer_for_ever() {
     for again in futures::future::join_all(crowd).await {
         assert_eq!(verified(&cluster, &again.unwrap()), first, "while there was no leader");
     }
+    operate(&cluster, &["member", "transfer", &LATE.to_string()]);
     assert_eq!(cluster.leader(&client).await, LATE, "the node that missed the request leads");
     ask_again(&cluster, &client, not_after, &first, "when the node leads that missed it").await;
 

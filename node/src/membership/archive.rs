@@ -79,7 +79,11 @@ impl Archive {
         };
         let root = system.root_at(start.size)?.unwrap_or(Hash::ZERO);
         let name = &system.head().name;
-        Ok(self.signer.is_certified(name, start.size, root).await)
+        let is_certified = self.signer.is_certified(name, start.size, root).await;
+        if is_certified {
+            self.signer.keep_epoch(system, start.size).await?;
+        }
+        Ok(is_certified)
     }
 
     fn take(&self, epoch: Epoch, from: NodeId, answer: pb::GetEpochResponse) -> Result<(), StoreFault> {

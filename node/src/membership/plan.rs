@@ -35,6 +35,8 @@ pub(crate) struct Situation<'a> {
     pub(crate) progress: &'a BTreeMap<u64, Progress>,
     /// Index of the last entry of the leader's log.
     pub(crate) last: u64,
+    /// Index of the last entry that is purged from it.
+    pub(crate) purged: Option<u64>,
 }
 
 /// What to do next.
@@ -161,7 +163,12 @@ impl Situation<'_> {
 
     /// Whether a node answers and has caught up.
     pub(crate) fn is_close(&self, node: u64) -> bool {
-        node == self.me.get() || (self.answers(node) && self.last.saturating_sub(self.reached(node)) <= CLOSE)
+        // However short the log is: a snapshot needs signatures, which a new member may be needed for.
+        let needs_snapshot = self.progress.get(&node).and_then(|progress| progress.matched) < self.purged;
+        node == self.me.get()
+            || (self.answers(node)
+                && !needs_snapshot
+                && self.last.saturating_sub(self.reached(node)) <= CLOSE)
     }
 
     /// The last entry that a node has applied, as far as is known.
@@ -205,6 +212,7 @@ mod tests {
         membership: Membership,
         progress: BTreeMap<u64, Progress>,
         certified: bool,
+        purged: Option<u64>,
     }
 
     impl Scene {
@@ -235,11 +243,12 @@ mod tests {
                 },
                 progress: nodes.iter().map(|(id, _)| (*id, here(9_990))).collect(),
                 certified: true,
+                purged: None,
             }
         }
 
         fn by(&self, me: u64) -> Step {
-            let Self { registry, membership, progress, certified } = self;
+            let Self { registry, membership, progress, certified, purged } = self;
             let situation = Situation {
                 me: NodeId::new(me),
                 registry,
@@ -247,6 +256,7 @@ mod tests {
                 certified: *certified,
                 progress,
                 last: 10_000,
+                purged: *purged,
             };
             situation.next()
         }
@@ -288,6 +298,8 @@ mod tests {
         let uncertified = Scene { certified: false, ..scene() };
         assert!(matches!(uncertified.by(1), Step::Wait(why) if why.contains("epoch 2")));
         assert!(matches!(scene().away(4).by(1), Step::Wait(why) if why.contains("node 4")));
+        let needs_snapshot = Scene { purged: Some(9_991), ..scene() };
+        assert!(matches!(needs_snapshot.by(1), Step::Wait(why) if why.contains("node 4")));
         let mut behind = scene();
         behind.progress.insert(4, Progress { matched: Some(10), ..behind.progress[&4] });
         assert!(matches!(behind.by(1), Step::Wait(why) if why.contains("node 4")));

@@ -155,7 +155,7 @@ impl MembershipService {
         self.0.drained.load(Ordering::Relaxed)
     }
 
-    /// Whether the beginning of the current epoch is certified, as far as this node knows.
+    /// Whether the beginning of the current epoch is certified, as far as this node knows. If so, that is durable here.
     pub(crate) async fn is_certified(&self) -> Result<bool, StoreFault> {
         let view = self.0.node.state.view();
         let epoch = view.cluster().epoch;
@@ -169,6 +169,7 @@ impl MembershipService {
         let name = &system.head().name;
         let certified = self.0.signer.is_certified(name, size, root).await;
         if certified {
+            self.0.signer.keep_epoch(system, size).await?;
             self.0.certified.fetch_max(epoch.get(), Ordering::Relaxed);
         }
         Ok(certified)
@@ -194,6 +195,7 @@ impl MembershipService {
             certified,
             progress: &progress,
             last: status.last_log_index.unwrap_or(0),
+            purged: status.purged.map(|id| id.index),
         })
     }
 

@@ -17,6 +17,7 @@ use super::{
 };
 use crate::{
     context::NodeContext,
+    host,
     store::{
         faults::StoreFault,
         state::{LedgerView, StoredCosignature},
@@ -35,6 +36,10 @@ enum ReceiveError {
     Malformed(String),
     #[error(transparent)]
     Refused(#[from] RefusedCosignature),
+}
+
+const fn to_stored(node: NodeId, signed: &SignedRoot) -> StoredCosignature {
+    StoredCosignature { node, time_s: signed.time, signature: signed.signature }
 }
 
 impl Signer {
@@ -151,12 +156,7 @@ impl Signer {
             }
             let unsaved = lock(&self.0.cosignatures).take_unsaved();
             for (ledger, size, signed) in unsaved {
-                let stored = |(node, signed): (NodeId, SignedRoot)| StoredCosignature {
-                    node,
-                    time_s: signed.time,
-                    signature: signed.signature,
-                };
-                let stored: Vec<StoredCosignature> = signed.into_iter().map(stored).collect();
+                let stored: Vec<_> = signed.iter().map(|(node, signed)| to_stored(*node, signed)).collect();
                 let view = state.view();
                 let Some(ledger) = view.ledger(&ledger) else {
                     continue;
@@ -166,6 +166,26 @@ impl Signer {
                 }
             }
         }
+    }
+
+    /// Makes the cosignatures of an epoch's beginning durable here. They are needed for ever, and *if all nodes crash* before, a
+    /// node that has left cannot sign again.
+    ///
+    /// # Errors
+    /// A fault of the store.
+    pub(crate) async fn keep_epoch(&self, system: &LedgerView, size: TreeSize) -> Result<(), StoreFault> {
+        let signed: Vec<_> = match lock(&self.0.cosignatures).checkpoint(&system.head().name, size) {
+            Some(checkpoint) => {
+                checkpoint.agreeing_nodes().map(|(node, signed)| to_stored(node, signed)).collect()
+            }
+            None => Vec::new(),
+        };
+        let (state, ledger) = (Arc::clone(&self.0.context.state), system.id());
+        let keeping = host::blocking(move || {
+            state.put_cosignatures(ledger, size, &signed)?;
+            state.flush_cosignatures(ledger, size)
+        });
+        keeping.await.map_err(|error| StoreFault::io("a thread that flushes", error))?
     }
 
     /// Saves a cosignature of a size of `_system` with which an epoch began, whoever sent it, if its signer counts

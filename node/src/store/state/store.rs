@@ -263,6 +263,17 @@ impl StateStore {
         cosignatures::put(&self.view().database, ledger, size, added)
     }
 
+    /// Makes the stored cosignatures of a checkpoint durable, unless they are.
+    ///
+    /// # Errors
+    /// A fault of the store.
+    pub fn flush_cosignatures(&self, ledger: LedgerId, size: TreeSize) -> Result<(), StoreFault> {
+        let (view, key) = (self.view(), rows::cosignatures(ledger, size));
+        let durable = view.database.get_persisted(Table::Cosignatures, &key)?;
+        let is_durable = view.database.get(Table::Cosignatures, &key)?.as_deref() == durable.as_deref();
+        if is_durable { Ok(()) } else { self.flush() }
+    }
+
     /// Stores what another node has of the beginning of an epoch; `false` if it proves nothing.
     ///
     /// # Errors
