@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import argparse
 import asyncio
-import functools
 import itertools
 import json
 import os
@@ -106,7 +105,11 @@ def main() -> None:
     rates: dict[str, list[float]] = {"quorate bench": [], "asyncio": [], "threads": []}
     with tempfile.TemporaryDirectory() as folder, Cluster(Path(folder) / "cluster", "--open") as cluster:
         os.environ.update(cluster.variables())
-        runs = {"quorate bench": functools.partial(of_rust, cluster), "asyncio": of_tasks, "threads": of_threads}
+
+        def of_bench(count: int, seconds: float) -> float:
+            return of_rust(cluster, count, seconds)
+
+        runs = {"quorate bench": of_bench, "asyncio": of_tasks, "threads": of_threads}
         # In every order: the ledger grows, so whoever comes first has it easier.
         for name in itertools.chain.from_iterable(itertools.permutations(runs)):
             rates[name].append(runs[name](options.clients, options.seconds))
