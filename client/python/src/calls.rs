@@ -127,8 +127,7 @@ impl Call {
 /// Calls and answers on their way from and to an event loop. The calls of one turn of the loop begin together, so they wake one
 /// thread, and share a message and a block.
 ///
-/// The answers of one block arrive together, and only the first of them waits for
-/// the interpreter and wakes the loop.
+/// The answers of one block arrive together, and only the first of them waits for the interpreter and wakes the loop.
 #[pyclass(frozen)]
 struct Mailbox {
     event_loop: Py<PyAny>,

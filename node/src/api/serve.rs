@@ -101,7 +101,7 @@ pub(super) async fn serve<L: Ledger>(
         others = others.add_service(admin);
     }
     let others = others.prepare();
-    // Past the router, which costs a dozen allocations for each call.
+    // Past the router, which clones and boxes services for each call.
     let services = service_fn(move |request: Request<Body>| match request.uri().path().starts_with(LEDGER) {
         true => service.call(request).left_future(),
         false => others.clone().call(request).right_future(),
