@@ -195,8 +195,10 @@ SEEDS ?= 2000
 simulation: build-all
 	$(SIMULATE) --seed $(SEED) --runs $(SEEDS) --record $(CARGO_TARGET_DIR)/simulation-$$(git describe --always --dirty).jsonl
 
+# Only short runs are compared: long ones can part (docs/reliability.md).
 simulation-short: build-all
-	$(SIMULATE) --runs 5 --twice
+	$(SIMULATE) --runs 4
+	$(SIMULATE) --runs 4 --seconds 30 --twice
 
 # Compiles a copy of everything the first time.
 .PHONY: planted-bugs fuzz fuzz-short

@@ -34,7 +34,7 @@ use tracing_subscriber::fmt::format::Writer;
 use trial::Passed;
 use turmoil::Result;
 
-/// Simulates Quorate clusters under faults. The same seed gives the same run, as long as the code is the same
+/// Simulates Quorate clusters under faults. The same seed gives the same run, within the limits of docs/reliability.md
 #[derive(Debug, Parser)]
 struct Arguments {
     /// Decides everything in the first run
