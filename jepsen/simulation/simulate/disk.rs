@@ -6,7 +6,7 @@
 use std::{
     collections::BTreeMap,
     fs, io,
-    os::{fd::RawFd, unix::fs::MetadataExt as _},
+    os::{fd::BorrowedFd, unix::fs::MetadataExt as _},
     path::Path,
     sync::{Mutex, MutexGuard, PoisonError},
 };
@@ -17,9 +17,9 @@ fn synced() -> MutexGuard<'static, BTreeMap<u64, u64>> {
     SYNCED.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-pub(crate) fn sync(file: RawFd) {
-    let file = fs::metadata(format!("/proc/self/fd/{file}")).expect("an open file");
-    synced().insert(file.ino(), file.len());
+pub(crate) fn sync(file: BorrowedFd<'_>) {
+    let file = rustix::fs::fstat(file).expect("an open file");
+    synced().insert(file.st_ino, file.st_size.cast_unsigned());
 }
 
 /// How a process ends.

@@ -3,7 +3,7 @@
 use std::{
     cell::{Cell, RefCell},
     collections::HashMap,
-    os::fd::RawFd,
+    os::fd::BorrowedFd,
     path::PathBuf,
     sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
     time::Duration,
@@ -130,7 +130,7 @@ impl quorate_system_calls::Kernel for Kernel {
         random(0..=u8::MAX)
     }
 
-    fn sync(&self, file: RawFd) {
+    fn sync(&self, file: BorrowedFd<'_>) {
         if let Some(process) = Process::current() {
             process.before_sync();
         }

@@ -30,9 +30,14 @@ use std::{
 
 use clap::Parser;
 use quorate_node::health::abort;
+use tikv_jemallocator::Jemalloc;
 use tracing_subscriber::fmt::format::Writer;
 use trial::Passed;
 use turmoil::Result;
+
+/// As in the program `quorate`. With the C library's, an eighth of the time goes into it.
+#[global_allocator]
+static ALLOCATOR: Jemalloc = Jemalloc;
 
 /// Simulates Quorate clusters under faults. The same seed gives the same run, within the limits of docs/reliability.md
 #[derive(Debug, Parser)]

@@ -3,7 +3,7 @@
 //!
 //! The crate mad-turmoil has one wall clock for all hosts, stops the clocks of other threads, and knows no files.
 
-use std::{os::fd::RawFd, sync::OnceLock, time::Duration};
+use std::{os::fd::BorrowedFd, sync::OnceLock, time::Duration};
 
 use libc::{c_int, c_uint, clockid_t, off_t, timespec};
 
@@ -18,7 +18,7 @@ pub trait Kernel: Sync {
     fn wall(&self) -> Duration;
     fn random_byte(&self) -> u8;
     /// Called by any thread. Nothing is synced in truth.
-    fn sync(&self, file: RawFd);
+    fn sync(&self, file: BorrowedFd<'_>);
 }
 
 /// From now on `kernel` answers. The first one counts.
@@ -57,16 +57,18 @@ unsafe extern "C" fn getrandom(bytes: *mut u8, length: usize, flags: c_uint) -> 
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn fsync(file: c_int) -> c_int {
+unsafe extern "C" fn fsync(file: c_int) -> c_int {
     if let Some(kernel) = KERNEL.get() {
-        kernel.sync(file);
+        // SAFETY: whoever syncs a file keeps it open meanwhile.
+        kernel.sync(unsafe { BorrowedFd::borrow_raw(file) });
     }
     0
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn fdatasync(file: c_int) -> c_int {
-    fsync(file)
+unsafe extern "C" fn fdatasync(file: c_int) -> c_int {
+    // SAFETY: the same is required of the caller.
+    unsafe { fsync(file) }
 }
 
 /// RocksDB reserves tens of megabytes for each log, which a file system in memory would really take.
