@@ -2,13 +2,15 @@
 
 use std::{fmt, process::Stdio, time::Duration};
 
-use quorate_tests::{process, strace::Faulty};
+use quorate_tests::{clock::now, process, strace::Faulty};
 
-use crate::{damage::damage, delay::Delayed, network::Network, nodes::Nodes, states::State};
+use crate::{damage::damage, delay::Delayed, liar::Liar, network::Network, nodes::Nodes, states::State};
 
 const SYNCS: &str = "fdatasync,fsync";
 /// How long a disk lies before it loses power.
 const LYING: Duration = Duration::from_secs(2);
+/// How long a release may take to find that it is too old.
+const REFUSED_IN: Duration = Duration::from_secs(30);
 
 /// Something that goes wrong.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,6 +29,8 @@ pub enum Fault {
     Delay(u64, Duration, Duration),
     /// The clock of a node jumps by so many microseconds.
     Clock(u64, i64),
+    /// The clock of a node gains so many hundredths of the time that passes.
+    Drift(u64, i64),
     /// Each sync of a node's log takes so much longer.
     SlowSync(u64, Duration),
     /// The syncs of each thread of a node fail, from this one on. What they should have written is lost.
@@ -41,6 +45,12 @@ pub enum Fault {
     Damage(u64, u64),
     /// An operator removes a node from the cluster. Afterwards a new one is added.
     Leave(u64),
+    /// A node is killed, and a process with its keys tells this lie to whoever calls it.
+    Lie(u64, &'static str),
+    /// A node is stopped in good order, and comes back with the present release.
+    Upgrade(u64),
+    /// A node is stopped in good order, and started with the previous release, which has to refuse.
+    Downgrade(u64),
 }
 
 /// A fault that has begun. [`Begun::heal`] ends it.
@@ -62,6 +72,8 @@ enum Held {
     Calls(Faulty),
     #[expect(dead_code, reason = "only dropped")]
     Command(tokio::process::Child),
+    #[expect(dead_code, reason = "only dropped")]
+    Liar(Liar),
 }
 
 impl Fault {
@@ -70,14 +82,15 @@ impl Fault {
         let (mut held, mut done) = (None, None);
         match &self {
             Self::Crash(ids) => ids.iter().for_each(|id| nodes.cluster.kill(*id)),
-            Self::Stop(id) => drop(nodes.cluster.terminate(*id)),
+            Self::Stop(id) | Self::Upgrade(id) => drop(nodes.cluster.terminate(*id)),
             Self::Freeze(ids) => signal(nodes, ids, "STOP"),
             Self::Cut(ways) => network(nodes).cut(ways),
             Self::Lose(id, percent) => network(nodes).lose(*id, *percent),
             Self::Delay(id, delay, jitter) => {
                 held = Some(Held::Packets(Delayed::begin(*id, *delay, *jitter)))
             }
-            Self::Clock(id, ahead_us) => nodes.set_clock(*id, *ahead_us),
+            Self::Clock(id, ahead_us) => nodes.set_clock(*id, *ahead_us, 0),
+            Self::Drift(id, percent) => nodes.set_clock(*id, 0, *percent),
             Self::SlowSync(id, delay) => {
                 let fault = format!("delay_exit={}", delay.as_micros());
                 held = Some(Held::Calls(Faulty::attach(&nodes.cluster, *id, "fdatasync", &fault)));
@@ -106,6 +119,15 @@ impl Fault {
                 remove.stdout(Stdio::null()).stderr(Stdio::null()).kill_on_drop(true);
                 held = Some(Held::Command(remove.spawn().expect("the quorate binary can be run")));
             }
+            Self::Lie(id, lie) => {
+                nodes.cluster.kill(*id);
+                held = Some(Held::Liar(Liar::start(nodes, *id, lie)));
+            }
+            Self::Downgrade(id) => {
+                nodes.cluster.terminate(*id);
+                nodes.older.insert(*id);
+                nodes.start_node(*id);
+            }
         }
         Begun { fault: self, held, damage: done }
     }
@@ -123,7 +145,8 @@ impl Begun {
             Fault::FailingSync(id, _)
             | Fault::LyingSync(id)
             | Fault::FullDisk(id, 0)
-            | Fault::Damage(id, _) => Some(id),
+            | Fault::Damage(id, _)
+            | Fault::Downgrade(id) => Some(id),
             _ => None,
         }
     }
@@ -138,16 +161,16 @@ impl Begun {
     /// Puts it right, as the runbook says. A node whose disk cannot be trusted is replaced, whether it has noticed that or not.
     ///
     /// # Errors
-    /// A change of members that the cluster does not carry out.
+    /// A change of members that the cluster does not carry out, or a release that serves what it cannot understand.
     pub fn heal(self, nodes: &mut Nodes) -> Result<(), String> {
         drop(self.held);
         match &self.fault {
             Fault::Crash(ids) => ids.iter().for_each(|id| nodes.start_node(*id)),
-            Fault::Stop(id) => nodes.start_node(*id),
+            Fault::Stop(id) | Fault::Lie(id, _) => nodes.start_node(*id),
             Fault::Freeze(ids) => signal(nodes, ids, "CONT"),
             Fault::Cut(_) => network(nodes).join(),
             Fault::Lose(..) => network(nodes).lose_nothing(),
-            Fault::Clock(id, _) => nodes.set_clock(*id, 0),
+            Fault::Clock(id, _) | Fault::Drift(id, _) => nodes.set_clock(*id, 0, 0),
             Fault::Delay(..) | Fault::SlowSync(..) => {}
             Fault::FailingSync(id, _) => {
                 cut_power(nodes, &[*id]);
@@ -163,9 +186,27 @@ impl Begun {
             Fault::PowerCut(ids) => power_up(nodes, ids),
             Fault::LyingSync(id) | Fault::Damage(id, _) => nodes.replace(*id)?,
             Fault::Leave(id) => nodes.remove_and_add(*id)?,
+            Fault::Upgrade(id) => nodes.upgrade(*id),
+            Fault::Downgrade(id) => {
+                wait_refused(nodes, *id)?;
+                nodes.upgrade(*id);
+            }
         }
         Ok(())
     }
+}
+
+fn wait_refused(nodes: &mut Nodes, id: u64) -> Result<(), String> {
+    let begun = now();
+    while nodes.cluster.runs(id) && State::of(nodes.cluster.nodes[&id].http) != State::Stopped {
+        if begun.elapsed() > REFUSED_IN {
+            return Err(format!(
+                "the previous release runs on machine {id}, and cannot know who may do what"
+            ));
+        }
+        std::thread::sleep(Duration::from_millis(100));
+    }
+    Ok(())
 }
 
 /// The processes stand still first, so that none learns of it from its disk.
@@ -206,6 +247,7 @@ impl fmt::Display for Fault {
             Self::Lose(id, percent) => write!(f, "lose {percent} % at {id}"),
             Self::Delay(id, delay, jitter) => write!(f, "delay {delay:?} to {:?} at {id}", *delay + *jitter),
             Self::Clock(id, ahead_us) => write!(f, "clock of {id} by {ahead_us} us"),
+            Self::Drift(id, percent) => write!(f, "clock of {id} gains {percent} %"),
             Self::SlowSync(id, delay) => write!(f, "syncs of {id} take {delay:?}"),
             Self::FailingSync(id, first) => write!(f, "syncs of {id} fail from number {first} on"),
             Self::LyingSync(id) => write!(f, "syncs of {id} did nothing before a power cut"),
@@ -213,6 +255,9 @@ impl fmt::Display for Fault {
             Self::PowerCut(ids) => write!(f, "power cut {ids:?}"),
             Self::Damage(id, _) => write!(f, "damage at {id}"),
             Self::Leave(id) => write!(f, "{id} leaves"),
+            Self::Lie(id, lie) => write!(f, "{id} lies: {lie}"),
+            Self::Upgrade(id) => write!(f, "upgrade {id}"),
+            Self::Downgrade(id) => write!(f, "downgrade {id}"),
         }
     }
 }

@@ -2,7 +2,10 @@
 
 use std::{
     collections::BTreeSet,
-    sync::{Mutex, PoisonError},
+    sync::{
+        Mutex, PoisonError,
+        atomic::{AtomicU64, Ordering},
+    },
     time::Instant,
 };
 
@@ -57,6 +60,8 @@ pub enum Answer {
     NotDone(String),
     /// It may have been done.
     Unknown(String),
+    /// The client did not believe an answer while a node lied. It may have been done.
+    Caught(String),
     /// What no cluster of honest nodes says, whatever fails.
     Wrong(String),
 }
@@ -65,6 +70,16 @@ impl Answer {
     /// Whether the cluster did what was asked.
     pub const fn is_done(&self) -> bool {
         matches!(self, Self::Committed { .. } | Self::Read { .. })
+    }
+
+    /// What is known of a call that a liar may have answered: only what is proven.
+    #[must_use]
+    pub fn perhaps_from_a_liar(self) -> Self {
+        match self {
+            Self::NotDone(why) => Self::Unknown(why),
+            Self::Wrong(what) => Self::Caught(what),
+            answer => answer,
+        }
     }
 }
 
@@ -96,11 +111,13 @@ pub struct Fired {
 pub struct Recorder {
     start: Instant,
     operations: Mutex<Vec<Operation>>,
+    /// Until when a node lied.
+    lied_until: AtomicU64,
 }
 
 impl Default for Recorder {
     fn default() -> Self {
-        Self { start: now(), operations: Mutex::default() }
+        Self { start: now(), operations: Mutex::default(), lied_until: AtomicU64::new(0) }
     }
 }
 
@@ -110,9 +127,20 @@ impl Recorder {
         u64::try_from(self.start.elapsed().as_micros()).unwrap_or(u64::MAX)
     }
 
+    /// Notes that a node is about to lie, or that it lies no more.
+    pub fn note_liar(&self, lies: bool) {
+        self.lied_until.store(if lies { u64::MAX } else { self.time() }, Ordering::SeqCst);
+    }
+
+    /// Whether a call that began at this time may have met a liar.
+    pub fn was_lied_since(&self, time: u64) -> bool {
+        self.lied_until.load(Ordering::SeqCst) > time
+    }
+
     /// Notes a call that has ended now.
     pub fn note(&self, client: usize, begun: u64, call: Call, answer: Answer) {
         let ended = self.time();
+        let answer = if self.was_lied_since(begun) { answer.perhaps_from_a_liar() } else { answer };
         let operation = Operation { client, call, answer, begun, ended };
         self.operations.lock().unwrap_or_else(PoisonError::into_inner).push(operation);
     }
@@ -131,5 +159,23 @@ impl Recorder {
             std::mem::take(&mut *self.operations.lock().unwrap_or_else(PoisonError::into_inner));
         operations.sort_by_key(|operation| operation.begun);
         operations
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn distrust_is_excused_only_while_a_node_lies() {
+        let recorder = Recorder::default();
+        let distrust = |begun| recorder.note(0, begun, Call::Get(Vec::new()), Answer::Wrong(String::new()));
+        distrust(0);
+        recorder.note_liar(true);
+        distrust(recorder.time());
+        recorder.note_liar(false);
+        distrust(recorder.time());
+        let is_caught = recorder.take().into_iter().map(|one| matches!(one.answer, Answer::Caught(_)));
+        assert_eq!(is_caught.collect::<Vec<_>>(), [false, true, false]);
     }
 }

@@ -6,7 +6,7 @@
 //! sandbox           a run has namespaces of its own, so that nothing of it can remain
 //! network, delay    packets between nodes are dropped and held back
 //! nodes, operator   a cluster of real processes, and the commands of who runs it
-//! fault, damage     what goes wrong, and how it is put right
+//! fault, damage     what goes wrong, and how it is put right; liar: a node that lies
 //! sick              what one sick node costs everybody: a table
 //! quiet             a healthy cluster at full load holds no elections
 //! trial             a run: clients ask (workload), faults come and go (schedule, nemesis), and the history is judged (judge)
@@ -18,6 +18,7 @@ pub mod delay;
 pub mod fault;
 pub mod history;
 pub mod judge;
+pub mod liar;
 pub mod nemesis;
 pub mod network;
 pub mod nodes;

@@ -9,7 +9,7 @@ use crate::{
     history::{Fired, Recorder},
     judge::all::HEALED_IN,
     nodes::Nodes,
-    schedule::Step,
+    schedule::{Kind, Step},
     states::State,
 };
 
@@ -24,10 +24,14 @@ pub async fn run(
     timeline: &mut Vec<Fired>,
 ) -> Result<(), String> {
     for step in steps {
-        if step.kinds.iter().any(|kind| kind.loses_a_node()) {
+        // A node that is behind may not know yet that the way back has ended.
+        if step.kinds.iter().any(|kind| kind.loses_a_node() || *kind == Kind::Downgrade) {
             wait_ready(nodes).await?;
         }
-        let begun = recorder.time();
+        let (begun, has_liar) = (recorder.time(), step.kinds.contains(&Kind::Lie));
+        if has_liar {
+            recorder.note_liar(true);
+        }
         let faults = begin(nodes, step);
         tokio::time::sleep(step.lasts).await;
         let what: Vec<String> = faults.iter().map(|fault| fault.describe(nodes)).collect();
@@ -36,6 +40,9 @@ pub async fn run(
         let mut healed = check_processes(nodes, &excused);
         for fault in faults.into_iter().rev() {
             healed = healed.and_then(|()| fault.heal(nodes));
+        }
+        if has_liar {
+            recorder.note_liar(false);
         }
         let kinds = step.kinds.iter().map(ToString::to_string).collect();
         timeline.push(Fired { kinds, what, begun, healed: recorder.time() });

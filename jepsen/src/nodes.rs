@@ -3,8 +3,9 @@
 //! Nodes go by the number of their machine. One that is replaced leaves machine, folder and client address to its successor.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fs,
+    os::unix::fs::FileExt as _,
     path::{Path, PathBuf},
     process::Command,
     sync::Arc,
@@ -13,6 +14,7 @@ use std::{
 
 use quorate_client::Client;
 use quorate_tests::{
+    clock,
     cluster::{self, Cluster},
     disk::Disk,
     http,
@@ -33,15 +35,23 @@ const DISK_MIB: u64 = 2_048;
 pub struct Machines {
     /// The binary to judge.
     pub quorate: PathBuf,
+    /// That of the release before it, if runs are to begin with an upgrade.
+    pub previous: Option<PathBuf>,
     /// None on the loopback address.
     pub network: Option<Network>,
 }
 
 impl Machines {
     /// Machines with networks of their own, or this one.
-    pub fn new(quorate: PathBuf, loopback: bool) -> Self {
-        let quorate = fs::canonicalize(&quorate).unwrap_or(quorate);
-        Self { quorate, network: (!loopback).then(|| Network::new(MAX_NODES)) }
+    pub fn new(quorate: PathBuf, previous: Option<PathBuf>, loopback: bool) -> Self {
+        let whole = |path: PathBuf| fs::canonicalize(&path).unwrap_or(path);
+        let network = (!loopback).then(|| Network::new(MAX_NODES));
+        Self { quorate: whole(quorate), previous: previous.map(whole), network }
+    }
+
+    /// A program on a machine.
+    pub fn command(&self, id: u64, program: &Path) -> Command {
+        self.network.as_ref().map_or_else(|| Command::new(program), |network| network.inside(id, program))
     }
 }
 
@@ -53,6 +63,8 @@ pub struct Nodes {
     pub operator: Operator,
     /// The id by which the cluster knows the node on each machine.
     members: BTreeMap<u64, String>,
+    /// The machines on which the previous release is installed.
+    pub older: BTreeSet<u64>,
     /// The processes and their files.
     pub cluster: Cluster,
     /// Where they run.
@@ -66,20 +78,34 @@ impl Nodes {
         Self::prepare(machines, count, |out| cluster::init(&machines.quorate, out)).started()
     }
 
-    /// Starts a closed cluster whose proofs are public, with short logs, and on disks of its own where they can be had.
+    /// Starts a cluster with short logs, on disks of its own where they can be had. The previous release founds it, if there is one.
     pub fn start_for_faults(machines: &Arc<Machines>, count: u64) -> Self {
         let mut nodes = Self::prepare(machines, count, |out| {
-            let mut init = Command::new(&machines.quorate);
+            let mut init = Command::new(machines.previous.as_ref().unwrap_or(&machines.quorate));
             init.args(["init", "--name", "test.example/cluster", "--out"]).arg(out);
             init
         });
+        nodes.older = (1..=count).filter(|_| machines.previous.is_some()).collect();
         (1..=count).for_each(|id| nodes.equip(id));
-        let nodes = nodes.started();
-        nodes
-            .operator
-            .insist("access grant anonymous --role verifier --ledger default")
-            .expect("a healthy cluster");
-        nodes
+        nodes.started()
+    }
+
+    /// Makes it a closed cluster whose proofs are public, once all nodes are of the present release.
+    ///
+    /// # Errors
+    /// The command that does not succeed.
+    pub fn close(&self) -> Result<(), String> {
+        if self.client_identity().is_some() {
+            return self.operator.insist("access grant anonymous --role verifier --ledger default").map(drop);
+        }
+        // Release 0.1.0 gave clients no keys, and they go on without.
+        self.operator.insist("access grant anonymous --role notary --ledger *")?;
+        self.operator.insist("access close --yes").map(drop)
+    }
+
+    /// The folder with the certificate that clients show, if they have one.
+    pub fn client_identity(&self) -> Option<PathBuf> {
+        Some(self.cluster.path().join("client")).filter(|folder| folder.join("client.key").exists())
     }
 
     fn prepare(machines: &Arc<Machines>, count: u64, init: impl FnOnce(&Path) -> Command) -> Self {
@@ -91,6 +117,7 @@ impl Nodes {
             disks: BTreeMap::new(),
             operator: Operator::of(&cluster, &machines.quorate),
             members: (1..=count).map(|id| (id, id.to_string())).collect(),
+            older: BTreeSet::new(),
             skew: skew::library(&cluster.path()),
             machines: Arc::clone(machines),
             cluster,
@@ -106,7 +133,7 @@ impl Nodes {
 
     fn started(mut self) -> Self {
         for id in self.ids() {
-            self.set_clock(id, 0);
+            self.set_clock(id, 0, 0);
             self.start_node(id);
         }
         self.cluster.wait_ready();
@@ -175,22 +202,26 @@ impl Nodes {
 
     /// Starts a node that does not run.
     pub fn start_node(&mut self, id: u64) {
-        let quorate = &self.machines.quorate;
-        let mut program = match &self.machines.network {
-            Some(network) => network.inside(id, quorate),
-            None => Command::new(quorate),
-        };
+        let previous = self.machines.previous.as_ref().filter(|_| self.older.contains(&id));
+        let mut program = self.machines.command(id, previous.unwrap_or(&self.machines.quorate));
         program.env("LD_PRELOAD", &self.skew).env("QUORATE_SKEW_FILE", self.clock_file(id));
         self.cluster.start_node_by(id, &mut program);
     }
 
-    /// Sets the clock of a node so many microseconds ahead of the true time.
-    pub fn set_clock(&self, id: u64, ahead_us: i64) {
+    /// Starts the node on a machine with the present release.
+    pub fn upgrade(&mut self, id: u64) {
+        self.cluster.kill(id);
+        self.older.remove(&id);
+        self.start_node(id);
+    }
+
+    /// Sets the clock of a node ahead of the true time, and has it gain so many hundredths of the time that passes from now on.
+    pub fn set_clock(&self, id: u64, ahead_us: i64, drift_percent: i64) {
+        let since_us = clock::micros_from_now(Duration::ZERO).cast_signed();
+        let error = [ahead_us, since_us, drift_percent].map(i64::to_ne_bytes);
         // In place, because the node has mapped it.
         let file = fs::OpenOptions::new().write(true).create(true).truncate(false).open(self.clock_file(id));
-        let written =
-            file.and_then(|file| std::os::unix::fs::FileExt::write_all_at(&file, &ahead_us.to_ne_bytes(), 0));
-        written.expect("the file of a clock");
+        file.and_then(|file| file.write_all_at(error.as_flattened(), 0)).expect("the file of a clock");
     }
 
     fn clock_file(&self, id: u64) -> PathBuf {

@@ -56,6 +56,7 @@ fn line(operation: &Operation) -> Value {
         Answer::Refused { condition } => json!({ "refused": condition }),
         Answer::NotDone(why) => json!({ "not_done": why }),
         Answer::Unknown(why) => json!({ "unknown": why }),
+        Answer::Caught(what) => json!({ "caught": what }),
         Answer::Wrong(what) => json!({ "wrong": what }),
     };
     json!({
@@ -69,7 +70,7 @@ fn event(time: u64, is_end: bool, operation: &Operation) -> String {
         _ if !is_end => "invoke",
         Answer::Committed { .. } | Answer::Read { .. } => "ok",
         Answer::Refused { .. } | Answer::NotDone(_) => "fail",
-        Answer::Unknown(_) | Answer::Wrong(_) => "info",
+        Answer::Unknown(_) | Answer::Caught(_) | Answer::Wrong(_) => "info",
     };
     let mut parts = String::new();
     let mut part = |function: &str, key: &str, value: Option<&String>| {

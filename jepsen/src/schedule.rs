@@ -4,10 +4,16 @@
 
 use std::{fmt, time::Duration};
 
-use rand::{Rng as _, SeedableRng as _, seq::SliceRandom as _};
+use rand::{
+    Rng as _, SeedableRng as _,
+    seq::{IndexedRandom as _, SliceRandom as _},
+};
 use rand_chacha::ChaCha8Rng;
 
-use crate::fault::{Fault, between};
+use crate::{
+    fault::{Fault, between},
+    liar::LIES,
+};
 
 /// A kind of fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
@@ -31,7 +37,10 @@ pub enum Kind {
     Lose,
     /// Packets are late, and overtake each other.
     Delay,
+    /// A clock jumps.
     Clock,
+    /// A clock runs too fast or too slowly.
+    Drift,
     SlowSync,
     FailingSync,
     /// Syncs do nothing, and then the power fails.
@@ -44,6 +53,12 @@ pub enum Kind {
     Damage,
     /// A node is removed, and another one added.
     Leave,
+    /// A liar with the keys of a node takes its place.
+    Lie,
+    /// A node of the previous release comes back with the present one.
+    Upgrade,
+    /// A node is started with the previous release when it is too late for that.
+    Downgrade,
 }
 
 /// What a kind needs, and with which others it can come together: not with those of its own family. Faults begin in this order
@@ -79,7 +94,7 @@ impl Kind {
         match self {
             Self::CutPair | Self::CutOneWay | Self::Isolate | Self::Bridge | Self::Ring => Family::Ways,
             Self::Lose | Self::Delay => Family::Packets,
-            Self::Clock => Family::Clocks,
+            Self::Clock | Self::Drift => Family::Clocks,
             _ => Family::Process,
         }
     }
@@ -108,6 +123,11 @@ impl Kind {
         matches!(self, Self::LyingSync | Self::Damage | Self::Leave)
     }
 
+    /// Whether it can happen while some nodes are of the previous release, and knows nothing of the present one.
+    const fn suits_any_release(self) -> bool {
+        !self.loses_a_node() && !matches!(self, Self::Lie | Self::Upgrade | Self::Downgrade)
+    }
+
     /// What it does to nodes in this order.
     pub fn fault(self, order: &[u64], strength: u32, seed: u64) -> Fault {
         let first = order[0];
@@ -131,6 +151,10 @@ impl Kind {
                 first,
                 i64::from(strength) * if strength.is_multiple_of(2) { 3_000_000 } else { -3_000_000 },
             ),
+            // From a clock that stands still to one that is eleven times as fast.
+            Self::Drift => {
+                Fault::Drift(first, i64::from(strength) * if strength.is_multiple_of(2) { 10 } else { -1 })
+            }
             Self::SlowSync => Fault::SlowSync(first, millis(10)),
             Self::FailingSync => Fault::FailingSync(first, 1 + strength / 10),
             Self::LyingSync => Fault::LyingSync(first),
@@ -141,6 +165,9 @@ impl Kind {
             Self::PowerCutAll => Fault::PowerCut(order.to_vec()),
             Self::Damage => Fault::Damage(first, seed),
             Self::Leave => Fault::Leave(first),
+            Self::Lie => Fault::Lie(first, LIES[strength as usize % LIES.len()]),
+            Self::Upgrade => Fault::Upgrade(first),
+            Self::Downgrade => Fault::Downgrade(first),
         }
     }
 }
@@ -163,25 +190,45 @@ pub fn schedule(seed: u64, nodes: u64, kinds: &[Kind], length: Duration) -> Vec<
             round.shuffle(&mut random);
         }
         let first = round.pop().unwrap_or(kinds[0]);
-        let other = kinds[random.random_range(0..kinds.len())];
-        let joins = other.family() != first.family() && random.random_bool(0.3);
-        let mut order: Vec<u64> = (1..=nodes).collect();
-        order.shuffle(&mut random);
-        let mut together = if joins { vec![first, other] } else { vec![first] };
-        together.sort_by_key(|kind| kind.family());
-        let step = Step {
-            kinds: together,
-            seed: random.random(),
-            order,
-            leader_first: random.random_bool(0.5),
-            strength: random.random_range(1..=100),
-            lasts: Duration::from_millis(random.random_range(1_000..=6_000)),
-            rest: Duration::from_millis(random.random_range(500..=3_000)),
-        };
+        let step = step(&mut random, nodes, first, kinds);
         time += step.lasts + step.rest;
         steps.push(step);
     }
     steps
+}
+
+/// The steps in which one node after the other is upgraded. Faults of these kinds come with them, and between them.
+pub fn rolling_upgrade(seed: u64, nodes: u64, kinds: &[Kind]) -> Vec<Step> {
+    // Other numbers than those of the schedule that follows.
+    let mut random = ChaCha8Rng::seed_from_u64(!seed);
+    let kinds: Vec<Kind> = kinds.iter().copied().filter(|kind| kind.suits_any_release()).collect();
+    let mut steps = Vec::new();
+    for id in 1..=nodes {
+        let mut upgrade = Step { leader_first: false, ..step(&mut random, nodes, Kind::Upgrade, &kinds) };
+        upgrade.order.sort_by_key(|other| *other != id);
+        steps.extend(kinds.choose(&mut random).map(|kind| step(&mut random, nodes, *kind, &kinds)));
+        steps.push(upgrade);
+    }
+    steps
+}
+
+/// A fault of the first kind, and perhaps one of the others with it.
+fn step(random: &mut ChaCha8Rng, nodes: u64, first: Kind, others: &[Kind]) -> Step {
+    let other =
+        others.choose(random).filter(|other| other.family() != first.family() && random.random_bool(0.3));
+    let mut kinds: Vec<Kind> = other.copied().into_iter().chain([first]).collect();
+    kinds.sort_by_key(|kind| kind.family());
+    let mut order: Vec<u64> = (1..=nodes).collect();
+    order.shuffle(random);
+    Step {
+        kinds,
+        seed: random.random(),
+        order,
+        leader_first: random.random_bool(0.5),
+        strength: random.random_range(1..=100),
+        lasts: Duration::from_millis(random.random_range(1_000..=6_000)),
+        rest: Duration::from_millis(random.random_range(500..=3_000)),
+    }
 }
 
 impl fmt::Display for Kind {
@@ -207,6 +254,15 @@ mod tests {
         let all: std::collections::BTreeSet<Kind> =
             steps.iter().flat_map(|step| step.kinds.clone()).collect();
         assert_eq!(all.len(), Kind::value_variants().len());
+    }
+
+    #[test]
+    fn a_rolling_upgrade_reaches_each_node_once_and_loses_none() {
+        let steps = rolling_upgrade(1, 5, Kind::value_variants());
+        let upgrades = steps.iter().filter(|step| step.kinds.contains(&Kind::Upgrade));
+        assert_eq!(upgrades.map(|step| step.order[0]).collect::<Vec<_>>(), [1, 2, 3, 4, 5]);
+        assert_eq!(steps.len(), 10);
+        assert!(!steps.iter().flat_map(|step| &step.kinds).any(|kind| kind.loses_a_node()));
     }
 
     #[test]

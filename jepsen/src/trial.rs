@@ -19,15 +19,15 @@ use crate::{
         all::compare,
         coverage::{self, Findings, answers, happened},
     },
-    nemesis,
+    liar, nemesis,
     nodes::{Machines, Nodes},
     picture::picture,
     record::{VERDICT, write_history},
-    schedule::{Kind, schedule},
+    schedule::{Kind, rolling_upgrade, schedule},
     states::Watchers,
     workload::{
         clients::Clients,
-        promises::{self, Promises},
+        promises::{self, Promises, Tally},
         subscribers::Subscriber,
     },
 };
@@ -94,7 +94,7 @@ pub async fn run(machines: &Arc<Machines>, arguments: &Arguments) -> ExitCode {
 
 /// One run; whether it is valid.
 async fn one(machines: &Arc<Machines>, arguments: &Arguments, seed: u64, out: &Path) -> bool {
-    let kinds = kinds(machines, arguments);
+    let (commit, kinds) = (commit(), kinds(machines, arguments));
     let mut nodes = Nodes::start_for_faults(machines, arguments.nodes);
     let all = nodes.cluster.client("trust");
     let recorder = Arc::new(Recorder::default());
@@ -103,22 +103,32 @@ async fn one(machines: &Arc<Machines>, arguments: &Arguments, seed: u64, out: &P
         true => ReadOptions::new().max_staleness(Duration::from_secs(60)),
         false => ReadOptions::new().linearizable(),
     };
-    let (promises, watchers) = (Promises::start(&nodes, seed), Watchers::start(&nodes, &recorder));
+    let watchers = Watchers::start(&nodes, &recorder);
     let pause = Duration::from_millis(arguments.pause_ms);
     let clients = Clients::start(connections, seed, reads, pause, &recorder).await;
     let followers = [Subscriber::start(&all), Subscriber::start(&nodes.cluster.client("follower"))];
 
+    let upgrade = machines.previous.as_ref().map(|_| rolling_upgrade(seed, arguments.nodes, &kinds));
+    let upgrade = upgrade.unwrap_or_default();
     let steps = schedule(seed, arguments.nodes, &kinds, Duration::from_secs(arguments.seconds));
-    let mut findings = Findings::default();
-    let mut timeline = Vec::new();
-    let healed = nemesis::run(&mut nodes, &steps, &recorder, &mut timeline).await;
-    let (healed_at, steps) = (recorder.time(), &steps[..timeline.len()]);
+    let (mut findings, mut timeline, mut promises) = (Findings::default(), Vec::new(), None);
+    let healed = async {
+        nemesis::run(&mut nodes, &upgrade, &recorder, &mut timeline).await?;
+        nodes.close()?;
+        promises = Some(Promises::start(&nodes, seed, &recorder));
+        nemesis::run(&mut nodes, &steps, &recorder, &mut timeline).await
+    };
+    let healed = healed.await;
+    let (healed_at, steps) = (recorder.time(), &[upgrade, steps].concat()[..timeline.len()]);
     let seconds = healed_at / 1_000_000;
     if healed.is_ok() {
         wait_served(&recorder, arguments.clients, healed_at).await;
     }
     clients.stop().await;
-    let promised = promises.stop(if healed.is_ok() { PATIENCE } else { Duration::ZERO }).await;
+    let promised = match promises {
+        Some(promises) => promises.stop(if healed.is_ok() { PATIENCE } else { Duration::ZERO }).await,
+        None => Tally::default(),
+    };
     let (states, operations) = (watchers.stop(), recorder.take());
     findings.wrong.extend(promised.broken);
     match healed {
@@ -140,7 +150,7 @@ async fn one(machines: &Arc<Machines>, arguments: &Arguments, seed: u64, out: &P
     fs::write(out.join("run.svg"), picture(&title, &timeline, &states, &operations))
         .expect("a picture can be written");
     let document = json!({
-        "verdict": verdict, "commit": commit(), "seed": seed, "seconds": seconds, "nodes": arguments.nodes,
+        "verdict": verdict, "commit": commit, "seed": seed, "seconds": seconds, "nodes": arguments.nodes,
         "operations": operations.len(), "answers": answers(&operations), "faults": happened(steps),
         "wrong": findings.wrong, "doubts": findings.doubts, "promises_kept": promised.kept,
         "timeline": as_json(&timeline),
@@ -151,13 +161,21 @@ async fn one(machines: &Arc<Machines>, arguments: &Arguments, seed: u64, out: &P
     verdict == "valid"
 }
 
-/// The kinds of faults that are asked for and can be made here.
+/// The kinds of faults that are asked for and can be made here. Upgrades come before them, if there is a previous release.
 fn kinds(machines: &Machines, arguments: &Arguments) -> Vec<Kind> {
     let asked = if arguments.faults.is_empty() { Kind::value_variants() } else { &arguments.faults };
     let (has_machines, has_strace) = (machines.network.is_some(), strace::available());
-    let is_possible =
-        |kind: &Kind| kind.is_possible(arguments.nodes, has_machines) && (has_strace || !kind.needs_strace());
-    asked.iter().copied().filter(is_possible).collect()
+    let is_possible = |kind: &Kind| match kind {
+        Kind::Lie => liar::program().is_file(),
+        Kind::Upgrade | Kind::Downgrade => machines.previous.is_some(),
+        _ => kind.is_possible(arguments.nodes, has_machines) && (has_strace || !kind.needs_strace()),
+    };
+    let (possible, left_out): (Vec<Kind>, Vec<Kind>) = asked.iter().copied().partition(is_possible);
+    if !left_out.is_empty() {
+        let names: Vec<String> = left_out.iter().map(ToString::to_string).collect();
+        println!("cannot be made here (docs/reliability.md says what they need): {}", names.join(", "));
+    }
+    possible.into_iter().filter(|kind| *kind != Kind::Upgrade).collect()
 }
 
 /// Waits until every client was served again.

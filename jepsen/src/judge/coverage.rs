@@ -37,6 +37,7 @@ const fn kind(answer: &Answer) -> &'static str {
         Answer::Refused { .. } => "refused",
         Answer::NotDone(_) => "not_done",
         Answer::Unknown(_) => "unknown",
+        Answer::Caught(_) => "caught",
         Answer::Wrong(_) => "wrong",
     }
 }
@@ -58,8 +59,8 @@ pub fn happened(steps: &[Step]) -> BTreeMap<String, u64> {
     happened
 }
 
-/// Why a run of so many seconds shows too little: faults that were asked for and did not happen, too few calls that were done, or a
-/// client that was not served after everything had healed.
+/// Why a run of so many seconds shows too little: faults that were asked for and did not happen, a liar that nobody met, too few
+/// calls that were done, or a client that was not served after everything had healed.
 pub fn doubts(
     operations: &[Operation],
     seconds: u64,
@@ -76,6 +77,10 @@ pub fn doubts(
     let missing = asked.iter().map(ToString::to_string).filter(|kind| !happened.contains_key(kind));
     let mut doubts: Vec<String> =
         missing.map(|kind| format!("{kind} did not happen: the run was too short")).collect();
+    let is_caught = |one: &Operation| matches!(one.answer, Answer::Caught(_));
+    if happened.contains_key(&Kind::Lie.to_string()) && !operations.iter().any(is_caught) {
+        doubts.push("no client was told a lie".to_owned());
+    }
     if done < LEAST_RATE * seconds {
         doubts.push(format!("only {done} calls were done in {seconds} s"));
     }
@@ -108,6 +113,8 @@ mod tests {
             1,
             "a fault is missing"
         );
+        let lied = schedule(1, 3, &[Kind::Lie], Duration::from_secs(1));
+        assert_eq!(doubts(&operations, 8, 30, &[Kind::Lie], &lied), ["no client was told a lie"]);
         operations.push(read(1, 3));
         assert_eq!(doubts(&operations, 8, 30, &asked, &fired).len(), 1, "a client was not served again");
         let findings = Findings { wrong: Vec::new(), doubts: vec![String::new()] };

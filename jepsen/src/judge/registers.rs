@@ -44,7 +44,7 @@ fn calls<'a>(operation: &'a Operation, done: &HashSet<&str>) -> Vec<(&'a str, Do
             let [(key, Some(value))] = writes.as_slice() else { return Vec::new() };
             let ended = match answer {
                 Answer::Committed { .. } | Answer::Refused { .. } => ended,
-                Answer::Unknown(_) if done.contains(name(writes)) => None,
+                Answer::Unknown(_) | Answer::Caught(_) if done.contains(name(writes)) => None,
                 _ => return Vec::new(),
             };
             let is_done = !matches!(answer, Answer::Refused { .. });

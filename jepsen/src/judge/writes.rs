@@ -17,7 +17,7 @@ pub fn problems(model: &Model, operations: &[Operation]) -> Vec<String> {
         let at = found.remove(name(writes)).unwrap_or_default();
         let is_as_told = match &operation.answer {
             Answer::Committed { index } => at == [*index],
-            Answer::Unknown(_) => at.len() <= 1,
+            Answer::Unknown(_) | Answer::Caught(_) => at.len() <= 1,
             _ => at.is_empty(),
         };
         if !is_as_told {

@@ -35,10 +35,13 @@ impl Clients {
     ) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let mut tasks = Vec::new();
+        // The search for an order takes exponentially longer with the calls that a register has at once.
+        let registers = KEYS.max(connections.len() as u64 / 2);
         for (number, connection) in connections.into_iter().enumerate() {
             let random = ChaCha8Rng::seed_from_u64(seed.wrapping_add(number as u64));
             let ledger = connection.ledger("default");
-            let mut one = One { number, ledger, reads, random, calls: 0, recorder: Arc::clone(recorder) };
+            let recorder = Arc::clone(recorder);
+            let mut one = One { number, ledger, reads, registers, random, calls: 0, recorder };
             if number == 0 {
                 let opened = one.open_accounts().await;
                 assert!(
@@ -71,6 +74,7 @@ struct One {
     number: usize,
     ledger: Ledger,
     reads: ReadOptions,
+    registers: u64,
     random: ChaCha8Rng,
     calls: u64,
     recorder: Arc<Recorder>,
@@ -79,18 +83,19 @@ struct One {
 impl One {
     async fn act(&mut self) {
         let key = |kind: &str, number: u64| format!("{kind}/{number}");
-        let (one, other) = (self.random.random_range(0..KEYS), self.random.random_range(0..KEYS));
+        let (one, register) =
+            (self.random.random_range(0..KEYS), self.random.random_range(0..self.registers));
         match self.random.random_range(0..12) {
-            0 | 1 => drop(self.get(vec![key("register", one)]).await),
-            2 => drop(self.write("register", one).await),
-            3 => self.swap(key("register", one)).await,
+            0 | 1 => drop(self.get(vec![key("register", register)]).await),
+            2 => drop(self.write("register", register).await),
+            3 => self.swap(key("register", register)).await,
             4 | 5 => drop(self.write("append", one).await),
             6 => drop(self.ask(Call::History(key("append", one))).await),
             7 => self.transfer().await,
             8 => drop(self.get((0..ACCOUNTS).map(|number| key("account", number)).collect()).await),
             9 => self.toggle(key("toggle", one)).await,
             10 => drop(self.ask(Call::Scan("toggle/".to_owned())).await),
-            _ => drop(self.get(vec![key("absent", one), key("register", other)]).await),
+            _ => drop(self.get(vec![key("absent", one), key("register", register)]).await),
         }
     }
 

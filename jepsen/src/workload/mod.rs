@@ -20,7 +20,7 @@ pub mod clients;
 pub mod promises;
 pub mod subscribers;
 
-/// How many keys of each kind there are, but for accounts.
+/// How many keys of each kind there are, but for accounts. Many clients have more registers.
 pub const KEYS: u64 = 8;
 /// Accounts, each with this much money at first.
 pub const ACCOUNTS: u64 = 6;

@@ -21,7 +21,7 @@ use rand_chacha::ChaCha8Rng;
 use tokio::task::{JoinHandle, block_in_place};
 
 use super::asking::LIMIT;
-use crate::{nodes::Nodes, operator::Operator};
+use crate::{history::Recorder, nodes::Nodes, operator::Operator};
 
 const LEDGER: &str = "promises";
 /// How long a promise is asked about.
@@ -56,7 +56,7 @@ pub struct Promises {
 }
 
 impl Promises {
-    pub fn start(nodes: &Nodes, seed: u64) -> Self {
+    pub fn start(nodes: &Nodes, seed: u64, recorder: &Arc<Recorder>) -> Self {
         nodes.operator.insist(&format!("ledger create {LEDGER}")).expect("a healthy cluster");
         let at = |id| nodes.cluster.client_of(id).ledger(LEDGER);
         let (endpoints, policy) = (nodes.cluster.endpoints(), nodes.cluster.policy());
@@ -65,6 +65,7 @@ impl Promises {
             ledger: nodes.cluster.client("promises").ledger(LEDGER),
             replicas: nodes.ids().into_iter().map(at).collect(),
             operator: nodes.operator.clone(),
+            recorder: Arc::clone(recorder),
             stranger: Box::new(move || {
                 Client::builder()
                     .endpoints(endpoints.clone())
@@ -89,6 +90,7 @@ struct Maker {
     ledger: Ledger,
     replicas: Vec<Ledger>,
     operator: Operator,
+    recorder: Arc<Recorder>,
     /// A client that has no key yet.
     stranger: Box<dyn Fn() -> ClientBuilder + Send + Sync>,
 }
@@ -106,7 +108,13 @@ impl Maker {
             made.retain(|(begun, ..)| begun.elapsed() < ASKED_FOR);
             for (_, kind, name, promise) in made.iter().cycle().take(QUESTIONS) {
                 let replica = self.replicas.choose(&mut random).unwrap_or(&self.ledger);
-                match holds(promise, name, replica).await {
+                let begun = self.recorder.time();
+                let held = holds(promise, name, replica).await;
+                let was_lied = self.recorder.was_lied_since(begun);
+                match held {
+                    // Who may write is the word of the node that is asked, unless the key signs.
+                    Ok(false) if was_lied && matches!(promise, Promise::Revoked(_)) => {}
+                    Err(_) if was_lied => {}
                     Ok(true) => *tally.kept.entry(kind).or_default() += 1,
                     Ok(false) => {
                         tally.broken.push(format!("{name} was acknowledged, and is not {kind} afterwards"))

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! quorate-liar clients --lie NAME --config NODE.toml [--config ACCOMPLICE.toml]… --upstream HOST:PORT… [--key KEY]
+//!                      [--listen HOST:PORT] [--identity CLIENT_FOLDER]
 //! quorate-liar peers   --lie NAME --config FOLLOWER.toml --config OTHER.toml… --listen HOST:PORT --to HOST:PORT
 //!                      [--from-height N]
 //! ```
@@ -35,6 +36,7 @@ struct Arguments {
     lie: Lie,
     configs: Vec<PathBuf>,
     upstream: Vec<String>,
+    identity: Option<PathBuf>,
     key: String,
     listen: String,
     to: String,
@@ -49,6 +51,7 @@ impl Arguments {
             lie: Lie::None,
             configs: Vec::new(),
             upstream: Vec::new(),
+            identity: None,
             key: "k".to_owned(),
             listen: "127.0.0.1:0".to_owned(),
             to: String::new(),
@@ -62,6 +65,7 @@ impl Arguments {
                 }
                 "--config" => arguments.configs.push(value.into()),
                 "--upstream" => arguments.upstream.push(value),
+                "--identity" => arguments.identity = Some(value.into()),
                 "--key" => arguments.key = value,
                 "--listen" => arguments.listen = value,
                 "--to" => arguments.to = value,
@@ -81,7 +85,7 @@ fn listening(address: std::net::SocketAddr) {
 async fn clients(arguments: Arguments, stolen: Vec<Stolen>) -> Result<(), Failure> {
     let tls =
         stolen.first().and_then(|node| node.config.tls.clone()).ok_or("the node has no certificates")?;
-    let upstream = Upstream::new(&arguments.upstream, &tls.authority)?;
+    let upstream = Upstream::new(&arguments.upstream, &tls.authority, arguments.identity.as_deref())?;
     let front = Front::new(arguments.lie, stolen, upstream, "default", &arguments.key).await?;
     let port = front.bind(&arguments.listen).await?;
     listening(port.local_addr());

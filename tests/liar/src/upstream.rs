@@ -5,7 +5,7 @@ use std::{path::Path, sync::Arc, time::Duration};
 use hyper_util::rt::TokioIo;
 use quorate_proto::v1::{ErrorDetail, ledger_client::LedgerClient};
 use rustls::{ClientConfig, RootCertStore};
-use rustls_pki_types::{CertificateDer, ServerName, pem::PemObject as _};
+use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, pem::PemObject as _};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tonic::{
@@ -23,20 +23,27 @@ const LIMIT: Duration = Duration::from_secs(10);
 pub struct Upstream(Vec<LedgerClient<Channel>>);
 
 impl Upstream {
-    /// Connections to these addresses, made when they are first used.
+    /// Connections to these addresses, made when they are first used. `identity` is a folder with `client.crt` and `client.key`,
+    /// for a closed cluster.
     ///
     /// # Errors
     /// A certificate or an address that is none.
-    pub fn new(addresses: &[String], authority: &Path) -> Result<Self, Failure> {
+    pub fn new(addresses: &[String], authority: &Path, identity: Option<&Path>) -> Result<Self, Failure> {
         let mut roots = RootCertStore::empty();
         for certificate in CertificateDer::pem_slice_iter(&std::fs::read(authority)?) {
             roots.add(certificate?)?;
         }
         let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let mut tls = ClientConfig::builder_with_provider(provider)
+        let tls = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()?
-            .with_root_certificates(roots)
-            .with_no_client_auth();
+            .with_root_certificates(roots);
+        let mut tls = match identity {
+            Some(folder) => tls.with_client_auth_cert(
+                vec![CertificateDer::from_pem_slice(&std::fs::read(folder.join("client.crt"))?)?],
+                PrivateKeyDer::from_pem_slice(&std::fs::read(folder.join("client.key"))?)?,
+            )?,
+            None => tls.with_no_client_auth(),
+        };
         tls.alpn_protocols = vec![b"h2".to_vec()];
         let tls = TlsConnector::from(Arc::new(tls));
         addresses.iter().map(|address| channel(address, &tls)).collect::<Result<_, _>>().map(Self)
