@@ -7,7 +7,7 @@ use quorate_tests::{clock::now, http};
 use crate::{
     fault::Begun,
     history::{Fired, Recorder},
-    judge::all::HEALED_IN,
+    judge::{accused, all::HEALED_IN},
     nodes::Nodes,
     schedule::{Kind, Step},
     states::State,
@@ -77,9 +77,14 @@ fn check_processes(nodes: &mut Nodes, excused: &[u64]) -> Result<(), String> {
     Ok(())
 }
 
-/// While nothing is wrong, every node runs, and none has given up.
+/// While nothing is wrong, every node runs, none has given up, and none accuses an honest one.
 fn check_nodes(nodes: &mut Nodes) -> Result<(), String> {
     check_processes(nodes, &[])?;
+    for id in nodes.ids() {
+        if let Some(evidence) = accused::problem(&nodes.folder(id).join("data"), &nodes.unreliable) {
+            return Err(format!("the node on machine {id} has evidence against an honest one: {evidence}"));
+        }
+    }
     match nodes.ids().into_iter().find(|id| State::of(nodes.cluster.nodes[id].http) == State::Stopped) {
         Some(id) => {
             Err(format!("the node on machine {id} has stopped: {}", unready(nodes, id).unwrap_or_default()))

@@ -63,6 +63,8 @@ pub struct Nodes {
     pub operator: Operator,
     /// The id by which the cluster knows the node on each machine.
     members: BTreeMap<u64, String>,
+    /// The ids of those that were replaced because of their disks.
+    pub unreliable: BTreeSet<String>,
     /// The machines on which the previous release is installed.
     pub older: BTreeSet<u64>,
     /// The processes and their files.
@@ -117,6 +119,7 @@ impl Nodes {
             disks: BTreeMap::new(),
             operator: Operator::of(&cluster, &machines.quorate),
             members: (1..=count).map(|id| (id, id.to_string())).collect(),
+            unreliable: BTreeSet::new(),
             older: BTreeSet::new(),
             skew: skew::library(&cluster.path()),
             machines: Arc::clone(machines),
@@ -156,6 +159,7 @@ impl Nodes {
     /// The command that does not succeed.
     pub fn replace(&mut self, id: u64) -> Result<(), String> {
         let old = self.members[&id].clone();
+        self.unreliable.insert(old.clone());
         let new = self.reinstall(id)?;
         self.operator.insist(&format!("member replace {old} --by {new} --wait 30s")).map(drop)
     }

@@ -1,7 +1,7 @@
 //! One seed: clients ask, faults come and go, everything heals, and the judge of `jepsen/` reads the history.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     hash::{Hash as _, Hasher as _},
     path::Path,
     sync::Arc,
@@ -13,7 +13,7 @@ use quorate_client::{Client, LogIndex, LogRecord, Micros, ReadOptions, Transacti
 use quorate_core::name::LedgerName;
 use quorate_jepsen::{
     history::Recorder,
-    judge::{all, coverage, replicas::Agreed},
+    judge::{accused, all, coverage, replicas::Agreed},
     schedule::schedule,
     workload::{clients::Clients, subscribers::Subscriber},
 };
@@ -75,6 +75,7 @@ pub(crate) fn run(seed: u64, length: Duration, folder: &Path) -> Result<Passed> 
             return Err(format!("a known request's answer never changes: {first:?}, then {again:?}").into());
         }
         recompute(world, step.order[0])?;
+        nobody_is_accused(world)?;
         steps.push(step);
     }
 
@@ -114,6 +115,13 @@ fn commit(world: &mut World, client: &Client, request: Transaction) -> Result<Lo
 fn recompute(world: &World, id: u64) -> Result {
     let observer = world.machines[&id].observer.borrow();
     Ok(observer.as_ref().map_or(Ok(()), |observer| observer.node.state.recompute())?)
+}
+
+/// No simulated disk lies, so no node has a reason to contradict itself.
+fn nobody_is_accused(world: &World) -> Result {
+    let found =
+        world.machines.values().find_map(|machine| accused::problem(&machine.data(), &BTreeSet::new()));
+    found.map_or(Ok(()), |evidence| Err(format!("evidence against an honest node: {evidence}").into()))
 }
 
 /// The ledger `default`, once all nodes follow a leader and have applied all that any of them has in its log.

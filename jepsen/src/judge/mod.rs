@@ -12,12 +12,14 @@
 //! order          a call that began after another had ended does not precede it
 //! followers      subscriptions delivered the log, once and in order
 //! registers      the same history, judged by linearizable
+//! accused        nodes keep no evidence against honest ones
 //! coverage       whether the run shows anything
 //! linearizable   a search for an order; value: what it is asked about; recorded: histories of others
 //! ```
 //!
 //! Each check gives what is wrong in words, and has tests with planted errors.
 
+pub mod accused;
 pub mod all;
 pub mod coverage;
 pub mod followers;
