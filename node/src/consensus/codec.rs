@@ -13,6 +13,28 @@ use super::{
     refusal::{Malformed, ensure, need},
 };
 
+/// No cluster counts that far, and openraft overflows when it adds one to the largest term or index.
+const LARGEST: u64 = u64::MAX / 2;
+
+pub(super) fn possible_vote(vote: pb::Vote) -> Result<Vote, Malformed> {
+    ensure(vote.term <= LARGEST, || format!("no term is as large as {}", vote.term))?;
+    Ok(vote.into())
+}
+
+pub(super) fn possible_id(id: LogId) -> Result<LogId, Malformed> {
+    ensure(id.term.max(id.index) <= LARGEST, || format!("no log reaches the entry {id}"))?;
+    Ok(id)
+}
+
+fn optional_id(id: Option<pb::LogId>) -> Result<Option<LogId>, Malformed> {
+    id.map(|id| possible_id(id.into())).transpose()
+}
+
+/// Whether one log can have both entries.
+fn fit(one: LogId, other: LogId) -> bool {
+    one.index.cmp(&other.index) == one.cmp(&other)
+}
+
 pub(crate) fn append_request(
     envelope: pb::Envelope,
     request: raft::AppendEntriesRequest<TypeConfig>,
@@ -39,11 +61,11 @@ impl CheckedAppend {
     /// Checks a request that node `from` sent: it is the leader of the vote's term, and the entries follow
     /// `prev` one by one, terms never falling and never above its own.
     pub(crate) fn new(request: pb::AppendRequest, from: u64) -> Result<Self, Malformed> {
-        let vote: Vote = need(request.vote, "vote")?.into();
+        let vote = possible_vote(need(request.vote, "vote")?)?;
         ensure(vote.committed && vote.node_id == from, || {
             format!("node {from} appends with the vote: {vote}")
         })?;
-        let prev: Option<LogId> = request.prev_log_id.map(Into::into);
+        let prev = optional_id(request.prev_log_id)?;
         let mut entries = Vec::with_capacity(request.entries.len());
         let mut before = prev;
         for entry in request.entries {
@@ -53,13 +75,19 @@ impl CheckedAppend {
             ensure(follows && entry.id.term <= vote.term, || {
                 format!("entry {} does not follow {before:?} in term {}", entry.id, vote.term)
             })?;
-            before = Some(entry.id);
+            before = Some(possible_id(entry.id)?);
             entries.push(entry);
         }
-        let commit: Option<LogId> = request.leader_commit.map(Into::into);
+        let commit = optional_id(request.leader_commit)?;
         ensure(prev.max(commit).is_none_or(|id| id.term <= vote.term), || {
             format!("a position later than its own term {}", vote.term)
         })?;
+        if let Some(commit) = commit {
+            let mut ids = prev.into_iter().chain(entries.iter().map(|entry| entry.id));
+            ensure(ids.all(|id| fit(id, commit)), || {
+                format!("the committed entry {commit} is not of the log that is sent")
+            })?;
+        }
         Ok(Self { vote, prev, entries, commit })
     }
 
@@ -108,7 +136,9 @@ pub(crate) fn append_result(
             ensure(prev == Some(id), || format!("conflict at {id} in answer to {prev:?}"))?;
             Ok(Err(raft::StreamAppendError::Conflict(to_raft_id(id))))
         }
-        In::HigherVote(vote) => Ok(Err(raft::StreamAppendError::HigherVote(to_raft_vote(vote.into())))),
+        In::HigherVote(vote) => {
+            Ok(Err(raft::StreamAppendError::HigherVote(to_raft_vote(possible_vote(vote)?))))
+        }
     }
 }
 
@@ -131,9 +161,9 @@ pub(crate) fn checked_vote(
     request: &pb::VoteRequest,
     from: u64,
 ) -> Result<raft::VoteRequest<TypeConfig>, Malformed> {
-    let vote: Vote = need(request.vote, "vote")?.into();
+    let vote = possible_vote(need(request.vote, "vote")?)?;
     ensure(!vote.committed && vote.node_id == from, || format!("node {from} asks for the vote: {vote}"))?;
-    let last: Option<LogId> = request.last_log_id.map(Into::into);
+    let last = optional_id(request.last_log_id)?;
     ensure(last.is_none_or(|last| last.term <= vote.term), || {
         format!("its log ends in a later term than {}", vote.term)
     })?;
@@ -155,8 +185,8 @@ pub(crate) fn vote_response(
 }
 
 pub(crate) fn vote_result(response: pb::VoteResponse) -> Result<raft::VoteResponse<TypeConfig>, Malformed> {
-    let vote: Vote = need(response.vote, "vote")?.into();
-    let last: Option<LogId> = response.last_log_id.map(Into::into);
+    let vote = possible_vote(need(response.vote, "vote")?)?;
+    let last = optional_id(response.last_log_id)?;
     Ok(raft::VoteResponse::new(to_raft_vote(vote), last.map(to_raft_id), response.granted))
 }
 
@@ -177,11 +207,11 @@ pub(crate) fn checked_transfer(
     request: &pb::TransferLeaderRequest,
     from: u64,
 ) -> Result<raft::TransferLeaderRequest<TypeConfig>, Malformed> {
-    let vote: Vote = need(request.from_leader, "from_leader")?.into();
+    let vote = possible_vote(need(request.from_leader, "from_leader")?)?;
     ensure(vote.committed && vote.node_id == from, || {
         format!("node {from} hands over with the vote: {vote}")
     })?;
-    let last: Option<LogId> = request.last_log_id.map(Into::into);
+    let last = optional_id(request.last_log_id)?;
     Ok(raft::TransferLeaderRequest::new(to_raft_vote(vote), request.to_node_id, last.map(to_raft_id)))
 }
 

@@ -18,7 +18,7 @@ use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
 use quorate_proto::peer::v1 as pb;
 use tokio::sync::watch;
 
-use crate::store::log::{LogEntry, LogId, LogStore};
+use crate::store::log::{Bounds, LogEntry, LogId, LogStore};
 
 use super::{
     codec::{self, CheckedAppend},
@@ -117,6 +117,7 @@ impl Inbound {
         let checked = CheckedAppend::new(request, peer)?;
         let ids: Vec<LogId> = checked.prev.into_iter().chain(checked.entries.iter().map(|e| e.id)).collect();
         self.no_contradiction(&ids)?;
+        self.no_contradiction(checked.commit.as_slice())?;
         if !checked.entries.is_empty() {
             let taken = self.guard.check(checked.prev, &checked.entries).map_err(Refusal::Block);
             taken.inspect_err(|_| self.refused_term.store(term, Ordering::Relaxed))?;
@@ -143,13 +144,16 @@ impl Inbound {
         Ok(codec::append_response(self.envelopes.to(peer), *self.applied.borrow(), result))
     }
 
-    /// Refuses ids that differ from what is committed here. Purged positions cannot be checked.
+    /// Refuses ids that differ from what is committed here. Of a purged position, only the latest term that it can have is known.
     fn no_contradiction(&self, ids: &[LogId]) -> Result<(), Refusal> {
-        let Some(committed) = self.log.bounds().committed else {
+        let Bounds { committed, purged, .. } = self.log.bounds();
+        // A snapshot that is installed does not move the commit marker.
+        let Some(committed) = committed.max(purged) else {
             return Ok(());
         };
         for theirs in ids.iter().take_while(|id| id.index <= committed.index) {
-            if let Some(ours) = self.log.id_at(theirs.index)?.filter(|ours| ours != theirs) {
+            let ours = self.log.id_at(theirs.index)?.or(purged.filter(|purged| purged.term < theirs.term));
+            if let Some(ours) = ours.filter(|ours| ours != theirs) {
                 tracing::error!(%ours, %theirs, "a leader contradicts what is committed here");
                 return Err(Refusal::Contradiction { ours, theirs: *theirs });
             }

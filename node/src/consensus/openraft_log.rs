@@ -18,7 +18,7 @@ use openraft::{
 
 use crate::{
     host,
-    store::log::{LogEntry, LogStore},
+    store::log::{LogEntry, LogFault, LogStore},
 };
 
 use super::openraft_types::{
@@ -130,12 +130,21 @@ impl RaftLogStorage<TypeConfig> for RaftLog {
     }
 
     async fn save_committed(&mut self, committed: Option<RaftLogId>) -> io::Result<()> {
-        match committed {
-            Some(committed) => {
-                self.store.save_committed(from_raft_id(&committed)).map_err(|e| self.fault.of(e))
-            }
-            None => Ok(()),
+        let Some(committed) = committed.as_ref().map(from_raft_id) else { return Ok(()) };
+        // A leader can name an entry as committed in one request, and send another one for its place in the next. The node stops
+        // then, but without this marker, with which it would never start again.
+        let is_purged = self
+            .store
+            .bounds()
+            .purged
+            .is_some_and(|purged| committed < purged && committed.index < purged.index);
+        if !is_purged && self.store.id_at(committed.index).map_err(|e| self.fault.of(e))? != Some(committed) {
+            let why = format!(
+                "a leader says that the entry {committed} is committed, and has sent a log without it"
+            );
+            return Err(self.fault.of(LogFault::Refused(why)));
         }
+        self.store.save_committed(committed).map_err(|e| self.fault.of(e))
     }
 
     async fn read_committed(&mut self) -> io::Result<Option<RaftLogId>> {

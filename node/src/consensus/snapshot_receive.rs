@@ -25,6 +25,7 @@ use crate::{
 };
 
 use super::{
+    codec::{possible_id, possible_vote},
     envelope::Envelopes,
     membership::NodeId,
     openraft_state_machine::{Raft, SnapshotSource, stored_membership},
@@ -299,15 +300,13 @@ async fn at_low_priority<T: Send + 'static>(f: impl FnOnce() -> T + Send + 'stat
 }
 
 /// Checks what can be checked of a header alone.
-fn check_header(header: &pb::SnapshotHeader, peer: NodeId) -> Result<(Vote, Position), Malformed> {
-    let vote: Vote = need(header.vote, "vote")?.into();
+pub(super) fn check_header(header: &pb::SnapshotHeader, peer: NodeId) -> Result<(Vote, Position), Malformed> {
+    let vote = possible_vote(need(header.vote, "vote")?)?;
     if !vote.committed || vote.node_id != peer {
         return Err(format!("node {peer} sends a snapshot with the vote: {vote}").into());
     }
     let position = Position::from(need(header.meta.clone(), "meta")?);
-    if position.last.is_none() {
-        return Err("a snapshot of nothing".to_owned().into());
-    }
+    possible_id(position.last.ok_or_else(|| "a snapshot of nothing".to_owned())?)?;
     if position.membership.as_ref().is_some_and(|(id, _)| Some(*id) > position.last) {
         return Err("the membership is later than the snapshot".to_owned().into());
     }

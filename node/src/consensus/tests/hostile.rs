@@ -112,6 +112,53 @@ async fn entries_that_do_not_follow_each_other_are_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn numbers_that_would_overflow_and_commits_of_another_log_are_refused() {
+    let (cluster, node, leader, term) = follower().await;
+    let consensus = &cluster.node(node).consensus;
+    let last = consensus.log().bounds().last.unwrap();
+    let (ahead, behind) = (LogId { term: term + 1, index: last.index + 1 }, LogId { term, index: 1_000 });
+    for (by, prev, commit) in [
+        (u64::MAX, last, last),
+        (term, LogId { term, index: u64::MAX }, last),
+        (term + 1, ahead, behind),
+        (term + 1, last, LogId { term: term + 1, ..last }),
+    ] {
+        let request = pb::AppendRequest {
+            envelope: envelope(leader, node),
+            vote: vote(by, leader, true),
+            prev_log_id: Some(prev.into()),
+            entries: Vec::new(),
+            leader_commit: Some(commit.into()),
+        };
+        assert!(matches!(append(consensus, leader, request).await, Err(Refusal::Malformed(_))));
+    }
+    cluster.write("still", 1).await;
+    cluster.settled(11).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_commit_that_a_later_request_contradicts_is_not_stored() {
+    let (mut cluster, node, leader, term) = follower().await;
+    cluster.isolate(node);
+    let consensus = cluster.node(node).consensus.clone();
+    let (last, later) = (consensus.log().bounds().last.unwrap(), term + 5);
+    let request = |entries, commit: Option<LogId>| pb::AppendRequest {
+        envelope: envelope(leader, node),
+        vote: vote(later, leader, true),
+        prev_log_id: Some(last.into()),
+        entries,
+        leader_commit: commit.map(Into::into),
+    };
+    append(&consensus, leader, request(Vec::new(), Some(LogId { term, index: 1_000 }))).await.unwrap();
+    // The node may stop before it answers.
+    append(&consensus, leader, request(vec![block(later, last.index + 1, b"other")], None)).await.ok();
+    assert!(consensus.stopped().await.unwrap().contains("a log without it"));
+    drop(consensus);
+    cluster.kill(node).await;
+    cluster.restart(node).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_entry_that_contradicts_a_committed_one_is_refused() {
     let (cluster, node, leader, term) = follower().await;
     let consensus = &cluster.node(node).consensus;
