@@ -85,6 +85,13 @@ pub(crate) fn list(
     Ok(found)
 }
 
+/// Checks that all rows can be read.
+pub(super) fn check(database: &Database) -> Result<(), StoreFault> {
+    let mut scan = database.scan_prefix(Table::Cosignatures, &[])?;
+    while scan.next(|key, row| decode(database, key, row))?.is_some() {}
+    Ok(())
+}
+
 fn encode(cosignature: &StoredCosignature) -> [u8; ENTRY] {
     let mut entry = [0; ENTRY];
     entry[..8].copy_from_slice(&cosignature.node.to_be_bytes());

@@ -140,6 +140,9 @@ pub(super) fn registry(view: &ReadView) -> Result<Registry, StoreFault> {
     if registry.epoch() != view.cluster().epoch {
         return Err(disagrees("its epoch is not that of the cosigner set"));
     }
+    if view.cluster().continues.is_some() && registry.cosigners().is_some() {
+        return Err(disagrees("it waits for the first transaction, and there is a cosigner set"));
+    }
     let settings: Option<SettingsRecord> = newest(system, SETTINGS_KEY)?;
     if settings.is_some_and(|settings| settings != SettingsRecord::from(view.cluster().settings)) {
         return Err(disagrees("its settings are not those of the document"));

@@ -64,15 +64,24 @@ pub(super) fn first(database: &Database, most: usize) -> Result<Vec<ErasedValue>
     let mut scan = database.scan_prefix(Table::Meta, rows::ERASED)?;
     let mut values = Vec::new();
     while values.len() < most
-        && let Some(value) = scan.next(|key, row| {
-            let entry = row.try_into().map(u64::from_be_bytes);
-            let entry = entry.map_err(|error| database.damaged(Table::Meta, key, error))?;
-            Ok(ErasedValue { row: key.to_vec(), entry })
-        })?
+        && let Some(value) = scan.next(|key, row| decode(database, key, row))?
     {
         values.push(value);
     }
     Ok(values)
+}
+
+/// Checks that all rows can be read.
+pub(super) fn check(database: &Database) -> Result<(), StoreFault> {
+    let mut scan = database.scan_prefix(Table::Meta, rows::ERASED)?;
+    while scan.next(|key, row| decode(database, key, row))?.is_some() {}
+    Ok(())
+}
+
+fn decode(database: &Database, key: &[u8], row: &[u8]) -> Result<ErasedValue, StoreFault> {
+    let entry = row.try_into().map(u64::from_be_bytes);
+    let entry = entry.map_err(|error| database.damaged(Table::Meta, key, error))?;
+    Ok(ErasedValue { row: key.to_vec(), entry })
 }
 
 /// How many values are on the list, and whether the log is.

@@ -109,15 +109,10 @@ pub(crate) fn heads(database: &Database, next: LedgerId) -> Result<Vec<Arc<Ledge
         let Some(head) = head else { break };
         heads.push(head);
     }
-    let expected = (0..next.0).collect::<Vec<_>>();
     let found = heads.iter().map(|head| head.id.0).collect::<Vec<_>>();
-    if found != expected {
+    if !found.iter().copied().eq(0..next.0) {
         let place = database.place(Table::Meta, rows::HEADS);
-        return Err(StoreFault::mismatch(
-            place,
-            format!("ledgers {expected:?}"),
-            format!("ledgers {found:?}"),
-        ));
+        return Err(StoreFault::mismatch(place, format!("{} ledgers", next.0), format!("ledgers {found:?}")));
     }
     Ok(heads)
 }

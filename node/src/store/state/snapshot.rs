@@ -23,6 +23,7 @@ use quorate_ledger::view::{LedgerHead, LedgerId};
 use rocksdb::checkpoint::Checkpoint;
 
 use super::{
+    cosignatures,
     database::{Access, Database},
     directory::{sync_directory, sync_file},
     epochs, erased,
@@ -209,6 +210,8 @@ impl StateStore {
         check_position(position, &view)?;
         scrub(&view).map_err(refused)?;
         epochs::check(&view).map_err(refused)?;
+        // No root covers these rows, and one that cannot be read would stop this node later.
+        cosignatures::check(&view.database).and_then(|()| erased::check(&view.database)).map_err(refused)?;
         self.check_continues(&view)?;
         accept(&view).map_err(SnapshotError::Refused)
     }

@@ -132,3 +132,11 @@ fn what_the_applied_row_says_has_to_agree_with_the_documents() {
     let fault = registry(&altered).unwrap_err().to_string();
     assert!(fault.contains("its epoch is not that of the cosigner set"), "{fault}");
 }
+
+#[test]
+fn a_state_with_a_cosigner_set_does_not_wait_for_its_first_transaction() {
+    let rig = in_epoch_3();
+    let mut view = (*rig.view()).clone();
+    view.cluster.continues = Some(bytes::Bytes::new());
+    assert!(registry(&view).unwrap_err().to_string().contains("first transaction"));
+}

@@ -2,12 +2,13 @@
 
 use std::{fs, path::Path};
 
-use quorate_core::position::{LogIndex, NodeId, Revision};
+use quorate_core::position::{LogIndex, NodeId, Revision, TreeSize};
 use quorate_ledger::view::LedgerId;
 
 use super::super::{
     Applied, SnapshotError, StateCopy, StateStore, StoredCosignature,
     database::{Access, Batch, Database},
+    load::read_applied,
     options::Table,
     rows,
     scrub::scrub,
@@ -214,7 +215,7 @@ fn first(database: &Database, table: Table) -> Vec<u8> {
     scan.next(|key, _| Ok(key.to_vec())).unwrap().expect("the table has a row")
 }
 
-const ALTERATIONS: [(&str, Alteration); 16] = [
+const ALTERATIONS: [(&str, Alteration); 19] = [
     ("a value", |db, batch| bend(db, batch, Table::Contents, &first(db, Table::Contents))),
     ("contents gone", |db, batch| batch.delete(Table::Contents, &first(db, Table::Contents))),
     ("contents of nothing", |_, batch| {
@@ -246,6 +247,17 @@ const ALTERATIONS: [(&str, Alteration); 16] = [
     ("a row of a ledger that does not exist yet", |_, batch| {
         let request = quorate_core::hash::sha256(&[b"a request of the future"]);
         batch.put(Table::Requests, &rows::request(LedgerId(2), &request), &[0; 16])
+    }),
+    ("cosignatures that cannot be read", |_, batch| {
+        batch.put(Table::Cosignatures, &rows::cosignatures(LEDGER, TreeSize::new(1)), &[0; 79])
+    }),
+    ("an erased value that cannot be read", |_, batch| {
+        batch.put(Table::Meta, &rows::erased(LEDGER, LogIndex::new(1), b"key"), &[0; 7])
+    }),
+    ("more ledgers than fit into memory", |db, batch| {
+        let mut row = read_applied(db)?;
+        row.cluster.next_ledger = LedgerId(u32::MAX);
+        batch.put(Table::Meta, rows::APPLIED, &row.encode())
     }),
 ];
 
@@ -286,7 +298,7 @@ fn of_each_node_the_latest_cosignature_is_kept() {
     let view = rig.view();
     assert_eq!(view.cosignatures(LEDGER, size).unwrap(), all);
     assert_eq!(view.cosignatures(LedgerId::SYSTEM, size).unwrap(), []);
-    let listed = view.cosignatures_from(LEDGER, quorate_core::position::TreeSize::ZERO, 9).unwrap();
+    let listed = view.cosignatures_from(LEDGER, TreeSize::ZERO, 9).unwrap();
     assert_eq!(listed, [(smaller, vec![signed(2, 4)]), (size, all.clone())]);
     assert_eq!(view.cosignatures_from(LEDGER, size, 9).unwrap(), [(size, all)]);
 }
