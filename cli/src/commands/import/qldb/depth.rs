@@ -1,10 +1,22 @@
-//! How deeply the values of an Ion file are nested. The parser recurses without a limit, so this is measured before it runs.
+//! What is checked of an Ion file before the parser runs. It recurses without a limit, and panics on text that is not UTF-8.
 
 /// Far more than documents have, and far less than a stack holds.
 pub(super) const MAX_DEPTH: usize = 200;
 
+/// An error says why the file must not be parsed.
+pub(super) fn check(file: &[u8]) -> Result<(), String> {
+    if !is_binary(file) {
+        str::from_utf8(file).map_err(|error| format!("it is not Ion: {error}"))?;
+    }
+    if is_too_deep(file) { Err(format!("its values are nested more than {MAX_DEPTH} deep")) } else { Ok(()) }
+}
+
+pub(super) fn is_binary(file: &[u8]) -> bool {
+    file.first() == Some(&0xe0)
+}
+
 pub(super) fn is_too_deep(file: &[u8]) -> bool {
-    if file.first() == Some(&0xe0) { binary(file) } else { text(file) }
+    if is_binary(file) { binary(file) } else { text(file) }
 }
 
 fn text(mut rest: &[u8]) -> bool {
@@ -15,7 +27,9 @@ fn text(mut rest: &[u8]) -> bool {
             [b'\'', b'\'', b'\'', rest @ ..] => after(rest, b"'''", true),
             [quote @ (b'"' | b'\''), rest @ ..] => after(rest, &[*quote], true),
             // Base64 has slashes too.
-            [b'/', b'/', rest @ ..] if !in_lob => after(rest, b"\n", false),
+            [b'/', b'/', rest @ ..] if !in_lob => {
+                &rest[rest.iter().position(|byte| b"\r\n".contains(byte)).unwrap_or(rest.len())..]
+            }
             [b'/', b'*', rest @ ..] => after(rest, b"*/", false),
             [open @ (b'[' | b'(' | b'{'), rest @ ..] => {
                 depth += 1;
@@ -51,7 +65,10 @@ fn binary(file: &[u8]) -> bool {
     // The open containers: where each ends, and its type.
     let (mut at, mut open) = (0, Vec::<(usize, u8)>::new());
     while open.len() <= MAX_DEPTH {
-        while open.pop_if(|(end, _)| *end <= at).is_some() {}
+        // The parser skips some containers unread, so it goes on at the end of one whatever lengths are in it.
+        while let Some((end, _)) = open.pop_if(|(end, _)| *end <= at) {
+            at = end;
+        }
         if let Some((_, STRUCT)) = open.last() {
             // The name of the field.
             var_uint(file, &mut at);
@@ -65,7 +82,7 @@ fn binary(file: &[u8]) -> bool {
             (kind, 0xe) | (kind @ STRUCT, 1) => (kind, var_uint(file, &mut at)),
             (kind, length) => (kind, usize::from(length)),
         };
-        let end = at.saturating_add(length);
+        let end = at.saturating_add(length).min(open.last().map_or(usize::MAX, |(end, _)| *end));
         match kind {
             0xb..=ANNOTATED => open.push((end, kind)),
             _ => at = end,
@@ -101,6 +118,19 @@ mod tests {
     }
 
     #[test]
+    fn a_comment_ends_with_either_end_of_a_line() {
+        for end in ["\n", "\r"] {
+            assert!(is_too_deep(format!("// a{end}{}", "[".repeat(MAX_DEPTH + 1)).as_bytes()));
+        }
+    }
+
+    #[test]
+    fn text_that_is_not_utf8_does_not_reach_the_parser() {
+        assert!(check(b"{'\xff':1}").unwrap_err().contains("not Ion"));
+        assert_eq!(check(&[0xe0, 1, 0, 0xea, 0x21, 0xff]), Ok(()));
+    }
+
+    #[test]
     fn binary_containers_are_followed() {
         let nested = |depth| {
             let wrap = |inner: Vec<u8>, _| {
@@ -118,5 +148,8 @@ mod tests {
         };
         assert!(ion_rs::Element::iter(&nested(MAX_DEPTH)[..]).unwrap().all(|value| value.is_ok()));
         assert!(!is_too_deep(&nested(MAX_DEPTH)) && is_too_deep(&nested(MAX_DEPTH + 1)));
+        // A list of three bytes, with a string in it that says it has 16,383.
+        let overlong = [0xe0, 1, 0, 0xea, 0xb3, 0x8e, 0x7f, 0xff];
+        assert!(is_too_deep(&[&overlong[..], &nested(MAX_DEPTH + 1)].concat()));
     }
 }
