@@ -25,7 +25,7 @@ help:
 	@echo 'make jepsen          faults on five real nodes, for three hours; needs root (docs/reliability.md)'
 	@echo 'make simulation      a hundred simulated hours of faults, from 2,000 seeds (SEEDS=100: fewer)'
 	@echo 'make planted-bugs    bugs are planted in a copy; a table of what finds each; needs root'
-	@echo 'make fuzz            ten million inputs for each decoder and verifier'
+	@echo 'make fuzz            ten million inputs for each decoder and verifier; half an hour where each input takes long'
 	@echo 'make kubernetes      the operator under a real control plane, as a table of scenarios; needs root and micromamba'
 	@echo 'make completeness    scans and histories of a million keys'
 	@echo 'make import          a real immudb is imported and compared; how fast imports are (docs/import.md)'
@@ -83,7 +83,7 @@ fmt:
 	cargo fmt --all --check
 
 lint: setup
-	cargo clippy --locked --workspace --all-targets --features otel -- -D warnings
+	cargo clippy --locked --workspace --all-targets --features otel,fuzzing -- -D warnings
 
 doc: setup
 	RUSTDOCFLAGS='-D warnings -A rustdoc::private_intra_doc_links' cargo doc --locked --workspace --features otel --no-deps --document-private-items

@@ -7,38 +7,10 @@ use std::{path::Path, sync::Arc};
 
 use prost::Message as _;
 use quorate_archive::{Archive, ArchiveError, Writer};
-use quorate_core::{
-    epochs::{COSIGNERS_KEY, Cosigner, CosignerSet},
-    policy::Policy,
-};
-use quorate_model::{ClusterKeys, Ledger, put};
-use quorate_proto::{
-    convert::{CheckpointParts, ItemParts},
-    v1::{EpochProof, ListEpochsResponse},
-};
-use support::{Cluster, write};
-
-/// Puts these nodes in place of those before, in a block that the nodes at some places sign.
-fn change(system: &mut Ledger, epoch: u64, nodes: [u64; 3], signers: &[usize]) -> EpochProof {
-    let cosigner = |node: u64| Cosigner {
-        node_id: node,
-        vkey: system.nodes[usize::try_from(node).unwrap() - 1].verifier().to_string(),
-        block_public_key: vec![u8::try_from(node).unwrap() + 100; 32].into(),
-        ..Cosigner::default()
-    };
-    let set = CosignerSet { epoch, cosigners: nodes.map(cosigner).to_vec() };
-    system.next_block(&[vec![put(COSIGNERS_KEY, set.encode_to_vec())]]);
-    let mut proven = system.answer_get(&[COSIGNERS_KEY]);
-    let note = system.note_by(signers).to_string();
-    let (commit, consistency) = (proven.commit.unwrap(), Vec::new());
-    let item = ItemParts { contents: proven.contents.pop(), ..ItemParts::default() };
-    EpochProof {
-        epoch,
-        checkpoint: Some(CheckpointParts { note, commit, consistency }.into()),
-        state_proof: proven.state_proofs.remove(0).into(),
-        item: Some(item.into()),
-    }
-}
+use quorate_core::policy::Policy;
+use quorate_model::ClusterKeys;
+use quorate_proto::v1::{EpochProof, ListEpochsResponse};
+use support::{Cluster, change, write};
 
 /// A backup signed by nodes 4 and 5, of a cluster that began with nodes 1, 2 and 3; and the policy of its beginning.
 fn moved(dir: &Path, keep: impl Fn(&mut Vec<EpochProof>)) -> (Archive, Policy) {

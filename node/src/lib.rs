@@ -35,6 +35,8 @@ pub mod consensus;
 pub mod context;
 pub mod doctor;
 pub mod evidence;
+#[cfg(feature = "fuzzing")]
+pub mod fuzz;
 pub mod health;
 pub mod host;
 pub mod http;

@@ -92,7 +92,7 @@ fn every_workspace_has_the_same_lints() {
         let (_, lints) = text.split_once("[workspace.lints.rust]").expect("lints at the end of the manifest");
         lints.trim().to_owned()
     };
-    for workspace in ["client/python", "deploy/operator", "tests/fuzz"] {
+    for workspace in ["client/python", "deploy/operator"] {
         assert_eq!(lints(&format!("{workspace}/Cargo.toml")), lints("Cargo.toml"));
     }
     // To export a function by its name counts as unsafe.
@@ -105,7 +105,6 @@ fn licences_of_all_dependencies_are_allowed() {
     check_licences("client/python");
     check_licences("client/web/wasm");
     check_licences("deploy/operator");
-    check_licences("tests/fuzz");
 }
 
 /// Checks those of the workspace in this folder.

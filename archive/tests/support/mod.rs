@@ -7,13 +7,17 @@ use prost::Message as _;
 use quorate_archive::{ArchiveError, Folder, Published, Storage, Writer};
 use quorate_core::{
     entry::Operation,
+    epochs::{COSIGNERS_KEY, Cosigner, CosignerSet},
     frozen::{FreezeRecord, FreezeState, frozen_key},
     name::{ClusterOrigin, LedgerName},
     policy::Policy,
     position::LogIndex,
 };
 use quorate_model::{ClusterKeys, Ledger, put};
-use quorate_proto::{convert::EntryParts, v1::LogEntry};
+use quorate_proto::{
+    convert::{CheckpointParts, EntryParts, ItemParts},
+    v1::{EpochProof, LogEntry},
+};
 
 /// The documents of `_system` that a node reads back, as far as it does: epoch 1; 15 minutes and 4 MiB; and that there is
 /// a ledger `default`.
@@ -67,6 +71,28 @@ impl Cluster {
             write(&mut writer, ledger, &[0, 1])?;
         }
         writer.publish(&self.policy())
+    }
+}
+
+/// Puts these nodes in place of those before, in a block that the nodes at some places sign.
+pub(crate) fn change(system: &mut Ledger, epoch: u64, nodes: [u64; 3], signers: &[usize]) -> EpochProof {
+    let cosigner = |node: u64| Cosigner {
+        node_id: node,
+        vkey: system.nodes[usize::try_from(node).unwrap() - 1].verifier().to_string(),
+        block_public_key: vec![u8::try_from(node).unwrap() + 100; 32].into(),
+        ..Cosigner::default()
+    };
+    let set = CosignerSet { epoch, cosigners: nodes.map(cosigner).to_vec() };
+    system.next_block(&[vec![put(COSIGNERS_KEY, set.encode_to_vec())]]);
+    let mut proven = system.answer_get(&[COSIGNERS_KEY]);
+    let note = system.note_by(signers).to_string();
+    let (commit, consistency) = (proven.commit.unwrap(), Vec::new());
+    let item = ItemParts { contents: proven.contents.pop(), ..ItemParts::default() };
+    EpochProof {
+        epoch,
+        checkpoint: Some(CheckpointParts { note, commit, consistency }.into()),
+        state_proof: proven.state_proofs.remove(0).into(),
+        item: Some(item.into()),
     }
 }
 

@@ -4,6 +4,8 @@
 //! leaves [`AgentKey`] only after it was verified. [`protocol`] has the messages of both sides.
 
 mod client;
+#[cfg(feature = "fuzzing")]
+pub mod fuzz;
 pub mod protocol;
 mod public_key;
 #[cfg(test)]

@@ -42,6 +42,8 @@ mod commit;
 mod commit_stream;
 mod epochs;
 mod errors;
+#[cfg(feature = "fuzzing")]
+pub mod fuzz;
 mod history;
 mod http_source;
 mod intake;

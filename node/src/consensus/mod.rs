@@ -47,6 +47,8 @@ mod delay;
 mod envelope;
 mod failover;
 mod failure;
+#[cfg(feature = "fuzzing")]
+pub mod fuzz;
 mod handle;
 mod inbound;
 mod maintenance;

@@ -18,6 +18,8 @@
 //! connections, and deadlines for a request's head, the answer and the whole connection, so that no client can occupy a
 //! connection indefinitely.
 
+#[cfg(feature = "fuzzing")]
+pub mod fuzz;
 mod path;
 mod respond;
 mod server;

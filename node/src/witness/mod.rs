@@ -17,6 +17,8 @@
 //! `connection` (HTTP), `submitter` (when a witness is asked, and with what), `status` (what is shown).
 
 mod connection;
+#[cfg(feature = "fuzzing")]
+pub mod fuzz;
 mod message;
 pub mod settings;
 mod status;

@@ -1,34 +1,26 @@
 //! The transition function. Every replica applies what a leader proposes, so one request that makes it fail would stop them all, at
 //! every start. Whatever the requests are, each gets an outcome, and the stored state can be opened again.
 
-#[expect(dead_code, clippy::cast_possible_truncation, reason = "its model is for the tests of the ledger")]
-#[path = "../../../node/ledger/tests/ledger/support/mod.rs"]
-mod support;
-
 use prost::Message;
-use quorate_core::{
-    access::{CLUSTER, Grant, Role},
-    name::LedgerName,
-    position::Micros,
-};
+use quorate_core::access::{Grant, Role};
 use quorate_ledger::{
-    block::{Block, Condition, Request, Write},
+    block::{Block, Condition},
     error::ApplyError,
     features,
     outcome::RequestOutcome,
     system::{self, AccessRecord, FeaturesRecord, PrincipalRecord, SettingsRecord},
 };
 
-use self::support::{
+use crate::history::{LATER, documents, writes};
+use crate::ledger::{
     nodes::{founders, invitation, joining, put_invitation, put_node},
     replica::{Replica, START, birth, block, origin},
-    requests::{delete, erase, provided, put, put_until, request},
+    requests::{delete, erase, provided, put, put_until},
     store::Store,
 };
 use crate::target::Target;
 
 const CACHE_BYTES: usize = 4_096;
-const LATER: u64 = START + 60_000_000;
 
 thread_local! {
     static FOUNDED: Store = {
@@ -92,12 +84,4 @@ fn outcomes(replica: &mut Replica, block: &Block) -> Option<Vec<RequestOutcome>>
         Err(ApplyError::Newer(_)) => None,
         applied => Some(applied.unwrap().outcome.requests),
     }
-}
-
-fn writes(name: &str, writes: impl IntoIterator<Item = Write>) -> Request {
-    request("a", name, Micros::new(LATER), writes)
-}
-
-fn documents(name: &str, documents: impl IntoIterator<Item = Write>) -> Request {
-    Request { ledger: LedgerName::SYSTEM.to_owned(), author: CLUSTER.to_owned(), ..writes(name, documents) }
 }

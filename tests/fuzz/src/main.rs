@@ -6,17 +6,54 @@
 #![no_main]
 #![expect(clippy::unwrap_used, reason = "a panic is a finding")]
 
+mod backup;
 mod blocks;
+mod choices;
 mod decoders;
+mod follower;
+mod history;
+#[expect(dead_code, clippy::cast_possible_truncation, reason = "its model is for the tests of the ledger")]
+#[path = "../../../node/ledger/tests/ledger/support/mod.rs"]
+mod ledger;
+mod node;
+mod peer;
+mod snapshot;
 mod target;
 mod verifiers;
+
+// The command line is a program and no library, so its decoders are compiled here once more, in the places where they look for each other.
+#[expect(dead_code, reason = "only the decoders are used")]
+mod artifact;
+#[expect(dead_code, reason = "as above")]
+#[path = "../../../cli/src/clock.rs"]
+mod clock;
+#[expect(dead_code, reason = "as above")]
+#[path = "../../../cli/src/error.rs"]
+mod error;
+#[expect(dead_code, reason = "as above")]
+#[path = "../../../cli/src/files.rs"]
+mod files;
+#[expect(dead_code, reason = "as above")]
+mod import;
+#[expect(dead_code, reason = "as above")]
+#[path = "../../../cli/src/output"]
+mod output {
+    pub(crate) mod text;
+    pub(crate) mod time;
+}
 
 use std::{fs, sync::LazyLock};
 
 use target::Target;
 
 static TARGET: LazyLock<Target> = LazyLock::new(|| {
-    let mut all = decoders::targets().into_iter().chain(verifiers::targets()).chain([blocks::target()]);
+    let pure = decoders::targets().into_iter().chain(verifiers::targets()).chain(node::targets());
+    let pure = pure.chain(artifact::targets()).chain([
+        import::table::target(),
+        import::qldb::target(),
+        import::immudb::target(),
+    ]);
+    let mut all = pure.chain([blocks::target(), backup::target(), snapshot::target(), peer::target()]);
     let name = std::env::var("FUZZ_TARGET").unwrap_or_default();
     if name.is_empty() {
         all.for_each(|target| write_seeds(&target));

@@ -104,7 +104,7 @@ impl Floor {
     }
 }
 
-fn encode_slot(sequence: u64, promise: &Promise) -> Vec<u8> {
+pub(super) fn encode_slot(sequence: u64, promise: &Promise) -> Vec<u8> {
     let message = pb::LogFloor {
         sequence,
         last_log_id: promise.last.map(Into::into),
@@ -124,7 +124,7 @@ fn encode_slot(sequence: u64, promise: &Promise) -> Vec<u8> {
 }
 
 /// The content of a slot; `None` if it is torn or damaged.
-fn read_slot(bytes: &[u8]) -> Option<(u64, Promise)> {
+pub(super) fn read_slot(bytes: &[u8]) -> Option<(u64, Promise)> {
     let length = usize::try_from(u32::from_be_bytes(bytes.get(8..HEADER)?.try_into().ok()?)).ok()?;
     let end = HEADER.checked_add(length)?;
     let hashed = bytes.get(..end)?;

@@ -73,7 +73,7 @@ impl Identity {
     }
 }
 
-fn decode(bytes: &[u8]) -> Option<pb::LogIdentity> {
+pub(super) fn decode(bytes: &[u8]) -> Option<pb::LogIdentity> {
     let (body, hash) = bytes.split_at_checked(bytes.len().checked_sub(HASH)?)?;
     if Sha256::digest(body).as_slice() != hash {
         return None;

@@ -18,6 +18,8 @@ mod directory_id;
 mod fault;
 mod floor;
 mod flusher;
+#[cfg(feature = "fuzzing")]
+pub mod fuzz;
 mod identity;
 mod options;
 mod records;

@@ -178,7 +178,7 @@ pub(crate) fn decode(position: u16, row: Vec<u8>) -> Result<Part, ContentsError>
 }
 
 /// Reads one slot of the part at `position`, and copies nothing else.
-fn decode_slot(position: u16, row: &[u8], slot: usize) -> Result<StoredContent, ContentsError> {
+pub(super) fn decode_slot(position: u16, row: &[u8], slot: usize) -> Result<StoredContent, ContentsError> {
     let (mut reader, skip) = (Reader(row), |_: &[u8]| Bytes::new());
     reader.head(position, skip)?;
     for _ in 0..slot {

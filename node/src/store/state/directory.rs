@@ -288,20 +288,20 @@ fn is_database(name: &str) -> bool {
     number.is_some_and(|number| !number.is_empty() && number.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
-struct FoundIdentity<'t> {
+pub(super) struct FoundIdentity<'t> {
     format: u32,
-    cluster: &'t str,
-    node: u64,
+    pub(super) cluster: &'t str,
+    pub(super) node: u64,
 }
 
-fn identity_text(identity: Identity) -> String {
+pub(super) fn identity_text(identity: Identity) -> String {
     let cluster = hex::encode(identity.cluster_id);
     let facts = format!("quorate-state {FORMAT_VERSION}\ncluster {cluster}\nnode {}\n", identity.node_id);
     let checksum = sha256(&[facts.as_bytes()]);
     format!("{facts}sha256 {checksum}\n")
 }
 
-fn parse_identity(text: &str) -> Option<FoundIdentity<'_>> {
+pub(super) fn parse_identity(text: &str) -> Option<FoundIdentity<'_>> {
     let mut lines = checked(text)?.lines();
     Some(FoundIdentity {
         format: lines.next()?.strip_prefix("quorate-state ")?.parse().ok()?,
@@ -310,13 +310,13 @@ fn parse_identity(text: &str) -> Option<FoundIdentity<'_>> {
     })
 }
 
-fn snapshot_note(name: &str, label: &[u8]) -> String {
+pub(super) fn snapshot_note(name: &str, label: &[u8]) -> String {
     let facts = format!("quorate-snapshot 1\nname {name}\nlabel {}\n", hex::encode(label));
     let checksum = sha256(&[facts.as_bytes()]);
     format!("{facts}sha256 {checksum}\n")
 }
 
-fn parse_snapshot_note(text: &str) -> Option<(&str, Vec<u8>)> {
+pub(super) fn parse_snapshot_note(text: &str) -> Option<(&str, Vec<u8>)> {
     let mut lines = checked(text)?.lines();
     let known = lines.next()? == "quorate-snapshot 1";
     let name = lines.next()?.strip_prefix("name ")?;

@@ -34,6 +34,8 @@ mod directory;
 mod documents;
 mod epochs;
 mod erased;
+#[cfg(feature = "fuzzing")]
+pub mod fuzz;
 mod import;
 mod keys;
 mod leaf_chunks;

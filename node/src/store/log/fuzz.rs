@@ -1,0 +1,70 @@
+//! Fuzzing of the log's entries, the floor and `IDENTITY`. An input gets the checksum that each needs, so that what is behind it is
+//! reached. What is accepted is the same when it is written and read again, and refused with one bit changed.
+
+use prost::Message;
+use quorate_proto::peer::v1 as pb;
+use sha2::{Digest, Sha256};
+
+use super::{
+    floor::{encode_slot, read_slot},
+    identity,
+    records::RecordsState,
+    rows,
+    types::{LogEntry, LogId, Payload, Vote},
+};
+use crate::fuzz::Decoder;
+
+const ID: LogId = LogId { term: 2, index: 7 };
+
+pub fn decoder() -> Decoder {
+    let floor = pb::LogFloor {
+        sequence: 3,
+        last_log_id: Some(ID.into()),
+        vote: Some(Vote { term: 2, node_id: 1, committed: true }.into()),
+        records: Some(RecordsState::default().into()),
+    };
+    let seeds = vec![
+        pb::Entry::from(LogEntry { id: ID, payload: Payload::Block("block".into()) }).encode_to_vec(),
+        floor.encode_to_vec(),
+        pb::LogIdentity { format_version: 1, cluster_id: vec![7; 16].into(), node_id: 2 }.encode_to_vec(),
+    ];
+    let accepts = |input: &[u8]| [entry, slot, owner].map(|read| read(input)).iter().any(Option::is_some);
+    Decoder { name: "log-rows", seeds, accepts }
+}
+
+fn entry(input: &[u8]) -> Option<()> {
+    let row = rows::seal(&rows::entry_key(ID.index), input.to_vec());
+    let entry = rows::decode_entry(ID.index, &row).ok()?;
+    assert_eq!(entry.id.index, ID.index);
+    assert_eq!(rows::decode_entry(ID.index, &rows::encode_entry(&entry)).ok(), Some(entry));
+    assert!(rows::decode_entry(ID.index, &damaged(row)).is_err());
+    Some(())
+}
+
+fn slot(input: &[u8]) -> Option<()> {
+    let slot = hashed(&[b"QRFLOOR1", &u32::try_from(input.len()).ok()?.to_be_bytes()[..], input].concat());
+    // Without the frame, the input says its own length.
+    let (sequence, promise) = read_slot(input).or(read_slot(&slot))?;
+    assert_eq!(read_slot(&encode_slot(sequence, &promise)), Some((sequence, promise)));
+    assert_eq!(read_slot(&damaged(slot)), None);
+    Some(())
+}
+
+fn owner(input: &[u8]) -> Option<()> {
+    let file = hashed(input);
+    let found = identity::decode(&file)?;
+    assert_eq!(identity::decode(&hashed(&found.encode_to_vec())), Some(found));
+    assert_eq!(identity::decode(&damaged(file)), None);
+    Some(())
+}
+
+fn hashed(bytes: &[u8]) -> Vec<u8> {
+    [bytes, &Sha256::digest(bytes)[..]].concat()
+}
+
+/// The checksum at the end chooses the bit.
+fn damaged(mut stored: Vec<u8>) -> Vec<u8> {
+    let bit = stored.last_chunk().map_or(0, |end| usize::from(u16::from_be_bytes(*end))) % (8 * stored.len());
+    stored[bit / 8] ^= 1 << (bit % 8);
+    stored
+}

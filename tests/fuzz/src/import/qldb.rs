@@ -1,0 +1,89 @@
+//! QLDB's journal. The depth that is measured before the parser runs is not less than the parser's, values become JSON, and a block
+//! with the true hash has the true documents.
+
+#[path = "../../../../cli/src/commands/import/qldb/block.rs"]
+mod block;
+#[path = "../../../../cli/src/commands/import/qldb/depth.rs"]
+mod depth;
+#[path = "../../../../cli/src/commands/import/qldb/hash.rs"]
+mod hash;
+#[path = "../../../../cli/src/commands/import/qldb/json.rs"]
+mod json;
+
+use ion_rs::{Element, v1_0::Binary};
+use quorate_core::hash::Hash;
+use serde::de::IgnoredAny;
+
+use self::{
+    block::Values,
+    depth::{MAX_DEPTH, is_too_deep},
+    hash::join,
+};
+use super::source::{Entry, Unit};
+use crate::target::Target;
+
+const VALUES: &str =
+    "a::{b:-5d-3,'c':[1.5e0,2017-08-21T,null.int],d:(+ '''e''' \"\\\"\")} // f\n{{//8=}} {{\"g\"}} /* h */";
+
+pub(crate) fn target() -> Target {
+    let block = true_block();
+    let (_, truth) = block::check(&Element::read_one(&block).unwrap(), Values::Json).unwrap();
+    let as_binary = |text: &str| Element::read_all(text).unwrap().encode_as(Binary).unwrap();
+    let too_deep = "[".repeat(MAX_DEPTH + 1) + &"]".repeat(MAX_DEPTH + 1);
+    let seeds = [as_binary(VALUES), as_binary(&block), VALUES.into(), block.into()];
+    let (deep_binary, deep_text) = (as_binary(&too_deep), format!("\r{too_deep}"));
+    Target::new("qldb", seeds, move |input| {
+        if depth::check(input).is_err() {
+            return false;
+        }
+        let Ok(values) = Element::read_all(input) else { return false };
+        let is_binary = depth::is_binary(input);
+        let deep = if is_binary { &deep_binary[..] } else { deep_text.as_bytes() };
+        assert!(is_too_deep(&[input, deep].concat()), "what follows this is not looked at");
+        if !is_binary {
+            let rest = MAX_DEPTH + 1 - values.elements().map(depth_of).max().unwrap_or(0);
+            assert!(
+                is_too_deep(&[&too_deep.as_bytes()[..rest], input].concat()),
+                "it is deeper than measured"
+            );
+        }
+        for value in values.elements() {
+            serde_json::from_str::<IgnoredAny>(&json::convert(value)).unwrap();
+            let checked =
+                block::check(value, Values::Json).ok().filter(|(_, unit)| unit.digest == truth.digest);
+            // An export may leave out documents and their data, which is counted.
+            assert!(checked.is_none_or(|(_, unit)| {
+                documents(&unit).all(|one| documents(&truth).any(|other| one == other))
+            }));
+        }
+        true
+    })
+}
+
+fn depth_of(value: &Element) -> usize {
+    let fields = value.as_struct().map(|fields| fields.fields().map(|(_, value)| depth_of(value)).max());
+    let items = value.as_sequence().map(|items| items.elements().map(depth_of).max());
+    fields.or(items).map_or(0, |deepest| 1 + deepest.unwrap_or(0))
+}
+
+fn documents(unit: &Unit) -> impl Iterator<Item = (&[u8], &[u8])> {
+    unit.entries.iter().filter_map(|entry| match entry {
+        Entry::Put { key, value, .. } if !value.is_empty() => Some((&key[..], &value[..])),
+        Entry::Put { .. } | Entry::LeftOut(_) => None,
+        Entry::Delete { key, .. } => Some((&key[..], &[][..])),
+    })
+}
+
+fn true_block() -> String {
+    let (data, metadata) = ("{a:1}", r#"{id:"d",version:0,txTime:2024T,txId:"t"}"#);
+    let info = r#"{documents:{d:{tableName:"T",tableId:"1"}}}"#;
+    let hash =
+        |text| Some(Hash::new(ion_rs::ion_hash::sha256(&Element::read_one(text).unwrap()).unwrap().into()));
+    let revision = join(hash(data), hash(metadata));
+    let [root, revision, of_info] = [join(hash(info), revision), revision, hash(info)]
+        .map(|hash| format!("{{{{{}}}}}", hash.unwrap().to_base64()));
+    format!(
+        "{{blockAddress:{{strandId:\"s\",sequenceNo:0}},blockHash:{root},entriesHash:{root},entriesHashList:[{of_info},{revision}],\
+         transactionInfo:{info},revisions:[{{hash:{revision},data:{data},metadata:{metadata}}}]}}"
+    )
+}
