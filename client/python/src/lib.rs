@@ -13,6 +13,7 @@ mod ledger;
 mod receipts;
 mod streams;
 mod transaction;
+mod turns;
 
 use pyo3::prelude::*;
 

@@ -1,6 +1,9 @@
 """Measure the package: verified writes of 256 bytes beside the Rust client, and a large file beside ``sha256sum``.
 
 ``client/python/speed QUORATE_BINARY`` runs each in turn, several times, so that a busy machine slows all down.
+
+The two do not do the same work. Python syncs its trust store to disk for each block, where ``quorate bench`` keeps it
+in memory; but it writes one value to keys in a row, which is easier for the nodes. ``--same-work`` removes both.
 """
 
 from __future__ import annotations
@@ -10,22 +13,40 @@ import asyncio
 import itertools
 import json
 import os
+import random
 import subprocess
 import tempfile
 import threading
 import time
+from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 from statistics import median
+from typing import TYPE_CHECKING
 
 import quorate
 from quorate.notary import ImmudbWrapper
 
 from tests.cluster import Cluster
 
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    Write = Callable[[str, int], tuple[str, bytes]]
+
 VALUE = os.urandom(256)
 
 
-def of_threads(count: int, seconds: float) -> float:
+def in_a_row(prefix: str, number: int) -> tuple[str, bytes]:
+    return f"{prefix}/{number}", VALUE
+
+
+def at_random(_prefix: str, _number: int) -> tuple[str, bytes]:
+    """Make a key and a value as ``quorate bench`` does."""
+    return f"bench/{random.getrandbits(40):010x}", random.randbytes(256)  # noqa: S311
+
+
+def of_threads(pair: Write, count: int, seconds: float) -> float:
     """Write from this many threads; return writes in a second."""
     ledger, numbers = quorate.Client().ledger(), itertools.count()
     done = [0] * count
@@ -33,7 +54,7 @@ def of_threads(count: int, seconds: float) -> float:
 
     def write(thread: int) -> None:
         while time.monotonic() < start + seconds:
-            ledger.put(f"threads/{next(numbers)}", VALUE)
+            ledger.put(*pair("threads", next(numbers)))
             done[thread] += 1
 
     threads = [threading.Thread(target=write, args=(thread,)) for thread in range(count)]
@@ -44,7 +65,7 @@ def of_threads(count: int, seconds: float) -> float:
     return sum(done) / (time.monotonic() - start)
 
 
-def of_tasks(count: int, seconds: float) -> float:
+def of_tasks(pair: Write, count: int, seconds: float) -> float:
     """Write from this many tasks of asyncio; return writes in a second."""
     numbers = itertools.count()
 
@@ -52,7 +73,7 @@ def of_tasks(count: int, seconds: float) -> float:
         for done in itertools.count():
             if time.monotonic() >= end:
                 return done
-            await ledger.put(f"tasks/{next(numbers)}", VALUE)
+            await ledger.put(*pair("tasks", next(numbers)))
         return 0
 
     async def main() -> float:
@@ -101,15 +122,21 @@ def main() -> None:
     parser.add_argument("--clients", type=int, default=64)
     parser.add_argument("--seconds", type=float, default=5)
     parser.add_argument("--mebibytes", type=int, default=1024, help="the size of the file")
+    parser.add_argument("--same-work", action="store_true", help="random keys and values, trust store in /dev/shm")
     options = parser.parse_args()
     rates: dict[str, list[float]] = {"quorate bench": [], "asyncio": [], "threads": []}
-    with tempfile.TemporaryDirectory() as folder, Cluster(Path(folder) / "cluster", "--open") as cluster:
+    with ExitStack() as stack:
+        folder = stack.enter_context(tempfile.TemporaryDirectory())
+        cluster = stack.enter_context(Cluster(Path(folder) / "cluster", "--open"))
         os.environ.update(cluster.variables())
-
-        def of_bench(count: int, seconds: float) -> float:
-            return of_rust(cluster, count, seconds)
-
-        runs = {"quorate bench": of_bench, "asyncio": of_tasks, "threads": of_threads}
+        if options.same_work:
+            os.environ["QUORATE_TRUST_DIR"] = stack.enter_context(tempfile.TemporaryDirectory(dir="/dev/shm"))
+        pair = at_random if options.same_work else in_a_row
+        runs = {
+            "quorate bench": partial(of_rust, cluster),
+            "asyncio": partial(of_tasks, pair),
+            "threads": partial(of_threads, pair),
+        }
         # In every order: the ledger grows, so whoever comes first has it easier.
         for name in itertools.chain.from_iterable(itertools.permutations(runs)):
             rates[name].append(runs[name](options.clients, options.seconds))

@@ -1,6 +1,7 @@
 from __future__ import annotations
 
 import asyncio
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
@@ -25,6 +26,21 @@ def test_calls_run_at_once_and_can_be_cancelled(ledger_name: str) -> None:
                 await ledger.commit(quorate.Transaction().put("k/7", "y").require_absent("k/7"))
 
     asyncio.run(main())
+
+
+def test_loops_that_were_closed_leave_no_sockets(ledger_name: str) -> None:
+    ledger, loops = aio.Client().ledger(ledger_name), []
+
+    async def write() -> None:
+        loops.append(asyncio.get_running_loop())
+        await ledger.put("k", "x")
+
+    asyncio.run(write())
+    before = len(list(Path("/proc/self/fd").iterdir()))
+    for _ in range(30):
+        asyncio.run(write())
+    # The client may have connected to more nodes.
+    assert len(list(Path("/proc/self/fd").iterdir())) < before + 10
 
 
 def test_both_clients_have_the_same_calls(cluster: Cluster) -> None:

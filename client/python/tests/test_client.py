@@ -119,6 +119,20 @@ def test_other_threads_run_while_one_waits(ledger: Ledger) -> None:
     assert [record.index for record in found] == [wanted.index]
 
 
+def test_no_thread_waits_for_the_next_call_of_another(ledger: Ledger) -> None:
+    together = threading.Barrier(16, timeout=30)
+
+    def write(thread: int) -> list[int]:
+        revisions: list[int] = []
+        for _ in range(20):
+            together.wait()
+            revisions += ledger.put(f"thread/{thread}", "x").revisions
+        return revisions
+
+    with ThreadPoolExecutor(16) as pool:
+        assert list(pool.map(write, range(16))) == [list(range(1, 21))] * 16
+
+
 def test_ctrl_c_ends_a_wait(ledger: Ledger) -> None:
     # A shell starts its background jobs with the signal ignored, and then the wait would never end.
     signal.signal(signal.SIGINT, signal.default_int_handler)
