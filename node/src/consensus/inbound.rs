@@ -115,6 +115,11 @@ impl Inbound {
         self.envelopes.check(request.envelope.as_ref(), peer)?;
         let term = request.vote.map_or(0, |vote| vote.term);
         let checked = CheckedAppend::new(request, peer)?;
+        if self.log.bounds().vote.is_some_and(|own| own.term > term) {
+            // Of course its last entries may differ from those of its successor. It only has to be told that there is one.
+            let heartbeat = CheckedAppend { entries: Vec::new(), ..checked };
+            return Ok((Vec::new(), heartbeat.into_raft()?));
+        }
         let ids: Vec<LogId> = checked.prev.into_iter().chain(checked.entries.iter().map(|e| e.id)).collect();
         self.no_contradiction(&ids)?;
         self.no_contradiction(checked.commit.as_slice())?;
@@ -152,7 +157,8 @@ impl Inbound {
             return Ok(());
         };
         for theirs in ids.iter().take_while(|id| id.index <= committed.index) {
-            let ours = self.log.id_at(theirs.index)?.or(purged.filter(|purged| purged.term < theirs.term));
+            let is_older = |purged: &LogId| theirs.index <= purged.index && purged.term < theirs.term;
+            let ours = self.log.id_at(theirs.index)?.or(purged.filter(is_older));
             if let Some(ours) = ours.filter(|ours| ours != theirs) {
                 tracing::error!(%ours, %theirs, "a leader contradicts what is committed here");
                 return Err(Refusal::Contradiction { ours, theirs: *theirs });

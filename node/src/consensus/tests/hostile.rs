@@ -180,6 +180,23 @@ async fn an_entry_that_contradicts_a_committed_one_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_deposed_leader_is_told_so_and_not_taken_for_a_liar() {
+    let (cluster, node, leader, term) = follower().await;
+    let consensus = &cluster.node(node).consensus;
+    let (committed, deposed) = (consensus.status().borrow().committed.unwrap(), 6 - node - leader);
+    let request = pb::AppendRequest {
+        envelope: envelope(deposed, node),
+        vote: vote(term - 1, deposed, true),
+        prev_log_id: Some(LogId { term: term - 1, index: committed.index - 1 }.into()),
+        entries: vec![block(term - 1, committed.index, b"never committed")],
+        leader_commit: None,
+    };
+    let answer = append(consensus, deposed, request).await.unwrap().result;
+    assert_eq!(answer, vote(term, leader, true).map(pb::append_response::Result::HigherVote));
+    assert_eq!(cluster.settled(10).await[9], "block-9");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_block_that_the_guard_refuses_never_reaches_the_log() {
     let (cluster, node, leader, term) = follower().await;
     let consensus = &cluster.node(node).consensus;
