@@ -292,7 +292,8 @@ fn millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// The files of a directory, by name, with the hashes of their bytes.
+/// The files of a directory with the hashes of their bytes, the smallest first. RocksDB numbers the files of a flush by addresses in
+/// memory, so in the order of their names a simulation would send them otherwise each time.
 fn list(dir: &Path, throttle: &mut Throttle) -> io::Result<Vec<pb::SnapshotFile>> {
     let mut files = Vec::new();
     for entry in std::fs::read_dir(dir)? {
@@ -308,7 +309,7 @@ fn list(dir: &Path, throttle: &mut Throttle) -> io::Result<Vec<pb::SnapshotFile>
         let sha256 = Bytes::copy_from_slice(&sha256.finalize());
         files.push(pb::SnapshotFile { name, size, sha256 });
     }
-    files.sort_by(|a, b| a.name.cmp(&b.name));
+    files.sort_by(|a, b| (a.size, &a.name).cmp(&(b.size, &b.name)));
     Ok(files)
 }
 
