@@ -8,10 +8,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{
-    hash::Hash,
-    position::{Epoch, NodeId},
-};
+use quorate_core::position::{Epoch, NodeId};
 use quorate_proto::peer::v1 as pb;
 
 use crate::{
@@ -77,13 +74,7 @@ impl Archive {
         let (Some(system), Some(start)) = (view.system(), view.epoch_start(epoch)?) else {
             return Ok(false);
         };
-        let root = system.root_at(start.size)?.unwrap_or(Hash::ZERO);
-        let name = &system.head().name;
-        let is_certified = self.signer.is_certified(name, start.size, root).await;
-        if is_certified {
-            self.signer.keep_epoch(system, start.size).await?;
-        }
-        Ok(is_certified)
+        self.signer.keep_epoch(system, start.size).await
     }
 
     fn take(&self, epoch: Epoch, from: NodeId, answer: pb::GetEpochResponse) -> Result<(), StoreFault> {

@@ -165,11 +165,8 @@ impl MembershipService {
         let (Some(size), Some(system)) = (view.epoch_size(epoch)?, view.system()) else {
             return Ok(epoch == Epoch::new(0));
         };
-        let root = system.root_at(size)?.unwrap_or(quorate_core::hash::Hash::ZERO);
-        let name = &system.head().name;
-        let certified = self.0.signer.is_certified(name, size, root).await;
+        let certified = self.0.signer.keep_epoch(system, size).await?;
         if certified {
-            self.0.signer.keep_epoch(system, size).await?;
             self.0.certified.fetch_max(epoch.get(), Ordering::Relaxed);
         }
         Ok(certified)

@@ -168,12 +168,16 @@ impl Signer {
         }
     }
 
-    /// Makes the cosignatures of an epoch's beginning durable here. They are needed for ever, and *if all nodes crash* before, a
-    /// node that has left cannot sign again.
+    /// Whether the beginning of an epoch is certified. If so, its cosignatures are durable here: they are needed for ever, and *if
+    /// all nodes crash* before, a node that has left cannot sign again.
     ///
     /// # Errors
     /// A fault of the store.
-    pub(crate) async fn keep_epoch(&self, system: &LedgerView, size: TreeSize) -> Result<(), StoreFault> {
+    pub(crate) async fn keep_epoch(&self, system: &LedgerView, size: TreeSize) -> Result<bool, StoreFault> {
+        let root = system.root_at(size)?.unwrap_or(Hash::ZERO);
+        if !self.is_certified(&system.head().name, size, root).await {
+            return Ok(false);
+        }
         let signed: Vec<_> = match lock(&self.0.cosignatures).checkpoint(&system.head().name, size) {
             Some(checkpoint) => {
                 checkpoint.agreeing_nodes().map(|(node, signed)| to_stored(node, signed)).collect()
@@ -185,7 +189,7 @@ impl Signer {
             state.put_cosignatures(ledger, size, &signed)?;
             state.flush_cosignatures(ledger, size)
         });
-        keeping.await.map_err(|error| StoreFault::io("a thread that flushes", error))?
+        keeping.await.map_err(|error| StoreFault::io("a thread that flushes", error))?.map(|()| true)
     }
 
     /// Saves a cosignature of a size of `_system` with which an epoch began, whoever sent it, if its signer counts
