@@ -51,7 +51,12 @@ impl Machines {
 
     /// A program on a machine.
     pub fn command(&self, id: u64, program: &Path) -> Command {
-        self.network.as_ref().map_or_else(|| Command::new(program), |network| network.inside(id, program))
+        let Some(network) = &self.network else { return Command::new(program) };
+        // Linux shares the processors between sessions first. Within one, what a node does at a low priority, such as checking a
+        // snapshot, would wait for all other nodes and the clients.
+        let mut command = network.inside(id, Path::new("setsid"));
+        command.arg(program);
+        command
     }
 }
 
