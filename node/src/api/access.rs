@@ -3,7 +3,8 @@
 //! Contract: every call and every path is in the one [`TABLE`] and is checked against it before any work is done for it; what is
 //! missing there is for administrators alone. A caller is known by what its connection proved ([`crate::tls`]) and by what this
 //! node's applied state says about that key. Writes are judged again when they are applied ([`quorate_ledger::access`]), by keys
-//! too. A stream ends soon after its caller may no longer open it ([`Api::while_permitted`]).
+//! too. Reads are judged again before they are answered ([`Reading`]). A stream ends soon after its caller may no longer open it
+//! ([`Api::while_permitted`]).
 //!
 //! Before a refusal, the node catches up with the leader: it may not have applied the grant yet. One that has heard no leader for
 //! a minute cannot know who was shut out, so it serves only what is public.
@@ -117,6 +118,11 @@ fn need_of(name: &str) -> Need {
     TABLE.iter().find(|(own, _)| *own == name).map_or(Need::Administer, |(_, need)| *need)
 }
 
+/// What a call needs with this request.
+fn need_for(call: &str, subject: &impl Subject) -> Need {
+    subject.special_right().map_or_else(|| need_of(call), Need::On)
+}
+
 /// How often it is checked that the caller of an open stream may still have it.
 const CHECK_STREAMS: Duration = Duration::from_millis(500);
 
@@ -143,6 +149,43 @@ pub(super) trait Subject {
 pub(super) struct AnyLedger;
 
 impl Subject for AnyLedger {}
+
+/// A read whose answer has to be permitted, too. A node that is behind lets a call in by what it knows then, catches up, and reads
+/// a later state. One that has just joined does not even know that the cluster is closed.
+pub(super) struct Reading {
+    call: &'static str,
+    origin: CallOrigin,
+    ledger: Option<String>,
+    right: Right,
+}
+
+impl Reading {
+    /// `None` for other calls: who has changed something learns the outcome, even if that was to shut themselves out.
+    pub(super) fn of(call: &'static str, origin: CallOrigin, subject: &impl Subject) -> Option<Self> {
+        let Need::On(right @ (Right::Prove | Right::Log | Right::Read)) = need_for(call, subject) else {
+            return None;
+        };
+        Some(Self { call, origin, ledger: subject.ledger().map(str::to_owned), right })
+    }
+
+    /// The answer, if the state that is applied now allows it. That state is no older than the one that was read.
+    pub(super) fn confirm<T>(&self, api: &Api, answer: Result<T, Status>) -> Result<T, Status> {
+        if api.view().cluster().access.is_closed() {
+            api.permit(self.call, &self.origin, self)?;
+        }
+        answer
+    }
+}
+
+impl Subject for Reading {
+    fn ledger(&self) -> Option<&str> {
+        self.ledger.as_deref()
+    }
+
+    fn special_right(&self) -> Option<Right> {
+        Some(self.right)
+    }
+}
 
 macro_rules! subjects {
     ($($request:ident $(($right:expr))?),*; $($other:ty),*) => {
@@ -373,10 +416,7 @@ impl Api {
         origin: &CallOrigin,
         subject: &impl Subject,
     ) -> Result<Caller, Status> {
-        let mut need = need_of(call);
-        if let Some(right) = subject.special_right() {
-            need = Need::On(right);
-        }
+        let need = need_for(call, subject);
         if need == Need::Nothing {
             return Ok(Caller::anonymous(origin, false, None));
         }
@@ -471,6 +511,10 @@ impl Api {
         subject: impl Subject + Send + Sync + 'static,
         stream: BoxStream<'static, Result<T, Status>>,
     ) -> BoxStream<'static, Result<T, Status>> {
+        let stream = match (Reading::of(call, origin, &subject), self.clone()) {
+            (Some(reading), api) => stream.map(move |message| reading.confirm(&api, message)).boxed(),
+            (None, _) => stream,
+        };
         let api = self.clone();
         let refused = async move {
             loop {

@@ -13,7 +13,7 @@ use quorate_proto::{
 use tonic::{Code, Request, Response, Status, Streaming, metadata::MetadataMap};
 
 use super::{
-    access::{AnyLedger, Caller, Subject},
+    access::{AnyLedger, Caller, Reading, Subject},
     callers::CallOrigin,
     commit_stream::Answers,
     errors::{Problem, Reason},
@@ -56,8 +56,12 @@ impl Api {
             .map_err(|over| self.refusal(over))?;
         let (asked, holder) = (timeout_of(request.metadata()), self.holder(&caller));
         let trace = Trace::of_caller(request.metadata().as_ref());
+        let reading = Reading::of(name, origin, request.get_ref());
         let work = |deadline| work(self.clone(), request.into_inner(), deadline, caller);
-        let answer = self.timed(name, (asked, &holder), trace, work).await;
+        let mut answer = self.timed(name, (asked, &holder), trace, work).await;
+        if let Some(reading) = reading {
+            answer = reading.confirm(self, answer);
+        }
         answer.map(Response::new).inspect_err(|refusal| self.count_denial(name, &origin, refusal))
     }
 

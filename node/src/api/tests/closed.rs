@@ -29,6 +29,21 @@ use crate::{
     },
 };
 
+/// The requests that close a cluster.
+pub(super) fn closing(world: &World) -> Vec<Request> {
+    vec![
+        writing(world, FEATURES_KEY.to_vec(), &FeaturesRecord { newest: features::ACCESS }),
+        writing(world, ACCESS_KEY.to_vec(), &AccessRecord { closed: true }),
+    ]
+}
+
+/// Writes a document of `_system`, as the cluster's own nodes do.
+fn writing(world: &World, key: Vec<u8>, document: &impl Message) -> Request {
+    let put = Put { salt: vec![2; 16].into(), value: document.encode_to_vec().into(), ..Put::default() };
+    let bare = world.bare(vec![Write { key: key.into(), put: Some(put), erase: None }]);
+    Request { ledger: "_system".to_owned(), author: "quorate".to_owned(), ..bare }
+}
+
 /// The cluster, its authority and its port.
 pub(super) struct Closed {
     pub(super) world: World,
@@ -50,18 +65,17 @@ impl Closed {
         let address = listener.local_addr();
         tokio::spawn(world.api.clone().serve(listener.incoming(), std::future::pending()));
         let closed = Self { world, authority, address };
-        let features = FeaturesRecord { newest: features::ACCESS };
-        closed.write(FEATURES_KEY.to_vec(), &features).await;
-        closed.write(ACCESS_KEY.to_vec(), &AccessRecord { closed: true }).await;
+        for request in closing(&closed.world) {
+            closed.submit(request).await;
+        }
         closed
     }
 
-    /// Writes a document of `_system`, as the cluster's own nodes do.
     async fn write(&self, key: Vec<u8>, document: &impl Message) {
-        let put = Put { salt: vec![2; 16].into(), value: document.encode_to_vec().into(), ..Put::default() };
-        let write = Write { key: key.into(), put: Some(put), erase: None };
-        let bare = self.world.bare(vec![write]);
-        let request = Request { ledger: "_system".to_owned(), author: "quorate".to_owned(), ..bare };
+        self.submit(writing(&self.world, key, document)).await;
+    }
+
+    async fn submit(&self, request: Request) {
         let outcome = self.world.fake.submit(request, Duration::MAX).await.unwrap();
         assert!(matches!(outcome, RequestOutcome::Committed(_)), "{outcome:?}");
     }

@@ -74,6 +74,8 @@ pub(super) struct Fake {
     /// What a barrier meets.
     pub(super) read_error: Mutex<Option<ReadError>>,
     pub(super) barriers: AtomicUsize,
+    /// What was committed while this node was away: the next barrier applies it.
+    pub(super) missed: Mutex<Vec<Request>>,
     /// How often it was said that somebody will wait for a certificate.
     pub(super) pauses: AtomicUsize,
     /// How often newer cosignatures were waited for and came.
@@ -119,6 +121,9 @@ impl Backend for Fake {
 
     fn read_barrier(&self) -> BoxFuture<'_, Result<(), ReadError>> {
         self.barriers.fetch_add(1, Ordering::Relaxed);
+        for request in std::mem::take(&mut *self.missed.lock().unwrap()) {
+            self.block(vec![request]);
+        }
         Box::pin(async { self.read_error.lock().unwrap().clone().map_or(Ok(()), Err) })
     }
 
@@ -278,6 +283,7 @@ impl World {
             submit_error: Mutex::default(),
             read_error: Mutex::default(),
             barriers: AtomicUsize::new(0),
+            missed: Mutex::default(),
             pauses: AtomicUsize::new(0),
             renewals: AtomicUsize::new(0),
             silence: Mutex::default(),
