@@ -107,6 +107,7 @@ impl Nodes {
         }
         // Release 0.1.0 gave clients no keys, and they go on without.
         self.operator.insist("access grant anonymous --role notary --ledger *")?;
+        self.operator.insist("access grant anonymous --role reader --ledger _system")?;
         self.operator.insist("access close --yes").map(drop)
     }
 

@@ -28,6 +28,7 @@ use crate::{
     workload::{
         clients::Clients,
         promises::{self, Promises, Tally},
+        strangers::Strangers,
         subscribers::Subscriber,
     },
 };
@@ -111,11 +112,11 @@ async fn one(machines: &Arc<Machines>, arguments: &Arguments, seed: u64, out: &P
     let upgrade = machines.previous.as_ref().map(|_| rolling_upgrade(seed, arguments.nodes, &kinds));
     let upgrade = upgrade.unwrap_or_default();
     let steps = schedule(seed, arguments.nodes, &kinds, Duration::from_secs(arguments.seconds));
-    let (mut findings, mut timeline, mut promises) = (Findings::default(), Vec::new(), None);
+    let (mut findings, mut timeline, mut guards) = (Findings::default(), Vec::new(), None);
     let healed = async {
         nemesis::run(&mut nodes, &upgrade, &recorder, &mut timeline).await?;
         nodes.close()?;
-        promises = Some(Promises::start(&nodes, seed, &recorder));
+        guards = Some((Promises::start(&nodes, seed, &recorder), Strangers::start(&nodes, &recorder)));
         nemesis::run(&mut nodes, &steps, &recorder, &mut timeline).await
     };
     let healed = healed.await;
@@ -125,10 +126,11 @@ async fn one(machines: &Arc<Machines>, arguments: &Arguments, seed: u64, out: &P
         wait_served(&recorder, arguments.clients, healed_at).await;
     }
     clients.stop().await;
-    let promised = match promises {
-        Some(promises) => promises.stop(if healed.is_ok() { PATIENCE } else { Duration::ZERO }).await,
-        None => Tally::default(),
-    };
+    let mut promised = Tally::default();
+    if let Some((promises, strangers)) = guards {
+        findings.wrong.extend(strangers.stop());
+        promised = promises.stop(if healed.is_ok() { PATIENCE } else { Duration::ZERO }).await;
+    }
     let (states, operations) = (watchers.stop(), recorder.take());
     findings.wrong.extend(promised.broken);
     match healed {

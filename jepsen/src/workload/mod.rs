@@ -4,6 +4,7 @@
 //! asking        one call of the client library, and its answer as the history has it
 //! clients       the calls that each client makes, by chance from a seed
 //! promises      erased and expired values, revoked keys and repeated requests
+//! strangers     those who have no key, and try to read
 //! subscribers   those who follow the log
 //! ```
 //!
@@ -18,6 +19,7 @@
 pub mod asking;
 pub mod clients;
 pub mod promises;
+pub mod strangers;
 pub mod subscribers;
 
 /// How many keys of each kind there are, but for accounts. Many clients have more registers.

@@ -102,8 +102,9 @@ impl Maker {
         let mut tally = Tally::default();
         for (number, kind) in KINDS.into_iter().cycle().enumerate() {
             let (begun, name) = (now(), format!("{kind}-{number}"));
-            if let Some(promise) = self.make(kind, &name).await {
-                made.push_front((begun, kind, name, promise));
+            match self.make(kind, &name).await {
+                Some(promise) => made.push_front((begun, kind, name, promise)),
+                None => tokio::time::sleep(PAUSE).await,
             }
             made.retain(|(begun, ..)| begun.elapsed() < ASKED_FOR);
             for (_, kind, name, promise) in made.iter().cycle().take(QUESTIONS) {

@@ -1,0 +1,54 @@
+//! Callers without a key, one at each machine. No node may show them a value, however little it knows of the cluster yet.
+
+use std::{net::SocketAddr, sync::Arc, time::Duration};
+
+use quorate_client::{Client, ReadOptions};
+use tokio::{net::TcpStream, task::JoinSet};
+
+use super::asking::LIMIT;
+use crate::{history::Recorder, nodes::Nodes};
+
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// Each ends when it is shown a value.
+#[derive(Debug, Default)]
+pub struct Strangers(JoinSet<String>);
+
+impl Strangers {
+    /// None come to a cluster whose own clients have no keys.
+    pub fn start(nodes: &Nodes, recorder: &Arc<Recorder>) -> Self {
+        let machines = nodes.cluster.nodes.iter().filter(|_| nodes.client_identity().is_some());
+        let tasks = machines.map(|(id, node)| {
+            let (id, recorder) = (*id, Arc::clone(recorder));
+            let ledger = client(nodes, node.client).ledger("default");
+            async move {
+                loop {
+                    let begun = recorder.time();
+                    let read = ledger.get("account/0", ReadOptions::new().timeout(LIMIT)).await;
+                    // A liar shows what it likes.
+                    if read.is_ok() && !recorder.was_lied_since(begun) {
+                        return format!(
+                            "machine {id} showed a value to a caller without a key, {begun} us into the run"
+                        );
+                    }
+                    tokio::time::sleep(PAUSE).await;
+                }
+            }
+        });
+        Self(tasks.collect())
+    }
+
+    /// What is wrong.
+    pub fn stop(mut self) -> Vec<String> {
+        let ended = std::iter::from_fn(|| self.0.try_join_next());
+        ended.map(|shown| shown.expect("a client does not panic")).collect()
+    }
+}
+
+/// A client that reaches one machine, whichever it asks for: another node would refuse first.
+fn client(nodes: &Nodes, address: SocketAddr) -> Client {
+    let client = Client::builder().endpoints([format!("https://{address}")]).policy(nodes.cluster.policy());
+    let client =
+        client.ca_pem(nodes.cluster.authority_pem()).connect_with(move |_, _| TcpStream::connect(address));
+    client.build().expect("a client")
+}
