@@ -178,9 +178,8 @@ completeness: build
 	QUORATE_BIN=$(QUORATE) QUORATE_TEST_KEYS=1000000 cargo test --locked --workspace --test cluster -- --nocapture completeness::
 
 JEPSEN := $(CARGO_TARGET_DIR)/debug/quorate-jepsen --quorate $(QUORATE)
-SECONDS_EACH ?= 1800
-SEED ?= 1
-RUNS ?= 6
+SECONDS_EACH ?= 900
+RUNS ?= 12
 
 # Runs that are recorded already are left out, so it can be interrupted and goes on where it was.
 jepsen: build

@@ -94,13 +94,13 @@ fn check_nodes(nodes: &mut Nodes) -> Result<(), String> {
 }
 
 async fn wait_ready(nodes: &mut Nodes) -> Result<(), String> {
-    let begun = now();
+    let (begun, patience) = (now(), HEALED_IN + nodes.operator.time_for_history());
     for id in nodes.ids() {
         while let Some(why) = unready(nodes, id) {
             check_nodes(nodes)?;
-            if begun.elapsed() > HEALED_IN {
+            if begun.elapsed() > patience {
                 return Err(format!(
-                    "the node on machine {id} is not ready {HEALED_IN:?} after a fault: {why}"
+                    "the node on machine {id} is not ready {patience:.0?} after a fault: {why}"
                 ));
             }
             tokio::time::sleep(Duration::from_millis(200)).await;

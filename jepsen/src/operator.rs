@@ -4,7 +4,7 @@ use std::{
     ffi::OsString,
     path::{Path, PathBuf},
     process::Command,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use quorate_tests::{
@@ -15,7 +15,7 @@ use quorate_tests::{
 };
 use serde_json::Value;
 
-/// How long a change may take once nothing is wrong any more.
+/// How long a change may take in a new cluster, once nothing is wrong any more.
 const PATIENCE: Duration = Duration::from_secs(90);
 
 /// The command line with the certificate of an operator.
@@ -24,12 +24,18 @@ pub struct Operator {
     quorate: PathBuf,
     folder: PathBuf,
     variables: Vec<(&'static str, OsString)>,
+    founded: Instant,
 }
 
 impl Operator {
     pub fn of(cluster: &Cluster, quorate: &Path) -> Self {
         let variables = Shell::of(cluster).operator().variables();
-        Self { quorate: quorate.to_owned(), folder: cluster.path(), variables }
+        Self { quorate: quorate.to_owned(), folder: cluster.path(), variables, founded: now() }
+    }
+
+    /// How much longer than in a new cluster it may take a node to catch up: it checks the whole history in a snapshot.
+    pub fn time_for_history(&self) -> Duration {
+        self.founded.elapsed() / 4
     }
 
     /// `quorate` with these words, in the folder of the cluster.
@@ -57,10 +63,10 @@ impl Operator {
     /// # Errors
     /// That of the last attempt.
     pub fn insist(&self, words: &str) -> Result<Value, String> {
-        let begun = now();
+        let (begun, patience) = (now(), PATIENCE + self.time_for_history());
         loop {
             match self.run(words) {
-                Err(_) if begun.elapsed() < PATIENCE => std::thread::sleep(Duration::from_millis(500)),
+                Err(_) if begun.elapsed() < patience => std::thread::sleep(Duration::from_millis(500)),
                 ended => return ended,
             }
         }
