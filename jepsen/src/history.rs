@@ -153,6 +153,13 @@ impl Recorder {
         last.filter(|one| one.begun > time && one.answer.is_done()).map(|one| one.client).collect()
     }
 
+    /// Whether a client has refused a lie since a time.
+    pub fn has_caught_since(&self, time: u64) -> bool {
+        let operations = self.operations.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = operations.iter().rev().take_while(|one| one.ended > time);
+        last.any(|one| matches!(one.answer, Answer::Caught(_)))
+    }
+
     /// All operations in the order in which they began.
     pub fn take(&self) -> Vec<Operation> {
         let mut operations =

@@ -11,8 +11,8 @@ use quorate_tests::clock::now;
 
 use crate::nodes::Nodes;
 
-/// The lies that touch a call of the workload.
-pub const LIES: [&str; 11] = [
+/// The lies that touch a read of the workload.
+pub const LIES: [&str; 10] = [
     "forged-root",
     "rolled-back",
     "replayed-cosignatures",
@@ -23,7 +23,6 @@ pub const LIES: [&str; 11] = [
     "false-erased",
     "hidden-key",
     "omitted-revision",
-    "anothers-index",
 ];
 
 /// How long the honest nodes may take to tell a liar what it begins with.

@@ -13,6 +13,9 @@ use crate::{
     states::State,
 };
 
+/// How long a liar waits for a call that its lie touches. One that is cut off has nothing to lie about.
+const LIAR_WAITS_US: u64 = 20_000_000;
+
 /// Takes one step after the other and notes it in `timeline`; then waits until all nodes are ready.
 ///
 /// # Errors
@@ -34,6 +37,9 @@ pub async fn run(
         }
         let faults = begin(nodes, step);
         tokio::time::sleep(step.lasts).await;
+        while has_liar && !recorder.has_caught_since(begun) && recorder.time() - begun < LIAR_WAITS_US {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
         let what: Vec<String> = faults.iter().map(|fault| fault.describe(nodes)).collect();
         println!("{:>6} s  {}", begun / 1_000_000, what.join(", "));
         let excused: Vec<u64> = faults.iter().filter_map(Begun::may_stop).collect();

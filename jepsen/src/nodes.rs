@@ -12,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-use quorate_client::Client;
+use quorate_client::{Client, ClientBuilder};
 use quorate_tests::{
     clock,
     cluster::{self, Cluster},
@@ -21,6 +21,7 @@ use quorate_tests::{
     shell::Shell,
     skew,
 };
+use tokio::net::TcpStream;
 
 use crate::{network::Network, operator::Operator};
 
@@ -249,6 +250,14 @@ impl Nodes {
     pub fn client(&self, first: u64) -> Client {
         let client = Client::builder().endpoints(self.endpoints(first)).policy(self.cluster.policy());
         client.ca_pem(self.cluster.authority_pem()).timeout(LONG).build().expect("a client")
+    }
+
+    /// A client without a key that reaches one machine, whichever it asks for. Others learn of all nodes, and avoid a sick one.
+    pub fn captive(&self, id: u64) -> ClientBuilder {
+        let address = self.cluster.nodes[&id].client;
+        let client =
+            Client::builder().endpoints([format!("https://{address}")]).policy(self.cluster.policy());
+        client.ca_pem(self.cluster.authority_pem()).connect_with(move |_, _| TcpStream::connect(address))
     }
 
     /// A command of a person who has this node first in the list.

@@ -52,7 +52,7 @@ pub struct Arguments {
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(3..=7))]
     nodes: u64,
 
-    /// How many clients ask at once
+    /// How many clients ask at once, besides one that reads at each node
     #[arg(long, default_value_t = 12)]
     clients: usize,
 
@@ -106,7 +106,10 @@ async fn one(machines: &Arc<Machines>, arguments: &Arguments, seed: u64, out: &P
     };
     let watchers = Watchers::start(&nodes, &recorder);
     let pause = Duration::from_millis(arguments.pause_ms);
-    let clients = Clients::start(connections, seed, reads, pause, &recorder).await;
+    let mut clients = Clients::start(connections, seed, reads, pause, &recorder).await;
+    for id in nodes.ids() {
+        clients.add_reader(&nodes.cluster.identified(nodes.captive(id)).build().expect("a client"));
+    }
     let followers = [Subscriber::start(&all), Subscriber::start(&nodes.cluster.client("follower"))];
 
     let upgrade = machines.previous.as_ref().map(|_| rolling_upgrade(seed, arguments.nodes, &kinds));
@@ -123,7 +126,7 @@ async fn one(machines: &Arc<Machines>, arguments: &Arguments, seed: u64, out: &P
     let (healed_at, steps) = (recorder.time(), &[upgrade, steps].concat()[..timeline.len()]);
     let seconds = healed_at / 1_000_000;
     if healed.is_ok() {
-        wait_served(&recorder, arguments.clients, healed_at).await;
+        wait_served(&recorder, clients.count(), healed_at).await;
     }
     clients.stop().await;
     let mut promised = Tally::default();
@@ -209,7 +212,7 @@ fn as_json(timeline: &[Fired]) -> Vec<Value> {
         .collect()
 }
 
-/// Some clients know all nodes. The others know one each, so that nodes are asked, too, that others would avoid.
+/// Some clients know all nodes. The others begin with one each, and learn of the rest.
 fn connections(nodes: &Nodes, all: &Client, count: usize) -> Vec<Client> {
     let own = nodes.ids().into_iter().map(|id| nodes.cluster.client_of(id));
     let each: Vec<Client> = std::iter::once(all.clone()).chain(own).collect();

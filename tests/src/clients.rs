@@ -65,7 +65,7 @@ impl Cluster {
     }
 
     /// The same with the certificates of the cluster: that of its authority, and that of the first client if there is one.
-    fn identified(&self, client: ClientBuilder) -> ClientBuilder {
+    pub fn identified(&self, client: ClientBuilder) -> ClientBuilder {
         let read = |name| fs::read(self.path().join("client").join(name)).ok();
         let client = client.ca_pem(self.authority_pem());
         match read("client.crt").zip(read("client.key")) {

@@ -16,9 +16,16 @@ use tokio::task::JoinHandle;
 use super::{ACCOUNTS, KEYS, MONEY, asking::ask};
 use crate::history::{Answer, Call, Condition, Found, Recorder, Write};
 
+/// Between two calls of a client that only reads.
+const READERS_PAUSE: Duration = Duration::from_millis(100);
+
 /// Clients that run until they are stopped.
 #[derive(Debug)]
 pub struct Clients {
+    seed: u64,
+    reads: ReadOptions,
+    registers: u64,
+    recorder: Arc<Recorder>,
     stop: Arc<AtomicBool>,
     tasks: Vec<JoinHandle<()>>,
 }
@@ -33,31 +40,49 @@ impl Clients {
         pause: Duration,
         recorder: &Arc<Recorder>,
     ) -> Self {
-        let stop = Arc::new(AtomicBool::new(false));
-        let mut tasks = Vec::new();
         // The search for an order takes exponentially longer with the calls that a register has at once.
         let registers = KEYS.max(connections.len() as u64 / 2);
-        for (number, connection) in connections.into_iter().enumerate() {
-            let random = ChaCha8Rng::seed_from_u64(seed.wrapping_add(number as u64));
-            let ledger = connection.ledger("default");
-            let recorder = Arc::clone(recorder);
-            let mut one = One { number, ledger, reads, registers, random, calls: 0, recorder };
-            if number == 0 {
+        let recorder = Arc::clone(recorder);
+        let mut clients = Self { seed, reads, registers, recorder, stop: Arc::default(), tasks: Vec::new() };
+        for connection in connections {
+            let mut one = clients.next(&connection, CALLS);
+            if one.number == 0 {
                 let opened = one.open_accounts().await;
                 assert!(
                     matches!(opened, Answer::Committed { .. }),
                     "the accounts are not opened: {opened:?}"
                 );
             }
-            let stop = Arc::clone(&stop);
-            tasks.push(tokio::spawn(async move {
-                while !stop.load(Ordering::Relaxed) {
-                    one.act().await;
-                    tokio::time::sleep(pause).await;
-                }
-            }));
+            clients.spawn(one, pause);
         }
-        Self { stop, tasks }
+        clients
+    }
+
+    /// Starts another client, which writes nothing.
+    pub fn add_reader(&mut self, connection: &Client) {
+        self.spawn(self.next(connection, READS), READERS_PAUSE);
+    }
+
+    pub const fn count(&self) -> usize {
+        self.tasks.len()
+    }
+
+    fn next(&self, connection: &Client, choices: u32) -> One {
+        let Self { reads, registers, .. } = *self;
+        let (number, ledger, recorder) =
+            (self.count(), connection.ledger("default"), Arc::clone(&self.recorder));
+        let random = ChaCha8Rng::seed_from_u64(self.seed.wrapping_add(number as u64));
+        One { number, ledger, reads, registers, choices, random, calls: 0, recorder }
+    }
+
+    fn spawn(&mut self, mut one: One, pause: Duration) {
+        let stop = Arc::clone(&self.stop);
+        self.tasks.push(tokio::spawn(async move {
+            while !stop.load(Ordering::Relaxed) {
+                one.act().await;
+                tokio::time::sleep(pause).await;
+            }
+        }));
     }
 
     /// Lets each of them end its call.
@@ -69,12 +94,18 @@ impl Clients {
     }
 }
 
+/// How many choices a client has in [`One::act`], and how many of the first ones only read.
+const CALLS: u32 = 12;
+const READS: u32 = 6;
+
 /// One client.
 struct One {
     number: usize,
     ledger: Ledger,
     reads: ReadOptions,
     registers: u64,
+    /// [`CALLS`] or [`READS`].
+    choices: u32,
     random: ChaCha8Rng,
     calls: u64,
     recorder: Arc<Recorder>,
@@ -85,17 +116,17 @@ impl One {
         let key = |kind: &str, number: u64| format!("{kind}/{number}");
         let (one, register) =
             (self.random.random_range(0..KEYS), self.random.random_range(0..self.registers));
-        match self.random.random_range(0..12) {
+        match self.random.random_range(0..self.choices) {
             0 | 1 => drop(self.get(vec![key("register", register)]).await),
-            2 => drop(self.write("register", register).await),
-            3 => self.swap(key("register", register)).await,
-            4 | 5 => drop(self.write("append", one).await),
-            6 => drop(self.ask(Call::History(key("append", one))).await),
-            7 => self.transfer().await,
-            8 => drop(self.get((0..ACCOUNTS).map(|number| key("account", number)).collect()).await),
-            9 => self.toggle(key("toggle", one)).await,
-            10 => drop(self.ask(Call::Scan("toggle/".to_owned())).await),
-            _ => drop(self.get(vec![key("absent", one), key("register", register)]).await),
+            2 => drop(self.get(vec![key("absent", one), key("register", register)]).await),
+            3 => drop(self.get((0..ACCOUNTS).map(|number| key("account", number)).collect()).await),
+            4 => drop(self.ask(Call::History(key("append", one))).await),
+            5 => drop(self.ask(Call::Scan("toggle/".to_owned())).await),
+            6 => drop(self.write("register", register).await),
+            7 => self.swap(key("register", register)).await,
+            8 | 9 => drop(self.write("append", one).await),
+            10 => self.transfer().await,
+            _ => self.toggle(key("toggle", one)).await,
         }
     }
 

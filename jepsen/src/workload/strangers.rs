@@ -1,9 +1,9 @@
 //! Callers without a key, one at each machine. No node may show them a value, however little it knows of the cluster yet.
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
-use quorate_client::{Client, ReadOptions};
-use tokio::{net::TcpStream, task::JoinSet};
+use quorate_client::ReadOptions;
+use tokio::task::JoinSet;
 
 use super::asking::LIMIT;
 use crate::{history::Recorder, nodes::Nodes};
@@ -17,10 +17,10 @@ pub struct Strangers(JoinSet<String>);
 impl Strangers {
     /// None come to a cluster whose own clients have no keys.
     pub fn start(nodes: &Nodes, recorder: &Arc<Recorder>) -> Self {
-        let machines = nodes.cluster.nodes.iter().filter(|_| nodes.client_identity().is_some());
-        let tasks = machines.map(|(id, node)| {
-            let (id, recorder) = (*id, Arc::clone(recorder));
-            let ledger = client(nodes, node.client).ledger("default");
+        let machines = nodes.ids().into_iter().filter(|_| nodes.client_identity().is_some());
+        let tasks = machines.map(|id| {
+            let recorder = Arc::clone(recorder);
+            let ledger = nodes.captive(id).build().expect("a client").ledger("default");
             async move {
                 loop {
                     let begun = recorder.time();
@@ -43,12 +43,4 @@ impl Strangers {
         let ended = std::iter::from_fn(|| self.0.try_join_next());
         ended.map(|shown| shown.expect("a client does not panic")).collect()
     }
-}
-
-/// A client that reaches one machine, whichever it asks for: another node would refuse first.
-fn client(nodes: &Nodes, address: SocketAddr) -> Client {
-    let client = Client::builder().endpoints([format!("https://{address}")]).policy(nodes.cluster.policy());
-    let client =
-        client.ca_pem(nodes.cluster.authority_pem()).connect_with(move |_, _| TcpStream::connect(address));
-    client.build().expect("a client")
 }
