@@ -12,8 +12,6 @@ mod choices;
 mod decoders;
 mod follower;
 mod history;
-#[expect(dead_code, clippy::cast_possible_truncation, reason = "its model is for the tests of the ledger")]
-#[path = "../../../node/ledger/tests/ledger/support/mod.rs"]
 mod ledger;
 mod node;
 mod peer;
