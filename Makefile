@@ -22,7 +22,7 @@ help:
 	@echo 'make hostile         ten minutes of hostile input while an honest client writes (SECONDS_OF_INPUT=60: less)'
 	@echo 'make drills          each fault of the runbook and each task of an operator; is all true that the nodes say?'
 	@echo 'make lies            each lie of docs/trust.md is told; a table of how it is caught'
-	@echo 'make jepsen          faults on five real nodes, for three hours; needs root (docs/reliability.md)'
+	@echo 'make jepsen          faults on five real nodes, for three hours and more; needs root (docs/reliability.md)'
 	@echo 'make simulation      a hundred simulated hours of faults, from 2,000 seeds (SEEDS=100: fewer)'
 	@echo 'make planted-bugs    bugs are planted in a copy; a table of what finds each; needs root'
 	@echo 'make fuzz            ten million inputs for each decoder and verifier; half an hour where each input takes long'
@@ -194,7 +194,7 @@ SEEDS ?= 2000
 simulation: build-all
 	$(SIMULATE) --seed $(SEED) --runs $(SEEDS) --record $(CARGO_TARGET_DIR)/simulation-$$(git describe --always --dirty).jsonl
 
-# Only short runs are compared: long ones can part (docs/reliability.md).
+# Only short runs are compared: long ones might part (docs/reliability.md).
 simulation-short: build-all
 	$(SIMULATE) --runs 4
 	$(SIMULATE) --runs 4 --seconds 30 --twice

@@ -3,7 +3,8 @@
 ``client/python/speed QUORATE_BINARY`` runs each in turn, several times, so that a busy machine slows all down.
 
 The two do not do the same work. Python syncs its trust store to disk for each block, where ``quorate bench`` keeps it
-in memory; but it writes one value to keys in a row, which is easier for the nodes. ``--same-work`` removes both.
+in memory; but it writes one value to keys in a row, which is easier for the nodes. With ``--same-work`` it writes
+random ones, and its trust store is still a file, but in memory.
 """
 
 from __future__ import annotations
