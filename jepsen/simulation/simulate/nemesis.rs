@@ -6,6 +6,7 @@ use quorate_client::Client;
 use quorate_jepsen::{
     fault::Fault,
     schedule::{Kind, Step},
+    workload::clients::Clients,
 };
 use quorate_ledger::registry::NodeState;
 use turmoil::Result;
@@ -40,8 +41,9 @@ pub(crate) const KINDS: [Kind; 18] = [
     Kind::Leave,
 ];
 
-/// Makes the faults of a step, and puts them right.
-pub(crate) fn take(world: &mut World, client: &Client, step: &Step) -> Result {
+/// Makes the faults of a step, and puts them right. Both happen while calls of all clients are under way.
+pub(crate) fn take(world: &mut World, client: &Client, clients: &Clients, step: &Step) -> Result {
+    begin_calls(world, clients)?;
     let mut order = step.order.clone();
     if step.leader_first
         && let Some(place) = order.iter().position(|id| Some(*id) == world.leader())
@@ -53,8 +55,15 @@ pub(crate) fn take(world: &mut World, client: &Client, step: &Step) -> Result {
     eprintln!("{:?} {faults:?} for {:?}", kernel::elapsed(), step.lasts);
     faults.iter().try_for_each(|fault| begin(world, client, fault))?;
     world.pass(step.lasts)?;
+    begin_calls(world, clients)?;
     faults.iter().rev().try_for_each(|fault| heal(world, client, fault))?;
     world.pass(step.rest)
+}
+
+/// Leaves them at any point between being sent and being answered.
+fn begin_calls(world: &mut World, clients: &Clients) -> Result {
+    clients.wake();
+    world.pass(random(Duration::ZERO..LATENCY * 5))
 }
 
 fn begin(world: &mut World, client: &Client, fault: &Fault) -> Result {

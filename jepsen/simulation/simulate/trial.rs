@@ -54,8 +54,7 @@ pub(crate) fn run(seed: u64, length: Duration, folder: &Path) -> Result<Passed> 
         connections.push(world.client(&[id])?);
     }
     let (count, recorder) = (connections.len(), Arc::new(Recorder::default()));
-    let (pause, noting, first) =
-        (Duration::from_millis(random(100..2_000)), Arc::clone(&recorder), client.clone());
+    let (pause, noting, first) = (pause(), Arc::clone(&recorder), client.clone());
     let (clients, subscriber) = world.call("the first writes", async move {
         first.create_ledger(REPEATED).await.expect("a healthy cluster");
         (
@@ -69,7 +68,7 @@ pub(crate) fn run(seed: u64, length: Duration, folder: &Path) -> Result<Passed> 
     for step in schedule(seed, nodes, &kinds, length).into_iter().take_while(|_| kernel::elapsed() < length) {
         let request = (step.kinds.iter().any(|kind| kind.loses_a_node()) || one_in(4)).then(request);
         let first = request.clone().map(|request| commit(world, &client, request)).transpose()?;
-        nemesis::take(world, &client, &step)?;
+        nemesis::take(world, &client, &clients, &step)?;
         let again = request.map(|request| commit(world, &client, request)).transpose()?;
         if again != first {
             return Err(format!("a known request's answer never changes: {first:?}, then {again:?}").into());
@@ -98,6 +97,11 @@ pub(crate) fn run(seed: u64, length: Duration, folder: &Path) -> Result<Passed> 
         faults: coverage::happened(&steps),
         digest: format!("{:016x}", world.digest.finish()),
     })
+}
+
+/// How long clients rest, unless a fault begins or ends. Calls take half of a run's time, and in a quiet moment they show little.
+fn pause() -> Duration {
+    Duration::from_millis(if one_in(16) { random(100..1_000) } else { random(2_000..10_000) })
 }
 
 fn request() -> Transaction {

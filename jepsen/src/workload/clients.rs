@@ -11,7 +11,7 @@ use std::{
 use quorate_client::{Client, Ledger, ReadOptions};
 use rand::{Rng as _, SeedableRng as _, seq::IndexedRandom as _};
 use rand_chacha::ChaCha8Rng;
-use tokio::task::JoinHandle;
+use tokio::{sync::Notify, task::JoinHandle};
 
 use super::{ACCOUNTS, KEYS, MONEY, asking::ask};
 use crate::history::{Answer, Call, Condition, Found, Recorder, Write};
@@ -27,6 +27,7 @@ pub struct Clients {
     registers: u64,
     recorder: Arc<Recorder>,
     stop: Arc<AtomicBool>,
+    alarm: Arc<Notify>,
     tasks: Vec<JoinHandle<()>>,
 }
 
@@ -42,8 +43,8 @@ impl Clients {
     ) -> Self {
         // The search for an order takes exponentially longer with the calls that a register has at once.
         let registers = KEYS.max(connections.len() as u64 / 2);
-        let recorder = Arc::clone(recorder);
-        let mut clients = Self { seed, reads, registers, recorder, stop: Arc::default(), tasks: Vec::new() };
+        let (recorder, (stop, alarm, tasks)) = (Arc::clone(recorder), Default::default());
+        let mut clients = Self { seed, reads, registers, recorder, stop, alarm, tasks };
         for connection in connections {
             let mut one = clients.next(&connection, CALLS);
             if one.number == 0 {
@@ -76,18 +77,24 @@ impl Clients {
     }
 
     fn spawn(&mut self, mut one: One, pause: Duration) {
-        let stop = Arc::clone(&self.stop);
+        let (stop, alarm) = (Arc::clone(&self.stop), Arc::clone(&self.alarm));
         self.tasks.push(tokio::spawn(async move {
             while !stop.load(Ordering::Relaxed) {
                 one.act().await;
-                tokio::time::sleep(pause).await;
+                tokio::time::timeout(pause, alarm.notified()).await.ok();
             }
         }));
+    }
+
+    /// Those that rest make their next call now.
+    pub fn wake(&self) {
+        self.alarm.notify_waiters();
     }
 
     /// Lets each of them end its call.
     pub async fn stop(self) {
         self.stop.store(true, Ordering::Relaxed);
+        self.wake();
         for task in self.tasks {
             task.await.expect("a client does not panic");
         }
