@@ -44,7 +44,7 @@ use quorate_proto::peer::v1 as pb;
 use crate::{
     blocks::{CarriedBlock, DecodedBlock, DecodedBlocks, Link},
     clock::Clock,
-    consensus::BlockGuard,
+    consensus::{BlockGuard, Guarded},
     context::NodeContext,
     evidence::EvidenceFiles,
     store::{
@@ -75,6 +75,8 @@ pub struct Chain {
     refused_date: AtomicU64,
     evidence: EvidenceFiles,
     known: Mutex<BTreeMap<(u64, u64), Known>>,
+    /// The last entry that has passed, and the last block up to it. A leader sends the next ones before Raft has put it into the log.
+    passed: Mutex<Option<(LogId, Option<Link>)>>,
     keys: Mutex<Keys>,
     decoded: Arc<DecodedBlocks>,
 }
@@ -132,6 +134,7 @@ impl Chain {
             refused_date: AtomicU64::new(0),
             evidence,
             known: Mutex::default(),
+            passed: Mutex::default(),
             keys: Mutex::default(),
             decoded: Arc::default(),
         }
@@ -318,7 +321,7 @@ impl Chain {
         let link = block.link();
         if let Some(known) = self.taken(id).map_err(refuse)? {
             self.no_second(id, &known, &block).map_err(refuse)?;
-            if known.link == link {
+            if (known.proposer, &known.signed) == (block.proposer, block.signed()) {
                 return Ok(link);
             }
         }
@@ -370,11 +373,19 @@ impl BlockGuard for Chain {
         self.is_ahead(self.refused_date.load(Ordering::Relaxed))
     }
 
-    fn check(&self, prev: Option<LogId>, entries: &[LogEntry]) -> Result<(), String> {
+    fn check(&self, prev: Option<LogId>, entries: &[LogEntry]) -> Result<Guarded, String> {
         let applied = Applied::read(&self.state);
-        let prev_is_applied = prev.is_none_or(|prev| applied.index.is_some_and(|index| prev.index <= index));
-        let mut previous = None;
-        let mut looked = false;
+        let passed = || self.passed.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut previous = match prev.filter(|prev| applied.index < Some(prev.index)) {
+            None => applied.last_block,
+            Some(prev) if self.log.id_at(prev.index).map_err(|fault| fault.to_string())? == Some(prev) => {
+                self.at_or_before(prev.index, &applied).map_err(|fault| fault.to_string())?
+            }
+            Some(prev) => match *passed() {
+                Some((id, block)) if id == prev => block,
+                _ => return Ok(Guarded::Unlinked),
+            },
+        };
         for entry in entries {
             let Payload::Block(payload) = &entry.payload else {
                 continue;
@@ -390,25 +401,10 @@ impl BlockGuard for Chain {
                 }
                 continue;
             }
-            if !looked {
-                looked = true;
-                previous = match prev {
-                    Some(prev) if !prev_is_applied => {
-                        let held = self.log.id_at(prev.index).map_err(|fault| fault.to_string())?;
-                        if held != Some(prev) {
-                            // There is nothing to link to: Raft reports a conflict and accepts none of the
-                            // entries. If it did accept them, applying them would find the broken chain and
-                            // stop this node.
-                            return Ok(());
-                        }
-                        self.at_or_before(prev.index, &applied).map_err(|fault| fault.to_string())?
-                    }
-                    _ => applied.last_block,
-                };
-            }
             previous = Some(self.check_entry(entry.id, payload.clone(), previous)?);
         }
-        Ok(())
+        *passed() = entries.last().map(|last| (last.id, previous));
+        Ok(Guarded::Passed)
     }
 }
 

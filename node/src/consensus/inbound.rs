@@ -44,10 +44,18 @@ pub trait BlockGuard: Send + Sync + 'static {
     ///
     /// # Errors
     /// The reason to refuse all of them.
-    fn check(&self, prev: Option<LogId>, entries: &[LogEntry]) -> Result<(), String>;
+    fn check(&self, prev: Option<LogId>, entries: &[LogEntry]) -> Result<Guarded, String>;
 
     /// Whether a block was refused for its date, and would be again.
     fn awaits_date(&self) -> bool;
+}
+
+/// What the [`BlockGuard`] says of entries that it does not refuse.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Guarded {
+    Passed,
+    /// What they follow is not known here, so they cannot be checked.
+    Unlinked,
 }
 
 /// What answering other nodes needs. Cheap to clone.
@@ -114,7 +122,7 @@ impl Inbound {
     ) -> Result<(Vec<LogId>, AppendEntriesRequest<TypeConfig>), Refusal> {
         self.envelopes.check(request.envelope.as_ref(), peer)?;
         let term = request.vote.map_or(0, |vote| vote.term);
-        let checked = CheckedAppend::new(request, peer)?;
+        let mut checked = CheckedAppend::new(request, peer)?;
         if self.log.bounds().vote.is_some_and(|own| own.term > term) {
             // Of course its last entries may differ from those of its successor. It only has to be told that there is one.
             let heartbeat = CheckedAppend { entries: Vec::new(), ..checked };
@@ -125,7 +133,10 @@ impl Inbound {
         self.no_contradiction(checked.commit.as_slice())?;
         if !checked.entries.is_empty() {
             let taken = self.guard.check(checked.prev, &checked.entries).map_err(Refusal::Block);
-            taken.inspect_err(|_| self.refused_term.store(term, Ordering::Relaxed))?;
+            if taken.inspect_err(|_| self.refused_term.store(term, Ordering::Relaxed))? == Guarded::Unlinked {
+                // Raft tells the leader of the conflict. It must not get the entries: by its turn, there may be none.
+                checked.entries.clear();
+            }
         } else if self.refused_term.load(Ordering::Relaxed) == term && self.guard.awaits_date() {
             // That leader can neither take the block back nor commit anything behind it. Its heartbeats must not keep
             // the others from electing one without it.

@@ -77,7 +77,7 @@ pub use contact::Isolation;
 pub use envelope::EnvelopeError;
 pub use failure::Failure;
 pub use handle::{Consensus, MembershipError, Proposal, ProposeError, StartError};
-pub use inbound::BlockGuard;
+pub use inbound::{BlockGuard, Guarded};
 pub use membership::{Member, Membership, NodeId, encode_membership};
 pub use membership_changes::Progress;
 pub use outbound::VoterState;

@@ -51,10 +51,12 @@ const FALSE_COMMIT: &str = "has sent a log without it";
 pub(crate) fn target() -> Target {
     let step = |start: &[u8]| [start, &[0; CHOICES][start.len()..]].concat();
     let (append, cosign, restart) = (step(&[APPEND]), step(&[COSIGN, 0, 2]), step(&[RESTART]));
+    let back_to_back = step(&[APPEND, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
     // Node 3 leads the next term.
     let (vote, replace) = (step(&[VOTE, 1, 160]), step(&[APPEND, 1, 160]));
     let seeds = [
         vec![append.clone(); 4],
+        vec![append.clone(), back_to_back],
         vec![append.clone(), append.clone(), cosign, vote, replace, restart.clone(), step(&[APPEND, 1])],
         vec![step(&[SNAPSHOT]), append.clone(), restart],
         vec![append.clone(), append, step(&[TRANSFER])],
@@ -205,16 +207,22 @@ impl Run<'_> {
             entries.push(LogEntry { id, payload: self.payload(from, id, &mut link, choices) }.into());
             end = Some(id);
         }
-        let request = pb::AppendRequest {
+        let mut requests = vec![pb::AppendRequest {
             envelope: envelope(from),
             vote: Some(vote.into()),
             prev_log_id: prev.map(Into::into),
             entries,
             leader_commit: near(*choices.one_of(&[prev, end, None]), choices).map(Into::into),
-        };
-        let requests = stream::iter([request]).chain(stream::pending()).boxed();
-        let answer = self.consensus.inbound().append(from.into(), requests).next().await;
-        answer.unwrap_or(Err(Refusal::Stopped)).map(drop)
+        }];
+        // A leader does not wait for the answer to one request before it sends the next.
+        if choices.below(2) == 1 && requests[0].entries.len() > 1 {
+            let entries = requests[0].entries.split_off(1);
+            let prev_log_id = requests[0].entries[0].log_id;
+            requests.push(pb::AppendRequest { prev_log_id, entries, ..requests[0].clone() });
+        }
+        let (count, requests) = (requests.len(), stream::iter(requests).chain(stream::pending()).boxed());
+        let answers = self.consensus.inbound().append(from.into(), requests).take(count);
+        answers.collect::<Vec<_>>().await.pop().unwrap_or(Err(Refusal::Stopped)).map(drop)
     }
 
     /// The last block up to an entry.

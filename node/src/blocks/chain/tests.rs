@@ -86,7 +86,7 @@ impl Follower {
     }
 
     fn check(&self, entries: &[LogEntry]) -> Result<(), String> {
-        self.chain.check(None, entries)
+        self.chain.check(None, entries).map(|guarded| assert_eq!(guarded, Guarded::Passed))
     }
 
     fn refused(&self, entries: &[LogEntry], words: &str) {
@@ -135,6 +135,39 @@ fn another_key_a_gap_another_term_and_a_date_ahead_are_refused() {
     let later = LogEntry { id: LogId { term: TERM + 1, ..one.id }, ..one };
     follower.refused(&[later], "was sealed in term");
     assert_eq!(follower.evidence.count(), 0, "none of these is signed against anything");
+}
+
+#[test]
+fn a_block_that_has_passed_does_not_pass_again_under_another_signature() {
+    let follower = Follower::new();
+    let (link, signed) = follower.entry(&follower.key, None, NOW);
+    let (same, forged) = follower.entry(&BlockKey::from_seed(&[2; 32]), None, NOW);
+    assert_eq!(link, same);
+    follower.check(&[signed]).unwrap();
+    follower.refused(&[forged], "is not by the block key");
+}
+
+#[test]
+fn blocks_behind_entries_that_are_still_on_their_way_into_the_log_are_checked_too() {
+    let follower = Follower::new();
+    let (first, one) = follower.entry(&follower.key, None, NOW);
+    let blank = LogEntry { id: LogId { index: 1, ..one.id }, payload: Payload::Blank };
+    let behind_blank = |key: &BlockKey, previous, time| {
+        let next = LogEntry { id: LogId { index: 2, ..blank.id }, ..follower.entry(key, previous, time).1 };
+        follower.chain.check(Some(blank.id), &[next])
+    };
+    assert_eq!(behind_blank(&follower.key, Some(first), NOW), Ok(Guarded::Unlinked));
+    follower.check(std::slice::from_ref(&one)).unwrap();
+    assert_eq!(follower.chain.check(Some(one.id), std::slice::from_ref(&blank)), Ok(Guarded::Passed));
+    for (key, previous, time, words) in [
+        (&BlockKey::from_seed(&[2; 32]), Some(first), NOW, "is not by the block key"),
+        (&follower.key, None, NOW, "follows"),
+        (&follower.key, Some(first), NOW + MAX_AHEAD_US + 1, "and the clock here says"),
+    ] {
+        let why = behind_blank(key, previous, time).unwrap_err();
+        assert!(why.contains(words), "{why}");
+    }
+    assert_eq!(behind_blank(&follower.key, Some(first), NOW), Ok(Guarded::Passed));
 }
 
 #[test]

@@ -18,8 +18,8 @@ use tempfile::TempDir;
 use super::toy::{Toy, ToyState};
 use crate::{
     consensus::{
-        AppendAnswers, BlockGuard, Consensus, ConsensusConfig, LogEntry, LogId, Member, NodeId, Payload,
-        PeerAnswer, PeerError, PeerTransport, ProposeError, Refusal, Role, StartError,
+        AppendAnswers, BlockGuard, Consensus, ConsensusConfig, Guarded, LogEntry, LogId, Member, NodeId,
+        Payload, PeerAnswer, PeerError, PeerTransport, ProposeError, Refusal, Role, StartError,
     },
     store::log::{Identity, LogConfig, LogFault, LogStore},
 };
@@ -183,11 +183,14 @@ pub(super) struct Guard {
 }
 
 impl BlockGuard for Guard {
-    fn check(&self, _prev: Option<LogId>, entries: &[LogEntry]) -> Result<(), String> {
+    fn check(&self, _prev: Option<LogId>, entries: &[LogEntry]) -> Result<Guarded, String> {
         let has =
             |text: &'static str| entries.iter().any(|entry| entry.payload == Payload::Block(text.into()));
         self.awaits_date.fetch_or(has("ahead"), Ordering::Relaxed);
-        if has("forged") || has("ahead") { Err("a forged block".to_owned()) } else { Ok(()) }
+        if has("forged") || has("ahead") {
+            return Err("a forged block".to_owned());
+        }
+        Ok(if has("unlinked") { Guarded::Unlinked } else { Guarded::Passed })
     }
 
     fn awaits_date(&self) -> bool {

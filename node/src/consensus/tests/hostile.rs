@@ -197,18 +197,21 @@ async fn a_deposed_leader_is_told_so_and_not_taken_for_a_liar() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_block_that_the_guard_refuses_never_reaches_the_log() {
+async fn a_block_that_the_guard_refuses_or_cannot_check_never_reaches_the_log() {
     let (cluster, node, leader, term) = follower().await;
     let consensus = &cluster.node(node).consensus;
     let before = consensus.status().borrow().last_log_index.unwrap();
-    let request = pb::AppendRequest {
+    let request = |bytes| pb::AppendRequest {
         envelope: envelope(leader, node),
         vote: vote(term, leader, true),
         prev_log_id: Some(LogId { term, index: before }.into()),
-        entries: vec![block(term, before + 1, b"forged")],
+        entries: vec![block(term, before + 1, bytes)],
         leader_commit: None,
     };
-    assert!(matches!(append(consensus, leader, request).await, Err(Refusal::Block(_))));
+    assert!(matches!(append(consensus, leader, request(b"forged")).await, Err(Refusal::Block(_))));
+    let answer = append(consensus, leader, request(b"unlinked")).await.unwrap().result;
+    let matching = Some(LogId { term, index: before }.into());
+    assert_eq!(answer, Some(pb::append_response::Result::Accepted(pb::AppendAccepted { matching })));
     assert_eq!(consensus.log().bounds().last.unwrap().index, before);
 }
 
