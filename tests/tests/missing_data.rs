@@ -162,9 +162,12 @@ async fn a_node_that_lost_acknowledged_entries_says_so_and_takes_no_part() {
 
     let loser = format!("https://{}", cluster.nodes[&LOSER].client);
     let only = Shell::of(&cluster).with("QUORATE_ENDPOINTS", loser);
-    let refused = only.run(["get", "still", "--timeout", "3s"]);
-    assert_eq!(refused.code, 3, "{}", refused.stderr);
-    assert!(refused.stderr.contains("was not started: the log ends at"), "{}", refused.stderr);
+    // As unavailable, so that clients and operators go on to another node.
+    for command in [["get", "still"], ["access", "list"]] {
+        let refused = only.run([command[0], command[1], "--timeout", "3s"]);
+        assert_eq!(refused.code, 3, "{}", refused.stderr);
+        assert!(refused.stderr.contains("was not started: the log ends at"), "{}", refused.stderr);
+    }
     cluster.start_node(1);
     let write = Transaction::new().put("majority", "again");
     ledger.commit(write).await.unwrap();

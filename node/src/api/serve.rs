@@ -12,7 +12,7 @@ use quorate_proto::{
     },
 };
 use tokio::sync::watch;
-use tonic::{body::Body, service::Routes, transport::Server};
+use tonic::{Status, body::Body, service::Routes, transport::Server};
 use tonic_health::{ServingStatus, server::HealthReporter};
 use tower::{Service as _, service_fn};
 
@@ -25,6 +25,7 @@ use crate::tls::Incoming;
 
 /// How the paths of nearly all calls begin.
 const LEDGER: &str = "/quorate.v1.Ledger/";
+const ADMIN: &str = "/quorate.v1.Admin/";
 /// Maximum concurrent calls per connection; further ones wait in the client.
 const MAX_CALLS_PER_CONNECTION: u32 = 1_024;
 
@@ -73,13 +74,14 @@ impl Api {
         };
         let admin = AdminServer::new(self.clone());
         let intake = Intake::new(&self.parts().node.limits, Some(self.clone()));
-        serve((service, Some(admin)), move || self.unready().is_none(), (incoming, intake), stop).await
+        serve((service, Ok(admin)), move || self.unready().is_none(), (incoming, intake), stop).await
     }
 }
 
-/// Serves the services, reflection, and the gRPC health that `ready` reports, as far as the intake lets them in.
+/// Serves the services, reflection, and the gRPC health that `ready` reports, as far as the intake lets them in. In place of the
+/// service for operators there may be a refusal, which sends them to another node.
 pub(super) async fn serve<L: Ledger>(
-    (mut service, admin): (LedgerServer<L>, Option<AdminServer<Api>>),
+    (mut service, admin): (LedgerServer<L>, Result<AdminServer<Api>, Status>),
     ready: impl Fn() -> bool,
     (incoming, intake): (Incoming, Intake),
     shutdown: impl Future<Output = ()>,
@@ -97,14 +99,18 @@ pub(super) async fn serve<L: Ledger>(
     });
     let mut others =
         Routes::new(health).add_service(reflection().build_v1()?).add_service(reflection().build_v1alpha()?);
-    if let Some(admin) = admin {
+    let refusal = admin.as_ref().err().cloned();
+    if let Ok(admin) = admin {
         others = others.add_service(admin);
     }
     let others = others.prepare();
     // Past the router, which clones and boxes services for each call.
-    let services = service_fn(move |request: Request<Body>| match request.uri().path().starts_with(LEDGER) {
-        true => service.call(request).left_future(),
-        false => others.clone().call(request).right_future(),
+    let services = service_fn(move |request: Request<Body>| match (request.uri().path(), &refusal) {
+        (path, _) if path.starts_with(LEDGER) => service.call(request).left_future(),
+        (path, Some(refusal)) if path.starts_with(ADMIN) => {
+            future::ok(refusal.clone().into_http()).left_future().right_future()
+        }
+        _ => others.clone().call(request).right_future().right_future(),
     });
     let serving = Server::builder()
         .http2_keepalive_interval(Some(PING_INTERVAL))

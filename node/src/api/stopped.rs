@@ -82,13 +82,17 @@ impl Stopped {
         incoming: Incoming,
         shutdown: impl Future<Output = ()>,
     ) -> Result<(), ServeError> {
-        let intake = Intake::new(&Limits::default(), None);
-        serve((LedgerServer::new(self), None), || false, (incoming, intake), shutdown).await
+        let (intake, admin) = (Intake::new(&Limits::default(), None), Err(self.refusal()));
+        serve((LedgerServer::new(self), admin), || false, (incoming, intake), shutdown).await
+    }
+
+    fn refusal(&self) -> Status {
+        let not = if self.why.is_fault() { "was not started" } else { "is not started yet" };
+        Reason::NodeStopped.refuse(format!("this node {not}: {}", self.why.text()))
     }
 
     fn refuse<T>(&self) -> Answer<T> {
-        let not = if self.why.is_fault() { "was not started" } else { "is not started yet" };
-        Err(Reason::NodeStopped.refuse(format!("this node {not}: {}", self.why.text())))
+        Err(self.refusal())
     }
 
     fn withheld(&self) -> SourceError {
