@@ -14,11 +14,7 @@ use ion_rs::{Element, v1_0::Binary};
 use quorate_core::hash::Hash;
 use serde::de::IgnoredAny;
 
-use self::{
-    block::Values,
-    depth::{MAX_DEPTH, is_too_deep},
-    hash::join,
-};
+use self::{block::Values, depth::MAX_DEPTH, hash::join};
 use super::source::{Entry, Unit};
 use crate::target::Target;
 
@@ -58,6 +54,10 @@ pub(crate) fn target() -> Target {
         }
         true
     })
+}
+
+fn is_too_deep(file: &[u8]) -> bool {
+    depth::check(file).is_err()
 }
 
 fn depth_of(value: &Element) -> usize {

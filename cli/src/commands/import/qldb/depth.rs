@@ -5,32 +5,36 @@ pub(super) const MAX_DEPTH: usize = 200;
 
 /// An error says why the file must not be parsed.
 pub(super) fn check(file: &[u8]) -> Result<(), String> {
-    if !is_binary(file) {
-        str::from_utf8(file).map_err(|error| format!("it is not Ion: {error}"))?;
-    }
-    if is_too_deep(file) { Err(format!("its values are nested more than {MAX_DEPTH} deep")) } else { Ok(()) }
+    let is_too_deep = match is_binary(file) {
+        true => binary(file),
+        false => text(str::from_utf8(file).map_err(|error| format!("it is not Ion: {error}"))?.as_bytes())?,
+    };
+    if is_too_deep { Err(format!("its values are nested more than {MAX_DEPTH} deep")) } else { Ok(()) }
 }
 
 pub(super) fn is_binary(file: &[u8]) -> bool {
     file.first() == Some(&0xe0)
 }
 
-pub(super) fn is_too_deep(file: &[u8]) -> bool {
-    if is_binary(file) { binary(file) } else { text(file) }
-}
-
-fn text(mut rest: &[u8]) -> bool {
+/// Whether it is too deep. Where the parser might take the beginning of a comment for an operator, that cannot be told.
+fn text(mut rest: &[u8]) -> Result<bool, &'static str> {
+    const OPERATORS: &[u8] = b"!#%&*+-./;<=>?@^`|~";
     let (mut depth, mut in_lob) = (0_usize, false);
     while depth <= MAX_DEPTH {
         rest = match rest {
-            [] => return false,
-            [b'\'', b'\'', b'\'', rest @ ..] => after(rest, b"'''", true),
-            [quote @ (b'"' | b'\''), rest @ ..] => after(rest, &[*quote], true),
+            [] => return Ok(false),
+            [b'\'', b'\'', b'\'', rest @ ..] => after(rest, b"'''"),
+            [quote @ (b'"' | b'\''), rest @ ..] => after(rest, &[*quote]),
             // Base64 has slashes too.
             [b'/', b'/', rest @ ..] if !in_lob => {
                 &rest[rest.iter().position(|byte| b"\r\n".contains(byte)).unwrap_or(rest.len())..]
             }
-            [b'/', b'*', rest @ ..] => after(rest, b"*/", false),
+            [b'/', b'*', rest @ ..] => {
+                &rest[rest.windows(2).position(|two| two == b"*/").ok_or("a comment in it has no end")? + 2..]
+            }
+            [sign, b'/', b'/' | b'*', ..] if !in_lob && OPERATORS.contains(sign) => {
+                return Err("a comment in it follows a sign without a space, which QLDB never writes");
+            }
             [open @ (b'[' | b'(' | b'{'), rest @ ..] => {
                 depth += 1;
                 in_lob |= *open == b'{' && rest.starts_with(b"{");
@@ -43,16 +47,16 @@ fn text(mut rest: &[u8]) -> bool {
             [_, rest @ ..] => rest,
         };
     }
-    true
+    Ok(true)
 }
 
-/// What follows the end of a string or a comment.
-fn after<'a>(mut rest: &'a [u8], end: &[u8], has_escapes: bool) -> &'a [u8] {
+/// What follows the end of a string.
+fn after<'a>(mut rest: &'a [u8], end: &[u8]) -> &'a [u8] {
     loop {
         rest = match rest {
             _ if rest.starts_with(end) => return &rest[end.len()..],
             [] => return rest,
-            [b'\\', _, rest @ ..] if has_escapes => rest,
+            [b'\\', _, rest @ ..] => rest,
             [_, rest @ ..] => rest,
         };
     }
@@ -110,10 +114,14 @@ fn var_uint(file: &[u8], at: &mut usize) -> usize {
 mod tests {
     use super::*;
 
+    fn is_too_deep(file: &[u8]) -> bool {
+        check(file).is_err_and(|why| why.contains("nested more than"))
+    }
+
     #[test]
     fn only_brackets_that_nest_count() {
-        let flat = "{a:\"\\\"[\", '(':'''it's [''', b:{{//8=}} /* [ */ } // [\n".repeat(500);
-        assert!(!is_too_deep(format!("{flat}{}", "[".repeat(MAX_DEPTH)).as_bytes()));
+        let flat = "{a:\"\\\"[\", '(':'''it's [''', b:{{//+//8==}} /* [ */ } // [\n".repeat(500);
+        assert_eq!(check(format!("{flat}{}", "[".repeat(MAX_DEPTH)).as_bytes()), Ok(()));
         assert!(is_too_deep(format!("{flat}{}", "[".repeat(MAX_DEPTH + 1)).as_bytes()));
     }
 
@@ -122,6 +130,15 @@ mod tests {
         for end in ["\n", "\r"] {
             assert!(is_too_deep(format!("// a{end}{}", "[".repeat(MAX_DEPTH + 1)).as_bytes()));
         }
+    }
+
+    #[test]
+    fn what_looks_like_a_comment_and_is_an_operator_hides_no_brackets() {
+        let deep = "[".repeat(MAX_DEPTH + 1);
+        for file in [format!("(/* {deep}"), format!("(+/* {deep} */)"), format!("(+// {deep}\n)")] {
+            assert!(check(file.as_bytes()).unwrap_err().contains("a comment"), "{file}");
+        }
+        assert_eq!(check(b"(a + /* b *//* c */ d/ e) // f"), Ok(()));
     }
 
     #[test]
