@@ -99,7 +99,7 @@ pub(crate) fn run(seed: u64, length: Duration, folder: &Path) -> Result<Passed> 
     })
 }
 
-/// How long clients rest, unless a fault begins or ends. Calls take half of a run's time, and in a quiet moment they show little.
+/// How long clients rest, unless a fault begins or ends. A call in a quiet moment costs as much, and shows less.
 fn pause() -> Duration {
     Duration::from_millis(if one_in(16) { random(100..1_000) } else { random(2_000..10_000) })
 }
