@@ -84,6 +84,10 @@ pub(super) fn failure(endpoint: &Arc<str>, status: &Status) -> Failure {
         | Code::Cancelled
         | Code::Aborted
         | Code::Unknown => Failure::TryAgain { message: message(), no_effect: detail.no_effect },
+        // Not an answer, but tonic's name for most ends of a connection, even the orderly one of a replica that stops.
+        Code::Internal if status.source().is_some() => {
+            Failure::TryAgain { message: message(), no_effect: false }
+        }
         Code::Internal | Code::DataLoss => Failure::Broken(refusal(endpoint, status, detail)),
         _ => Failure::Final(refusal(endpoint, status, detail)),
     }
@@ -134,6 +138,10 @@ pub(super) fn was_never_sent(status: &Status) -> bool {
 #[cfg(test)]
 mod tests {
     use quorate_proto::convert;
+    use quorate_proto::v1::{StatusRequest, ledger_client::LedgerClient};
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::net::{TcpListener, TcpStream};
+    use tonic::transport::Channel;
 
     use super::*;
 
@@ -158,6 +166,34 @@ mod tests {
         assert!(matches!(read(Code::ResourceExhausted, "queue_full", true), Failure::Busy { .. }));
         let of_a_proxy = failure(&"https://a:1".into(), &Status::resource_exhausted("too many requests"));
         assert!(matches!(of_a_proxy, Failure::TryAgain { no_effect: false, .. }), "{of_a_proxy:?}");
+    }
+
+    /// Answers the first call as a server does that has just begun to stop.
+    async fn go_away(listener: TcpListener) -> TcpStream {
+        const HEADERS: u8 = 1;
+        const SETTINGS: [u8; 9] = [0, 0, 0, 4, 0, 0, 0, 0, 0];
+        const GOAWAY: [u8; 17] = [0, 0, 8, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
+        let (mut socket, mut frame) = (listener.accept().await.unwrap().0, [0; 9]);
+        socket.read_exact(&mut [0; b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".len()]).await.unwrap();
+        while frame[3] != HEADERS {
+            socket.read_exact(&mut frame).await.unwrap();
+            socket.read_exact(&mut vec![0; u16::from_be_bytes([frame[1], frame[2]]).into()]).await.unwrap();
+        }
+        socket.write_all(&[&SETTINGS[..], &GOAWAY].concat()).await.unwrap();
+        socket
+    }
+
+    #[tokio::test]
+    async fn a_replica_that_stops_is_not_broken() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = format!("http://{}", listener.local_addr().unwrap());
+        let mut client = LedgerClient::new(Channel::from_shared(address).unwrap().connect_lazy());
+        let (ended, _open) = tokio::join!(client.status(StatusRequest::default()), go_away(listener));
+        let ended = ended.unwrap_err();
+        assert_eq!(ended.code(), Code::Internal);
+        let ended = failure(&"https://a:1".into(), &ended);
+        assert!(matches!(ended, Failure::TryAgain { no_effect: false, .. }), "{ended:?}");
+        assert!(matches!(read(Code::Internal, "store_fault", false), Failure::Broken(_)));
     }
 
     #[test]
