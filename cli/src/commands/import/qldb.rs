@@ -4,8 +4,8 @@
 //! files are read a second time to be written, and must then have the same bytes.
 
 mod block;
-mod depth;
 mod export;
+mod guard;
 mod hash;
 mod json;
 

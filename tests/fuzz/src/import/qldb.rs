@@ -3,8 +3,8 @@
 
 #[path = "../../../../cli/src/commands/import/qldb/block.rs"]
 mod block;
-#[path = "../../../../cli/src/commands/import/qldb/depth.rs"]
-mod depth;
+#[path = "../../../../cli/src/commands/import/qldb/guard.rs"]
+mod guard;
 #[path = "../../../../cli/src/commands/import/qldb/hash.rs"]
 mod hash;
 #[path = "../../../../cli/src/commands/import/qldb/json.rs"]
@@ -14,12 +14,11 @@ use ion_rs::{Element, v1_0::Binary};
 use quorate_core::hash::Hash;
 use serde::de::IgnoredAny;
 
-use self::{block::Values, depth::MAX_DEPTH, hash::join};
+use self::{block::Values, guard::MAX_DEPTH, hash::join};
 use super::source::{Entry, Unit};
 use crate::target::Target;
 
-const VALUES: &str =
-    "a::{b:-5d-3,'c':[1.5e0,2017-08-21T,null.int],d:(+ '''e''' \"\\\"\")} // f\n{{//8=}} {{\"g\"}} /* h */";
+const VALUES: &str = "a::{b:-5d-3,'c':[1.5e0,2017-08-21T,null.int],d:(+ '''e''' \"\\\"\")} // f\n{{//8=}} {{\"g\"}} /* h */ $4 '\\ud83d\\ude00\\U0001f600'";
 
 pub(crate) fn target() -> Target {
     let block = true_block();
@@ -29,11 +28,11 @@ pub(crate) fn target() -> Target {
     let seeds = [as_binary(VALUES), as_binary(&block), VALUES.into(), block.into()];
     let (deep_binary, deep_text) = (as_binary(&too_deep), format!("\r{too_deep}"));
     Target::new("qldb", seeds, move |input| {
-        if depth::check(input).is_err() {
+        if guard::check(input).is_err() {
             return false;
         }
         let Ok(values) = Element::read_all(input) else { return false };
-        let is_binary = depth::is_binary(input);
+        let is_binary = guard::is_binary(input);
         let deep = if is_binary { &deep_binary[..] } else { deep_text.as_bytes() };
         assert!(is_too_deep(&[input, deep].concat()), "what follows this is not looked at");
         if !is_binary {
@@ -57,7 +56,7 @@ pub(crate) fn target() -> Target {
 }
 
 fn is_too_deep(file: &[u8]) -> bool {
-    depth::check(file).is_err()
+    guard::check(file).is_err()
 }
 
 fn depth_of(value: &Element) -> usize {

@@ -13,7 +13,7 @@ use quorate_archive_s3::Location;
 
 use super::super::source::refused;
 use super::block::field;
-use super::depth;
+use super::guard;
 use crate::error::CliError;
 use crate::output::{Output, text};
 
@@ -121,7 +121,7 @@ impl Export {
             )
         };
         let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
-        depth::check(bytes).map_err(|flaw| self.flawed(name, &flaw))?;
+        guard::check(bytes).map_err(|flaw| self.flawed(name, &flaw))?;
         Element::iter(bytes).map_err(not_ion)?.try_for_each(|value| sink(&value.map_err(not_ion)?))
     }
 

@@ -1,7 +1,10 @@
-//! What is checked of an Ion file before the parser runs. It recurses without a limit, and panics on text that is not UTF-8.
+//! What is checked of an Ion file before the parser runs. It recurses without a limit, and panics on text that is not UTF-8, on
+//! escapes that are no character, and on symbols with huge numbers.
 
 /// Far more than documents have, and far less than a stack holds.
 pub(super) const MAX_DEPTH: usize = 200;
+/// So many fit into 64 bits.
+const SYMBOL_DIGITS: usize = 19;
 
 /// An error says why the file must not be parsed.
 pub(super) fn check(file: &[u8]) -> Result<(), String> {
@@ -23,8 +26,8 @@ fn text(mut rest: &[u8]) -> Result<bool, &'static str> {
     while depth <= MAX_DEPTH {
         rest = match rest {
             [] => return Ok(false),
-            [b'\'', b'\'', b'\'', rest @ ..] => after(rest, b"'''"),
-            [quote @ (b'"' | b'\''), rest @ ..] => after(rest, &[*quote]),
+            [b'\'', b'\'', b'\'', rest @ ..] => after(rest, b"'''")?,
+            [quote @ (b'"' | b'\''), rest @ ..] => after(rest, &[*quote])?,
             // Base64 has slashes too.
             [b'/', b'/', rest @ ..] if !in_lob => {
                 &rest[rest.iter().position(|byte| b"\r\n".contains(byte)).unwrap_or(rest.len())..]
@@ -35,6 +38,7 @@ fn text(mut rest: &[u8]) -> Result<bool, &'static str> {
             [sign, b'/', b'/' | b'*', ..] if !in_lob && OPERATORS.contains(sign) => {
                 return Err("a comment in it follows a sign without a space, which QLDB never writes");
             }
+            [b'$' | b'_' | b'a'..=b'z' | b'A'..=b'Z', ..] if !in_lob => after_name(rest)?,
             [open @ (b'[' | b'(' | b'{'), rest @ ..] => {
                 depth += 1;
                 in_lob |= *open == b'{' && rest.starts_with(b"{");
@@ -51,14 +55,42 @@ fn text(mut rest: &[u8]) -> Result<bool, &'static str> {
 }
 
 /// What follows the end of a string.
-fn after<'a>(mut rest: &'a [u8], end: &[u8]) -> &'a [u8] {
+fn after<'a>(mut rest: &'a [u8], end: &[u8]) -> Result<&'a [u8], &'static str> {
     loop {
         rest = match rest {
-            _ if rest.starts_with(end) => return &rest[end.len()..],
-            [] => return rest,
-            [b'\\', _, rest @ ..] => rest,
+            _ if rest.starts_with(end) => return Ok(&rest[end.len()..]),
+            [] => return Ok(rest),
+            [b'\\', _, behind @ ..] => match escape(rest) {
+                None => behind,
+                // The parser looks at the second half of a surrogate pair itself.
+                Some((0xd800..0xdc00, rest)) => escape(rest).map_or(rest, |(_, rest)| rest),
+                Some((code, rest)) => char::from_u32(code)
+                    .map(|_| rest)
+                    .ok_or("it is not Ion: an escape in it is no character")?,
+            },
             [_, rest @ ..] => rest,
         };
+    }
+}
+
+/// The number in the `\u` or `\U` with which a text begins, and what follows it.
+fn escape(text: &[u8]) -> Option<(u32, &[u8])> {
+    let (digits, rest) = match text {
+        [b'\\', b'u', rest @ ..] => rest.split_at_checked(4)?,
+        [b'\\', b'U', rest @ ..] => rest.split_at_checked(8)?,
+        _ => return None,
+    };
+    Some((u32::from_str_radix(str::from_utf8(digits).ok()?, 16).ok()?, rest))
+}
+
+/// What follows the name with which a text begins. `$7` is the symbol with that number.
+fn after_name(text: &[u8]) -> Result<&[u8], &'static str> {
+    let length = text.iter().take_while(|byte| byte.is_ascii_alphanumeric() || b"$_".contains(byte)).count();
+    // The parser also ends a symbol's number where another begins.
+    let symbols = text[..length].split(|byte| *byte == b'$').skip(1).filter(|_| text.starts_with(b"$"));
+    match symbols.map(|rest| rest.iter().take_while(|byte| byte.is_ascii_digit()).count()).max() {
+        Some(digits) if digits > SYMBOL_DIGITS => Err("it is not Ion: no symbol has so high a number"),
+        _ => Ok(&text[length..]),
     }
 }
 
@@ -145,6 +177,17 @@ mod tests {
     fn text_that_is_not_utf8_does_not_reach_the_parser() {
         assert!(check(b"{'\xff':1}").unwrap_err().contains("not Ion"));
         assert_eq!(check(&[0xe0, 1, 0, 0xea, 0x21, 0xff]), Ok(()));
+    }
+
+    #[test]
+    fn numbers_at_which_the_parser_panics_do_not_reach_it() {
+        let huge = "9".repeat(SYMBOL_DIGITS + 1);
+        for file in [&format!("${huge}"), &format!("($1${huge})"), r#""\udc00""#, r"'\U00110000'"] {
+            assert!(check(file.as_bytes()).unwrap_err().contains("not Ion"), "{file}");
+        }
+        let good = format!(r#"{{a${huge}:"${huge} \ud83d\ude00 \U0001f600 \\udc00", $4:1}}"#);
+        assert_eq!(check(good.as_bytes()), Ok(()));
+        ion_rs::Element::read_one(good).unwrap();
     }
 
     #[test]
