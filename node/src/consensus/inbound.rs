@@ -30,7 +30,7 @@ use super::{
     openraft_types::TypeConfig,
     peer_transport::{RaftAnswer, RaftHandler},
     read_index::{ReadError, ReadRounds},
-    refusal::Refusal,
+    refusal::{Malformed, Refusal},
     snapshot_receive::SnapshotReceiver,
     status::{Role, Status},
 };
@@ -123,7 +123,16 @@ impl Inbound {
         self.envelopes.check(request.envelope.as_ref(), peer)?;
         let term = request.vote.map_or(0, |vote| vote.term);
         let mut checked = CheckedAppend::new(request, peer)?;
-        if self.log.bounds().vote.is_some_and(|own| own.term > term) {
+        let own = self.log.bounds().vote;
+        // After a restart Raft no longer knows that this node has won its term, and would follow whoever claims it.
+        if let Some(own) = own.filter(|own| own.committed && own.term == term && own.node_id != peer) {
+            return Err(Malformed(format!(
+                "node {peer} claims term {term}, which node {} has won",
+                own.node_id
+            ))
+            .into());
+        }
+        if own.is_some_and(|own| own.term > term) {
             // Of course its last entries may differ from those of its successor. It only has to be told that there is one.
             let heartbeat = CheckedAppend { entries: Vec::new(), ..checked };
             return Ok((Vec::new(), heartbeat.into_raft()?));

@@ -197,6 +197,22 @@ async fn a_deposed_leader_is_told_so_and_not_taken_for_a_liar() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_that_was_restarted_follows_nobody_in_its_own_term() {
+    let (mut cluster, liar, leader, term) = follower().await;
+    cluster.isolate(leader);
+    cluster.kill(leader).await;
+    cluster.restart(leader).await;
+    let consensus = &cluster.node(leader).consensus;
+    let request = pb::AppendRequest {
+        envelope: envelope(liar, leader),
+        vote: vote(term, liar, true),
+        ..Default::default()
+    };
+    assert!(matches!(append(consensus, liar, request).await, Err(Refusal::Malformed(_))));
+    assert_eq!(consensus.log().bounds().vote, Some(Vote { term, node_id: leader, committed: true }));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_block_that_the_guard_refuses_or_cannot_check_never_reaches_the_log() {
     let (cluster, node, leader, term) = follower().await;
     let consensus = &cluster.node(node).consensus;
