@@ -162,15 +162,15 @@ async fn a_node_that_lost_acknowledged_entries_says_so_and_takes_no_part() {
 
     let loser = format!("https://{}", cluster.nodes[&LOSER].client);
     let only = Shell::of(&cluster).with("QUORATE_ENDPOINTS", loser);
-    // As unavailable, so that clients and operators go on to another node.
-    for command in [["get", "still"], ["access", "list"]] {
-        let refused = only.run([command[0], command[1], "--timeout", "3s"]);
-        assert_eq!(refused.code, 3, "{}", refused.stderr);
-        assert!(refused.stderr.contains("was not started: the log ends at"), "{}", refused.stderr);
-    }
+    let refused = only.run(["get", "still", "--timeout", "3s"]);
+    assert_eq!(refused.code, 3, "{}", refused.stderr);
+    assert!(refused.stderr.contains("was not started: the log ends at"), "{}", refused.stderr);
     cluster.start_node(1);
     let write = Transaction::new().put("majority", "again");
     ledger.commit(write).await.unwrap();
+    let members =
+        only.operator().with("QUORATE_TRUST_DIR", cluster.path().join("new")).run(["member", "list"]);
+    assert_eq!(members.code, 0, "an operator who asks it first goes on to the others: {}", members.stderr);
     assert_eq!(cluster.terminate(LOSER), Some(0), "it stops in good order");
 }
 
