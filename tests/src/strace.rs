@@ -40,6 +40,19 @@ impl Faulty {
         Self::attach_to(cluster, id, call, fault, &[])
     }
 
+    /// The same, only for the files that the node's Raft log has now.
+    ///
+    /// # Panics
+    /// If strace cannot be attached.
+    pub fn attach_to_log(cluster: &Cluster, id: u64, call: &str, fault: &str) -> Self {
+        let log = cluster.path().join(format!("node-{id}/data/log"));
+        let files = [log.join("db"), log].map(|folder| fs::read_dir(folder).expect("a log"));
+        let files: Vec<PathBuf> =
+            files.into_iter().flatten().map(|file| file.expect("a file").path()).collect();
+        let only: Vec<&OsStr> = files.iter().flat_map(|file| ["-P".as_ref(), file.as_os_str()]).collect();
+        Self::attach_to(cluster, id, call, fault, &only)
+    }
+
     fn attach_to(cluster: &Cluster, id: u64, call: &str, fault: &str, more: &[&OsStr]) -> Self {
         let log = cluster.path().join(format!("strace-{id}.log"));
         let said = cluster.path().join(format!("strace-{id}.err"));

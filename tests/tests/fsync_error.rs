@@ -43,7 +43,7 @@ async fn what_cannot_be_synced_is_never_called_committed() {
         let mut cluster = Cluster::start(1);
         let client = cluster.client("trust");
         let index = write(&client, "before", Duration::from_secs(10)).await.unwrap();
-        let faulty = Faulty::attach(&cluster, 1, "fdatasync", &failing(nth));
+        let faulty = Faulty::attach_to_log(&cluster, 1, "fdatasync", &failing(nth));
         let mut acknowledged = vec![("before".to_owned(), index)];
         let mut unknown = None;
         for n in 0..8 {
@@ -84,7 +84,7 @@ async fn a_cluster_goes_on_without_the_node_whose_disk_fails() {
     for round in 0..4_u32 {
         let leader = cluster.leader(&client).await;
         let victim = if round % 2 == 0 { leader } else { leader % 3 + 1 };
-        let faulty = Faulty::attach(&cluster, victim, "fdatasync", &failing(3 + round));
+        let faulty = Faulty::attach_to_log(&cluster, victim, "fdatasync", &failing(3 + round));
         for n in 0..20 {
             let key = format!("{round}/{n}");
             let index = write(&client, &key, Duration::from_secs(30)).await.unwrap();
