@@ -30,7 +30,7 @@ use super::{
     openraft_types::TypeConfig,
     peer_transport::{RaftAnswer, RaftHandler},
     read_index::{ReadError, ReadRounds},
-    refusal::{Malformed, Refusal},
+    refusal::{Refusal, ensure},
     snapshot_receive::SnapshotReceiver,
     status::{Role, Status},
 };
@@ -123,16 +123,11 @@ impl Inbound {
         self.envelopes.check(request.envelope.as_ref(), peer)?;
         let term = request.vote.map_or(0, |vote| vote.term);
         let mut checked = CheckedAppend::new(request, peer)?;
-        let own = self.log.bounds().vote;
-        // After a restart Raft no longer knows that this node has won its term, and would follow whoever claims it.
-        if let Some(own) = own.filter(|own| own.committed && own.term == term && own.node_id != peer) {
-            return Err(Malformed(format!(
-                "node {peer} claims term {term}, which node {} has won",
-                own.node_id
-            ))
-            .into());
-        }
-        if own.is_some_and(|own| own.term > term) {
+        if let Some(own) = self.log.bounds().vote.filter(|own| !checked.vote.keeps(own)) {
+            // After a restart Raft no longer knows that this node has won its term, and would follow whoever claims it.
+            ensure(own.term > term, || {
+                format!("node {peer} claims term {term}, which node {} has won", own.node_id)
+            })?;
             // Of course its last entries may differ from those of its successor. It only has to be told that there is one.
             let heartbeat = CheckedAppend { entries: Vec::new(), ..checked };
             return Ok((Vec::new(), heartbeat.into_raft()?));
@@ -143,7 +138,7 @@ impl Inbound {
         if !checked.entries.is_empty() {
             let taken = self.guard.check(checked.prev, &checked.entries).map_err(Refusal::Block);
             if taken.inspect_err(|_| self.refused_term.store(term, Ordering::Relaxed))? == Guarded::Unlinked {
-                // Raft tells the leader of the conflict. It must not get the entries: by its turn, there may be none.
+                // Raft tells the leader of the conflict. It must not get the entries: by its turn, the log may have `prev`.
                 checked.entries.clear();
             }
         } else if self.refused_term.load(Ordering::Relaxed) == term && self.guard.awaits_date() {
