@@ -56,7 +56,7 @@ pub(crate) fn target() -> Target {
 }
 
 fn is_too_deep(file: &[u8]) -> bool {
-    guard::check(file).is_err()
+    guard::check(file).is_err_and(|why| why.contains("nested more than"))
 }
 
 fn depth_of(value: &Element) -> usize {
