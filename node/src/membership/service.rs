@@ -50,6 +50,11 @@ const INVITATION: Duration = Duration::from_secs(60 * 60);
 /// How long a leadership transfer may take.
 const HAND_OVER: Duration = Duration::from_secs(10);
 
+/// How long a change waits for the signatures of the present epoch. After a start, nodes take a second or two to get them from
+/// each other.
+const SIGNATURES: Duration = Duration::from_secs(3);
+const LOOK_FOR_SIGNATURES: Duration = Duration::from_millis(50);
+
 /// Answers the requests of operators and joining nodes. Cheap to clone.
 #[derive(Clone)]
 pub struct MembershipService(Arc<Inner>);
@@ -399,12 +404,24 @@ impl MembershipService {
     /// Refuses a change while another one is under way, or if the caller expected a different epoch.
     pub(super) async fn may_change(&self, registry: &Registry, expected: u64) -> Result<(), Refusal> {
         self.expect(registry, expected)?;
-        let certified = self.is_certified().await?;
-        match self.look(registry, certified, |situation| situation.next()) {
+        let is_free = |certified| match self.look(&self.registry(), certified, |situation| situation.next()) {
             // These do not change who votes or cosigns.
             Step::Nothing | Step::AddLearner(_) | Step::Readdress(_) | Step::Forget(_) => Ok(()),
             step => Err(Refusal::UnderWay(step.words())),
+        };
+        // If nothing but signatures can be missing, nobody else is changing anything.
+        let patience = if is_free(true).is_ok() { SIGNATURES } else { Duration::ZERO };
+        is_free(self.is_certified_within(patience).await?)
+    }
+
+    async fn is_certified_within(&self, patience: Duration) -> Result<bool, StoreFault> {
+        for _ in 0..patience.as_millis() / LOOK_FOR_SIGNATURES.as_millis() {
+            if self.is_certified().await? {
+                return Ok(true);
+            }
+            tokio::time::sleep(LOOK_FOR_SIGNATURES).await;
         }
+        self.is_certified().await
     }
 
     fn expect(&self, registry: &Registry, expected: u64) -> Result<(), Refusal> {
