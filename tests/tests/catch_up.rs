@@ -8,6 +8,7 @@ use quorate_tests::{
     audit, clock,
     cluster::{Cluster, small_logs},
     http,
+    shell::operate,
 };
 
 /// Writes while the node is away.
@@ -43,29 +44,6 @@ fn database(cluster: &Cluster, id: u64) -> String {
     fs::read_to_string(cluster.path().join(format!("node-{id}/data/state/CURRENT"))).unwrap()
 }
 
-/// Makes the node lead, by killing whoever else does.
-async fn make_lead(cluster: &mut Cluster, client: &Client, id: u64) {
-    for _ in 0..12 {
-        let leader = cluster.leader(client).await;
-        if leader == id {
-            return;
-        }
-        cluster.kill(leader);
-        let next = cluster.leader(client).await;
-        cluster.start_node(leader);
-        cluster.wait_ready();
-        if next == id {
-            return;
-        }
-        // A node keeps the election timeout it drew until it campaigns: an unlucky draw loses to all others. A restart
-        // draws again.
-        cluster.kill(id);
-        cluster.start_node(id);
-        cluster.wait_ready();
-    }
-    panic!("node {id} was never elected");
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_was_away_for_long_gets_a_snapshot() {
     let mut cluster = Cluster::start_with(3, small_logs);
@@ -87,7 +65,8 @@ async fn a_node_that_was_away_for_long_gets_a_snapshot() {
     assert!(sent > 0, "nobody counted a snapshot that was sent");
     assert!(cluster.log(away).contains("a snapshot was received and installed"), "{}", cluster.log(away));
 
-    make_lead(&mut cluster, &client, away).await;
+    operate(&cluster, &["member", "transfer", &away.to_string()]);
+    assert_eq!(cluster.leader(&client).await, away);
     let only = cluster.client_of(away);
     let read = only.ledger("default").get("hot/0", ReadOptions::new()).await.unwrap();
     assert_eq!(read.value.unwrap().value, (WRITES / WRITERS - 1).to_string());
