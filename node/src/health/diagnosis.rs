@@ -50,14 +50,15 @@ impl fmt::Display for Ailment {
 
 /// By how much this node's clock is ahead of the others', microseconds; 0 unless a majority of all `voters` says that it
 /// is off to the same side. `others` are the clocks of the other voters relative to this one.
+///
+/// It is as much as that whole majority says, and no more: one clock that is far off must not take this one along.
 #[must_use]
 pub fn clock_error(voters: usize, others: &[i64]) -> i64 {
     for side in [1, -1] {
-        let mut off: Vec<i64> =
-            others.iter().copied().filter(|other| other * side > CLOCK_LIMIT_US).collect();
-        if off.len() > voters / 2 {
-            off.sort_unstable();
-            return off.get(off.len() / 2).map_or(0, |median| -median);
+        let mut off: Vec<i64> = others.iter().map(|other| other * side).collect();
+        off.sort_unstable_by(|one, other| other.cmp(one));
+        if let Some(least) = off.get(voters / 2).filter(|least| **least > CLOCK_LIMIT_US) {
+            return -least * side;
         }
     }
     0
@@ -90,14 +91,22 @@ mod tests {
     #[test]
     fn a_clock_is_wrong_only_if_a_majority_of_all_voters_says_so() {
         assert_eq!(clock_error(3, &[-300 * S, -301 * S]), 300 * S);
-        assert_eq!(clock_error(3, &[300 * S, 299 * S]), -300 * S);
+        assert_eq!(clock_error(3, &[300 * S, 299 * S]), -299 * S);
         assert_eq!(clock_error(3, &[-300 * S]), 0, "one of two is wrong, and nobody knows which");
         assert_eq!(clock_error(3, &[-300 * S, 0]), 0, "the other one is wrong");
         assert_eq!(clock_error(3, &[-300 * S, 300 * S]), 0, "this one is in the middle");
         assert_eq!(clock_error(3, &[5 * S, 5 * S]), 0, "within what clocks may differ");
         assert_eq!(clock_error(5, &[-300 * S, -300 * S, 0, 0]), 0);
-        assert_eq!(clock_error(5, &[-300 * S, -290 * S, -310 * S]), 300 * S);
+        assert_eq!(clock_error(5, &[-300 * S, -290 * S, -310 * S]), 290 * S);
         assert_eq!(clock_error(1, &[]), 0);
+    }
+
+    #[test]
+    fn a_clock_that_is_far_off_takes_no_other_along() {
+        for side in [1, -1] {
+            assert_eq!(clock_error(3, &[11 * S * side, 252 * S * side]), -11 * S * side);
+            assert_eq!(clock_error(5, &[0, 11 * S * side, 252 * S * side, 252 * S * side]), -11 * S * side);
+        }
     }
 
     #[test]
