@@ -17,6 +17,8 @@ GOALS = {
     "immudb_verified_set": ("put, certified, 64 clients; immudb: VerifiedSet", None, None, False),
     "immudb_batch": ("batches of 1,000, 4 clients, certified; immudb: SetAll", None, None, False),
     "immudb_verified_get": ("verified get, 64 clients; immudb: VerifiedGet", None, None, False),
+    "written": ("written to disk per entry and node", 1.3, 1.0, True),
+    "memory": ("memory of the largest node after all runs", 1.2, 1.0, True),
     "growth": ("rate with many keys ÷ rate with few", 0.8, 0.95, False),
     "failover": ("failover: kill -9 of the leader to the next write, median", 0.7, 0.3, True),
 }
@@ -28,6 +30,10 @@ def rate(run):
 
 def seconds(value):
     return f"{value:,.2f} s" if value >= 1 else f"{value * 1000:,.0f} ms"
+
+
+def mebibytes(count):
+    return f"{count / (1 << 20):,.0f} MiB"
 
 
 def verdict(key, ratio):
@@ -108,5 +114,5 @@ def chart(report):
             out.append(f'<line class="goal" x1="{x(goal):.1f}" y1="{y - 3}" x2="{x(goal):.1f}" y2="{y + 23}"/>')
             end = max(end, x(goal))
         out.append(text(end + 8, y + 14, f"{value:.2f}×", "soft"))
-    out.append(text((left + right) / 2, bottom + 38, "times as good (log scale): more throughput, or less time", "ink", "middle"))
+    out.append(text((left + right) / 2, bottom + 38, "times as good (log scale): more throughput, or less time and space", "ink", "middle"))
     return "\n".join(out + ["</svg>", ""])
