@@ -1,6 +1,6 @@
 """Nodes of Quorate, and the echo that answers like one and does nothing."""
 
-import os, subprocess, urllib.error, urllib.request
+import contextlib, os, pathlib, subprocess, tempfile, urllib.error, urllib.request
 
 from machine import Member, Party, free_ports, run_json, until
 
@@ -73,6 +73,15 @@ class Quorate(Party):
                      "other_errors": int(result["errors"]) - int(result["failures"]["refused"])}
         return told
 
+    def operations(self, options, seconds):
+        """How many one run of `quorate bench` did. Without a warm-up, whose work would be counted and whose operations would not."""
+        command = [self.program, "bench", *options, "--warm-up", "0s", "--duration", f"{seconds}s", "-o", "json"]
+        return int(run_json(command, 600, env=self.environment())["operations"])
+
+    def tell_callgrind(self, what):
+        """For a single node that runs under it."""
+        subprocess.run(["callgrind_control", what, str(self.members[0].process.pid)], check=True, capture_output=True)
+
     def leader(self):
         found = []
 
@@ -87,6 +96,17 @@ class Quorate(Party):
 
     def version(self):
         return run_version([self.program, "--version"])
+
+
+@contextlib.contextmanager
+def temporary(program, **how):
+    """A new cluster, of which nothing is left afterwards."""
+    with tempfile.TemporaryDirectory() as folder:
+        party = Quorate(program, pathlib.Path(folder) / "quorate", **how)
+        try:
+            yield party
+        finally:
+            party.stop()
 
 
 class Echo:
