@@ -72,8 +72,8 @@ pub fn make_log_newer(folder: &Path) {
     let file = folder.join("data/log/IDENTITY");
     let mut bytes = fs::read(&file).expect("the identity of a log");
     bytes.truncate(bytes.len() - 32);
-    assert_eq!(bytes[..2], [8, 1], "the first field is the format");
-    bytes[1] = 2;
+    assert_eq!(bytes[..2], [8, 2], "the first field is the format");
+    bytes[1] = 3;
     let hash = sha256(&[&bytes]);
     bytes.extend_from_slice(hash.as_bytes());
     fs::write(file, bytes).expect("a file");

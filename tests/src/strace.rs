@@ -46,7 +46,7 @@ impl Faulty {
     /// If strace cannot be attached.
     pub fn attach_to_log(cluster: &Cluster, id: u64, call: &str, fault: &str) -> Self {
         let log = cluster.path().join(format!("node-{id}/data/log"));
-        let files = [log.join("db"), log].map(|folder| fs::read_dir(folder).expect("a log"));
+        let files = [log.join("segments"), log].map(|folder| fs::read_dir(folder).expect("a log"));
         let files: Vec<PathBuf> =
             files.into_iter().flatten().map(|file| file.expect("a file").path()).collect();
         let only: Vec<&OsStr> = files.iter().flat_map(|file| ["-P".as_ref(), file.as_os_str()]).collect();

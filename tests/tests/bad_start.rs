@@ -98,7 +98,7 @@ const CASES: &[Case] = &[
         what: "a log of a newer format",
         change: |_, folder| folder::make_log_newer(folder),
         code: 1,
-        says: &["data/log", "format 2", "newer version"],
+        says: &["data/log", "format 3", "newer version"],
     },
     Case {
         what: "a data directory that holds keys",

@@ -133,7 +133,7 @@ async fn a_node_that_lost_acknowledged_entries_says_so_and_takes_no_part() {
         ledger.commit(Transaction::new().put(format!("key-{n}"), "value")).await.unwrap();
     }
     cluster.kill(LOSER);
-    cut(&cluster.path().join(format!("node-{LOSER}/data/log/db")));
+    cut(&cluster.path().join(format!("node-{LOSER}/data/log/segments")));
     cluster.start_node(LOSER);
 
     let fault = wait_for_fault(&cluster, LOSER);
@@ -174,11 +174,9 @@ async fn a_node_that_lost_acknowledged_entries_says_so_and_takes_no_part() {
     assert_eq!(cluster.terminate(LOSER), Some(0), "it stops in good order");
 }
 
-/// Cuts the end off the newest write-ahead log: what was synced is gone, and RocksDB does not notice.
-fn cut(database: &Path) {
-    let logs = fs::read_dir(database).unwrap().map(|entry| entry.unwrap().path());
-    let logs = logs.filter(|path| path.extension().is_some_and(|ending| ending == "log"));
-    let newest = logs.max().unwrap();
+/// Cuts the end off the newest segment: what was synced is gone, and it looks as if a crash had interrupted a write.
+fn cut(segments: &Path) {
+    let newest = fs::read_dir(segments).unwrap().map(|entry| entry.unwrap().path()).max().unwrap();
     let length = fs::metadata(&newest).unwrap().len();
     OpenOptions::new().write(true).open(newest).unwrap().set_len(length / 2).unwrap();
 }
@@ -206,16 +204,17 @@ fn a_node_that_lacks_one_file_stays_up_to_say_so() {
     let data = cluster.path().join("node-1/data");
     cluster.terminate(1);
     let current = fs::read_to_string(data.join("state/CURRENT")).unwrap();
-    for database in [data.join("log/db"), data.join("state").join(current.trim_end())] {
-        let mut files = fs::read_dir(&database).unwrap().map(|entry| entry.unwrap().path());
-        let manifest = files.find(|path| path.to_string_lossy().contains("MANIFEST-")).unwrap();
+    let state = data.join("state").join(current.trim_end());
+    for (folder, name) in [(data.join("log/segments"), ".log"), (state, "MANIFEST-")] {
+        let mut files = fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().path());
+        let file = files.find(|path| path.to_string_lossy().contains(name)).unwrap();
         let aside = data.with_extension("aside");
-        fs::rename(&manifest, &aside).unwrap();
+        fs::rename(&file, &aside).unwrap();
         cluster.start_node(1);
         let fault = wait_for_fault(&cluster, 1);
-        assert!(fault.contains("MANIFEST-"), "{fault}");
+        assert!(fault.contains(name), "{fault}");
         assert_eq!(cluster.terminate(1), Some(0), "it stops in good order");
-        fs::rename(&aside, &manifest).unwrap();
+        fs::rename(&aside, &file).unwrap();
     }
     // A key or a certificate can be put back, and then the node needs no restart.
     for file in ["keys/cosigner.key", "tls/server.crt"] {

@@ -121,10 +121,16 @@ async fn a_rolling_upgrade_loses_nothing_and_every_receipt_holds() {
         cluster.start_node_by(leader, &mut Command::new(program));
         cluster.wait_ready();
     }
-    // The formats on disk are the same: one goes back, and forward again.
-    replace(&mut cluster, &writers, order[0], &old).await;
-    receipts.push(receipt(&client, "one went back").await);
-    replace(&mut cluster, &writers, order[0], &new).await;
+    if is_older {
+        assert_eq!(cluster.terminate(order[0]), Some(0));
+        let mut back = Command::new(&old);
+        back.args(["server", "--config"]).arg(&cluster.nodes[&order[0]].config);
+        let ran = Ran::from(back.output().unwrap());
+        assert_eq!(ran.code, 1, "{}", ran.stderr);
+        ManualPage::read("upgrade").shown_in(&ran.stderr);
+        cluster.start_node_by(order[0], &mut Command::new(&new));
+        cluster.wait_ready();
+    }
     let acknowledged = writers.stop().await;
     println!("{} acknowledged writes, upgraded in the order {order:?}", acknowledged.len());
     writer::check(&client, &acknowledged).await;

@@ -6,7 +6,7 @@
 //!
 //! 1. the files of the state that hold them are rewritten;
 //! 2. a new snapshot takes the place of the one before, which links the old files;
-//! 3. the log is purged beyond the blocks that held them, which that snapshot allows, and its files are rewritten;
+//! 3. the log is purged, which that snapshot allows, until none of the segments is left that it had at first;
 //! 4. the values are taken off the list.
 //!
 //! After each step it waits until no older file is left, whoever used it: a follower that fetches the snapshot, a scrub.
@@ -124,26 +124,28 @@ impl Worker {
         let erased = state.erased(AT_ONCE)?;
         let Some(last) = erased.iter().map(ErasedValue::entry).max() else { return Ok(()) };
         tracing::info!(values = erased.len(), "destroying what was erased");
+        let sealed = self.runtime.block_on(self.log.seal());
+        // A segment goes as a whole, with the entries that came after the erase.
+        let last = || last.max(self.log.last_in(sealed).unwrap_or(0));
         self.shown.waits_for("the files that hold them to be rewritten");
         let older = state.rewrite_erased(&erased, &mut step)?;
         self.wait(
             "a new snapshot of the state: a majority has to sign it, and a follower or a scrub may still use the one before",
             SNAPSHOT_EVERY,
             || drop(self.runtime.block_on(self.consensus.renew_snapshot())),
-            || Ok(!state.has_older(&older)?),
+            || Ok(!state.has_older(&older)? && next_index(self.consensus.status().borrow().flushed) > last()),
         )?;
         self.wait(
             "the log to be purged",
             PURGE_EVERY,
-            || drop(self.runtime.block_on(self.consensus.purge(last))),
-            || Ok(next_index(self.log.bounds().purged) > last),
+            || drop(self.runtime.block_on(self.consensus.purge(last()))),
+            || Ok(next_index(self.log.bounds().purged) > last()),
         )?;
-        let older_log = self.log.rewrite()?;
         self.wait(
             "the files of the log to be removed",
             Duration::MAX,
             || {},
-            || self.log.has_older(&older_log).map(|has| !has),
+            || self.log.has_files(sealed).map(|has| !has),
         )?;
         state.forget_erased(&erased, &older)?;
         tracing::info!(values = erased.len(), "what was erased is destroyed on this node");

@@ -268,7 +268,7 @@ impl Chain {
     /// The block accepted for an entry, from memory or else from the log.
     fn taken(&self, id: LogId) -> Result<Option<Known>, String> {
         let known = self.recall(id);
-        if known.is_some() || self.log.id_at(id.index).map_err(|fault| fault.to_string())? != Some(id) {
+        if known.is_some() || self.log.id_at(id.index) != Some(id) {
             return Ok(known);
         }
         let entries =
@@ -293,7 +293,7 @@ impl Chain {
         let signed = block.verify_signature(key.as_ref()).map_err(|error| error.to_string())?;
         if known.proposer != block.proposer {
             // The remembered block may be from a node that Raft did not follow.
-            return match self.log.id_at(id.index).map_err(|fault| fault.to_string())? == Some(id) {
+            return match self.log.id_at(id.index) == Some(id) {
                 true => Err(format!(
                     "nodes {} and {} both signed a block for it: the second is refused",
                     known.proposer, block.proposer
@@ -378,7 +378,7 @@ impl BlockGuard for Chain {
         let passed = || self.passed.lock().unwrap_or_else(PoisonError::into_inner);
         let mut previous = match prev.filter(|prev| applied.index < Some(prev.index)) {
             None => applied.last_block,
-            Some(prev) if self.log.id_at(prev.index).map_err(|fault| fault.to_string())? == Some(prev) => {
+            Some(prev) if self.log.id_at(prev.index) == Some(prev) => {
                 self.at_or_before(prev.index, &applied).map_err(|fault| fault.to_string())?
             }
             Some(prev) => match *passed() {

@@ -173,7 +173,7 @@ impl Inbound {
         };
         for theirs in ids.iter().take_while(|id| id.index <= committed.index) {
             let is_older = |purged: &LogId| theirs.index <= purged.index && purged.term < theirs.term;
-            let ours = self.log.id_at(theirs.index)?.or(purged.filter(is_older));
+            let ours = self.log.id_at(theirs.index).or(purged.filter(is_older));
             if let Some(ours) = ours.filter(|ours| ours != theirs) {
                 tracing::error!(%ours, %theirs, "a leader contradicts what is committed here");
                 return Err(Refusal::Contradiction { ours, theirs: *theirs });

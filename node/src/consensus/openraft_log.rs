@@ -1,7 +1,7 @@
 //! [`LogStore`] as openraft wants a log: the adapter for its `RaftLogStorage`.
 //!
 //! Writes go straight to [`LogStore`], which answers when they are readable and completes them from its
-//! flush thread. Reads are answered from memory where possible; what has to come from the database is
+//! flush thread. Reads are answered from memory where possible; what has to come from the disk is
 //! read on a blocking thread, and in pieces bounded by bytes.
 
 use std::{
@@ -126,7 +126,8 @@ impl RaftLogStorage<TypeConfig> for RaftLog {
     }
 
     async fn save_vote(&mut self, vote: &RaftVoteOf) -> io::Result<()> {
-        self.store.save_vote(from_raft_vote(vote)).await.map_err(|e| self.fault.of(e))
+        self.store.save_vote(from_raft_vote(vote)).await;
+        Ok(())
     }
 
     async fn save_committed(&mut self, committed: Option<RaftLogId>) -> io::Result<()> {
@@ -138,13 +139,14 @@ impl RaftLogStorage<TypeConfig> for RaftLog {
             .bounds()
             .purged
             .is_some_and(|purged| committed < purged && committed.index < purged.index);
-        if !is_purged && self.store.id_at(committed.index).map_err(|e| self.fault.of(e))? != Some(committed) {
+        if !is_purged && self.store.id_at(committed.index) != Some(committed) {
             let why = format!(
                 "a leader says that the entry {committed} is committed, and has sent a log without it"
             );
             return Err(self.fault.of(LogFault::Refused(why)));
         }
-        self.store.save_committed(committed).map_err(|e| self.fault.of(e))
+        self.store.save_committed(committed);
+        Ok(())
     }
 
     async fn read_committed(&mut self) -> io::Result<Option<RaftLogId>> {

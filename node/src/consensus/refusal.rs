@@ -2,7 +2,7 @@
 
 use crate::store::{
     faults::StoreFault,
-    log::{LogFault, LogId, MissingField},
+    log::{LogId, MissingField},
 };
 
 use super::{envelope::EnvelopeError, replicated_state::InstallError};
@@ -61,12 +61,6 @@ pub enum Refusal {
     Stopped,
     #[error("this node does not take part yet")]
     NotYet,
-}
-
-impl From<LogFault> for Refusal {
-    fn from(fault: LogFault) -> Self {
-        Refusal::Fault(fault.to_string())
-    }
 }
 
 impl From<InstallError> for Refusal {

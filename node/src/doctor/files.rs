@@ -36,23 +36,25 @@ pub(super) fn examine(config: &NodeConfig, cluster: &Cluster, clock: &Clock) -> 
         return found;
     }
     let owner = Identity { cluster_id: *cluster.id.as_bytes(), node_id: config.node.id };
-    found.push(judged("Raft log", &log, LogStore::check_owner(&log, owner), String::new));
-    let versions = || format!("; format {FORMAT_VERSION}{}", written_by(&state));
+    found.push(judged("Raft log", &log, LogStore::check_owner(&log, owner), |format| {
+        format!("; format {format}")
+    }));
+    let versions = |()| format!("; format {FORMAT_VERSION}{}", written_by(&state));
     found.push(judged("state", &state, StateStore::check_owner(&state, owner), versions));
     let passed = StateStore::scrubbed_in(&state);
     found.push(scrub(&state, config.scrub.interval_hours, passed, clock.now()));
     found
 }
 
-fn judged<E: std::fmt::Display>(
+fn judged<T, E: std::fmt::Display>(
     check: &'static str,
     path: &Path,
-    result: Result<(), E>,
-    more: impl Fn() -> String,
+    result: Result<T, E>,
+    more: impl Fn(T) -> String,
 ) -> Finding {
     let place = path.display().to_string();
     match result {
-        Ok(()) => Finding::ok(check, place, format!("it belongs to this node and cluster{}", more())),
+        Ok(found) => Finding::ok(check, place, format!("it belongs to this node and cluster{}", more(found))),
         Err(error) => {
             let next = "do not change its files; docs/operations/runbook/damaged-node.md says what to do";
             Finding::fail(check, place, error, next)

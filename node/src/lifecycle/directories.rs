@@ -23,7 +23,7 @@ use crate::{
     config::cluster::Cluster,
     peer::Enrolled,
     store::{
-        log::{DirectoryId, LogFault, LogStore},
+        log::{DirectoryId, LogStore},
         state::{IMPORTED_AT, StateStore},
     },
 };
@@ -34,8 +34,6 @@ const TAKES_PART: &[u8] = b"life/takes-part";
 /// Why a record cannot be read or written.
 #[derive(Debug, thiserror::Error)]
 pub enum DirectoryRecordError {
-    #[error(transparent)]
-    Log(#[from] LogFault),
     #[error(
         "the record of the data directory of {0} is damaged: replace this node by a new one under a new id"
     )]
@@ -76,7 +74,7 @@ impl KnownDirectories {
                 .ok_or_else(|| DirectoryRecordError::Damaged("this node".to_owned()))?,
             None => {
                 let own = DirectoryId::random()?;
-                log.put_records(vec![(OWN.to_vec(), own.to_bytes())])?.await;
+                log.put_records(vec![(OWN.to_vec(), own.to_bytes())]).await;
                 own
             }
         };
@@ -118,10 +116,9 @@ impl KnownDirectories {
     }
 
     /// Records that this node takes part from now on. Returns once that is on disk.
-    pub(super) async fn take_part(&self) -> Result<(), DirectoryRecordError> {
-        self.0.log.put_records(vec![(TAKES_PART.to_vec(), Bytes::new())])?.await;
+    pub(super) async fn take_part(&self) {
+        self.0.log.put_records(vec![(TAKES_PART.to_vec(), Bytes::new())]).await;
         self.0.takes_part.store(true, Ordering::Release);
-        Ok(())
     }
 
     /// The first directory id that `node` reported; `reported` itself if there was none before.
@@ -131,7 +128,7 @@ impl KnownDirectories {
             return DirectoryId::from_bytes(&record)
                 .ok_or_else(|| DirectoryRecordError::Damaged(format!("node {node}")));
         }
-        self.0.log.put_records(vec![(key(node), reported.to_bytes())])?.await;
+        self.0.log.put_records(vec![(key(node), reported.to_bytes())]).await;
         tracing::info!(peer = %node, "a node reports its first start");
         Ok(reported)
     }

@@ -129,7 +129,8 @@ pub(super) async fn admit(directories: &KnownDirectories, peers: &Peers) -> Resu
             ),
         }
     }
-    Ok(directories.take_part().await?)
+    directories.take_part().await;
+    Ok(())
 }
 
 /// Asks one node until it answers.

@@ -57,7 +57,6 @@ impl RunError {
             Self::EmptyDirectory(EmptyDirectoryError::Lost { .. }) | Self::Removed(_) => true,
             Self::DirectoryRecord(error)
             | Self::EmptyDirectory(EmptyDirectoryError::DirectoryRecord(error)) => match error {
-                DirectoryRecordError::Log(fault) => fault.is_damage(),
                 DirectoryRecordError::Damaged(_) => true,
                 DirectoryRecordError::Random(_) => false,
             },

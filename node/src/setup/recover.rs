@@ -41,7 +41,7 @@ use crate::{
     setup::provision::{Plan, read_seed},
     state_machine::{CheckpointSink, StateMachine},
     store::{
-        log::{Bounds, Identity, LogConfig, LogId, LogStore},
+        log::{Bounds, Identity, LogConfig, LogFault, LogId, LogStore},
         state::{LedgerView, ReadView, StateOptions, StateStore, Successor},
     },
     tls::files,
@@ -117,18 +117,13 @@ impl Survivor {
 
     /// Checks that no process has its log open.
     fn check_still(&self) -> Result<(), ContinueError> {
-        let dir = self.log_dir();
-        LogStore::check_owner(&dir, self.identity())?;
-        let lock = dir.join("db/LOCK");
-        let file = fs::File::options().read(true).write(true).open(&lock);
-        let file = file.map_err(|source| ContinueError::Io { action: "open", path: lock, source })?;
-        match rustix::fs::fcntl_lock(&file, rustix::fs::FlockOperation::NonBlockingLockExclusive) {
-            Ok(()) => Ok(()),
-            Err(_) => Err(ContinueError::Plan(format!(
+        match LogStore::check_closed(&self.log_dir(), self.identity()) {
+            Err(LogFault::InUse { .. }) => Err(ContinueError::Plan(format!(
                 "node {} runs on {}: stop it first",
                 self.id(),
                 self.config.node.data_dir.display()
             ))),
+            checked => Ok(checked?),
         }
     }
 }

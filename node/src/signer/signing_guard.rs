@@ -21,10 +21,7 @@ use quorate_core::{
     position::TreeSize,
 };
 
-use crate::store::{
-    log::{LogFault, LogStore},
-    state::ReadView,
-};
+use crate::store::{log::LogStore, state::ReadView};
 
 const PREFIX: &[u8] = b"signed/";
 const EPOCHS: &[u8] = b"epoch-statement/";
@@ -41,8 +38,6 @@ pub(super) enum SigningFault {
         "the record of what was signed for {0:?} is damaged: replace this node by a new one under a new id"
     )]
     Record(String),
-    #[error(transparent)]
-    Log(#[from] LogFault),
     #[error("the clock says {0} seconds, which cannot be signed: correct the clock")]
     Time(u64),
 }
@@ -154,7 +149,7 @@ impl SigningGuard {
         let key = |ledger: &LedgerName| [PREFIX, ledger.as_str().as_bytes()].concat();
         records.extend(changed.iter().map(|(ledger, last)| (key(ledger), last.encode())));
         if !records.is_empty() {
-            self.log.put_records(records)?.await;
+            self.log.put_records(records).await;
         }
         self.last.extend(changed);
         Ok(statements)

@@ -1,8 +1,8 @@
-//! Everything that is stored in RocksDB. No other module uses it.
+//! What a node stores. No other module uses RocksDB.
 //!
-//! There are two databases, because their durability differs. [`log`] has the Raft log, the vote and what this node
-//! signed: write-ahead log on, group commit, nothing is ever lost silently. [`state`] has the result of applying the
-//! log: write-ahead log off, flushed now and then as a whole. After a crash it is as of the last flush, and applying
+//! There are two stores, because their durability differs. [`log`] has the Raft log, the vote and what this node
+//! signed: append-only files, group commit, nothing is ever lost silently. [`state`] has the result of applying the
+//! log: RocksDB without a write-ahead log, flushed now and then as a whole. After a crash it is as of the last flush, and applying
 //! the Raft log from there brings it up to date; the log is purged only below what is flushed.
 //!
 //! A failed or contradictory read is a [`StoreFault`](faults::StoreFault), which stops the node; it never looks like a
@@ -11,5 +11,4 @@
 
 pub mod faults;
 pub mod log;
-mod older_files;
 pub mod state;

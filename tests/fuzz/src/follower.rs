@@ -131,9 +131,7 @@ pub(crate) struct Follower {
 impl Follower {
     /// Also gives the checkpoints that it is to sign.
     pub(crate) fn open(home: &Path) -> (Self, UnboundedReceiver<NewCheckpoint>) {
-        // RocksDB reserves as much for its write-ahead log.
-        let config = LogConfig { write_buffer_bytes: 64 << 10, ..LogConfig::default() };
-        let log = once_closed(|| LogStore::open(&home.join("log"), IDENTITY, config));
+        let log = once_closed(|| LogStore::open(&home.join("log"), IDENTITY, LogConfig::default()));
         let state = Arc::new(once_closed(|| {
             StateStore::open(&home.join("state"), IDENTITY, StateOptions::default())
         }));

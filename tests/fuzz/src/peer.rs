@@ -166,7 +166,7 @@ impl Run<'_> {
         assert!(before.committed <= now.committed && now.committed <= now.last, "{before:?} {now:?}");
         for id in before.committed.into_iter().chain(now.committed) {
             let is_purged = now.purged.is_some_and(|purged| purged.index >= id.index);
-            assert!(is_purged || log.id_at(id.index).unwrap() == Some(id), "{before:?} {now:?}");
+            assert!(is_purged || log.id_at(id.index) == Some(id), "{before:?} {now:?}");
         }
         seen.bounds = now;
         assert!(
@@ -197,7 +197,7 @@ impl Run<'_> {
         let (log, vote) = (self.node.log.clone(), self.vote_of(from, true, choices));
         let last = log.bounds().last;
         let prev = near(last, choices).map(|id| match Some(id.term) == last.map(|last| last.term) {
-            true => log.id_at(id.index).unwrap().unwrap_or(id),
+            true => log.id_at(id.index).unwrap_or(id),
             false => id,
         });
         let (mut end, mut link, mut entries) = (prev, self.last_block(prev), Vec::new());

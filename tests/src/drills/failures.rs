@@ -80,12 +80,12 @@ pub(super) async fn files_are_missing_or_damaged() -> Tally {
     scene.is(2, Condition::Well);
     scene.compare("it was put back, and nobody started the node");
     scene.terminate(2);
-    let manifest = manifest(&folder.join("data/log/db"));
-    fs::rename(&manifest, &aside).expect("a file of ours");
+    let segment = oldest_file(&folder.join("data/log/segments"));
+    fs::rename(&segment, &aside).expect("a file of ours");
     scene.start(2, Condition::Stopped);
     scene.compare("a file of its log is missing");
     scene.kill(2);
-    fs::rename(&aside, &manifest).expect("a file of ours");
+    fs::rename(&aside, &segment).expect("a file of ours");
     let identity = folder.join("data/log/FLOOR");
     let mut bytes = fs::read(&identity).expect("a file of ours");
     bytes.iter_mut().for_each(|byte| *byte ^= 1);
@@ -97,9 +97,8 @@ pub(super) async fn files_are_missing_or_damaged() -> Tally {
     scene.end().await
 }
 
-fn manifest(database: &std::path::Path) -> PathBuf {
-    let mut files = fs::read_dir(database).expect("a database").flatten().map(|entry| entry.path());
-    files.find(|path| path.to_string_lossy().contains("MANIFEST-")).expect("a manifest")
+fn oldest_file(folder: &std::path::Path) -> PathBuf {
+    fs::read_dir(folder).expect("a folder").flatten().map(|entry| entry.path()).min().expect("a file")
 }
 
 /// A reserve that no disk has stands for a disk that is nearly full.

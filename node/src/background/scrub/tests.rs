@@ -40,7 +40,7 @@ async fn node() -> Node {
     let log_dir = home.path().join("log");
     let owner = Identity { cluster_id: [7; 16], node_id: 1 };
     LogStore::create(&log_dir, owner).unwrap();
-    let small = LogConfig { tail_bytes: 0, tail_entries: 0, write_buffer_bytes: 64 << 10 };
+    let small = LogConfig { tail_bytes: 0, tail_entries: 0, segment_bytes: 64 << 10 };
     let log = LogStore::open(&log_dir, owner, small).unwrap();
     for index in 0..200 {
         let payload = Payload::Block(Bytes::from(vec![u8::try_from(index % 251).unwrap(); 1_000]));
@@ -55,8 +55,8 @@ async fn node() -> Node {
         .unwrap();
         synced.await.unwrap();
     }
-    log.put_records(vec![(b"signed/x".to_vec(), Bytes::from_static(b"y"))]).unwrap().await;
-    log.save_vote(crate::store::log::Vote { term: 1, node_id: 1, committed: true }).await.unwrap();
+    log.put_records(vec![(b"signed/x".to_vec(), Bytes::from_static(b"y"))]).await;
+    log.save_vote(crate::store::log::Vote { term: 1, node_id: 1, committed: true }).await;
     Node { rig, log, _home: home, log_dir }
 }
 
@@ -156,11 +156,11 @@ async fn a_flipped_byte_in_any_file_of_the_state_is_found_and_never_forgotten() 
 async fn a_flipped_byte_in_the_log_is_found() {
     let mut node = node().await;
     let state = reopened(&mut node).unwrap();
-    let tables = files_in(&node.log_dir.join("db"), ".sst");
-    assert!(!tables.is_empty(), "nothing of the log was flushed");
+    let segments = files_in(&node.log_dir.join("segments"), ".log");
+    assert!(segments.len() > 2, "{segments:?}");
     let worker = worker(&node, state);
     assert!(worker.pass());
-    for path in tables {
+    for path in segments {
         let good = fs::read(&path).unwrap();
         let mut bad = good.clone();
         bad[good.len() / 8] ^= 1;
@@ -168,7 +168,7 @@ async fn a_flipped_byte_in_the_log_is_found() {
         let found = node.log.scrub(&mut |_| Ok(()));
         fs::write(&path, &good).unwrap();
         let fault = found.unwrap_err();
-        assert!(fault.is_damage() && fault.to_string().contains("log/db"), "{fault}");
+        assert!(fault.is_damage() && fault.to_string().contains(path.to_str().unwrap()), "{fault}");
     }
 }
 

@@ -267,8 +267,8 @@ impl Cluster {
                     log = Some(opened);
                     break;
                 }
-                // Tasks of the run before may still hold the database for a moment.
-                Err(LogFault::Database(_)) => tokio::time::sleep(Duration::from_millis(100)).await,
+                // Tasks of the run before may still hold the store for a moment.
+                Err(LogFault::InUse { .. }) => tokio::time::sleep(Duration::from_millis(100)).await,
                 Err(fault) => panic!("{fault}"),
             }
         }

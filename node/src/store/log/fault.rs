@@ -2,7 +2,7 @@
 
 use std::{io, path::PathBuf};
 
-use super::types::{LogId, MissingField, Vote, show};
+use super::types::{LogId, Vote, show};
 use crate::store::faults::lacks_file;
 
 /// Why a log store cannot be used, or can no longer be trusted.
@@ -67,12 +67,20 @@ pub enum LogFault {
     CommittedBeyondLog { committed: LogId, last: Option<LogId> },
     #[error("{row}: the stored bytes do not match their checksum")]
     Checksum { row: String },
-    /// A stored row matches its checksum but does not decode.
+    /// What is stored matches its checksum but does not decode.
     #[error("{row}: cannot be decoded: {why}")]
     Undecodable { row: String, why: String },
     /// A caller broke a rule of the log.
     #[error("refused: {0}")]
     Refused(String),
+    /// Something is lost, and this is where the segments break off.
+    #[error("{lost}; nothing can be read from {place} on")]
+    BreaksOff { lost: Box<LogFault>, place: String },
+    #[error("{path} is missing: put it back, or replace this node under a new node id", path = path.display())]
+    FileMissing { path: PathBuf },
+    #[error("{path}: another process has this log open; stop it first", path = path.display())]
+    InUse { path: PathBuf },
+    /// Of a store in format 1.
     #[error("log database: {0}")]
     Database(#[from] rocksdb::Error),
     #[error("{path}: {source}", path = path.display())]
@@ -94,6 +102,8 @@ impl LogFault {
             | Self::TermFalls { .. }
             | Self::CommittedBeyondLog { .. }
             | Self::Checksum { .. }
+            | Self::BreaksOff { .. }
+            | Self::FileMissing { .. }
             | Self::Undecodable { .. } => true,
             // Others are I/O errors, such as a lock that another process holds, or a failing disk.
             Self::Database(error) => {
@@ -106,6 +116,7 @@ impl LogFault {
             | Self::OtherNode { .. }
             | Self::NewerFormat { .. }
             | Self::Refused(_)
+            | Self::InUse { .. }
             | Self::Io { .. } => false,
         }
     }
@@ -116,16 +127,19 @@ impl LogFault {
     }
 
     pub(crate) fn io(path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Self {
-        let path = path.into();
-        move |source| LogFault::Io { path, source }
+        move |source| LogFault::Io { path: path.into(), source }
+    }
+
+    /// Like [`LogFault::io`], for a file that has to be there.
+    pub(super) fn of_needed(path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Self {
+        move |source| match source.kind() {
+            io::ErrorKind::NotFound => LogFault::FileMissing { path: path.into() },
+            _ => LogFault::Io { path: path.into(), source },
+        }
     }
 
     pub(crate) fn undecodable(row: &str, why: impl ToString) -> Self {
         LogFault::Undecodable { row: row.to_owned(), why: why.to_string() }
-    }
-
-    pub(crate) fn missing(row: &str, field: MissingField) -> Self {
-        Self::undecodable(row, field)
     }
 }
 

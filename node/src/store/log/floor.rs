@@ -1,7 +1,7 @@
 //! The floor: a record of what this node has promised, kept apart from the log.
 //!
-//! RocksDB's recovery silently drops everything after a damaged or truncated place in its write-ahead log. A node that
-//! came back like that would have forgotten entries it acknowledged, or a vote it gave. So the floor is a file of its
+//! A log whose end was damaged or cut off looks like one whose last write a crash has interrupted. A node that came back
+//! like that would have forgotten entries it acknowledged, or a vote it gave. So the floor is a file of its
 //! own, synced after each group of writes has reached the disk and before anybody is notified. At start the log is
 //! compared with it ([`LogFault::ShorterThanPromised`] and the variants after it).
 //!
@@ -9,9 +9,11 @@
 //! that`, padded with zeros. Write number n goes to slot n mod 2. **If we crash** during a write, the torn slot fails
 //! its hash and the other one, the previous floor, counts. That is enough, because nobody was notified of the group
 //! whose floor was torn.
+//!
+//! Whoever has the store open holds a lock on this file.
 
 use std::{
-    fs::{File, OpenOptions},
+    fs::{File, OpenOptions, TryLockError},
     io::Read,
     os::unix::fs::FileExt,
     path::{Path, PathBuf},
@@ -67,9 +69,9 @@ impl Floor {
         floor.file.sync_all().map_err(LogFault::io(path))
     }
 
-    /// Opens the file and reads the newer readable slot.
+    /// Opens and locks the file, and reads the newer readable slot.
     pub(crate) fn open(path: &Path) -> Result<Self, LogFault> {
-        let file = OpenOptions::new().read(true).write(true).open(path).map_err(LogFault::io(path))?;
+        let file = locked(path)?;
         let mut bytes = Vec::with_capacity(SLOT * 2);
         // A failed read says nothing about what is in the file.
         (&file).read_to_end(&mut bytes).map_err(LogFault::io(path))?;
@@ -101,6 +103,22 @@ impl Floor {
         self.sequence = sequence;
         self.promise = promise;
         Ok(())
+    }
+}
+
+impl Drop for Floor {
+    fn drop(&mut self) {
+        // Closing would not do while a child process that is just being started shares the file.
+        self.file.unlock().ok();
+    }
+}
+
+pub(super) fn locked(path: &Path) -> Result<File, LogFault> {
+    let file = OpenOptions::new().read(true).write(true).open(path).map_err(LogFault::io(path))?;
+    match file.try_lock() {
+        Ok(()) => Ok(file),
+        Err(TryLockError::WouldBlock) => Err(LogFault::InUse { path: path.to_owned() }),
+        Err(TryLockError::Error(error)) => Err(LogFault::io(path)(error)),
     }
 }
 

@@ -1,25 +1,26 @@
 //! Group commit: one thread makes writes durable and notifies whoever waits for them.
 //!
-//! Writers put their batch into RocksDB without a sync and queue a [`Work`]. The thread takes everything that is
-//! queued, syncs the write-ahead log once, raises the floor, and only then completes the work, in order. So under load
-//! many appends, votes and records share one sync. **If we crash** between the sync and the floor, the disk holds more
-//! than was promised, which is always allowed: nobody was notified yet.
+//! Writers append their changes without a sync and queue a [`Work`]. The thread takes everything that is queued, syncs
+//! the segment once, raises the floor, and only then completes the work, in order. So under load many appends, votes and
+//! records share one sync. **If we crash** between the sync and the floor, the disk holds more than was promised, which
+//! is always allowed: nobody was notified yet.
+//!
+//! The same thread begins new segments. Another one removes old ones, which takes a file system long.
 //!
 //! A failed sync is never retried: the kernel may have dropped the pages, and would then report the next sync as
 //! successful. The process stops ([`crate::health::abort::fatal`]).
 
 use std::sync::Arc;
 
-use rocksdb::{DB, WriteBatch};
-
-use crate::{clock::Clock, host::Worker};
+use crate::{clock::Clock, health::abort::fatal, host::Worker};
 
 use super::{
+    change::Change,
     fault::LogFault,
     floor::{Floor, Promise},
+    journal::Journal,
     records::RecordsState,
-    rows::{self, family},
-    types::{LogId, Vote, next_index},
+    types::{LogId, Vote},
 };
 
 /// Called on the flush thread when the work is durable. Must not block.
@@ -27,7 +28,7 @@ pub(crate) type Completion = Box<dyn FnOnce() + Send>;
 
 /// What a write adds to the promise.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Promised {
+pub(super) enum Promised {
     /// Entries up to this one.
     Last(LogId),
     Vote(Vote),
@@ -35,74 +36,133 @@ pub(crate) enum Promised {
     Records(RecordsState),
 }
 
-pub(crate) enum Work {
-    /// Written to the write-ahead log, not synced yet. `promised` becomes part of the floor.
+pub(super) enum Work {
+    /// Appended, not synced yet. `promised` becomes part of the floor.
     Written { promised: Promised, done: Option<Completion> },
     /// Entries after `last` are to be removed; nothing is written yet. The floor is lowered first.
     Truncate { last: Option<LogId>, done: Completion },
+    /// A new segment is to begin, and those that are needed no more are to go.
+    Seal { done: Option<Completion> },
 }
 
-/// Handle of the flush thread. Dropping it finishes all queued work first.
-pub(crate) struct Flusher(Option<Worker<Work>>);
+/// A thread of the store. Dropping it finishes all queued jobs first.
+pub(super) struct Thread<J: Send + 'static>(Option<Worker<J>>);
 
-impl Flusher {
-    pub(crate) fn start(db: Arc<DB>, mut floor: Floor) -> Result<Self, LogFault> {
-        let worker = Worker::start("log-flush", move |group| run(&db, &mut floor, group));
-        Ok(Self(Some(worker.map_err(LogFault::io("log-flush thread"))?)))
+impl<J: Send + 'static> Thread<J> {
+    fn start(
+        name: &'static str,
+        work: impl FnMut(std::vec::Drain<'_, J>) + Send + 'static,
+    ) -> Result<Self, LogFault> {
+        Ok(Self(Some(Worker::start(name, work).map_err(LogFault::io(name))?)))
     }
 
     /// The queue needs no bound: it holds only what consensus has in flight, which is bounded there.
-    pub(crate) fn queue(&self, work: Work) {
-        let sent = self.0.as_ref().is_some_and(|worker| worker.queue(work));
-        if !sent {
-            crate::health::abort::fatal("log store", "the flush thread is gone");
+    pub(super) fn queue(&self, job: J) {
+        if !self.0.as_ref().is_some_and(|worker| worker.queue(job)) {
+            fatal("log store", "one of its threads is gone");
         }
     }
 }
 
-impl Drop for Flusher {
+impl<J: Send + 'static> Drop for Thread<J> {
     fn drop(&mut self) {
         if self.0.take().is_some_and(|worker| worker.finish().is_err()) {
-            tracing::error!("the log flush thread panicked");
+            tracing::error!("a thread of the log store panicked");
         }
     }
 }
 
-fn run(db: &DB, floor: &mut Floor, mut group: impl Iterator<Item = Work>) {
-    // Kept until the process has stopped. Otherwise those who wait would see a closed channel, and might stop the
-    // process first and give that as the reason.
-    let mut waiting = Vec::new();
-    if let Err(fault) = run_group(db, floor, &mut group, &mut waiting) {
-        crate::health::abort::fatal("log store", fault);
-    }
+pub(super) struct Flusher {
+    journal: Arc<Journal>,
+    segment_bytes: u64,
+    /// The length at which the newest segment is full. Its head does not count: many records would fill each at once.
+    full_at: u64,
+    // Dropped before the floor, whose lock keeps the next process out.
+    remover: Thread<u64>,
+    floor: Floor,
+    /// Kept after an error, until the process has stopped. Otherwise those who wait would see a closed channel, and might
+    /// stop the process first and give that as the reason.
+    waiting: Vec<Completion>,
 }
 
-/// Makes a group durable and notifies those who wait; after an error the rest of them are still in `waiting`.
-fn run_group(
-    db: &DB,
-    floor: &mut Floor,
-    group: impl Iterator<Item = Work>,
-    waiting: &mut Vec<Completion>,
-) -> Result<(), LogFault> {
-    let mut promise = floor.promise();
-    for work in group {
-        match work {
-            Work::Written { promised, done } => {
-                add(&mut promise, promised);
-                waiting.extend(done);
+impl Flusher {
+    pub(super) fn start(
+        journal: Arc<Journal>,
+        floor: Floor,
+        segment_bytes: u64,
+    ) -> Result<Thread<Work>, LogFault> {
+        let folder = journal.folder.clone();
+        let remover = Thread::start("log-remove", move |mut segments| {
+            if let Err(fault) = segments.try_for_each(|segment| folder.remove(segment)) {
+                fatal("log store", fault);
             }
-            Work::Truncate { last, done } => {
-                let settled = settle(db, floor, promise, waiting);
-                promise.last = promise.last.min(last);
-                if let Err(fault) = settled.and_then(|()| truncate(db, floor, promise, last)) {
-                    waiting.push(done);
-                    return Err(fault);
+        })?;
+        let mut flusher =
+            Self { journal, segment_bytes, full_at: segment_bytes, remover, floor, waiting: Vec::new() };
+        Thread::start("log-flush", move |mut group| {
+            if let Err(fault) = flusher.run(&mut group) {
+                fatal("log store", fault);
+            }
+        })
+    }
+
+    /// Makes a group durable and notifies those who wait.
+    fn run(&mut self, group: impl Iterator<Item = Work>) -> Result<(), LogFault> {
+        let mut promise = self.floor.promise();
+        for work in group {
+            match work {
+                Work::Written { promised, done } => {
+                    add(&mut promise, promised);
+                    self.waiting.extend(done);
                 }
-                done();
+                Work::Truncate { last, done } => {
+                    let settled = self.settle(promise);
+                    self.waiting.push(done);
+                    promise.last = promise.last.min(last);
+                    settled.and_then(|()| self.truncate(promise, last))?;
+                }
+                Work::Seal { done } => {
+                    self.waiting.extend(done);
+                    self.begin_segment()?;
+                }
             }
         }
+        self.settle(promise)?;
+        if self.journal.end().offset >= self.full_at {
+            self.begin_segment()?;
+        }
+        Ok(())
     }
-    settle(db, floor, promise, waiting)
+
+    /// Sync, raise the floor, notify: in this order.
+    fn settle(&mut self, promise: Promise) -> Result<(), LogFault> {
+        if self.waiting.is_empty() && promise == self.floor.promise() {
+            return Ok(());
+        }
+        let (clock, begun) = (Clock::system(), Clock::system().monotonic());
+        self.journal.sync()?;
+        self.floor.raise(promise)?;
+        let took = clock.monotonic().saturating_sub(begun);
+        metrics::histogram!("quorate_log_sync_seconds").record(took.as_secs_f64());
+        self.waiting.drain(..).for_each(|done| done());
+        Ok(())
+    }
+
+    /// Lowers the floor, and only then removes the entries: in the other order a crash would leave a log that is shorter
+    /// than promised. The removal is synced: after it consensus may install a snapshot, which is durable at once. **If we
+    /// crash** then, the old entries must not come back beside it: they contradict it, and the node would not start.
+    fn truncate(&mut self, promise: Promise, last: Option<LogId>) -> Result<(), LogFault> {
+        self.floor.raise(promise)?;
+        self.journal.writer().write(vec![Change::Truncated(last)]);
+        // Syncs, and lets go of segments that held nothing else.
+        self.begin_segment()
+    }
+
+    fn begin_segment(&mut self) -> Result<(), LogFault> {
+        self.journal.begin_segment()?.for_each(|segment| self.remover.queue(segment));
+        self.full_at = self.journal.end().offset.saturating_add(self.segment_bytes);
+        Ok(())
+    }
 }
 
 fn add(promise: &mut Promise, promised: Promised) {
@@ -110,68 +170,5 @@ fn add(promise: &mut Promise, promised: Promised) {
         Promised::Last(id) => promise.last = promise.last.max(Some(id)),
         Promised::Vote(vote) => promise.vote = Some(vote),
         Promised::Records(records) => promise.records = records,
-    }
-}
-
-/// Sync, raise the floor, notify: in this order.
-fn settle(
-    db: &DB,
-    floor: &mut Floor,
-    promise: Promise,
-    waiting: &mut Vec<Completion>,
-) -> Result<(), LogFault> {
-    if waiting.is_empty() && promise == floor.promise() {
-        return Ok(());
-    }
-    let (clock, begun) = (Clock::system(), Clock::system().monotonic());
-    db.flush_wal(true)?;
-    floor.raise(promise)?;
-    let took = clock.monotonic().saturating_sub(begun);
-    metrics::histogram!("quorate_log_sync_seconds").record(took.as_secs_f64());
-    waiting.drain(..).for_each(|done| done());
-    Ok(())
-}
-
-/// Lowers the floor, and only then removes the entries: in the other order a crash would leave a log that is shorter
-/// than promised. The removal is synced: after it consensus may install a snapshot, which is durable at once. **If we
-/// crash** then, the old entries must not come back beside it: they contradict it, and the node would not start.
-fn truncate(db: &DB, floor: &mut Floor, promise: Promise, last: Option<LogId>) -> Result<(), LogFault> {
-    floor.raise(promise)?;
-    let log = family(db, rows::LOG)?;
-    let mut batch = WriteBatch::default();
-    batch.delete_range_cf(log, rows::entry_key(next_index(last)), rows::entry_key(u64::MAX));
-    db.write(batch)?;
-    db.flush_wal(true)?;
-    Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::store::log::{
-        options,
-        tests::{copy_as_after_a_crash, create, entries, id, open, small},
-    };
-
-    #[test]
-    fn what_was_truncated_does_not_come_back_after_a_power_cut() {
-        let dir = tempfile::tempdir().unwrap();
-        let (path, copy) = (dir.path().join("log"), dir.path().join("copy"));
-        drop(create(&dir));
-        let mut database = options::database(&small(), false);
-        // What is not synced stays in this process, and so is missing in the copy.
-        database.set_manual_wal_flush(true);
-        let db = DB::open_cf_descriptors(&database, path.join("db"), options::families(&small())).unwrap();
-        let mut floor = Floor::open(&path.join("FLOOR")).unwrap();
-        let log = family(&db, rows::LOG).unwrap();
-        for entry in entries(1, 0..9) {
-            db.put_cf(log, rows::entry_key(entry.id.index), rows::encode_entry(&entry)).unwrap();
-        }
-        let written = Work::Written { promised: Promised::Last(id(1, 8)), done: None };
-        let (from, to) = (path.clone(), copy.clone());
-        let done = Box::new(move || copy_as_after_a_crash(&from, &to));
-        let work = [written, Work::Truncate { last: Some(id(1, 4)), done }];
-        run_group(&db, &mut floor, work.into_iter(), &mut Vec::new()).unwrap();
-        assert_eq!(open(&copy).unwrap().bounds().last, Some(id(1, 4)));
     }
 }

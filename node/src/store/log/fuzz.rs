@@ -1,4 +1,4 @@
-//! Fuzzing of the log's entries, the floor and `IDENTITY`. An input gets the checksum that each needs, so that what is behind it is
+//! Fuzzing of the log's frames, its entries in format 1, the floor and `IDENTITY`. An input gets the checksum that each needs, so that what is behind it is
 //! reached. What is accepted is the same when it is written and read again, and refused with one bit changed.
 
 use prost::Message;
@@ -6,10 +6,12 @@ use quorate_proto::peer::v1 as pb;
 use sha2::{Digest, Sha256};
 
 use super::{
+    change::{Change, Head},
+    checksum::checksum,
     floor::{encode_slot, read_slot},
-    identity,
-    records::RecordsState,
-    rows,
+    format_1, identity,
+    records::{Records, RecordsState},
+    segment::{Place, frame, unframe},
     types::{LogEntry, LogId, Payload, Vote},
 };
 use crate::fuzz::Decoder;
@@ -23,21 +25,39 @@ pub fn decoder() -> Decoder {
         vote: Some(Vote { term: 2, node_id: 1, committed: true }.into()),
         records: Some(RecordsState::default().into()),
     };
+    let block = LogEntry { id: ID, payload: Payload::Block("block".into()) };
+    let mut records = Records::default();
+    records.put(&[(b"key".to_vec(), "value".into())]);
     let seeds = vec![
-        pb::Entry::from(LogEntry { id: ID, payload: Payload::Block("block".into()) }).encode_to_vec(),
+        Change::Head(Box::new(Head { records, ..Head::default() })).message().encode_to_vec(),
+        Change::Entry(block.clone()).message().encode_to_vec(),
+        pb::Entry::from(block).encode_to_vec(),
         floor.encode_to_vec(),
         pb::LogIdentity { format_version: 1, cluster_id: vec![7; 16].into(), node_id: 2 }.encode_to_vec(),
     ];
-    let accepts = |input: &[u8]| [entry, slot, owner].map(|read| read(input)).iter().any(Option::is_some);
+    let accepts =
+        |input: &[u8]| [change, entry, slot, owner].map(|read| read(input)).iter().any(Option::is_some);
     Decoder { name: "log-rows", seeds, accepts }
 }
 
+fn change(input: &[u8]) -> Option<()> {
+    let place = Place { segment: 3, offset: 100 };
+    let read = |bytes: &[u8], place| unframe(&mut &*bytes, bytes.len() as u64, place).ok().flatten();
+    // Without a frame, the input says its own length.
+    let change = Change::decode(read(input, place).as_deref().unwrap_or(input)).ok()?;
+    let mut framed = Vec::new();
+    frame(&change, place, &mut framed);
+    assert_eq!(read(&framed, place).map(|bytes| Change::decode(&bytes)), Some(Ok(change)));
+    assert_eq!(read(&framed, Place { offset: 101, ..place }), None);
+    assert_eq!(read(&damaged(framed), place), None);
+    Some(())
+}
+
 fn entry(input: &[u8]) -> Option<()> {
-    let row = rows::seal(&rows::entry_key(ID.index), input.to_vec());
-    let entry = rows::decode_entry(ID.index, &row).ok()?;
-    assert_eq!(entry.id.index, ID.index);
-    assert_eq!(rows::decode_entry(ID.index, &rows::encode_entry(&entry)).ok(), Some(entry));
-    assert!(rows::decode_entry(ID.index, &damaged(row)).is_err());
+    let key = ID.index.to_be_bytes();
+    let row = [input, &checksum(&key, input)].concat();
+    assert_eq!(format_1::decode_entry(&key, &row).ok()?.id.index, ID.index);
+    assert!(format_1::decode_entry(&key, &damaged(row)).is_err());
     Some(())
 }
 

@@ -1,4 +1,4 @@
-//! Whose directory this is: cluster, node and format, written once and checked at every start.
+//! Whose directory this is: cluster, node and format, checked at every start.
 //!
 //! A node that started on another node's files would speak for that node too. The file `IDENTITY` is `LogIdentity ‖
 //! SHA-256 of it`. The directory gets its name only after this file is written, so a log store without it was tampered
@@ -18,7 +18,7 @@ use sha2::{Digest, Sha256};
 use super::fault::LogFault;
 
 /// The newest format of everything the log store writes.
-pub const FORMAT_VERSION: u32 = 1;
+pub const FORMAT_VERSION: u32 = 2;
 
 const HASH: usize = 32;
 
@@ -49,8 +49,8 @@ impl Identity {
         sync_directory(path.parent().unwrap_or(Path::new(".")))
     }
 
-    /// Reads the file and refuses another cluster, another node or a newer format.
-    pub(crate) fn check(&self, path: &Path) -> Result<(), LogFault> {
+    /// Reads the file and refuses another cluster, another node or a newer format. Gives the format.
+    pub(crate) fn check(&self, path: &Path) -> Result<u32, LogFault> {
         let bytes = fs::read(path).map_err(LogFault::io(path))?;
         let found = decode(&bytes).ok_or_else(|| LogFault::IdentityUnreadable { path: path.to_owned() })?;
         let dir = || path.parent().unwrap_or(path).to_owned();
@@ -69,7 +69,7 @@ impl Identity {
             let (expected, found) = (self.node_id, found.node_id);
             return Err(LogFault::OtherNode { path: dir(), expected, found });
         }
-        Ok(())
+        Ok(found.format_version)
     }
 }
 

@@ -1,18 +1,14 @@
 //! Durable records: small facts that must never be forgotten, synced together with the log.
 //!
-//! The signer keeps here what it last signed. Each write has, in the same batch, a sequence number and a digest over
-//! *all* records: the XOR of `pair_digest(key, value)`. At start the digest is recomputed and the number compared with
-//! the floor. A lost or damaged record is a fault.
+//! The signer keeps here what it last signed. Writes are counted, and there is a digest over *all* records: the XOR of
+//! `pair_digest(key, value)`. At a start both are compared with the floor. A lost or damaged record is a fault.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use quorate_proto::peer::v1 as pb;
 
-use super::{
-    fault::LogFault,
-    rows::{self, pair_digest},
-};
+use super::{checksum::pair_digest, fault::LogFault};
 
 /// Sums up all records.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -44,39 +40,43 @@ impl TryFrom<pb::RecordsState> for RecordsState {
 }
 
 /// Key and value.
-type Row = (Vec<u8>, Vec<u8>);
+pub(super) type Record = (Vec<u8>, Bytes);
 
-/// The records in memory. The lock on them is held while a batch is written, so that sequence numbers are in the order of the
-/// write-ahead log.
-#[derive(Debug, Default)]
-pub(crate) struct Records {
+/// The records in memory.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Records {
     state: RecordsState,
     values: BTreeMap<Vec<u8>, Bytes>,
 }
 
 impl Records {
     /// The records that were found on disk, if they match their digest.
-    pub(crate) fn recover(state: RecordsState, values: BTreeMap<Vec<u8>, Bytes>) -> Result<Self, LogFault> {
-        let mut digest = [0; 32];
-        for (key, value) in &values {
-            xor(&mut digest, &pair_digest(key, value));
-        }
-        if digest != state.digest {
-            return Err(LogFault::RecordsDamaged { sequence: state.sequence });
-        }
-        Ok(Self { state, values })
+    pub(super) fn recover(state: RecordsState, values: BTreeMap<Vec<u8>, Bytes>) -> Result<Self, LogFault> {
+        let records = Self { state, values };
+        records.check().map(|()| records)
     }
 
-    pub(crate) fn state(&self) -> RecordsState {
+    pub(super) fn check(&self) -> Result<(), LogFault> {
+        let mut digest = [0; 32];
+        for (key, value) in &self.values {
+            xor(&mut digest, &pair_digest(key, value));
+        }
+        if digest != self.state.digest {
+            return Err(LogFault::RecordsDamaged { sequence: self.state.sequence });
+        }
+        Ok(())
+    }
+
+    pub(super) fn state(&self) -> RecordsState {
         self.state
     }
 
-    pub(crate) fn get(&self, key: &[u8]) -> Option<Bytes> {
+    pub(super) fn get(&self, key: &[u8]) -> Option<Bytes> {
         self.values.get(key).cloned()
     }
 
     /// By ascending key.
-    pub(crate) fn with_prefix(&self, prefix: &[u8]) -> Vec<(Vec<u8>, Bytes)> {
+    pub(super) fn with_prefix(&self, prefix: &[u8]) -> Vec<Record> {
         self.values
             .range(prefix.to_vec()..)
             .take_while(|(key, _)| key.starts_with(prefix))
@@ -84,30 +84,15 @@ impl Records {
             .collect()
     }
 
-    /// The state after `changes`, and the rows to write for it. Nothing changes yet.
-    pub(crate) fn plan(&self, changes: &[(Vec<u8>, Bytes)]) -> (RecordsState, Vec<Row>) {
-        let mut after =
-            RecordsState { sequence: self.state.sequence.saturating_add(1), digest: self.state.digest };
-        let mut latest: BTreeMap<&[u8], &Bytes> = BTreeMap::new();
-        for (key, value) in changes {
-            if let Some(old) = latest.get(key.as_slice()).copied().or_else(|| self.values.get(key)) {
-                xor(&mut after.digest, &pair_digest(key, old));
+    /// One write.
+    pub(super) fn put(&mut self, records: &[Record]) {
+        self.state.sequence = self.state.sequence.saturating_add(1);
+        for (key, value) in records {
+            xor(&mut self.state.digest, &pair_digest(key, value));
+            if let Some(old) = self.values.insert(key.clone(), value.clone()) {
+                xor(&mut self.state.digest, &pair_digest(key, &old));
             }
-            xor(&mut after.digest, &pair_digest(key, value));
-            latest.insert(key, value);
         }
-        let row = |(key, value): (&[u8], &Bytes)| {
-            let stored_key = rows::record_key(key);
-            let stored = rows::seal(&stored_key, value.to_vec());
-            (stored_key, stored)
-        };
-        (after, latest.into_iter().map(row).collect())
-    }
-
-    /// Takes over a planned change, after its rows were written.
-    pub(crate) fn commit(&mut self, after: RecordsState, changes: Vec<(Vec<u8>, Bytes)>) {
-        self.state = after;
-        self.values.extend(changes);
     }
 }
 

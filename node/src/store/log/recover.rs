@@ -1,106 +1,131 @@
 //! What `open` reads and checks before the log may be used.
 //!
-//! Every entry is read once. The log is short, because entries are purged once the state store has flushed what they
-//! did. A gap, a decreasing term, a wrong checksum or a failed read is a fault, and so is a log, vote or record that is
-//! behind the floor. Nothing is repaired here.
+//! Every segment is read once. The log is short, because entries are purged once the state store has flushed what they
+//! did. The store ends at the first frame that is not whole, or at a head that does not continue the segment before:
+//! that is what a crash leaves. Whether it was damage instead, the floor says. A store that is refused is left as it is.
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
-use quorate_proto::peer::v1 as pb;
-use rocksdb::{DB, Direction, IteratorMode};
-
 use super::{
+    change::Change,
+    contents::{Contents, check_follows},
     fault::LogFault,
     floor::Promise,
-    records::{Records, RecordsState},
-    rows::{self, family, read_meta},
+    journal::Journal,
+    records::RecordsState,
+    segment::{Appender, Folder, Place, Reader},
     tail::Tail,
-    types::{Bounds, LogId, Vote, next_index},
+    types::{Bounds, Vote, next_index},
 };
 
-pub(crate) struct Recovered {
-    pub(crate) bounds: Bounds,
-    pub(crate) tail: Tail,
-    pub(crate) records: Records,
-}
-
-/// Reads and checks the whole store.
-pub(crate) fn recover(db: &DB, promise: &Promise, mut tail: Tail) -> Result<Recovered, LogFault> {
-    let purged = read_meta::<pb::LogId>(db, rows::PURGED)?.map(LogId::from);
-    let committed = read_meta::<pb::LogId>(db, rows::COMMITTED)?.map(LogId::from);
-    let vote = read_meta::<pb::Vote>(db, rows::VOTE)?.map(Vote::from);
-    let last = scan_log(db, purged, &mut tail)?;
-    let records = recover_records(db)?;
-    let bounds = Bounds { purged, last, committed, vote };
-    check_log(db, promise, &bounds)?;
-    check_vote(promise, vote)?;
-    check_records(promise.records, records.state())?;
-    if committed.is_some_and(|c| last.is_none_or(|l| c.index > l.index)) {
-        let committed = committed.unwrap_or(LogId { term: 0, index: 0 });
-        return Err(LogFault::CommittedBeyondLog { committed, last });
+/// Reads and checks the whole store, and removes what is not part of it.
+pub(super) fn recover(folder: Folder, promise: &Promise, tail: Tail) -> Result<Journal, LogFault> {
+    let numbers = folder.numbers()?;
+    // Segments before a missing one are of no use. If they are needed, their entries are missed below.
+    let run = numbers.chunk_by(|one, next| one.checked_add(1) == Some(*next)).next_back();
+    let run = run.ok_or_else(|| LogFault::FileMissing { path: folder.path().join("*.log") })?;
+    let found = Replay::of(&folder, run)?;
+    check(&found.contents, promise).map_err(|lost| match &found.broken {
+        Some(place) => LogFault::BreaksOff { lost: Box::new(lost), place: place.clone() },
+        None => lost,
+    })?;
+    if let Some(place) = &found.broken {
+        tracing::info!("a write that was interrupted, and never acknowledged, is dropped: {place}");
     }
-    Ok(Recovered { bounds, tail, records })
-}
-
-/// Reads all entries in order into the tail; returns the id of the last one (or the purged one).
-fn scan_log(db: &DB, purged: Option<LogId>, tail: &mut Tail) -> Result<Option<LogId>, LogFault> {
-    let mut last = purged;
-    let start = rows::entry_key(next_index(purged));
-    // If the iterator ends with an error, that is its last item.
-    for row in db.iterator_cf(family(db, rows::LOG)?, IteratorMode::From(&start, Direction::Forward)) {
-        let (key, stored) = row?;
-        let found = rows::entry_index(&key)?;
-        let expected = next_index(last);
-        if found != expected {
-            return Err(LogFault::Gap { expected, found });
-        }
-        let entry = rows::decode_entry(found, &stored)?;
-        if let Some(earlier) = last.filter(|earlier| entry.id.term < earlier.term) {
-            return Err(LogFault::TermFalls { earlier, later: entry.id });
-        }
-        last = Some(entry.id);
-        tail.push(entry);
+    // The newest first: a crash must not leave a missing segment between the store and what lay behind it.
+    for number in numbers.iter().rev().filter(|number| !found.segments.contains_key(number)) {
+        folder.remove(*number)?;
     }
-    Ok(last)
+    let appender = Appender::resume(&folder, found.end)?;
+    Ok(Journal::new(folder, appender, found.contents, found.segments, tail))
 }
 
-pub(crate) fn recover_records(db: &DB) -> Result<Records, LogFault> {
-    let state = read_meta::<pb::RecordsState>(db, rows::RECORDS)?.map(RecordsState::try_from);
-    let state = state.transpose()?.unwrap_or_default();
-    let mut values = BTreeMap::new();
-    let from = IteratorMode::From(rows::RECORD_PREFIX, Direction::Forward);
-    for row in db.iterator_cf(family(db, rows::META)?, from) {
-        let (key, stored) = row?;
-        let Some(record) = key.strip_prefix(rows::RECORD_PREFIX) else {
-            break;
+struct Replay {
+    contents: Contents,
+    /// The length of what counts of each segment.
+    segments: BTreeMap<u64, u64>,
+    end: Place,
+    /// The first frame that does not count.
+    broken: Option<String>,
+}
+
+impl Replay {
+    /// `run` has at least one segment.
+    fn of(folder: &Folder, run: &[u64]) -> Result<Self, LogFault> {
+        let mut reader = from_disk(folder, run[0])?;
+        let Change::Head(head) = reader.expect()? else {
+            return Err(LogFault::undecodable(&reader.name(), "the segment has no head"));
         };
-        let row = || format!("record `{}`", String::from_utf8_lossy(record));
-        let value = rows::unseal(&key, &stored, row)?;
-        values.insert(record.to_vec(), Bytes::copy_from_slice(value));
+        let (contents, end) = (Contents::from_head(*head), reader.place());
+        let mut replay = Self { contents, segments: BTreeMap::new(), end, broken: None };
+        replay.follow(reader)?;
+        for number in &run[1..] {
+            if replay.broken.is_some() {
+                break;
+            }
+            let mut reader = from_disk(folder, *number)?;
+            let (place, head) = (reader.name(), replay.contents.head(replay.end.offset));
+            match reader.read()? {
+                Some(Change::Head(found)) if *found == head => replay.follow(reader)?,
+                Some(_) => replay.broken = Some(format!("the end of the segment before {place}")),
+                None => replay.broken = Some(place),
+            }
+        }
+        Ok(replay)
     }
-    Records::recover(state, values)
+
+    /// Takes in what follows the head of a segment.
+    fn follow(&mut self, mut reader: Reader) -> Result<(), LogFault> {
+        self.end = reader.place();
+        while let Some(change) = reader.read()? {
+            if let Change::Entry(entry) = &change {
+                check_follows(self.contents.bounds.last, entry.id)?;
+            }
+            self.contents.apply(&change, self.end);
+            self.end = reader.place();
+        }
+        self.segments.insert(self.end.segment, self.end.offset);
+        self.broken = (!reader.is_at_end()).then(|| reader.name());
+        Ok(())
+    }
 }
 
-fn check_log(db: &DB, promise: &Promise, bounds: &Bounds) -> Result<(), LogFault> {
+/// What is read will be relied on, and may never have been synced.
+fn from_disk(folder: &Folder, segment: u64) -> Result<Reader, LogFault> {
+    let reader = Reader::open(folder, segment)?;
+    reader.sync()?;
+    reader.bypass_cache();
+    Ok(reader)
+}
+
+/// Whether the contents are whole, and keep the promise.
+pub(super) fn check(contents: &Contents, promise: &Promise) -> Result<(), LogFault> {
+    let Bounds { purged, last, committed, vote } = contents.bounds;
+    check_log(contents, promise)?;
+    check_vote(promise, vote)?;
+    check_records(promise.records, contents.records.state())?;
+    if contents.first() != next_index(purged) {
+        return Err(LogFault::Gap { expected: next_index(purged), found: contents.first() });
+    }
+    match committed {
+        Some(committed) if committed.index >= contents.end() => {
+            Err(LogFault::CommittedBeyondLog { committed, last })
+        }
+        _ => Ok(()),
+    }
+}
+
+fn check_log(contents: &Contents, promise: &Promise) -> Result<(), LogFault> {
     let Some(promised) = promise.last else {
         return Ok(());
     };
-    let found = bounds.last;
-    if found.is_none_or(|found| found.index < promised.index) {
-        return Err(LogFault::ShorterThanPromised { promised, found });
+    if contents.end() <= promised.index {
+        return Err(LogFault::ShorterThanPromised { promised, found: contents.bounds.last });
     }
-    if let Some(purged) = bounds.purged.filter(|purged| purged.index >= promised.index) {
-        let other = purged.index == promised.index && purged.term != promised.term;
-        return if other { Err(LogFault::OtherThanPromised { promised, found: purged }) } else { Ok(()) };
+    match contents.id_at(promised.index) {
+        Some(found) if found != promised => Err(LogFault::OtherThanPromised { promised, found }),
+        _ => Ok(()),
     }
-    let row = db.get_cf(family(db, rows::LOG)?, rows::entry_key(promised.index))?;
-    let row = row.ok_or(LogFault::ShorterThanPromised { promised, found })?;
-    let entry = rows::decode_entry(promised.index, &row)?;
-    if entry.id != promised {
-        return Err(LogFault::OtherThanPromised { promised, found: entry.id });
-    }
-    Ok(())
 }
 
 fn check_vote(promise: &Promise, found: Option<Vote>) -> Result<(), LogFault> {

@@ -5,41 +5,50 @@
 //! write stops the process, because everything after it would depend on it.
 
 use std::{
-    fs,
     future::Future,
-    path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    path::Path,
+    sync::{Arc, Mutex},
 };
 
 use bytes::Bytes;
-use prost::Message;
-use quorate_proto::peer::v1 as pb;
-use rocksdb::{DB, ReadOptions, WriteBatch};
 use tokio::sync::oneshot;
 
 use super::{
+    change::Change,
+    contents::{Held, check_follows},
+    directory,
     fault::LogFault,
-    floor::Floor,
-    flusher::{Completion, Flusher, Promised, Work},
-    identity::{Identity, sync_directory},
-    options::{self, LogConfig},
-    records::Records,
-    recover::{recover, recover_records},
-    rows::{self, family},
+    flusher::{Completion, Flusher, Promised, Thread, Work},
+    identity::Identity,
+    journal::{Journal, lock},
+    recover::recover,
+    segment::Folder,
     tail::Tail,
     types::{Bounds, LogEntry, LogId, Vote, next_index, show},
 };
+use crate::{health::abort::fatal, store::faults::StoreFault};
 
-struct State {
-    bounds: Bounds,
-    tail: Tail,
-    /// Index of the first entry, if there is one: 0, or the one after the last purged entry. A log that was
-    /// never written may begin anywhere until it is closed; `open` refuses it then.
-    first_index: u64,
-    /// Entries from this index on must not be purged; `None`: no limit was set yet.
-    purge_below: Option<u64>,
-    /// Bytes of all entries appended since the store was opened.
-    appended_bytes: u64,
+/// Bounds of a log store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LogConfig {
+    /// How many bytes of the newest entries are kept in memory.
+    pub tail_bytes: usize,
+    /// How many of the newest entries are kept in memory.
+    pub tail_entries: usize,
+    /// A segment with so many bytes is full.
+    pub segment_bytes: u64,
+}
+
+impl Default for LogConfig {
+    fn default() -> Self {
+        Self { tail_bytes: 8 << 20, tail_entries: 65_536, segment_bytes: 16 << 20 }
+    }
+}
+
+/// The segments that there were at one moment, and to which nothing is appended any more.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Sealed {
+    newest: u64,
 }
 
 /// The Raft log, the vote and the durable records of one node, on disk. Clones share one store.
@@ -49,11 +58,10 @@ pub struct LogStore {
 }
 
 struct Inner {
-    // Dropped first: finishes what is queued while the database is still open.
-    flusher: Flusher,
-    db: Arc<DB>,
-    state: Mutex<State>,
-    records: Mutex<Records>,
+    flusher: Thread<Work>,
+    journal: Arc<Journal>,
+    /// Entries from this index on must not be purged; `None`: no limit was set yet.
+    purge_below: Mutex<Option<u64>>,
 }
 
 impl std::fmt::Debug for LogStore {
@@ -62,25 +70,13 @@ impl std::fmt::Debug for LogStore {
     }
 }
 
-fn database_path(dir: &Path) -> PathBuf {
-    dir.join("db")
-}
-
-fn floor_path(dir: &Path) -> PathBuf {
-    dir.join("FLOOR")
-}
-
-fn identity_path(dir: &Path) -> PathBuf {
-    dir.join("IDENTITY")
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// Stops the process if a write failed.
-fn must<T>(result: Result<T, impl std::fmt::Display>) -> T {
-    result.unwrap_or_else(|error| crate::health::abort::fatal("log store", error))
+/// A completion, and a future that resolves when it was called.
+fn completion() -> (Completion, impl Future<Output = ()> + Send) {
+    let (sender, receiver) = oneshot::channel();
+    let done = Box::new(move || {
+        sender.send(()).ok();
+    });
+    (done, async move { receiver.await.unwrap_or_else(|error| fatal("log store", error)) })
 }
 
 impl LogStore {
@@ -93,78 +89,56 @@ impl LogStore {
     /// not exist.
     ///
     /// # Errors
-    /// [`LogFault::Exists`], [`LogFault::Io`], [`LogFault::Database`].
+    /// [`LogFault::Exists`], [`LogFault::Io`].
     pub fn create(dir: &Path, identity: Identity) -> Result<(), LogFault> {
-        if dir.exists() {
-            return Err(LogFault::Exists { path: dir.to_owned() });
-        }
-        let new = dir.with_extension("new");
-        if new.exists() {
-            fs::remove_dir_all(&new).map_err(LogFault::io(&new))?;
-        }
-        fs::create_dir_all(&new).map_err(LogFault::io(&new))?;
-        Floor::create(&floor_path(&new))?;
-        let config = LogConfig::default();
-        let options = options::database(&config, true);
-        let db = DB::open_cf_descriptors(&options, database_path(&new), options::families(&config))?;
-        db.flush_wal(true)?;
-        drop(db);
-        identity.write(&identity_path(&new))?;
-        fs::rename(&new, dir).map_err(LogFault::io(dir))?;
-        sync_directory(dir.parent().unwrap_or(Path::new(".")))
+        directory::create(dir, identity)
     }
 
-    /// Checks who the log store at `dir` belongs to. Only reads.
+    /// Checks who the log store at `dir` belongs to, and gives its format. Only reads.
     ///
     /// # Errors
     /// [`LogFault::Missing`], [`LogFault::IdentityUnreadable`], [`LogFault::OtherCluster`], [`LogFault::OtherNode`],
     /// [`LogFault::NewerFormat`], [`LogFault::Io`].
-    pub fn check_owner(dir: &Path, identity: Identity) -> Result<(), LogFault> {
-        if !dir.exists() {
-            return Err(LogFault::Missing { path: dir.to_owned() });
-        }
-        if !identity_path(dir).exists() {
-            return Err(LogFault::IdentityUnreadable { path: identity_path(dir) });
-        }
-        identity.check(&identity_path(dir))
+    pub fn check_owner(dir: &Path, identity: Identity) -> Result<u32, LogFault> {
+        directory::check_owner(dir, identity)
     }
 
-    /// Opens the log store at `dir`. Checks who it belongs to, and that it holds everything its floor promises.
+    /// Like [`LogStore::check_owner`], and [`LogFault::InUse`] if the store is open.
+    pub(crate) fn check_closed(dir: &Path, identity: Identity) -> Result<(), LogFault> {
+        directory::check_closed(dir, identity)
+    }
+
+    /// Opens the log store at `dir`. Checks who it belongs to, and that it holds everything its floor promises. A store of
+    /// an older format is carried over.
     ///
     /// # Errors
     /// Any [`LogFault`]: consensus must not be started on this directory then.
     pub fn open(dir: &Path, identity: Identity, config: LogConfig) -> Result<Self, LogFault> {
-        Self::check_owner(dir, identity)?;
-        let floor = Floor::open(&floor_path(dir))?;
-        let options = options::database(&config, false);
-        let db = DB::open_cf_descriptors(&options, database_path(dir), options::families(&config))?;
+        let floor = directory::open(dir, identity, config.segment_bytes)?;
         let tail = Tail::new(config.tail_bytes, config.tail_entries);
-        let found = recover(&db, &floor.promise(), tail)?;
-        // What was read may never have been synced before a crash, and will be relied on from here on.
-        db.flush_wal(true)?;
-        let db = Arc::new(db);
-        let flusher = Flusher::start(Arc::clone(&db), floor)?;
-        let first_index = next_index(found.bounds.purged);
-        let state = State {
-            bounds: found.bounds,
-            tail: found.tail,
-            first_index,
-            purge_below: None,
-            appended_bytes: 0,
-        };
-        let inner = Inner { flusher, db, state: Mutex::new(state), records: Mutex::new(found.records) };
-        Ok(Self { inner: Arc::new(inner) })
+        let journal = Arc::new(recover(Folder::of_store(dir), &floor.promise(), tail)?);
+        let flusher = Flusher::start(Arc::clone(&journal), floor, config.segment_bytes)?;
+        Ok(Self { inner: Arc::new(Inner { flusher, journal, purge_below: Mutex::default() }) })
+    }
+
+    pub(super) fn journal(&self) -> &Journal {
+        &self.inner.journal
+    }
+
+    pub(super) fn fault(&self, fault: &LogFault) -> StoreFault {
+        let place = self.journal().folder.path().display().to_string();
+        if fault.is_damage() { StoreFault::damaged(place, fault) } else { StoreFault::io(place, fault) }
     }
 
     #[must_use]
     pub fn bounds(&self) -> Bounds {
-        lock(&self.inner.state).bounds
+        self.journal().state().contents.bounds
     }
 
     /// Bytes of all entries appended since the store was opened.
     #[must_use]
     pub fn appended_bytes(&self) -> u64 {
-        lock(&self.inner.state).appended_bytes
+        self.journal().state().appended_bytes
     }
 
     /// Appends consecutive entries. They are readable on return; `done` is called when they are durable.
@@ -172,29 +146,17 @@ impl LogStore {
     /// # Errors
     /// [`LogFault::Refused`] if the entries do not follow the last one, or each other.
     pub(crate) fn append(&self, entries: Vec<LogEntry>, done: Completion) -> Result<(), LogFault> {
-        let (Some(first), Some(last)) = (entries.first().map(|e| e.id), entries.last().map(|e| e.id)) else {
+        let Some(last) = entries.last().map(|entry| entry.id) else {
             done();
             return Ok(());
         };
-        check_order(self.bounds().last, &entries)?;
-        let mut batch = WriteBatch::default();
-        let mut bytes = 0_u64;
-        let log = family(&self.inner.db, rows::LOG)?;
-        for entry in &entries {
-            let row = rows::encode_entry(entry);
-            bytes = bytes.saturating_add(u64::try_from(row.len()).unwrap_or(u64::MAX));
-            batch.put_cf(log, rows::entry_key(entry.id.index), row);
+        let mut before = self.bounds().last;
+        for id in entries.iter().map(|entry| entry.id) {
+            check_follows(before, id)
+                .map_err(|_| LogFault::Refused(format!("appending {id} after {}", show(before))))?;
+            before = Some(id);
         }
-        must(self.inner.db.write(batch));
-        {
-            let mut state = lock(&self.inner.state);
-            if state.bounds.last.is_none() {
-                state.first_index = first.index;
-            }
-            state.bounds.last = Some(last);
-            state.appended_bytes = state.appended_bytes.saturating_add(bytes);
-            entries.into_iter().for_each(|entry| state.tail.push(entry));
-        }
+        self.journal().writer().write(entries.into_iter().map(Change::Entry).collect());
         self.inner.flusher.queue(Work::Written { promised: Promised::Last(last), done: Some(done) });
         Ok(())
     }
@@ -212,210 +174,128 @@ impl LogStore {
                 show(bounds.committed)
             )));
         }
-        let (sender, receiver) = oneshot::channel();
-        let done = Box::new(move || {
-            sender.send(()).ok();
-        });
+        let (done, durable) = completion();
         self.inner.flusher.queue(Work::Truncate { last, done });
-        must(receiver.await);
-        let mut state = lock(&self.inner.state);
-        state.tail.truncate_after(last.map(|id| id.index));
-        state.bounds.last = state.bounds.last.min(last.max(state.bounds.purged));
+        durable.await;
         Ok(())
     }
 
     /// From now on only entries below this index may be purged: the others are needed to rebuild the state after a crash.
     pub(crate) fn limit_purge(&self, index: u64) {
-        lock(&self.inner.state).purge_below = Some(index);
+        *lock(&self.inner.purge_below) = Some(index);
     }
 
     /// Raises that limit, if there is one: what the entries below `index` did is durable.
     pub(crate) fn raise_purge_limit(&self, index: u64) {
-        let mut state = lock(&self.inner.state);
-        state.purge_below = state.purge_below.map(|limit| limit.max(index));
+        let mut below = lock(&self.inner.purge_below);
+        *below = below.map(|limit| limit.max(index));
     }
 
     /// Removes the entries up to and including `upto`, which may lie beyond the end of the log (after a snapshot).
+    /// Segments that hold no others are removed soon after.
     ///
     /// # Errors
     /// [`LogFault::Refused`] past the limit of [`LogStore::limit_purge`].
     pub(crate) fn purge(&self, upto: LogId) -> Result<(), LogFault> {
-        let (from, beyond) = {
-            let state = lock(&self.inner.state);
-            if state.purge_below.is_some_and(|limit| upto.index >= limit) {
-                return Err(LogFault::Refused(format!(
-                    "purging up to {upto}, but the state on disk needs the log from index {} on",
-                    state.purge_below.unwrap_or(0)
-                )));
-            }
-            (next_index(state.bounds.purged), state.bounds.last.is_none_or(|last| last.index < upto.index))
-        };
-        let mut batch = WriteBatch::default();
-        let end = upto.index.saturating_add(1);
-        batch.delete_range_cf(
-            family(&self.inner.db, rows::LOG)?,
-            rows::entry_key(from),
-            rows::entry_key(end.max(from)),
-        );
-        batch.put_cf(
-            family(&self.inner.db, rows::META)?,
-            rows::PURGED,
-            rows::encode_log_id(rows::PURGED, upto),
-        );
-        must(self.inner.db.write(batch));
-        let mut state = lock(&self.inner.state);
-        state.bounds.purged = state.bounds.purged.max(Some(upto));
-        state.first_index = state.first_index.max(end);
-        state.tail.purge(upto.index);
-        if beyond {
-            state.bounds.last = Some(upto);
+        if let Some(limit) = lock(&self.inner.purge_below).filter(|limit| upto.index >= *limit) {
+            return Err(LogFault::Refused(format!(
+                "purging up to {upto}, but the state on disk needs the log from index {limit} on"
+            )));
+        }
+        self.journal().writer().write(vec![Change::Purged(upto)]);
+        if self.bounds().last == Some(upto) {
             self.inner.flusher.queue(Work::Written { promised: Promised::Last(upto), done: None });
         }
+        self.inner.flusher.queue(Work::Seal { done: None });
         Ok(())
+    }
+
+    /// Appends no more to the present segments, so that a purge can remove all that was written so far.
+    pub(crate) async fn seal(&self) -> Sealed {
+        let (sealed, (done, begun)) = (Sealed { newest: self.journal().end().segment }, completion());
+        self.inner.flusher.queue(Work::Seal { done: Some(done) });
+        begun.await;
+        sealed
+    }
+
+    /// The index up to which the log has to be purged for these segments to go; `None` if it is.
+    pub(crate) fn last_in(&self, sealed: Sealed) -> Option<u64> {
+        self.journal().state().contents.last_up_to(sealed.newest)
+    }
+
+    /// Whether a file of these segments is left.
+    pub(crate) fn has_files(&self, sealed: Sealed) -> Result<bool, StoreFault> {
+        let numbers = self.journal().folder.numbers().map_err(|fault| self.fault(&fault))?;
+        Ok(numbers.first().is_some_and(|oldest| *oldest <= sealed.newest))
     }
 
     /// Saves the vote. The future resolves when it is durable and part of the floor.
-    pub(crate) async fn save_vote(&self, vote: Vote) -> Result<(), LogFault> {
-        must(self.inner.db.put_cf(family(&self.inner.db, rows::META)?, rows::VOTE, rows::encode_vote(vote)));
-        lock(&self.inner.state).bounds.vote = Some(vote);
-        let (sender, receiver) = oneshot::channel();
-        let done: Completion = Box::new(move || {
-            sender.send(()).ok();
-        });
+    pub(crate) async fn save_vote(&self, vote: Vote) {
+        self.journal().writer().write(vec![Change::Vote(vote)]);
+        let (done, durable) = completion();
         self.inner.flusher.queue(Work::Written { promised: Promised::Vote(vote), done: Some(done) });
-        must(receiver.await);
-        Ok(())
+        durable.await;
     }
 
     /// Saves the commit marker without waiting for the disk: if it is lost, the node only asks its peers for more.
-    pub(crate) fn save_committed(&self, committed: LogId) -> Result<(), LogFault> {
-        let row = rows::encode_log_id(rows::COMMITTED, committed);
-        must(self.inner.db.put_cf(family(&self.inner.db, rows::META)?, rows::COMMITTED, row));
-        lock(&self.inner.state).bounds.committed = Some(committed);
-        Ok(())
+    pub(crate) fn save_committed(&self, committed: LogId) {
+        self.journal().writer().write(vec![Change::Committed(committed)]);
     }
 
     /// Entries from `start` on, before `end`, of at most about `max_bytes` (but at least one if there is one), if all
     /// of them are in memory. `None`: ask [`LogStore::read`], which may block on the disk.
     pub(crate) fn read_memory(&self, start: u64, end: u64, max_bytes: usize) -> Option<Vec<LogEntry>> {
-        let state = lock(&self.inner.state);
-        let (start, end) = (start.max(state.first_index), end.min(next_index(state.bounds.last)));
-        if start >= end {
-            return Some(Vec::new());
-        }
-        state
-            .tail
-            .first_index()
-            .is_some_and(|first| first <= start)
-            .then(|| state.tail.read(start, end, max_bytes))
+        let state = self.journal().state();
+        let held = state.contents.held(start, end, max_bytes);
+        held.map(|held| state.tail.get(held.id.index).cloned()).collect()
     }
 
-    /// Like [`LogStore::read_memory`], from the database where needed. Purged entries are left out; no others are.
+    /// Like [`LogStore::read_memory`], from the segments where needed. Purged entries are left out; no others are.
     ///
     /// # Errors
-    /// A gap, a checksum, or an error of the database.
+    /// A checksum, a missing segment, or an error of the disk.
     pub fn read(&self, start: u64, end: u64, max_bytes: usize) -> Result<Vec<LogEntry>, LogFault> {
-        if let Some(entries) = self.read_memory(start, end, max_bytes) {
-            return Ok(entries);
+        let journal = self.journal();
+        loop {
+            if let Some(entries) = self.read_memory(start, end, max_bytes) {
+                return Ok(entries);
+            }
+            let held: Vec<Held> = journal.state().contents.held(start, end, max_bytes).collect();
+            let is_gone = |held: &Held| !journal.state().segments.contains_key(&held.place.segment);
+            match journal.read(&held) {
+                Err(_) if held.first().is_some_and(is_gone) => {}
+                read => return read,
+            }
         }
-        let (first, after) = {
-            let state = lock(&self.inner.state);
-            (state.first_index, next_index(state.bounds.last))
-        };
-        let reads = ReadOptions::default();
-        rows::read_entries(&self.inner.db, start.max(first), end.min(after), max_bytes, reads)
-    }
-
-    /// Index of the first entry, and the index after the last.
-    pub(super) fn range(&self) -> (u64, u64) {
-        let state = lock(&self.inner.state);
-        (state.first_index, next_index(state.bounds.last))
-    }
-
-    pub(super) fn database(&self) -> &DB {
-        &self.inner.db
-    }
-
-    /// Compares the durable records in memory with their rows. The lock keeps writers out.
-    pub(super) fn check_records(&self) -> Result<(), LogFault> {
-        let records = lock(&self.inner.records);
-        let (here, found) = (records.state(), recover_records(&self.inner.db)?.state());
-        if here == found { Ok(()) } else { Err(LogFault::RecordsDamaged { sequence: here.sequence }) }
     }
 
     /// The id of the entry at `index`; `None` if the log does not have it (purged, or not there yet).
-    ///
-    /// # Errors
-    /// A checksum, or an error of the database.
-    pub fn id_at(&self, index: u64) -> Result<Option<LogId>, LogFault> {
-        {
-            let state = lock(&self.inner.state);
-            if let Some(purged) = state.bounds.purged.filter(|purged| index <= purged.index) {
-                return Ok((purged.index == index).then_some(purged));
-            }
-            if index >= next_index(state.bounds.last) {
-                return Ok(None);
-            }
-            if let Some(id) = state.tail.id_at(index) {
-                return Ok(Some(id));
-            }
-        }
-        Ok(self.read(index, index.saturating_add(1), 0)?.first().map(|entry| entry.id))
+    #[must_use]
+    pub fn id_at(&self, index: u64) -> Option<LogId> {
+        self.journal().state().contents.id_at(index)
     }
 
     /// Writes durable records: all or none. Writes are in the order of the calls; the future resolves when this one is
     /// durable and part of the floor.
-    ///
-    /// # Errors
-    /// Only if a column family is missing; a failed write stops the process.
-    pub fn put_records(
-        &self,
-        changes: Vec<(Vec<u8>, Bytes)>,
-    ) -> Result<impl Future<Output = ()> + Send + use<>, LogFault> {
-        let (sender, receiver) = oneshot::channel();
-        {
-            let mut records = lock(&self.inner.records);
-            let (after, row_changes) = records.plan(&changes);
-            let meta = family(&self.inner.db, rows::META)?;
-            let mut batch = WriteBatch::default();
-            for (key, row) in row_changes {
-                batch.put_cf(meta, key, row);
-            }
-            let state_row = rows::seal(rows::RECORDS, pb::RecordsState::from(after).encode_to_vec());
-            batch.put_cf(meta, rows::RECORDS, state_row);
-            must(self.inner.db.write(batch));
-            records.commit(after, changes);
-            let done: Completion = Box::new(move || {
-                sender.send(()).ok();
-            });
-            self.inner.flusher.queue(Work::Written { promised: Promised::Records(after), done: Some(done) });
-        }
-        Ok(async move { must(receiver.await) })
+    pub fn put_records(&self, records: Vec<(Vec<u8>, Bytes)>) -> impl Future<Output = ()> + Send + use<> {
+        let (done, durable) = completion();
+        // Held until the work is queued: the floor must not go back to an earlier write.
+        let mut writer = self.journal().writer();
+        writer.write(vec![Change::Records(records)]);
+        let promised = Promised::Records(self.journal().state().contents.records.state());
+        self.inner.flusher.queue(Work::Written { promised, done: Some(done) });
+        durable
     }
 
     /// A durable record as last written, even if it is not synced yet.
     #[must_use]
     pub fn record(&self, key: &[u8]) -> Option<Bytes> {
-        lock(&self.inner.records).get(key)
+        self.journal().state().contents.records.get(key)
     }
 
     /// By ascending key.
     #[must_use]
     pub fn records_with_prefix(&self, prefix: &[u8]) -> Vec<(Vec<u8>, Bytes)> {
-        lock(&self.inner.records).with_prefix(prefix)
+        self.journal().state().contents.records.with_prefix(prefix)
     }
-}
-
-/// Entries must follow `last`, and each other: the index rises by one, and the term never falls.
-fn check_order(last: Option<LogId>, entries: &[LogEntry]) -> Result<(), LogFault> {
-    let mut before = last;
-    for entry in entries {
-        let wrong = before
-            .is_some_and(|before| entry.id.index != next_index(Some(before)) || entry.id.term < before.term);
-        if wrong {
-            return Err(LogFault::Refused(format!("appending {} after {}", entry.id, show(before))));
-        }
-        before = Some(entry.id);
-    }
-    Ok(())
 }

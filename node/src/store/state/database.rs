@@ -13,7 +13,7 @@ use rocksdb::{ColumnFamily, DB, DBPinnableSlice, DBRawIterator, LiveFile, ReadOp
 use super::options::{self, StateOptions, Table};
 use crate::{
     health::free_bytes,
-    store::{faults::StoreFault, older_files::rewriting},
+    store::{faults::StoreFault, state::older_files::rewriting},
 };
 
 /// Shared by the writer and all views.

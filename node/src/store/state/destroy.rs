@@ -12,13 +12,14 @@ use super::{
     contents::StoredContent,
     database::Database,
     erased::{self, ErasedValue},
+    older_files::unused_tables,
     options::Table,
     rows::operation_parts,
     scrub::Step,
     store::{StateStore, lock},
     view::ReadView,
 };
-use crate::store::{faults::StoreFault, older_files::unused_tables};
+use crate::store::faults::StoreFault;
 
 /// Files and directories that may hold erased values as long as they exist.
 #[derive(Debug)]

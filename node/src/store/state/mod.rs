@@ -42,6 +42,7 @@ mod leaf_chunks;
 mod ledger;
 mod load;
 mod meta;
+mod older_files;
 mod options;
 mod proofs;
 mod row_writer;

@@ -1,200 +1,144 @@
 //! Planted damage: each kind is found when the store is opened, or does not matter. Never silently wrong.
 
-use std::{fs, os::unix::fs::FileExt, path::Path};
-
-use bytes::Bytes;
 use futures::executor::block_on;
-use rocksdb::DB;
 
-use super::{append, copy_as_after_a_crash, create, entries, id, open, put, small, wal};
-use crate::store::log::{LogFault, LogStore, Vote, options, rows};
+use super::{Files, all, append, create, entries, entry, files, id, open, put};
+use crate::store::log::{LogFault, LogStore, Vote, change::Change};
 
 const VOTE: Vote = Vote { term: 3, node_id: 2, committed: false };
 
-/// A store with 60 entries, a vote and records, all acknowledged; and a copy of its files.
-fn store_and_copy() -> (tempfile::TempDir, std::path::PathBuf) {
+/// A store with 60 entries, a vote and records in several segments, all acknowledged.
+fn whole() -> Files {
     let dir = tempfile::tempdir().unwrap();
     let store = create(&dir);
     for group in 0..6 {
         append(&store, entries(1, group * 10..group * 10 + 10));
         put(&store, "signed", &group.to_string());
     }
-    block_on(store.save_vote(VOTE)).unwrap();
-    let copy = dir.path().join("copy");
-    copy_as_after_a_crash(&dir.path().join("log"), &copy);
-    (dir, copy)
+    block_on(store.save_vote(VOTE));
+    drop(store);
+    let files = files(&dir);
+    assert!(files.segments().len() > 2);
+    files
 }
 
 fn everything_promised_is_there(store: &LogStore) {
-    assert_eq!(store.read(0, u64::MAX, usize::MAX).unwrap(), entries(1, 0..60));
+    assert_eq!(all(store), entries(1, 0..60));
     assert_eq!(store.bounds().vote, Some(VOTE));
-    assert_eq!(store.record(b"signed"), Some(Bytes::from_static(b"5")));
+    assert_eq!(store.record(b"signed").unwrap(), "5");
 }
 
-/// Opens a damaged store: either refused, or nothing that was promised is missing. True when refused.
-fn refused_or_whole(path: &Path, what: &str) -> bool {
-    match open(path) {
-        Ok(store) => {
-            everything_promised_is_there(&store);
-            false
+/// Why they are refused, which changes nothing.
+#[track_caller]
+fn refusal(files: &Files) -> LogFault {
+    let dir = files.write();
+    let fault = open(dir.path()).unwrap_err();
+    assert!(fault.is_damage(), "{fault}");
+    assert!(Files::of(dir.path()) == *files, "{fault}");
+    fault
+}
+
+#[test]
+fn a_segment_that_is_cut_off_or_has_a_flipped_bit_is_refused() {
+    let mut files = whole();
+    for name in files.segments() {
+        let length = files.bytes(&name).len();
+        for at in (0..length).filter(|at| at % 13 == 0 || at + 16 > length) {
+            refusal(&files.with(&name, |bytes| bytes.truncate(at)));
+            let fault = refusal(&files.with(&name, |bytes| bytes[at] ^= 1 << (at % 8)));
+            assert!(fault.to_string().contains(name.to_str().unwrap()), "{fault}");
         }
-        Err(fault) => {
-            let lost = matches!(
-                fault,
-                LogFault::ShorterThanPromised { .. }
-                    | LogFault::VoteForgotten { .. }
-                    | LogFault::RecordsForgotten { .. }
-                    | LogFault::Database(_)
-            );
-            assert!(lost, "{what}: {fault}");
-            true
+    }
+}
+
+#[test]
+fn a_segment_that_is_missing_or_in_the_place_of_another_is_refused() {
+    let mut files = whole();
+    let names = files.segments();
+    for name in &names {
+        refusal(&files.without(name));
+        for other in names.iter().filter(|other| *other != name) {
+            let other = files.bytes(other).clone();
+            refusal(&files.with(name, |bytes| *bytes = other));
         }
     }
+    assert!(matches!(refusal(&files.without(&names[0])), LogFault::Gap { expected: 0, .. }));
+    let none = names.iter().fold(files, |files, name| files.without(name));
+    assert!(matches!(refusal(&none), LogFault::FileMissing { .. }));
 }
 
 #[test]
-fn a_write_ahead_log_that_was_cut_off_is_refused() {
-    let (dir, copy) = store_and_copy();
-    let length = fs::metadata(wal(&copy)).unwrap().len();
-    for twentieth in 0..20 {
-        let cut = length * twentieth / 20;
-        let damaged = dir.path().join(format!("cut-{twentieth}"));
-        copy_as_after_a_crash(&copy, &damaged);
-        fs::OpenOptions::new().write(true).open(wal(&damaged)).unwrap().set_len(cut).unwrap();
-        assert!(refused_or_whole(&damaged, &format!("cut at {cut} of {length}")));
-    }
+fn files_of_others_among_the_segments_are_left_alone() {
+    let mut files = whole();
+    let strangers = ["segments/7.log", "segments/000000000099.log.bak", "segments/.nfs0001"];
+    files.0.extend(strangers.map(|name| (name.into(), b"not ours".to_vec())));
+    let (dir, store) = files.open().unwrap();
+    everything_promised_is_there(&store);
+    assert!(strangers.iter().all(|name| dir.path().join(name).exists()));
+}
+
+/// Why a store is refused that has lost what `write` has written.
+fn after_losing(write: impl Fn(&LogStore)) -> LogFault {
+    let (dir, store) = whole().open().unwrap();
+    let older = Files::of(dir.path());
+    write(&store);
+    refusal(&older.with("FLOOR", |floor| floor.clone_from(Files::of(dir.path()).bytes("FLOOR"))))
 }
 
 #[test]
-fn a_flipped_bit_in_the_write_ahead_log_is_refused() {
-    let (dir, copy) = store_and_copy();
-    let length = fs::metadata(wal(&copy)).unwrap().len();
-    for step in 0..40_u64 {
-        let at = (length - 1) * step / 39;
-        let damaged = dir.path().join(format!("flip-{step}"));
-        copy_as_after_a_crash(&copy, &damaged);
-        flip(&wal(&damaged), at);
-        assert!(refused_or_whole(&damaged, &format!("bit flipped at {at} of {length}")), "bit at {at}");
-    }
-}
-
-fn flip(path: &Path, at: u64) {
-    let file = fs::OpenOptions::new().read(true).write(true).open(path).unwrap();
-    let mut byte = [0];
-    file.read_exact_at(&mut byte, at).unwrap();
-    file.write_all_at(&[byte[0] ^ 4], at).unwrap();
-}
-
-#[test]
-fn an_older_copy_of_the_database_under_the_present_floor_is_refused() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = create(&dir);
-    append(&store, entries(1, 0..10));
-    let copy = dir.path().join("copy");
-    copy_as_after_a_crash(&dir.path().join("log"), &copy);
-    append(&store, entries(1, 10..11));
-    fs::copy(dir.path().join("log/FLOOR"), copy.join("FLOOR")).unwrap();
-    let fault = open(&copy).unwrap_err();
-    let expected = (id(1, 10), Some(id(1, 9)));
+fn older_segments_under_the_present_floor_are_refused() {
+    let fault = after_losing(|store| append(store, entries(1, 60..61)));
+    let expected = (id(1, 60), Some(id(1, 59)));
     assert!(
         matches!(fault, LogFault::ShorterThanPromised { promised, found } if (promised, found) == expected),
         "{fault}"
     );
-}
-
-#[test]
-fn a_forgotten_vote_is_refused() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = create(&dir);
-    block_on(store.save_vote(Vote { term: 1, node_id: 1, committed: false })).unwrap();
-    let copy = dir.path().join("copy");
-    copy_as_after_a_crash(&dir.path().join("log"), &copy);
-    block_on(store.save_vote(VOTE)).unwrap();
-    fs::copy(dir.path().join("log/FLOOR"), copy.join("FLOOR")).unwrap();
-    assert!(matches!(open(&copy).unwrap_err(), LogFault::VoteForgotten { promised: VOTE, .. }));
-}
-
-#[test]
-fn a_forgotten_record_is_refused() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = create(&dir);
-    put(&store, "signed", "old");
-    let copy = dir.path().join("copy");
-    copy_as_after_a_crash(&dir.path().join("log"), &copy);
-    put(&store, "signed", "new");
-    fs::copy(dir.path().join("log/FLOOR"), copy.join("FLOOR")).unwrap();
-    assert!(matches!(open(&copy).unwrap_err(), LogFault::RecordsForgotten { promised: 2, found: 1 }));
+    let fault = after_losing(|store| block_on(store.save_vote(Vote { term: 4, ..VOTE })));
+    assert!(matches!(fault, LogFault::VoteForgotten { found: Some(VOTE), .. }), "{fault}");
+    let fault = after_losing(|store| put(store, "signed", "new"));
+    assert!(matches!(fault, LogFault::RecordsForgotten { promised: 7, found: 6 }), "{fault}");
+    let fault = after_losing(|store| {
+        block_on(store.truncate_after(Some(id(1, 58)))).unwrap();
+        append(store, entries(2, 59..60));
+    });
+    assert!(matches!(fault, LogFault::OtherThanPromised { .. }), "{fault}");
 }
 
 #[test]
 fn one_damaged_copy_of_the_floor_is_survived_and_two_are_refused() {
-    let (_dir, copy) = store_and_copy();
-    flip(&copy.join("FLOOR"), 20);
-    everything_promised_is_there(&open(&copy).unwrap());
-    flip(&copy.join("FLOOR"), 4096 + 20);
-    let now = open(&copy);
-    // The first opening may have rewritten nothing: then both copies are damaged now.
-    assert!(matches!(now, Err(LogFault::FloorUnreadable { .. })), "{now:?}");
-}
-
-/// Changes rows behind the store's back.
-fn tamper(path: &Path, change: impl Fn(&DB)) {
-    let config = small();
-    let database = options::database(&config, false);
-    let db = DB::open_cf_descriptors(&database, path.join("db"), options::families(&config)).unwrap();
-    change(&db);
-    db.flush_wal(true).unwrap();
+    let one = whole().with("FLOOR", |floor| floor[20] ^= 4);
+    everything_promised_is_there(&one.open().unwrap().1);
+    let both = one.with("FLOOR", |floor| floor[4096 + 20] ^= 4);
+    assert!(matches!(refusal(&both), LogFault::FloorUnreadable { .. }));
 }
 
 #[test]
-fn changed_rows_are_found_when_the_store_is_opened() {
-    let log = |db: &DB, index: u64, row: Option<&[u8]>| {
-        let family = db.cf_handle(rows::LOG).unwrap();
-        match row {
-            Some(row) => db.put_cf(family, rows::entry_key(index), row).unwrap(),
-            None => db.delete_cf(family, rows::entry_key(index)).unwrap(),
-        }
+fn changes_that_no_store_makes_are_refused_although_their_checksums_are_right() {
+    let forged = |change| {
+        let (dir, store) = whole().open().unwrap();
+        store.journal().writer().write(vec![change]);
+        refusal(&Files::of(dir.path()))
     };
-    let meta =
-        |db: &DB, key: &[u8], row: &[u8]| db.put_cf(db.cf_handle(rows::META).unwrap(), key, row).unwrap();
+    assert!(matches!(forged(Change::Entry(entry(1, 61))), LogFault::Gap { expected: 60, found: 61 }));
+    assert!(matches!(forged(Change::Entry(entry(0, 60))), LogFault::TermFalls { .. }));
+    assert!(matches!(forged(Change::Committed(id(1, 60))), LogFault::CommittedBeyondLog { .. }));
+    assert!(matches!(forged(Change::Truncated(Some(id(1, 58)))), LogFault::ShorterThanPromised { .. }));
+}
 
-    let (_dir, copy) = store_and_copy();
-    tamper(&copy, |db| log(db, 30, None));
-    assert!(matches!(open(&copy).unwrap_err(), LogFault::Gap { expected: 30, found: 31 }));
-
-    let (_dir, copy) = store_and_copy();
-    tamper(&copy, |db| log(db, 30, Some(b"rubbish of some length")));
-    assert!(matches!(open(&copy).unwrap_err(), LogFault::Checksum { .. }));
-
-    let (_dir, copy) = store_and_copy();
-    tamper(&copy, |db| {
-        let other = db.get_cf(db.cf_handle(rows::LOG).unwrap(), rows::entry_key(31)).unwrap().unwrap();
-        log(db, 30, Some(&other));
-    });
-    assert!(matches!(open(&copy).unwrap_err(), LogFault::Checksum { .. }), "a row in another's place");
-
-    let (_dir, copy) = store_and_copy();
-    let forged = super::entry(0, 59);
-    tamper(&copy, |db| log(db, 59, Some(&rows::encode_entry(&forged))));
-    assert!(matches!(open(&copy).unwrap_err(), LogFault::TermFalls { .. }));
-
-    let (_dir, copy) = store_and_copy();
-    let forged = super::entry(2, 59);
-    tamper(&copy, |db| log(db, 59, Some(&rows::encode_entry(&forged))));
-    assert!(matches!(open(&copy).unwrap_err(), LogFault::OtherThanPromised { .. }));
-
-    let (_dir, copy) = store_and_copy();
-    tamper(&copy, |db| meta(db, &rows::record_key(b"signed"), b"rubbish"));
-    assert!(matches!(open(&copy).unwrap_err(), LogFault::Checksum { .. }));
-
-    let (_dir, copy) = store_and_copy();
-    tamper(&copy, |db| {
-        db.delete_cf(db.cf_handle(rows::META).unwrap(), rows::record_key(b"signed")).unwrap();
-    });
-    assert!(matches!(open(&copy).unwrap_err(), LogFault::RecordsDamaged { sequence: 6 }));
-
-    let (_dir, copy) = store_and_copy();
-    let beyond = id(1, 60);
-    tamper(&copy, |db| meta(db, rows::COMMITTED, &rows::encode_log_id(rows::COMMITTED, beyond)));
-    assert!(matches!(open(&copy).unwrap_err(), LogFault::CommittedBeyondLog { .. }));
+#[test]
+fn damage_under_an_open_store_is_found_by_reads_and_scrubs() {
+    let files = whole();
+    let name = &files.segments()[1];
+    let damage: [fn(&mut Vec<u8>); 2] = [|bytes| bytes[500] ^= 1, |bytes| bytes.truncate(500)];
+    for damage in damage.map(Some).into_iter().chain([None]) {
+        let (dir, store) = files.open().unwrap();
+        store.scrub(&mut |_| Ok(())).unwrap();
+        let path = dir.path().join(name);
+        match damage {
+            Some(damage) => std::fs::write(path, files.with(name, damage).bytes(name)).unwrap(),
+            None => std::fs::remove_file(path).unwrap(),
+        }
+        assert!(store.read(0, 60, usize::MAX).unwrap_err().is_damage());
+        assert!(store.scrub(&mut |_| Ok(())).unwrap_err().is_damage());
+    }
 }

@@ -1,25 +1,33 @@
 //! The log store: what it keeps through crashes, what it refuses, and that it behaves like a plain list.
 
+mod crash;
 mod damage;
+mod format_1;
 mod model;
-mod rewrite;
 mod rules;
+mod seal;
 
-use std::{fs, path::Path, sync::mpsc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    fs,
+    path::{Path, PathBuf},
+    sync::mpsc,
+    time::Duration,
+};
 
 use bytes::Bytes;
 use futures::executor::block_on;
 use tempfile::TempDir;
 
-use super::{Identity, LogConfig, LogEntry, LogFault, LogId, LogStore, Payload};
+use super::{Identity, LogConfig, LogEntry, LogFault, LogId, LogStore, Payload, segment::synced};
 
 const IDENTITY: Identity = Identity { cluster_id: *b"cluster of tests", node_id: 3 };
 
-pub(super) fn small() -> LogConfig {
-    LogConfig { tail_bytes: 1 << 20, tail_entries: 8, write_buffer_bytes: 1 << 20 }
+fn small() -> LogConfig {
+    LogConfig { tail_bytes: 1 << 20, tail_entries: 8, segment_bytes: 2 << 10 }
 }
 
-pub(super) fn id(term: u64, index: u64) -> LogId {
+fn id(term: u64, index: u64) -> LogId {
     LogId { term, index }
 }
 
@@ -34,17 +42,17 @@ fn entry(term: u64, index: u64) -> LogEntry {
     LogEntry { id: id(term, index), payload }
 }
 
-pub(super) fn entries(term: u64, range: std::ops::Range<u64>) -> Vec<LogEntry> {
+fn entries(term: u64, range: std::ops::Range<u64>) -> Vec<LogEntry> {
     range.map(|index| entry(term, index)).collect()
 }
 
-pub(super) fn create(dir: &TempDir) -> LogStore {
+fn create(dir: &TempDir) -> LogStore {
     let path = dir.path().join("log");
     LogStore::create(&path, IDENTITY).unwrap();
     open(&path).unwrap()
 }
 
-pub(super) fn open(path: &Path) -> Result<LogStore, LogFault> {
+fn open(path: &Path) -> Result<LogStore, LogFault> {
     LogStore::open(path, IDENTITY, small())
 }
 
@@ -57,26 +65,82 @@ fn append(store: &LogStore, entries: Vec<LogEntry>) {
 
 fn put(store: &LogStore, key: &str, value: &str) {
     let change = (key.as_bytes().to_vec(), Bytes::from(value.to_owned()));
-    block_on(store.put_records(vec![change]).unwrap());
+    block_on(store.put_records(vec![change]));
 }
 
-/// The files as a crash at this moment would leave them, unsynced writes included. The floor is copied
-/// first: what it promises was written to the log before.
-pub(super) fn copy_as_after_a_crash(from: &Path, to: &Path) {
-    fs::create_dir_all(to.join("db")).unwrap();
-    for name in ["FLOOR", "IDENTITY"] {
-        fs::copy(from.join(name), to.join(name)).unwrap();
+/// The files of a store, by their paths within it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Files(BTreeMap<PathBuf, Vec<u8>>);
+
+impl Files {
+    /// As a crash at this moment would leave them, unsynced writes included. The floor is read first: what it promises
+    /// was written to the segments before. Nothing may be purged meanwhile.
+    fn of(dir: &Path) -> Self {
+        let mut files = Self(BTreeMap::new());
+        files.read(dir, Path::new("FLOOR"));
+        files.read(dir, Path::new(""));
+        files
     }
-    for file in fs::read_dir(from.join("db")).unwrap() {
-        let file = file.unwrap();
-        if file.file_name() != "LOCK" {
-            fs::copy(file.path(), to.join("db").join(file.file_name())).unwrap();
+
+    fn read(&mut self, dir: &Path, name: &Path) {
+        if let Ok(entries) = fs::read_dir(dir.join(name)) {
+            entries.for_each(|entry| self.read(dir, &name.join(entry.unwrap().file_name())));
+        } else if let Ok(bytes) = fs::read(dir.join(name)) {
+            self.0.entry(name.to_owned()).or_insert(bytes);
         }
     }
+
+    /// Without what was not synced.
+    fn after_a_power_cut(dir: &Path) -> Self {
+        let mut files = Self::of(dir);
+        for name in files.segments() {
+            files.bytes(&name).truncate(synced::length(&dir.join(&name)).try_into().unwrap());
+        }
+        files
+    }
+
+    /// The oldest first.
+    fn segments(&self) -> Vec<PathBuf> {
+        self.0.keys().filter(|name| name.starts_with("segments")).cloned().collect()
+    }
+
+    fn bytes(&mut self, name: impl AsRef<Path>) -> &mut Vec<u8> {
+        self.0.get_mut(name.as_ref()).unwrap()
+    }
+
+    fn with(&self, name: impl AsRef<Path>, change: impl FnOnce(&mut Vec<u8>)) -> Self {
+        let mut files = self.clone();
+        change(files.bytes(name));
+        files
+    }
+
+    fn without(&self, name: impl AsRef<Path>) -> Self {
+        let mut files = self.clone();
+        files.0.remove(name.as_ref()).unwrap();
+        files
+    }
+
+    fn write(&self) -> TempDir {
+        let dir = tempfile::tempdir().unwrap();
+        for (name, bytes) in &self.0 {
+            let path = dir.path().join(name);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, bytes).unwrap();
+        }
+        dir
+    }
+
+    /// Gives the directory too, which has to outlive the store.
+    fn open(&self) -> Result<(TempDir, LogStore), LogFault> {
+        let dir = self.write();
+        open(dir.path()).map(|store| (dir, store))
+    }
 }
 
-/// The newest write-ahead log of a store.
-fn wal(path: &Path) -> std::path::PathBuf {
-    let files = fs::read_dir(path.join("db")).unwrap().map(|file| file.unwrap().path());
-    files.filter(|file| file.extension().is_some_and(|e| e == "log")).max().unwrap()
+fn files(dir: &TempDir) -> Files {
+    Files::of(&dir.path().join("log"))
+}
+
+fn all(store: &LogStore) -> Vec<LogEntry> {
+    store.read(0, u64::MAX, usize::MAX).unwrap()
 }

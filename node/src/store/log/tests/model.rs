@@ -1,4 +1,4 @@
-//! Against a naive model: a list, a vote and a map, under random operations and restarts.
+//! Against a naive model: a list, a vote and a map, under random operations, restarts and power cuts.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::executor::block_on;
 use proptest::prelude::*;
 
-use super::{append, create, entry, id, open};
+use super::{Files, append, create, entry, id, open};
 use crate::store::log::{LogEntry, LogId, LogStore, Vote};
 
 #[derive(Clone, Debug)]
@@ -22,6 +22,7 @@ enum Step {
     Vote,
     Put(u8, u8),
     Reopen,
+    PowerCut,
 }
 
 fn step() -> impl Strategy<Value = Step> {
@@ -33,10 +34,11 @@ fn step() -> impl Strategy<Value = Step> {
         1 => Just(Step::Vote),
         2 => (0..4_u8, any::<u8>()).prop_map(|(key, value)| Step::Put(key, value)),
         1 => Just(Step::Reopen),
+        1 => Just(Step::PowerCut),
     ]
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Model {
     term: u64,
     log: Vec<LogEntry>,
@@ -88,23 +90,23 @@ impl Model {
                 let upto = self.committed.map_or(0, |c| c.index + 1) + count;
                 if let Some(entry) = self.log.iter().rfind(|e| e.id.index < upto) {
                     let committed = self.committed.max(Some(entry.id)).unwrap();
-                    store.save_committed(committed).unwrap();
+                    store.save_committed(committed);
                     self.committed = Some(committed);
                 }
             }
             Step::Vote => {
                 self.term += 1;
                 let vote = Vote { term: self.term, node_id: self.term % 3 + 1, committed: false };
-                block_on(store.save_vote(vote)).unwrap();
+                block_on(store.save_vote(vote));
                 self.vote = Some(vote);
             }
             Step::Put(key, value) => {
                 let (key, value) = (vec![b'k', *key], Bytes::from(vec![*value; 3]));
                 let twice = vec![(key.clone(), Bytes::new()), (key.clone(), value.clone())];
-                block_on(store.put_records(twice).unwrap());
+                block_on(store.put_records(twice));
                 self.records.insert(key, value);
             }
-            Step::Reopen => {}
+            Step::Reopen | Step::PowerCut => {}
         }
     }
 
@@ -118,7 +120,7 @@ impl Model {
         let records: Vec<_> = self.records.clone().into_iter().collect();
         assert_eq!(store.records_with_prefix(b"k"), records);
         for e in &self.log {
-            assert_eq!(store.id_at(e.id.index).unwrap(), Some(id(e.id.term, e.id.index)));
+            assert_eq!(store.id_at(e.id.index), Some(id(e.id.term, e.id.index)));
         }
     }
 }
@@ -135,6 +137,15 @@ proptest! {
             if matches!(step, Step::Reopen) {
                 drop(store);
                 store = open(&dir.path().join("log")).unwrap();
+            }
+            if matches!(step, Step::PowerCut) {
+                // All that the store's threads do on their own is then done, but for syncing a commit marker.
+                drop(store);
+                let path = dir.path().join("log");
+                let (_copied, left) = Files::after_a_power_cut(&path).open().unwrap();
+                prop_assert!(left.bounds().committed <= model.committed);
+                Model { committed: left.bounds().committed, ..model.clone() }.check(&left);
+                store = open(&path).unwrap();
             }
             model.take(&step, &store);
             model.check(&store);

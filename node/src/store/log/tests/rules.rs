@@ -5,7 +5,7 @@ use std::sync::mpsc;
 use bytes::Bytes;
 use futures::executor::block_on;
 
-use super::{IDENTITY, append, copy_as_after_a_crash, create, entries, entry, id, open, put, small};
+use super::{IDENTITY, append, create, entries, entry, files, id, open, put, small};
 use crate::store::log::{Identity, LogFault, LogStore, Vote};
 
 fn vote(term: u64, node_id: u64, committed: bool) -> Vote {
@@ -17,13 +17,12 @@ fn what_was_completed_is_there_after_a_crash() {
     let dir = tempfile::tempdir().unwrap();
     let store = create(&dir);
     append(&store, entries(1, 0..100));
-    block_on(store.save_vote(vote(2, 7, true))).unwrap();
+    block_on(store.save_vote(vote(2, 7, true)));
     put(&store, "signed/a", "one");
     put(&store, "signed/a", "two");
     put(&store, "other", "x");
-    store.save_committed(id(1, 98)).unwrap();
-    copy_as_after_a_crash(&dir.path().join("log"), &dir.path().join("copy"));
-    let copy = open(&dir.path().join("copy")).unwrap();
+    store.save_committed(id(1, 98));
+    let (_copied, copy) = files(&dir).open().unwrap();
     assert_eq!(copy.bounds(), store.bounds());
     assert_eq!(copy.bounds().last, Some(id(1, 99)));
     assert_eq!(copy.bounds().vote, Some(vote(2, 7, true)));
@@ -48,11 +47,16 @@ fn a_crash_at_any_moment_of_writing_is_recovered() {
                 }
             }
         });
-        for round in 0..15 {
+        for _ in 0..15 {
             let known = completed.try_iter().last();
-            let copy = dir.path().join(format!("copy-{round}"));
-            copy_as_after_a_crash(&dir.path().join("log"), &copy);
-            let reopened = open(&copy).unwrap();
+            let mut files = files(&dir);
+            // A listing may miss a segment that is made meanwhile, and yet have the next.
+            for (name, number) in files.segments().iter().zip(1..) {
+                if !name.ends_with(store.journal().folder.path_of(number).file_name().unwrap()) {
+                    files.0.remove(name);
+                }
+            }
+            let (_copied, reopened) = files.open().unwrap();
             assert!(reopened.bounds().last.map(|last| last.index) >= known);
         }
         writer.join().unwrap();
@@ -85,9 +89,9 @@ fn entries_are_readable_before_they_are_durable_and_reads_are_bounded() {
         let weight = entry(1, start).weight() + entry(1, start + 1).weight();
         assert_eq!(store.read(start, 100, weight).unwrap(), entries(1, start..start + 2));
     }
-    assert_eq!(store.id_at(3).unwrap(), Some(id(1, 3)));
-    assert_eq!(store.id_at(99).unwrap(), Some(id(1, 99)));
-    assert_eq!(store.id_at(100).unwrap(), None);
+    assert_eq!(store.id_at(3), Some(id(1, 3)));
+    assert_eq!(store.id_at(99), Some(id(1, 99)));
+    assert_eq!(store.id_at(100), None);
 }
 
 #[test]
@@ -97,8 +101,7 @@ fn a_truncated_tail_is_not_mistaken_for_a_lost_one() {
     append(&store, entries(1, 0..20));
     block_on(store.truncate_after(Some(id(1, 4)))).unwrap();
     assert_eq!(store.bounds().last, Some(id(1, 4)));
-    copy_as_after_a_crash(&dir.path().join("log"), &dir.path().join("short"));
-    assert_eq!(open(&dir.path().join("short")).unwrap().bounds().last, Some(id(1, 4)));
+    assert_eq!(files(&dir).open().unwrap().1.bounds().last, Some(id(1, 4)));
     append(&store, entries(3, 5..7));
     drop(store);
     let store = open(&dir.path().join("log")).unwrap();
@@ -115,7 +118,7 @@ fn committed_entries_are_never_truncated() {
     let dir = tempfile::tempdir().unwrap();
     let store = create(&dir);
     append(&store, entries(1, 0..10));
-    store.save_committed(id(1, 5)).unwrap();
+    store.save_committed(id(1, 5));
     assert!(matches!(block_on(store.truncate_after(Some(id(1, 4)))), Err(LogFault::Refused(_))));
     assert!(matches!(block_on(store.truncate_after(None)), Err(LogFault::Refused(_))));
     block_on(store.truncate_after(Some(id(1, 5)))).unwrap();
@@ -134,8 +137,8 @@ fn purging_stops_at_what_the_state_has_on_disk() {
     store.purge(id(1, 29)).unwrap();
     assert_eq!(store.bounds().purged, Some(id(1, 29)));
     assert_eq!(store.read(0, 100, usize::MAX).unwrap(), entries(1, 30..50));
-    assert_eq!(store.id_at(29).unwrap(), Some(id(1, 29)));
-    assert_eq!(store.id_at(28).unwrap(), None);
+    assert_eq!(store.id_at(29), Some(id(1, 29)));
+    assert_eq!(store.id_at(28), None);
     drop(store);
     let store = open(&dir.path().join("log")).unwrap();
     assert_eq!(store.read(0, 100, usize::MAX).unwrap(), entries(1, 30..50));
@@ -183,6 +186,62 @@ fn a_directory_is_opened_only_by_its_own_node() {
 }
 
 #[test]
+fn a_store_is_open_only_once() {
+    let dir = tempfile::tempdir().unwrap();
+    let (store, path) = (create(&dir), dir.path().join("log"));
+    assert!(matches!(open(&path), Err(LogFault::InUse { .. })));
+    assert!(matches!(LogStore::check_closed(&path, IDENTITY), Err(LogFault::InUse { .. })));
+    drop(store);
+    LogStore::check_closed(&path, IDENTITY).unwrap();
+    open(&path).unwrap();
+}
+
+#[test]
+fn an_entry_is_written_once_and_its_segment_goes_when_it_is_purged() {
+    let dir = tempfile::tempdir().unwrap();
+    let on_disk = || {
+        let mut files = files(&dir);
+        files.segments().iter().map(|name| files.bytes(name).len()).sum::<usize>()
+    };
+    let store = create(&dir);
+    let payloads: usize = entries(1, 0..500).iter().map(|entry| entry.payload.len()).sum();
+    (0..500).for_each(|index| append(&store, vec![entry(1, index)]));
+    assert!((payloads..payloads + 500 * 30).contains(&on_disk()), "{} for {payloads}", on_disk());
+    store.purge(id(1, 497)).unwrap();
+    drop(store);
+    assert!(on_disk() < 6 << 10, "{}", on_disk());
+}
+
+#[test]
+fn many_records_do_not_fill_each_segment_at_once() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = create(&dir);
+    put(&store, "larger than a segment", &"x".repeat(10_000));
+    (0..20).for_each(|_| put(&store, "small", "y"));
+    assert_eq!(store.journal().end().segment, 2);
+}
+
+#[test]
+fn readers_and_scrubs_are_not_disturbed_by_purges() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = create(&dir);
+    append(&store, entries(1, 0..40));
+    std::thread::scope(|scope| {
+        let writer = scope.spawn(|| {
+            for round in 2..150 {
+                append(&store, entries(1, round * 20..round * 20 + 20));
+                store.purge(id(1, round * 20 - 21)).unwrap();
+            }
+        });
+        while !writer.is_finished() {
+            let read = store.read(0, u64::MAX, usize::MAX).unwrap();
+            assert_eq!(read, entries(1, read[0].id.index..read[0].id.index + read.len() as u64));
+            store.scrub(&mut |_| Ok(())).unwrap();
+        }
+    });
+}
+
+#[test]
 fn a_newer_format_is_refused() {
     use prost::Message;
     use quorate_proto::peer::v1 as pb;
@@ -190,11 +249,11 @@ fn a_newer_format_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     drop(create(&dir));
     let cluster_id = Bytes::copy_from_slice(&IDENTITY.cluster_id);
-    let mut bytes = pb::LogIdentity { format_version: 2, cluster_id, node_id: 3 }.encode_to_vec();
+    let mut bytes = pb::LogIdentity { format_version: 3, cluster_id, node_id: 3 }.encode_to_vec();
     let hash = Sha256::digest(&bytes);
     bytes.extend_from_slice(&hash);
     std::fs::write(dir.path().join("log/IDENTITY"), bytes).unwrap();
-    assert!(matches!(open(&dir.path().join("log")), Err(LogFault::NewerFormat { known: 1, found: 2, .. })));
+    assert!(matches!(open(&dir.path().join("log")), Err(LogFault::NewerFormat { known: 2, found: 3, .. })));
 }
 
 #[test]

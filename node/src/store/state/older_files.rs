@@ -16,7 +16,7 @@ pub(super) fn unused_tables(db: &DB) -> Result<Vec<PathBuf>, io::Error> {
 }
 
 /// The files in the directory of a database whose names end like this.
-pub(super) fn with_extension(db: &DB, extension: &str) -> Result<Vec<PathBuf>, io::Error> {
+fn with_extension(db: &DB, extension: &str) -> Result<Vec<PathBuf>, io::Error> {
     let paths = fs::read_dir(db.path())?.map(|entry| entry.map(|entry| entry.path()));
     let paths = paths.collect::<Result<Vec<_>, _>>()?;
     Ok(paths.into_iter().filter(|path| path.extension().is_some_and(|found| found == extension)).collect())
