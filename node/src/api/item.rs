@@ -38,8 +38,8 @@ pub(crate) struct Answer {
 impl Reader {
     pub(crate) fn read(&mut self, key: &[u8]) -> Result<Answer, Problem> {
         let Some(at) = self.at else {
-            let newest = self.prover.ledger().newest(key)?;
-            let item = newest.map(|newest| self.present(&newest)).transpose()?;
+            let newest = self.prover.ledger().newest_with_position(key)?;
+            let item = newest.map(|(write, position)| self.present_at(&write, position)).transpose()?;
             return Ok(Answer { item, is_superseded: false });
         };
         let then = self.prover.ledger().as_of(key, at)?;
@@ -56,6 +56,11 @@ impl Reader {
 
     /// The current item of a key whose newest write is `write`.
     pub(crate) fn present(&mut self, write: &StateLeaf) -> Result<ItemParts, Problem> {
+        self.present_at(write, None)
+    }
+
+    /// The same; the write's `position` in its transaction saves a read.
+    fn present_at(&mut self, write: &StateLeaf, position: Option<u16>) -> Result<ItemParts, Problem> {
         let mut item = ItemParts {
             key: write.key().to_vec(),
             index: Some(write.index()),
@@ -71,7 +76,7 @@ impl Reader {
         if !self.contents || item.state != KeyState::Present {
             return Ok(item);
         }
-        match self.prover.held(write.index(), write.key())? {
+        match self.prover.held(write.index(), write.key(), position)? {
             Held::Nothing => {}
             Held::Value(contents) => item.contents = Some(contents),
             Held::Erased(by) => {

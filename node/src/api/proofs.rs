@@ -111,7 +111,7 @@ impl Prover {
     ) -> Result<(TransactionProof, Option<TransactionProof>), Problem> {
         let mut transaction = self.showing(index, key)?;
         transaction.meta = meta(&self.ledger, index)?;
-        let erased = match self.held(index, key)? {
+        let erased = match self.held(index, key, None)? {
             Held::Nothing => None,
             Held::Value(contents) => {
                 transaction.operations.iter_mut().for_each(|shown| shown.contents = Some(contents.clone()));
@@ -122,9 +122,13 @@ impl Prover {
         Ok((transaction, erased))
     }
 
-    /// What the write of `key` at `index` holds.
-    pub(crate) fn held(&self, index: LogIndex, key: &[u8]) -> Result<Held, Problem> {
-        Ok(match self.ledger.written(index, key)? {
+    /// What the write of `key` at `index` holds. `position`: where it is in its transaction, if that is known.
+    pub(crate) fn held(&self, index: LogIndex, key: &[u8], position: Option<u16>) -> Result<Held, Problem> {
+        let stored = match position {
+            Some(position) => self.ledger.content(index, position)?,
+            None => self.ledger.written(index, key)?,
+        };
+        Ok(match stored {
             StoredContent::Nothing => Held::Nothing,
             StoredContent::Present(content) => Held::Value(contents(content, index)?),
             StoredContent::Erased { by } => Held::Erased(by),

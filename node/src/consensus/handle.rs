@@ -40,7 +40,7 @@ use super::{
     settings::ConsensusConfig,
     snapshot_current::CurrentSnapshot,
     snapshot_receive::SnapshotReceiver,
-    status::{self, Role, Status},
+    status::{self, Status},
 };
 
 /// Why consensus does not start.
@@ -200,7 +200,7 @@ impl Consensus {
         let raft = Raft::new(config.node_id, raft_config, outbound.clone(), raft_log, machine).await;
         let raft = raft.map_err(|e| StartError::Recovery(fault.or(&e)))?;
         let condition = Condition::new(config);
-        let (status, follow) = status::follow(&raft, fault, condition.clone());
+        let (status, stopped, follow) = status::follow(&raft, fault, condition.clone());
         let failover = failover::start(config, &raft, &outbound, &condition);
         let (leader_reads, lead) = ReadRounds::of_leader(&raft);
         let (member_reads, read) = ReadRounds::of_member(config.node_id, &raft, &leader_reads, &outbound);
@@ -223,7 +223,7 @@ impl Consensus {
             leader_reads,
             snapshots,
             applied: applied.clone(),
-            status: status.clone(),
+            stopped,
             condition,
             refused_term: Arc::default(),
         };
@@ -410,11 +410,8 @@ impl Consensus {
 
     /// Waits until consensus has stopped; gives the fault, or `None` after a shutdown.
     pub async fn stopped(&self) -> Option<String> {
-        let mut status = self.inner.status.clone();
-        match status.wait_for(|status| status.role == Role::Stopped).await {
-            Ok(status) => status.fault.clone(),
-            Err(_) => None,
-        }
+        self.inner.inbound.stopped.clone().wait().await;
+        self.inner.status.borrow().fault.clone()
     }
 
     pub(super) fn condition(&self) -> &Condition {

@@ -32,7 +32,7 @@ use super::{
     read_index::{ReadError, ReadRounds},
     refusal::{Refusal, ensure},
     snapshot_receive::SnapshotReceiver,
-    status::{Role, Status},
+    status::Stopped,
 };
 
 /// Looks at the entries of a leader before Raft sees them: proposer's signature, chain, time (formats.md §1).
@@ -70,7 +70,7 @@ pub(crate) struct Inbound {
     /// The last entry that is applied here.
     pub(crate) applied: watch::Receiver<Option<LogId>>,
     /// Ends open streams when consensus stops.
-    pub(crate) status: watch::Receiver<Status>,
+    pub(crate) stopped: Stopped,
     pub(crate) condition: Condition,
     /// The term of the last leader whose block was refused.
     pub(crate) refused_term: Arc<AtomicU64>,
@@ -190,8 +190,7 @@ impl RaftHandler for Inbound {
         requests: BoxStream<'static, pb::AppendRequest>,
     ) -> BoxStream<'static, Result<pb::AppendResponse, Refusal>> {
         let unanswered = SharedUnanswered::default();
-        let (contact, mut status) = (LeaderStream(self.condition.contact.clone()), self.status.clone());
-        let stopped = async move { status.wait_for(|status| status.role == Role::Stopped).await.is_ok() };
+        let (contact, stopped) = (LeaderStream(self.condition.contact.clone()), self.stopped.clone().wait());
         let checked =
             self.checked(peer, requests.take_until(stopped.boxed()).boxed(), Arc::clone(&unanswered));
         let accepted = self.raft.stream_append(checked.inspect(move |_| contact.heard()).boxed());

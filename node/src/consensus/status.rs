@@ -62,6 +62,17 @@ pub struct Status {
     pub isolation: Option<Isolation>,
 }
 
+/// Whether consensus has stopped. A channel of its own: who waits for that in [`Status`] is woken several times per block.
+#[derive(Clone)]
+pub(crate) struct Stopped(watch::Receiver<bool>);
+
+impl Stopped {
+    /// Also returns when nobody follows consensus any more.
+    pub(crate) async fn wait(mut self) {
+        self.0.wait_for(|stopped| *stopped).await.ok();
+    }
+}
+
 type Metrics = openraft::RaftMetrics<TypeConfig>;
 
 /// Takes over what the metrics say; says whether anything is new. They change many times per block: the membership,
@@ -127,10 +138,11 @@ pub(crate) fn follow(
     raft: &Raft,
     own: OwnFault,
     condition: Condition,
-) -> (watch::Receiver<Status>, JoinHandle<()>) {
+) -> (watch::Receiver<Status>, Stopped, JoinHandle<()>) {
     let mut metrics = raft.metrics();
     let mut first = Status::default();
     update(&mut first, &metrics.borrow_watched(), &own);
+    let (stop, stopped) = watch::channel(first.role == Role::Stopped);
     let (sender, receiver) = watch::channel(first);
     let raft = raft.clone();
     let task = tokio::spawn(async move {
@@ -152,6 +164,7 @@ pub(crate) fn follow(
                     if !led && sender.borrow().role == Role::Leader {
                         condition.contact.heard();
                     }
+                    stop.send_if_modified(|stopped| set(stopped, sender.borrow().role == Role::Stopped));
                     if changed.is_err() {
                         return;
                     }
@@ -165,5 +178,5 @@ pub(crate) fn follow(
             }
         }
     });
-    (receiver, task)
+    (receiver, Stopped(stopped), task)
 }

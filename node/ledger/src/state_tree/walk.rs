@@ -9,7 +9,7 @@ use quorate_core::{
 
 use super::{
     bucket::HeldBucket,
-    node::Node,
+    node::{Node, bit},
     snapshot::{LeafReader, StateTreeSnapshot},
 };
 use crate::{error::StateTreeError, view::LeafSource};
@@ -20,12 +20,14 @@ use crate::{error::StateTreeError, view::LeafSource};
 pub struct StateTreeWalk<'a, S: LeafSource> {
     tree: &'a StateTreeSnapshot,
     reader: LeafReader<'a, S>,
+    /// The key to which the walk is expected to lead. Proofs do not depend on it.
+    toward: &'a [u8],
 }
 
 impl StateTreeSnapshot {
     /// The tree, to make proofs from.
     pub fn walk<'a, S: LeafSource>(&'a self, source: &'a S) -> StateTreeWalk<'a, S> {
-        StateTreeWalk { tree: self, reader: LeafReader::new(source) }
+        StateTreeWalk { tree: self, reader: LeafReader::new(source), toward: &[] }
     }
 }
 
@@ -43,21 +45,27 @@ enum Subtree {
 #[derive(Debug, Clone)]
 struct Upper {
     node: Arc<Node>,
-    /// Its first key, once it was looked for. A left child inherits it, so that no part of the tree is walked twice.
-    first_key: OnceCell<Arc<[u8]>>,
+    /// One of its keys, once it was looked for. The child that has it inherits it, so that no part of the tree is walked twice.
+    key: OnceCell<Arc<[u8]>>,
 }
 
 impl Upper {
     fn new(node: &Arc<Node>) -> Self {
-        Self { node: Arc::clone(node), first_key: OnceCell::new() }
+        Self { node: Arc::clone(node), key: OnceCell::new() }
     }
 
-    fn first_key(&self) -> &Arc<[u8]> {
-        self.first_key.get_or_init(|| Arc::clone(self.node.first_key()))
+    fn key(&self, toward: &[u8]) -> &Arc<[u8]> {
+        self.key.get_or_init(|| Arc::clone(self.node.key_toward(toward)))
     }
 }
 
-impl<S: LeafSource> StateTreeWalk<'_, S> {
+impl<'a, S: LeafSource> StateTreeWalk<'a, S> {
+    /// Makes a proof about this key quicker: nothing beside the path to it is read.
+    #[must_use]
+    pub fn toward(self, key: &'a [u8]) -> Self {
+        Self { toward: key, ..self }
+    }
+
     fn open_inside(
         &self,
         bucket: &HeldBucket,
@@ -100,9 +108,10 @@ impl<S: LeafSource> Walk for StateTreeWalk<'_, S> {
         };
         match &*upper.node {
             Node::Branch(branch) => {
-                let [left, right] = branch.children().each_ref().map(Upper::new);
-                let left = Upper { first_key: OnceCell::from(Arc::clone(upper.first_key())), ..left };
-                let [left, right] = [left, right].map(|child| WalkNode(Subtree::Upper(child)));
+                let mut children = branch.children().each_ref().map(Upper::new);
+                let heir = &mut children[usize::from(bit(self.toward, branch.d))];
+                heir.key = OnceCell::from(Arc::clone(upper.key(self.toward)));
+                let [left, right] = children.map(|child| WalkNode(Subtree::Upper(child)));
                 Ok(Opened::Branch { d: branch.d, left, right })
             }
             Node::Bucket(stub) => {
@@ -114,7 +123,7 @@ impl<S: LeafSource> Walk for StateTreeWalk<'_, S> {
 
     fn key_below(&self, node: &WalkNode) -> Result<Vec<u8>, Self::Error> {
         Ok(match &node.0 {
-            Subtree::Upper(upper) => upper.first_key().to_vec(),
+            Subtree::Upper(upper) => upper.key(self.toward).to_vec(),
             Subtree::Inside { bucket, range } => bucket.key(range.start).to_vec(),
         })
     }

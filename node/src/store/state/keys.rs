@@ -36,6 +36,16 @@ impl LedgerView {
         self.newest_at(key, self.size())
     }
 
+    /// The same, with its position in its transaction, unless the key was written again after this view.
+    pub(crate) fn newest_with_position(
+        &self,
+        key: &[u8],
+    ) -> Result<Option<(StateLeaf, Option<u16>)>, StoreFault> {
+        let Some((leaf, position)) = self.stored(key)? else { return Ok(None) };
+        let position = self.size().contains(leaf.index()).then_some(position);
+        Ok(self.before(leaf, self.size())?.map(|leaf| (leaf, position)))
+    }
+
     /// The newest write of a key with a log index below `size`, at most this view's.
     pub fn newest_at(&self, key: &[u8], size: TreeSize) -> Result<Option<StateLeaf>, StoreFault> {
         match self.stored(key)? {

@@ -55,7 +55,8 @@ impl LedgerView {
 
     /// The state proof of a query at the view's size.
     pub fn state_proof(&self, query: &Query) -> Result<Vec<u8>, StoreFault> {
-        prove(&self.state_tree.walk(self), query)
+        let (Query::Key(first) | Query::Prefix(first) | Query::Range { first, .. }) = query;
+        prove(&self.state_tree.walk(self).toward(first), query)
             .map_err(|error| state_tree_fault(self.database.path(), error))
     }
 

@@ -137,6 +137,11 @@ fn check_keys(view: &LedgerView, model: &Model, pool: &[Vec<u8>]) {
     for key in pool {
         let all = model.writes(key, now);
         assert_eq!(view.newest(key).unwrap().as_ref(), all.last());
+        let (newest, position) = view.newest_with_position(key).unwrap().unzip();
+        assert_eq!(newest.as_ref(), all.last());
+        if let (Some(write), Some(Some(position))) = (newest, position) {
+            assert_eq!(model.records[at(write.index())].operations[usize::from(position)], write.op());
+        }
         for write in &all {
             let expected = &model.records[at(write.index())];
             let place = expected.operations.iter().position(|op| op == write.op()).unwrap();
