@@ -8,9 +8,9 @@ use clap::{CommandFactory as _, Parser, Subcommand, ValueEnum as _};
 use crate::args::Global;
 use crate::commands::{
     access, audit, authenticate, backup, bench, certificates, checkpoint, completions, console, context,
-    delete, dev, doctor, erase, evidence, get, health, history, import, init, inspect, join, ledger, list,
-    login, manual, member, metrics, notarize, plan, policy, put, recover, scan, server, signer, status, tx,
-    untrust, verify, watch,
+    delete, dev, doctor, downgrade, erase, evidence, get, health, history, import, init, inspect, join,
+    ledger, list, login, manual, member, metrics, notarize, plan, policy, put, recover, scan, server, signer,
+    status, tx, untrust, verify, watch,
 };
 use crate::error::{CliError, Exit};
 use crate::output::{Format, Output};
@@ -85,6 +85,7 @@ enum Command {
     Signer(signer::Args),
     Backup(backup::Args),
     Recover(recover::Args),
+    Downgrade(downgrade::Args),
     Plan(plan::Args),
     Bench(bench::Args),
 
@@ -136,6 +137,7 @@ impl Cli {
             Command::Signer(args) => signer::run(global, args),
             Command::Backup(args) => backup::run(global, args),
             Command::Recover(args) => recover::run(global, args),
+            Command::Downgrade(args) => downgrade::run(global, args),
             Command::Plan(args) => plan::run(global, args),
             Command::Bench(args) => bench::run(global, args),
             Command::Access(args) => access::run(global, args),

@@ -1,4 +1,4 @@
-//! Faults in system calls of running nodes, made by attaching strace: calls fail, take long, or stop the node.
+//! Faults in system calls of nodes, made by strace: calls fail, take long, or stop the node.
 
 use std::{
     ffi::OsStr,
@@ -10,7 +10,7 @@ use std::{
 
 use crate::{
     clock,
-    cluster::Cluster,
+    cluster::{Cluster, binary},
     process,
     skip::{NO_SKIP, skip},
 };
@@ -25,6 +25,16 @@ pub fn available() -> bool {
         skip("strace cannot be run (apt-get install strace)", &[NO_SKIP]);
     }
     found
+}
+
+/// The program, to be killed when one of its threads begins the system call `call` for the `number`th time.
+#[must_use]
+pub fn killed_at(call: &str, number: u32) -> Command {
+    let mut strace = Command::new("strace");
+    // With -D the program is the child that is started, and can be waited for and killed.
+    strace.args(["-D", "-f", "-o", "/dev/null", "-e", &format!("trace={call}")]);
+    strace.args(["-e", &format!("inject={call}:signal=KILL:when={number}")]).arg(binary());
+    strace
 }
 
 /// Changes system calls of a running node until it is dropped.

@@ -10,7 +10,7 @@ use std::{
 };
 
 use futures::{FutureExt, future, future::BoxFuture};
-use quorate_client::{Client, Transaction};
+use quorate_client::{Client, ReadOptions, Transaction};
 use quorate_core::position::{Micros, NodeId};
 use quorate_node::{
     background::activity::RefusedPeers,
@@ -27,6 +27,7 @@ use quorate_tests::{
     drill::{Drill, ManualPage},
     folder, http,
     shell::Ran,
+    strace,
     writer::{self, Writers},
 };
 
@@ -78,6 +79,64 @@ async fn replace(cluster: &mut Cluster, writers: &Writers, id: u64, program: &Pa
     done(&drill, "sh @operator", id);
 }
 
+/// The old program refuses the node until the page's command has prepared it.
+fn go_back(cluster: &mut Cluster, id: u64, old: &Path, is_older: bool) {
+    let (page, config) = (ManualPage::read("upgrade"), cluster.nodes[&id].config.clone());
+    let command = page.blocks("sh @back").concat();
+    let command = command.lines().find_map(|line| line.strip_prefix("sudo -u quorate ")).unwrap();
+    let command = command.replace("/etc/quorate/quorate.toml", config.to_str().unwrap());
+    let early = Drill::on(cluster).run(&command);
+    assert!(early.code == 1 && early.stderr.contains("stop it first"), "{}", early.stderr);
+    assert_eq!(cluster.terminate(id), Some(0));
+    if is_older {
+        let refused =
+            Ran::from(Command::new(old).args(["server", "--config"]).arg(&config).output().unwrap());
+        assert_eq!(refused.code, 1, "{}", refused.stderr);
+        page.shown_in(&refused.stderr);
+    }
+    let prepared = Drill::on(cluster).run(&command);
+    assert!(prepared.stdout.contains("is now in the format of release 0.1.0"), "{}", prepared.stderr);
+    cluster.start_node_by(id, &mut Command::new(old));
+    cluster.wait_ready();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_kill_at_any_sync_between_the_formats_of_the_log_loses_nothing() {
+    if !strace::available() {
+        return;
+    }
+    let mut cluster = Cluster::start(1);
+    let (client, config) = (cluster.client("trust"), cluster.nodes[&1].config.clone());
+    let database = cluster.path().join("node-1/data/log/db");
+    let downgrade = |mut program: Command| {
+        program.args(["downgrade", "--config"]).arg(&config).output().unwrap().status.success()
+    };
+    for call in ["fsync", "fdatasync"] {
+        for number in 1.. {
+            let key = format!("{call} {number}");
+            client.ledger("default").commit(Transaction::new().put(key.clone(), "kept")).await.unwrap();
+            // Only the log has that write then.
+            cluster.kill(1);
+            let went_back = downgrade(strace::killed_at(call, number));
+            assert!(downgrade(Command::new(binary())), "{key}");
+            cluster.start_node_by(1, &mut strace::killed_at(call, number));
+            while cluster.runs(1) && database.exists() {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+            cluster.kill(1);
+            let went_on = !database.exists();
+            cluster.start_node(1);
+            cluster.wait_ready();
+            let read = client.ledger("default").get(&key, ReadOptions::default()).await.unwrap();
+            assert!(read.value.is_some(), "{key}");
+            if went_back && went_on {
+                assert!(number > 3, "{key}: hardly anything was killed");
+                break;
+            }
+        }
+    }
+}
+
 /// What `quorate status` says that the nodes speak, by node.
 fn wires(cluster: &Cluster) -> Vec<String> {
     let ran = Drill::on(cluster).run("quorate status -o json");
@@ -121,16 +180,9 @@ async fn a_rolling_upgrade_loses_nothing_and_every_receipt_holds() {
         cluster.start_node_by(leader, &mut Command::new(program));
         cluster.wait_ready();
     }
-    if is_older {
-        assert_eq!(cluster.terminate(order[0]), Some(0));
-        let mut back = Command::new(&old);
-        back.args(["server", "--config"]).arg(&cluster.nodes[&order[0]].config);
-        let ran = Ran::from(back.output().unwrap());
-        assert_eq!(ran.code, 1, "{}", ran.stderr);
-        ManualPage::read("upgrade").shown_in(&ran.stderr);
-        cluster.start_node_by(order[0], &mut Command::new(&new));
-        cluster.wait_ready();
-    }
+    go_back(&mut cluster, order[0], &old, is_older);
+    receipts.push(receipt(&client, "one went back").await);
+    replace(&mut cluster, &writers, order[0], &new).await;
     let acknowledged = writers.stop().await;
     println!("{} acknowledged writes, upgraded in the order {order:?}", acknowledged.len());
     writer::check(&client, &acknowledged).await;

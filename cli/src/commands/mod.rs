@@ -20,6 +20,7 @@ pub(crate) mod context;
 pub(crate) mod delete;
 pub(crate) mod dev;
 pub(crate) mod doctor;
+pub(crate) mod downgrade;
 pub(crate) mod erase;
 pub(crate) mod evidence;
 pub(crate) mod get;

@@ -1,5 +1,6 @@
 //! Creates the files of a cluster: a new one ([`provision`]), or one that continues the history of another,
-//! restored from a backup ([`restore()`]) or recovered after the loss of a quorum ([`recover()`]).
+//! restored from a backup ([`restore()`]) or recovered after the loss of a quorum ([`recover()`]). [`downgrade()`] prepares
+//! those of one node for the release before.
 //!
 //! Contract of a continued cluster: it has its own id, origin, keys and certificates, and every leaf of the
 //! old one. Each node's data directory contains that history before the node is started, as if it were a
@@ -12,12 +13,14 @@
 //! no cluster.
 
 mod continuation;
+mod downgrade;
 pub mod provision;
 mod recover;
 mod restore;
 mod successor;
 
 pub use continuation::{Continued, ContinuedFile, ContinuedLedgerFile};
+pub use downgrade::{DowngradeError, downgrade};
 pub use quorate_ledger::system::Lineage;
 pub use recover::{Recovered, Survivor, recover};
 pub use restore::{Restored, restore};

@@ -1,4 +1,4 @@
-//! The directory of a log store: how it is made, whose it is, and how one of format 1 is carried over.
+//! The directory of a log store: how it is made, whose it is, and how it gets from one format to the other.
 
 use std::{
     fs, io,
@@ -10,9 +10,11 @@ use super::{
     fault::LogFault,
     floor::Floor,
     format_1,
-    identity::{Identity, sync_directory},
+    identity::{FORMAT_VERSION, Identity, sync_directory},
     journal::Journal,
+    recover::recover,
     segment::Folder,
+    tail::Tail,
 };
 
 fn floor_path(dir: &Path) -> PathBuf {
@@ -32,7 +34,7 @@ pub(super) fn create(dir: &Path, identity: Identity) -> Result<(), LogFault> {
     fs::create_dir_all(&new).map_err(LogFault::io(&new))?;
     Floor::create(&floor_path(&new))?;
     Journal::create(Folder::of_store(&new), Head::default())?;
-    identity.write(&identity_path(&new))?;
+    identity.write(&identity_path(&new), FORMAT_VERSION)?;
     fs::rename(&new, dir).map_err(LogFault::io(dir))?;
     sync_directory(dir.parent().unwrap_or(Path::new(".")))
 }
@@ -74,15 +76,30 @@ fn carry_over(dir: &Path, identity: Identity, floor: &Floor, segment_bytes: u64)
     let _locked = format_1::lock(dir)?;
     let segments = Folder::of_store(dir);
     remove(segments.path())?;
-    if let Err(fault) = format_1::copy(dir, &floor.promise(), segment_bytes) {
-        // If the disk is full, the release before needs the room.
-        remove(segments.path()).ok();
-        return Err(fault);
-    }
+    // If the disk is full, the release before needs the room.
+    format_1::read(dir, &floor.promise(), segment_bytes).inspect_err(|_| drop(remove(segments.path())))?;
     sync_directory(dir)?;
-    identity.write(&identity_path(dir))?;
-    tracing::info!(path = %dir.display(), "the log is now in format 2, which release 0.1.0 cannot read");
+    identity.write(&identity_path(dir), FORMAT_VERSION)?;
+    tracing::info!(path = %dir.display(), "the log is now in format 2; release 0.1.0 reads it only after `quorate downgrade`");
     Ok(())
+}
+
+/// Brings the store to format 1; false if it is in that. Here too the identity file decides: **if we crash**, whatever belongs
+/// to the other format is removed by the next call or the next start.
+pub(super) fn downgrade(dir: &Path, identity: Identity) -> Result<bool, LogFault> {
+    check_closed(dir, identity)?;
+    let floor = Floor::open(&floor_path(dir))?;
+    let (segments, database) = (Folder::of_store(dir), dir.join(format_1::DATABASE));
+    let is_newer = check_owner(dir, identity)? > 1;
+    if is_newer {
+        let journal = recover(segments.clone(), &floor.promise(), Tail::new(0, 0))?;
+        remove(&database)?;
+        format_1::write(dir, &journal).inspect_err(|_| drop(remove(&database)))?;
+        sync_directory(dir)?;
+        identity.write(&identity_path(dir), 1)?;
+    }
+    remove(segments.path())?;
+    Ok(is_newer)
 }
 
 /// Removes a folder, if it is there.

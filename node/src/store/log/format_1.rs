@@ -1,4 +1,4 @@
-//! Reads a log store of format 1, and writes the same as segments.
+//! Copies between segments and format 1, that of release 0.1.0.
 //!
 //! Format 1 is a RocksDB database in `db/`. Column family `log`: the key is the index as 8 bytes big-endian, the value a
 //! `quorate.peer.v1.Entry`. Column family `meta`: `vote`, `committed`, `purged`, `records` (their count and digest), and one row
@@ -9,13 +9,13 @@ use std::{collections::BTreeMap, fs::File, path::Path};
 use bytes::Bytes;
 use prost::Message;
 use quorate_proto::peer::v1 as pb;
-use rocksdb::{ColumnFamily, DB, DBRecoveryMode, Direction, IteratorMode, Options};
+use rocksdb::{ColumnFamily, DB, DBRecoveryMode, Direction, IteratorMode, Options, WriteOptions};
 use rustix::fs::{FlockOperation, fcntl_lock};
 
 use super::{
     change::{Change, Head},
-    checksum::checked,
-    contents::check_follows,
+    checksum::{checked, checksum},
+    contents::{Held, check_follows},
     fault::LogFault,
     floor::Promise,
     journal::Journal,
@@ -28,7 +28,12 @@ use super::{
 pub(super) const DATABASE: &str = "db";
 const LOG: &str = "log";
 const META: &str = "meta";
+const VOTE: &[u8] = b"vote";
+const COMMITTED: &[u8] = b"committed";
+const PURGED: &[u8] = b"purged";
+const RECORDS: &[u8] = b"records";
 const RECORD_PREFIX: &[u8] = b"r/";
+const READ_AT_ONCE: usize = 4 << 20;
 
 /// Takes the lock that a process has on the database while it is open. The floor has none in this format.
 pub(super) fn lock(dir: &Path) -> Result<File, LogFault> {
@@ -40,16 +45,16 @@ pub(super) fn lock(dir: &Path) -> Result<File, LogFault> {
 
 /// Writes what the database in `dir` holds into a new folder of segments, synced, and checks that it keeps the promise. The
 /// database is only read.
-pub(super) fn copy(dir: &Path, promise: &Promise, segment_bytes: u64) -> Result<(), LogFault> {
+pub(super) fn read(dir: &Path, promise: &Promise, segment_bytes: u64) -> Result<(), LogFault> {
     let mut options = Options::default();
     // What recovery drops after a damaged place is noticed by comparing with the floor.
     options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
     options.set_max_file_opening_threads(1);
     options.set_max_open_files(256);
     let db = DB::open_cf_for_read_only(&options, dir.join(DATABASE), [LOG, META], false)?;
-    let purged = read_meta::<pb::LogId>(&db, b"purged")?.map(LogId::from);
-    let committed = read_meta::<pb::LogId>(&db, b"committed")?.map(LogId::from);
-    let vote = read_meta::<pb::Vote>(&db, b"vote")?.map(Into::into);
+    let purged = read_meta::<pb::LogId>(&db, PURGED)?.map(LogId::from);
+    let committed = read_meta::<pb::LogId>(&db, COMMITTED)?.map(LogId::from);
+    let vote = read_meta::<pb::Vote>(&db, VOTE)?.map(Into::into);
     let bounds = Bounds { purged, last: purged, committed, vote };
     let head = Head { previous_bytes: 0, bounds, records: read_records(&db)? };
     let journal = Journal::create(Folder::of_store(dir), head)?;
@@ -69,6 +74,42 @@ pub(super) fn copy(dir: &Path, promise: &Promise, segment_bytes: u64) -> Result<
     recover::check(&journal.state().contents, promise)
 }
 
+/// Writes what the journal holds into a new database in `dir`, synced.
+pub(super) fn write(dir: &Path, journal: &Journal) -> Result<(), LogFault> {
+    let mut options = Options::default();
+    options.create_if_missing(true);
+    options.create_missing_column_families(true);
+    let db = DB::open_cf(&options, dir.join(DATABASE), [LOG, META])?;
+    let mut unlogged = WriteOptions::default();
+    unlogged.disable_wal(true);
+    let put = |name, key: &[u8], value: &[u8]| {
+        let row = [value, &checksum(key, value)].concat();
+        Ok::<_, LogFault>(db.put_cf_opt(family(&db, name)?, key, row, &unlogged)?)
+    };
+    let Head { bounds, records, .. } = journal.state().contents.head(0);
+    let markers = [
+        (PURGED, bounds.purged.map(|id| pb::LogId::from(id).encode_to_vec())),
+        (COMMITTED, bounds.committed.map(|id| pb::LogId::from(id).encode_to_vec())),
+        (VOTE, bounds.vote.map(|vote| pb::Vote::from(vote).encode_to_vec())),
+        (RECORDS, Some(pb::RecordsState::from(records.state()).encode_to_vec())),
+    ];
+    for (key, value) in markers {
+        value.map_or(Ok(()), |value| put(META, key, &value))?;
+    }
+    for (key, value) in records.with_prefix(b"") {
+        put(META, &[RECORD_PREFIX, &key].concat(), &value)?;
+    }
+    let mut next = next_index(bounds.purged);
+    while next < next_index(bounds.last) {
+        let held: Vec<Held> = journal.state().contents.held(next, u64::MAX, READ_AT_ONCE).collect();
+        for entry in journal.read(&held)? {
+            next = next_index(Some(entry.id));
+            put(LOG, &entry.id.index.to_be_bytes(), &pb::Entry::from(entry).encode_to_vec())?;
+        }
+    }
+    [LOG, META].into_iter().try_for_each(|name| Ok(db.flush_cf(family(&db, name)?)?))
+}
+
 /// The entry in a row. Its own index must be that of the row.
 pub(super) fn decode_entry(key: &[u8], stored: &[u8]) -> Result<LogEntry, LogFault> {
     let row = || format!("log entry 0x{}", hex::encode(key));
@@ -81,7 +122,7 @@ pub(super) fn decode_entry(key: &[u8], stored: &[u8]) -> Result<LogEntry, LogFau
 }
 
 fn read_records(db: &DB) -> Result<Records, LogFault> {
-    let state = read_meta::<pb::RecordsState>(db, b"records")?.map(RecordsState::try_from);
+    let state = read_meta::<pb::RecordsState>(db, RECORDS)?.map(RecordsState::try_from);
     let mut values = BTreeMap::new();
     for row in db.iterator_cf(family(db, META)?, IteratorMode::From(RECORD_PREFIX, Direction::Forward)) {
         let (key, stored) = row?;

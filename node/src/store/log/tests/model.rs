@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::executor::block_on;
 use proptest::prelude::*;
 
-use super::{Files, append, create, entry, id, open};
+use super::{Files, IDENTITY, append, create, entry, id, open};
 use crate::store::log::{LogEntry, LogId, LogStore, Vote};
 
 #[derive(Clone, Debug)]
@@ -23,6 +23,8 @@ enum Step {
     Put(u8, u8),
     Reopen,
     PowerCut,
+    /// To format 1 and back.
+    Downgrade,
 }
 
 fn step() -> impl Strategy<Value = Step> {
@@ -35,6 +37,7 @@ fn step() -> impl Strategy<Value = Step> {
         2 => (0..4_u8, any::<u8>()).prop_map(|(key, value)| Step::Put(key, value)),
         1 => Just(Step::Reopen),
         1 => Just(Step::PowerCut),
+        1 => Just(Step::Downgrade),
     ]
 }
 
@@ -106,7 +109,7 @@ impl Model {
                 block_on(store.put_records(twice));
                 self.records.insert(key, value);
             }
-            Step::Reopen | Step::PowerCut => {}
+            Step::Reopen | Step::PowerCut | Step::Downgrade => {}
         }
     }
 
@@ -134,8 +137,11 @@ proptest! {
         let mut store = create(&dir);
         let mut model = Model { term: 1, ..Model::default() };
         for step in steps {
-            if matches!(step, Step::Reopen) {
+            if matches!(step, Step::Reopen | Step::Downgrade) {
                 drop(store);
+                if matches!(step, Step::Downgrade) {
+                    LogStore::downgrade(&dir.path().join("log"), IDENTITY).unwrap();
+                }
                 store = open(&dir.path().join("log")).unwrap();
             }
             if matches!(step, Step::PowerCut) {

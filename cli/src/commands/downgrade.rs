@@ -1,0 +1,50 @@
+//! `quorate downgrade`: a stopped node's log in the format that release 0.1.0 reads.
+
+use std::path::PathBuf;
+
+use quorate_node::config::{NodeConfig, cluster::Cluster};
+use quorate_node::setup::{DowngradeError, downgrade};
+use serde::Serialize;
+
+use crate::args::Global;
+use crate::error::{CliError, Exit};
+
+/// Prepare a stopped node to go back to release 0.1.0
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Writes the node's Raft log in the format of that release, which needs as much space again for a moment.
+Run it as the node's user, before you install the old program. If this release is started again, it
+undoes that. There is no way back once the cluster has used something that 0.1.0 does not know
+(docs/operations/upgrade.md).
+
+  sudo -u quorate quorate downgrade --config /etc/quorate/quorate.toml")]
+pub(crate) struct Args {
+    /// Configuration of the node
+    #[arg(long, value_name = "FILE")]
+    config: PathBuf,
+}
+
+/// The document `downgraded`.
+#[derive(Debug, Serialize)]
+struct Document {
+    node: String,
+    /// False if the log was in that format already.
+    changed: bool,
+}
+
+pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
+    let next = "--config names the quorate.toml that the node is started with";
+    let config = NodeConfig::load(&args.config).map_err(|error| CliError::usage(error, next))?;
+    let cluster = Cluster::load(&config.node.cluster_file).map_err(|error| CliError::usage(error, next))?;
+    let changed = downgrade(&config, &cluster).map_err(|error| match &error {
+        DowngradeError::OtherUser { owner, .. } => {
+            CliError::usage(&error, format!("run this as that user: sudo -u '#{owner}' quorate downgrade …"))
+        }
+        DowngradeError::Log(_) => CliError::other(error),
+    })?;
+    let document = Document { node: config.node.id.to_string(), changed };
+    global.output().result("downgraded", &document, |Document { node, changed }| {
+        let is = if *changed { "is now" } else { "was already" };
+        format!("the log of node {node} {is} in the format of release 0.1.0: install that release, and start the node")
+    })
+}
