@@ -82,8 +82,8 @@ async fn replace(cluster: &mut Cluster, writers: &Writers, id: u64, program: &Pa
 /// The old program refuses the node until the page's command has prepared it.
 fn go_back(cluster: &mut Cluster, id: u64, old: &Path, is_older: bool) {
     let (page, config) = (ManualPage::read("upgrade"), cluster.nodes[&id].config.clone());
-    let command = page.blocks("sh @back").concat();
-    let command = command.lines().find_map(|line| line.strip_prefix("sudo -u quorate ")).unwrap();
+    let commands = page.blocks("sh @back");
+    let command = commands.iter().find_map(|line| line.strip_prefix("sudo -u quorate ")).unwrap();
     let command = command.replace("/etc/quorate/quorate.toml", config.to_str().unwrap());
     let early = Drill::on(cluster).run(&command);
     assert!(early.code == 1 && early.stderr.contains("stop it first"), "{}", early.stderr);
