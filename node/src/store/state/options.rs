@@ -118,6 +118,9 @@ const IN_KEY_ORDER: &str = "memtable_insert_with_hint_prefix_extractor=fixed:4";
 const MERGE_FILES: i32 = 8;
 /// The share of a memtable that its bloom filter takes.
 const MEMTABLE_BLOOM_SHARE: f64 = 0.03;
+/// Memtables take their memory in this many pieces, and each table's newest counts as full. With RocksDB's own size of 1 MiB, the
+/// nine tables alone would fill a buffer of 8 MiB, which would then be flushed after nearly every block.
+const ARENA_BLOCKS: usize = 256;
 const BULK_BLOCK_BYTES: usize = 16 << 10;
 /// The block cache is divided into shards, each with its own lock: the smallest size of one, and the most of them.
 const MIN_SHARD_BYTES: usize = 8 << 20;
@@ -190,6 +193,7 @@ fn table_options(table: Table, options: &StateOptions, cache: &Cache) -> Result<
     }
     own.set_block_based_table_factory(&blocks);
     own.set_write_buffer_size(options.write_buffer_bytes);
+    own.set_arena_block_size(options.write_buffer_bytes / ARENA_BLOCKS);
     own.set_disable_auto_compactions(options.bulk || host::is_simulated());
     // One being filled and one being flushed: writers wait rather than take more memory.
     own.set_max_write_buffer_number(2);

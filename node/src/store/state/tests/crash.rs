@@ -47,6 +47,18 @@ fn after_a_crash_the_state_is_that_of_the_last_flush_and_leads_to_the_same_roots
 }
 
 #[test]
+fn small_write_buffers_are_not_flushed_before_they_are_full() {
+    let dir = tempfile::tempdir().unwrap();
+    let (path, small) = (dir.path().join("state"), StateOptions { write_buffer_bytes: 4 << 20, ..options() });
+    StateStore::create(&path, identity(1), &small).unwrap();
+    let store = StateStore::open(&path, identity(1), small).unwrap();
+    for block in blocks() {
+        apply_to(&store, &block, None).unwrap();
+    }
+    assert_eq!(store.durable().unwrap().last, None);
+}
+
+#[test]
 fn a_clean_end_keeps_everything() {
     let mut rig = Rig::new();
     for block in blocks() {
