@@ -45,6 +45,6 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let document = Document { node: config.node.id.to_string(), changed };
     global.output().result("downgraded", &document, |Document { node, changed }| {
         let is = if *changed { "is now" } else { "was already" };
-        format!("the log of node {node} {is} in the format of release 0.1.0: install that release, and start the node")
+        format!("the log of node {node} {is} in the format of release 0.1.0: install that release, and start the node\n")
     })
 }
