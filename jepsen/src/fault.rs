@@ -123,11 +123,7 @@ impl Fault {
                 nodes.cluster.kill(*id);
                 held = Some(Held::Liar(Liar::start(nodes, *id, lie)));
             }
-            Self::Downgrade(id) => {
-                nodes.cluster.terminate(*id);
-                nodes.older.insert(*id);
-                nodes.start_node(*id);
-            }
+            Self::Downgrade(id) => nodes.downgrade(*id),
         }
         Begun { fault: self, held, damage: done }
     }
