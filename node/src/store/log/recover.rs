@@ -52,7 +52,16 @@ struct Replay {
 impl Replay {
     /// `run` has at least one segment.
     fn of(folder: &Folder, run: &[u64]) -> Result<Self, LogFault> {
-        let mut reader = from_disk(folder, run[0])?;
+        let open = |segment| {
+            let reader = Reader::open(folder, segment)?;
+            // Only these may never have been synced, or in vain. The others may be gigabytes that the kernel still holds.
+            if run.iter().rev().take(2).any(|newest| *newest == segment) {
+                reader.sync()?;
+                reader.bypass_cache();
+            }
+            Ok::<_, LogFault>(reader)
+        };
+        let mut reader = open(run[0])?;
         let Change::Head(head) = reader.expect()? else {
             return Err(LogFault::undecodable(&reader.name(), "the segment has no head"));
         };
@@ -63,7 +72,7 @@ impl Replay {
             if replay.broken.is_some() {
                 break;
             }
-            let mut reader = from_disk(folder, *number)?;
+            let mut reader = open(*number)?;
             let (place, head) = (reader.name(), replay.contents.head(replay.end.offset));
             match reader.read()? {
                 Some(Change::Head(found)) if *found == head => replay.follow(reader)?,
@@ -88,14 +97,6 @@ impl Replay {
         self.broken = (!reader.is_at_end()).then(|| reader.name());
         Ok(())
     }
-}
-
-/// What is read will be relied on, and may never have been synced.
-fn from_disk(folder: &Folder, segment: u64) -> Result<Reader, LogFault> {
-    let reader = Reader::open(folder, segment)?;
-    reader.sync()?;
-    reader.bypass_cache();
-    Ok(reader)
 }
 
 /// Whether the contents are whole, and keep the promise.
