@@ -273,14 +273,13 @@ impl Later3 {
     }
 }
 
-/// Waits until `/readyz` of a node says these words, or does not.
+/// Waits until `/readyz` of a node says these words, or does not, and that it is ready: node 3 may have led.
 fn wait_ready_says(cluster: &Cluster, id: u64, words: &str, says: bool) -> String {
     let start = clock::now();
     loop {
         let answer = http::get(cluster.nodes[&id].http, "/readyz").unwrap();
         let body = String::from_utf8_lossy(&answer.body).into_owned();
-        if body.contains(words) == says {
-            assert_eq!(answer.status, 200, "a majority is there: {body}");
+        if body.contains(words) == says && answer.status == 200 {
             return body;
         }
         assert!(clock::now() - start < Duration::from_secs(30), "node {id} says {body:?}");
