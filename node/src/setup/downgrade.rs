@@ -7,7 +7,7 @@ use crate::{
     store::log::{Identity, LogFault, LogStore},
 };
 
-/// Why the log is still in the format that it had.
+/// Why it was not finished. The log is whole in one of the two formats.
 #[derive(Debug, thiserror::Error)]
 pub enum DowngradeError {
     #[error("{} belongs to user {owner}, whose node could not read the files that another user writes", path.display())]
@@ -16,7 +16,7 @@ pub enum DowngradeError {
     Log(#[from] LogFault),
 }
 
-/// Writes the log of a node that does not run in format 1. False if it was in that format already.
+/// Writes a stopped node's log in format 1. False if it was in that format already.
 ///
 /// # Errors
 /// [`DowngradeError`].

@@ -113,7 +113,7 @@ impl Drop for Floor {
     }
 }
 
-pub(super) fn locked(path: &Path) -> Result<File, LogFault> {
+fn locked(path: &Path) -> Result<File, LogFault> {
     let file = OpenOptions::new().read(true).write(true).open(path).map_err(LogFault::io(path))?;
     match file.try_lock() {
         Ok(()) => Ok(file),

@@ -1,8 +1,8 @@
 //! What `open` reads and checks before the log may be used.
 //!
-//! Every segment is read once. The log is short, because entries are purged once the state store has flushed what they
-//! did. The store ends at the first frame that is not whole, or at a head that does not continue the segment before:
-//! that is what a crash leaves. Whether it was damage instead, the floor says. A store that is refused is left as it is.
+//! Every segment is read once. The store ends at the first frame that is not whole, or at a head that does not continue the
+//! segment before: that is what a crash leaves. Whether it was damage instead, the floor says. A store that is refused is
+//! left as it is.
 
 use std::collections::BTreeMap;
 

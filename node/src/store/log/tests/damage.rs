@@ -2,7 +2,7 @@
 
 use futures::executor::block_on;
 
-use super::{Files, all, append, create, entries, entry, files, id, open, put};
+use super::{Files, all, append, create, entries, entry, files, id, put, refusal};
 use crate::store::log::{LogFault, LogStore, Vote, change::Change};
 
 const VOTE: Vote = Vote { term: 3, node_id: 2, committed: false };
@@ -26,16 +26,6 @@ fn everything_promised_is_there(store: &LogStore) {
     assert_eq!(all(store), entries(1, 0..60));
     assert_eq!(store.bounds().vote, Some(VOTE));
     assert_eq!(store.record(b"signed").unwrap(), "5");
-}
-
-/// Why they are refused, which changes nothing.
-#[track_caller]
-fn refusal(files: &Files) -> LogFault {
-    let dir = files.write();
-    let fault = open(dir.path()).unwrap_err();
-    assert!(fault.is_damage(), "{fault}");
-    assert!(Files::of(dir.path()) == *files, "{fault}");
-    fault
 }
 
 #[test]

@@ -8,7 +8,7 @@ use quorate_proto::peer::v1 as pb;
 use rocksdb::{DB, Options};
 use sha2::{Digest, Sha256};
 
-use super::{Files, IDENTITY, all, append, entries, entry, id, open};
+use super::{Files, IDENTITY, all, append, entries, entry, id, open, refusal};
 use crate::store::log::{
     LogEntry, LogFault, LogStore, Vote,
     checksum::checksum,
@@ -101,15 +101,6 @@ fn a_crash_at_any_step_of_carrying_over_loses_nothing() {
 fn the_segments_are_synced_before_the_database_goes() {
     let (dir, _store) = format_1(|_| {}).open().unwrap();
     is_carried_over(&Files::after_a_power_cut(dir.path()));
-}
-
-#[track_caller]
-fn refusal(files: &Files) -> LogFault {
-    let dir = files.write();
-    let fault = open(dir.path()).unwrap_err();
-    assert!(fault.is_damage(), "{fault}");
-    assert!(Files::of(dir.path()) == *files, "{fault}");
-    fault
 }
 
 #[test]

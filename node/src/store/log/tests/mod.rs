@@ -137,6 +137,16 @@ impl Files {
     }
 }
 
+/// Why they are refused, which changes nothing.
+#[track_caller]
+fn refusal(files: &Files) -> LogFault {
+    let dir = files.write();
+    let fault = open(dir.path()).unwrap_err();
+    assert!(fault.is_damage(), "{fault}");
+    assert!(Files::of(dir.path()) == *files, "{fault}");
+    fault
+}
+
 fn files(dir: &TempDir) -> Files {
     Files::of(&dir.path().join("log"))
 }
