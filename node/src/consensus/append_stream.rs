@@ -11,7 +11,7 @@ use std::sync::{Mutex, PoisonError};
 use futures::{Stream, StreamExt, stream};
 use openraft::{
     errors::RPCError,
-    raft::{AppendEntriesRequest, StreamAppendResult},
+    raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult},
 };
 use quorate_proto::peer::v1 as pb;
 use tokio::{sync::mpsc, task::JoinHandle};
@@ -21,8 +21,9 @@ use crate::store::log::LogId;
 
 use super::{
     codec,
+    confirmations::Sent,
     membership::NodeId,
-    openraft_types::{TypeConfig, from_raft_id},
+    openraft_types::{TypeConfig, from_raft_id, from_raft_vote},
     outbound::Outbound,
     peer_transport::{AppendAnswers, PeerError},
 };
@@ -40,7 +41,11 @@ pub(crate) struct AppendStream {
 }
 
 /// What a request covered: its answer may say no more and no less.
-type Covered = (Option<LogId>, Option<LogId>);
+struct Covered {
+    prev: Option<LogId>,
+    last: Option<LogId>,
+    sent: Sent,
+}
 
 type Answer = StreamAppendResult<TypeConfig>;
 
@@ -83,13 +88,16 @@ impl AppendStream {
         let (sent, covered) = mpsc::channel(IN_FLIGHT);
         let requests = self.requests.clone();
         let envelope = self.outbound.envelopes.to(self.node);
+        let confirmations = self.outbound.confirmations.clone();
         let sending = Sending(tokio::spawn(async move {
             while let Some(request) = input.next().await {
                 let prev = request.prev_log_id.as_ref().map(from_raft_id);
                 let last = request.entries.last().map(|entry| from_raft_id(&entry.log_id)).or(prev);
+                let covered =
+                    Covered { prev, last, sent: confirmations.sending(from_raft_vote(&request.vote).term) };
                 let message = codec::append_request(envelope.clone(), request);
                 // The reader of the answers finds out that the call is gone.
-                if sent.send((prev, last)).await.is_err() || requests.send(message).await.is_err() {
+                if sent.send(covered).await.is_err() || requests.send(message).await.is_err() {
                     return;
                 }
             }
@@ -114,11 +122,16 @@ impl AppendStream {
         }
     }
 
-    fn check(&self, answer: pb::AppendResponse, (prev, last): Covered) -> Result<Answer, PeerError> {
+    fn check(&self, answer: pb::AppendResponse, covered: &Covered) -> Result<Answer, PeerError> {
         let checked = self.outbound.envelopes.check(answer.envelope.as_ref(), self.node);
         checked.map_err(|error| PeerError::failed(self.node, error))?;
         self.outbound.applied.told(self.node, answer.applied_index);
-        codec::append_result(answer, prev, last).map_err(|error| PeerError::failed(self.node, error))
+        let result = codec::append_result(answer, covered.prev, covered.last);
+        let result = result.map_err(|error| PeerError::failed(self.node, error))?;
+        if !matches!(result, Err(StreamAppendError::HigherVote(_))) {
+            self.outbound.confirmations.confirm(self.node, covered.sent);
+        }
+        Ok(result)
     }
 }
 
@@ -155,6 +168,6 @@ impl<'s> Session<'s> {
                 (covered?, answer)
             }
         };
-        self.stream.check(answer, covered).map(Some)
+        self.stream.check(answer, &covered).map(Some)
     }
 }

@@ -24,6 +24,7 @@ use crate::{
 
 use super::{
     condition::Condition,
+    confirmations::Confirmations,
     contact::Isolation,
     envelope::Envelopes,
     failover,
@@ -195,6 +196,7 @@ impl Consensus {
             snapshot_chunk_bytes: config.snapshot_chunk_bytes.max(1),
             transfers: Transfers::default(),
             applied: PeersApplied::default(),
+            confirmations: Confirmations::default(),
         };
         let raft_log = RaftLog::new(log.clone(), config.max_append_bytes, fault.clone());
         let raft = Raft::new(config.node_id, raft_config, outbound.clone(), raft_log, machine).await;
@@ -202,7 +204,7 @@ impl Consensus {
         let condition = Condition::new(config);
         let (status, stopped, follow) = status::follow(&raft, fault, condition.clone());
         let failover = failover::start(config, &raft, &outbound, &condition);
-        let (leader_reads, lead) = ReadRounds::of_leader(&raft);
+        let (leader_reads, lead) = ReadRounds::of_leader(&raft, &outbound);
         let (member_reads, read) = ReadRounds::of_member(config.node_id, &raft, &leader_reads, &outbound);
         let snapshots = SnapshotReceiver {
             raft: raft.clone(),

@@ -27,7 +27,7 @@
 //! | `maintenance` | when the state is flushed and the log purged |
 //! | `membership`, `membership_changes` | who takes part, and how that changes |
 //! | `failover` | a leader whose process has ended is replaced at once |
-//! | `read_index` | the read barrier |
+//! | `read_index`, `confirmations` | the read barrier, and who has confirmed for it that this node leads |
 //! | `condition`, `contact`, `delay`, `candidacy` | how this node is: who hears whom, how quick it is, whether it should lead |
 //! | `settings`, `status` | timings and bounds; what consensus says about itself |
 //!
@@ -42,6 +42,7 @@ mod applier;
 mod candidacy;
 mod codec;
 mod condition;
+mod confirmations;
 mod contact;
 mod delay;
 mod envelope;

@@ -12,6 +12,7 @@ use quorate_proto::peer::v1 as pb;
 use crate::{background::activity::Transfers, store::log::LogId};
 
 use super::{
+    confirmations::Confirmations,
     envelope::Envelopes,
     membership::NodeId,
     openraft_types::TypeConfig,
@@ -29,6 +30,7 @@ pub(crate) struct Outbound {
     /// Where snapshots in flight are shown.
     pub(crate) transfers: Transfers,
     pub(crate) applied: PeersApplied,
+    pub(crate) confirmations: Confirmations,
 }
 
 /// Index of the last entry that each peer has applied, as it last reported. Cheap to clone.

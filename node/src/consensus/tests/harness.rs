@@ -14,6 +14,7 @@ use futures::{FutureExt, StreamExt, future, stream::BoxStream};
 use prost::Message;
 use quorate_proto::peer::v1 as pb;
 use tempfile::TempDir;
+use tokio::sync::watch;
 
 use super::toy::{Toy, ToyState};
 use crate::{
@@ -31,6 +32,8 @@ pub(super) const CLUSTER: [u8; 16] = *b"sixteen bytes id";
 pub(super) struct Net {
     running: Mutex<BTreeMap<NodeId, Consensus>>,
     cut: Mutex<BTreeSet<(NodeId, NodeId)>>,
+    /// Whose answers to the appends of node 1 stay on their way, whatever is cut meanwhile.
+    pub(super) delayed: watch::Sender<BTreeSet<NodeId>>,
     /// After how many pieces each transfer of a snapshot is cut; `None`: none is.
     cut_after: Mutex<Option<usize>>,
     /// Bytes of snapshot files that went over the network.
@@ -105,7 +108,7 @@ impl PeerTransport for TestTransport {
         let (net, own) = (Arc::clone(&self.net), self.own);
         async move {
             let target = net.find(own, node)?;
-            let there = Arc::clone(&net);
+            let (there, delayed) = (Arc::clone(&net), net.delayed.subscribe());
             let requests = requests
                 .take_while(move |_| future::ready(there.open(own, node)))
                 .map(|request| over_the_wire(&request));
@@ -113,7 +116,14 @@ impl PeerTransport for TestTransport {
                 let answer = answer.map_err(refused(node))?;
                 if net.open(node, own) { Ok(over_the_wire(&answer)) } else { Err(lost(node)) }
             });
-            Ok(answers.boxed())
+            let arrived = answers.then(move |answer| {
+                let mut delayed = delayed.clone();
+                async move {
+                    delayed.wait_for(|delayed| own != 1 || !delayed.contains(&node)).await.ok();
+                    answer
+                }
+            });
+            Ok(arrived.boxed())
         }
         .boxed()
     }

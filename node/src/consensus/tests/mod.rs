@@ -5,5 +5,6 @@ mod current_snapshot;
 mod failover;
 mod harness;
 mod hostile;
+mod late_answers;
 mod suite;
 mod toy;
