@@ -24,6 +24,8 @@ async fn a_leader_that_was_replaced_answers_no_read_on_old_acknowledgements() {
     cluster.write("first", 1).await;
     cluster.settled(1).await;
     assert_eq!(cluster.leader().await, (1, 1));
+    // For the answers about the first block.
+    sleep(MOMENT).await;
     let status = |node| cluster.node(node).consensus.status().borrow().clone();
     let before = status(1).last_log_index;
     cluster.net.delayed.send_replace([2, 3].into());
