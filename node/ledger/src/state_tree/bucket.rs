@@ -2,6 +2,7 @@
 
 use std::{
     cmp,
+    hint::black_box,
     ops::{Deref, Range},
     sync::{
         Arc,
@@ -179,6 +180,16 @@ impl Bucket {
         }
     }
 
+    /// Loads all of it into the processor's cache.
+    pub(super) fn touch(&self) {
+        const LINE: usize = 64;
+        let leaves =
+            self.leaves.iter().step_by(LINE / size_of::<BucketLeaf>()).map(|leaf| leaf.d.to_be_bytes()[0]);
+        let joints = self.joints.iter().step_by(LINE / Hash::LEN).map(|hash| hash.as_bytes()[0]);
+        let ops = self.ops.iter().step_by(LINE).chain(self.ops.last()).copied();
+        black_box(leaves.chain(joints).chain(ops).fold(0, |sum, byte| sum ^ byte));
+    }
+
     fn memory_bytes(&self) -> usize {
         size_of::<Self>()
             + self.leaves.capacity() * size_of::<BucketLeaf>()
@@ -253,7 +264,10 @@ fn grow<T: Clone>(run: &mut Vec<T>, added: usize, filler: T) {
     if len > run.capacity() {
         let bytes = len * size_of::<T>();
         let bytes = bytes.next_multiple_of((bytes.next_power_of_two() / 8).max(16));
-        run.reserve_exact(bytes / size_of::<T>() - run.len());
+        // To resize it, the allocator would look up its size, in tables that are in no cache.
+        let mut larger = Vec::with_capacity(bytes / size_of::<T>());
+        larger.append(run);
+        *run = larger;
     }
     run.resize(len, filler);
 }

@@ -32,6 +32,7 @@ mod assemble;
 mod bucket;
 mod cache;
 mod node;
+mod prefetch;
 mod snapshot;
 mod trees;
 mod update;

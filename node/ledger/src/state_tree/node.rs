@@ -1,8 +1,11 @@
 //! The nodes of the tree above the leaves of the buckets: shared between versions, never changed.
 
-use std::sync::{
-    Arc, Mutex, MutexGuard, PoisonError,
-    atomic::{AtomicBool, Ordering},
+use std::{
+    hint::black_box,
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 use quorate_core::{
@@ -64,6 +67,11 @@ impl Stub {
         self.leaves().take()
     }
 
+    /// The place of the leaves, unless somebody is there. Does not count as a use.
+    pub(super) fn try_leaves(&self) -> Option<MutexGuard<'_, Option<HeldBucket>>> {
+        self.leaves.try_lock().ok()
+    }
+
     /// After a panic under the lock the leaves are here or not: both are right.
     fn leaves(&self) -> MutexGuard<'_, Option<HeldBucket>> {
         self.leaves.lock().unwrap_or_else(PoisonError::into_inner)
@@ -86,6 +94,12 @@ impl Node {
             Self::Branch(branch) => &branch.hash,
             Self::Bucket(stub) => &stub.hash,
         }
+    }
+
+    /// Loads the node and its count of references, which may lie in two cache lines.
+    #[inline]
+    pub(super) fn touch(self: &Arc<Self>) {
+        black_box((Arc::strong_count(self), self.hash().as_bytes()[Hash::LEN - 1]));
     }
 
     /// The first key of the subtree: a walk to its first bucket.
@@ -171,17 +185,19 @@ pub(super) fn bit(key: &[u8], d: u16) -> bool {
 }
 
 impl Drop for Branch {
-    /// Takes apart what nobody else holds, without recursing: a tree may be thousands of branches deep.
+    /// Takes apart what nobody else holds, without recursing: a tree may be thousands of branches deep. Each level is loaded
+    /// first, because changing a count of references waits for its load, and for all before it.
     fn drop(&mut self) {
-        let mut next = self.children.take();
-        let mut orphans = Vec::new();
-        while let Some(children) = next {
-            for child in children {
-                if let Some(Node::Branch(mut branch)) = Arc::into_inner(child) {
-                    orphans.extend(branch.children.take());
+        let Some(children) = self.children.take() else { return };
+        let (mut level, mut below) = (Vec::from(children), Vec::new());
+        while !level.is_empty() {
+            level.iter().for_each(Node::touch);
+            for node in level.drain(..) {
+                if let Some(Node::Branch(mut branch)) = Arc::into_inner(node) {
+                    below.extend(branch.children.take().into_iter().flatten());
                 }
             }
-            next = orphans.pop();
+            std::mem::swap(&mut level, &mut below);
         }
     }
 }

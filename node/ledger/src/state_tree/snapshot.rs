@@ -9,6 +9,7 @@ use super::{
     bucket::{Bucket, HeldBucket, MemoryMeter},
     cache::BucketCache,
     node::{Node, Stub},
+    prefetch::{GROUP, prefetch},
 };
 use crate::{
     error::StateTreeError,
@@ -57,6 +58,13 @@ impl StateTreeSnapshot {
         let operation = Operation::decode(bucket.op(at))
             .map_err(|error| self.damaged(&stub.first_key, format!("leaf {at}: {error}")))?;
         Ok(Some((bucket.index(at), operation)))
+    }
+
+    /// Makes it quicker to look up or write these keys next: the first [`GROUP`] of them.
+    pub(super) fn prefetch<'k>(&self, keys: impl Iterator<Item = &'k [u8]>) {
+        if let Some(root) = &self.root {
+            prefetch(root, keys.take(GROUP));
+        }
     }
 
     /// A bucket, from memory or the store. `stub` is the bucket that `node` is.

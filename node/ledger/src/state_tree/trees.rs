@@ -8,6 +8,7 @@ use super::{
     bucket::{MAX_BUCKET_KEYS, key_of},
     cache::BucketCache,
     node::{Node, Stub, join},
+    prefetch::GROUP,
     snapshot::{LeafReader, StateTreeSnapshot},
     update::Cursor,
 };
@@ -151,6 +152,18 @@ impl StateTree {
         key: &[u8],
     ) -> Result<Option<(LogIndex, Operation)>, StateTreeError<S::Error>> {
         self.newest.lookup(reader, key)
+    }
+
+    /// The same for many keys, which is quicker than one by one.
+    pub fn lookup_all<'a, S: LeafSource>(
+        &'a self,
+        reader: &'a LeafReader<'_, S>,
+        keys: &'a [&[u8]],
+    ) -> impl Iterator<Item = Result<Option<(LogIndex, Operation)>, StateTreeError<S::Error>>> {
+        keys.chunks(GROUP).flat_map(move |group| {
+            self.newest.prefetch(group.iter().copied());
+            group.iter().map(move |key| self.lookup(reader, key))
+        })
     }
 
     /// The newest version: it can be read while the tree changes.

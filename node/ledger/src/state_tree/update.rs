@@ -12,6 +12,7 @@ use super::{
     assemble::assemble,
     bucket::{Bucket, key_of},
     node::{Node, Stub, bit, join},
+    prefetch::GROUP,
     snapshot::{LeafReader, StateTreeSnapshot},
 };
 use crate::{
@@ -52,7 +53,12 @@ impl<'a, 's, S: LeafSource> Cursor<'a, 's, S> {
         let mut node = self.old.root.clone();
         let mut previous = None;
         let mut rest = leaves;
+        let mut not_prefetched = leaves.len();
         while let Some((_, op)) = rest.first() {
+            if rest.len() <= not_prefetched {
+                self.old.prefetch(rest.iter().map(|(_, op)| key_of(op.as_ref())));
+                not_prefetched = rest.len().saturating_sub(GROUP);
+            }
             let key = key_of(op.as_ref());
             node = match (previous, node) {
                 (Some(previous), Some(done)) => self.advance(done, previous, key),
