@@ -155,13 +155,13 @@ where
             Ok(request_id) => request_id,
             Err(error) => return Ok(Judged::rejected(unnamed(&error))),
         };
-        let again = match ledger.earlier(&request_id)? {
+        let again = match ledger.earlier(&request_id) {
             Earlier::Known(index) => return Ok(Judged::Done(RequestOutcome::Known { index })),
             Earlier::Forgotten => true,
             Earlier::Never => false,
         };
         if self.before.features >= features::ACCESS {
-            if let Some(index) = sent_without_name(ledger, request)? {
+            if let Some(index) = sent_without_name(ledger, request) {
                 return Ok(Judged::Done(RequestOutcome::Known { index }));
             }
             if let Err(denial) = self.check_author(request, ledger) {
@@ -240,7 +240,12 @@ where
                 return Err(ApplyError::WrongStateTree { ledger: head.id, expected: head.state_root, found });
             }
             let mut ledger = OpenLedger::new(self.view, head, false, self.time);
-            ledger.prepare(self.state_trees, &self.requests.remove(name).unwrap_or_default());
+            let requests = self.requests.remove(name).unwrap_or_default();
+            let ids = requests.iter().flat_map(|(_, request)| {
+                [request_id(&request.author, &request.idempotency_key).ok(), id_without_name(request)]
+            });
+            ledger.look_up(ids.flatten().collect())?;
+            ledger.prepare(self.state_trees, &requests);
             self.ledgers.insert(ledger.id(), ledger);
         }
         self.names.insert(name, id);
@@ -333,21 +338,20 @@ where
 
 /// The transaction of this request if it was committed before its author had a name: a client that gets a credential between two
 /// attempts sends the second one under another name.
-fn sent_without_name<V>(
-    ledger: &OpenLedger<'_, V>,
-    request: &Request,
-) -> Result<Option<LogIndex>, ApplyError<<V as View>::Error>>
+fn sent_without_name<V>(ledger: &OpenLedger<'_, V>, request: &Request) -> Option<LogIndex>
 where
     V: View + LeafSource<Error = <V as View>::Error>,
 {
-    let id = request_id(ANONYMOUS, &request.idempotency_key).ok();
-    match id.filter(|_| ![ANONYMOUS, CLUSTER].contains(&request.author.as_str())) {
-        Some(id) => Ok(match ledger.earlier(&id)? {
-            Earlier::Known(index) => Some(index),
-            Earlier::Forgotten | Earlier::Never => None,
-        }),
-        None => Ok(None),
+    match ledger.earlier(&id_without_name(request)?) {
+        Earlier::Known(index) => Some(index),
+        Earlier::Forgotten | Earlier::Never => None,
     }
+}
+
+/// The id that a request of somebody with a name would have had without it.
+fn id_without_name(request: &Request) -> Option<Hash> {
+    let has_name = ![ANONYMOUS, CLUSTER].contains(&request.author.as_str());
+    has_name.then(|| request_id(ANONYMOUS, &request.idempotency_key).ok())?
 }
 
 /// The rejection of a request that can have no id.

@@ -28,6 +28,8 @@ pub(crate) struct OpenLedger<'v, V: LeafSource> {
     transactions: Vec<TransactionRecord>,
     keys: Keys<'v>,
     requests: BTreeMap<Hash, NewRequest>,
+    /// What the view has of the ids that the block's requests may be known by, in ascending order.
+    stored: Vec<(Hash, Option<KnownRequest>)>,
     erased: Vec<Erasure>,
     view: &'v V,
     leaves: LeafReader<'v, V>,
@@ -57,6 +59,7 @@ where
             transactions: Vec::new(),
             keys: Keys::default(),
             requests: BTreeMap::new(),
+            stored: Vec::new(),
             erased: Vec::new(),
         }
     }
@@ -90,16 +93,27 @@ where
         &self.transactions
     }
 
-    pub(crate) fn earlier(&self, request_id: &Hash) -> Result<Earlier, ApplyError<<V as View>::Error>> {
-        let earlier = match self.requests.get(request_id) {
-            Some(new) => Some(new.known),
-            None => self.view.request(self.before.id, request_id).map_err(ApplyError::Store)?,
+    /// # Panics
+    /// If the id was not [looked up](OpenLedger::look_up).
+    pub(crate) fn earlier(&self, request_id: &Hash) -> Earlier {
+        let stored = || {
+            let at = self.stored.binary_search_by_key(&request_id, |(id, _)| id);
+            self.stored[at.expect("the ids of a block's requests were looked up")].1
         };
-        Ok(match earlier {
+        match self.requests.get(request_id).map(|new| new.known).or_else(stored) {
             Some(known) if self.time <= known.not_after => Earlier::Known(known.index),
             Some(_) => Earlier::Forgotten,
             None => Earlier::Never,
-        })
+        }
+    }
+
+    /// Looks up request ids for [`OpenLedger::earlier`], together, which takes the store less time.
+    pub(crate) fn look_up(&mut self, mut ids: Vec<Hash>) -> Result<(), ApplyError<<V as View>::Error>> {
+        ids.sort_unstable();
+        ids.dedup();
+        let stored = self.view.requests(self.before.id, &ids).map_err(ApplyError::Store)?;
+        self.stored = ids.into_iter().zip(stored).collect();
+        Ok(())
     }
 
     /// Collects the keys that these requests of the block name, valid or not, and looks each up in the state tree. That is done
@@ -109,8 +123,10 @@ where
         self.keys = Keys::of(requests);
         let Some(state_tree) = state_trees.get(self.before.id) else { return };
         let valid = |key: &&mut Key<'_>| (1..=MAX_KEY_LEN).contains(&key.bytes.len());
-        for key in self.keys.iter_mut().filter(valid) {
-            let Ok(found) = state_tree.lookup(&self.leaves, key.bytes) else { return };
+        let keys: Vec<&mut Key<'v>> = self.keys.iter_mut().filter(valid).collect();
+        let bytes: Vec<&[u8]> = keys.iter().map(|key| &**key.bytes).collect();
+        for (key, found) in keys.into_iter().zip(state_tree.lookup_all(&self.leaves, &bytes)) {
+            let Ok(found) = found else { return };
             key.before = Some(found.map(|(index, operation)| Newest::new(index, &operation)));
         }
     }

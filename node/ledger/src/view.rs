@@ -102,8 +102,8 @@ pub trait View {
     /// `None`: there is no ledger of this name.
     fn ledger(&self, name: &LedgerName) -> Result<Option<Arc<LedgerHead>>, Self::Error>;
 
-    /// The newest transaction with this request id.
-    fn request(&self, ledger: LedgerId, request_id: &Hash) -> Result<Option<KnownRequest>, Self::Error>;
+    /// The newest transaction with each of these request ids, which are in ascending order.
+    fn requests(&self, ledger: LedgerId, ids: &[Hash]) -> Result<Vec<Option<KnownRequest>>, Self::Error>;
 
     /// The log index of a revision of a key, `None` if there is none. Used for erases.
     fn write_index(

@@ -51,7 +51,7 @@ impl History for Before<'_> {
     type Error = ReadFailed;
 
     fn request(&self, request_id: &Hash) -> Result<Option<KnownRequest>, ReadFailed> {
-        View::request(self.0, self.1, request_id)
+        Ok(self.0.requests(self.1, &[*request_id])?[0])
     }
 
     fn overwritten(&self, key: &[u8], revision: Revision) -> Result<Option<LogIndex>, ReadFailed> {

@@ -115,6 +115,20 @@ impl Database {
         Ok(found)
     }
 
+    /// The rows of many keys, which are in ascending order. Each file's filter is then asked for many of them at once.
+    pub(crate) fn get_all(
+        &self,
+        table: Table,
+        keys: &[impl AsRef<[u8]>],
+    ) -> Result<Vec<Option<DBPinnableSlice<'_>>>, StoreFault> {
+        let found = self.db.batched_multi_get_cf(self.handle(table)?, keys, true);
+        self.count(keys.len().saturating_mul(SEEK_BYTES));
+        keys.iter()
+            .zip(found)
+            .map(|(key, row)| row.map_err(|error| self.fault(table, key.as_ref(), &error)))
+            .collect()
+    }
+
     /// About how many bytes were read since the last call: a block for each row that was looked up, and the length of
     /// each row that was scanned, cached or not.
     pub(crate) fn take_read_bytes(&self) -> u64 {

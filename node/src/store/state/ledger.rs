@@ -143,6 +143,16 @@ impl LedgerView {
         known_request(&self.database, self.id(), request_id, self.size())
     }
 
+    /// The same for each of many ids, which are in ascending order.
+    pub(super) fn requests(&self, ids: &[Hash]) -> Result<Vec<Option<KnownRequest>>, StoreFault> {
+        let keys: Vec<_> = ids.iter().map(|id| rows::request(self.id(), id)).collect();
+        let found = self.database.get_all(Table::Requests, &keys)?;
+        let newest = |(key, row): (&[u8; 36], &Option<_>)| {
+            newest_request(&self.database, key, Option::as_deref(row), self.size())
+        };
+        keys.iter().zip(&found).map(newest).collect()
+    }
+
     /// Position and encoded operation of the write of `key` in the transaction at `index`, which must be within the
     /// view's size.
     pub(super) fn find_write(
@@ -200,11 +210,18 @@ pub(super) fn known_request(
     size: TreeSize,
 ) -> Result<Option<KnownRequest>, StoreFault> {
     let key = rows::request(ledger, request_id);
-    let Some(row) = database.get(Table::Requests, &key)? else {
-        return Ok(None);
-    };
-    let entries =
-        read_requests(&row).ok_or_else(|| database.damaged(Table::Requests, &key, "the row is cut short"))?;
+    newest_request(database, &key, database.get(Table::Requests, &key)?.as_deref(), size)
+}
+
+/// The newest entry below `size` in a row of the table `requests`.
+fn newest_request(
+    database: &Database,
+    key: &[u8],
+    row: Option<&[u8]>,
+    size: TreeSize,
+) -> Result<Option<KnownRequest>, StoreFault> {
+    let entries = read_requests(row.unwrap_or_default());
+    let entries = entries.ok_or_else(|| database.damaged(Table::Requests, key, "the row is cut short"))?;
     Ok(entries.into_iter().rfind(|known| size.contains(known.index)))
 }
 

@@ -114,6 +114,10 @@ impl Table {
 const BLOOM_BITS: f64 = 10.0;
 /// A batch's rows of a table are in key order, so the memtable is searched from the previous row of the same ledger on.
 const IN_KEY_ORDER: &str = "memtable_insert_with_hint_prefix_extractor=fixed:4";
+/// For a table that is read only when the store is opened: rows are appended as they come, and sorted by the flush.
+const UNSORTED: &str = "memtable=vector";
+/// A file goes to the disk in such pieces while it is written. All at once, it would hold up the syncs of the log.
+const WRITE_OUT_BYTES: u64 = 1 << 20;
 /// From this number of files on, those of a table that is merged by size are merged.
 const MERGE_FILES: i32 = 8;
 /// The share of a memtable that its bloom filter takes.
@@ -135,6 +139,9 @@ pub(crate) fn database(options: &StateOptions) -> Options {
     db.create_missing_column_families(false);
     db.set_atomic_flush(true);
     db.set_paranoid_checks(true);
+    // There is one writer of blocks, and not every kind of memtable allows more.
+    db.set_allow_concurrent_memtable_write(false);
+    db.set_bytes_per_sync(WRITE_OUT_BYTES);
     db.set_db_write_buffer_size(options.write_buffer_bytes);
     db.set_max_background_jobs(2);
     // By default it starts 15 threads for each table, also to look into a snapshot.
@@ -176,7 +183,9 @@ fn table_options(table: Table, options: &StateOptions, cache: &Cache) -> Result<
         blocks.set_bloom_filter(BLOOM_BITS, false);
         blocks.set_optimize_filters_for_memory(true);
     }
-    let mut own = Options::default().get_options_from_string(IN_KEY_ORDER)?;
+    // In bulk each ledger is opened as soon as it is written, and each read would sort them all.
+    let memtable = if table == Table::Buckets && !options.bulk { UNSORTED } else { IN_KEY_ORDER };
+    let mut own = Options::default().get_options_from_string(memtable)?;
     if table.is_scattered() {
         merge_by_size(&mut own);
     }

@@ -125,8 +125,8 @@ impl View for ReadView {
         Ok(ReadView::ledger(self, name).map(|ledger| Arc::clone(ledger.head())))
     }
 
-    fn request(&self, ledger: LedgerId, request_id: &Hash) -> Result<Option<KnownRequest>, StoreFault> {
-        self.known(ledger)?.request(request_id)
+    fn requests(&self, ledger: LedgerId, ids: &[Hash]) -> Result<Vec<Option<KnownRequest>>, StoreFault> {
+        self.known(ledger)?.requests(ids)
     }
 
     fn write_index(

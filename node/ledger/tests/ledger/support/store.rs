@@ -173,9 +173,10 @@ impl View for Store {
         Ok(self.heads.get(name).cloned())
     }
 
-    fn request(&self, ledger: LedgerId, request_id: &Hash) -> Result<Option<KnownRequest>, ReadFailed> {
+    fn requests(&self, ledger: LedgerId, ids: &[Hash]) -> Result<Vec<Option<KnownRequest>>, ReadFailed> {
+        assert!(ids.is_sorted());
         self.read()?;
-        Ok(self.requests.get(&(ledger, *request_id)).copied())
+        Ok(ids.iter().map(|id| self.requests.get(&(ledger, *id)).copied()).collect())
     }
 
     fn write_index(

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use proptest::{collection::vec, prelude::*, sample::select};
 use quorate_core::{
     entry::{Leaf, Operation},
-    hash::leaf_hash,
+    hash::{Hash, leaf_hash},
     position::{LogIndex, Revision, TreeSize},
     proof::{consistency, inclusion},
     state_tree::{KeyRange, Query, StateLeaf, verify},
@@ -348,5 +348,11 @@ fn a_request_is_known_in_the_views_after_it_and_in_no_view_before() {
     assert!(again);
     assert_eq!(rig.ledger().request(&id).unwrap().unwrap().index, second);
     assert_eq!(first.request(&id).unwrap().unwrap().index, index);
+    rig.store().flush().unwrap();
+    for (view, expected) in [(before, None), (first, Some(index)), (rig.ledger(), Some(second))] {
+        let together = view.requests(&[Hash::ZERO, id, Hash::new([0xff; 32])]).unwrap();
+        let indexes: Vec<_> = together.iter().map(|known| known.map(|known| known.index)).collect();
+        assert_eq!(indexes, [None, expected, None]);
+    }
     scrub(&rig.view()).unwrap();
 }
