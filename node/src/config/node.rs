@@ -138,6 +138,8 @@ pub struct Storage {
     pub snapshot_entries: u64,
     /// Raft entries kept before the snapshot position, for followers that are slightly behind.
     pub kept_entries: u64,
+    /// Bytes of the newest Raft entries, beyond which none are kept for that.
+    pub kept_bytes: u64,
     /// Free space, bytes, below which a leader refuses writes, so that the disk is never full.
     pub disk_reserve_bytes: u64,
 }
@@ -150,6 +152,7 @@ impl Default for Storage {
             write_buffer_bytes: 32 << 20,
             snapshot_entries: 20_000,
             kept_entries: 10_000,
+            kept_bytes: 512 << 20,
             disk_reserve_bytes: 512 << 20,
         }
     }

@@ -3,7 +3,7 @@
 //! After a crash the log is applied again from the flushed position, so this bounds both the log on disk
 //! and the time of a start. With each flush a certified snapshot replaces the current one
 //! ([`super::snapshot_current`]), and openraft purges the log up to it, less what is kept for followers that are slightly
-//! behind. While a follower fetches a snapshot, the log behind it is kept for it, within a bound.
+//! behind. It counts that in entries; the bound in bytes is kept here. While a follower fetches a snapshot, the log behind it is kept for it, within a bound.
 
 use std::time::Duration;
 
@@ -35,6 +35,7 @@ pub(crate) fn start(
     receiver: SnapshotReceiver,
 ) -> JoinHandle<()> {
     let (entries, bytes) = (config.flush_after_entries.max(1), config.flush_after_bytes.max(1));
+    let keep_bytes = config.keep_bytes;
     tokio::spawn(async move {
         let mut base_index = next_index(*applied.borrow_and_update());
         let mut base_bytes = log.appended_bytes();
@@ -51,6 +52,12 @@ pub(crate) fn start(
             let due = grown || (may_try && is_missing_or_old(&snapshot, &log));
             if !due || snapshot.holds_log() {
                 continue;
+            }
+            // openraft goes no further than the snapshot, which is still the one before.
+            if let Some(last) = log.last_before(keep_bytes)
+                && raft.trigger().purge_log(last).await.is_err()
+            {
+                return;
             }
             if raft.trigger().snapshot().await.is_err() {
                 return;

@@ -31,6 +31,8 @@ pub struct ConsensusConfig {
     pub flush_after_bytes: u64,
     /// Entries kept behind the flushed position, so that a follower slightly behind needs no snapshot.
     pub keep_entries: u64,
+    /// Bytes of entries, counted from the end of the log, beyond which they are not kept for that.
+    pub keep_bytes: u64,
     /// Bytes of one piece of a snapshot file that is sent.
     pub snapshot_chunk_bytes: usize,
     /// How snapshots are sent.
@@ -63,6 +65,7 @@ impl ConsensusConfig {
             flush_after_entries: 20_000,
             flush_after_bytes: 256 << 20,
             keep_entries: 4096,
+            keep_bytes: 512 << 20,
             snapshot_chunk_bytes: 1 << 20,
             snapshot: SnapshotSettings {
                 rates: Rates { idle: 0, busy: 0 },

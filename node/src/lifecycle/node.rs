@@ -245,6 +245,7 @@ fn consensus_config(config: &NodeConfig, cluster: &Cluster) -> ConsensusConfig {
         election_max_ms: config.raft.election_max_ms,
         flush_after_entries: config.storage.snapshot_entries,
         keep_entries: config.storage.kept_entries,
+        keep_bytes: config.storage.kept_bytes,
         snapshot: SnapshotSettings {
             rates: Rates {
                 idle: config.snapshot.bytes_per_second,

@@ -24,6 +24,27 @@ fn small_log(config: &mut ConsensusConfig) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn few_large_entries_are_purged_by_their_bytes() {
+    let cluster = Cluster::start(3, |config| {
+        config.flush_after_entries = 5;
+        config.keep_bytes = 205_000;
+    })
+    .await;
+    let (block, nodes) = ("x".repeat(10_000), cluster.nodes.values());
+    let statuses = || nodes.clone().map(|node| node.consensus.status().borrow().clone());
+    for _ in 0..200 {
+        cluster.write(&block, 1).await;
+        if statuses().all(|status| status.purged.is_some()) {
+            break;
+        }
+    }
+    for status in statuses() {
+        let (purged, last) = (status.purged.expect("a purge").index, status.last_log_index.unwrap());
+        assert!(last - purged >= 20 && status.purged <= status.flushed, "{status:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_fault_of_the_state_is_told_in_its_own_words() {
     let cluster = Cluster::start(3, calm).await;
     let (leader, term) = cluster.leader().await;

@@ -84,6 +84,16 @@ impl Contents {
         Some(self.held.get(count.checked_sub(1)?)?.id.index)
     }
 
+    /// The index of the last entry that is not among the newest ones of this weight together.
+    pub(super) fn last_before(&self, weight: u64) -> Option<u64> {
+        let mut newer = 0_u64;
+        let is_beyond = |held: &&Held| {
+            newer = newer.saturating_add(held.weight as u64);
+            newer > weight
+        };
+        self.held.iter().rev().find(is_beyond).map(|held| held.id.index)
+    }
+
     /// `None` if the entry is not there yet, or lies before the last purged one.
     pub(super) fn id_at(&self, index: u64) -> Option<LogId> {
         let held = self.held(index, index.saturating_add(1), 0).next().map(|held| held.id);

@@ -146,6 +146,11 @@ impl LogStore {
         self.journal().state().appended_bytes
     }
 
+    /// The index up to which the log has to be purged for about so many bytes to be left; `None` if it has no more.
+    pub(crate) fn last_before(&self, bytes: u64) -> Option<u64> {
+        self.journal().state().contents.last_before(bytes)
+    }
+
     /// Appends consecutive entries. They are readable on return; `done` is called when they are durable.
     ///
     /// # Errors
