@@ -51,14 +51,28 @@ class Quorate(Party):
 
     def use_api_key(self, signs):
         """From now on the load comes from a principal of its own."""
-        operator = self.folder / "cluster/operator"
-        add = [self.program, "access", "add", "bench", "--role", "notary", "--ledger", "*", *(["--sign"] if signs else []),
-               "--cert", operator / "operator.crt", "--cert-key", operator / "operator.key", "-o", "json"]
-        self.identity = {"QUORATE_API_KEY": run_json(add, 60, env=self.environment())["api_key"]}
+        added = self.operate("access", "add", "bench", "--role", "notary", "--ledger", "*", *(["--sign"] if signs else []))
+        self.identity = {"QUORATE_API_KEY": added["api_key"]}
 
-    def load(self, options, seconds, endpoints=None, limit=3_600, timeout="60s", errors=False):
+    def operate(self, *words, limit=60):
+        operator = self.folder / "cluster/operator"
+        command = [self.program, *words, "--cert", operator / "operator.crt", "--cert-key", operator / "operator.key", "-o", "json"]
+        return run_json(command, limit, env=self.environment())
+
+    def add_node(self, limit):
+        """A new node joins, catches up within `limit` seconds, and votes."""
+        host, invitation = ":".join(map(str, ["127.0.0.1", *free_ports(3)])), self.folder / "invitation"
+        invite = ["member", "invite", "--authority", self.folder / "cluster/authority", "--host", host, "--out", invitation]
+        node = self.operate(*invite)["node"]
+        folder = self.folder / f"cluster/node-{node}"
+        run_json([self.program, "join", "--invite", invitation, "--dir", folder, "-o", "json"], 60, env=self.environment())
+        self.members.append(Member(folder.name, [self.program, "server", "--config", folder / "quorate.toml"], self.folder))
+        self.members[-1].start()
+        self.operate("member", "add", node, "--promote", "--wait", f"{limit}s", limit=limit + 60)
+
+    def load(self, options, seconds, endpoints=None, limit=3_600, timeout="60s", errors=False, warm_up="1s"):
         """One run of `quorate bench`. Where errors are what is looked for, they are told."""
-        command = [*self.on_load, self.program, "bench", *options, "--warm-up", "1s", "--duration", f"{seconds}s", "-o", "json"]
+        command = [*self.on_load, self.program, "bench", *options, "--warm-up", warm_up, "--duration", f"{seconds}s", "-o", "json"]
         result = run_json(command, seconds + limit, env=self.environment(endpoints, timeout))
         if result["errors"] != "0" and not errors:
             raise RuntimeError(f"{' '.join(map(str, command))}: {result['errors']} errors, the first: {result['first_error']}")
