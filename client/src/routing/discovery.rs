@@ -62,6 +62,9 @@ impl Replicas {
             return;
         }
         let answers = self.statuses((0..self.len()).collect(), None).await;
+        if answers.is_empty() {
+            self.recall_named();
+        }
         for member in answers.iter().flat_map(|answer| &answer.members) {
             self.add_member(NodeId::new(member.node_id), &member.client_address);
         }

@@ -252,6 +252,17 @@ impl Replicas {
         }
     }
 
+    /// Takes back the endpoints that the user named and that were left because their node is recorded elsewhere. The record may
+    /// be the older of the two: after all nodes have moved, it is until one of them leads.
+    pub(super) fn recall_named(&self) {
+        let members: Vec<NodeId> = self.all().iter().filter_map(|replica| replica.node()).collect();
+        for named in (0..self.named).filter_map(|position| self.at(position)) {
+            if named.has_left() && named.node().is_some_and(|node| members.contains(&node)) {
+                self.add(named.address().clone());
+            }
+        }
+    }
+
     /// Marks all replicas that are known to be other nodes than these as having left the cluster.
     pub(crate) fn keep_only(&self, nodes: &[NodeId]) {
         for replica in self.all() {
