@@ -139,9 +139,15 @@ pub struct Storage {
     /// Raft entries kept before the snapshot position, for followers that are slightly behind.
     pub kept_entries: u64,
     /// Bytes of the newest Raft entries, beyond which none are kept for that.
+    #[serde(skip_serializing_if = "is_default_kept_bytes")]
     pub kept_bytes: u64,
     /// Free space, bytes, below which a leader refuses writes, so that the disk is never full.
     pub disk_reserve_bytes: u64,
+}
+
+/// The key is not written then: release 0.1.0 refuses it, and a node may go back to that with its configuration.
+fn is_default_kept_bytes(bytes: &u64) -> bool {
+    *bytes == Storage::default().kept_bytes
 }
 
 impl Default for Storage {
