@@ -3,7 +3,8 @@
 //! After a crash the log is applied again from the flushed position, so this bounds both the log on disk
 //! and the time of a start. With each flush a certified snapshot replaces the current one
 //! ([`super::snapshot_current`]), and openraft purges the log up to it, less what is kept for followers that are slightly
-//! behind. It counts that in entries; the bound in bytes is kept here. While a follower fetches a snapshot, the log behind it is kept for it, within a bound.
+//! behind. It counts that in entries; the bound in bytes is kept here. While a follower fetches a snapshot, the log behind it is
+//! kept for it, within a bound.
 
 use std::time::Duration;
 
