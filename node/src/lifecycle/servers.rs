@@ -31,12 +31,13 @@ impl Servers {
         self.tasks.spawn(server);
     }
 
-    /// Stops them; connections that are still in use after a while are closed.
+    /// Stops them; connections that are still in use after a while are closed. Their ports can be bound again on return.
     pub(super) async fn stop(mut self) {
         self.stop.send_replace(true);
         let ended = async { while self.tasks.join_next().await.is_some() {} };
         if tokio::time::timeout(DRAIN, ended).await.is_err() {
             tracing::info!("closing connections that are still in use");
+            self.tasks.shutdown().await;
         }
     }
 }

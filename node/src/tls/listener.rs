@@ -1,15 +1,16 @@
 //! The accept loop.
 //!
 //! Contract: [`listen`] binds, [`Listener::incoming`] starts accepting, dropping the [`Incoming`] stops it and
-//! frees the port (connections already handed out live on). Limits are enforced before work is done: over the
+//! frees the port at once (connections already handed out live on). Limits are enforced before work is done: over the
 //! limit of connections a new one is closed after its handshake; over the limit of handshakes new ones wait in the kernel's
 //! queue, and those under way must be quick. So clients that begin handshakes and do not end them hardly delay others.
 
 use std::{
+    future::poll_fn,
     io,
     net::SocketAddr,
     pin::Pin,
-    sync::Arc,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     task::{Context, Poll},
     time::Duration,
 };
@@ -168,12 +169,32 @@ impl Listener {
             ready,
             voice: Arc::new(Semaphore::new(1)),
         };
+        let lent = LentSocket::default();
         // Ends by itself when the other end of `ready` is dropped.
         match self.socket {
-            Socket::Tcp(socket) => tokio::spawn(Arc::new(accepting).run(socket)),
+            Socket::Tcp(socket) => {
+                *lent.lock() = Some(socket);
+                tokio::spawn(Arc::new(accepting).run(lent.clone()))
+            }
             Socket::Simulated(port) => tokio::spawn(accepting.run_simulated(port)),
         };
-        Incoming { connections, limit: self.limits.connections }
+        Incoming { connections, limit: self.limits.connections, lent }
+    }
+}
+
+/// The socket of an accept loop, which can be taken away from it. The loop learns only some time later that it is to end, and
+/// whoever binds the port again meanwhile would find it in use.
+#[derive(Clone, Debug, Default)]
+struct LentSocket(Arc<Mutex<Option<Arc<TcpListener>>>>);
+
+impl LentSocket {
+    /// Never completes once the socket is taken away.
+    async fn accept(&self) -> io::Result<(TcpStream, SocketAddr)> {
+        poll_fn(|cx| self.lock().as_ref().map_or(Poll::Pending, |socket| socket.poll_accept(cx))).await
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Option<Arc<TcpListener>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -182,6 +203,13 @@ impl Listener {
 pub struct Incoming {
     connections: mpsc::Receiver<Connection>,
     limit: usize,
+    lent: LentSocket,
+}
+
+impl Drop for Incoming {
+    fn drop(&mut self) {
+        *self.lent.lock() = None;
+    }
 }
 
 impl Incoming {
@@ -217,7 +245,7 @@ struct Accepting {
 }
 
 impl Accepting {
-    async fn run(self: Arc<Self>, socket: Arc<TcpListener>) {
+    async fn run(self: Arc<Self>, socket: LentSocket) {
         // Aborts handshakes under way when this ends.
         let mut tasks = JoinSet::new();
         let mut rate = HandshakeRate::default();

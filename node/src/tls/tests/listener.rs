@@ -51,12 +51,8 @@ async fn a_dropped_listener_frees_its_port() {
     let mut kept = TcpStream::connect(&address).await.unwrap();
     let mut accepted = incoming.next().await.unwrap().unwrap();
     drop(incoming);
-    let again = async {
-        while listen("client", &address, Security::Plaintext, Limits::default()).await.is_err() {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    };
-    tokio::time::timeout(PATIENCE, again).await.unwrap();
+    // At once: no other task of this runtime has run since.
+    std::net::TcpListener::bind(&address).unwrap();
     // A connection that was handed out lives on.
     accepted.write_all(b"y").await.unwrap();
     assert_eq!(kept.read_u8().await.unwrap(), b'y');
