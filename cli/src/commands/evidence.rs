@@ -182,8 +182,11 @@ mod tests {
         assert_eq!(Evidence::parse(&fs::read_to_string(path).unwrap()).unwrap(), evidence);
     }
 
-    fn verified(arguments: [&str; 5]) -> Result<Exit, CliError> {
-        Cli::try_parse_from(["quorate", "-o", "json"].into_iter().chain(arguments)).unwrap().run()
+    /// Not by `Cli::run`, which would have every command compiled a second time for the tests.
+    fn verified(file: &str, policy: &str) -> Result<Exit, CliError> {
+        let line = ["quorate", "-o", "json", "evidence", "verify", file, "--policy", policy];
+        let args = Args { command: Command::Verify { file: file.into(), cluster_file: None } };
+        run(&Cli::try_parse_from(line).unwrap().global, &args)
     }
 
     #[test]
@@ -199,8 +202,7 @@ mod tests {
         fs::write(at("other.policy"), policy(2)).unwrap();
         fs::write(at("evidence.json"), format!("{}\n", evidence.to_json())).unwrap();
         fs::write(at("broken.json"), evidence.to_json().replace("\"fork\"", "\"rollback\"")).unwrap();
-        let verify =
-            |file: &str, policy: &str| verified(["evidence", "verify", &at(file), "--policy", &at(policy)]);
+        let verify = |file: &str, policy: &str| verified(&at(file), &at(policy));
         assert_eq!(verify("evidence.json", "known.policy").unwrap(), Exit::Done);
         for (file, policy) in [("evidence.json", "other.policy"), ("broken.json", "known.policy")] {
             let error = verify(file, policy).unwrap_err();
