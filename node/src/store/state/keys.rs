@@ -64,11 +64,7 @@ impl LedgerView {
     }
 
     /// The log index of a revision of the key with this newest write.
-    pub(super) fn revision_below(
-        &self,
-        newest: &StateLeaf,
-        revision: Revision,
-    ) -> Result<Option<LogIndex>, StoreFault> {
+    fn revision_below(&self, newest: &StateLeaf, revision: Revision) -> Result<Option<LogIndex>, StoreFault> {
         let found = match revision.cmp(&self.revision_of(newest)?) {
             Ordering::Greater => None,
             Ordering::Equal => Some(newest.index()),
@@ -143,7 +139,7 @@ impl LedgerView {
         })
     }
 
-    fn read_leaf(&self, row_key: &[u8], row: &[u8]) -> Result<(StateLeaf, u16), StoreFault> {
+    pub(super) fn read_leaf(&self, row_key: &[u8], row: &[u8]) -> Result<(StateLeaf, u16), StoreFault> {
         let (index, position, fixed) = self.split_leaf(row_key, row)?;
         let operation = [fixed, row_key.get(4..).unwrap_or_default()].concat();
         let leaf = StateLeaf::new(index, operation);

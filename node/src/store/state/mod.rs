@@ -37,6 +37,7 @@ mod erased;
 #[cfg(feature = "fuzzing")]
 pub mod fuzz;
 mod import;
+mod indexes;
 mod keys;
 mod leaf_chunks;
 mod ledger;

@@ -10,8 +10,9 @@
 //! - the leaves have no gap, and are in blocks that end with their commit leaf; the tiles follow from the leaves;
 //! - operations match their `ops_root`, values and meta their digests;
 //! - an erased value has its erase operation, and what an erase operation names is erased;
-//! - the rows of overwritten revisions follow from the writes, those of requests from the leaves, and there are no others;
-//! - each newest write is the last revision and is in the state tree, which has the state root and no other keys.
+//! - the rows of newest writes, overwritten revisions and requests follow from the log, and there are no others
+//!   ([`indexes`](super::indexes));
+//! - each newest write is in the state tree, which has the state root and no other keys.
 //!
 //! There must be no rows of ledgers that do not exist.
 
@@ -20,8 +21,7 @@ use std::{path::Path, sync::Arc};
 use quorate_core::{
     entry::{Leaf, OpKind, Operation, TransactionLeaf, meta_digest, ops_root},
     hash::{Hash, leaf_hash},
-    position::{LogIndex, Micros, Revision},
-    state_tree::KeyRange,
+    position::{LogIndex, Micros},
     tree::tile::Tile,
 };
 
@@ -31,8 +31,9 @@ use super::{
     contents::{ContentsScan, StoredContent, StoredMeta},
     database::{Access, Database, Direction, after_prefix},
     directory::Directory,
+    indexes::{Difference, Indexes},
     leaf_chunks::LogRecord,
-    ledger::{LedgerView, read_requests},
+    ledger::LedgerView,
     load::load,
     options::Table,
     proofs::state_tree_fault,
@@ -133,19 +134,14 @@ struct Scrub<'v, 's> {
     contents: ContentsScan<'v>,
     /// The tiles being filled, by level.
     tiles: Vec<(Tile, u64)>,
-    transactions: usize,
-    /// Writes: all of them, those that are a key's first, and those that are its newest.
-    writes: usize,
-    keys: usize,
-    newest: usize,
     full_tiles: usize,
+    indexes: Indexes,
 }
 
 impl<'v, 's> Scrub<'v, 's> {
     fn new(view: &'v LedgerView, step: &'s mut Step<'s>) -> Result<Self, StoreFault> {
-        let contents = view.all_contents()?;
-        let (tiles, transactions, writes, keys, newest, full_tiles) = (Vec::new(), 0, 0, 0, 0, 0);
-        Ok(Self { view, step, contents, tiles, transactions, writes, keys, newest, full_tiles })
+        let indexes = state(view, step)?;
+        Ok(Self { view, step, contents: view.all_contents()?, tiles: Vec::new(), full_tiles: 0, indexes })
     }
 
     fn step(&mut self) -> Result<(), StoreFault> {
@@ -157,12 +153,20 @@ impl<'v, 's> Scrub<'v, 's> {
         if let Some(index) = self.contents.peek()? {
             return Err(self.wrong(index, "there are contents of what is no transaction"));
         }
-        self.state()?;
-        self.expect_rows(Table::Revisions, self.writes - self.keys, |_| Some(1))?;
-        self.expect_rows(Table::Tiles, self.full_tiles, |_| Some(1))?;
-        self.expect_rows(Table::Requests, self.transactions, |row| {
-            read_requests(row).map(|known| known.len())
-        })
+        // Each tile of the log was looked up, so an equal number means that there are no others.
+        let tiles = self.rows(Table::Tiles, |_, _, _| true)?;
+        if tiles != self.full_tiles {
+            let place = place(self.view, Table::Tiles);
+            return Err(StoreFault::mismatch(place, format!("{} tiles", self.full_tiles), tiles));
+        }
+        self.rows(Table::Revisions, |indexes, key, row| {
+            indexes.revision_row(key, row);
+            true
+        })?;
+        self.rows(Table::Requests, Indexes::request_row)?;
+        let Some(Difference { table, stored, logged }) = self.indexes.difference() else { return Ok(()) };
+        let problem = format!("its {stored} entries are not the {logged} that follow from the log");
+        Err(StoreFault::damaged(place(self.view, table), problem))
     }
 
     /// All leaves in order, as blocks.
@@ -207,12 +211,7 @@ impl<'v, 's> Scrub<'v, 's> {
         if count != leaf.op_count || ops_root(&record.operations) != leaf.ops_root {
             return Err(self.wrong(index, "the operations do not have the leaf's ops_root"));
         }
-        let known =
-            self.view.database.get(Table::Requests, &rows::request(self.view.id(), &leaf.request_id))?;
-        let known = known.and_then(|row| read_requests(&row)).unwrap_or_default();
-        if !known.iter().any(|known| known.index == index && known.not_after == leaf.not_after) {
-            return Err(self.wrong(index, "its request is not among the known requests"));
-        }
+        self.indexes.transaction(index, leaf);
         let contents = self.contents.take(index, record.operations.len())?;
         match &contents.meta {
             StoredMeta::Present { meta, salt } => {
@@ -228,11 +227,14 @@ impl<'v, 's> Scrub<'v, 's> {
         for (position, (bytes, content)) in record.operations.iter().zip(&contents.operations).enumerate() {
             let operation = Operation::decode(bytes).map_err(|error| self.wrong(index, error))?;
             self.content(index, &operation, content)?;
-            if operation.kind.is_write() {
-                self.write(index, position, &operation, bytes)?;
+            let position = u16::try_from(position).map_err(|error| self.wrong(index, error))?;
+            if operation.kind.is_write() && !self.indexes.write(index, position, &operation, bytes) {
+                let (revision, key) = (operation.revision, hex::encode(&operation.key));
+                return Err(
+                    self.wrong(index, format!("revision {revision} of key {key} is not in its chain"))
+                );
             }
         }
-        self.transactions += 1;
         Ok(())
     }
 
@@ -260,47 +262,6 @@ impl<'v, 's> Scrub<'v, 's> {
         let problem =
             format!("the contents of the {} of key {} do not fit it", operation.kind, hex::encode(key));
         Err(self.wrong(index, problem))
-    }
-
-    /// Checks that a write is in the chain of its key's revisions, and that the key's newest write is this one or a later one.
-    fn write(
-        &mut self,
-        index: LogIndex,
-        position: usize,
-        operation: &Operation,
-        bytes: &[u8],
-    ) -> Result<(), StoreFault> {
-        let key = &operation.key;
-        let newest = self.view.stored(key)?.filter(|(leaf, _)| leaf.index() >= index);
-        let (newest, place) = newest.ok_or_else(|| {
-            let row = rows::keyed(self.view.id(), key);
-            self.view.database.damaged(
-                Table::Leaves,
-                &row,
-                format!("a newest write at {index} or later has to be here"),
-            )
-        })?;
-        let before = match operation.revision.previous().filter(|revision| *revision >= Revision::FIRST) {
-            Some(revision) => self.view.revision_below(&newest, revision)?,
-            None => None,
-        };
-        let own = self.view.revision_below(&newest, operation.revision)?;
-        if own != Some(index) || before != operation.prev_index {
-            let problem =
-                format!("revision {} of key {} is not in its chain", operation.revision, hex::encode(key));
-            return Err(self.wrong(index, problem));
-        }
-        if newest.index() == index {
-            if newest.op() != bytes || usize::from(place) != position {
-                return Err(
-                    self.wrong(index, format!("the newest write of key {} is another", hex::encode(key)))
-                );
-            }
-            self.newest += 1;
-        }
-        self.writes += 1;
-        self.keys += usize::from(operation.revision == Revision::FIRST);
-        Ok(())
     }
 
     /// Whether the transaction at `by` erases what the one at `index` wrote to `key`.
@@ -351,64 +312,55 @@ impl<'v, 's> Scrub<'v, 's> {
         Ok(())
     }
 
-    /// Checks that each newest write is in the state tree, and that there are no others.
-    fn state(&mut self) -> Result<(), StoreFault> {
-        let all = KeyRange { first: Vec::new(), end: None };
-        let (mut found, view) = (0, self.view);
-        let reader = LeafReader::new(view);
-        for leaf in view.state_leaves(&all, Direction::Ascending, view.size())? {
-            self.step()?;
-            let leaf = leaf?;
-            let in_tree = view.state_tree.lookup(&reader, leaf.key());
-            let in_tree = in_tree.map_err(|error| state_tree_fault(self.view.database.path(), error))?;
-            let same = in_tree.is_some_and(|(index, op)| index == leaf.index() && op.encode() == leaf.op());
-            if !same {
-                let row = rows::keyed(self.view.id(), leaf.key());
-                return Err(self.view.database.damaged(Table::Leaves, &row, "it is not in the state tree"));
-            }
-            found += 1;
-        }
-        let in_tree = usize::try_from(self.view.state_tree.keys()).unwrap_or(usize::MAX);
-        if [found, in_tree, self.newest] != [self.keys; 3] {
-            let place = self.view.database.place(Table::Leaves, &rows::ledger(self.view.id()));
-            let found =
-                format!("{found} of them, {in_tree} in the state tree, {} newest writes", self.newest);
-            return Err(StoreFault::mismatch(place, format!("{} keys", self.keys), found));
-        }
-        Ok(())
-    }
-
-    /// Counts what is in a ledger's rows of a table: everything expected was looked up by its key, so an equal number
-    /// means that there is nothing else.
-    fn expect_rows(
+    /// Counts the ledger's rows of a table. `take` says of each whether it is well-formed.
+    fn rows(
         &mut self,
         table: Table,
-        expected: usize,
-        count: impl Fn(&[u8]) -> Option<usize>,
-    ) -> Result<(), StoreFault> {
-        let view = self.view;
-        let database = &view.database;
-        let prefix = rows::ledger(view.id());
-        let mut scan = database.scan_prefix(table, &prefix)?;
+        take: impl Fn(&mut Indexes, &[u8], &[u8]) -> bool,
+    ) -> Result<usize, StoreFault> {
+        let database = &self.view.database;
+        let mut scan = database.scan_prefix(table, &rows::ledger(self.view.id()))?;
         let mut found = 0;
-        let counted = |key: &[u8], row: &[u8]| {
-            count(row).ok_or_else(|| database.damaged(table, key, "the row does not decode"))
-        };
-        while let Some(number) = scan.next(counted)? {
-            found += number;
+        while let Some(()) = scan.next(|key, row| {
+            let is_good = take(&mut self.indexes, key, row);
+            is_good.then_some(()).ok_or_else(|| database.damaged(table, key, "the row does not decode"))
+        })? {
+            found += 1;
             self.step()?;
         }
-        if found != expected {
-            return Err(StoreFault::mismatch(
-                database.place(table, &prefix),
-                format!("{expected} entries"),
-                found,
-            ));
-        }
-        Ok(())
+        Ok(found)
     }
 
     fn wrong(&self, index: LogIndex, problem: impl std::fmt::Display) -> StoreFault {
         self.view.damaged_leaf(index, problem)
     }
+}
+
+/// Checks that the newest writes are those of the state tree, and begins the check of the indexes with them.
+fn state(view: &LedgerView, step: &mut Step<'_>) -> Result<Indexes, StoreFault> {
+    let (database, reader) = (&view.database, LeafReader::new(view));
+    let keys = usize::try_from(view.state_tree.keys()).unwrap_or(usize::MAX);
+    let mut scan = database.scan_prefix(Table::Leaves, &rows::ledger(view.id()))?;
+    let mut found = 0;
+    let mut newest = |key: &[u8], row: &[u8]| {
+        step(database.take_read_bytes())?;
+        let (leaf, position) = view.read_leaf(key, row)?;
+        let in_tree = view.state_tree.lookup(&reader, leaf.key());
+        let in_tree = in_tree.map_err(|error| state_tree_fault(database.path(), error))?;
+        if !in_tree.is_some_and(|(index, op)| index == leaf.index() && op.encode() == leaf.op()) {
+            return Err(database.damaged(Table::Leaves, key, "it is not in the state tree"));
+        }
+        found += 1;
+        Ok((leaf, position))
+    };
+    let indexes = Indexes::new(view.id(), keys, std::iter::from_fn(|| scan.next(&mut newest).transpose()))?;
+    if found != keys {
+        return Err(StoreFault::mismatch(place(view, Table::Leaves), format!("{keys} keys"), found));
+    }
+    Ok(indexes)
+}
+
+/// How a fault names all of a ledger's rows of a table.
+fn place(view: &LedgerView, table: Table) -> String {
+    format!("{}, table {}, ledger {}", view.database.path().display(), table.name(), view.head().name)
 }

@@ -7,6 +7,7 @@ mod epochs;
 mod erase;
 mod frozen;
 mod import;
+mod indexes;
 mod model;
 mod snapshot;
 pub(crate) mod support;
