@@ -284,6 +284,24 @@ async fn a_leader_that_was_first_reached_under_another_name_is_found_after_a_cha
 }
 
 #[tokio::test]
+async fn named_endpoints_are_used_while_the_recorded_addresses_are_out_of_date() {
+    let (cluster, trust) = (cluster().await, tempfile::tempdir().unwrap());
+    cluster.put("a", "1");
+    let client = client(&cluster.nodes[..3], trust.path());
+    assert_eq!(client.status().await.len(), 3, "it knows who is where");
+    // Bound, so that nobody else listens there.
+    let abandoned = [(); 3].map(|()| tokio::net::TcpSocket::new_v4().unwrap());
+    let mut before_the_move = set(&cluster, 2, &[1, 2, 4]);
+    for (cosigner, socket) in before_the_move.cosigners.iter_mut().zip(&abandoned) {
+        socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+        cosigner.client_address = socket.local_addr().unwrap().to_string();
+    }
+    let first = change(&cluster, &set(&cluster, 1, &[1, 2, 3]), &[1, 2]);
+    show(&cluster, &[first, change(&cluster, &before_the_move, &[1, 2])], &[1, 2]);
+    assert_eq!(value(&client).await.unwrap(), "1");
+}
+
+#[tokio::test]
 async fn a_majority_stays_a_majority_on_the_way_through_two_replicas() {
     let cluster = cluster().await;
     cluster.put("a", "1");
