@@ -66,6 +66,16 @@ fn of_all_logs_of_three_writes_and_all_rows_only_the_chain_passes() {
     assert_eq!(passed, [(chain, vec![Some(2), Some(0), Some(1), None])]);
 }
 
+#[test]
+fn a_newest_write_must_be_the_one_in_the_log_whatever_the_state_tree_says() {
+    let (logged, index) = (write(1, None), LogIndex::new(0));
+    let stored = Operation { kind: OpKind::Put, ..logged.clone() };
+    let newest = Ok((StateLeaf::new(index, stored.encode()).unwrap(), 0));
+    let mut indexes = Indexes::new(LEDGER, 1, [newest].into_iter()).unwrap();
+    assert!(indexes.write(index, 0, &logged, &logged.encode()));
+    assert_eq!(indexes.difference().map(|difference| difference.table), Some(Table::Leaves));
+}
+
 type Rows = BTreeMap<Vec<u8>, Vec<u8>>;
 
 fn rows_of(rig: &Rig, table: Table) -> Rows {
