@@ -22,9 +22,9 @@ const WRITTEN_PER_KEPT_TENTHS: u64 = 23;
 /// Raft log, floor file, RocksDB's own logs, and files that are not removed yet.
 const LOG_BYTES: u64 = 1_024 * MIB;
 /// Resident memory with up to a million keys, and for each key beyond: 396 MiB were seen with one million; with ten,
-/// 555, and 773 while everything was scrubbed.
+/// 555, and 773 while the state tree was there twice for a scrub, whose list of newest writes takes 8 bytes for each key besides.
 const MEMORY_BYTES: u64 = 400 * MIB;
-const MEMORY_PER_KEY: u64 = 44;
+const MEMORY_PER_KEY: u64 = 52;
 const MEMORY_KEYS: u64 = 1_000_000;
 /// For the operating system and its page cache.
 const SYSTEM_BYTES: u64 = 1_024 * MIB;
