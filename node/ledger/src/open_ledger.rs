@@ -123,12 +123,12 @@ where
         self.keys = Keys::of(requests);
         let Some(state_tree) = state_trees.get(self.before.id) else { return };
         let valid = |key: &&mut Key<'_>| (1..=MAX_KEY_LEN).contains(&key.bytes.len());
-        let keys: Vec<&mut Key<'v>> = self.keys.iter_mut().filter(valid).collect();
+        let mut keys: Vec<&mut Key<'v>> = self.keys.iter_mut().filter(valid).collect();
         let bytes: Vec<&[u8]> = keys.iter().map(|key| &**key.bytes).collect();
-        for (key, found) in keys.into_iter().zip(state_tree.lookup_all(&self.leaves, &bytes)) {
-            let Ok(found) = found else { return };
-            key.before = Some(found.map(|(index, operation)| Newest::new(index, &operation)));
-        }
+        let found = |at: usize, found: Option<(LogIndex, Operation)>| {
+            keys[at].before = Some(found.map(|(index, operation)| Newest::new(index, &operation)));
+        };
+        state_tree.lookup_all(&self.leaves, &bytes, found).ok();
     }
 
     /// Whether two writes of the request at this position of the block have the same key.

@@ -123,6 +123,10 @@ pub trait LeafSource {
 
     /// Everything read through one cursor is of the same moment.
     fn leaves(&self, ledger: LedgerId) -> Result<Self::Leaves<'_>, Self::Error>;
+
+    /// The buckets of these keys are not in memory, and are read next. A source that has a quicker way than one after the other may
+    /// look the keys up in a snapshot of the tree now, which brings their buckets into memory. No result depends on it.
+    fn read_ahead(&self, _ledger: LedgerId, _keys: &[Arc<[u8]>]) {}
 }
 
 /// Reads one ledger's state leaves, any number of times, so that the store prepares its reads only once.

@@ -16,6 +16,9 @@ use crate::{
     view::{LeafCursor, LeafSource, LedgerId},
 };
 
+/// Keys whose buckets are read ahead together: about 2 MB of them, which even a small cache keeps until they are used.
+const READ_AHEAD: usize = 1_024;
+
 /// One version of a ledger's state tree: never changes, cheap to clone. Must be read with a source of the same version.
 #[derive(Debug, Clone)]
 pub struct StateTreeSnapshot {
@@ -51,7 +54,53 @@ impl StateTreeSnapshot {
         let Some((node, stub)) = self.root.as_ref().and_then(|root| root.bucket_of(key)) else {
             return Ok(None);
         };
-        let bucket = self.load(reader, node, stub)?;
+        self.find(stub, &self.load(reader, node, stub)?, key)
+    }
+
+    /// First the keys whose buckets are in memory; then the others, of which the source is told before.
+    pub(super) fn lookup_all<S: LeafSource>(
+        &self,
+        reader: &LeafReader<'_, S>,
+        keys: &[&[u8]],
+        mut found: impl FnMut(usize, Option<(LogIndex, Operation)>),
+    ) -> Result<(), StateTreeError<S::Error>> {
+        let mut cold = Vec::new();
+        for (at, key) in keys.iter().enumerate() {
+            if at.is_multiple_of(GROUP) {
+                self.prefetch(keys[at..].iter().copied());
+            }
+            let Some((node, stub)) = self.root.as_ref().and_then(|root| root.bucket_of(key)) else {
+                found(at, None);
+                continue;
+            };
+            match stub.held() {
+                Some(bucket) => {
+                    self.cache.count(true);
+                    found(at, self.find(stub, &bucket, key)?);
+                }
+                None => cold.push((at, node, stub)),
+            }
+        }
+        for cold in cold.chunks(READ_AHEAD) {
+            let mut buckets: Vec<_> = cold.iter().map(|(_, _, stub)| Arc::clone(&stub.first_key)).collect();
+            buckets.dedup();
+            reader.source.read_ahead(self.ledger, &buckets);
+            for &(at, node, stub) in cold {
+                // What was read ahead has counted as a miss, and is no hit now.
+                let bucket = stub.held().map_or_else(|| self.load(reader, node, stub), Ok)?;
+                found(at, self.find(stub, &bucket, keys[at])?);
+            }
+        }
+        Ok(())
+    }
+
+    /// The newest write of a key that belongs in this bucket.
+    fn find<E>(
+        &self,
+        stub: &Stub,
+        bucket: &HeldBucket,
+        key: &[u8],
+    ) -> Result<Option<(LogIndex, Operation)>, StateTreeError<E>> {
         let Some(at) = bucket.search(0, key).ok() else {
             return Ok(None);
         };

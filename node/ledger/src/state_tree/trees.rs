@@ -8,7 +8,6 @@ use super::{
     bucket::{MAX_BUCKET_KEYS, key_of},
     cache::BucketCache,
     node::{Node, Stub, join},
-    prefetch::GROUP,
     snapshot::{LeafReader, StateTreeSnapshot},
     update::Cursor,
 };
@@ -154,16 +153,18 @@ impl StateTree {
         self.newest.lookup(reader, key)
     }
 
-    /// The same for many keys, which is quicker than one by one.
-    pub fn lookup_all<'a, S: LeafSource>(
-        &'a self,
-        reader: &'a LeafReader<'_, S>,
-        keys: &'a [&[u8]],
-    ) -> impl Iterator<Item = Result<Option<(LogIndex, Operation)>, StateTreeError<S::Error>>> {
-        keys.chunks(GROUP).flat_map(move |group| {
-            self.newest.prefetch(group.iter().copied());
-            group.iter().map(move |key| self.lookup(reader, key))
-        })
+    /// The same for many keys in ascending order, which is quicker than one by one. `found` gets the position of each key with its
+    /// newest write, in any order.
+    ///
+    /// # Errors
+    /// [`StateTreeError`] if a bucket could not be read; some keys are left out then.
+    pub fn lookup_all<S: LeafSource>(
+        &self,
+        reader: &LeafReader<'_, S>,
+        keys: &[&[u8]],
+        found: impl FnMut(usize, Option<(LogIndex, Operation)>),
+    ) -> Result<(), StateTreeError<S::Error>> {
+        self.newest.lookup_all(reader, keys, found)
     }
 
     /// The newest version: it can be read while the tree changes.

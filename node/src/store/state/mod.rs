@@ -46,6 +46,7 @@ mod meta;
 mod older_files;
 mod options;
 mod proofs;
+mod read_ahead;
 mod row_writer;
 mod rows;
 mod scrub;

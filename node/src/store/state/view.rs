@@ -21,6 +21,7 @@ use super::{
     keys::ViewLeaves,
     ledger::LedgerView,
     meta::Applied,
+    read_ahead::read_ahead,
     tiles::TileCache,
 };
 use crate::store::faults::StoreFault;
@@ -145,5 +146,11 @@ impl LeafSource for ReadView {
 
     fn leaves(&self, ledger: LedgerId) -> Result<ViewLeaves<'_>, StoreFault> {
         self.known(ledger)?.leaves(ledger)
+    }
+
+    fn read_ahead(&self, ledger: LedgerId, keys: &[Arc<[u8]>]) {
+        if let Some(view) = self.by_id(ledger) {
+            read_ahead(view, keys);
+        }
     }
 }

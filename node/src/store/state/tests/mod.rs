@@ -9,6 +9,7 @@ mod frozen;
 mod import;
 mod indexes;
 mod model;
+mod read_ahead;
 mod snapshot;
 pub(crate) mod support;
 mod vectors;

@@ -1,0 +1,121 @@
+//! Buckets that are read on other threads: each once, before the apply thread needs it, and with the same result.
+
+use std::{cell::Cell, sync::Arc, time::Duration};
+
+use quorate_ledger::{
+    state_tree::{LeafReader, StateTreeStats},
+    view::{LeafSource, LedgerId},
+};
+
+use super::super::{
+    ReadView, StateOptions, StateStore,
+    keys::ViewLeaves,
+    options::Table,
+    read_ahead::{helpers_worth, read_with_helpers},
+    rows,
+    store::lock,
+};
+use super::support::{Rig, START, apply_to, block, identity, options, put, request};
+use crate::store::faults::StoreFault;
+
+const LEDGER: LedgerId = LedgerId(1);
+
+fn keys() -> Vec<[u8; 2]> {
+    (0..2_000_u16).map(u16::to_be_bytes).collect()
+}
+
+fn filled() -> Rig {
+    let rig = Rig::founded();
+    rig.commit(keys().iter().map(|key| put(key, b"old")));
+    rig.store().flush().unwrap();
+    rig
+}
+
+/// The store with no bucket in memory, and room for all.
+fn cold(rig: &mut Rig) -> StateStore {
+    rig.close();
+    let roomy = StateOptions { state_tree_cache_bytes: 8 << 20, ..options() };
+    StateStore::open(&rig.path(), identity(1), roomy).unwrap()
+}
+
+/// Notes whether whoever has it reads a bucket itself.
+struct Watched(Arc<ReadView>, Cell<bool>);
+
+impl LeafSource for Watched {
+    type Error = StoreFault;
+    type Leaves<'v> = ViewLeaves<'v>;
+
+    fn leaves(&self, ledger: LedgerId) -> Result<ViewLeaves<'_>, StoreFault> {
+        self.1.set(true);
+        self.0.leaves(ledger)
+    }
+
+    fn read_ahead(&self, ledger: LedgerId, keys: &[Arc<[u8]>]) {
+        self.0.read_ahead(ledger, keys);
+    }
+}
+
+#[test]
+fn each_cold_bucket_is_read_ahead_once() {
+    let mut rig = filled();
+    let store = cold(&mut rig);
+    let (source, keys) = (Watched(store.view(), Cell::new(false)), keys());
+    let wanted: Vec<&[u8]> = keys.iter().map(|key| &key[..]).collect();
+    let trees = &lock(&store.writer).state_trees;
+    let before = trees.stats();
+    let mut found = vec![None; keys.len()];
+    let note = |at: usize, write: Option<_>| found[at] = write;
+    trees.get(LEDGER).unwrap().lookup_all(&LeafReader::new(&source), &wanted, note).unwrap();
+    assert!(found.into_iter().map(|write| write.unwrap().1.key).eq(wanted));
+    assert!(!source.1.get(), "a bucket was left to read");
+    let StateTreeStats { cache_hits, cache_misses, .. } = trees.stats();
+    assert_eq!((cache_hits - before.cache_hits, cache_misses - before.cache_misses), (0, 2_000 / 16));
+}
+
+#[test]
+fn helpers_take_over_what_is_left_and_keep_nothing() {
+    let mut rig = filled();
+    let store = cold(&mut rig);
+    let view = Arc::clone(store.view().by_id(LEDGER).unwrap());
+    let buckets: Vec<Arc<[u8]>> = keys().iter().step_by(16).map(|key| Arc::from(&key[..])).collect();
+    let misses = || usize::try_from(lock(&store.writer).state_trees.stats().cache_misses).unwrap();
+    let (before, holders, mut own) = (misses(), Arc::strong_count(&view), 0);
+    read_with_helpers(&view, &buckets, |_| {
+        own += 1;
+        // The helpers were called after its first bucket: now the caller leaves the rest to them.
+        for _ in (0..6_000).take_while(|_| own == 2 && misses() < before + buckets.len()) {
+            std::thread::sleep(Duration::from_millis(10));
+        }
+        3
+    });
+    assert!(own <= 2, "the caller read {own}");
+    assert_eq!((misses() - before, Arc::strong_count(&view)), (buckets.len(), holders));
+}
+
+#[test]
+fn helpers_are_called_only_when_reads_are_slow_and_some_are_left() {
+    assert_eq!([0, 1, 2, 3, 100].map(|slow| helpers_worth(slow, 1_000)), [0, 0, 4, 7, 7]);
+    assert_eq!([0, 1, 5].map(|left| helpers_worth(3, left)), [0, 0, 2]);
+}
+
+#[test]
+fn a_block_on_cold_buckets_has_the_root_that_it_has_on_any_others() {
+    let writes = || keys().into_iter().step_by(7).map(|key| put(&key, b"new"));
+    let next = block(START + 1, [request("default", "next", writes())]);
+    let (mut rig, other) = (filled(), filled());
+    let effects = apply_to(&cold(&mut rig), &next, None).unwrap();
+    assert_eq!(effects.ledgers[0].head, other.apply(&next).ledgers[0].head);
+}
+
+#[test]
+fn damage_that_is_met_ahead_stops_the_block() {
+    let mut rig = filled();
+    let store = cold(&mut rig);
+    let database = &store.view().database;
+    let mut batch = database.batch(0);
+    batch.delete(Table::Leaves, &rows::keyed(LEDGER, &1_999_u16.to_be_bytes())).unwrap();
+    database.write(batch).unwrap();
+    let writes = keys().into_iter().step_by(7).map(|key| put(&key, b"new"));
+    let fault = apply_to(&store, &block(START + 1, [request("default", "next", writes)]), None).unwrap_err();
+    assert!(fault.is_damage() && fault.to_string().contains("15 leaves, not 16"), "{fault}");
+}
