@@ -163,6 +163,13 @@ impl Follower {
     }
 }
 
+/// Closes the state of a node that has ended, on this thread. The apply thread lets go of it a moment later. If that one closed it, the
+/// process might be ending meanwhile, and RocksDB aborts when it finds its static locks destroyed.
+pub(crate) fn close(state: Arc<StateStore>) {
+    once_closed(|| if Arc::strong_count(&state) == 1 { Ok(()) } else { Err("the state is still in use") });
+    drop(state);
+}
+
 /// Threads of the run before may hold a store for a moment.
 fn once_closed<T, E: std::fmt::Debug>(open: impl Fn() -> Result<T, E>) -> T {
     for _ in 0..2_000 {

@@ -4,7 +4,7 @@
 //! It goes on, and starts again. Its vote and what is committed never go back. No forged block enters its log, its roots are the true
 //! ones, and it takes a size for certified only if another node signed that.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
@@ -24,7 +24,7 @@ use quorate_proto::peer::v1::{self as pb, snapshot_answer, snapshot_chunk::Step}
 
 use crate::{
     choices::Choices,
-    follower::{EMPTY, Follower, IDENTITY, TRUTH},
+    follower::{self, EMPTY, Follower, IDENTITY, TRUTH},
     history::{self, SIGNED_AT},
     ledger::replica::{CLUSTER_ID, origin},
     target::Target,
@@ -72,6 +72,7 @@ fn takes_all(input: &[u8]) -> bool {
         // Its end is that of all the node's tasks.
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
         let (node, checkpoints) = Follower::open(home.path());
+        let state = Arc::clone(&node.context.state);
         let is_restarted = runtime.block_on(async {
             let consensus =
                 node.take_part().await.inspect_err(|fault| assert!(fault.contains(BROKEN_CHAIN), "{fault}"));
@@ -82,6 +83,8 @@ fn takes_all(input: &[u8]) -> bool {
             run.consensus.shutdown().await;
             is_restarted
         });
+        drop(runtime);
+        follower::close(state);
         if !is_restarted {
             return !seen.refusal;
         }
