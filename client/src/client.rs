@@ -85,7 +85,8 @@ impl Client {
         if let Some(state) = ledgers.get(name).filter(|state| state.membership >= membership.number) {
             return Arc::clone(state);
         }
-        let state = Arc::new(LedgerState::new(name, policy, membership, Arc::clone(&self.shared)));
+        let seen = ledgers.get(name).map(|earlier| Arc::clone(&earlier.seen)).unwrap_or_default();
+        let state = Arc::new(LedgerState::new(name, policy, membership, Arc::clone(&self.shared), seen));
         state.cross_check_on_schedule();
         ledgers.insert(name.clone(), Arc::clone(&state));
         state

@@ -2,6 +2,7 @@
 //! each call has a [`Session`].
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use quorate_core::checkpoint::Checkpoint;
@@ -49,6 +50,9 @@ pub(crate) struct LedgerState {
     pub(crate) membership: u64,
     /// The last cross-check and until when it counts. Locked while the next one is made, so that there is only one.
     pub(crate) cross_check: Mutex<Option<(Deadline, Arc<Comparison>)>>,
+    /// The size of the largest checkpoint that a call has accepted. The trusted one is smaller until that one is linked,
+    /// which a replica can put off. The states for all memberships share it.
+    pub(crate) seen: Arc<AtomicU64>,
     notes: NoteCache,
     trust: TrustState,
 }
@@ -59,6 +63,7 @@ impl LedgerState {
         policy: Arc<Policy>,
         membership: &Membership,
         shared: Arc<Shared>,
+        seen: Arc<AtomicU64>,
     ) -> Self {
         let origin = shared.cluster.ledger(name);
         let keys = policy.keys().iter().chain(&membership.earlier_keys).cloned().collect();
@@ -71,6 +76,7 @@ impl LedgerState {
             policy,
             membership: membership.number,
             cross_check: Mutex::default(),
+            seen,
         }
     }
 
@@ -78,7 +84,8 @@ impl LedgerState {
     pub(crate) async fn begin(self: &Arc<Self>, timeout: Option<Duration>) -> Result<Session, Error> {
         let trusted = self.trust.load_newest().await?;
         let deadline = Deadline::after(timeout.unwrap_or(self.shared.settings.timeout));
-        Ok(Session { state: Arc::clone(self), trusted, deadline })
+        let seen = TreeSize::new(self.seen.load(Ordering::Acquire));
+        Ok(Session { state: Arc::clone(self), trusted, seen, deadline })
     }
 
     /// How many keys of replicas the policy has.
@@ -170,6 +177,7 @@ pub(crate) struct Session {
     pub(crate) state: Arc<LedgerState>,
     pub(crate) deadline: Deadline,
     trusted: Option<Arc<OpenedNote>>,
+    seen: TreeSize,
 }
 
 /// An accepted checkpoint. The rest of the answer still has to be verified.
@@ -183,6 +191,11 @@ impl Session {
     /// The size of the newest trusted checkpoint.
     pub(crate) fn trusted_size(&self) -> Option<TreeSize> {
         self.trusted.as_ref().map(|trusted| trusted.checkpoint().size)
+    }
+
+    /// The size that the ledger is known to have had when the call began. An answer about the present has at least that.
+    pub(crate) fn least_size(&self) -> TreeSize {
+        self.seen.max(self.trusted_size().unwrap_or_default())
     }
 
     /// Requires the next checkpoint of this call to continue this one.
@@ -307,6 +320,7 @@ impl Session {
             }
         }
         let position = state.trust.accept(endpoint, self.trusted.as_ref(), &certified, &parts.consistency)?;
+        state.seen.fetch_max(certified.checkpoint().size.get(), Ordering::AcqRel);
         Ok(Accepted { checkpoint: AnswerCheckpoint { certified, commit: parts.commit }, position })
     }
 
@@ -335,13 +349,11 @@ impl Session {
         let bound = match self.consistency(options) {
             Consistency::MaxStaleness(bound) => Some(bound),
             Consistency::Linearizable => {
-                let got = certified.checkpoint().size;
-                match self.trusted_size() {
-                    Some(trusted) if got < trusted => {
-                        return Err(Distrust::OlderThanTrusted { trusted, got });
-                    }
-                    _ => self.state.shared.settings.freshness,
+                let (trusted, got) = (self.least_size(), certified.checkpoint().size);
+                if got < trusted {
+                    return Err(Distrust::OlderThanTrusted { trusted, got });
                 }
+                self.state.shared.settings.freshness
             }
         };
         bound.map_or(Ok(()), |bound| check_fresh(certified, bound))

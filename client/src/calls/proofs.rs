@@ -84,14 +84,12 @@ impl Ledger {
         options: CheckpointOptions,
     ) -> Result<(Session, Accepted), Error> {
         let (session, accepted) = self.accepted_checkpoint(options).await?;
-        let got = accepted.checkpoint.certified.checkpoint().size;
-        match session.trusted_size().filter(|trusted| got < *trusted) {
-            Some(trusted) => {
-                let wait = options.wait.max(session.state.shared.settings.timeout);
-                self.accepted_checkpoint(CheckpointOptions { size: Some(trusted), wait, ..options }).await
-            }
-            None => Ok((session, accepted)),
+        let least = session.least_size();
+        if accepted.checkpoint.certified.checkpoint().size >= least {
+            return Ok((session, accepted));
         }
+        let wait = options.wait.max(session.state.shared.settings.timeout);
+        self.accepted_checkpoint(CheckpointOptions { size: Some(least), wait, ..options }).await
     }
 
     /// Accepts a checkpoint, and returns it with the call that it belongs to.

@@ -15,7 +15,8 @@
 //!
 //! So sequential callers accept an answer only once its checkpoint is proven consistent with the last trusted one.
 //! Concurrent callers learn of a fork between two of their answers one round trip later.
-//! [`Client::flush`](crate::Client::flush) waits for that.
+//! [`Client::flush`](crate::Client::flush) waits for that. An answer about the present that is older than an unlinked
+//! checkpoint is refused at once.
 
 mod chain;
 mod file;

@@ -9,6 +9,7 @@ use quorate_core::state_tree::Query;
 use quorate_model::put;
 use quorate_proto::v1;
 
+use crate::own_writes::hide_a_write;
 use crate::support::model::{self, node_key};
 use crate::support::{Cluster, Mode, Node};
 
@@ -123,6 +124,20 @@ async fn a_client_that_was_away_follows_to_replicas_it_never_heard_of() {
     std::fs::write(&file, bytes).unwrap();
     let error = value(&client(&cluster.nodes[3..], trust.path())).await.unwrap_err();
     assert!(matches!(error, Error::TrustStore(TrustError::Damaged { .. })), "{error}");
+}
+
+#[tokio::test]
+async fn new_replicas_cannot_hide_a_write_that_the_old_ones_certified() {
+    let cluster = cluster().await;
+    let trust = tempfile::tempdir().unwrap();
+    let client = client(&cluster.nodes[..3], trust.path());
+    let ledger = client.ledger("default");
+    let is_noticed = hide_a_write(&cluster, &ledger).await;
+    show(&cluster, &moved(&cluster), &[4, 5, 6]);
+    // The first call learns of them, the second begins with them.
+    is_noticed().await;
+    assert_eq!(client.policy().witnesses()[0].name().to_string(), "node-4");
+    is_noticed().await;
 }
 
 #[tokio::test]

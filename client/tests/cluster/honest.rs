@@ -1,7 +1,6 @@
 //! The answers of an honest cluster are accepted, and are what was asked for.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures::TryStreamExt as _;
@@ -13,7 +12,6 @@ use quorate_client::{
 use quorate_core::answer::Reading;
 use quorate_core::entry::OpKind;
 use quorate_model::{Op, put};
-use quorate_proto::v1;
 
 use crate::support::model::{cluster, policy};
 use crate::support::{Cluster, client, client_with};
@@ -231,29 +229,6 @@ async fn the_log_is_read_leaf_by_leaf_and_proven() {
     assert_eq!((some.len(), first.author.as_deref(), first.operations.len()), (3, Some("anonymous"), 1));
     let beyond = ledger.transactions(LogIndex::new(size + 1), None, false).try_next().await.unwrap_err();
     assert!(matches!(beyond, Error::NotFound { .. }));
-}
-
-#[tokio::test]
-async fn a_replica_that_is_a_moment_behind_hides_no_write_from_its_author() {
-    let cluster = Cluster::start().await;
-    let ledger = client(&cluster.all()).ledger("default");
-    let first = ledger.commit(Transaction::new().put("a", "1")).await.unwrap();
-    let last = ledger.commit(Transaction::new().put("b", "2")).await.unwrap();
-    let behind = cluster
-        .with(|ledger| ledger.checkpoint_proof(first.size.get(), last.size.get(), &[1, 2, 3], 2_000_000_000));
-    let times = Arc::new(AtomicUsize::new(0));
-    for node in &cluster.nodes {
-        let (behind, times) = (behind.clone(), Arc::clone(&times));
-        let alter = move |answer: &mut v1::GetCheckpointResponse| {
-            if times.fetch_add(1, Ordering::Relaxed) % 2 == 0 {
-                answer.checkpoint = Some(behind.clone());
-            }
-        };
-        node.alter(|alterations| alterations.checkpoint = Some(Arc::new(alter)));
-    }
-    let log: Vec<LogRecord> = ledger.transactions(LogIndex::new(0), None, false).try_collect().await.unwrap();
-    assert_eq!(u64::try_from(log.len()).unwrap(), last.size.get());
-    assert_eq!(ledger.inclusion_proof(last.index, None).await.unwrap().index, last.index);
 }
 
 #[tokio::test]

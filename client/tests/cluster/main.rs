@@ -9,6 +9,7 @@ mod failover;
 mod honest;
 mod lies;
 mod login;
+mod own_writes;
 mod silence;
 mod subscribe;
 mod support;

@@ -77,6 +77,8 @@ pub(crate) struct State {
     pub(crate) hangs_after_epochs: bool,
     /// Whether it is of a version without streams of commits.
     pub(crate) has_no_streams: bool,
+    /// Whether it refuses to prove that two checkpoints are consistent, other than as part of an answer.
+    pub(crate) withholds_proofs: bool,
     /// A stream of commits ends after so many messages.
     pub(crate) cut_after: Option<usize>,
     /// The tokens that it has seen.
@@ -151,6 +153,7 @@ impl Node {
             has_no_epochs: false,
             hangs_after_epochs: false,
             has_no_streams: false,
+            withholds_proofs: false,
             cut_after: None,
             tokens: Vec::new(),
         };

@@ -260,6 +260,9 @@ impl ledger_server::Ledger for Node {
         request: Request<v1::ConsistencyProofRequest>,
     ) -> Result<Response<v1::ConsistencyProofResponse>, Status> {
         self.admit(false)?;
+        if self.state().withholds_proofs {
+            return Err(Status::out_of_range("not now"));
+        }
         let request = request.into_inner();
         let mut response = self.ledger(&request.ledger, |ledger| {
             if request.new_size > ledger.size() {
