@@ -191,6 +191,13 @@ impl ClientBuilder {
         self
     }
 
+    /// Sends every get as a call of its own. Default: gets of small values that begin at the same moment share a call,
+    /// which is less work for both sides. Up to three in flight are calls in any case.
+    pub const fn single_gets(mut self) -> Self {
+        self.settings.share_gets = false;
+        self
+    }
+
     /// Builds the client. It connects when it is first used.
     ///
     /// # Errors

@@ -96,6 +96,7 @@ mod random;
 mod registry;
 mod routing;
 mod session;
+mod shared_gets;
 mod time;
 mod transaction;
 mod transport;

@@ -193,6 +193,7 @@ pub(crate) struct Settings {
     pub(crate) evidence: Option<EvidenceDir>,
     pub(crate) known_only: bool,
     pub(crate) stream_commits: bool,
+    pub(crate) share_gets: bool,
 }
 
 impl Default for Settings {
@@ -207,6 +208,7 @@ impl Default for Settings {
             evidence: None,
             known_only: false,
             stream_commits: true,
+            share_gets: true,
         }
     }
 }

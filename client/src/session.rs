@@ -20,6 +20,7 @@ use crate::error::{Distrust, Error, OrUntrusted as _};
 use crate::membership::{Membership, MembershipTracker};
 use crate::options::{Consistency, ReadOptions, Settings};
 use crate::routing::{Answered, Replicas};
+use crate::shared_gets::SharedGets;
 use crate::transport::{Replica, Rpc};
 use crate::trust::{ChainPosition, Prover, TrustState, TrustStore};
 use crate::values::Comparison;
@@ -53,6 +54,7 @@ pub(crate) struct LedgerState {
     /// The size of the largest checkpoint that a call has accepted. The trusted one is smaller until that one is linked,
     /// which a replica can put off. The states for all memberships share it.
     pub(crate) seen: Arc<AtomicU64>,
+    pub(crate) gets: SharedGets,
     notes: NoteCache,
     trust: TrustState,
 }
@@ -77,6 +79,7 @@ impl LedgerState {
             membership: membership.number,
             cross_check: Mutex::default(),
             seen,
+            gets: SharedGets::default(),
         }
     }
 

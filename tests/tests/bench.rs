@@ -53,6 +53,7 @@ fn every_workload_gives_its_document() {
             "verified-get --keys 150",
             [("workload", "verified-get"), ("keys", KEYS), ("distribution", "uniform")],
         ),
+        ("verified-get --keys 150 --no-load --share", [("keys", KEYS), ("clients", "64"), ("errors", "0")]),
         (
             "get --keys 150 --no-load --distribution sequential",
             [("workload", "get"), ("keys", KEYS), ("distribution", "sequential")],
@@ -72,6 +73,7 @@ fn every_workload_gives_its_document() {
         let verified = !line.starts_with("get") && !line.contains("committed");
         assert_eq!(run["verified"], verified, "{line}");
         assert_eq!(run["streamed"], line.contains("--stream"), "{line}");
+        assert_eq!(run["shared"], line.contains("--share"), "{line}");
         let operations = (number(&run["transactions"]), number(&run["operations"]));
         match line.split(' ').next() {
             Some("mixed") => {

@@ -15,6 +15,7 @@ mod programs;
 mod retry;
 mod scripts;
 mod secrets;
+mod shared_gets;
 mod signing_keys;
 mod streams;
 mod subscribe;

@@ -204,6 +204,7 @@ fn clients(global: &Global, args: &WorkloadArgs) -> Result<Vec<Client>, CliError
     for _ in 0..args.load().connections {
         let builder = client_builder(global, &settings)?.trust(Arc::new(MemoryTrust::new()));
         let builder = if args.streams() { builder } else { builder.single_commits() };
+        let builder = if args.shares() { builder } else { builder.single_gets() };
         clients.push(builder.build()?);
         settings.endpoints.rotate_left(1);
     }

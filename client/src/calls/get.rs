@@ -1,5 +1,7 @@
 //! Reading keys.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use quorate_core::answer::Reading;
 use quorate_proto::v1;
@@ -8,6 +10,7 @@ use crate::error::Error;
 use crate::ledger::Ledger;
 use crate::options::ReadOptions;
 use crate::session::{Accepted, Session};
+use crate::shared_gets::Group;
 use crate::transaction::check_key;
 use crate::transport::Replica;
 use crate::values::{Read, Value};
@@ -23,6 +26,10 @@ pub(super) struct ProvenGet {
 impl Ledger {
     /// Reads a key.
     ///
+    /// Gets with the same options that begin at the same moment share a call, unless
+    /// [`ClientBuilder::single_gets`](crate::ClientBuilder::single_gets) is set. Each is as fresh as it would be alone, and
+    /// dropping the future of one does not affect the others.
+    ///
     /// # Errors
     /// [`Error`]. A key without a value is not an error: [`Read::state`] says why there is none.
     pub async fn get(
@@ -30,29 +37,71 @@ impl Ledger {
         key: impl AsRef<[u8]>,
         options: ReadOptions,
     ) -> Result<Read<Option<Value>>, Error> {
-        let key = key.as_ref();
+        let session = self.begin(options.timeout).await?;
+        let request = get_request(&session, key.as_ref(), options)?;
+        let state = Arc::clone(&session.state);
+        let in_flight = state.gets.begin();
+        let shared = match state.shared.settings.share_gets {
+            true => {
+                in_flight
+                    .share(&request.key, options, |group| self.answer_in_background(group, options))
+                    .await
+            }
+            false => None,
+        };
+        let got = match shared {
+            Some(got) => got,
+            None => self.get_alone(session, request, options).await,
+        };
+        in_flight.end(&got);
+        got
+    }
+
+    fn answer_in_background(&self, group: Group, options: ReadOptions) {
+        let ledger = self.clone();
+        tokio::spawn(group.answer(move |keys| async move { ledger.get_many(&keys, options).await }));
+    }
+
+    async fn get_alone(
+        &self,
+        session: Session,
+        request: v1::GetRequest,
+        options: ReadOptions,
+    ) -> Result<Read<Option<Value>>, Error> {
         if options.unverified {
-            let session = self.begin(options.timeout).await?;
-            let request = get_request(&session, key, options)?;
             let answered = session.call(&request).await?;
             let claimed = Read::claimed(answered.response.item, answered.response.size);
             return session.or_reject(&answered.replica, claimed);
         }
-        let proven = self.proven_get(key, options).await?;
+        let proven = self.proven_answer(session, request, options).await?;
         Ok(Read::proven(proven.reading, &proven.accepted.checkpoint.certified))
     }
 
     /// Reads a key, and returns the proofs too.
     pub(super) async fn proven_get(&self, key: &[u8], options: ReadOptions) -> Result<ProvenGet, Error> {
-        let mut session = self.begin(options.timeout).await?;
+        let session = self.begin(options.timeout).await?;
         let request = get_request(&session, key, options)?;
+        self.proven_answer(session, request, options).await
+    }
+
+    async fn proven_answer(
+        &self,
+        mut session: Session,
+        request: v1::GetRequest,
+        options: ReadOptions,
+    ) -> Result<ProvenGet, Error> {
         let answered = session.call(&request).await?;
         let (replica, response) = (answered.replica, answered.response);
         let (accepted, as_of) =
             self.accept_read(&mut session, &replica, response.checkpoint, options).await?;
         let state_proof = Vec::from(response.state_proof);
-        let reading =
-            verify::get(&accepted.checkpoint, as_of.as_ref(), key, state_proof.clone(), response.item);
+        let reading = verify::get(
+            &accepted.checkpoint,
+            as_of.as_ref(),
+            &request.key,
+            state_proof.clone(),
+            response.item,
+        );
         let reading = session.or_reject(&replica, reading)?;
         session.finish(&accepted).await?;
         Ok(ProvenGet { accepted, reading, state_proof })

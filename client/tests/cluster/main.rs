@@ -10,6 +10,7 @@ mod honest;
 mod lies;
 mod login;
 mod own_writes;
+mod shared_gets;
 mod silence;
 mod subscribe;
 mod support;

@@ -35,8 +35,10 @@ impl Frozen {
     }
 }
 
+/// Each get is a call, so that many gets are many calls.
 fn client(endpoints: Vec<String>, trust: Arc<dyn TrustStore>) -> Client {
-    Client::builder().endpoints(endpoints).policy(policy(2)).trust(trust).timeout(TIMEOUT).build().unwrap()
+    let builder = Client::builder().endpoints(endpoints).policy(policy(2)).trust(trust);
+    builder.timeout(TIMEOUT).single_gets().build().unwrap()
 }
 
 /// Tests measure how long calls took.

@@ -154,6 +154,10 @@ pub(super) struct GetArgs {
 
     #[command(flatten)]
     loaded: Loaded,
+
+    /// Let gets that begin at the same moment share a call, as the client library does; otherwise each is a call
+    #[arg(long)]
+    share: bool,
 }
 
 #[derive(Debug, Clone, clap::Args)]
@@ -248,6 +252,11 @@ impl WorkloadArgs {
     /// Whether concurrent transactions share streams.
     pub(super) const fn streams(&self) -> bool {
         matches!(self, Self::Put(PutArgs { stream: true, .. }))
+    }
+
+    /// Whether concurrent gets share calls.
+    pub(super) const fn shares(&self) -> bool {
+        matches!(self, Self::Get(args) | Self::VerifiedGet(args) if args.share)
     }
 
     /// Operations in one transaction; 1 for reads.

@@ -62,6 +62,8 @@ pub(super) struct Bench {
     pub(super) wait: Option<&'static str>,
     /// Whether concurrent transactions shared streams; otherwise each was a call.
     pub(super) streamed: bool,
+    /// Whether concurrent gets shared calls; otherwise each was a call.
+    pub(super) shared: bool,
     /// Whether answers were verified; those to writes with `committed` never are.
     pub(super) verified: bool,
     /// Concurrent calls; in an open loop, the maximum.

@@ -72,6 +72,7 @@ pub(super) fn document(
         workload: args.name(),
         wait: args.wait().map(wait),
         streamed: args.streams(),
+        shared: args.shares(),
         verified: args.verifies(verify),
         clients: load.clients().to_string(),
         connections: load.connections.to_string(),
@@ -212,6 +213,7 @@ pub(super) fn call(bench: &Bench) -> String {
         (Some(page), ..) => format!("pages of {page}"),
         (None, Some(reads), _) => format!("{reads} % reads"),
         (None, None, Some(_)) => format!("batches of {}{calls}", bench.batch),
+        (None, None, None) if bench.shared => "shared calls".to_owned(),
         (None, None, None) => "a key a call".to_owned(),
     }
 }

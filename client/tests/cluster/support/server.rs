@@ -1,5 +1,6 @@
 //! Replicas that serve the model over gRPC, well or badly.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -44,6 +45,7 @@ type Alter<M> = Arc<dyn Fn(&mut M) + Send + Sync>;
 pub(crate) struct Alterations {
     pub(crate) commit: Option<Alter<v1::CommitResponse>>,
     pub(crate) get: Option<Alter<v1::GetResponse>>,
+    pub(crate) get_many: Option<Alter<v1::GetManyResponse>>,
     pub(crate) scan: Option<Alter<v1::ScanResponse>>,
     pub(crate) history: Option<Alter<v1::HistoryResponse>>,
     pub(crate) transaction: Option<Alter<v1::GetTransactionResponse>>,
@@ -81,6 +83,10 @@ pub(crate) struct State {
     pub(crate) withholds_proofs: bool,
     /// A stream of commits ends after so many messages.
     pub(crate) cut_after: Option<usize>,
+    /// A key that it fails to read.
+    pub(crate) unreadable: Option<&'static str>,
+    /// The keys of each call of `Get` and `GetMany`.
+    pub(crate) asked: Vec<Vec<bytes::Bytes>>,
     /// The tokens that it has seen.
     pub(crate) tokens: Vec<String>,
 }
@@ -154,6 +160,8 @@ impl Node {
             hangs_after_epochs: false,
             has_no_streams: false,
             withholds_proofs: false,
+            unreadable: None,
+            asked: Vec::new(),
             cut_after: None,
             tokens: Vec::new(),
         };
@@ -237,6 +245,19 @@ impl Node {
         let detail = v1::ErrorDetail { field: field.to_owned(), ..v1::ErrorDetail::default() };
         let message = format!("{asked} cosignatures: the cluster has {known} cosigners");
         Err(convert::status(Code::InvalidArgument, message, &detail))
+    }
+
+    /// Notes the keys of a read, and refuses it where a real replica would.
+    pub(super) fn check_keys(&self, keys: &[bytes::Bytes]) -> Result<(), Status> {
+        let mut state = self.state();
+        state.asked.push(keys.to_vec());
+        if keys.iter().collect::<BTreeSet<_>>().len() < keys.len() {
+            return Err(Status::invalid_argument("a key is there twice"));
+        }
+        match state.unreadable.filter(|unreadable| keys.iter().any(|key| key == unreadable)) {
+            Some(key) => Err(Status::data_loss(format!("{key} is damaged"))),
+            None => Ok(()),
+        }
     }
 
     /// Answers, or hangs with the work done.

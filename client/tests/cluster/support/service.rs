@@ -104,6 +104,7 @@ impl ledger_server::Ledger for Node {
     async fn get(&self, request: Request<v1::GetRequest>) -> Result<Response<v1::GetResponse>, Status> {
         self.admit(false)?;
         let request = request.into_inner();
+        self.check_keys(std::slice::from_ref(&request.key))?;
         let (mut response, checkpoint) =
             self.read(&request.ledger, request.options.as_ref(), |ledger, at| v1::GetResponse {
                 checkpoint: None,
@@ -124,6 +125,7 @@ impl ledger_server::Ledger for Node {
     ) -> Result<Response<v1::GetManyResponse>, Status> {
         self.admit(false)?;
         let request = request.into_inner();
+        self.check_keys(&request.keys)?;
         let (mut response, checkpoint) =
             self.read(&request.ledger, request.options.as_ref(), |ledger, at| {
                 let answer = |key: &bytes::Bytes| v1::KeyAnswer {
@@ -134,6 +136,9 @@ impl ledger_server::Ledger for Node {
                 v1::GetManyResponse { checkpoint: None, answers, size: ledger.size() }
             })?;
         response.checkpoint = checkpoint;
+        if let Some(alter) = self.alterations().get_many {
+            alter(&mut response);
+        }
         self.answer(response).await
     }
 
