@@ -6,10 +6,12 @@
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::{mpsc, oneshot};
 
+use crate::clock::Deadline;
 use crate::error::Error;
 use crate::options::ReadOptions;
 use crate::values::{Read, Value};
@@ -20,6 +22,8 @@ const MAX_GETS: usize = 16;
 const FEW: usize = 3;
 /// With a larger value sharing saves little, and the others of its group would wait for its bytes.
 const SMALL_BYTES: usize = 16 << 10;
+/// A shared call begins a moment after its gets. They wait this much beyond their deadline, to learn why it failed.
+const GRACE: Duration = Duration::from_millis(100);
 
 /// What a get ends with.
 type Got = Result<Read<Option<Value>>, Error>;
@@ -80,6 +84,7 @@ impl InFlight<'_> {
         &self,
         key: &Bytes,
         options: ReadOptions,
+        deadline: Deadline,
         start: impl FnOnce(Group),
     ) -> Option<Got> {
         if self.is_one_of_few || !self.gets.is_worthwhile.load(Ordering::Relaxed) {
@@ -89,7 +94,9 @@ impl InFlight<'_> {
         if let Some(group) = self.gets.join(Member { key: key.clone(), answer }, options) {
             start(group);
         }
-        answered.await.ok()
+        // The group may be on the runtime of another caller, which need not run any more.
+        let patience = deadline.remaining().unwrap_or_default().saturating_add(GRACE);
+        tokio::time::timeout(patience, answered).await.ok()?.ok()
     }
 
     /// Ends the get, however it was sent.

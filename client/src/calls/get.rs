@@ -41,12 +41,9 @@ impl Ledger {
         let request = get_request(&session, key.as_ref(), options)?;
         let state = Arc::clone(&session.state);
         let in_flight = state.gets.begin();
+        let start = |group| self.answer_in_background(group, options);
         let shared = match state.shared.settings.share_gets {
-            true => {
-                in_flight
-                    .share(&request.key, options, |group| self.answer_in_background(group, options))
-                    .await
-            }
+            true => in_flight.share(&request.key, options, session.deadline, start).await,
             false => None,
         };
         let got = match shared {

@@ -124,6 +124,22 @@ async fn callers_that_leave_or_cease_to_poll_hold_up_nobody() {
 }
 
 #[tokio::test]
+async fn a_get_ends_in_time_although_its_group_is_on_a_runtime_that_stands_still() {
+    let (_cluster, ledger) = start().await;
+    let short = ReadOptions::new().timeout(Duration::from_millis(200));
+    let mut gets: Vec<_> = (0..=FEW).map(|_| get(&ledger, FIRST, short).boxed()).collect();
+    let mut founder = gets.pop().unwrap();
+    gets.iter_mut().for_each(|get| assert!(get.now_or_never().is_none()));
+    let idle = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+    let entered = idle.enter();
+    assert!((&mut founder).now_or_never().is_none());
+    drop((founder, entered));
+    let ended = tokio::time::timeout(Duration::from_secs(20), get(&ledger, "late", short)).await;
+    idle.shutdown_background();
+    assert!(matches!(ended, Ok(Err(Error::Unavailable { .. }))), "{ended:?}");
+}
+
+#[tokio::test]
 async fn a_key_that_cannot_be_read_fails_its_own_get_only() {
     let (cluster, ledger) = start().await;
     cluster.nodes[0].state().unreadable = Some("key/2");
