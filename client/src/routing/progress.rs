@@ -17,6 +17,8 @@ const MAX_PAUSE_MS: u64 = 500;
 const FIRST_BUSY_PAUSE_MS: u64 = 50;
 /// ...up to this.
 const MAX_BUSY_PAUSE_MS: u64 = 1_000;
+/// With less time than this, an attempt may fail for that alone.
+const HURRIED: Duration = Duration::from_millis(250);
 /// The reason if a write was held back until its deadline.
 const HELD_BACK: &str = "this client makes more writes than the leader accepts; the write waited for earlier ones until \
                          its deadline and was not sent";
@@ -127,8 +129,14 @@ impl Progress {
         positions.into_iter().find(|position| !self.tried.contains(position) && !self.is_asked(*position))
     }
 
-    /// Takes note of a failure. Returns the leader that the replica named. `is_named`: whether the user named this replica;
-    /// what others say is reported only if those say nothing.
+    /// Whether a failure may only show that the call's time was nearly over, with `left` of it when the attempt was sent.
+    /// Why the same replica failed in the round before says more then.
+    pub(super) fn was_hurried(&self, failure: &Failure, left: Duration) -> bool {
+        self.rounds > 0 && left < HURRIED && matches!(failure, Failure::TryAgain { .. })
+    }
+
+    /// Takes note of a failure. Returns the leader that the replica named. Unless it `is_telling`, the failure is reported
+    /// only if there is no other.
     ///
     /// # Errors
     /// The error that ends the call: no other attempt will change it.
@@ -136,7 +144,7 @@ impl Progress {
         &mut self,
         failure: Failure,
         replicas: usize,
-        is_named: bool,
+        is_telling: bool,
     ) -> Result<Option<NodeId>, Error> {
         let (message, has_no_effect) = match failure {
             Failure::Final(error) => return Err(error),
@@ -161,7 +169,7 @@ impl Progress {
                 return Ok(leader);
             }
         };
-        if is_named || self.last.is_empty() {
+        if is_telling || self.last.is_empty() {
             self.last = message;
         }
         if !has_no_effect {
@@ -233,6 +241,17 @@ mod tests {
         assert_eq!(progress.last, "read-only");
         progress.note(Failure::Busy { message: "of a replica found later".to_owned() }, 3, false).unwrap();
         assert_eq!(progress.last, "read-only");
+    }
+
+    #[test]
+    fn only_a_repeated_attempt_with_hardly_any_time_is_hurried() {
+        let silence = Failure::TryAgain { message: "no answer within 0 ms".to_owned(), no_effect: false };
+        let mut progress = Progress::new();
+        assert!(!progress.was_hurried(&silence, Duration::ZERO), "nothing else is known of this replica");
+        progress.next(0, None, Vec::new());
+        assert!(progress.was_hurried(&silence, Duration::ZERO));
+        assert!(!progress.was_hurried(&silence, HURRIED));
+        assert!(!progress.was_hurried(&Failure::Busy { message: "read-only".to_owned() }, Duration::ZERO));
     }
 
     #[test]

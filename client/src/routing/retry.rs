@@ -117,8 +117,11 @@ impl Replicas {
                     break;
                 }
             };
+            let left = ended.took.saturating_add(deadline.remaining().unwrap_or_default());
+            // What replicas say that the user did not name counts less, too.
+            let is_telling = !progress.was_hurried(&failure, left) && position < self.named;
             // Boxed, like all that is rare here: every call copies its whole future several times.
-            next = Box::pin(self.next_after(position, failure, &mut progress)).await?;
+            next = Box::pin(self.next_after(position, failure, is_telling, &mut progress)).await?;
         }
         Err(progress.give_up(R::ROUTE))
     }
@@ -208,12 +211,13 @@ impl Replicas {
         &self,
         position: usize,
         failure: Failure,
+        is_telling: bool,
         progress: &mut Progress,
     ) -> Result<Next, Error> {
         if matches!(failure, Failure::NotLeader { .. }) && self.leads(position) {
             self.set_leader(None);
         }
-        let leader = progress.note(failure, self.len(), position < self.named)?;
+        let leader = progress.note(failure, self.len(), is_telling)?;
         let hint = match leader {
             Some(leader) => self.locate(leader).await,
             None => None,

@@ -92,6 +92,29 @@ async fn a_healthy_cluster_is_asked_once_for_each_call() {
 }
 
 #[tokio::test]
+async fn a_last_attempt_with_hardly_any_time_does_not_hide_why_the_others_failed() {
+    let cluster = Cluster::start().await;
+    let node = &cluster.nodes[0];
+    node.peers_are_unknown();
+    let ledger = client(vec![node.endpoint()], Arc::new(MemoryTrust::new())).ledger("default");
+    ledger.get("k", ReadOptions::new()).await.unwrap();
+    node.set_mode(Mode::Unavailable { no_effect: true });
+    let before = node.calls();
+    let freeze = async {
+        // The get, and the question for other replicas.
+        while node.calls() < before + 2 {
+            tokio::task::yield_now().await;
+        }
+        node.set_mode(Mode::Hanging);
+    };
+    let short = ReadOptions::new().timeout(Duration::from_millis(240));
+    let freeze = tokio::time::timeout(Duration::from_secs(1), freeze);
+    let error = tokio::join!(ledger.get("k", short), freeze).0.unwrap_err().to_string();
+    // A machine that is too busy for even one answer has nothing better to report.
+    assert!(error.contains("stopping") || !error.contains("(2 attempts)"), "{error}");
+}
+
+#[tokio::test]
 async fn many_reads_leave_a_replica_that_freezes() {
     let cluster = Cluster::start().await;
     let client =
