@@ -28,8 +28,12 @@ fn assert_stopped(cluster: &mut Cluster, id: u64) {
     }
 }
 
-async fn write(client: &Client, key: &str, timeout: Duration) -> Result<u64, Error> {
-    let transaction = Transaction::new().put(key.to_owned(), "v").idempotency_key(key).timeout(timeout);
+/// Sizes of a value: the floor carries the first, and the second is synced in its segment.
+const SIZES: [usize; 2] = [1, 5_000];
+
+async fn write(client: &Client, key: &str, size: usize, timeout: Duration) -> Result<u64, Error> {
+    let transaction =
+        Transaction::new().put(key.to_owned(), vec![7; size]).idempotency_key(key).timeout(timeout);
     client.ledger("default").commit(transaction).await.map(|committed| committed.index.get())
 }
 
@@ -38,17 +42,18 @@ async fn what_cannot_be_synced_is_never_called_committed() {
     if !strace::available() {
         return;
     }
-    // Each call that syncs an entry fails once: that of the log, that of the floor, and one later on.
-    for nth in 1..=4 {
+    // Each call that syncs an entry fails once: that of the log, that of the floor, one later on, and the floor's as the only one.
+    let [small, large] = SIZES;
+    for (nth, size) in [(1, large), (2, large), (3, large), (4, small), (1, small)] {
         let mut cluster = Cluster::start(1);
         let client = cluster.client("trust");
-        let index = write(&client, "before", Duration::from_secs(10)).await.unwrap();
+        let index = write(&client, "before", size, Duration::from_secs(10)).await.unwrap();
         let faulty = Faulty::attach_to_log(&cluster, 1, "fdatasync", &failing(nth));
         let mut acknowledged = vec![("before".to_owned(), index)];
         let mut unknown = None;
         for n in 0..8 {
             let key = format!("during {n}");
-            match write(&client, &key, Duration::from_secs(3)).await {
+            match write(&client, &key, size, Duration::from_secs(3)).await {
                 Ok(index) => acknowledged.push((key, index)),
                 Err(Error::Unavailable { outcome: Outcome::Unknown, .. }) => {
                     unknown = Some(key);
@@ -67,7 +72,7 @@ async fn what_cannot_be_synced_is_never_called_committed() {
             let read = client.ledger("default").get(key, ReadOptions::new()).await.unwrap();
             assert_eq!(read.value.unwrap().index.get(), *index, "{key} was acknowledged, call {nth}");
         }
-        let again = write(&client, &unknown, Duration::from_secs(10)).await.unwrap();
+        let again = write(&client, &unknown, size, Duration::from_secs(10)).await.unwrap();
         assert!(again > acknowledged.last().unwrap().1, "{unknown} at {again}, call {nth}");
         audit::replicas(&cluster, &client, "default").await;
     }
@@ -87,7 +92,7 @@ async fn a_cluster_goes_on_without_the_node_whose_disk_fails() {
         let faulty = Faulty::attach_to_log(&cluster, victim, "fdatasync", &failing(3 + round));
         for n in 0..20 {
             let key = format!("{round}/{n}");
-            let index = write(&client, &key, Duration::from_secs(30)).await.unwrap();
+            let index = write(&client, &key, SIZES[n % 2], Duration::from_secs(30)).await.unwrap();
             acknowledged.insert(key, index);
         }
         assert_stopped(&mut cluster, victim);
@@ -114,7 +119,7 @@ async fn a_node_that_cannot_flush_its_state_stops_serving_and_says_so() {
     let start = clock::now();
     let mut written = 0;
     let reason = loop {
-        write(&client, &format!("key {written}"), Duration::from_secs(30)).await.unwrap();
+        write(&client, &format!("key {written}"), 1, Duration::from_secs(30)).await.unwrap();
         written += 1;
         let ready = http::get(at, "/readyz").unwrap();
         let reason = String::from_utf8(ready.body).unwrap();
@@ -131,7 +136,7 @@ async fn a_node_that_cannot_flush_its_state_stops_serving_and_says_so() {
     }
     assert_eq!(http::get(at, "/livez").unwrap().status, 200, "it stays to say what is wrong");
     for n in 0..60 {
-        write(&client, &format!("later {n}"), Duration::from_secs(30)).await.unwrap();
+        write(&client, &format!("later {n}"), 1, Duration::from_secs(30)).await.unwrap();
     }
     assert!(cluster.runs(victim));
     cluster.kill(victim);

@@ -130,7 +130,7 @@ async fn a_node_that_lost_acknowledged_entries_says_so_and_takes_no_part() {
     let client = cluster.client("trust");
     let ledger = client.ledger("default");
     for n in 0..20 {
-        ledger.commit(Transaction::new().put(format!("key-{n}"), "value")).await.unwrap();
+        ledger.commit(Transaction::new().put(format!("key-{n}"), vec![7; 1_000])).await.unwrap();
     }
     cluster.kill(LOSER);
     cut(&cluster.path().join(format!("node-{LOSER}/data/log/segments")));
@@ -174,7 +174,7 @@ async fn a_node_that_lost_acknowledged_entries_says_so_and_takes_no_part() {
     assert_eq!(cluster.terminate(LOSER), Some(0), "it stops in good order");
 }
 
-/// Cuts the end off the newest segment: what was synced is gone, and it looks as if a crash had interrupted a write.
+/// Cuts more off the newest segment than the floor carries: what was synced is gone, and it looks as if a crash had interrupted a write.
 fn cut(segments: &Path) {
     let newest = fs::read_dir(segments).unwrap().map(|entry| entry.unwrap().path()).max().unwrap();
     let length = fs::metadata(&newest).unwrap().len();

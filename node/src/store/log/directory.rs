@@ -88,11 +88,11 @@ fn carry_over(dir: &Path, identity: Identity, floor: &Floor, segment_bytes: u64)
 /// to the other format is removed by the next call or the next start.
 pub(super) fn downgrade(dir: &Path, identity: Identity) -> Result<bool, LogFault> {
     check_closed(dir, identity)?;
-    let floor = Floor::open(&floor_path(dir))?;
+    let mut floor = Floor::open(&floor_path(dir))?;
     let (segments, database) = (Folder::of_store(dir), dir.join(format_1::DATABASE));
     let is_newer = check_owner(dir, identity)? > 1;
     if is_newer {
-        let journal = recover(segments.clone(), &floor.promise(), Tail::new(0, 0))?;
+        let journal = recover(segments.clone(), &mut floor, Tail::new(0, 0))?;
         remove(&database)?;
         format_1::write(dir, &journal).inspect_err(|_| drop(remove(&database)))?;
         sync_directory(dir)?;

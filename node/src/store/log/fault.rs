@@ -40,9 +40,9 @@ pub enum LogFault {
         "the durable records do not match their digest (write {sequence}): a record is missing or damaged"
     )]
     RecordsDamaged { sequence: u64 },
-    /// Neither copy of the floor can be read.
+    /// More of the floor is broken than a crash can break.
     #[error(
-        "{path}: no copy of the floor is readable, so what this node promised is unknown; replace it under a new node id",
+        "{path}: no copy of the floor is readable that is known to be the newest, so what this node promised is unknown; replace it under a new node id",
         path = path.display()
     )]
     FloorUnreadable { path: PathBuf },

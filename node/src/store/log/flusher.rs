@@ -3,7 +3,7 @@
 //! Writers append their changes without a sync and queue a [`Work`]. The thread takes everything that is queued, syncs
 //! the segment once, raises the floor, and only then completes the work, in order. So under load many appends, votes and
 //! records share one sync. **If we crash** between the sync and the floor, the disk holds more than was promised, which
-//! is always allowed: nobody was notified yet.
+//! is always allowed: nobody was notified yet. While little is unsynced, the floor carries it instead, and is the only sync.
 //!
 //! The same thread begins new segments. Another one removes old ones, which takes a file system long.
 //!
@@ -134,32 +134,44 @@ impl Flusher {
         Ok(())
     }
 
-    /// Sync, raise the floor, notify: in this order.
+    /// Makes all writes so far durable and `promise` the floor, and only then notifies.
     fn settle(&mut self, promise: Promise) -> Result<(), LogFault> {
         if self.waiting.is_empty() && promise == self.floor.promise() {
             return Ok(());
         }
         let (clock, begun) = (Clock::system(), Clock::system().monotonic());
-        self.journal.sync()?;
-        self.floor.raise(promise)?;
+        match self.journal.unsynced() {
+            Some(frames) => self.floor.carry(promise, frames)?,
+            None => self.sync(promise)?,
+        }
         let took = clock.monotonic().saturating_sub(begun);
         metrics::histogram!("quorate_log_sync_seconds").record(took.as_secs_f64());
         self.waiting.drain(..).for_each(|done| done());
         Ok(())
     }
 
+    fn sync(&mut self, promise: Promise) -> Result<(), LogFault> {
+        self.journal.sync()?;
+        self.floor.raise(promise)
+    }
+
     /// Lowers the floor, and only then removes the entries: in the other order a crash would leave a log that is shorter
     /// than promised. The removal is synced: after it consensus may install a snapshot, which is durable at once. **If we
     /// crash** then, the old entries must not come back beside it: they contradict it, and the node would not start.
     fn truncate(&mut self, promise: Promise, last: Option<LogId>) -> Result<(), LogFault> {
-        self.floor.raise(promise)?;
+        self.sync(promise)?;
         self.journal.writer().write(vec![Change::Truncated(last)]);
         // Syncs, and lets go of segments that held nothing else.
         self.begin_segment()
     }
 
     fn begin_segment(&mut self) -> Result<(), LogFault> {
-        self.journal.begin_segment()?.for_each(|segment| self.remover.queue(segment));
+        let needless = self.journal.begin_segment()?;
+        if !needless.is_empty() {
+            // Whoever sees that they are gone takes their values for destroyed.
+            self.floor.clear()?;
+        }
+        needless.for_each(|segment| self.remover.queue(segment));
         self.full_at = self.journal.end().offset.saturating_add(self.segment_bytes);
         Ok(())
     }

@@ -8,7 +8,7 @@ use sha2::{Digest, Sha256};
 use super::{
     change::{Change, Head},
     checksum::checksum,
-    floor::{encode_slot, read_slot},
+    floor::Slot,
     format_1, identity,
     records::{Records, RecordsState},
     segment::{Place, frame, unframe},
@@ -24,6 +24,7 @@ pub fn decoder() -> Decoder {
         last_log_id: Some(ID.into()),
         vote: Some(Vote { term: 2, node_id: 1, committed: true }.into()),
         records: Some(RecordsState::default().into()),
+        unsynced: Some(pb::LogFrames { segment: 3, offset: 100, bytes: "frames".into() }),
     };
     let block = LogEntry { id: ID, payload: Payload::Block("block".into()) };
     let mut records = Records::default();
@@ -64,9 +65,9 @@ fn entry(input: &[u8]) -> Option<()> {
 fn slot(input: &[u8]) -> Option<()> {
     let slot = hashed(&[b"QRFLOOR1", &u32::try_from(input.len()).ok()?.to_be_bytes()[..], input].concat());
     // Without the frame, the input says its own length.
-    let (sequence, promise) = read_slot(input).or(read_slot(&slot))?;
-    assert_eq!(read_slot(&encode_slot(sequence, &promise)), Some((sequence, promise)));
-    assert_eq!(read_slot(&damaged(slot)), None);
+    let found = Slot::decode(input).or(Slot::decode(&slot))?;
+    assert_eq!(Slot::decode(&found.encode()), Some(found));
+    assert_eq!(Slot::decode(&damaged(slot)), None);
     Some(())
 }
 

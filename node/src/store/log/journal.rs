@@ -14,7 +14,7 @@ use super::{
     change::{Change, Head},
     contents::{Contents, Held},
     fault::LogFault,
-    segment::{Appender, Folder, Place, Reader},
+    segment::{Appender, Folder, Frames, Place, Reader},
     tail::Tail,
     types::LogEntry,
 };
@@ -81,9 +81,15 @@ impl Journal {
         lock(&self.appender).end()
     }
 
-    /// Makes all writes so far durable. Writers go on meanwhile. One thread calls this and [`Journal::begin_segment`].
+    /// The writes that are not synced, if there are some, and few enough for the floor to carry.
+    pub(super) fn unsynced(&self) -> Option<Frames> {
+        lock(&self.appender).unsynced()
+    }
+
+    /// Makes all writes so far durable. Writers go on meanwhile. One thread calls this, [`Journal::unsynced`] and
+    /// [`Journal::begin_segment`], and none of them after an error.
     pub(super) fn sync(&self) -> Result<(), LogFault> {
-        let appender = lock(&self.appender).clone();
+        let appender = lock(&self.appender).begin_sync();
         appender.sync()
     }
 

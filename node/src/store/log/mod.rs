@@ -6,7 +6,7 @@
 //! a separate file ([`floor`]), and [`LogStore::open`] refuses a store that holds less than that: such a node must not vote,
 //! acknowledge or sign again.
 //!
-//! Layout of the directory: `IDENTITY` (whose it is), `FLOOR` (what was promised), `segments/`. A store of [`format_1`] has
+//! Layout of the directory: `IDENTITY` (whose it is), `FLOOR` (what was promised, and the last small writes), `segments/`. A store of [`format_1`] has
 //! `db/` in place of that, until it is first opened.
 //!
 //! Invariants, by the names the simulation uses: *log index gap-free* (checked on append and open) · *purge ≤ flushed*

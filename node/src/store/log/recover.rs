@@ -1,8 +1,8 @@
 //! What `open` reads and checks before the log may be used.
 //!
 //! Every segment is read once. The store ends at the first frame that is not whole, or at a head that does not continue the
-//! segment before: that is what a crash leaves. Whether it was damage instead, the floor says. A store that is refused is
-//! left as it is.
+//! segment before: that is what a crash leaves. The frames that the floor carries come before that end, whether the segment
+//! has them or not. Whether it was damage instead of a crash, the floor says. A store that is refused is left as it is.
 
 use std::collections::BTreeMap;
 
@@ -10,33 +10,38 @@ use super::{
     change::Change,
     contents::{Contents, check_follows},
     fault::LogFault,
-    floor::Promise,
+    floor::{Floor, Promise},
     journal::Journal,
     records::RecordsState,
-    segment::{Appender, Folder, Place, Reader},
+    segment::{Appender, Folder, Frames, Place, Reader},
     tail::Tail,
     types::{Bounds, Vote, next_index},
 };
 
-/// Reads and checks the whole store, and removes what is not part of it.
-pub(super) fn recover(folder: Folder, promise: &Promise, tail: Tail) -> Result<Journal, LogFault> {
+/// Reads and checks the whole store, and removes what is not part of it. Afterwards the segments hold all of it, synced.
+pub(super) fn recover(folder: Folder, floor: &mut Floor, tail: Tail) -> Result<Journal, LogFault> {
     let numbers = folder.numbers()?;
     // Segments before a missing one are of no use. If they are needed, their entries are missed below.
     let run = numbers.chunk_by(|one, next| one.checked_add(1) == Some(*next)).next_back();
     let run = run.ok_or_else(|| LogFault::FileMissing { path: folder.path().join("*.log") })?;
-    let found = Replay::of(&folder, run)?;
-    check(&found.contents, promise).map_err(|lost| match &found.broken {
+    let found = Replay::of(&folder, run, floor.carried())?;
+    check(&found.contents, &floor.promise()).map_err(|lost| match &found.broken {
         Some(place) => LogFault::BreaksOff { lost: Box::new(lost), place: place.clone() },
         None => lost,
     })?;
-    if let Some(place) = &found.broken {
-        tracing::info!("a write that was interrupted, and never acknowledged, is dropped: {place}");
+    match &found.broken {
+        Some(place) if found.restored.is_empty() => {
+            tracing::info!("a write that was interrupted, and never acknowledged, is dropped: {place}");
+        }
+        Some(place) => tracing::info!("the last writes are put back from the floor: {place}"),
+        None => {}
     }
     // The newest first: a crash must not leave a missing segment between the store and what lay behind it.
     for number in numbers.iter().rev().filter(|number| !found.segments.contains_key(number)) {
         folder.remove(*number)?;
     }
-    let appender = Appender::resume(&folder, found.end)?;
+    let appender = Appender::resume(&folder, found.end, &found.restored)?;
+    floor.clear()?;
     Ok(Journal::new(folder, appender, found.contents, found.segments, tail))
 }
 
@@ -45,13 +50,15 @@ struct Replay {
     /// The length of what counts of each segment.
     segments: BTreeMap<u64, u64>,
     end: Place,
-    /// The first frame that does not count.
+    /// The first frame of the segments that does not count.
     broken: Option<String>,
+    /// The frames that the floor has in its place, up to `end`.
+    restored: Vec<u8>,
 }
 
 impl Replay {
     /// `run` has at least one segment.
-    fn of(folder: &Folder, run: &[u64]) -> Result<Self, LogFault> {
+    fn of(folder: &Folder, run: &[u64], carried: Option<&Frames>) -> Result<Self, LogFault> {
         let open = |segment| {
             let reader = Reader::open(folder, segment)?;
             // Only these may never have been synced, or in vain. The others may be gigabytes that the kernel still holds.
@@ -66,8 +73,9 @@ impl Replay {
             return Err(LogFault::undecodable(&reader.name(), "the segment has no head"));
         };
         let (contents, end) = (Contents::from_head(*head), reader.place());
-        let mut replay = Self { contents, segments: BTreeMap::new(), end, broken: None };
-        replay.follow(reader)?;
+        let mut replay =
+            Self { contents, segments: BTreeMap::new(), end, broken: None, restored: Vec::new() };
+        replay.follow(reader, carried)?;
         for number in &run[1..] {
             if replay.broken.is_some() {
                 break;
@@ -75,7 +83,7 @@ impl Replay {
             let mut reader = open(*number)?;
             let (place, head) = (reader.name(), replay.contents.head(replay.end.offset));
             match reader.read()? {
-                Some(Change::Head(found)) if *found == head => replay.follow(reader)?,
+                Some(Change::Head(found)) if *found == head => replay.follow(reader, carried)?,
                 Some(_) => replay.broken = Some(format!("the end of the segment before {place}")),
                 None => replay.broken = Some(place),
             }
@@ -84,17 +92,35 @@ impl Replay {
     }
 
     /// Takes in what follows the head of a segment.
-    fn follow(&mut self, mut reader: Reader) -> Result<(), LogFault> {
+    fn follow(&mut self, mut reader: Reader, carried: Option<&Frames>) -> Result<(), LogFault> {
         self.end = reader.place();
         while let Some(change) = reader.read()? {
-            if let Change::Entry(entry) = &change {
-                check_follows(self.contents.bounds.last, entry.id)?;
+            self.take(&change, reader.place())?;
+        }
+        self.broken = (!reader.is_at_end()).then(|| reader.name());
+        if let Some(carried) = carried
+            && let Some(rest) = carried.rest(self.end)
+        {
+            self.broken = Some(reader.name());
+            while let Some(change) = reader.read_copy(carried)? {
+                self.take(&change, reader.place())?;
             }
-            self.contents.apply(&change, self.end);
-            self.end = reader.place();
+            if carried.rest(self.end).is_some() {
+                return Err(LogFault::undecodable(&reader.name(), "the floor's copy of it is no frame"));
+            }
+            self.restored = rest.to_vec();
         }
         self.segments.insert(self.end.segment, self.end.offset);
-        self.broken = (!reader.is_at_end()).then(|| reader.name());
+        Ok(())
+    }
+
+    /// Takes in the next change, whose frame ends at `end`.
+    fn take(&mut self, change: &Change, end: Place) -> Result<(), LogFault> {
+        if let Change::Entry(entry) = change {
+            check_follows(self.contents.bounds.last, entry.id)?;
+        }
+        self.contents.apply(change, self.end);
+        self.end = end;
         Ok(())
     }
 }

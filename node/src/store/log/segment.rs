@@ -11,6 +11,7 @@ use std::{
     sync::Arc,
 };
 
+use bytes::Bytes;
 use prost::Message;
 
 use super::{
@@ -33,6 +34,24 @@ pub(super) struct Place {
 impl Place {
     fn key(self) -> Vec<u8> {
         [self.segment.to_be_bytes(), self.offset.to_be_bytes()].concat()
+    }
+}
+
+/// A copy of a few consecutive frames.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Frames {
+    pub(super) start: Place,
+    pub(super) bytes: Bytes,
+}
+
+impl Frames {
+    /// What a slot of the floor has room for.
+    pub(super) const MOST_BYTES: usize = 3_900;
+
+    /// The bytes from `place` on, if it is among them.
+    pub(super) fn rest(&self, place: Place) -> Option<&[u8]> {
+        let skipped = usize::try_from(place.offset.checked_sub(self.start.offset)?).ok()?;
+        self.bytes.get(skipped..).filter(|rest| place.segment == self.start.segment && !rest.is_empty())
     }
 }
 
@@ -93,6 +112,8 @@ pub(super) struct Appender {
     path: Arc<Path>,
     file: Arc<File>,
     end: Place,
+    /// What was appended since the last sync began; `None` if that is more than [`Frames`] hold, or includes the head.
+    unsynced: Option<Vec<u8>>,
 }
 
 impl Appender {
@@ -101,15 +122,22 @@ impl Appender {
         let path = folder.path_of(segment);
         let file = File::create_new(&path).map_err(LogFault::io(&path))?;
         sync_directory(folder.path())?;
-        Ok(Self { path: path.into(), file: Arc::new(file), end: Place { segment, offset: 0 } })
+        Ok(Self {
+            path: path.into(),
+            file: Arc::new(file),
+            end: Place { segment, offset: 0 },
+            unsynced: None,
+        })
     }
 
-    /// Goes on at `end`. What lies behind it is cut off, durably: new frames might otherwise end just where an old one begins.
-    pub(super) fn resume(folder: &Folder, end: Place) -> Result<Self, LogFault> {
+    /// Goes on at `end`, which is behind the frames `restored`. What lies behind it is cut off, durably: new frames might otherwise
+    /// end just where an old one begins.
+    pub(super) fn resume(folder: &Folder, end: Place, restored: &[u8]) -> Result<Self, LogFault> {
         let path = folder.path_of(end.segment);
         let file = File::options().write(true).open(&path).map_err(LogFault::io(&path))?;
         file.set_len(end.offset).map_err(LogFault::io(&path))?;
-        let appender = Self { path: path.into(), file: Arc::new(file), end };
+        file.write_all_at(restored, end.offset - restored.len() as u64).map_err(LogFault::io(&path))?;
+        let appender = Self { path: path.into(), file: Arc::new(file), end, unsynced: Some(Vec::new()) };
         appender.sync().map(|()| appender)
     }
 
@@ -127,7 +155,24 @@ impl Appender {
         }
         self.file.write_all_at(&bytes, self.end.offset).map_err(LogFault::io(&*self.path))?;
         self.end = end;
+        match &mut self.unsynced {
+            Some(unsynced) if unsynced.len() + bytes.len() <= Frames::MOST_BYTES => unsynced.extend(bytes),
+            unsynced => *unsynced = None,
+        }
         Ok(places)
+    }
+
+    /// The frames that no sync covers, if there are some, and few enough.
+    pub(super) fn unsynced(&self) -> Option<Frames> {
+        let bytes = self.unsynced.as_deref().filter(|bytes| !bytes.is_empty())?;
+        let start = Place { offset: self.end.offset - bytes.len() as u64, ..self.end };
+        Some(Frames { start, bytes: Bytes::copy_from_slice(bytes) })
+    }
+
+    /// A clone, which the caller has to sync.
+    pub(super) fn begin_sync(&mut self) -> Self {
+        self.unsynced = Some(Vec::new());
+        self.clone()
     }
 
     pub(super) fn sync(&self) -> Result<(), LogFault> {
@@ -187,8 +232,19 @@ impl Reader {
     /// The next change. `None` if there is no whole frame with its checksum: nothing more may be read then.
     pub(super) fn read(&mut self) -> Result<Option<Change>, LogFault> {
         let left = self.length.saturating_sub(self.next.offset);
-        let found = unframe(&mut self.file, left, self.next).map_err(LogFault::io(&self.path))?;
-        let Some(bytes) = found else { return Ok(None) };
+        let found = unframe(&mut self.file, left, self.next);
+        self.take(found)
+    }
+
+    /// The next change from a copy, where the segment has none.
+    pub(super) fn read_copy(&mut self, copy: &Frames) -> Result<Option<Change>, LogFault> {
+        let mut rest = copy.rest(self.next).unwrap_or_default();
+        let left = rest.len() as u64;
+        self.take(unframe(&mut rest, left, self.next))
+    }
+
+    fn take(&mut self, found: io::Result<Option<Vec<u8>>>) -> Result<Option<Change>, LogFault> {
+        let Some(bytes) = found.map_err(LogFault::io(&self.path))? else { return Ok(None) };
         let change = Change::decode(&bytes).map_err(|why| LogFault::undecodable(&self.name(), why))?;
         self.next.offset += (LENGTH + bytes.len() + CHECKSUM) as u64;
         Ok(Some(change))

@@ -119,9 +119,9 @@ impl LogStore {
     /// # Errors
     /// Any [`LogFault`]: consensus must not be started on this directory then.
     pub fn open(dir: &Path, identity: Identity, config: LogConfig) -> Result<Self, LogFault> {
-        let floor = directory::open(dir, identity, config.segment_bytes)?;
+        let mut floor = directory::open(dir, identity, config.segment_bytes)?;
         let tail = Tail::new(config.tail_bytes, config.tail_entries);
-        let journal = Arc::new(recover(Folder::of_store(dir), &floor.promise(), tail)?);
+        let journal = Arc::new(recover(Folder::of_store(dir), &mut floor, tail)?);
         let flusher = Flusher::start(Arc::clone(&journal), floor, config.segment_bytes)?;
         Ok(Self { inner: Arc::new(Inner { flusher, journal, purge_below: Mutex::default() }) })
     }

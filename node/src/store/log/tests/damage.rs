@@ -2,12 +2,12 @@
 
 use futures::executor::block_on;
 
-use super::{Files, all, append, create, entries, entry, files, id, put, refusal};
+use super::{Files, all, append, create, entries, entry, files, id, open, put, refusal};
 use crate::store::log::{LogFault, LogStore, Vote, change::Change};
 
 const VOTE: Vote = Vote { term: 3, node_id: 2, committed: false };
 
-/// A store with 60 entries, a vote and records in several segments, all acknowledged.
+/// A store with 60 entries, a vote and records in several segments, all acknowledged and synced there.
 fn whole() -> Files {
     let dir = tempfile::tempdir().unwrap();
     let store = create(&dir);
@@ -17,6 +17,7 @@ fn whole() -> Files {
     }
     block_on(store.save_vote(VOTE));
     drop(store);
+    drop(open(&dir.path().join("log")).unwrap());
     let files = files(&dir);
     assert!(files.segments().len() > 2);
     files
@@ -67,11 +68,13 @@ fn files_of_others_among_the_segments_are_left_alone() {
     assert!(strangers.iter().all(|name| dir.path().join(name).exists()));
 }
 
-/// Why a store is refused that has lost what `write` has written.
+/// Why a store is refused that has lost what `write` has written, after the floor has ceased to carry it.
 fn after_losing(write: impl Fn(&LogStore)) -> LogFault {
     let (dir, store) = whole().open().unwrap();
     let older = Files::of(dir.path());
     write(&store);
+    drop(store);
+    drop(open(dir.path()).unwrap());
     refusal(&older.with("FLOOR", |floor| floor.clone_from(Files::of(dir.path()).bytes("FLOOR"))))
 }
 

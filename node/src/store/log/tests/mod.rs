@@ -2,6 +2,7 @@
 
 mod crash;
 mod damage;
+mod floor;
 mod format_1;
 mod model;
 mod rules;

@@ -27,11 +27,22 @@ fn purged_and_truncated_entries_are_destroyed_and_nothing_else() {
     store.purge(id(1, 6)).unwrap();
     assert_eq!(store.last_in(sealed), None);
     drop(store);
+    assert!(!found("this was purged") && !found("this was truncated"));
     let store = open(&dir.path().join("log")).unwrap();
     assert!(!store.has_files(sealed).unwrap());
-    assert!(!found("this was purged") && !found("this was truncated"));
     assert_eq!(all(&store), [of(7, "this stays")]);
     assert_eq!(store.record(b"record").unwrap(), "this record stays");
+}
+
+#[test]
+fn nothing_of_them_is_left_in_the_floor() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = create(&dir);
+    append(&store, vec![LogEntry { id: id(1, 0), payload: Payload::Block("a secret".into()) }]);
+    assert_eq!(files_with(dir.path(), b"a secret").len(), 2, "the segment and the floor");
+    store.purge(id(1, 0)).unwrap();
+    drop(store);
+    assert!(files_with(dir.path(), b"a secret").is_empty());
 }
 
 #[test]
