@@ -33,6 +33,7 @@ use super::{
 };
 use crate::{
     consensus::{Envelopes, RaftHandler, Refusal},
+    signer::on_signatures,
     store::log::DirectoryId,
     tls::{Connection, ConnectionInfo, Incoming, PeerIdentity},
 };
@@ -225,9 +226,13 @@ impl Peer for Service {
                     let text = format!("cosignatures: {got} in one batch, at most {MAX_BATCH} are taken");
                     return Err(Status::invalid_argument(text));
                 }
-                if let Some(node) = node.get() {
-                    node.take_cosignatures(peer, batch.cosignatures);
-                }
+                let (node, count) = (node.clone(), batch.cosignatures.len());
+                let take = move || {
+                    if let Some(node) = node.get() {
+                        node.take_cosignatures(peer, batch.cosignatures);
+                    }
+                };
+                on_signatures(count, take).await;
             }
             Ok(())
         };

@@ -14,7 +14,7 @@ use std::{
 
 use tokio::sync::Notify;
 
-use crate::clock::Clock;
+use crate::{clock::Clock, host};
 
 /// How long a checkpoint waits for others, at most.
 const DELAY: Duration = Duration::from_millis(50);
@@ -27,6 +27,19 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 /// Age from which the other nodes are told of a pause again.
 const TELL_AFTER: Duration = Duration::from_millis(500);
+
+/// Signatures that take about as long as the way to another thread and back.
+const FEW: usize = 2;
+
+/// Does `work`, which makes or verifies so many signatures. A batch of them takes a millisecond or more, for which it would hold
+/// up the tasks of its thread, and so a write: it gets a thread of its own.
+pub(crate) async fn on_signatures(count: usize, work: impl FnOnce() + Send + 'static) {
+    if count <= FEW {
+        return work();
+    }
+    // It fails only when the process ends.
+    host::blocking(work).await.ok();
+}
 
 #[derive(Debug)]
 pub(super) struct Batching {
@@ -125,6 +138,15 @@ mod tests {
         hand.advance(TELL_AFTER);
         assert!(batching.is_paused());
         assert!(batching.pause());
+    }
+
+    #[tokio::test]
+    async fn only_a_batch_of_signatures_leaves_the_thread() {
+        for (count, is_here) in [(FEW, true), (FEW + 1, false)] {
+            let (tell, told) = std::sync::mpsc::channel();
+            on_signatures(count, move || tell.send(std::thread::current().id()).unwrap()).await;
+            assert_eq!(told.try_recv().unwrap() == std::thread::current().id(), is_here);
+        }
     }
 
     #[tokio::test]

@@ -169,6 +169,25 @@ impl Cosignatures {
         checkpoints.settle(size, change)
     }
 
+    /// The key that has to verify the signature of a node; `None` if the signature is of no use.
+    pub(super) fn key_for(
+        &self,
+        ledger: &LedgerName,
+        node: NodeId,
+        size: TreeSize,
+        signed: &SignedRoot,
+    ) -> Result<Option<VerifierKey>, RefusedCosignature> {
+        let Some(checkpoints) = self.ledgers.get(ledger) else {
+            return Ok(None);
+        };
+        let applied = checkpoints.by_size.get(&size).filter(|checkpoint| checkpoint.root.is_some());
+        let key = applied.map_or_else(|| self.newest.get(node), |checkpoint| checkpoint.key(node));
+        let key = key.ok_or(RefusedCosignature::NotACosigner(node))?;
+        let is_of_use = checkpoints.has_use_for(node, size, signed)
+            || checkpoints.contradicted(node, size, signed).is_some();
+        Ok(is_of_use.then(|| key.clone()))
+    }
+
     /// Adds the signature of a node after checking it.
     pub(super) fn add(
         &mut self,
@@ -177,20 +196,26 @@ impl Cosignatures {
         size: TreeSize,
         signed: SignedRoot,
     ) -> Result<Change, RefusedCosignature> {
-        let Some(checkpoints) = self.ledgers.get_mut(ledger) else {
+        self.add_verified(ledger, node, size, signed, None)
+    }
+
+    /// The same, but the signature is not verified again if the key that counts is `verified_by`.
+    pub(super) fn add_verified(
+        &mut self,
+        ledger: &LedgerName,
+        node: NodeId,
+        size: TreeSize,
+        signed: SignedRoot,
+        verified_by: Option<&VerifierKey>,
+    ) -> Result<Change, RefusedCosignature> {
+        let key = self.key_for(ledger, node, size, &signed)?;
+        let Some((key, checkpoints)) = key.zip(self.ledgers.get_mut(ledger)) else {
             return Ok(Change::None);
         };
-        let applied = checkpoints.by_size.get(&size).filter(|checkpoint| checkpoint.root.is_some());
-        let key = applied.map_or_else(|| self.newest.get(node), |checkpoint| checkpoint.key(node));
-        let key = key.cloned().ok_or(RefusedCosignature::NotACosigner(node))?;
-        let contradicted = checkpoints.contradicted(node, size, &signed);
-        if contradicted.is_none() && !checkpoints.has_use_for(node, size, &signed) {
-            return Ok(Change::None);
-        }
-        if !signed.is_by(&key, &checkpoints.origin, size) {
+        if verified_by != Some(&key) && !signed.is_by(&key, &checkpoints.origin, size) {
             return Err(RefusedCosignature::BadSignature(node, size, ledger.clone()));
         }
-        if let Some((before, other)) = contradicted {
+        if let Some((before, other)) = checkpoints.contradicted(node, size, &signed) {
             let note = |size, signed| opened(&checkpoints.origin, size, std::iter::once((&key, signed)));
             let notes = note(before, &other).zip(note(size, &signed));
             let evidence = notes.and_then(|(before, now)| Evidence::of_notes(&before, &now));

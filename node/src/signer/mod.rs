@@ -38,6 +38,7 @@ mod snapshot_signers;
 mod waiting;
 mod witness_cosignatures;
 
+pub(crate) use batching::on_signatures;
 pub use certification::Requirement;
 pub(crate) use certification::{MAX_NAMED_WITNESSES, SignedRoot};
 pub use external_key::ExternalKey;

@@ -71,7 +71,12 @@ impl Signer {
         let signed = SignedRoot { root, time: message.time_s, signature };
         let size = TreeSize::new(message.size);
         let Some(witness) = message.witness else {
-            let change = lock(&self.0.cosignatures).add(&ledger, from, size, signed)?;
+            // Verified without the lock, which every block and every certified answer needs.
+            let key = lock(&self.0.cosignatures).key_for(&ledger, from, size, &signed)?;
+            let origin = self.0.context.cluster.origin.ledger(&ledger);
+            let key = key.filter(|key| signed.is_by(key, &origin, size));
+            let change =
+                lock(&self.0.cosignatures).add_verified(&ledger, from, size, signed, key.as_ref())?;
             return Ok(self.act_on(&ledger, change));
         };
         // One that this node does not ask is none of its business.

@@ -19,7 +19,7 @@ use tokio::sync::{Mutex as AsyncMutex, mpsc, watch};
 use zeroize::Zeroizing;
 
 use super::{
-    batching::{Batching, MAX_BATCH},
+    batching::{Batching, MAX_BATCH, on_signatures},
     certification::{CosignerKeys, Disagreement, SignedRoot},
     cosignatures::{Change, Cosignatures},
     external_key::ExternalKey,
@@ -275,7 +275,10 @@ impl Signer {
             return;
         }
         match guard.promise(batch, clock.now().as_secs()).await {
-            Ok(statements) => self.sign_statements(statements),
+            Ok(statements) => {
+                let signer = self.clone();
+                on_signatures(statements.len(), move || signer.sign_statements(statements)).await;
+            }
             Err(fault) => health.fail(fault.to_string()),
         }
     }

@@ -192,6 +192,16 @@ fn strangers_and_bad_signatures_are_refused() {
 }
 
 #[test]
+fn a_signature_that_another_key_has_verified_is_refused() {
+    let (m, mut cosigned) = Members::new();
+    let (node, size) = (NodeId::new(2), TreeSize::new(1));
+    m.founded(&mut cosigned, size, root(1));
+    let added =
+        cosigned.add_verified(&m.ledger, node, size, m.sign(4, 1, root(1)), Some(m.keys[3].verifier()));
+    assert_eq!(added, Err(RefusedCosignature::BadSignature(node, size, m.ledger.clone())));
+}
+
+#[test]
 fn early_signatures_are_bounded() {
     let (m, mut cosigned) = Members::new();
     m.founded(&mut cosigned, TreeSize::new(1), root(1));
