@@ -175,16 +175,20 @@ pub enum ParseHashError {
 /// SHA-256 of the concatenated parts. The caller makes sure that the parts of two different inputs never join
 /// to the same bytes, by fixed lengths or a length in front.
 #[must_use]
+// Callers know the lengths of most parts, and so copy them without a call.
+#[inline(always)]
 pub fn sha256(parts: &[&[u8]]) -> Hash {
     // The parts are in memory together, so their lengths add up.
     let len = parts.iter().map(|part| part.len()).sum();
-    short(parts, len).unwrap_or_else(|| {
-        let mut hasher = Sha256::new();
-        for part in parts {
-            hasher.update(part);
-        }
-        Hash(hasher.finalize().into())
-    })
+    short(parts, len).unwrap_or_else(|| long(parts))
+}
+
+fn long(parts: &[&[u8]]) -> Hash {
+    let mut hasher = Sha256::new();
+    for part in parts {
+        hasher.update(part);
+    }
+    Hash(hasher.finalize().into())
 }
 
 /// The initial state of SHA-256 (FIPS 180-4 §5.3.3).
@@ -197,6 +201,7 @@ const LAST_BYTES: usize = 56;
 /// SHA-256 of parts that fit in two blocks with their padding (FIPS 180-4 §5.1.1); `None` if they are longer.
 /// Nearly everything hashed in trees is that short, and assembling the blocks here takes a fifth less time than
 /// a buffer for any length.
+#[inline(always)]
 fn short(parts: &[&[u8]], len: usize) -> Option<Hash> {
     let mut blocks = [[0_u8; 64]; 2];
     let mut rest = blocks.as_flattened_mut();

@@ -79,6 +79,7 @@ impl<'a> Bits<'a> {
 }
 
 /// Position of the first bit in which the two differ within their common bytes.
+#[inline]
 fn first_byte_bit(a: &[u8], b: &[u8]) -> Option<usize> {
     let (a_words, a_rest) = a.as_chunks::<8>();
     let (b_words, b_rest) = b.as_chunks::<8>();

@@ -121,6 +121,7 @@ where
     /// the key is needed.
     pub(crate) fn prepare(&mut self, state_trees: &StateTrees, requests: &[(usize, &'v Request)]) {
         self.keys = Keys::of(requests);
+        self.transactions.reserve(requests.len());
         let Some(state_tree) = state_trees.get(self.before.id) else { return };
         let valid = |key: &&mut Key<'_>| (1..=MAX_KEY_LEN).contains(&key.bytes.len());
         let mut keys: Vec<&mut Key<'v>> = self.keys.iter_mut().filter(valid).collect();

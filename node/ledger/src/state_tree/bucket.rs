@@ -24,25 +24,29 @@ pub const MAX_BUCKET_KEYS: usize = 16;
 ///
 /// Subtrees inside it are ranges of leaves. A *joint* is the gap between two neighbouring leaves; the branch over a range
 /// belongs to the joint whose neighbours differ first. Hashes of branches are kept, those of leaves computed on demand: a
-/// path to a leaf passes many branches, but only one or two leaves. There are three allocations, and what a write reads
+/// path to a leaf passes many branches, but only one or two leaves. There are two allocations, and what a write reads
 /// lies close together, because a large tree spends its time on writes to cold buckets.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Bucket {
     leaves: Vec<BucketLeaf>,
-    /// The hash of the branch at the joint after each leaf; the last one is unused.
-    joints: Vec<Hash>,
     /// The encoded operations, one after the other.
     ops: Vec<u8>,
 }
 
 /// A leaf without its operation.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy)]
 struct BucketLeaf {
     index: LogIndex,
     /// Where its operation ends in `ops`; it begins where the one before ends.
     op_end: u32,
     /// The first bit at which it differs from the next leaf; unused in the last one.
     d: u16,
+    /// The hash of the branch at the joint after it; unused in the last one.
+    joint: Hash,
+}
+
+impl BucketLeaf {
+    const BLANK: Self = Self { index: LogIndex::new(0), op_end: 0, d: 0, joint: Hash::ZERO };
 }
 
 /// What a write did to a leaf.
@@ -68,7 +72,6 @@ impl Bucket {
     pub(super) fn with_capacity(leaves: usize, key_len: usize) -> Self {
         Self {
             leaves: Vec::with_capacity(leaves),
-            joints: Vec::with_capacity(leaves),
             ops: Vec::with_capacity(leaves * (Operation::FIXED_LEN + key_len)),
         }
     }
@@ -87,8 +90,7 @@ impl Bucket {
         }
         self.ops.extend_from_slice(fixed);
         self.ops.extend_from_slice(key);
-        self.leaves.push(BucketLeaf { index, op_end: offset(self.ops.len()), d: 0 });
-        self.joints.push(Hash::ZERO);
+        self.leaves.push(BucketLeaf { index, op_end: offset(self.ops.len()), ..BucketLeaf::BLANK });
         true
     }
 
@@ -161,11 +163,11 @@ impl Bucket {
 
     /// The hash of the branch at the joint after this position.
     pub(super) fn joint_hash(&self, at: usize) -> &Hash {
-        &self.joints[at]
+        &self.leaves[at].joint
     }
 
     pub(super) fn set_joint_hash(&mut self, at: usize, hash: Hash) {
-        self.joints[at] = hash;
+        self.leaves[at].joint = hash;
     }
 
     /// Some neighbouring leaves, as a bucket of their own.
@@ -173,28 +175,19 @@ impl Bucket {
         let ops = self.op_start(range.start)..self.op_start(range.end);
         let shift = offset(ops.start);
         let leaf = |leaf: &BucketLeaf| BucketLeaf { op_end: leaf.op_end - shift, ..*leaf };
-        Self {
-            leaves: self.leaves[range.clone()].iter().map(leaf).collect(),
-            joints: self.joints[range].to_vec(),
-            ops: self.ops[ops].to_vec(),
-        }
+        Self { leaves: self.leaves[range].iter().map(leaf).collect(), ops: self.ops[ops].to_vec() }
     }
 
     /// Loads all of it into the processor's cache.
     pub(super) fn touch(&self) {
         const LINE: usize = 64;
-        let leaves =
-            self.leaves.iter().step_by(LINE / size_of::<BucketLeaf>()).map(|leaf| leaf.d.to_be_bytes()[0]);
-        let joints = self.joints.iter().step_by(LINE / Hash::LEN).map(|hash| hash.as_bytes()[0]);
+        let leaves = self.leaves.iter().map(|leaf| leaf.d.to_be_bytes()[0]);
         let ops = self.ops.iter().step_by(LINE).chain(self.ops.last()).copied();
-        black_box(leaves.chain(joints).chain(ops).fold(0, |sum, byte| sum ^ byte));
+        black_box(leaves.chain(ops).fold(0, |sum, byte| sum ^ byte));
     }
 
     fn memory_bytes(&self) -> usize {
-        size_of::<Self>()
-            + self.leaves.capacity() * size_of::<BucketLeaf>()
-            + self.joints.capacity() * size_of::<Hash>()
-            + self.ops.capacity()
+        size_of::<Self>() + self.leaves.capacity() * size_of::<BucketLeaf>() + self.ops.capacity()
     }
 
     /// Merges new leaves, in key order, and says what happened to each leaf. The depths of all joints are right
@@ -239,14 +232,12 @@ impl Bucket {
         places: &[Result<usize, usize>],
     ) {
         let (mut end, mut end_bytes) = (self.len(), self.ops.len());
-        grow(&mut self.leaves, added, BucketLeaf::default());
-        grow(&mut self.joints, added, Hash::ZERO);
+        grow(&mut self.leaves, added, BucketLeaf::BLANK);
         grow(&mut self.ops, added_bytes, 0);
         for ((_, op), place) in changes.iter().zip(places).rev() {
             let Err(at) = *place else { continue };
             let start_bytes = self.op_start(at);
             self.leaves.copy_within(at..end, at + added);
-            self.joints.copy_within(at..end, at + added);
             self.ops.copy_within(start_bytes..end_bytes, start_bytes + added_bytes);
             let shift = offset(added_bytes);
             self.leaves[at + added..end + added].iter_mut().for_each(|leaf| leaf.op_end += shift);

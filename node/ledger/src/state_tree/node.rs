@@ -180,6 +180,7 @@ pub(super) fn join(d: u16, left: Arc<Node>, right: Arc<Node>) -> Arc<Node> {
 }
 
 /// On which side of a branch at depth `d` a key belongs (`true`: right).
+#[inline]
 pub(super) fn bit(key: &[u8], d: u16) -> bool {
     Bits::of_key(key).bit(usize::from(d)) == Some(true)
 }

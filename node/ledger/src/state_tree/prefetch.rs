@@ -38,7 +38,8 @@ pub(super) fn prefetch<'n, 'k>(root: &'n Arc<Node>, keys: impl Iterator<Item = &
         Node::Bucket(stub) => Some((stub, stub.try_leaves()?)),
         Node::Branch(_) => None,
     };
-    let locked: Vec<_> = walks.iter().filter_map(lock).collect();
+    let mut locked = Vec::with_capacity(walks.len());
+    locked.extend(walks.iter().filter_map(lock));
     for (stub, held) in &locked {
         black_box((stub.first_key.first().copied(), held.as_ref().map(|bucket| bucket.len())));
     }

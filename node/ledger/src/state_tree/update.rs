@@ -50,6 +50,7 @@ impl<'a, 's, S: LeafSource> Cursor<'a, 's, S> {
         mut self,
         leaves: &[(LogIndex, B)],
     ) -> Result<(StateTreeSnapshot, Vec<BucketChange>), StateTreeError<S::Error>> {
+        self.changes.reserve(leaves.len());
         let mut node = self.old.root.clone();
         let mut previous = None;
         let mut rest = leaves;

@@ -100,11 +100,11 @@ fn begin(meta: Option<&StoredMeta>, slots: &[StoredContent]) -> Result<Vec<u8>, 
         Some(StoredMeta::Erased { .. }) | None => 64,
     };
     for slot in slots {
-        if room >= PART_BYTES {
+        if room >= 64 + PART_BYTES {
             break;
         }
         room += match slot {
-            StoredContent::Present(content) => 32 + content.attributes.len() + content.value.len(),
+            StoredContent::Present(content) => 9 + SALT + content.attributes.len() + content.value.len(),
             StoredContent::Nothing | StoredContent::Erased { .. } => 9,
         };
     }
