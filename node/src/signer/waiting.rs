@@ -134,38 +134,29 @@ impl Signer {
         timeout: Duration,
         is_urgent: bool,
     ) -> Result<CosignedNote, CosignatureError> {
-        let by_majority = *required == Requirement::default();
+        let look = || {
+            let found = self.cosigned_note(ledger, size, root, required).transpose();
+            if found.is_none() && is_urgent {
+                self.pause_batching();
+            }
+            found
+        };
         let enough = async {
+            if *required == Requirement::default() {
+                return find_when_certified(self.watch_certified(ledger), size, look).await;
+            }
             let mut changes = self.0.changes.subscribe();
             loop {
-                changes.mark_unchanged();
-                if let Some(note) = self.cosigned_note(ledger, size, root, required)? {
-                    return Ok(note);
+                if let Some(found) = look() {
+                    return found;
                 }
-                if is_urgent {
-                    self.pause_batching();
-                }
-                if by_majority {
-                    self.wait_for_size(ledger, size).await;
-                } else if changes.changed().await.is_err() {
+                if changes.changed().await.is_err() {
                     std::future::pending::<()>().await;
                 }
             }
         };
         let waited = tokio::time::timeout(timeout, enough).await;
         waited.unwrap_or_else(|_| Err(self.too_few(ledger, size, required)))
-    }
-
-    /// Returns when a size or a larger one is certified.
-    async fn wait_for_size(&self, ledger: &LedgerName, size: TreeSize) {
-        let mut certified = self.watch_certified(ledger);
-        // A size that is not certified although a larger one is may never get enough signatures: look again now and
-        // then, until the deadline.
-        if *certified.borrow() >= size {
-            tokio::time::sleep(LOOK_EVERY).await;
-        } else if certified.wait_for(|certified| *certified >= size).await.is_err() {
-            std::future::pending::<()>().await;
-        }
     }
 
     /// Returns when a larger size of a ledger than this is certified.
@@ -376,7 +367,51 @@ impl Signer {
     }
 }
 
+/// Looks until something is found: at once, and when `size` or a larger one is certified.
+async fn find_when_certified<T>(
+    mut certified: watch::Receiver<TreeSize>,
+    size: TreeSize,
+    mut look: impl FnMut() -> Option<T>,
+) -> T {
+    loop {
+        // Read before the look: a size that is certified just after it was not passed over.
+        let was_passed = *certified.borrow() >= size;
+        if let Some(found) = look() {
+            return found;
+        }
+        // A size that is not certified although a larger one is may never get enough signatures, and nothing tells if it does.
+        if was_passed || certified.wait_for(|certified| *certified >= size).await.is_err() {
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
+    }
+}
+
 fn newest_first(mut times: Vec<u64>) -> Vec<u64> {
     times.sort_unstable_by(|a, b| b.cmp(a));
     times
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+
+    use super::*;
+
+    const SIZE: TreeSize = TreeSize::new(7);
+
+    #[tokio::test]
+    async fn a_size_that_is_certified_just_after_a_look_is_found_without_a_pause() {
+        let certified = watch::Sender::new(TreeSize::ZERO);
+        let look = || (certified.send_replace(SIZE) == SIZE).then_some("the note");
+        assert_eq!(find_when_certified(certified.subscribe(), SIZE, look).now_or_never(), Some("the note"));
+    }
+
+    #[tokio::test]
+    async fn a_size_that_was_passed_over_is_looked_for_again_after_a_pause() {
+        let certified = watch::Sender::new(TreeSize::new(9));
+        let mut looks = [None, None, Some("the note")].into_iter();
+        let mut found = pin!(find_when_certified(certified.subscribe(), SIZE, || looks.next().unwrap()));
+        assert!(futures::poll!(&mut found).is_pending());
+        assert_eq!(found.await, "the note");
+    }
 }
