@@ -5,26 +5,29 @@
 
 use std::{ops::Range, sync::Arc};
 
-use quorate_core::{hash::Hash, state_tree::branch_hash};
-
 use super::{
-    bucket::{Bucket, MAX_BUCKET_KEYS, MemoryMeter, Origin},
+    bucket::{Bucket, MAX_BUCKET_KEYS, Origin},
     node::{Node, Stub, join},
+    packed::PackedBucket,
 };
+
+/// A branch inside a bucket keeps its hash if it has this many leaves. Most branches have fewer: their hashes would take a third of
+/// the cache, and a write needs only one or two of them.
+const KEPT_FROM: usize = 4;
 
 /// A subtree.
 pub(super) struct Assembled {
     pub(super) node: Arc<Node>,
-    /// The nodes of its buckets, in key order.
-    pub(super) buckets: Vec<Arc<Node>>,
+    /// Its buckets in key order: the nodes, and the leaves that they do not hold yet.
+    pub(super) buckets: Vec<(Arc<Node>, PackedBucket)>,
 }
 
 /// Builds the subtree over the leaves of a bucket that was written to: at least one leaf, perhaps too many for one bucket.
-/// `origins` says what happened to each leaf; with `None` no hash is known yet.
-pub(super) fn assemble(bucket: Bucket, origins: Option<&[Origin]>, meter: &MemoryMeter) -> Assembled {
-    let mut assembly = Assembly { bucket, buckets: Vec::with_capacity(1), meter };
+/// `origins` says what happened to each leaf; with `None` no hash is known yet. `old` is the bucket as it was.
+pub(super) fn assemble(bucket: Bucket, origins: Option<&[Origin]>, old: Option<&Stub>) -> Assembled {
+    let mut assembly = Assembly { bucket, buckets: Vec::with_capacity(1), old };
     let kept = |at: usize| origins.is_some_and(|origins| origins[at] == Origin::Kept);
-    let single = |at: usize| Piece::Inside(Inside { leaves: at..at + 1, top: None, kept: kept(at) });
+    let single = |at: usize| Piece::Inside(Inside { leaves: at..at + 1, kept: kept(at) });
     let mut open: Vec<(usize, Piece)> = Vec::with_capacity(16);
     let mut last = single(0);
     for at in 1..assembly.bucket.len() {
@@ -40,7 +43,7 @@ pub(super) fn assemble(bucket: Bucket, origins: Option<&[Origin]>, meter: &Memor
     }
     let node = assembly.seal(last);
     let mut buckets = assembly.buckets;
-    buckets.sort_unstable_by(|a, b| a.first_key().cmp(b.first_key()));
+    buckets.sort_unstable_by(|(a, _), (b, _)| a.first_key().cmp(b.first_key()));
     Assembled { node, buckets }
 }
 
@@ -55,16 +58,14 @@ enum Piece {
 /// A subtree inside a bucket.
 struct Inside {
     leaves: Range<usize>,
-    /// The joint of its topmost branch; `None` for a single leaf.
-    top: Option<usize>,
     /// Whether all leaves are as they were.
     kept: bool,
 }
 
-struct Assembly<'m> {
+struct Assembly<'o> {
+    old: Option<&'o Stub>,
     bucket: Bucket,
-    buckets: Vec<Arc<Node>>,
-    meter: &'m MemoryMeter,
+    buckets: Vec<(Arc<Node>, PackedBucket)>,
 }
 
 impl Assembly<'_> {
@@ -75,24 +76,19 @@ impl Assembly<'_> {
             (Piece::Inside(left), Piece::Inside(right))
                 if left.leaves.len() + right.leaves.len() <= MAX_BUCKET_KEYS =>
             {
-                let kept = left.kept && right.kept;
+                let (leaves, kept) = (left.leaves.start..right.leaves.end, left.kept && right.kept);
                 if !kept {
-                    let hash = branch_hash(d, &self.hash(&left), &self.hash(&right));
-                    self.bucket.set_joint_hash(joint, hash);
+                    self.bucket.set_joint_hash(joint, None);
                 }
-                Piece::Inside(Inside { leaves: left.leaves.start..right.leaves.end, top: Some(joint), kept })
+                if leaves.len() >= KEPT_FROM && self.bucket.joint_hash(joint).is_none() {
+                    self.bucket.set_joint_hash(joint, Some(self.bucket.hash(&leaves)));
+                }
+                Piece::Inside(Inside { leaves, kept })
             }
             (left, right) => {
                 let left = self.seal(left);
                 Piece::Upper(join(d, left, self.seal(right)))
             }
-        }
-    }
-
-    fn hash(&self, subtree: &Inside) -> Hash {
-        match subtree.top {
-            Some(joint) => *self.bucket.joint_hash(joint),
-            None => self.bucket.leaf_hash(subtree.leaves.start),
         }
     }
 
@@ -102,13 +98,18 @@ impl Assembly<'_> {
             Piece::Upper(node) => return node,
             Piece::Inside(subtree) => subtree,
         };
-        let hash = self.hash(&subtree);
+        let hash = self.bucket.hash(&subtree.leaves);
+        // The node has the topmost hash, and the joint after the last leaf is no part of this bucket.
+        for joint in self.bucket.split(&subtree.leaves).into_iter().chain([subtree.leaves.end - 1]) {
+            self.bucket.set_joint_hash(joint, None);
+        }
         let count = u32::try_from(subtree.leaves.len()).expect("a bucket has few keys");
         let is_all = subtree.leaves.len() == self.bucket.len();
         let bucket = if is_all { std::mem::take(&mut self.bucket) } else { self.bucket.part(subtree.leaves) };
-        let first_key = Arc::from(bucket.key(0));
-        let node = Arc::new(Node::Bucket(Stub::new(first_key, hash, count, Some(self.meter.hold(bucket)))));
-        self.buckets.push(Arc::clone(&node));
+        let same = self.old.filter(|old| *old.first_key == *bucket.key(0));
+        let first_key = same.map_or_else(|| Arc::from(bucket.key(0)), |old| Arc::clone(&old.first_key));
+        let node = Arc::new(Node::Bucket(Stub::new(first_key, hash, count)));
+        self.buckets.push((Arc::clone(&node), PackedBucket::new(&bucket)));
         node
     }
 }

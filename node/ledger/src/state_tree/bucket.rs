@@ -1,20 +1,12 @@
-//! The leaves of one bucket with every hash inside it, and the count of the memory that all buckets take.
+//! The leaves of one bucket while it is written to or proven from, and the hashes inside it.
 
-use std::{
-    cmp,
-    hint::black_box,
-    ops::{Deref, Range},
-    sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering},
-    },
-};
+use std::{cmp, ops::Range};
 
 use quorate_core::{
     entry::Operation,
     hash::Hash,
     position::LogIndex,
-    state_tree::{StateLeaf, StateLeafError, first_difference, leaf_hash},
+    state_tree::{StateLeaf, StateLeafError, branch_hash, first_difference, leaf_hash},
 };
 
 /// The most keys in a bucket.
@@ -23,10 +15,9 @@ pub const MAX_BUCKET_KEYS: usize = 16;
 /// The leaves of a bucket, in key order.
 ///
 /// Subtrees inside it are ranges of leaves. A *joint* is the gap between two neighbouring leaves; the branch over a range
-/// belongs to the joint whose neighbours differ first. Hashes of branches are kept, those of leaves computed on demand: a
-/// path to a leaf passes many branches, but only one or two leaves. There are two allocations, and what a write reads
-/// lies close together, because a large tree spends its time on writes to cold buckets.
-#[derive(Debug, Clone, Default)]
+/// belongs to the joint whose neighbours differ first. Hashes of the larger branches are kept, the others computed on
+/// demand.
+#[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Bucket {
     leaves: Vec<BucketLeaf>,
     /// The encoded operations, one after the other.
@@ -34,19 +25,19 @@ pub(super) struct Bucket {
 }
 
 /// A leaf without its operation.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct BucketLeaf {
     index: LogIndex,
     /// Where its operation ends in `ops`; it begins where the one before ends.
     op_end: u32,
     /// The first bit at which it differs from the next leaf; unused in the last one.
     d: u16,
-    /// The hash of the branch at the joint after it; unused in the last one.
-    joint: Hash,
+    /// The hash of the branch at the joint after it, if that is kept.
+    joint: Option<Hash>,
 }
 
 impl BucketLeaf {
-    const BLANK: Self = Self { index: LogIndex::new(0), op_end: 0, d: 0, joint: Hash::ZERO };
+    const BLANK: Self = Self { index: LogIndex::new(0), op_end: 0, d: 0, joint: None };
 }
 
 /// What a write did to a leaf.
@@ -76,22 +67,31 @@ impl Bucket {
         }
     }
 
-    /// Appends a leaf, and leaves the hash of the joint before it to be set. Returns `false` and adds nothing if it is
-    /// not a leaf or its key does not follow the last one.
+    /// Appends a leaf from the store. Returns `false` and adds nothing if it is not a leaf or its key does not follow the last one.
     pub(super) fn push(&mut self, index: LogIndex, fixed: &[u8], key: &[u8]) -> bool {
-        if fixed.len() != Operation::FIXED_LEN || key.is_empty() {
-            return false;
+        let last = self.len().checked_sub(1).map(|last| self.key(last)).unwrap_or_default();
+        let fits = fixed.len() == Operation::FIXED_LEN && last < key && first_difference(last, key).is_some();
+        if fits {
+            self.append(index, [fixed, key], None);
         }
-        if let Some(last) = self.len().checked_sub(1) {
-            match first_difference(self.key(last), key) {
-                Some(d) if self.key(last) < key => self.leaves[last].d = d,
-                _ => return false,
-            }
+        fits
+    }
+
+    /// Appends a leaf whose key is known to follow the last one, with the hash of the joint after it. Its operation is in pieces.
+    #[inline]
+    pub(super) fn append<const N: usize>(&mut self, index: LogIndex, op: [&[u8]; N], joint: Option<Hash>) {
+        op.iter().for_each(|piece| self.ops.extend_from_slice(piece));
+        self.leaves.push(BucketLeaf { index, op_end: offset(self.ops.len()), d: 0, joint });
+        if let Some(before) = self.len().checked_sub(2) {
+            self.find_joint(before);
         }
-        self.ops.extend_from_slice(fixed);
-        self.ops.extend_from_slice(key);
-        self.leaves.push(BucketLeaf { index, op_end: offset(self.ops.len()), ..BucketLeaf::BLANK });
-        true
+    }
+
+    /// Sets the depth of the joint after this position.
+    #[inline]
+    fn find_joint(&mut self, at: usize) {
+        self.leaves[at].d =
+            first_difference(self.key(at), self.key(at + 1)).expect("a bucket has distinct keys");
     }
 
     pub(super) fn len(&self) -> usize {
@@ -131,7 +131,7 @@ impl Bucket {
     }
 
     /// Searches from position `from` on: `Ok` is the position of the key, `Err` that of the first greater one.
-    pub(super) fn search(&self, from: usize, key: &[u8]) -> Result<usize, usize> {
+    fn search(&self, from: usize, key: &[u8]) -> Result<usize, usize> {
         let mut range = from..self.len();
         while !range.is_empty() {
             let middle = range.start.midpoint(range.end);
@@ -149,24 +149,22 @@ impl Bucket {
         (range.start..range.end.checked_sub(1)?).min_by_key(|at| self.leaves[*at].d)
     }
 
-    /// The root of a range.
+    /// The root of a range of at most [`MAX_BUCKET_KEYS`] leaves.
     pub(super) fn hash(&self, range: &Range<usize>) -> Hash {
-        match self.split(range) {
-            Some(at) => *self.joint_hash(at),
-            None => self.leaf_hash(range.start),
-        }
+        let Some(at) = self.split(range) else {
+            return leaf_hash(self.index(range.start), self.op(range.start));
+        };
+        self.leaves[at].joint.unwrap_or_else(|| {
+            branch_hash(self.joint(at), &self.hash(&(range.start..at + 1)), &self.hash(&(at + 1..range.end)))
+        })
     }
 
-    pub(super) fn leaf_hash(&self, at: usize) -> Hash {
-        leaf_hash(self.index(at), self.op(at))
+    /// The hash of the branch at the joint after this position, if it is kept.
+    pub(super) fn joint_hash(&self, at: usize) -> Option<&Hash> {
+        self.leaves[at].joint.as_ref()
     }
 
-    /// The hash of the branch at the joint after this position.
-    pub(super) fn joint_hash(&self, at: usize) -> &Hash {
-        &self.leaves[at].joint
-    }
-
-    pub(super) fn set_joint_hash(&mut self, at: usize, hash: Hash) {
+    pub(super) fn set_joint_hash(&mut self, at: usize, hash: Option<Hash>) {
         self.leaves[at].joint = hash;
     }
 
@@ -176,18 +174,6 @@ impl Bucket {
         let shift = offset(ops.start);
         let leaf = |leaf: &BucketLeaf| BucketLeaf { op_end: leaf.op_end - shift, ..*leaf };
         Self { leaves: self.leaves[range].iter().map(leaf).collect(), ops: self.ops[ops].to_vec() }
-    }
-
-    /// Loads all of it into the processor's cache.
-    pub(super) fn touch(&self) {
-        const LINE: usize = 64;
-        let leaves = self.leaves.iter().map(|leaf| leaf.d.to_be_bytes()[0]);
-        let ops = self.ops.iter().step_by(LINE).chain(self.ops.last()).copied();
-        black_box(leaves.chain(ops).fold(0, |sum, byte| sum ^ byte));
-    }
-
-    fn memory_bytes(&self) -> usize {
-        size_of::<Self>() + self.leaves.capacity() * size_of::<BucketLeaf>() + self.ops.capacity()
     }
 
     /// Merges new leaves, in key order, and says what happened to each leaf. The depths of all joints are right
@@ -216,8 +202,7 @@ impl Bucket {
         }
         for at in 1..origins.len() {
             if origins[at - 1] == Origin::New || origins[at] == Origin::New {
-                let d = first_difference(self.key(at - 1), self.key(at));
-                self.leaves[at - 1].d = d.expect("a bucket has distinct keys");
+                self.find_joint(at - 1);
             }
         }
         origins
@@ -232,8 +217,8 @@ impl Bucket {
         places: &[Result<usize, usize>],
     ) {
         let (mut end, mut end_bytes) = (self.len(), self.ops.len());
-        grow(&mut self.leaves, added, BucketLeaf::BLANK);
-        grow(&mut self.ops, added_bytes, 0);
+        self.leaves.resize(end + added, BucketLeaf::BLANK);
+        self.ops.resize(end_bytes + added_bytes, 0);
         for ((_, op), place) in changes.iter().zip(places).rev() {
             let Err(at) = *place else { continue };
             let start_bytes = self.op_start(at);
@@ -244,88 +229,6 @@ impl Bucket {
             self.leaves[at + added - 1].op_end = offset(start_bytes + added_bytes);
             (end, end_bytes) = (at, start_bytes);
             (added, added_bytes) = (added - 1, added_bytes - op.as_ref().len());
-        }
-    }
-}
-
-/// Makes a vector longer, and rounds its capacity up to what the allocator hands out anyway: it has four sizes between two
-/// powers of two.
-fn grow<T: Clone>(run: &mut Vec<T>, added: usize, filler: T) {
-    let len = run.len() + added;
-    if len > run.capacity() {
-        let bytes = len * size_of::<T>();
-        let bytes = bytes.next_multiple_of((bytes.next_power_of_two() / 8).max(16));
-        // To resize it, the allocator would look up its size, in tables that are in no cache.
-        let mut larger = Vec::with_capacity(bytes / size_of::<T>());
-        larger.append(run);
-        *run = larger;
-    }
-    run.resize(len, filler);
-}
-
-/// About how many bytes a held bucket takes besides itself: its entry in the cache, and what the allocator adds.
-const OVERHEAD: usize = 96;
-
-/// A bucket whose memory is counted for as long as anybody holds it.
-#[derive(Debug, Clone)]
-pub(super) struct HeldBucket(Arc<Metered>);
-
-#[derive(Debug)]
-struct Metered {
-    bucket: Bucket,
-    cost: usize,
-    meter: MemoryMeter,
-}
-
-/// Counts the buckets in memory, and their bytes.
-#[derive(Debug, Clone, Default)]
-pub(super) struct MemoryMeter(Arc<Counters>);
-
-#[derive(Debug, Default)]
-struct Counters {
-    bytes: AtomicUsize,
-    buckets: AtomicUsize,
-}
-
-impl MemoryMeter {
-    /// Counts a bucket until it is dropped.
-    pub(super) fn hold(&self, bucket: Bucket) -> HeldBucket {
-        let cost = bucket.memory_bytes() + OVERHEAD;
-        self.0.bytes.fetch_add(cost, Ordering::Relaxed);
-        self.0.buckets.fetch_add(1, Ordering::Relaxed);
-        HeldBucket(Arc::new(Metered { bucket, cost, meter: self.clone() }))
-    }
-
-    pub(super) fn bytes(&self) -> usize {
-        self.0.bytes.load(Ordering::Relaxed)
-    }
-
-    pub(super) fn buckets(&self) -> usize {
-        self.0.buckets.load(Ordering::Relaxed)
-    }
-}
-
-impl Drop for Metered {
-    fn drop(&mut self) {
-        self.meter.0.bytes.fetch_sub(self.cost, Ordering::Relaxed);
-        self.meter.0.buckets.fetch_sub(1, Ordering::Relaxed);
-    }
-}
-
-impl Deref for HeldBucket {
-    type Target = Bucket;
-
-    fn deref(&self) -> &Bucket {
-        &self.0.bucket
-    }
-}
-
-impl HeldBucket {
-    /// The bucket, to change it: a copy only if somebody else holds it too.
-    pub(super) fn into_bucket(self) -> Bucket {
-        match Arc::try_unwrap(self.0) {
-            Ok(mut metered) => std::mem::take(&mut metered.bucket),
-            Err(shared) => shared.bucket.clone(),
         }
     }
 }

@@ -9,7 +9,7 @@
 //! | part | where | how much |
 //! |---|---|---|
 //! | the branches above the buckets, and each bucket's first key, hash and count | memory | about 280 bytes per bucket, 25 per key |
-//! | the buckets' leaves, with all hashes inside | a cache with a fixed bound | at most the bound |
+//! | the buckets' leaves, packed, with the larger hashes inside | a cache with a fixed bound | about 55 bytes per key, and what sets the key apart from its neighbours |
 //! | the leaves; each bucket's first key, hash and count | the store ([`LeafSource`](crate::view::LeafSource), [`BucketChange`](crate::effects::BucketChange)) | everything |
 //!
 //! A writer whose every key extends the previous one gets buckets of one key, at the price of ever longer keys.
@@ -26,12 +26,13 @@
 //! ([`StateTreeError::Damaged`](crate::error::StateTreeError)), found before any of it is used. A failed update changes
 //! nothing.
 //!
-//! Nested keys can make a tree 9,217 branches deep, so nothing here recurses, not even dropping a tree.
+//! Nested keys can make a tree 9,217 branches deep, so nothing above the buckets recurses, not even dropping a tree.
 
 mod assemble;
 mod bucket;
 mod cache;
 mod node;
+mod packed;
 mod prefetch;
 mod snapshot;
 mod trees;

@@ -13,7 +13,10 @@ use quorate_core::{
     state_tree::{Bits, branch_hash, first_difference},
 };
 
-use super::bucket::HeldBucket;
+use super::cache::{self, Holder};
+
+pub(super) type BucketCache = cache::BucketCache<Node>;
+pub(super) type HeldBucket = cache::HeldBucket<Node>;
 
 /// A subtree. Versions share the subtrees that they have in common.
 #[derive(Debug)]
@@ -37,8 +40,8 @@ pub(super) struct Stub {
 }
 
 impl Stub {
-    pub(super) fn new(first_key: Arc<[u8]>, hash: Hash, count: u32, leaves: Option<HeldBucket>) -> Self {
-        Self { first_key, hash, count, used: AtomicBool::new(false), leaves: Mutex::new(leaves) }
+    pub(super) fn new(first_key: Arc<[u8]>, hash: Hash, count: u32) -> Self {
+        Self { first_key, hash, count, used: AtomicBool::new(false), leaves: Mutex::new(None) }
     }
 
     pub(super) fn count(&self) -> u32 {
@@ -58,18 +61,15 @@ impl Stub {
         held
     }
 
-    pub(super) fn keep(&self, leaves: HeldBucket) {
-        *self.leaves() = Some(leaves);
-    }
-
-    /// Takes the leaves out.
-    pub(super) fn take(&self) -> Option<HeldBucket> {
-        self.leaves().take()
-    }
-
     /// The place of the leaves, unless somebody is there. Does not count as a use.
     pub(super) fn try_leaves(&self) -> Option<MutexGuard<'_, Option<HeldBucket>>> {
         self.leaves.try_lock().ok()
+    }
+
+    /// Loads the counts of references that dropping it changes.
+    fn touch(&mut self) {
+        let held = self.leaves.get_mut().ok().and_then(|held| held.as_ref());
+        black_box((Arc::strong_count(&self.first_key), held.map(|bucket| bucket.memory_bytes())));
     }
 
     /// After a panic under the lock the leaves are here or not: both are right.
@@ -83,7 +83,7 @@ pub(super) struct Branch {
     /// The first bit position at which the keys below it differ.
     pub(super) d: u16,
     hash: Hash,
-    /// Left and right; `None` only while the branch is being dropped.
+    /// Left and right; `None` only once the branch is taken apart.
     children: Option<[Arc<Node>; 2]>,
 }
 
@@ -118,27 +118,13 @@ impl Node {
         }
     }
 
-    /// Whether this is a bucket whose leaves are in memory.
-    pub(super) fn holds(&self) -> bool {
-        matches!(self, Self::Bucket(stub) if stub.leaves().is_some())
-    }
-
-    /// The leaves of this bucket, if it is one and they are in memory.
-    pub(super) fn held(&self) -> Option<HeldBucket> {
+    /// # Panics
+    /// If this is a branch.
+    pub(super) fn stub(&self) -> &Stub {
         match self {
-            Self::Bucket(stub) => stub.held(),
-            Self::Branch(_) => None,
+            Self::Bucket(stub) => stub,
+            Self::Branch(branch) => unreachable!("a bucket was expected, not a branch at bit {}", branch.d),
         }
-    }
-
-    /// Drops the leaves, unless they were used since the last call; returns whether they are gone.
-    pub(super) fn evict(&self) -> bool {
-        let Self::Bucket(stub) = self else { return true };
-        let spared = stub.used.swap(false, Ordering::Relaxed) && stub.leaves().is_some();
-        if !spared {
-            drop(stub.take());
-        }
-        !spared
     }
 
     /// The bucket that a key belongs to; `None` if the key would get a bucket of its own.
@@ -161,7 +147,26 @@ impl Node {
     }
 }
 
+impl Holder for Node {
+    fn keep(&self, bucket: HeldBucket) {
+        self.stub().used.store(true, Ordering::Relaxed);
+        *self.stub().leaves() = Some(bucket);
+    }
+
+    fn was_used(&self) -> bool {
+        self.stub().used.swap(false, Ordering::Relaxed)
+    }
+
+    fn evict(&self) {
+        *self.stub().leaves() = None;
+    }
+}
+
 impl Branch {
+    fn new(d: u16, left: Arc<Node>, right: Arc<Node>) -> Self {
+        Self { d, hash: branch_hash(d, left.hash(), right.hash()), children: Some([left, right]) }
+    }
+
     /// The child on this side (`true`: right).
     pub(super) fn child(&self, right: bool) -> &Arc<Node> {
         let [left_child, right_child] = self.children();
@@ -175,8 +180,29 @@ impl Branch {
 
 /// The branch over two subtrees whose keys differ first at bit `d`.
 pub(super) fn join(d: u16, left: Arc<Node>, right: Arc<Node>) -> Arc<Node> {
-    let hash = branch_hash(d, left.hash(), right.hash());
-    Arc::new(Node::Branch(Branch { d, hash, children: Some([left, right]) }))
+    Arc::new(Node::Branch(Branch::new(d, left, right)))
+}
+
+/// The memory of branches that no version has any more, for those of the next one.
+///
+/// A write replaces ten branches or more, which lie all over the heap. To free them and allocate others has the allocator go
+/// through its own tables for each, and in a large tree these are in no cache either.
+#[derive(Debug, Default)]
+pub(super) struct Spares(Vec<Arc<Node>>);
+
+impl Spares {
+    /// Drops a version, and keeps the branches that only it had, until there are `most`.
+    pub(super) fn salvage(&mut self, root: Option<Arc<Node>>, most: usize) {
+        take_apart(root.into_iter().collect(), |spare| self.0.extend((self.0.len() < most).then_some(spare)));
+    }
+
+    /// As [`join`].
+    pub(super) fn join(&mut self, d: u16, left: Arc<Node>, right: Arc<Node>) -> Arc<Node> {
+        let Some(mut spare) = self.0.pop() else { return join(d, left, right) };
+        *Arc::get_mut(&mut spare).expect("nobody else has a spare") =
+            Node::Branch(Branch::new(d, left, right));
+        spare
+    }
 }
 
 /// On which side of a branch at depth `d` a key belongs (`true`: right).
@@ -186,19 +212,58 @@ pub(super) fn bit(key: &[u8], d: u16) -> bool {
 }
 
 impl Drop for Branch {
-    /// Takes apart what nobody else holds, without recursing: a tree may be thousands of branches deep. Each level is loaded
-    /// first, because changing a count of references waits for its load, and for all before it.
     fn drop(&mut self) {
-        let Some(children) = self.children.take() else { return };
-        let (mut level, mut below) = (Vec::from(children), Vec::new());
-        while !level.is_empty() {
-            level.iter().for_each(Node::touch);
-            for node in level.drain(..) {
-                if let Some(Node::Branch(mut branch)) = Arc::into_inner(node) {
-                    below.extend(branch.children.take().into_iter().flatten());
-                }
-            }
-            std::mem::swap(&mut level, &mut below);
+        if let Some(children) = self.children.take() {
+            take_apart(children.into(), drop);
         }
+    }
+}
+
+/// Drops subtrees without recursing: a tree may be thousands of branches deep. `spare` gets branches that nobody else holds,
+/// without their children. Each level is loaded first, because changing a count of references waits for its load, and for all
+/// before it.
+fn take_apart(mut level: Vec<Arc<Node>>, mut spare: impl FnMut(Arc<Node>)) {
+    let (mut below, mut stubs) = (Vec::new(), Vec::new());
+    while !level.is_empty() {
+        level.iter().for_each(Node::touch);
+        for mut node in level.drain(..) {
+            if Arc::strong_count(&node) == 1
+                && let Some(Node::Branch(branch)) = Arc::get_mut(&mut node)
+            {
+                below.extend(branch.children.take().into_iter().flatten());
+                spare(node);
+                continue;
+            }
+            match Arc::into_inner(node) {
+                // Its other holder has let go this moment.
+                Some(Node::Branch(mut branch)) => below.extend(branch.children.take().into_iter().flatten()),
+                Some(Node::Bucket(stub)) => stubs.push(stub),
+                None => {}
+            }
+        }
+        stubs.iter_mut().for_each(Stub::touch);
+        stubs.clear();
+        std::mem::swap(&mut level, &mut below);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_branches_that_nobody_else_has_are_used_again() {
+        let stub = || Arc::new(Node::Bucket(Stub::new(Arc::default(), Hash::ZERO, 1)));
+        let shared = join(2, join(3, stub(), stub()), stub());
+        let version = || Some(join(0, join(1, stub(), Arc::clone(&shared)), stub()));
+        let mut spares = Spares::default();
+        for expected in [2, 3] {
+            spares.salvage(version(), 3);
+            assert_eq!((spares.0.len(), Arc::strong_count(&shared)), (expected, 1));
+        }
+        let place = spares.0.last().map(Arc::as_ptr);
+        let again = spares.join(2, join(3, stub(), stub()), stub());
+        assert_eq!((Some(Arc::as_ptr(&again)), again.hash()), (place, shared.hash()));
+        assert!(shared.first_key().is_empty(), "it is still whole");
     }
 }

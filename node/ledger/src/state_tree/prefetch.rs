@@ -41,7 +41,7 @@ pub(super) fn prefetch<'n, 'k>(root: &'n Arc<Node>, keys: impl Iterator<Item = &
     let mut locked = Vec::with_capacity(walks.len());
     locked.extend(walks.iter().filter_map(lock));
     for (stub, held) in &locked {
-        black_box((stub.first_key.first().copied(), held.as_ref().map(|bucket| bucket.len())));
+        black_box((stub.first_key.first().copied(), held.as_ref().map(|bucket| bucket.memory_bytes())));
     }
     locked.iter().filter_map(|(_, held)| held.as_ref()).for_each(|bucket| bucket.touch());
 }

@@ -5,10 +5,10 @@ use std::{cell::RefCell, sync::Arc};
 use quorate_core::{entry::Operation, hash::Hash, position::LogIndex};
 
 use super::{
-    assemble::assemble,
-    bucket::{Bucket, HeldBucket, MemoryMeter},
-    cache::BucketCache,
-    node::{Node, Stub},
+    assemble::{Assembled, assemble},
+    bucket::Bucket,
+    node::{BucketCache, HeldBucket, Node, Stub, bit},
+    packed::PackedBucket,
     prefetch::{GROUP, prefetch},
 };
 use crate::{
@@ -16,7 +16,7 @@ use crate::{
     view::{LeafCursor, LeafSource, LedgerId},
 };
 
-/// Keys whose buckets are read ahead together: about 2 MB of them, which even a small cache keeps until they are used.
+/// Keys whose buckets are read ahead together: about 1 MB of them, which even a small cache keeps until they are used.
 const READ_AHEAD: usize = 1_024;
 
 /// One version of a ledger's state tree: never changes, cheap to clone. Must be read with a source of the same version.
@@ -94,6 +94,32 @@ impl StateTreeSnapshot {
         Ok(())
     }
 
+    /// Brings up to `count` buckets into memory, from that of the key `from` on. Returns the key with which to go on, in this version
+    /// or a later one; `None` after the last bucket, or if the cache is nearly full. The first call is with an empty key.
+    ///
+    /// # Errors
+    /// [`StateTreeError`] if a bucket could not be read.
+    pub fn preload<S: LeafSource>(
+        &self,
+        reader: &LeafReader<'_, S>,
+        mut from: &[u8],
+        count: usize,
+    ) -> Result<Option<Arc<[u8]>>, StateTreeError<S::Error>> {
+        // The subtrees to the right of the way down, the nearest last.
+        let mut ahead: Vec<&Arc<Node>> = self.root.iter().collect();
+        for _ in 0..count {
+            let Some(mut node) = ahead.pop().filter(|_| self.cache.has_room()) else { return Ok(None) };
+            while let Node::Branch(branch) = &**node {
+                let right = bit(from, branch.d);
+                ahead.extend((!right).then(|| branch.child(true)));
+                node = branch.child(right);
+            }
+            self.load(reader, node, node.stub())?;
+            from = &[];
+        }
+        Ok(ahead.last().map(|node| Arc::clone(node.first_key())))
+    }
+
     /// The newest write of a key that belongs in this bucket.
     fn find<E>(
         &self,
@@ -101,12 +127,12 @@ impl StateTreeSnapshot {
         bucket: &HeldBucket,
         key: &[u8],
     ) -> Result<Option<(LogIndex, Operation)>, StateTreeError<E>> {
-        let Some(at) = bucket.search(0, key).ok() else {
+        let Some((index, op)) = bucket.find(key) else {
             return Ok(None);
         };
-        let operation = Operation::decode(bucket.op(at))
-            .map_err(|error| self.damaged(&stub.first_key, format!("leaf {at}: {error}")))?;
-        Ok(Some((bucket.index(at), operation)))
+        let operation = Operation::decode(&op)
+            .map_err(|error| self.damaged(&stub.first_key, format!("the write at {index}: {error}")))?;
+        Ok(Some((index, operation)))
     }
 
     /// Makes it quicker to look up or write these keys next: the first [`GROUP`] of them.
@@ -128,21 +154,7 @@ impl StateTreeSnapshot {
         if let Some(bucket) = held {
             return Ok(bucket);
         }
-        let bucket = self.read(reader, stub)?;
-        stub.keep(bucket.clone());
-        self.cache.admit(node);
-        Ok(bucket)
-    }
-
-    /// A bucket that is about to be replaced: changed in place if nobody else holds it.
-    pub(super) fn take<S: LeafSource>(
-        &self,
-        reader: &LeafReader<'_, S>,
-        stub: &Stub,
-    ) -> Result<Bucket, StateTreeError<S::Error>> {
-        let held = stub.take();
-        self.cache.count(held.is_some());
-        held.map_or_else(|| self.read(reader, stub), Ok).map(HeldBucket::into_bucket)
+        Ok(self.cache.admit_for_use(node, self.read(reader, stub)?))
     }
 
     /// A bucket from the store, checked.
@@ -150,11 +162,11 @@ impl StateTreeSnapshot {
         &self,
         reader: &LeafReader<'_, S>,
         stub: &Stub,
-    ) -> Result<HeldBucket, StateTreeError<S::Error>> {
+    ) -> Result<PackedBucket, StateTreeError<S::Error>> {
         let bucket = reader.read(self.ledger, stub).map_err(StateTreeError::Source)?;
         let bucket = bucket.ok_or_else(|| "they are not operations in the order of their keys".to_owned());
         bucket
-            .and_then(|bucket| check(stub, bucket, self.cache.meter()))
+            .and_then(|bucket| check(stub, bucket))
             .map_err(|problem| self.damaged(&stub.first_key, problem))
     }
 
@@ -164,16 +176,16 @@ impl StateTreeSnapshot {
 }
 
 /// Computes a bucket's hashes, and compares it with what is known of it.
-fn check(stub: &Stub, bucket: Bucket, meter: &MemoryMeter) -> Result<HeldBucket, String> {
+fn check(stub: &Stub, bucket: Bucket) -> Result<PackedBucket, String> {
     if bucket.len() != stub.len() {
         return Err(format!("there are {} leaves, not {}", bucket.len(), stub.len()));
     }
     if bucket.is_empty() {
         return Err("there are none".to_owned());
     }
-    let built = assemble(bucket, None, meter).node;
-    match built.held() {
-        Some(bucket) if *built.hash() == stub.hash && *built.first_key() == stub.first_key => Ok(bucket),
+    let Assembled { node: built, mut buckets } = assemble(bucket, None, Some(stub));
+    match buckets.pop() {
+        Some((_, bucket)) if *built.hash() == stub.hash && *built.first_key() == stub.first_key => Ok(bucket),
         _ => Err(format!("their root is {}, not {}", built.hash(), stub.hash)),
     }
 }

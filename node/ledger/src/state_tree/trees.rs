@@ -6,8 +6,7 @@ use quorate_core::{entry::Operation, hash::Hash, position::LogIndex, state_tree:
 
 use super::{
     bucket::{MAX_BUCKET_KEYS, key_of},
-    cache::BucketCache,
-    node::{Node, Stub, join},
+    node::{BucketCache, Node, Spares, Stub, join},
     snapshot::{LeafReader, StateTreeSnapshot},
     update::Cursor,
 };
@@ -70,7 +69,7 @@ impl StateTrees {
 
     /// Adds the empty tree of a new ledger.
     pub fn create(&mut self, ledger: LedgerId) {
-        self.state_trees.insert(ledger, StateTree { newest: empty(ledger, Arc::clone(&self.cache)) });
+        self.state_trees.insert(ledger, StateTree::new(empty(ledger, Arc::clone(&self.cache))));
     }
 
     #[must_use]
@@ -108,9 +107,16 @@ impl StateTrees {
 #[derive(Debug)]
 pub struct StateTree {
     newest: StateTreeSnapshot,
+    /// The root of the version before. By the next update, its readers have mostly let go of it.
+    previous: Option<Arc<Node>>,
+    spares: Spares,
 }
 
 impl StateTree {
+    fn new(newest: StateTreeSnapshot) -> Self {
+        Self { newest, previous: None, spares: Spares::default() }
+    }
+
     fn open<E>(
         ledger: LedgerId,
         cache: Arc<BucketCache>,
@@ -125,14 +131,14 @@ impl StateTree {
             if !(1..=MAX_BUCKET_KEYS).contains(&count) {
                 return Err(damaged(format!("it has {count} keys, not 1 to {MAX_BUCKET_KEYS}")));
             }
-            let stub = Stub::new(Arc::from(first_key.as_slice()), summary.hash, summary.count, None);
+            let stub = Stub::new(Arc::from(first_key.as_slice()), summary.hash, summary.count);
             let node = Arc::new(Node::Bucket(stub));
             builder.push(&first_key, node).map_err(|error| damaged(error.to_string()))?;
             newest.keys += u64::from(summary.count);
             newest.buckets += 1;
         }
         newest.root = builder.finish();
-        Ok(Self { newest })
+        Ok(Self::new(newest))
     }
 
     /// The root hash: 32 zero bytes without keys.
@@ -188,8 +194,11 @@ impl StateTree {
     ) -> Result<Vec<BucketChange>, StateTreeError<S::Error>> {
         let ascend = leaves.is_sorted_by(|(_, a), (_, b)| key_of(a.as_ref()) < key_of(b.as_ref()));
         assert!(ascend, "the leaves of an update are in strictly ascending order of their keys");
-        let (newest, changes) = Cursor::new(&self.newest, reader).run(leaves)?;
-        self.newest = newest;
+        // At most two bytes for each key.
+        let most = usize::try_from(self.newest.buckets / 4).unwrap_or(usize::MAX);
+        self.spares.salvage(self.previous.take(), most);
+        let (newest, changes) = Cursor::new(&self.newest, reader, &mut self.spares).run(leaves)?;
+        self.previous = std::mem::replace(&mut self.newest, newest).root;
         Ok(changes)
     }
 }

@@ -11,7 +11,7 @@ use quorate_core::{position::LogIndex, state_tree::first_difference};
 use super::{
     assemble::assemble,
     bucket::{Bucket, key_of},
-    node::{Node, Stub, bit, join},
+    node::{Node, Spares, Stub, bit},
     prefetch::GROUP,
     snapshot::{LeafReader, StateTreeSnapshot},
 };
@@ -24,6 +24,7 @@ use crate::{
 pub(super) struct Cursor<'a, 's, S: LeafSource> {
     old: &'a StateTreeSnapshot,
     reader: &'a LeafReader<'s, S>,
+    spares: &'a mut Spares,
     /// The branches above the cursor, from the root.
     path: Vec<Step>,
     changes: Vec<BucketChange>,
@@ -41,8 +42,12 @@ struct Step {
 }
 
 impl<'a, 's, S: LeafSource> Cursor<'a, 's, S> {
-    pub(super) fn new(old: &'a StateTreeSnapshot, reader: &'a LeafReader<'s, S>) -> Self {
-        Self { old, reader, path: Vec::new(), changes: Vec::new(), new_keys: 0, new_buckets: 0 }
+    pub(super) fn new(
+        old: &'a StateTreeSnapshot,
+        reader: &'a LeafReader<'s, S>,
+        spares: &'a mut Spares,
+    ) -> Self {
+        Self { old, reader, spares, path: Vec::new(), changes: Vec::new(), new_keys: 0, new_buckets: 0 }
     }
 
     /// The version with these leaves, which are in ascending order of their keys, and the buckets that differ.
@@ -109,7 +114,7 @@ impl<'a, 's, S: LeafSource> Cursor<'a, 's, S> {
     fn descend(&mut self, top: Arc<Node>, key: &[u8]) -> Option<Arc<Node>> {
         let entered = self.path.len();
         let slot = self.walk(&top, key, u16::MAX);
-        let parting = first_difference(key, &stub_of(&slot).first_key);
+        let parting = first_difference(key, &slot.stub().first_key);
         match (parting, self.path.last()) {
             // The key differs from that bucket, and so from all keys there, further up.
             (Some(parting), Some(above)) if parting < above.d => {
@@ -139,7 +144,8 @@ impl<'a, 's, S: LeafSource> Cursor<'a, 's, S> {
     /// Joins a finished subtree with the other side of the branch above it.
     fn ascend(&mut self, done: Arc<Node>) -> Arc<Node> {
         let step = self.path.pop().expect("the cursor is below a branch");
-        if step.right { join(step.d, step.sibling, done) } else { join(step.d, done, step.sibling) }
+        let (left, right) = if step.right { (step.sibling, done) } else { (done, step.sibling) };
+        self.spares.join(step.d, left, right)
     }
 
     /// How many of the leaves lie in the slot where the cursor is. The first one, with `key`, does.
@@ -157,18 +163,18 @@ impl<'a, 's, S: LeafSource> Cursor<'a, 's, S> {
         slot: Option<Arc<Node>>,
         leaves: &[(LogIndex, B)],
     ) -> Result<Arc<Node>, StateTreeError<S::Error>> {
-        let stub = slot.as_ref().map(stub_of);
-        let mut bucket = match stub {
-            Some(stub) => self.old.take(self.reader, stub)?,
+        let stub = slot.as_deref().map(Node::stub);
+        let mut bucket = match &slot {
+            Some(node) => self.old.load(self.reader, node, node.stub())?.unpack(),
             None => Bucket::default(),
         };
         let origins = bucket.write(leaves);
-        let built = assemble(bucket, Some(&origins), self.old.cache.meter());
+        let built = assemble(bucket, Some(&origins), stub);
         self.new_keys += as_u64(origins.len() - stub.map_or(0, Stub::len));
         self.new_buckets += as_u64(built.buckets.len() - usize::from(stub.is_some()));
-        self.record(stub, built.buckets.iter().map(stub_of));
-        for node in &built.buckets {
-            self.old.cache.admit(node);
+        self.record(stub, built.buckets.iter().map(|(node, _)| node.stub()));
+        for (node, bucket) in built.buckets {
+            self.old.cache.admit(&node, bucket);
         }
         Ok(built.node)
     }
@@ -186,16 +192,6 @@ impl<'a, 's, S: LeafSource> Cursor<'a, 's, S> {
         if let Some(key) = gone {
             let at = self.changes[from..].partition_point(|change| change.first_key.as_slice() < key);
             self.changes.insert(from + at, BucketChange { first_key: key.to_vec(), bucket: None });
-        }
-    }
-}
-
-/// The bucket at a slot.
-fn stub_of(slot: &Arc<Node>) -> &Stub {
-    match &**slot {
-        Node::Bucket(stub) => stub,
-        Node::Branch(branch) => {
-            unreachable!("the cursor stops at buckets, not at a branch at bit {}", branch.d)
         }
     }
 }

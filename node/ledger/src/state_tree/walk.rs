@@ -8,7 +8,7 @@ use quorate_core::{
 };
 
 use super::{
-    bucket::HeldBucket,
+    bucket::Bucket,
     node::{Node, bit},
     snapshot::{LeafReader, StateTreeSnapshot},
 };
@@ -39,7 +39,7 @@ enum Subtree {
     /// A branch above the buckets, or a bucket that was not read.
     Upper(Upper),
     /// A subtree within a bucket.
-    Inside { bucket: HeldBucket, range: Range<usize> },
+    Inside { bucket: Arc<Bucket>, range: Range<usize> },
 }
 
 #[derive(Debug, Clone)]
@@ -68,7 +68,7 @@ impl<'a, S: LeafSource> StateTreeWalk<'a, S> {
 
     fn open_inside(
         &self,
-        bucket: &HeldBucket,
+        bucket: &Arc<Bucket>,
         range: &Range<usize>,
     ) -> Result<Opened<WalkNode>, StateTreeError<S::Error>> {
         let node = |range| WalkNode(Subtree::Inside { bucket: bucket.clone(), range });
@@ -115,7 +115,7 @@ impl<S: LeafSource> Walk for StateTreeWalk<'_, S> {
                 Ok(Opened::Branch { d: branch.d, left, right })
             }
             Node::Bucket(stub) => {
-                let bucket = self.tree.load(&self.reader, &upper.node, stub)?;
+                let bucket = Arc::new(self.tree.load(&self.reader, &upper.node, stub)?.unpack());
                 self.open_inside(&bucket, &(0..bucket.len()))
             }
         }

@@ -1,12 +1,12 @@
 //! The state tree in buckets against the definition: roots, buckets, proofs, lookups, whatever the batches, the
 //! cache and the restarts.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use proptest::prelude::*;
 use quorate_core::{
     entry::{OpKind, Operation},
-    hash::Hash,
+    hash::{Hash, sha256},
     position::{LogIndex, Revision},
     state_tree::{Query, prove, verify},
 };
@@ -259,6 +259,59 @@ fn the_cache_serves_what_fits_it() {
     let after = subject.state_trees.stats();
     assert_eq!(after.cache_misses, before.cache_misses);
     assert_eq!(after.cache_hits, before.cache_hits + 5_000);
+}
+
+/// Keys of 16 bytes in random order.
+fn scattered(numbers: std::ops::Range<u32>) -> impl Iterator<Item = Vec<u8>> {
+    numbers.map(|number| sha256(&[&number.to_be_bytes()]).as_bytes()[..16].to_vec())
+}
+
+#[test]
+fn a_short_key_takes_about_70_bytes_of_the_cache() {
+    let mut subject = Subject::new(1 << 24);
+    (0..100).for_each(|block| subject.write(scattered(100 * block..100 * (block + 1))));
+    // Lets go of the version before.
+    subject.write([]);
+    let stats = subject.state_trees.stats();
+    assert!(stats.cache_misses == 0 && (68..72).contains(&(stats.cache_bytes / 10_000)), "{stats:?}");
+}
+
+#[test]
+fn a_write_leaves_the_readers_of_the_version_before_their_buckets() {
+    let mut subject = Subject::new(1 << 24);
+    subject.write(scattered(0..100));
+    let (before, state) = (subject.snapshot(), subject.state.clone());
+    subject.write(scattered(0..200));
+    check_reads(&before, &Store::new(), &state, &[Query::Prefix(Vec::new())]);
+}
+
+#[test]
+fn preloading_reads_each_bucket_once_while_the_tree_grows() {
+    let mut subject = Subject::new(1 << 24);
+    subject.write(scattered(0..3_000).chain((1..60).map(|length| vec![0; length])));
+    subject.restart();
+    let (buckets, mut from) = (subject.state_trees.stats().buckets, Some(Arc::from([])));
+    for step in 3_000..3_100 {
+        let Some(key) = &from else { break };
+        from = subject.snapshot().preload(&LeafReader::new(&subject.store), key, 7).unwrap();
+        // The bucket with which it goes on gets another first key.
+        subject.write(
+            scattered(step..step + 1).chain(from.iter().map(|key| key[..key.len().div_ceil(2)].to_vec())),
+        );
+    }
+    assert_eq!((from, subject.state_trees.stats().cache_misses), (None, buckets));
+    check_reads(&subject.snapshot(), &Store::new(), &subject.state, &[Query::Prefix(Vec::new())]);
+}
+
+#[test]
+fn preloading_ends_before_it_would_evict() {
+    let mut subject = Subject::new(100_000);
+    subject.write(scattered(0..3_000));
+    subject.restart();
+    assert_eq!(subject.snapshot().preload(&LeafReader::new(&subject.store), &[], usize::MAX).unwrap(), None);
+    assert!(subject.state_trees.stats().cache_bytes > 98_000);
+    let first_quarter = Query::Range { first: vec![0], end: Some(vec![64]) };
+    check_reads(&subject.snapshot(), &Store::new(), &subject.state, &[first_quarter]);
 }
 
 #[test]
