@@ -76,7 +76,7 @@ impl Reader {
         if !self.contents || item.state != KeyState::Present {
             return Ok(item);
         }
-        match self.prover.held(write.index(), write.key(), position)? {
+        match self.prover.held(write.index(), write.key(), position.map(|at| (at, operation.value_len)))? {
             Held::Nothing => {}
             Held::Value(contents) => item.contents = Some(contents),
             Held::Erased(by) => {

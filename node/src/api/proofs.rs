@@ -122,10 +122,15 @@ impl Prover {
         Ok((transaction, erased))
     }
 
-    /// What the write of `key` at `index` holds. `position`: where it is in its transaction, if that is known.
-    pub(crate) fn held(&self, index: LogIndex, key: &[u8], position: Option<u16>) -> Result<Held, Problem> {
-        let stored = match position {
-            Some(position) => self.ledger.content(index, position)?,
+    /// What the write of `key` at `index` holds. `known`: its position in its transaction and the length of its value.
+    pub(crate) fn held(
+        &self,
+        index: LogIndex,
+        key: &[u8],
+        known: Option<(u16, u32)>,
+    ) -> Result<Held, Problem> {
+        let stored = match known {
+            Some((position, len)) => self.ledger.value(index, position, len)?,
             None => self.ledger.written(index, key)?,
         };
         Ok(match stored {

@@ -1,8 +1,8 @@
 //! Contents of transactions: what the log covers only by hashes, so that it can be erased.
 //!
-//! A transaction's contents are its meta and, for each operation, salt, attributes and value. They are in parts of
-//! about 16 KiB, one row each. A row's key has the position of the first operation in it, so one value is read without
-//! the others. The first part (position 0) also has the meta.
+//! A transaction's contents are its meta and, for each operation, salt, attributes and value. They are in parts, one row
+//! each. A row's key has the position of the first operation in it, so one value is read without the others. The first part
+//! (position 0) also has the meta. A part may begin anywhere, but is made to begin where readers look first ([`likely_part`]).
 //!
 //! Erasing rewrites a row: the log index of the transaction with the erase takes the place of the bytes. Contents are
 //! always read as they are now, whatever the size of the view: what was erased does not come back.
@@ -12,7 +12,7 @@
 //! `1 ‖ salt 16 ‖ len u32 ‖ attributes ‖ len u32 ‖ value`, or `2 ‖ index u64` erased.
 
 use bytes::Bytes;
-use quorate_core::position::LogIndex;
+use quorate_core::{entry::Operation, position::LogIndex};
 use quorate_ledger::effects::Content;
 
 use super::{database::Scan, ledger::LedgerView, options::Table, rows};
@@ -24,6 +24,10 @@ const PRESENT: u8 = 1;
 const ERASED: u8 = 2;
 /// Bytes after which a part is closed.
 const PART_BYTES: usize = 16 << 10;
+/// Short values share a part in groups of this many.
+const GROUP: u16 = 16;
+/// From this length on, a value begins a part.
+const LONG_VALUE: usize = 1_000;
 const SALT: usize = 16;
 
 /// What is stored of a transaction's meta.
@@ -68,47 +72,56 @@ pub(crate) enum ContentsError {
     Unstorable,
 }
 
+/// Where the part with a value of this length begins, unless something long comes before it in its group. To ask for that row
+/// reads one block of a file; to search for the last row before a position reads two, and looks into every sorted run.
+fn likely_part(position: u16, value_len: usize) -> u16 {
+    if value_len < LONG_VALUE { position - position % GROUP } else { position }
+}
+
+impl StoredContent {
+    fn value_len(&self) -> usize {
+        if let Self::Present(content) = self { content.value.len() } else { 0 }
+    }
+
+    /// Bytes of its slot, at most.
+    fn slot_len(&self) -> usize {
+        match self {
+            Self::Present(content) => 9 + SALT + content.attributes.len() + content.value.len(),
+            Self::Nothing | Self::Erased { .. } => 9,
+        }
+    }
+}
+
 /// The rows of a transaction's contents: the position of the first operation in each, and the row.
 pub(crate) fn encode(contents: TransactionContents) -> Result<Vec<(u16, Vec<u8>)>, ContentsError> {
-    let mut rows = Vec::new();
-    let operations = &contents.operations;
-    let mut row = begin(Some(&contents.meta), operations)?;
-    let mut first = 0;
-    for (position, slot) in contents.operations.iter().enumerate() {
-        let number = u16::try_from(position).map_err(|_| ContentsError::Unstorable)?;
-        if row.len() >= PART_BYTES && position > 0 {
-            let rest = operations.get(position..).unwrap_or_default();
-            rows.push((first, std::mem::replace(&mut row, begin(None, rest)?)));
-            first = number;
+    let TransactionContents { meta, operations } = contents;
+    let count = u16::try_from(operations.len()).map_err(|_| ContentsError::Unstorable)?;
+    let part = |first: u16, end: u16| {
+        encode_row((first == 0).then_some(&meta), &operations[usize::from(first)..usize::from(end)])
+            .map(|row| (first, row))
+    };
+    let (mut rows, mut first, mut bytes) = (Vec::new(), 0, 0);
+    for (position, slot) in (0..count).zip(&operations) {
+        if bytes >= PART_BYTES || likely_part(position, slot.value_len()) > first {
+            rows.push(part(first, position)?);
+            (first, bytes) = (position, 0);
         }
-        put_slot(&mut row, slot)?;
+        bytes += slot.slot_len();
     }
-    rows.push((first, row));
+    rows.push(part(first, count)?);
     Ok(rows)
 }
 
 pub(crate) fn encode_part(part: &Part) -> Result<Vec<u8>, ContentsError> {
-    let mut row = begin(part.meta.as_ref(), &part.slots)?;
-    part.slots.iter().try_for_each(|slot| put_slot(&mut row, slot))?;
-    Ok(row)
+    encode_row(part.meta.as_ref(), &part.slots)
 }
 
-/// A row without slots yet, with room for as many of these as belong in it.
-fn begin(meta: Option<&StoredMeta>, slots: &[StoredContent]) -> Result<Vec<u8>, ContentsError> {
-    let mut room = match meta {
+fn encode_row(meta: Option<&StoredMeta>, slots: &[StoredContent]) -> Result<Vec<u8>, ContentsError> {
+    let head = match meta {
         Some(StoredMeta::Present { meta, .. }) => 64 + meta.len(),
         Some(StoredMeta::Erased { .. }) | None => 64,
     };
-    for slot in slots {
-        if room >= 64 + PART_BYTES {
-            break;
-        }
-        room += match slot {
-            StoredContent::Present(content) => 9 + SALT + content.attributes.len() + content.value.len(),
-            StoredContent::Nothing | StoredContent::Erased { .. } => 9,
-        };
-    }
-    let mut row = Vec::with_capacity(room);
+    let mut row = Vec::with_capacity(head + slots.iter().map(StoredContent::slot_len).sum::<usize>());
     row.push(FORMAT);
     match meta {
         None => {}
@@ -119,6 +132,7 @@ fn begin(meta: Option<&StoredMeta>, slots: &[StoredContent]) -> Result<Vec<u8>, 
         }
         Some(StoredMeta::Erased { by }) => put_erased(&mut row, *by),
     }
+    slots.iter().try_for_each(|slot| put_slot(&mut row, slot))?;
     Ok(row)
 }
 
@@ -276,6 +290,20 @@ impl LedgerView {
         self.with_row(index, position, |key, row, slot| decode_slot(position_of(key), row, slot))
     }
 
+    /// The same, and mostly quicker, for a write whose value has this length.
+    pub(crate) fn value(
+        &self,
+        index: LogIndex,
+        position: u16,
+        len: u32,
+    ) -> Result<StoredContent, StoreFault> {
+        let first = likely_part(position, len as usize);
+        let row = self.database.get(Table::Contents, &rows::contents_part(self.id(), index, first))?;
+        // The part may end before the slot. If it is damaged instead, the search comes to it too, and says so.
+        let found = row.and_then(|row| decode_slot(first, &row, (position - first).into()).ok());
+        found.map_or_else(|| self.content(index, position), Ok)
+    }
+
     /// The meta of the transaction at `index`, which must exist.
     pub fn meta(&self, index: LogIndex) -> Result<StoredMeta, StoreFault> {
         let (key, _, part) = self.part_at(index, 0)?;
@@ -288,7 +316,8 @@ impl LedgerView {
         if let Some((leaf, position)) = self.stored(key)?
             && leaf.index() == index
         {
-            return self.content(index, position);
+            let operation = Operation::decode(leaf.op()).map_err(|error| self.damaged_leaf(index, error))?;
+            return self.value(index, position, operation.value_len);
         }
         let (_, at, mut part) = self.part_of_write(index, key)?;
         Ok(part.slots.swap_remove(at))

@@ -1,5 +1,6 @@
 //! The state store against the golden vectors, a naive model, crashes, damage and altered snapshots.
 
+mod contents;
 mod crash;
 mod damage;
 mod directory;
