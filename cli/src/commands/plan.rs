@@ -34,8 +34,8 @@ const SENT_PER_ENTRY: u64 = 350;
 /// 2026-11-23; newer figures are in docs/performance.md.
 const SINGLE_PER_SECOND: u64 = 5_905;
 const BATCHED_PER_SECOND: u64 = 39_625;
-/// Beyond so many keys, random writes read their buckets from the disk.
-const CACHED_KEYS: u64 = 4_000_000;
+/// Beyond so many keys, random writes read their buckets from the disk, with the 128 MiB of cache that the plan counts.
+const CACHED_KEYS: u64 = 1_900_000;
 
 /// Estimate the disk, memory and network that a load needs
 #[derive(Debug, clap::Args)]
@@ -141,8 +141,8 @@ fn warnings(args: &Args, keys: u64) -> Vec<String> {
     }
     if keys > CACHED_KEYS {
         warnings.push(format!(
-            "with more than {CACHED_KEYS} keys, writes to random keys read from the disk: raise \
-             storage.state_cache_bytes, by about 64 bytes for each key"
+            "with more than {CACHED_KEYS} keys, writes to random keys read from the disk: add memory and raise \
+             storage.state_cache_bytes, by about 70 bytes for each key"
         ));
     }
     if args.nodes.is_multiple_of(2) {

@@ -128,8 +128,9 @@ pub struct Tls {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Storage {
-    /// Cache of state-tree buckets, bytes.
-    pub state_cache_bytes: usize,
+    /// Cache of state-tree buckets, bytes; see [`Storage::state_cache`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub state_cache_bytes: Option<usize>,
     /// RocksDB block cache, bytes.
     pub block_cache_bytes: usize,
     /// RocksDB write buffers of the state store, bytes.
@@ -145,6 +146,16 @@ pub struct Storage {
     pub disk_reserve_bytes: u64,
 }
 
+impl Storage {
+    /// The bound of the cache of buckets, for a node that may have so much `memory`. Unless it is configured, it is a small share of
+    /// that, since others may need the machine too. It fills only as far as there are keys.
+    #[must_use]
+    pub fn state_cache(&self, memory: Option<u64>) -> usize {
+        let share = usize::try_from(memory.unwrap_or(0) / 32).unwrap_or(usize::MAX);
+        self.state_cache_bytes.unwrap_or(share.clamp(128 << 20, 1 << 30))
+    }
+}
+
 /// The key is not written then: release 0.1.0 refuses it, and a node may go back to that with its configuration.
 fn is_default_kept_bytes(bytes: &u64) -> bool {
     *bytes == Storage::default().kept_bytes
@@ -153,7 +164,7 @@ fn is_default_kept_bytes(bytes: &u64) -> bool {
 impl Default for Storage {
     fn default() -> Self {
         Self {
-            state_cache_bytes: 128 << 20,
+            state_cache_bytes: None,
             block_cache_bytes: 32 << 20,
             write_buffer_bytes: 32 << 20,
             snapshot_entries: 20_000,
@@ -470,6 +481,18 @@ log_secret = "log.secret"
     fn plaintext_is_never_the_default() {
         let error = load(&GOOD.replace("insecure_plaintext = true", "")).unwrap_err().to_string();
         assert!(error.contains("[tls] is missing"), "{error}");
+    }
+
+    #[test]
+    fn the_state_cache_follows_the_memory_unless_it_is_configured() {
+        let mib = |lines: &str| {
+            let storage = load(&format!("{GOOD}[storage]\n{lines}")).unwrap().storage;
+            [None, Some(1 << 30), Some(16 << 30), Some(u64::MAX)]
+                .map(|memory| storage.state_cache(memory) >> 20)
+        };
+        assert_eq!(mib(""), [128, 128, 512, 1_024]);
+        assert_eq!(mib("state_cache_bytes = 0"), [0; 4]);
+        assert_eq!(mib("state_cache_bytes = 2147483648"), [2_048; 4]);
     }
 
     #[test]

@@ -5,16 +5,16 @@ use std::fs;
 use rustix::process::{Resource, getrlimit};
 
 use super::{Finding, Verdict};
-use crate::config::NodeConfig;
+use crate::{config::NodeConfig, health::memory_limit};
 
 /// Files and connections that a node may need at once.
 const OPEN_FILES: u64 = 16_384;
 
 pub(super) fn examine(config: &NodeConfig) -> Vec<Finding> {
     let text = |path: &str| fs::read_to_string(path).unwrap_or_default();
-    let storage = &config.storage;
+    let (storage, limit) = (&config.storage, memory_limit());
     let caches = [
-        storage.state_cache_bytes,
+        storage.state_cache(limit),
         storage.block_cache_bytes,
         storage.write_buffer_bytes,
         config.limits.queued_bytes,
@@ -23,7 +23,7 @@ pub(super) fn examine(config: &NodeConfig) -> Vec<Finding> {
         caches.iter().fold(0_u64, |sum, bytes| sum.saturating_add(u64::try_from(*bytes).unwrap_or(u64::MAX)));
     vec![
         open_files(getrlimit(Resource::Nofile).maximum),
-        memory(&text("/proc/meminfo"), bounds),
+        memory(limit, bounds),
         swap(&text("/proc/swaps")),
         overcommit(&text("/proc/sys/vm/overcommit_memory")),
     ]
@@ -41,11 +41,9 @@ fn open_files(most: Option<u64>) -> Finding {
     Finding::new(verdict, "open files", "this user", found, next)
 }
 
-/// Compares the machine's memory with the bounds in the configuration.
-fn memory(meminfo: &str, bounds: u64) -> Finding {
-    let total = meminfo.lines().find_map(|line| line.strip_prefix("MemTotal:"));
-    let total = total.and_then(|rest| rest.split_whitespace().next()?.parse::<u64>().ok());
-    let Some(total) = total.map(|kib| kib.saturating_mul(1_024)) else {
+/// Compares the memory that a node may have here with the bounds in the configuration.
+fn memory(limit: Option<u64>, bounds: u64) -> Finding {
+    let Some(total) = limit else {
         return Finding::warn("memory", "this machine", "unknown", "check /proc/meminfo");
     };
     let mib = |bytes: u64| bytes >> 20;
@@ -88,16 +86,15 @@ mod tests {
     #[test]
     fn each_setting_has_a_good_and_a_bad_value() {
         let gib = 1_u64 << 30;
-        let meminfo = "MemTotal:        2097152 kB\nMemFree: 1 kB\n";
         let judged = |finding: Finding| finding.verdict;
         assert_eq!(judged(open_files(None)), Verdict::Ok);
         assert_eq!(judged(open_files(Some(65_536))), Verdict::Ok);
         assert_eq!(judged(open_files(Some(4_096))), Verdict::Warn);
         assert_eq!(judged(open_files(Some(1_024))), Verdict::Fail);
-        assert_eq!(judged(memory(meminfo, gib / 2)), Verdict::Ok);
-        assert_eq!(judged(memory(meminfo, gib + 1)), Verdict::Warn);
-        assert_eq!(judged(memory(meminfo, 3 * gib)), Verdict::Fail);
-        assert_eq!(judged(memory("", gib)), Verdict::Warn);
+        assert_eq!(judged(memory(Some(2 * gib), gib / 2)), Verdict::Ok);
+        assert_eq!(judged(memory(Some(2 * gib), gib + 1)), Verdict::Warn);
+        assert_eq!(judged(memory(Some(2 * gib), 3 * gib)), Verdict::Fail);
+        assert_eq!(judged(memory(None, gib)), Verdict::Warn);
         assert_eq!(judged(swap("Filename Type Size\n")), Verdict::Ok);
         assert_eq!(judged(swap("Filename Type Size\n/swapfile file 1\n")), Verdict::Warn);
         assert_eq!(judged(overcommit("0\n")), Verdict::Ok);

@@ -1,4 +1,4 @@
-//! How long this node stood still for want of memory, by Linux's pressure stall information.
+//! How much memory this node may have, and how long it stood still for want of memory, by Linux's pressure stall information.
 //!
 //! A node that swaps, or reads the same pages again and again, stalls in many short pauses: no single sync or wake-up is late
 //! enough to be noticed.
@@ -10,6 +10,35 @@ use std::{
 };
 
 use crate::host;
+
+const GROUPS: &str = "sys/fs/cgroup";
+
+/// Bytes of the machine's memory, or the limit of this process's control group if that is less. `None`: the kernel does not tell.
+pub(crate) fn memory_limit() -> Option<u64> {
+    if host::is_simulated() { None } else { limit_under(Path::new("/")) }
+}
+
+fn limit_under(root: &Path) -> Option<u64> {
+    let meminfo = fs::read_to_string(root.join("proc/meminfo")).ok()?;
+    let total = meminfo.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
+    let mut least = total.split_whitespace().next()?.parse::<u64>().ok()?.saturating_mul(1_024);
+    // Versions 2 and 1. The groups above limit too, and a container may see its own as the topmost one.
+    for (controller, file) in [("", "memory.max"), ("memory", "memory.limit_in_bytes")] {
+        for group in own_group(root, controller).unwrap_or_default().ancestors() {
+            let limit = fs::read_to_string(root.join(GROUPS).join(controller).join(group).join(file));
+            least = least.min(limit.unwrap_or_default().trim().parse().unwrap_or(u64::MAX));
+        }
+    }
+    Some(least)
+}
+
+/// This process's control group, as a path below the topmost one. In version 2 the controller has no name.
+fn own_group(root: &Path, controller: &str) -> Option<PathBuf> {
+    let groups = fs::read_to_string(root.join("proc/self/cgroup")).ok()?;
+    groups
+        .lines()
+        .find_map(|line| Some(line.split_once(':')?.1.strip_prefix(controller)?.strip_prefix(":/")?.into()))
+}
 
 /// Where the kernel counts the stalls, and what it said last.
 #[derive(Debug)]
@@ -23,9 +52,7 @@ impl MemoryStalls {
     }
 
     fn under(root: &Path) -> Self {
-        let groups = fs::read_to_string(root.join("proc/self/cgroup")).unwrap_or_default();
-        let group = groups.lines().find_map(|line| line.strip_prefix("0::/"));
-        let own = group.map(|group| root.join("sys/fs/cgroup").join(group).join("memory.pressure"));
+        let own = own_group(root, "").map(|group| root.join(GROUPS).join(group).join("memory.pressure"));
         let mut files = own.into_iter().chain([root.join("proc/pressure/memory")]);
         Self(files.find_map(|file| total(&file).map(|total| (file, total))))
     }
@@ -48,13 +75,39 @@ fn total(file: &Path) -> Option<Duration> {
 mod tests {
     use super::*;
 
+    fn write(root: &Path, name: &str, text: &str) {
+        fs::create_dir_all(root.join(name).parent().unwrap()).unwrap();
+        fs::write(root.join(name), text).unwrap();
+    }
+
+    #[test]
+    fn the_limit_is_the_least_of_the_machine_and_all_groups_above_the_process() {
+        let root = tempfile::tempdir().unwrap();
+        for (name, text, limit) in [
+            (
+                "proc/self/cgroup",
+                "4:memory:/docker/abc\n1:cpu:/other\n0::/system.slice/quorate.service\n",
+                None,
+            ),
+            ("proc/meminfo", "MemTotal:        8 kB\nMemFree: 1 kB\n", Some(8_192)),
+            ("sys/fs/cgroup/system.slice/quorate.service/memory.max", "max\n", Some(8_192)),
+            ("sys/fs/cgroup/other/memory.max", "1\n", Some(8_192)),
+            ("sys/fs/cgroup/memory/memory.limit_in_bytes", "9223372036854771712\n", Some(8_192)),
+            ("sys/fs/cgroup/system.slice/quorate.service/memory.max", "7000\n", Some(7_000)),
+            ("sys/fs/cgroup/system.slice/memory.max", "6000\n", Some(6_000)),
+            ("sys/fs/cgroup/memory.max", "5000\n", Some(5_000)),
+            ("sys/fs/cgroup/memory/docker/abc/memory.limit_in_bytes", "4000\n", Some(4_000)),
+            ("sys/fs/cgroup/memory/memory.limit_in_bytes", "3000\n", Some(3_000)),
+        ] {
+            write(root.path(), name, text);
+            assert_eq!(limit_under(root.path()), limit, "{name}");
+        }
+    }
+
     #[test]
     fn stalls_count_from_the_start_and_are_those_of_the_own_group() {
         let root = tempfile::tempdir().unwrap();
-        let write = |name: &str, text: &str| {
-            fs::create_dir_all(root.path().join(name).parent().unwrap()).unwrap();
-            fs::write(root.path().join(name), text).unwrap();
-        };
+        let write = |name: &str, text: &str| write(root.path(), name, text);
         let stall = |name, millis: u64| {
             let averages = "avg10=0.00 avg60=0.00 avg300=0.04";
             write(name, &format!("some {averages} total=2239766\nfull {averages} total={millis}000\n"));

@@ -18,4 +18,5 @@ pub(crate) use disk::free_bytes;
 pub use disk::{DiskGuard, MIN_RESERVE};
 pub use fault::Health;
 pub use memory::MemoryStalls;
+pub(crate) use memory::memory_limit;
 pub use vitals::Vitals;

@@ -19,6 +19,7 @@ use crate::{
         NodeConfig,
         cluster::{Cluster, ClusterError},
     },
+    health::memory_limit,
     setup::provision::{ProvisionError, read_seed},
     signer::{ExternalKey, OwnKey},
     store::{
@@ -201,7 +202,7 @@ pub(super) fn stores(config: &NodeConfig, cluster: &Cluster) -> Result<Stores, O
     let options = StateOptions {
         block_cache_bytes: config.storage.block_cache_bytes,
         write_buffer_bytes: config.storage.write_buffer_bytes,
-        state_tree_cache_bytes: config.storage.state_cache_bytes,
+        state_tree_cache_bytes: config.storage.state_cache(memory_limit()),
         flush_entries: config.storage.snapshot_entries,
         ..StateOptions::default()
     };

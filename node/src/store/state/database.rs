@@ -357,7 +357,10 @@ pub(crate) struct Scan<'d> {
 impl Scan<'_> {
     /// Moves to the first row at or after `key`. The scan sees all rows as they were when it was made.
     pub(crate) fn seek(&mut self, key: &[u8]) {
-        self.rows.seek(key);
+        // Whoever reads buckets in order is there already. A seek would search each sorted run, and end RocksDB's reading ahead.
+        if self.rows.key() != Some(key) {
+            self.rows.seek(key);
+        }
     }
 
     /// Calls `read` with the next row, if there is one.

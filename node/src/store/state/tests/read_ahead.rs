@@ -8,7 +8,7 @@ use quorate_ledger::{
 };
 
 use super::super::{
-    ReadView, StateOptions, StateStore,
+    Preload, ReadView, StateOptions, StateStore,
     keys::ViewLeaves,
     options::Table,
     read_ahead::{helpers_worth, read_with_helpers},
@@ -107,14 +107,38 @@ fn a_block_on_cold_buckets_has_the_root_that_it_has_on_any_others() {
     assert_eq!(effects.ledgers[0].head, other.apply(&next).ledgers[0].head);
 }
 
-#[test]
-fn damage_that_is_met_ahead_stops_the_block() {
-    let mut rig = filled();
-    let store = cold(&mut rig);
+fn lose_last_key(store: &StateStore) {
     let database = &store.view().database;
     let mut batch = database.batch(0);
     batch.delete(Table::Leaves, &rows::keyed(LEDGER, &1_999_u16.to_be_bytes())).unwrap();
     database.write(batch).unwrap();
+}
+
+#[test]
+fn preloading_brings_in_all_ledgers_and_begins_anew_in_another_database() {
+    let mut preload = Preload::default();
+    for mut rig in [filled(), filled()] {
+        let store = cold(&mut rig);
+        assert!((0..10).any(|_| preload.step(&store.view(), 50).unwrap().is_none()));
+        let stats = lock(&store.writer).state_trees.stats();
+        assert_eq!(stats.cache_misses, stats.buckets);
+    }
+}
+
+#[test]
+fn preloading_tells_of_damage_once() {
+    let mut rig = filled();
+    let (store, mut preload) = (cold(&mut rig), Preload::default());
+    lose_last_key(&store);
+    let faults: Vec<_> = (0..10).filter_map(|_| preload.step(&store.view(), 50).err()).collect();
+    assert!(matches!(&faults[..], [fault] if fault.is_damage()), "{faults:?}");
+}
+
+#[test]
+fn damage_that_is_met_ahead_stops_the_block() {
+    let mut rig = filled();
+    let store = cold(&mut rig);
+    lose_last_key(&store);
     let writes = keys().into_iter().step_by(7).map(|key| put(&key, b"new"));
     let fault = apply_to(&store, &block(START + 1, [request("default", "next", writes)]), None).unwrap_err();
     assert!(fault.is_damage() && fault.to_string().contains("15 leaves, not 16"), "{fault}");
