@@ -102,13 +102,8 @@ impl Node {
             erase::start(&node, &log, &consensus, &config.scrub, &activity.erasing),
             preload::start(&node, &log),
         ];
-        witness::start(
-            &node,
-            &config.witness,
-            signer.clone(),
-            consensus.clone(),
-            activity.witnesses.clone(),
-        )?;
+        let witnesses = activity.witnesses.clone();
+        witness::start(&node, &config.witness, signer.clone(), consensus.clone(), witnesses)?;
         membership::start(&membership, vkey, known_peers, &peers);
         tokio::spawn(Bootstrap::new(&membership).run());
         let trail = AuditTrail::start(&node, &sequencer, &signer, &peers);
