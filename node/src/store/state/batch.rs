@@ -107,7 +107,10 @@ fn put_log(
         let index = LogIndex::new(index);
         chunks.push(&transaction.leaf, &transaction.operations).map_err(too_long)?;
         let contents = contents_of(effects, index, transaction, erasures)?;
-        for (position, row) in contents::encode(contents).map_err(|error| unfit(effects, error))? {
+        let value_lens = transaction.operations.iter().map_while(|op| Some(operation_parts(op)?.value_len));
+        for (position, row) in
+            contents::encode(contents, value_lens).map_err(|error| unfit(effects, error))?
+        {
             batch.put(Table::Contents, &rows::contents_part(ledger, index, position), &row)?;
         }
         for operation in &transaction.operations {

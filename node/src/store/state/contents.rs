@@ -27,7 +27,7 @@ const PART_BYTES: usize = 16 << 10;
 /// Short values share a part in groups of this many.
 const GROUP: u16 = 16;
 /// From this length on, a value begins a part.
-const LONG_VALUE: usize = 1_000;
+const LONG_VALUE: u32 = 1_000;
 const SALT: usize = 16;
 
 /// What is stored of a transaction's meta.
@@ -74,15 +74,11 @@ pub(crate) enum ContentsError {
 
 /// Where the part with a value of this length begins, unless something long comes before it in its group. To ask for that row
 /// reads one block of a file; to search for the last row before a position reads two, and looks into every sorted run.
-fn likely_part(position: u16, value_len: usize) -> u16 {
+fn likely_part(position: u16, value_len: u32) -> u16 {
     if value_len < LONG_VALUE { position - position % GROUP } else { position }
 }
 
 impl StoredContent {
-    fn value_len(&self) -> usize {
-        if let Self::Present(content) = self { content.value.len() } else { 0 }
-    }
-
     /// Bytes of its slot, at most.
     fn slot_len(&self) -> usize {
         match self {
@@ -92,8 +88,12 @@ impl StoredContent {
     }
 }
 
-/// The rows of a transaction's contents: the position of the first operation in each, and the row.
-pub(crate) fn encode(contents: TransactionContents) -> Result<Vec<(u16, Vec<u8>)>, ContentsError> {
+/// The rows of a transaction's contents: the position of the first operation in each, and the row. `value_lens` are those
+/// that the operations state: readers go by them, also where a value is erased.
+pub(crate) fn encode(
+    contents: TransactionContents,
+    value_lens: impl Iterator<Item = u32>,
+) -> Result<Vec<(u16, Vec<u8>)>, ContentsError> {
     let TransactionContents { meta, operations } = contents;
     let count = u16::try_from(operations.len()).map_err(|_| ContentsError::Unstorable)?;
     let part = |first: u16, end: u16| {
@@ -101,8 +101,8 @@ pub(crate) fn encode(contents: TransactionContents) -> Result<Vec<(u16, Vec<u8>)
             .map(|row| (first, row))
     };
     let (mut rows, mut first, mut bytes) = (Vec::new(), 0, 0);
-    for (position, slot) in (0..count).zip(&operations) {
-        if bytes >= PART_BYTES || likely_part(position, slot.value_len()) > first {
+    for ((position, slot), value_len) in (0..count).zip(&operations).zip(value_lens) {
+        if bytes >= PART_BYTES || likely_part(position, value_len) > first {
             rows.push(part(first, position)?);
             (first, bytes) = (position, 0);
         }
@@ -297,7 +297,7 @@ impl LedgerView {
         position: u16,
         len: u32,
     ) -> Result<StoredContent, StoreFault> {
-        let first = likely_part(position, len as usize);
+        let first = likely_part(position, len);
         let row = self.database.get(Table::Contents, &rows::contents_part(self.id(), index, first))?;
         // The part may end before the slot. If it is damaged instead, the search comes to it too, and says so.
         let found = row.and_then(|row| decode_slot(first, &row, (position - first).into()).ok());

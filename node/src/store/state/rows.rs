@@ -105,6 +105,7 @@ pub(crate) struct OperationParts<'o> {
     pub(crate) revision: Revision,
     /// `u64::MAX`: none.
     pub(crate) prev_index: LogIndex,
+    pub(crate) value_len: u32,
     pub(crate) key: &'o [u8],
 }
 
@@ -114,5 +115,6 @@ pub(crate) fn operation_parts(operation: &[u8]) -> Option<OperationParts<'_>> {
     let kind = OpKind::from_byte(*fixed.first()?).ok()?;
     let revision = Revision::from_be_bytes(*fixed.get(1..9)?.first_chunk::<8>()?);
     let prev_index = LogIndex::from_be_bytes(*fixed.get(9..17)?.first_chunk::<8>()?);
-    Some(OperationParts { kind, revision, prev_index, key })
+    let value_len = u32::from_be_bytes(*fixed.get(25..29)?.first_chunk::<4>()?);
+    Some(OperationParts { kind, revision, prev_index, value_len, key })
 }
