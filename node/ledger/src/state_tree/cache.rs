@@ -275,24 +275,6 @@ mod tests {
     }
 
     #[test]
-    fn threads_admit_evict_and_drop_at_once_and_nothing_is_left() {
-        let (cache, shared) = (cache(4), Arc::default());
-        std::thread::scope(|scope| {
-            for _ in 0..4 {
-                scope.spawn(|| {
-                    for number in 0..5_000 {
-                        let _own = [admit(100, &cache), admit(1 + number % 700, &cache)];
-                        assert!(cache.admit_for_use(&shared, bucket(3)).find(b"kkk").is_some());
-                    }
-                });
-            }
-        });
-        drop(shared);
-        let clock = cache.clock();
-        assert_eq!((cache.bytes(), clock.free.len()), (0, clock.slots.len()));
-    }
-
-    #[test]
     fn a_bucket_in_use_is_readable_and_counted_until_its_reader_lets_go() {
         let cache = cache(1);
         let first = admit(100, &cache);

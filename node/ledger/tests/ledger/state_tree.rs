@@ -286,6 +286,25 @@ fn a_write_leaves_the_readers_of_the_version_before_their_buckets() {
 }
 
 #[test]
+fn threads_read_old_versions_through_a_small_cache_while_the_tree_changes() {
+    let mut subject = Subject::new(8_000);
+    std::thread::scope(|scope| {
+        for round in 0..10 {
+            subject.write(scattered(50 * round..50 * round + 200));
+            for _ in 0..2 {
+                let (tree, store, state) = (subject.snapshot(), subject.store.clone(), subject.state.clone());
+                let queries: Vec<_> = scattered(0..200).map(Query::Key).collect();
+                scope.spawn(move || check_reads(&tree, &store, &state, &queries));
+            }
+        }
+    });
+    subject.write(scattered(0..1));
+    subject.check();
+    subject.state_trees.create(LEDGER);
+    assert_eq!(subject.state_trees.stats().cache_bytes, 0, "no version is left");
+}
+
+#[test]
 fn preloading_reads_each_bucket_once_while_the_tree_grows() {
     let mut subject = Subject::new(1 << 24);
     subject.write(scattered(0..3_000).chain((1..60).map(|length| vec![0; length])));
