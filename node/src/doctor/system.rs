@@ -44,10 +44,16 @@ fn open_files(most: Option<u64>) -> Finding {
 /// Compares the memory that a node may have here with the bounds in the configuration.
 fn memory(limit: Option<u64>, bounds: u64) -> Finding {
     let Some(total) = limit else {
-        return Finding::warn("memory", "this machine", "unknown", "check /proc/meminfo");
+        return Finding::warn(
+            "memory",
+            "this machine",
+            "unknown",
+            "compare it with the bounds in [storage] and [limits] yourself",
+        );
     };
     let mib = |bytes: u64| bytes >> 20;
-    let found = format!("{} MiB; caches and queues are bounded by {} MiB", mib(total), mib(bounds));
+    let found =
+        format!("{} MiB may be used; caches and queues are bounded by {} MiB", mib(total), mib(bounds));
     let verdict = match bounds {
         bounds if bounds > total => Verdict::Fail,
         bounds if bounds > total / 2 => Verdict::Warn,

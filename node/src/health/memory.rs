@@ -15,13 +15,24 @@ const GROUPS: &str = "sys/fs/cgroup";
 
 /// Bytes of the machine's memory, or the limit of this process's control group if that is less. `None`: the kernel does not tell.
 pub(crate) fn memory_limit() -> Option<u64> {
-    if host::is_simulated() { None } else { limit_under(Path::new("/")) }
+    let machine = machine_memory().filter(|_| !host::is_simulated())?;
+    Some(machine.min(group_limit(Path::new("/"))))
 }
 
-fn limit_under(root: &Path) -> Option<u64> {
-    let meminfo = fs::read_to_string(root.join("proc/meminfo")).ok()?;
-    let total = meminfo.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
-    let mut least = total.split_whitespace().next()?.parse::<u64>().ok()?.saturating_mul(1_024);
+/// Not from `/proc/meminfo`, which the shipped systemd unit hides.
+#[cfg(target_os = "linux")]
+fn machine_memory() -> Option<u64> {
+    let info = rustix::system::sysinfo();
+    u64::try_from(u128::from(info.totalram) * u128::from(info.mem_unit)).ok()
+}
+
+#[cfg(not(target_os = "linux"))]
+fn machine_memory() -> Option<u64> {
+    None
+}
+
+fn group_limit(root: &Path) -> u64 {
+    let mut least = u64::MAX;
     // Versions 2 and 1. The groups above limit too, and a container may see its own as the topmost one.
     for (controller, file) in [("", "memory.max"), ("memory", "memory.limit_in_bytes")] {
         for group in own_group(root, controller).unwrap_or_default().ancestors() {
@@ -29,7 +40,7 @@ fn limit_under(root: &Path) -> Option<u64> {
             least = least.min(limit.unwrap_or_default().trim().parse().unwrap_or(u64::MAX));
         }
     }
-    Some(least)
+    least
 }
 
 /// This process's control group, as a path below the topmost one. In version 2 the controller has no name.
@@ -81,26 +92,31 @@ mod tests {
     }
 
     #[test]
-    fn the_limit_is_the_least_of_the_machine_and_all_groups_above_the_process() {
+    #[cfg(target_os = "linux")]
+    fn the_machine_has_at_least_what_meminfo_says() {
+        // In some containers that file has the container's limit.
+        let meminfo = fs::read_to_string("/proc/meminfo").unwrap();
+        let kib: u64 = meminfo.split_whitespace().nth(1).unwrap().parse().unwrap();
+        assert!((kib << 10..kib << 20).contains(&machine_memory().unwrap()));
+    }
+
+    #[test]
+    fn the_limit_is_the_least_of_all_groups_above_the_process() {
         let root = tempfile::tempdir().unwrap();
+        let groups = "4:memory:/docker/abc\n1:cpu:/other\n0::/system.slice/quorate.service\n";
         for (name, text, limit) in [
-            (
-                "proc/self/cgroup",
-                "4:memory:/docker/abc\n1:cpu:/other\n0::/system.slice/quorate.service\n",
-                None,
-            ),
-            ("proc/meminfo", "MemTotal:        8 kB\nMemFree: 1 kB\n", Some(8_192)),
-            ("sys/fs/cgroup/system.slice/quorate.service/memory.max", "max\n", Some(8_192)),
-            ("sys/fs/cgroup/other/memory.max", "1\n", Some(8_192)),
-            ("sys/fs/cgroup/memory/memory.limit_in_bytes", "9223372036854771712\n", Some(8_192)),
-            ("sys/fs/cgroup/system.slice/quorate.service/memory.max", "7000\n", Some(7_000)),
-            ("sys/fs/cgroup/system.slice/memory.max", "6000\n", Some(6_000)),
-            ("sys/fs/cgroup/memory.max", "5000\n", Some(5_000)),
-            ("sys/fs/cgroup/memory/docker/abc/memory.limit_in_bytes", "4000\n", Some(4_000)),
-            ("sys/fs/cgroup/memory/memory.limit_in_bytes", "3000\n", Some(3_000)),
+            ("proc/self/cgroup", groups, u64::MAX),
+            ("sys/fs/cgroup/system.slice/quorate.service/memory.max", "max\n", u64::MAX),
+            ("sys/fs/cgroup/other/memory.max", "1\n", u64::MAX),
+            ("sys/fs/cgroup/system.slice/quorate.service/memory.max", "7000\n", 7_000),
+            ("sys/fs/cgroup/memory/memory.limit_in_bytes", "9223372036854771712\n", 7_000),
+            ("sys/fs/cgroup/system.slice/memory.max", "6000\n", 6_000),
+            ("sys/fs/cgroup/memory.max", "5000\n", 5_000),
+            ("sys/fs/cgroup/memory/docker/abc/memory.limit_in_bytes", "4000\n", 4_000),
+            ("sys/fs/cgroup/memory/memory.limit_in_bytes", "3000\n", 3_000),
         ] {
             write(root.path(), name, text);
-            assert_eq!(limit_under(root.path()), limit, "{name}");
+            assert_eq!(group_limit(root.path()), limit, "{name}");
         }
     }
 
