@@ -34,8 +34,10 @@ const SENT_PER_ENTRY: u64 = 350;
 /// 2026-11-23; newer figures are in docs/performance.md.
 const SINGLE_PER_SECOND: u64 = 5_905;
 const BATCHED_PER_SECOND: u64 = 39_625;
-/// Beyond so many keys, random writes read their buckets from the disk, with the 128 MiB of cache that the plan counts.
-const CACHED_KEYS: u64 = 1_900_000;
+/// The cache of the state tree that the plan counts, and what a key takes in it besides its own bytes, of which it may share some with
+/// its neighbours (docs/operations/storage.md).
+const CACHE_BYTES: u64 = 128 * MIB;
+const CACHED_PER_KEY: u64 = 54;
 
 /// Estimate the disk, memory and network that a load needs
 #[derive(Debug, clap::Args)]
@@ -139,10 +141,12 @@ fn warnings(args: &Args, keys: u64) -> Vec<String> {
              headroom"
         ));
     }
-    if keys > CACHED_KEYS {
+    let per_key = CACHED_PER_KEY.saturating_add(args.key_bytes);
+    let cached = CACHE_BYTES / per_key;
+    if keys > cached {
         warnings.push(format!(
-            "with more than {CACHED_KEYS} keys, writes to random keys read from the disk: add memory and raise \
-             storage.state_cache_bytes, by about 70 bytes for each key"
+            "with more than about {cached} keys, writes to random keys read from the disk: add memory and raise \
+             storage.state_cache_bytes, by about {per_key} bytes for each key"
         ));
     }
     if args.nodes.is_multiple_of(2) {
@@ -211,7 +215,8 @@ mod tests {
         };
         has(&args(5_000, 100, 1), "batches");
         has(&args(50_000, 100, 1), "ever measured");
-        has(&args(100, 100, 365), "state_cache_bytes");
+        has(&args(100, 100, 365), "state_cache_bytes, by about 86 bytes");
+        has(&Args { key_bytes: 202, ..args(10, 100, 1) }, "about 524288 keys");
         has(&Args { nodes: 4, ..args(1, 1, 1) }, "no more failures than 3");
         has(&Args { nodes: 1, ..args(1, 1, 1) }, "fewer than 3");
         assert!(plan(&args(u64::MAX, 1, 365)).is_none());
