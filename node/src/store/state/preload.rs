@@ -34,6 +34,6 @@ impl Preload {
             Ok(None) | Err(_) => (self.ledger, self.key) = (self.ledger + 1, Arc::default()),
         }
         next.map_err(|error| state_tree_fault(&self.database, error))?;
-        Ok(Some(buckets as u64 * BUCKET_BYTES))
+        Ok(Some(ledger.state_tree.keys().min(buckets as u64) * BUCKET_BYTES))
     }
 }

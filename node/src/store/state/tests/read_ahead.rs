@@ -126,6 +126,13 @@ fn preloading_brings_in_all_ledgers_and_begins_anew_in_another_database() {
 }
 
 #[test]
+fn preloading_a_small_ledger_counts_as_little_work() {
+    let mut rig = filled();
+    let bytes = Preload::default().step(&cold(&mut rig).view(), 1_024).unwrap().unwrap();
+    assert!(bytes < 16 << 10, "{bytes} for _system");
+}
+
+#[test]
 fn preloading_tells_of_damage_once() {
     let mut rig = filled();
     let (store, mut preload) = (cold(&mut rig), Preload::default());
