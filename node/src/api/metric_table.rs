@@ -202,6 +202,17 @@ pub(super) const METRICS: &[(&str, Kind, &str)] = &[
         Gauge,
         "Age of the newest checkpoint that an outside witness cosigned, while it is behind",
     ),
+    ("quorate_state_cache_bytes", Gauge, "What the cache of the state tree holds"),
+    (
+        "quorate_state_cache_limit_bytes",
+        Gauge,
+        "The bound of that cache: storage.state_cache_bytes, or its default here",
+    ),
+    (
+        "quorate_state_cache_misses_total",
+        Counter(PLAIN),
+        "Parts of the state tree that writes needed and that were read from files",
+    ),
     ("quorate_memory_bytes", Gauge, "Resident memory of this process"),
     ("quorate_written_bytes", Gauge, "Bytes that this process caused to be written to storage"),
     (

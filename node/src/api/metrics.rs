@@ -93,6 +93,8 @@ impl Api {
                 certification_lag(size, certified),
             );
         }
+        set(gauge!("quorate_state_cache_bytes"), view.state_cache_bytes() as u64);
+        set(gauge!("quorate_state_cache_limit_bytes"), self.parts().node.state.state_cache_limit() as u64);
         self.measure_raft();
         let parts = self.parts();
         set(gauge!("quorate_ready"), u64::from(self.unready().is_none()));

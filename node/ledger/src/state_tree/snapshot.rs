@@ -42,6 +42,12 @@ impl StateTreeSnapshot {
         self.keys
     }
 
+    /// What the cache holds now, of all trees and versions.
+    #[must_use]
+    pub fn cache_bytes(&self) -> usize {
+        self.cache.bytes()
+    }
+
     /// The newest write of a key: its log index and operation. `None`: never written.
     ///
     /// # Errors

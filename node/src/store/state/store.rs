@@ -126,6 +126,11 @@ impl StateStore {
         Arc::clone(&self.published.read().unwrap_or_else(PoisonError::into_inner))
     }
 
+    /// The bound of [`ReadView::state_cache_bytes`].
+    pub(crate) fn state_cache_limit(&self) -> usize {
+        self.options.state_tree_cache_bytes
+    }
+
     pub(super) fn publish(&self, view: Arc<ReadView>) -> Arc<ReadView> {
         let mut published = self.published.write().unwrap_or_else(PoisonError::into_inner);
         std::mem::replace(&mut *published, view)

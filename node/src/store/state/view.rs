@@ -68,6 +68,11 @@ impl ReadView {
         usize::try_from(id.0).ok().and_then(|at| self.ledgers.get(at))
     }
 
+    /// What the cache that all state trees share holds now.
+    pub(crate) fn state_cache_bytes(&self) -> usize {
+        self.ledgers.first().map_or(0, |ledger| ledger.state_tree.cache_bytes())
+    }
+
     /// Puts in the newer view of a ledger, or a new ledger, which must be the next one.
     pub(super) fn put(&mut self, ledger: LedgerView) -> Result<(), StoreFault> {
         let id = ledger.id();
@@ -149,6 +154,7 @@ impl LeafSource for ReadView {
     }
 
     fn read_ahead(&self, ledger: LedgerId, keys: &[Arc<[u8]>]) {
+        metrics::counter!("quorate_state_cache_misses_total").increment(keys.len() as u64);
         if let Some(view) = self.by_id(ledger) {
             read_ahead(view, keys);
         }
