@@ -187,8 +187,11 @@ impl Leaf {
 /// Concatenates the parts. Their lengths add up to `N`, as the layouts above show and a test checks.
 fn join<const N: usize, const PARTS: usize>(parts: [&[u8]; PARTS]) -> [u8; N] {
     let mut bytes = [0; N];
-    for (slot, byte) in bytes.iter_mut().zip(parts.into_iter().flatten()) {
-        *slot = *byte;
+    let mut rest = bytes.as_mut_slice();
+    for part in parts {
+        if let Some(place) = rest.split_off_mut(..part.len()) {
+            place.copy_from_slice(part);
+        }
     }
     bytes
 }
