@@ -113,8 +113,6 @@ pub(super) struct CosignedCheckpoint {
     pub(super) by_nodes: BTreeMap<NodeId, SignedRoot>,
     /// Valid signatures of outside witnesses; in memory only.
     pub(super) by_witnesses: BTreeMap<KeyId, SignedRoot>,
-    /// Whether signatures of nodes are here that the store lacks.
-    pub(super) is_unsaved: bool,
     /// The note with all signatures that agree with this node; `None` once there are others.
     pub(super) note: Option<Arc<str>>,
 }

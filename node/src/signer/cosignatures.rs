@@ -70,7 +70,11 @@ struct LedgerCheckpoints {
     by_size: BTreeMap<TreeSize, CosignedCheckpoint>,
     /// Largest size applied here.
     head: TreeSize,
+    /// How many checkpoints are above the head.
+    early: usize,
     certified: TreeSize,
+    /// Sizes that were applied here, and have signatures that the store lacks.
+    unsaved: BTreeSet<TreeSize>,
     /// The largest size that each node signed, and its first signature of it.
     latest: BTreeMap<NodeId, (TreeSize, SignedRoot)>,
 }
@@ -156,16 +160,21 @@ impl Cosignatures {
             origin: origin.clone(),
             by_size: BTreeMap::new(),
             head: TreeSize::ZERO,
+            early: 0,
             certified: TreeSize::ZERO,
+            unsaved: BTreeSet::new(),
             latest: BTreeMap::new(),
         });
-        checkpoints.head = checkpoints.head.max(size);
-        let checkpoint = checkpoints.by_size.entry(size).or_default();
+        checkpoints.raise_head(size);
+        let checkpoint = checkpoints.entry(size);
         checkpoint.root = Some(root);
         checkpoint.by_nodes.retain(|node, _| in_force.iter().any(|set| set.contains(*node)));
         checkpoint.in_force = in_force;
         checkpoint.note = None;
         let change = checkpoint.disagreement(size).map_or(Change::None, Change::Disagreement);
+        if !checkpoint.by_nodes.is_empty() {
+            checkpoints.unsaved.insert(size);
+        }
         checkpoints.settle(size, change)
     }
 
@@ -272,7 +281,7 @@ impl Cosignatures {
         if !checkpoints.by_size.contains_key(&size) && !checkpoints.has_room_for_early(size) {
             return Ok(());
         }
-        let checkpoint = checkpoints.by_size.entry(size).or_default();
+        let checkpoint = checkpoints.entry(size);
         if let Some(ours) = checkpoint.root.filter(|root| *root != signed.root) {
             let (witness, theirs) = (key.name().to_owned(), signed.root);
             return Err(RefusedCosignature::OtherRoot {
@@ -324,10 +333,13 @@ impl Cosignatures {
     pub(super) fn lagging(&self) -> Vec<(LedgerName, TreeSize, BTreeSet<NodeId>)> {
         let mut lags = Vec::new();
         for (name, checkpoints) in &self.ledgers {
-            let begun = checkpoints.by_size.iter();
-            let begun =
-                begun.filter(|(_, checkpoint)| checkpoint.begins_epoch() && !checkpoint.is_certified());
-            lags.extend(begun.map(|(size, checkpoint)| (name.clone(), *size, checkpoint.missing())));
+            // Epochs begin in no other ledger, and there may be thousands.
+            if name.is_registry() {
+                let begun = checkpoints.by_size.iter();
+                let begun =
+                    begun.filter(|(_, checkpoint)| checkpoint.begins_epoch() && !checkpoint.is_certified());
+                lags.extend(begun.map(|(size, checkpoint)| (name.clone(), *size, checkpoint.missing())));
+            }
             let Some(head) = checkpoints.by_size.get(&checkpoints.head) else {
                 continue;
             };
@@ -356,11 +368,10 @@ impl Cosignatures {
     pub(super) fn take_unsaved(&mut self) -> Vec<Unsaved> {
         let mut unsaved = Vec::new();
         for (name, checkpoints) in &mut self.ledgers {
-            for (size, checkpoint) in &mut checkpoints.by_size {
-                if checkpoint.root.is_some() && std::mem::take(&mut checkpoint.is_unsaved) {
-                    let signed = checkpoint.agreeing_nodes().map(|(node, signed)| (node, signed.clone()));
-                    unsaved.push((name.clone(), *size, signed.collect()));
-                }
+            for size in std::mem::take(&mut checkpoints.unsaved) {
+                let signed =
+                    checkpoints.by_size[&size].agreeing_nodes().map(|(node, signed)| (node, signed.clone()));
+                unsaved.push((name.clone(), size, signed.collect()));
             }
             checkpoints.trim();
         }
@@ -369,6 +380,19 @@ impl Cosignatures {
 }
 
 impl LedgerCheckpoints {
+    fn entry(&mut self, size: TreeSize) -> &mut CosignedCheckpoint {
+        self.by_size.entry(size).or_insert_with(|| {
+            self.early += usize::from(size > self.head);
+            CosignedCheckpoint::default()
+        })
+    }
+
+    fn raise_head(&mut self, size: TreeSize) {
+        self.early -=
+            self.by_size.range(..=size).rev().take_while(|(passed, _)| **passed > self.head).count();
+        self.head = self.head.max(size);
+    }
+
     /// Whether a signature says something new, and there is room for it. A later one replaces an earlier one only over
     /// the same root: two roots that one node signed for one size must both stay visible to whoever asks.
     fn has_use_for(&self, node: NodeId, size: TreeSize, signed: &SignedRoot) -> bool {
@@ -382,7 +406,7 @@ impl LedgerCheckpoints {
     }
 
     fn has_room_for_early(&self, size: TreeSize) -> bool {
-        size > self.head && self.by_size.range(self.head..).count() <= EARLY_CHECKPOINTS
+        size > self.head && self.early < EARLY_CHECKPOINTS
     }
 
     /// What the same node signed before and cannot have signed honestly beside this: another root for this size, or a
@@ -407,11 +431,13 @@ impl LedgerCheckpoints {
         if known.is_none_or(|(at, known)| *at < size || (*at == size && signed.time < known.time)) {
             self.latest.insert(node, (size, signed.clone()));
         }
-        let checkpoint = self.by_size.entry(size).or_default();
+        let checkpoint = self.entry(size);
         checkpoint.by_nodes.insert(node, signed);
         checkpoint.note = None;
-        checkpoint.is_unsaved = true;
         let change = checkpoint.disagreement(size).map_or(Change::Added, Change::Disagreement);
+        if checkpoint.root.is_some() {
+            self.unsaved.insert(size);
+        }
         self.settle(size, change)
     }
 
@@ -427,12 +453,10 @@ impl LedgerCheckpoints {
         change
     }
 
-    /// Forgets the oldest checkpoints that are saved and not needed in memory any more.
+    /// Forgets the oldest checkpoints that are not needed in memory any more. None may be unsaved.
     fn trim(&mut self) {
         let is_done = |size: TreeSize, checkpoint: &CosignedCheckpoint| {
-            size < self.certified
-                && !checkpoint.is_unsaved
-                && (!checkpoint.begins_epoch() || checkpoint.is_certified())
+            size < self.certified && (!checkpoint.begins_epoch() || checkpoint.is_certified())
         };
         while self.by_size.len() > KEPT_CHECKPOINTS
             && self.by_size.first_key_value().is_some_and(|(size, checkpoint)| is_done(*size, checkpoint))

@@ -11,8 +11,9 @@ use quorate_core::{
 use quorate_proto::peer::v1 as pb;
 
 use super::{
+    batching::on_signatures,
     certification::SignedRoot,
-    cosignatures::RefusedCosignature,
+    cosignatures::{RefusedCosignature, Unsaved},
     signer::{Signer, lock, to_wire},
 };
 use crate::{
@@ -123,7 +124,10 @@ impl Signer {
 
     pub(super) async fn ask(&self, node: NodeId, ledger: LedgerName, from: TreeSize, refresh: bool) {
         match self.0.outbox.ask(node, ledger, from, refresh).await {
-            Ok(cosignatures) => self.receive(node, cosignatures),
+            Ok(cosignatures) => {
+                let signer = self.clone();
+                on_signatures(cosignatures.len(), move || signer.receive(node, cosignatures)).await;
+            }
             Err(problem) => tracing::debug!(%node, problem, "no cosignatures"),
         }
     }
@@ -152,7 +156,7 @@ impl Signer {
 
     /// Saves cosignatures now and then. What a crash loses of them here, the other members still have.
     pub(super) async fn save_regularly(self) {
-        let NodeContext { state, health, .. } = &self.0.context;
+        let health = &self.0.context.health;
         loop {
             tokio::time::sleep(SAVE_EVERY).await;
             // A faulty node's files are kept as they are.
@@ -160,17 +164,26 @@ impl Signer {
                 return;
             }
             let unsaved = lock(&self.0.cosignatures).take_unsaved();
-            for (ledger, size, signed) in unsaved {
-                let stored: Vec<_> = signed.iter().map(|(node, signed)| to_stored(*node, signed)).collect();
-                let view = state.view();
-                let Some(ledger) = view.ledger(&ledger) else {
-                    continue;
-                };
-                if let Err(fault) = state.put_cosignatures(ledger.id(), size, &stored) {
-                    return health.fail(fault.to_string());
-                }
+            if unsaved.is_empty() {
+                continue;
+            }
+            // RocksDB may read from the disk for it, or hold up writes until a flush is done.
+            let signer = self.clone();
+            if let Ok(Err(fault)) = host::blocking(move || signer.save(unsaved)).await {
+                return health.fail(fault.to_string());
             }
         }
+    }
+
+    fn save(&self, unsaved: Vec<Unsaved>) -> Result<(), StoreFault> {
+        let state = &self.0.context.state;
+        for (ledger, size, signed) in unsaved {
+            let stored: Vec<_> = signed.iter().map(|(node, signed)| to_stored(*node, signed)).collect();
+            if let Some(ledger) = state.view().ledger(&ledger) {
+                state.put_cosignatures(ledger.id(), size, &stored)?;
+            }
+        }
+        Ok(())
     }
 
     /// Whether the beginning of an epoch is certified. If so, its cosignatures are durable here: they are needed for ever, and *if

@@ -17,7 +17,7 @@ struct Members {
 impl Members {
     fn new() -> (Self, Cosignatures) {
         let cluster = ClusterOrigin::new("test", &ClusterId::new([7; 16])).unwrap();
-        let ledger = LedgerName::new("default").unwrap();
+        let ledger = LedgerName::system();
         let key = |n: u8| CosignerKey::from_seed(&cluster.node(NodeId::new(n.into())), &[n; 32]).unwrap();
         let keys: Vec<CosignerKey> = (1..=5).map(key).collect();
         let members = (1..).map(NodeId::new).zip(keys.iter().map(|k| k.verifier().clone())).take(3).collect();
@@ -202,21 +202,47 @@ fn a_signature_that_another_key_has_verified_is_refused() {
 }
 
 #[test]
-fn early_signatures_are_bounded() {
+fn early_signatures_are_bounded_and_applying_makes_room() {
     let (m, mut cosigned) = Members::new();
-    m.founded(&mut cosigned, TreeSize::new(1), root(1));
-    let signed = m.sign(2, 5, root(5));
-    for size in 2..2 + EARLY_CHECKPOINTS as u64 {
-        cosigned
-            .ledgers
-            .get_mut(&m.ledger)
-            .unwrap()
-            .by_size
-            .insert(TreeSize::new(size), CosignedCheckpoint::default());
+    m.computed(&mut cosigned, 1, &[]);
+    let mut sizes = 2..;
+    let mut fill = |cosigned: &mut Cosignatures| {
+        let offered = sizes.by_ref().take(2 * EARLY_CHECKPOINTS);
+        offered.take_while(|size| m.add(cosigned, 2, *size) == Ok(Change::Added)).count()
+    };
+    assert_eq!(fill(&mut cosigned), EARLY_CHECKPOINTS);
+    assert_eq!(m.add(&mut cosigned, 3, 2), Ok(Change::Added), "it takes no more room");
+    for (applied, room) in [(2, 1), (2, 0), (12, 10), (5, 0)] {
+        m.computed(&mut cosigned, applied, &[]);
+        assert_eq!(fill(&mut cosigned), room, "after {applied}");
     }
-    let far = TreeSize::new(1_000_000);
-    assert_eq!(cosigned.add(&m.ledger, NodeId::new(2), far, signed).unwrap(), Change::None);
-    assert!(cosigned.checkpoint(&m.ledger, far).is_none());
+}
+
+#[test]
+fn an_early_signature_is_saved_once_its_size_is_applied() {
+    let (m, mut cosigned) = Members::new();
+    m.computed(&mut cosigned, 1, &[]);
+    m.add(&mut cosigned, 2, 5).unwrap();
+    assert!(cosigned.take_unsaved().is_empty());
+    m.computed(&mut cosigned, 5, &[]);
+    let signed = vec![(NodeId::new(2), m.sign(2, 5, root(1)))];
+    assert_eq!(cosigned.take_unsaved(), [(m.ledger, TreeSize::new(5), signed)]);
+}
+
+#[test]
+fn a_signed_size_that_a_snapshot_passes_over_does_not_keep_all_later_ones_in_memory() {
+    let (m, mut cosigned) = Members::new();
+    m.computed(&mut cosigned, 1, &[]);
+    m.add(&mut cosigned, 2, 5).unwrap();
+    let last = 3 * KEPT_CHECKPOINTS as u64;
+    for size in 10..=last {
+        m.computed(&mut cosigned, size, &[]);
+    }
+    for node in [1, 2] {
+        m.add(&mut cosigned, node, last).unwrap();
+    }
+    cosigned.take_unsaved();
+    assert_eq!(cosigned.ledgers[&m.ledger].by_size.len(), KEPT_CHECKPOINTS);
 }
 
 #[test]
