@@ -4,7 +4,7 @@
 //! once, for the files in question. What remains are older files that somebody still uses, and copies of the state made
 //! before: [`StateStore::has_older`] says whether there are any.
 
-use std::path::PathBuf;
+use std::{collections::BTreeSet, path::PathBuf};
 
 use quorate_core::{entry::OpKind, name::LedgerName, position::LogIndex};
 
@@ -26,7 +26,7 @@ use crate::store::faults::StoreFault;
 pub(crate) struct OlderFiles {
     /// The database whose files were rewritten.
     database: PathBuf,
-    tables: Vec<PathBuf>,
+    tables: BTreeSet<PathBuf>,
     copies: Vec<PathBuf>,
 }
 
@@ -129,8 +129,7 @@ impl StateStore {
         if older.copies.iter().any(|path| path.exists()) {
             return Ok(true);
         }
-        let unused = unused(&view.database)?;
-        Ok(older.tables.iter().any(|path| unused.contains(path)))
+        Ok(!older.tables.is_disjoint(&unused(&view.database)?))
     }
 
     /// Takes values off the list, unless the state was replaced since, or the log holds them again.
@@ -177,6 +176,6 @@ impl StateStore {
     }
 }
 
-fn unused(database: &Database) -> Result<Vec<PathBuf>, StoreFault> {
+fn unused(database: &Database) -> Result<BTreeSet<PathBuf>, StoreFault> {
     unused_tables(database.rocksdb()).map_err(|error| StoreFault::file(database.path(), "listing", &error))
 }

@@ -144,6 +144,8 @@ pub(crate) fn database(options: &StateOptions) -> Options {
     db.set_bytes_per_sync(WRITE_OUT_BYTES);
     db.set_db_write_buffer_size(options.write_buffer_bytes);
     db.set_max_background_jobs(2);
+    // Otherwise the last reader of replaced files removes them, which may be a call or the apply thread.
+    db.set_avoid_unnecessary_blocking_io(!host::is_simulated());
     // By default it starts 15 threads for each table, also to look into a snapshot.
     db.set_max_file_opening_threads(1);
     db.set_max_log_file_size(INFO_LOG_BYTES);
