@@ -1,4 +1,4 @@
-//! Fills the cache of the state tree after a start, and after a snapshot has replaced the state.
+//! Fills the cache of the state tree after a start, and with what the check of an installed snapshot has not left in it.
 //!
 //! Writes to random keys would fill it too, but with several reads from the disk for each bucket, and for minutes. In the order of
 //! the keys, each block of a file is read once.

@@ -13,8 +13,7 @@
 //! many seconds, and so does checking it at the receiver: both count.
 
 use std::{
-    fs::File,
-    io::{self, Read},
+    io,
     path::Path,
     sync::{
         Arc, Mutex, MutexGuard, OnceLock, PoisonError,
@@ -31,7 +30,7 @@ use crate::{
     background::throttle::{Load, Throttle},
     clock::Clock,
     host,
-    store::{faults::StoreFault, log::LogId},
+    store::{faults::StoreFault, log::LogId, uncached::UncachedFile},
 };
 
 use super::{
@@ -305,7 +304,7 @@ fn list(dir: &Path, throttle: &mut Throttle) -> io::Result<Vec<pb::SnapshotFile>
             .file_name()
             .into_string()
             .map_err(|name| io::Error::other(format!("the file name {} is not UTF-8", name.display())))?;
-        let (size, sha256) = digest(&mut File::open(entry.path())?, u64::MAX, |bytes| throttle.spend(bytes))?;
+        let (size, sha256) = digest(&entry.path(), |bytes| throttle.spend(bytes))?;
         let sha256 = Bytes::copy_from_slice(&sha256.finalize());
         files.push(pb::SnapshotFile { name, size, sha256 });
     }
@@ -313,19 +312,14 @@ fn list(dir: &Path, throttle: &mut Throttle) -> io::Result<Vec<pb::SnapshotFile>
     Ok(files)
 }
 
-/// Reads at most `limit` bytes; how many there were, and their hash so far. `read` is told of each piece.
-pub(super) fn digest(file: &mut File, limit: u64, mut read: impl FnMut(u64)) -> io::Result<(u64, Sha256)> {
-    let (mut hash, mut total) = (Sha256::new(), 0_u64);
-    let mut piece = vec![0; PIECE];
-    let mut file = file.take(limit);
-    loop {
-        let size = file.read(&mut piece)?;
-        if size == 0 {
-            return Ok((total, hash));
-        }
-        hash.update(&piece[..size]);
-        let size = u64::try_from(size).unwrap_or(u64::MAX);
-        total = total.saturating_add(size);
-        read(size);
+/// The length of a file, and the hash of its bytes so far. `read` is told of each piece.
+pub(super) fn digest(path: &Path, mut read: impl FnMut(u64)) -> io::Result<(u64, Sha256)> {
+    let (file, size) = (UncachedFile::open(path)?, path.metadata()?.len());
+    let mut hash = Sha256::new();
+    for offset in (0..size).step_by(PIECE) {
+        let len = usize::try_from(size - offset).unwrap_or(PIECE).min(PIECE);
+        hash.update(file.read_at(offset, len)?);
+        read(len as u64);
     }
+    Ok((size, hash))
 }

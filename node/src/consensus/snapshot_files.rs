@@ -18,6 +18,7 @@ use super::{
     refusal::{Malformed, Refusal},
     snapshot_current::digest,
 };
+use crate::store::uncached;
 
 /// The ending of files that are not whole yet.
 pub(super) const PART: &str = ".part";
@@ -76,7 +77,7 @@ fn is_whole(path: &Path, file: &pb::SnapshotFile) -> io::Result<bool> {
     if !metadata.is_file() || metadata.len() != file.size {
         return Ok(false);
     }
-    let (_, hash) = digest(&mut File::open(path)?, u64::MAX, |_| ())?;
+    let (_, hash) = digest(path, |_| ())?;
     Ok(hash.finalize().as_slice() == file.sha256)
 }
 
@@ -132,6 +133,7 @@ impl Writer {
         open.hash.update(&data.data);
         if open.written / SYNC_EVERY != end / SYNC_EVERY {
             open.file.sync_data().map_err(fault)?;
+            uncached::evict(&open.file);
         }
         open.written = end;
         if !complete {
@@ -143,6 +145,7 @@ impl Writer {
             return Err(Malformed(format!("{}: the bytes do not match their hash", file.name)).into());
         }
         open.file.sync_all().map_err(fault)?;
+        uncached::evict(&open.file);
         fs::rename(&part, self.dir.join(&file.name)).map_err(fault)?;
         self.next = self.missing.next();
         Ok(())
@@ -162,7 +165,7 @@ impl Writer {
 fn resume(part: &Path, offset: u64) -> io::Result<Open> {
     let mut options = OpenOptions::new();
     let file = options.read(true).append(true).create(true).open(part)?;
-    let (written, hash) = digest(&mut File::open(part)?, u64::MAX, |_| ())?;
+    let (written, hash) = digest(part, |_| ())?;
     if written != offset {
         return Err(io::Error::other(format!("it has {written} bytes and had {offset}")));
     }
@@ -233,6 +236,18 @@ mod tests {
         let refused = writer.take(&piece(0, 3, b"ond", true)).unwrap_err();
         assert!(refused.to_string().contains("do not match"), "{refused}");
         assert_eq!(missing(dir.path(), &files).unwrap(), [(0, 0)]);
+    }
+
+    #[test]
+    fn a_file_of_several_pieces_is_found_whole_and_stays_out_of_the_cache() {
+        let dir = tempfile::tempdir().unwrap();
+        let bytes: Vec<u8> = (0..251).cycle().take(3_000_001).collect();
+        let files = vec![file("a", &bytes)];
+        let mut writer = Writer::new(dir.path().to_owned(), files.clone(), vec![(0, 0)]);
+        writer.take(&pb::SnapshotData { data: bytes.into(), ..piece(0, 0, b"", true) }).unwrap();
+        assert_eq!(missing(dir.path(), &files).unwrap(), []);
+        let read = uncached::tests::read_from_disk(|| drop(fs::read(dir.path().join("a")).unwrap()));
+        assert!(read.is_none_or(|read| read > 0), "all of it was in the cache");
     }
 
     #[test]

@@ -5,9 +5,7 @@
 //! A transfer that is cut is begun again by openraft, with another offer of the same files ([`super::snapshot_current`]).
 
 use std::{
-    fs::File,
     io,
-    os::unix::fs::FileExt as _,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -27,7 +25,10 @@ use crate::{
     },
     clock::Clock,
     host,
-    store::log::{LogId, MissingField, Vote, show},
+    store::{
+        log::{LogId, MissingField, Vote, show},
+        uncached::UncachedFile,
+    },
 };
 
 use super::{
@@ -239,21 +240,20 @@ impl Reader {
     async fn file(&self, (number, offset): Part, throttle: &mut Throttle) -> io::Result<bool> {
         let announced = self.snapshot.files().get(number).ok_or_else(|| io::Error::other("no such file"))?;
         let path = self.snapshot.handle.dir().join(&announced.name);
-        let file = Arc::new(host::blocking(move || File::open(path)).await??);
+        let file = Arc::new(host::blocking(move || UncachedFile::open(&path)).await??);
         let (number, mut offset) = (u32::try_from(number).map_err(io::Error::other)?, offset);
         loop {
             let left = announced.size.saturating_sub(offset);
             let size = usize::try_from(left).unwrap_or(usize::MAX).min(self.chunk_bytes);
-            let (file, mut piece) = (Arc::clone(&file), vec![0; size]);
-            let piece =
-                host::blocking(move || file.read_exact_at(&mut piece, offset).map(|()| piece)).await??;
+            let file = Arc::clone(&file);
+            let piece = host::blocking(move || file.read_at(offset, size)).await??;
             let length = u64::try_from(size).map_err(io::Error::other)?;
             let pause = throttle.charge(length);
             if !pause.is_zero() {
                 tokio::time::sleep(pause).await;
             }
             let last = left == length;
-            let data = pb::SnapshotData { file: number, offset, data: piece.into(), last };
+            let data = pb::SnapshotData { file: number, offset, data: piece, last };
             if !self.give(pb::snapshot_chunk::Step::Data(data)).await {
                 return Ok(false);
             }

@@ -12,3 +12,4 @@
 pub mod faults;
 pub mod log;
 pub mod state;
+pub(crate) mod uncached;

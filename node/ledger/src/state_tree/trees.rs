@@ -47,6 +47,12 @@ impl StateTrees {
         Self { state_trees: BTreeMap::new(), cache: Arc::new(BucketCache::new(cache_bytes)) }
     }
 
+    /// No trees yet, and the same cache: its bound holds for both sets of trees together.
+    #[must_use]
+    pub fn sharing_cache(&self) -> Self {
+        Self { state_trees: BTreeMap::new(), cache: Arc::clone(&self.cache) }
+    }
+
     /// Rebuilds a ledger's tree from its stored buckets, which come in key order, and compares its root with the one in the
     /// ledger's head. Reads no leaves.
     ///

@@ -20,6 +20,7 @@ use super::{
     fault::LogFault,
     identity::sync_directory,
 };
+use crate::store::uncached;
 
 const LENGTH: usize = size_of::<u32>();
 const READ_AHEAD: usize = 256 << 10;
@@ -208,8 +209,7 @@ impl Reader {
 
     /// Reads what the disk has, not the kernel's copy: that hides damage, and keeps what a failed sync has lost.
     pub(super) fn bypass_cache(&self) {
-        #[cfg(target_os = "linux")]
-        rustix::fs::fadvise(self.file.get_ref(), 0, None, rustix::fs::Advice::DontNeed).ok();
+        uncached::evict(self.file.get_ref());
     }
 
     /// Where the next frame begins.

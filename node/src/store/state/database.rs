@@ -13,7 +13,7 @@ use rocksdb::{ColumnFamily, DB, DBPinnableSlice, DBRawIterator, LiveFile, ReadOp
 use super::options::{self, StateOptions, Table};
 use crate::{
     health::free_bytes,
-    store::{faults::StoreFault, state::older_files::rewriting},
+    store::{faults::StoreFault, state::older_files::rewriting, uncached::UncachedFile},
 };
 
 /// Shared by the writer and all views.
@@ -71,6 +71,7 @@ pub(crate) enum Access {
     /// The directory must not exist.
     Create,
     Write,
+    /// For a copy that is checked: it is read [past the system's cache](crate::store::uncached).
     Read,
 }
 
@@ -80,7 +81,10 @@ impl Database {
         let fault = |error: rocksdb::Error| StoreFault::rocksdb(path.display().to_string(), &error);
         let tables = options::tables(bounds).map_err(fault)?;
         let opened = match access {
-            Access::Read => DB::open_cf_descriptors_read_only(&options, path, tables, false),
+            Access::Read => {
+                options.set_use_direct_reads(UncachedFile::is_supported(&path.join("CURRENT")));
+                DB::open_cf_descriptors_read_only(&options, path, tables, false)
+            }
             Access::Write => DB::open_cf_descriptors(&options, path, tables),
             Access::Create => {
                 options.create_if_missing(true);

@@ -40,6 +40,17 @@ pub(crate) fn load(
     cluster_id: [u8; 16],
     options: &StateOptions,
 ) -> Result<(ReadView, StateTrees), StoreFault> {
+    let mut state_trees = StateTrees::new(options.state_tree_cache_bytes);
+    Ok((load_into(&mut state_trees, database, cluster_id, options)?, state_trees))
+}
+
+/// The same, but a tree that is in `state_trees` and has the right root is not rebuilt.
+pub(super) fn load_into(
+    state_trees: &mut StateTrees,
+    database: Arc<Database>,
+    cluster_id: [u8; 16],
+    options: &StateOptions,
+) -> Result<ReadView, StoreFault> {
     let row = read_applied(&database)?;
     if row.cluster_id != cluster_id {
         let place = database.place(Table::Meta, rows::APPLIED);
@@ -47,12 +58,11 @@ pub(crate) fn load(
         return Err(StoreFault::mismatch(place, format!("cluster {expected}"), format!("cluster {found}")));
     }
     let cache = Arc::new(TileCache::new(options.tile_cache_bytes));
-    let mut state_trees = StateTrees::new(options.state_tree_cache_bytes);
     let mut names = BTreeMap::new();
     let mut ledgers = Vec::new();
     for head in heads(&database, row.cluster.next_ledger)? {
         names.insert(head.name.clone(), head.id);
-        ledgers.push(Arc::new(load_ledger(&database, &cache, &mut state_trees, head)?));
+        ledgers.push(Arc::new(load_ledger(&database, &cache, state_trees, head)?));
     }
     let mut view = ReadView {
         database,
@@ -70,7 +80,7 @@ pub(crate) fn load(
     view.cluster.frozen = Arc::new(documents::frozen(&view)?);
     view.cluster.access = documents::access(&view)?;
     view.cluster.features = documents::features(&view)?;
-    Ok((view, state_trees))
+    Ok(view)
 }
 
 pub(crate) fn read_applied(database: &Database) -> Result<AppliedRow, StoreFault> {
@@ -125,11 +135,14 @@ pub(super) fn load_ledger(
     head: Arc<LedgerHead>,
 ) -> Result<LedgerView, StoreFault> {
     let place = || format!("{}, ledger {}", database.path().display(), head.name);
-    let buckets = Buckets { database, scan: database.scan_prefix(Table::Buckets, &rows::ledger(head.id))? };
-    state_trees.open(head.id, &head.state_root, buckets).map_err(|error| match error {
-        StateTreeError::Source(fault) => fault,
-        error => StoreFault::damaged(place(), error),
-    })?;
+    if state_trees.get(head.id).is_none_or(|tree| tree.root() != head.state_root) {
+        let buckets =
+            Buckets { database, scan: database.scan_prefix(Table::Buckets, &rows::ledger(head.id))? };
+        state_trees.open(head.id, &head.state_root, buckets).map_err(|error| match error {
+            StateTreeError::Source(fault) => fault,
+            error => StoreFault::damaged(place(), error),
+        })?;
+    }
     let state_tree = state_trees
         .snapshot(head.id)
         .ok_or_else(|| StoreFault::damaged(place(), "the state tree did not open"))?;

@@ -12,6 +12,9 @@
 //! give the directory its final name, switch the one pointer file, publish, and remove the old database when its last
 //! reader drops it. **If we crash** before the switch, the old database is as it was and the new one is removed at the
 //! next start; after it, the other way round.
+//!
+//! The check builds the state trees and reads all their buckets. They are kept, in the node's own cache and within its bound, so
+//! that the node does not begin to catch up with nothing in memory.
 
 use std::{
     fs,
@@ -27,7 +30,7 @@ use super::{
     database::{Access, Database},
     directory::{sync_directory, sync_file},
     epochs, erased,
-    load::{heads, load, persisted, read_applied},
+    load::{heads, load_into, persisted, read_applied},
     meta::{self, Applied, AppliedRow},
     options::{StateOptions, Table},
     rows,
@@ -178,6 +181,7 @@ impl StateStore {
     /// # Errors
     /// A fault of the disk.
     pub fn discard_install(&self) -> Result<(), StoreFault> {
+        *lock(&self.checked) = None;
         let path = self.directory.incoming();
         match fs::remove_dir_all(&path) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
@@ -188,7 +192,7 @@ impl StateStore {
     }
 
     /// Checks a received snapshot: that it is of this cluster and this position, that every hash in it is right, and
-    /// that it continues each ledger of the present view; then calls `accept`. Changes nothing. May run at the same
+    /// that it continues each ledger of the present view; then calls `accept`. Stores nothing. May run at the same
     /// time as [`StateStore::apply`].
     ///
     /// # Errors
@@ -205,15 +209,19 @@ impl StateStore {
             _ => SnapshotError::Refused(fault.to_string()),
         };
         let database = Database::open(path, &self.check_options(), Access::Read).map_err(refused)?;
-        let (view, _) =
-            load(Arc::new(database), self.identity.cluster_id, &self.check_options()).map_err(refused)?;
+        let mut state_trees = lock(&self.writer).state_trees.sharing_cache();
+        let view =
+            load_into(&mut state_trees, Arc::new(database), self.identity.cluster_id, &self.check_options());
+        let view = view.map_err(refused)?;
         check_position(position, &view)?;
         scrub(&view).map_err(refused)?;
         epochs::check(&view).map_err(refused)?;
         // No root covers these rows, and one that cannot be read would stop this node later.
         cosignatures::check(&view.database).and_then(|()| erased::check(&view.database)).map_err(refused)?;
         self.check_continues(&view)?;
-        accept(&view).map_err(SnapshotError::Refused)
+        accept(&view).map_err(SnapshotError::Refused)?;
+        *lock(&self.checked) = Some((position.clone(), state_trees));
+        Ok(())
     }
 
     /// Each ledger of the present view must be a prefix of the snapshot's.
@@ -258,7 +266,9 @@ impl StateStore {
             self.directory.adopt(path)?
         };
         let database = Arc::new(Database::open(&current, &self.options, Access::Write)?);
-        let (view, state_trees) = load(database, self.identity.cluster_id, &self.options)?;
+        let checked = lock(&self.checked).take().filter(|(of, _)| of == position);
+        let mut state_trees = checked.map_or_else(|| writer.state_trees.sharing_cache(), |(_, trees)| trees);
+        let view = load_into(&mut state_trees, database, self.identity.cluster_id, &self.options)?;
         // This was checked before, but the present state may have grown since, and files can change.
         check_position(position, &view)
             .and_then(|()| self.check_continues(&view))

@@ -45,6 +45,8 @@ pub struct StateStore {
     pub(super) options: StateOptions,
     published: RwLock<Arc<ReadView>>,
     pub(super) writer: Mutex<Writer>,
+    /// The state trees of the received snapshot that passed its check last, until it is installed or discarded.
+    pub(super) checked: Mutex<Option<(Applied, StateTrees)>>,
     /// Held while the cosignatures of a checkpoint are read and written back.
     cosigning: Mutex<()>,
     /// Held from choosing a new directory name until the directory exists.
@@ -116,6 +118,7 @@ impl StateStore {
             options,
             writer: Mutex::new(Writer::new(state_trees, &view.applied)),
             published: RwLock::new(Arc::new(view)),
+            checked: Mutex::default(),
             cosigning: Mutex::default(),
             naming: Mutex::default(),
         })

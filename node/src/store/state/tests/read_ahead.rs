@@ -107,6 +107,21 @@ fn a_block_on_cold_buckets_has_the_root_that_it_has_on_any_others() {
     assert_eq!(effects.ledgers[0].head, other.apply(&next).ledgers[0].head);
 }
 
+#[test]
+fn the_metrics_count_a_miss_once_and_what_it_brought_in() {
+    let mut rig = filled();
+    let store = cold(&mut rig);
+    let recorder = metrics_exporter_prometheus::PrometheusBuilder::new().build_recorder();
+    let before = store.view().state_cache_bytes();
+    for name in ["cold", "warm"] {
+        let next = block(START + 1, [request("default", name, [put(&[0, 1], b""), put(&[7, 1], b"")])]);
+        metrics::with_local_recorder(&recorder, || apply_to(&store, &next, None).unwrap());
+        let shown = recorder.handle().render();
+        assert!(shown.contains("quorate_state_cache_misses_total 2\n"), "{shown}");
+    }
+    assert!(store.view().state_cache_bytes() > before);
+}
+
 fn lose_last_key(store: &StateStore) {
     let database = &store.view().database;
     let mut batch = database.batch(0);

@@ -12,11 +12,12 @@ use super::super::{
     options::Table,
     rows,
     scrub::scrub,
+    store::lock,
 };
 use super::support::{
     Rig, START, block, copy_directory, delete, erase, identity, names, options, put, request,
 };
-use crate::store::faults::StoreFault;
+use crate::store::{faults::StoreFault, uncached::tests::read_from_disk};
 use quorate_ledger::block::Block;
 
 const LEDGER: LedgerId = LedgerId(1);
@@ -86,6 +87,56 @@ fn an_installed_snapshot_has_equal_roots_and_both_go_on_alike() {
         assert_eq!(to.ledger().head(), from.ledger().head());
     }
     scrub(&to.view()).unwrap();
+}
+
+#[test]
+fn the_buckets_that_the_check_has_read_are_not_read_again() {
+    let (from, to) = (source(), Rig::of(identity(2)));
+    transfer(from.store(), to.store());
+    let stats = || lock(&to.store().writer).state_trees.stats();
+    let installed = stats();
+    assert_eq!(installed.cache_misses, installed.buckets);
+    to.apply(&more(20).next().unwrap());
+    assert_eq!(stats().cache_misses, installed.cache_misses);
+}
+
+#[test]
+fn the_trees_of_a_check_stay_within_the_cache_and_go_with_their_snapshot() {
+    let (from, to) = (source(), Rig::of(identity(2)));
+    from.commit((0..2_000_u32).map(|key| put(&key.to_be_bytes(), b"")));
+    let copy = from.store().snapshot().unwrap();
+    let held = || lock(&to.store().writer).state_trees.stats().cache_bytes;
+    to.store().check_snapshot(&copy.applied, &copy.path, |_| Err("not signed".to_owned())).unwrap_err();
+    assert_eq!(held(), 0);
+    to.store().check_snapshot(&copy.applied, &copy.path, |_| Ok(())).unwrap();
+    assert!((1..=options().state_tree_cache_bytes).contains(&held()), "{}", held());
+    to.store().discard_install().unwrap();
+    assert_eq!(held(), 0);
+}
+
+/// A check goes on when its transfer is cut, and may end after that of the next snapshot.
+#[test]
+fn the_trees_of_another_snapshot_are_not_installed() {
+    let (from, to) = (source(), Rig::of(identity(2)));
+    let older = from.store().snapshot().unwrap();
+    from.commit([put(b"key", b"newer")]);
+    let newer = from.store().snapshot().unwrap();
+    for copy in [&newer, &older] {
+        to.store().check_snapshot(&copy.applied, &copy.path, |_| Ok(())).unwrap();
+    }
+    to.store().install(&newer.applied, &receive(&newer.path, to.store())).unwrap();
+    assert_eq!(to.ledger().state_tree.root(), from.ledger().head().state_root);
+}
+
+#[test]
+fn a_scrub_reads_the_disk_although_the_files_are_in_the_cache() {
+    let rig = source();
+    let scrub = || rig.store().scrub(&mut |_| Ok(())).unwrap();
+    scrub();
+    let files = Table::ALL.into_iter().flat_map(|table| rig.view().database.files(table).unwrap());
+    let stored: u64 = files.map(|file| file.bytes).sum();
+    let read = read_from_disk(scrub);
+    assert!(read.is_none_or(|read| read >= stored), "{read:?} of {stored}");
 }
 
 #[test]
