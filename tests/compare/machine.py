@@ -1,8 +1,10 @@
 """What all parties of a comparison have in common: processes, ports, and what the operating system says of them."""
 
-import json, os, pathlib, shutil, signal, socket, subprocess, sys, time
+import json, os, pathlib, shutil, signal, socket, subprocess, sys, tempfile, time
 
 READY_S = 60
+# Members that together take less of a core than this only send heartbeats.
+IDLE_SHARE = 0.25
 
 
 def say(*words):
@@ -41,6 +43,19 @@ def until(ready, what, limit=READY_S):
     return time.monotonic() - begin
 
 
+def longest_sync_s(folder, done):
+    """Syncs a page twenty times a second until `done`: what the disk does to anybody who writes."""
+    longest = 0
+    with tempfile.TemporaryFile(dir=folder) as file:
+        while not done():
+            begin = time.monotonic()
+            os.pwrite(file.fileno(), bytes(4_096), 0)
+            os.fdatasync(file)
+            longest = max(longest, time.monotonic() - begin)
+            time.sleep(0.05)
+    return longest
+
+
 def run_json(command, timeout, **more):
     """Runs a command that prints one JSON document."""
     done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, timeout=timeout, **more)
@@ -76,6 +91,10 @@ class Member:
                 return int(line.split()[1]) * 1024
         raise RuntimeError(f"{self.name} has no resident memory: it has ended")
 
+    def processor_s(self):
+        user, system = pathlib.Path(f"/proc/{self.process.pid}/stat").read_text().rpartition(")")[2].split()[11:13]
+        return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
+
     def written_bytes(self):
         for line in pathlib.Path(f"/proc/{self.process.pid}/io").read_text().splitlines():
             if line.startswith("write_bytes:"):
@@ -107,6 +126,20 @@ class Party:
     def stop(self):
         for member in self.members:
             member.kill()
+
+    def settle(self):
+        """Waits until the members are idle. Gives the processor seconds of what they still had to do, such as merging files."""
+        def used():
+            return sum(member.processor_s() for member in self.members)
+
+        def idle():
+            before = used()
+            time.sleep(1)
+            return used() - before < IDLE_SHARE
+
+        begin = used()
+        until(idle, "the members are idle", limit=3_600)
+        return used() - begin
 
     def written(self):
         return {member.name: member.written_bytes() for member in self.members}
