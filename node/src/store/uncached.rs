@@ -86,7 +86,9 @@ pub(crate) mod tests {
         let probe = tempfile::NamedTempFile::new().unwrap();
         fs::write(&probe, vec![1; 1 << 20]).unwrap();
         probe.as_file().sync_all().unwrap();
-        evict(probe.as_file());
+        // Not by `evict`: if that did nothing, its test would pass.
+        #[cfg(target_os = "linux")]
+        rustix::fs::fadvise(probe.as_file(), 0, None, rustix::fs::Advice::DontNeed).ok();
         let first = so_far();
         fs::read(&probe).unwrap();
         let before = so_far();

@@ -211,6 +211,9 @@ fn early_signatures_are_bounded_and_applying_makes_room() {
         offered.take_while(|size| m.add(cosigned, 2, *size) == Ok(Change::Added)).count()
     };
     assert_eq!(fill(&mut cosigned), EARLY_CHECKPOINTS);
+    let far = TreeSize::new(1_000_000);
+    assert_eq!(cosigned.add(&m.ledger, NodeId::new(2), far, m.sign(2, 5, root(5))), Ok(Change::None));
+    assert!(cosigned.checkpoint(&m.ledger, far).is_none());
     assert_eq!(m.add(&mut cosigned, 3, 2), Ok(Change::Added), "it takes no more room");
     for (applied, room) in [(2, 1), (2, 0), (12, 10), (5, 0)] {
         m.computed(&mut cosigned, applied, &[]);
