@@ -115,6 +115,8 @@ pub(super) struct CosignedCheckpoint {
     pub(super) by_witnesses: BTreeMap<KeyId, SignedRoot>,
     /// The note with all signatures that agree with this node; `None` once there are others.
     pub(super) note: Option<Arc<str>>,
+    /// How many checkpoints of all ledgers this node had applied when its ledger grew beyond it.
+    pub(super) superseded: u64,
 }
 
 /// Nodes signed another root than the one computed here.

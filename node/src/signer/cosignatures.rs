@@ -23,10 +23,17 @@ use quorate_core::{
 };
 use quorate_ledger::registry::CosignerSet;
 
-use super::certification::{CosignedCheckpoint, CosignerKeys, Disagreement, Requirement, SignedRoot};
+use super::{
+    certification::{CosignedCheckpoint, CosignerKeys, Disagreement, Requirement, SignedRoot},
+    witness_cosignatures::KEPT_VIEWS,
+};
 
 /// Checkpoints kept in memory for a ledger; older ones are read from the store.
 const KEPT_CHECKPOINTS: usize = 1_024;
+
+/// Checkpoints kept for all ledgers together, beside the few that each one needs. These are some seconds of full load, in which late
+/// signatures still find their checkpoint.
+const KEPT_IN_ALL: usize = 16 * KEPT_CHECKPOINTS;
 
 /// Checkpoints kept for a ledger that were signed elsewhere and are not applied here yet.
 const EARLY_CHECKPOINTS: usize = 4_096;
@@ -88,12 +95,23 @@ pub(super) struct Cosignatures {
     newest: Arc<CosignerKeys>,
     by_epoch: BTreeMap<u64, Arc<CosignerKeys>>,
     ledgers: BTreeMap<LedgerName, LedgerCheckpoints>,
+    /// Counts the checkpoints of all ledgers that were applied here.
+    applied: u64,
+    /// Whether there may be a head that the newest set does not count for yet.
+    has_older_heads: bool,
 }
 
 impl Cosignatures {
     pub(super) fn new(founders: BTreeMap<NodeId, VerifierKey>) -> Self {
         let founders = Arc::new(CosignerKeys::new(founders));
-        Self { newest: Arc::clone(&founders), founders, by_epoch: BTreeMap::new(), ledgers: BTreeMap::new() }
+        Self {
+            newest: Arc::clone(&founders),
+            founders,
+            by_epoch: BTreeMap::new(),
+            ledgers: BTreeMap::new(),
+            applied: 0,
+            has_older_heads: false,
+        }
     }
 
     /// The keys of these sets, or of the founders where there is none.
@@ -112,6 +130,7 @@ impl Cosignatures {
             };
             if self.by_epoch.last_key_value().is_none_or(|(epoch, _)| *epoch < set.epoch) {
                 self.newest = Arc::clone(&keys);
+                self.has_older_heads = true;
             }
             self.by_epoch.insert(set.epoch, Arc::clone(&keys));
             all.push(keys);
@@ -131,6 +150,10 @@ impl Cosignatures {
     /// checkpoints that have to be signed again for that.
     pub(super) fn adopt_newest_set(&mut self) -> Vec<(LedgerName, TreeSize, Hash)> {
         let mut heads = Vec::new();
+        // This is asked after every block, and there may be thousands of ledgers.
+        if !std::mem::take(&mut self.has_older_heads) {
+            return heads;
+        }
         for (name, checkpoints) in &mut self.ledgers {
             let size = checkpoints.head;
             let Some(head) = checkpoints.by_size.get_mut(&size).filter(|head| !head.begins_epoch()) else {
@@ -165,7 +188,9 @@ impl Cosignatures {
             unsaved: BTreeSet::new(),
             latest: BTreeMap::new(),
         });
-        checkpoints.raise_head(size);
+        self.applied += 1;
+        self.has_older_heads |= in_force.first() != Some(&self.newest);
+        checkpoints.raise_head(size, self.applied);
         let checkpoint = checkpoints.entry(size);
         checkpoint.root = Some(root);
         checkpoint.by_nodes.retain(|node, _| in_force.iter().any(|set| set.contains(*node)));
@@ -375,7 +400,16 @@ impl Cosignatures {
             }
             checkpoints.trim();
         }
+        // By age and not in equal shares, which would leave a busy ledger among many quiet ones a few milliseconds.
+        if self.in_memory() > KEPT_IN_ALL {
+            let oldest = self.applied.saturating_sub(KEPT_IN_ALL as u64);
+            self.ledgers.values_mut().for_each(|checkpoints| checkpoints.forget_superseded(oldest));
+        }
         unsaved
+    }
+
+    fn in_memory(&self) -> usize {
+        self.ledgers.values().map(|checkpoints| checkpoints.by_size.len()).sum()
     }
 }
 
@@ -387,7 +421,10 @@ impl LedgerCheckpoints {
         })
     }
 
-    fn raise_head(&mut self, size: TreeSize) {
+    fn raise_head(&mut self, size: TreeSize, applied: u64) {
+        if let Some(head) = self.by_size.get_mut(&self.head) {
+            head.superseded = applied;
+        }
         self.early -=
             self.by_size.range(..=size).rev().take_while(|(passed, _)| **passed > self.head).count();
         self.head = self.head.max(size);
@@ -455,15 +492,33 @@ impl LedgerCheckpoints {
 
     /// Forgets the oldest checkpoints that are not needed in memory any more. None may be unsaved.
     fn trim(&mut self) {
-        let is_done = |size: TreeSize, checkpoint: &CosignedCheckpoint| {
-            size < self.certified && (!checkpoint.begins_epoch() || checkpoint.is_certified())
-        };
         while self.by_size.len() > KEPT_CHECKPOINTS
-            && self.by_size.first_key_value().is_some_and(|(size, checkpoint)| is_done(*size, checkpoint))
+            && self
+                .by_size
+                .first_key_value()
+                .is_some_and(|(size, checkpoint)| is_done(*size, checkpoint, self.certified))
         {
             self.by_size.pop_first();
         }
     }
+
+    /// The same for those that were superseded when at most `applied` were counted. The newest that outside witnesses have signed
+    /// stay: the store lacks their signatures.
+    fn forget_superseded(&mut self, applied: u64) {
+        let witnessed =
+            self.by_size.iter().rev().filter(|(_, checkpoint)| !checkpoint.by_witnesses.is_empty());
+        let witnessed: Vec<TreeSize> = witnessed.take(KEPT_VIEWS).map(|(size, _)| *size).collect();
+        self.by_size.retain(|size, checkpoint| {
+            checkpoint.superseded > applied
+                || witnessed.contains(size)
+                || !is_done(*size, checkpoint, self.certified)
+        });
+    }
+}
+
+/// Whether a checkpoint can do without further signatures. The beginning of an epoch needs its own, permanently.
+fn is_done(size: TreeSize, checkpoint: &CosignedCheckpoint, certified: TreeSize) -> bool {
+    size < certified && (!checkpoint.begins_epoch() || checkpoint.is_certified())
 }
 
 /// A checkpoint with these signatures, each verified again; `None` if one is bad, or there is none.

@@ -21,7 +21,7 @@ use tokio::sync::watch;
 use crate::store::state::LedgerView;
 
 /// Witnessed views of a ledger that are kept.
-const KEPT_VIEWS: usize = 4;
+pub(super) const KEPT_VIEWS: usize = 4;
 
 pub(crate) struct WitnessCosignatures {
     /// The keys of the witnesses in this node's configuration.

@@ -1,5 +1,7 @@
 //! What counts as a cosignature, and what is refused.
 
+use std::ops::RangeInclusive;
+
 use quorate_core::{
     hash::sha256,
     key::CosignerKey,
@@ -262,6 +264,88 @@ fn saved_checkpoints_are_forgotten_and_unsaved_ones_are_not() {
     assert_eq!(cosigned.take_unsaved().len(), 1);
     assert_eq!(cosigned.ledgers[&m.ledger].by_size.len(), KEPT_CHECKPOINTS);
     assert!(cosigned.take_unsaved().is_empty());
+}
+
+/// Applies and certifies these sizes of a ledger, with signatures that nobody verifies.
+fn grow(m: &Members, cosigned: &mut Cosignatures, name: &str, sizes: RangeInclusive<u64>) -> LedgerName {
+    let ledger = LedgerName::new(name).unwrap();
+    for size in sizes.map(TreeSize::new) {
+        let in_force = cosigned.keys_of(&[]).unwrap();
+        cosigned.computed(&ledger, &m.origin, size, root(1), in_force);
+        for node in [1, 2].map(NodeId::new) {
+            cosigned.add_own(
+                &ledger,
+                node,
+                size,
+                SignedRoot { root: root(1), time: 100, signature: [0; 64] },
+            );
+        }
+    }
+    cosigned.take_unsaved();
+    ledger
+}
+
+/// A hundred ledgers make more checkpoints than are kept.
+fn crowd(m: &Members, cosigned: &mut Cosignatures) {
+    for number in 0..100 {
+        grow(m, cosigned, &format!("other-{number}"), 1..=KEPT_IN_ALL as u64 / 50);
+    }
+}
+
+fn sizes_of(cosigned: &Cosignatures, ledger: &LedgerName) -> Vec<u64> {
+    cosigned.ledgers[ledger].by_size.keys().map(|size| size.get()).collect()
+}
+
+#[test]
+fn many_ledgers_share_one_bound_and_a_busy_one_keeps_as_many_as_it_would_alone() {
+    let (m, mut cosigned) = Members::new();
+    crowd(&m, &mut cosigned);
+    let busy = grow(&m, &mut cosigned, "busy", 1..=2_000);
+    assert_eq!(sizes_of(&cosigned, &busy).len(), KEPT_CHECKPOINTS);
+    assert!(cosigned.in_memory() <= KEPT_IN_ALL + cosigned.ledgers.len(), "{}", cosigned.in_memory());
+}
+
+#[test]
+fn a_quiet_ledger_gives_way_only_to_a_crowd_and_keeps_what_calls_may_need() {
+    let (m, mut cosigned) = Members::new();
+    let quiet = grow(&m, &mut cosigned, "quiet", 1..=10);
+    for size in [1, 2, 3, 5, 7] {
+        let signed = m.sign(5, size, root(1));
+        cosigned.add_witness(&quiet, m.keys[4].verifier(), TreeSize::new(size), signed).unwrap();
+    }
+    grow(&m, &mut cosigned, "busy", 1..=2 * KEPT_IN_ALL as u64);
+    assert_eq!(sizes_of(&cosigned, &quiet).len(), 10);
+    crowd(&m, &mut cosigned);
+    assert_eq!(sizes_of(&cosigned, &quiet), [2, 3, 5, 7, 10]);
+    grow(&m, &mut cosigned, "quiet", 11..=11);
+    assert_eq!(sizes_of(&cosigned, &quiet), [2, 3, 5, 7, 10, 11], "a call may still be reading at 10");
+}
+
+#[test]
+fn a_crowd_does_not_push_out_what_still_needs_signatures() {
+    let (m, mut cosigned) = Members::new();
+    let sets = [m.set(1, &[1, 2, 3]), m.set(2, &[1, 2, 4])];
+    m.computed(&mut cosigned, 1, &sets);
+    for size in 2..=5 {
+        m.computed(&mut cosigned, size, &sets[1..]);
+    }
+    for node in [1, 2] {
+        m.add(&mut cosigned, node, 3).unwrap();
+    }
+    crowd(&m, &mut cosigned);
+    assert_eq!(sizes_of(&cosigned, &m.ledger), [1, 3, 4, 5]);
+}
+
+#[test]
+fn a_head_of_an_older_set_is_adopted_also_when_it_comes_after_the_newest_set() {
+    let (m, mut cosigned) = Members::new();
+    cosigned.keys_of(&[m.set(2, &[1, 2, 4])]).unwrap();
+    assert_eq!(cosigned.adopt_newest_set(), []);
+    m.computed(&mut cosigned, 1, &[m.set(1, &[1, 2, 3])]);
+    let head = [(m.ledger.clone(), TreeSize::new(1), root(1))];
+    assert_eq!(cosigned.adopt_newest_set(), head);
+    cosigned.keys_of(&[m.set(3, &[1, 4, 5])]).unwrap();
+    assert_eq!(cosigned.adopt_newest_set(), head);
 }
 
 #[test]
