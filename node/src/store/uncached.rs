@@ -18,29 +18,34 @@ pub(crate) struct UncachedFile(File);
 
 impl UncachedFile {
     pub(crate) fn open(path: &Path) -> io::Result<Self> {
-        Self::direct(path).map_or_else(|| File::open(path).map(Self), Ok)
+        Self::direct(path)?.map_or_else(|| File::open(path).map(Self), Ok)
     }
 
-    /// Whether this file, unless it is empty, can be read past the cache.
+    /// Whether this file, unless it is empty, can be read past the cache. Any other trouble is left for its reader to meet.
     pub(crate) fn is_supported(path: &Path) -> bool {
-        Self::direct(path).is_some()
+        !matches!(Self::direct(path), Ok(None))
     }
 
+    /// `None` if the file system refuses, or the file is empty. No other error leads to the cache, whose copy would hide a failing disk.
     #[cfg(target_os = "linux")]
-    fn direct(path: &Path) -> Option<Self> {
+    fn direct(path: &Path) -> io::Result<Option<Self>> {
+        use io::ErrorKind::{InvalidInput, UnexpectedEof, Unsupported};
         use rustix::fs::{Mode, OFlags, open};
         if crate::host::is_simulated() {
-            return None;
+            return Ok(None);
         }
-        let file =
-            Self(open(path, OFlags::RDONLY | OFlags::DIRECT | OFlags::CLOEXEC, Mode::empty()).ok()?.into());
+        let opened = open(path, OFlags::RDONLY | OFlags::DIRECT | OFlags::CLOEXEC, Mode::empty());
+        let opened = opened.map(|file| Self(file.into())).map_err(io::Error::from);
         // Some file systems take the flag, and refuse the reads.
-        file.read_at(0, 1).is_ok().then_some(file)
+        match opened.and_then(|file| file.read_at(0, 1).map(|_| file)) {
+            Err(error) if matches!(error.kind(), InvalidInput | Unsupported | UnexpectedEof) => Ok(None),
+            tried => tried.map(Some),
+        }
     }
 
     #[cfg(not(target_os = "linux"))]
-    fn direct(_: &Path) -> Option<Self> {
-        None
+    fn direct(_: &Path) -> io::Result<Option<Self>> {
+        Ok(None)
     }
 
     /// Exactly `len` bytes. Nothing is read ahead, so ask for many.
@@ -112,6 +117,15 @@ pub(crate) mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn only_a_refusal_leads_to_the_cache() {
+        let refusing = Path::new("/proc/version");
+        assert!(!UncachedFile::is_supported(refusing));
+        assert_eq!(UncachedFile::open(refusing).unwrap().read_at(0, 5).unwrap(), "Linux");
+        assert!(UncachedFile::direct(&tempfile::tempdir().unwrap().path().join("missing")).is_err());
     }
 
     #[test]
