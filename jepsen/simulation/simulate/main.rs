@@ -39,14 +39,8 @@ use turmoil::Result;
 #[global_allocator]
 static ALLOCATOR: Jemalloc = Jemalloc;
 
-/// For jemalloc and for RocksDB's allocator: what a node frees when it ends, the next one needs a moment later.
-const KEEP_MEMORY: [(&str, &str); 2] = [
-    ("_RJEM_MALLOC_CONF", "thp:always,dirty_decay_ms:-1"),
-    (
-        "GLIBC_TUNABLES",
-        "glibc.malloc.hugetlb=1:glibc.malloc.mmap_threshold=0x2000000:glibc.malloc.trim_threshold=0x40000000",
-    ),
-];
+/// For jemalloc: what a node frees when it ends, the next one needs a moment later.
+const KEEP_MEMORY: &str = "thp:always,dirty_decay_ms:-1";
 
 /// Simulates Quorate clusters under faults. The same seed gives the same run, within the limits of docs/reliability.md
 #[derive(Debug, Parser)]
@@ -152,7 +146,7 @@ fn one(arguments: &Arguments, seed: u64) -> Result<Passed> {
     let mut command = Command::new(env::current_exe()?);
     // These would change the configuration of the nodes.
     let variables = env::vars_os().filter(|(name, _)| !name.to_string_lossy().starts_with("QUORATE_"));
-    command.env_clear().envs(variables).envs(KEEP_MEMORY).arg("--inside").arg(folder.path());
+    command.env_clear().envs(variables).env("MALLOC_CONF", KEEP_MEMORY).arg("--inside").arg(folder.path());
     command.args([format!("--seed={seed}"), format!("--seconds={}", arguments.seconds)]);
     if let Some(filter) = &arguments.log {
         command.args(["--log", filter]).stderr(Stdio::inherit());
