@@ -112,7 +112,7 @@ PORTABLE := $(CARGO_TARGET_DIR)/portable/bin/quorate
 portable: setup page
 	@git diff --quiet HEAD || { echo 'the archive is built from the last commit: commit or stash your changes' >&2; exit 1; }
 	QUORATE_PAGE=$(CURDIR)/client/web/embedded tools/portable cargo install --locked --profile dev --git file://$(CURDIR) --rev $$(git rev-parse HEAD) \
-		--root $(CARGO_TARGET_DIR)/portable quorate-cli
+		--config .cargo/config.toml --root $(CARGO_TARGET_DIR)/portable quorate-cli
 
 archive: portable
 	tools/archive $(PORTABLE) $(CARGO_TARGET_DIR)/package

@@ -50,7 +50,7 @@ use crate::error::CliError;
 use crate::output::json::Failure;
 
 /// For the whole process, RocksDB included: a node's memory stays near what it holds, over years of small blocks.
-// Without huge pages: they saved no time, and took 20 to 40 MiB more.
+// Without huge pages: they saved no time, and took 20 to 40 MiB more. Its settings are in .cargo/config.toml.
 #[global_allocator]
 static ALLOCATOR: Jemalloc = Jemalloc;
 

@@ -188,3 +188,15 @@ fn what_is_wrong_with_a_node_is_said_and_nothing_is_started() {
     assert_eq!(second.status.code(), Some(2));
     assert!(errors(&second).contains("already holds a cluster"), "{}", errors(&second));
 }
+
+#[test]
+#[cfg(target_os = "linux")]
+fn the_program_is_built_to_give_freed_memory_back_soon() {
+    let home = tempfile::tempdir().unwrap();
+    let told = errors(
+        &quorate(home.path()).env("MALLOC_CONF", "confirm_conf:true").arg("--version").output().unwrap(),
+    );
+    for setting in ["background_thread:true", "dirty_decay_ms:1000"] {
+        assert!(told.contains(&format!("Set conf value: {setting}\n")), "{told}");
+    }
+}
