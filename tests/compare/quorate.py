@@ -3,6 +3,7 @@
 import contextlib, os, pathlib, subprocess, tempfile, urllib.error, urllib.request
 
 from machine import Member, Party, free_ports, run_json, until
+from shares import of_all_cores
 
 
 class Quorate(Party):
@@ -86,6 +87,12 @@ class Quorate(Party):
             told |= {"refused": int(result["failures"]["refused"]), "not_sent": int(result["not_sent"] or 0),
                      "other_errors": int(result["errors"]) - int(result["failures"]["refused"])}
         return told
+
+    def profile(self, options, seconds):
+        """The same, with the shares of the cores meanwhile."""
+        with of_all_cores([member.process.pid for member in self.members]) as shares:
+            run = self.load(options, seconds)
+        return run | shares
 
     def operations(self, options, seconds):
         """How many one run of `quorate bench` did. Without a warm-up, whose work would be counted and whose operations would not."""

@@ -1,7 +1,9 @@
 """What was measured, as a table (Markdown) and as a picture (SVG)."""
 
-import math
+import math, statistics
 from xml.sax.saxutils import escape
+
+from shares import COLUMNS
 
 # Rows of the table: what is compared, the least that is asked for and what is aimed at, and whether less is better.
 GOALS = {
@@ -65,6 +67,10 @@ def table(report):
                      f"{verdict(row['key'], row['ratio'])} |")
     lines += ["", "| of itself | Quorate | etcd |", "|---|---|---|"]
     lines += [f"| {name} | {here} | {there} |" for name, here, there in report["alone"]]
+    lines += ["", f"| % of all cores, mean | {' | '.join(COLUMNS)} |", "|---" * (1 + len(COLUMNS)) + "|"]
+    for name, runs in report["profiles"].items():
+        shares = (f"{100 * statistics.fmean(run[column] for run in runs):.0f}" for column in COLUMNS)
+        lines.append(f"| {name} | {' | '.join(shares)} |")
     return "\n".join(lines)
 
 
