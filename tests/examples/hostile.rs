@@ -37,20 +37,9 @@ async fn main() -> ExitCode {
         }
     };
     println!("{} s of hostile input, seed {}", plan.lasts.as_secs(), plan.seed);
-    let mut running = tokio::spawn(run(plan));
-    let ended = tokio::select! {
-        ended = &mut running => ended,
-        () = process::interrupted() => {
-            // The nodes end when it is dropped, which is at its next wait.
-            running.abort();
-            drop(running.await);
-            eprintln!("interrupted; everything is ended");
-            return ExitCode::from(130);
-        }
-    };
-    let Ok(report) = ended else {
-        eprintln!("something is not as it must be: see above");
-        return ExitCode::FAILURE;
+    let report = match process::scenario(run(plan)).await {
+        Ok(report) => report,
+        Err(code) => return code,
     };
     println!("{report}");
     if report.is_good() {

@@ -53,30 +53,10 @@ async fn main() -> ExitCode {
             return ExitCode::from(2);
         }
     };
-    let mut life =
-        tokio::spawn(
-            async move { if only_costs { costs(plan, !json).await } else { live(plan, !json).await } },
-        );
-    let ended = tokio::select! {
-        ended = &mut life => Some(ended),
-        () = process::interrupted() => None,
-    };
-    match ended {
-        Some(Ok(report)) => print(&report, json),
-        Some(Err(_)) => {
-            eprintln!("something is not as it must be: see above");
-            ExitCode::FAILURE
-        }
-        None => {
-            // The nodes end when it is dropped, which is at its next wait.
-            life.abort();
-            let ended = life.await;
-            eprintln!(
-                "{}",
-                if ended.is_ok() { "it ended meanwhile" } else { "interrupted; everything is ended" }
-            );
-            ExitCode::from(130)
-        }
+    let life = async { if only_costs { costs(plan, !json).await } else { live(plan, !json).await } };
+    match process::scenario(life).await {
+        Ok(report) => print(&report, json),
+        Err(code) => code,
     }
 }
 

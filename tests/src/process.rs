@@ -2,11 +2,13 @@
 
 use std::{
     io::Read,
-    process::{Child, Command, ExitStatus, Output, Stdio},
+    panic::AssertUnwindSafe,
+    process::{Child, Command, ExitCode, ExitStatus, Output, Stdio},
     thread,
     time::Duration,
 };
 
+use futures::FutureExt as _;
 use tokio::signal::unix::{SignalKind, signal as signals};
 
 use crate::clock::now;
@@ -56,8 +58,26 @@ pub fn signal(child: &mut Child, signal: &str, limit: Duration) -> ExitStatus {
     child.wait().expect("a process of ours can be waited for")
 }
 
+/// Runs the scenario of a program, or says why it did not end and gives the exit code. When the program is interrupted, the scenario
+/// is dropped at its next wait, which ends its nodes.
+///
+/// It is not spawned: scenarios block while they run commands. On a worker, that would hold up the clients whose waits are measured.
+pub async fn scenario<T>(work: impl Future<Output = T>) -> Result<T, ExitCode> {
+    tokio::select! {
+        biased;
+        () = interrupted() => {
+            eprintln!("interrupted; everything is ended");
+            Err(ExitCode::from(130))
+        }
+        ended = AssertUnwindSafe(work).catch_unwind() => ended.map_err(|_| {
+            eprintln!("something is not as it must be: see above");
+            ExitCode::FAILURE
+        }),
+    }
+}
+
 /// Returns when this process is asked to end.
-pub async fn interrupted() {
+async fn interrupted() {
     match signals(SignalKind::terminate()) {
         Ok(mut terminate) => tokio::select! {
             _ = tokio::signal::ctrl_c() => {}
