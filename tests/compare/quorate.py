@@ -1,6 +1,6 @@
 """Nodes of Quorate, and the echo that answers like one and does nothing."""
 
-import contextlib, os, pathlib, subprocess, tempfile, urllib.error, urllib.request
+import contextlib, os, pathlib, re, subprocess, tempfile, urllib.error, urllib.request
 
 from machine import Member, Party, free_ports, run_json, until
 from shares import of_all_cores
@@ -30,7 +30,7 @@ class Quorate(Party):
         for n in range(nodes):
             client, peer, http = ports[3 * n:3 * n + 3]
             init += ["--node", f"{n + 1}=127.0.0.1:{client}:{peer}:{http}"]
-            self.http[f"node-{n + 1}"] = f"http://127.0.0.1:{http}/readyz"
+            self.http[f"node-{n + 1}"] = f"http://127.0.0.1:{http}"
         run_json([*init, "-o", "json"], 30)
         self.members = [
             Member(f"node-{n}", [*on_nodes, *under, program, "server", "--config", folder / f"cluster/node-{n}/quorate.toml"], folder)
@@ -39,7 +39,7 @@ class Quorate(Party):
 
     def ready(self, member):
         try:
-            return urllib.request.urlopen(self.http[member.name], timeout=2).status == 200
+            return urllib.request.urlopen(f"{self.http[member.name]}/readyz", timeout=2).status == 200
         except (urllib.error.URLError, OSError):
             return False
 
@@ -98,6 +98,14 @@ class Quorate(Party):
         """How many one run of `quorate bench` did. Without a warm-up, whose work would be counted and whose operations would not."""
         command = [self.program, "bench", *options, "--warm-up", "0s", "--duration", f"{seconds}s", "-o", "json"]
         return int(run_json(command, 600, env=self.environment())["operations"])
+
+    def proposed(self):
+        """How many transactions have been put into blocks. `quorate bench` does not count those that end after its time."""
+        def by(address):
+            with urllib.request.urlopen(f"{address}/metrics", timeout=60) as answer:
+                return re.findall(r"^quorate_block_requests_sum (\S+)", answer.read().decode(), re.M)
+
+        return sum(float(count) for address in self.http.values() for count in by(address))
 
     def tell_callgrind(self, what):
         """For a single node that runs under it."""

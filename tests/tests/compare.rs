@@ -63,6 +63,23 @@ fn the_curves_are_drawn() {
     assert!(!ended_well && said.contains("--only takes clients"), "{said}");
 }
 
+/// Threads and the count of writes are found by their names: what is renamed would seem to be nothing.
+#[test]
+fn a_profile_finds_the_threads_that_write() {
+    const PROFILE: &str = "import sys, quorate
+with quorate.temporary(sys.argv[1], nodes=1) as party:
+    run = party.profile(['put', '--clients', '16'], 1)
+    assert party.proposed() >= run['operations_per_second'] > 0
+assert all(0 < run[kind] < 1 for kind in ('applying', 'calls, Raft, signatures', 'syncs', 'client')), run";
+    if !has_python() {
+        return;
+    }
+    let mut command = Command::new("python3");
+    command.args(["-B", "-c", PROFILE]).arg(binary()).env("PYTHONPATH", house::root().join("tests/compare"));
+    let output = process::output(&mut command, LIMIT * 4);
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+}
+
 #[test]
 fn who_is_missing_is_named() {
     if !has_python() {
