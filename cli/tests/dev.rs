@@ -2,7 +2,7 @@
 #![expect(clippy::unwrap_used, clippy::disallowed_methods, reason = "tests; they wait by the clock")]
 
 use std::io::{BufRead as _, BufReader, Read as _};
-use std::net::TcpStream;
+use std::net::{TcpStream, UdpSocket};
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
@@ -145,6 +145,7 @@ fn a_killed_node_is_reported_comes_back_and_all_end_together() {
 
     let dev = Dev::start(home.path(), &["--dir", &dir]);
     assert_eq!(https, [0, 1].map(|node| dev.node(node, "http")), "ports are kept");
+    assert!(UdpSocket::bind(https[0].trim_start_matches("http://")).is_err(), "and claimed again");
     let get = run(home.path(), &["get", "greeting", "--raw"]);
     assert_eq!(get.stdout, b"and again", "data is kept: {}", self::errors(&get));
 }

@@ -68,7 +68,7 @@ pub(crate) struct Args {
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let dir = args.dir.clone().map_or_else(default_dev_dir, Ok)?;
-    let folder = Folder::lock(&dir)?;
+    let mut folder = Folder::lock(&dir)?;
     if args.fresh {
         folder.clear()?;
     }

@@ -13,7 +13,7 @@ use quorate_node::config::cluster::{Cluster, SettingsFile};
 use quorate_node::setup::provision::{CONFIG_FILE, NodePlan, OPERATOR, Plan, provision};
 
 use super::node::DevNode;
-use super::ports::{self, NodePorts};
+use super::ports::{Claims, NodePorts};
 use crate::clock;
 use crate::error::CliError;
 use crate::files::create_directory;
@@ -32,6 +32,7 @@ pub(super) struct Folder {
     path: PathBuf,
     /// The lock is released when the process ends, however it ends.
     _lock: File,
+    ports: Claims,
 }
 
 /// What is asked for in a new cluster.
@@ -61,7 +62,7 @@ impl Folder {
             writeln!(lock, "{}", std::process::id())
         };
         note().map_err(CliError::io("write", &file))?;
-        Ok(Self { path, _lock: lock })
+        Ok(Self { path, _lock: lock, ports: Claims::default() })
     }
 
     /// Its absolute path.
@@ -82,7 +83,7 @@ impl Folder {
     }
 
     /// The nodes of the cluster in the folder, which is made if there is none.
-    pub(super) fn nodes(&self, new: NewCluster) -> Result<Vec<DevNode>, CliError> {
+    pub(super) fn nodes(&mut self, new: NewCluster) -> Result<Vec<DevNode>, CliError> {
         if self.path.join(MAKING).exists() {
             self.clear()?;
         }
@@ -99,7 +100,7 @@ impl Folder {
         }
     }
 
-    fn make(&self, new: NewCluster) -> Result<(), CliError> {
+    fn make(&mut self, new: NewCluster) -> Result<(), CliError> {
         let count = new.nodes.unwrap_or(DEFAULT_NODES);
         if !(1..=MAX_NODES).contains(&count) {
             return Err(CliError::usage(
@@ -107,7 +108,7 @@ impl Folder {
                 "three is usual",
             ));
         }
-        let ports = ports::choose(new.base_port, count)?;
+        let ports = self.ports.choose(new.base_port, count)?;
         let plan = Plan {
             name: CLUSTER_NAME.to_owned(),
             nodes: (1..).zip(ports).map(|(id, ports)| node_plan(id, ports)).collect(),
@@ -127,9 +128,12 @@ impl Folder {
         fs::remove_dir(&making).map_err(CliError::io("remove", &making))
     }
 
-    fn known_nodes(&self) -> Result<Vec<DevNode>, CliError> {
+    fn known_nodes(&mut self) -> Result<Vec<DevNode>, CliError> {
         let folders = (1..=MAX_NODES).map(|id| self.path.join(format!("node-{id}")));
-        folders.take_while(|folder| folder.exists()).map(|folder| known_node(&folder)).collect()
+        folders
+            .take_while(|folder| folder.exists())
+            .map(|folder| known_node(&folder, &mut self.ports))
+            .collect()
     }
 }
 
@@ -160,11 +164,12 @@ fn node_plan(id: u64, [client_port, peer_port, http_port]: NodePorts) -> NodePla
     NodePlan { id, host: listen.to_string(), listen, client_port, peer_port, http_port }
 }
 
-fn known_node(folder: &Path) -> Result<DevNode, CliError> {
+fn known_node(folder: &Path, ports: &mut Claims) -> Result<DevNode, CliError> {
     let advice = "correct it, or start over with `quorate dev --fresh`, which deletes the data";
     let path = folder.join(CONFIG_FILE);
     let config = NodeConfig::load(&path).map_err(|error| CliError::usage(error, advice))?;
     let cluster = Cluster::load(&config.node.cluster_file).map_err(|error| CliError::usage(error, advice))?;
+    ports.keep([config.listen.client, config.listen.peer, config.listen.http].map(|address| address.port()));
     let id = config.node.id;
     let member = cluster.members.values().find(|member| member.id.get() == id);
     let client = member.map_or_else(|| config.listen.client.to_string(), |member| member.client.clone());
@@ -191,7 +196,7 @@ mod tests {
     #[test]
     fn what_is_made_once_is_kept_and_fresh_makes_another() {
         let dir = tempfile::tempdir().unwrap();
-        let folder = Folder::lock(&dir.path().join("dev")).unwrap();
+        let mut folder = Folder::lock(&dir.path().join("dev")).unwrap();
         let nodes = folder.nodes(DEFAULT).unwrap();
         assert_eq!(nodes.len(), 3);
         assert!(nodes.iter().all(|node| node.config.is_absolute() && node.config.is_file()));
@@ -207,7 +212,7 @@ mod tests {
     #[test]
     fn another_number_of_nodes_is_not_made_up() {
         let dir = tempfile::tempdir().unwrap();
-        let folder = Folder::lock(dir.path()).unwrap();
+        let mut folder = Folder::lock(dir.path()).unwrap();
         for wrong in [0, 10] {
             let error =
                 folder.nodes(NewCluster { nodes: Some(wrong), base_port: 0 }).unwrap_err().to_string();
@@ -221,7 +226,7 @@ mod tests {
     #[test]
     fn a_making_that_was_interrupted_is_done_again() {
         let dir = tempfile::tempdir().unwrap();
-        let folder = Folder::lock(dir.path()).unwrap();
+        let mut folder = Folder::lock(dir.path()).unwrap();
         fs::create_dir_all(dir.path().join(MAKING).join("node-2")).unwrap();
         fs::create_dir_all(dir.path().join("node-1")).unwrap();
         assert_eq!(folder.nodes(DEFAULT).unwrap().len(), 3);
@@ -246,7 +251,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         fs::create_dir(dir.path().join("node-notes")).unwrap();
         fs::write(dir.path().join("thesis.txt"), "years of work").unwrap();
-        let folder = Folder::lock(dir.path()).unwrap();
+        let mut folder = Folder::lock(dir.path()).unwrap();
         folder.nodes(DEFAULT).unwrap();
         folder.clear().unwrap();
         assert!(dir.path().join("node-notes").exists() && dir.path().join("thesis.txt").exists());

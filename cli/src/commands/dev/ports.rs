@@ -1,6 +1,6 @@
 //! Ports for the nodes of a development cluster.
 
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 
 use crate::error::CliError;
 use crate::process::fill_random;
@@ -17,24 +17,50 @@ const ATTEMPTS: usize = 200;
 /// The ports of a node: for clients, for nodes, HTTP.
 pub(super) type NodePorts = [u16; 3];
 
-/// Ports for `nodes` nodes: from `base` on, or free ones if it is 0.
-pub(super) fn choose(base: u16, nodes: u16) -> Result<Vec<NodePorts>, CliError> {
-    if base != 0 {
-        return block(base, nodes).ok_or_else(|| {
-            CliError::usage(
-                format!("--base-port {base}: there are not enough ports above it"),
-                "choose a lower port",
-            )
-        });
-    }
-    for _ in 0..ATTEMPTS {
-        if let Some(ports) =
-            block(random_base()?, nodes).filter(|ports| ports.iter().flatten().all(|port| is_free(*port)))
-        {
-            return Ok(ports);
+/// Keeps other clusters of `quorate dev` from choosing the ports of this one, also while no node listens on them: before it has
+/// started, or after it was killed.
+///
+/// A claim is the UDP port of the same number. That leaves the TCP port to the node, holds for all users, and ends with the process.
+#[derive(Debug, Default)]
+pub(super) struct Claims(Vec<UdpSocket>);
+
+impl Claims {
+    /// Ports for `nodes` nodes: from `base` on, or free ones if it is 0.
+    pub(super) fn choose(&mut self, base: u16, nodes: u16) -> Result<Vec<NodePorts>, CliError> {
+        if base != 0 {
+            return block(base, nodes).ok_or_else(|| {
+                CliError::usage(
+                    format!("--base-port {base}: there are not enough ports above it"),
+                    "choose a lower port",
+                )
+            });
         }
+        for _ in 0..ATTEMPTS {
+            let ports = block(random_base(nodes)?, nodes);
+            if let Some(ports) = ports.filter(|ports| self.take_if_free(ports.as_flattened())) {
+                return Ok(ports);
+            }
+        }
+        Err(CliError::usage("no free ports were found on 127.0.0.1", "choose ports with --base-port"))
     }
-    Err(CliError::usage("no free ports were found on 127.0.0.1", "choose ports with --base-port"))
+
+    /// Claims ports that a node has in any case. Whether it can listen on them is for the node to say.
+    pub(super) fn keep(&mut self, ports: NodePorts) {
+        self.0.extend(ports.into_iter().filter_map(claim));
+    }
+
+    /// Claims all of these ports, or none.
+    fn take_if_free(&mut self, ports: &[u16]) -> bool {
+        // The claim comes first: to try a TCP port is to keep its node from it for a moment.
+        let take = |&port| claim(port).filter(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok());
+        let Some(taken) = ports.iter().map(take).collect::<Option<Vec<_>>>() else { return false };
+        self.0.extend(taken);
+        true
+    }
+}
+
+fn claim(port: u16) -> Option<UdpSocket> {
+    UdpSocket::bind((Ipv4Addr::LOCALHOST, port)).ok()
 }
 
 fn block(base: u16, nodes: u16) -> Option<Vec<NodePorts>> {
@@ -45,16 +71,12 @@ fn block(base: u16, nodes: u16) -> Option<Vec<NodePorts>> {
     (0..nodes).map(node).collect()
 }
 
-/// A random multiple of [`STEP`] in [`RANGE`]: two clusters that start at once should not try the same ports.
-fn random_base() -> Result<u16, CliError> {
+/// A random multiple of [`STEP`] with room for `nodes` in [`RANGE`]. Not the first free one: that may be of a cluster that is stopped.
+fn random_base(nodes: u16) -> Result<u16, CliError> {
     let mut random = [0; 2];
     fill_random(&mut random)?;
-    let places = (RANGE.end - RANGE.start) / STEP;
+    let places = (RANGE.end - RANGE.start) / STEP - nodes;
     Ok(RANGE.start + u16::from_le_bytes(random) % places * STEP)
-}
-
-fn is_free(port: u16) -> bool {
-    TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok()
 }
 
 #[cfg(test)]
@@ -62,18 +84,33 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ports_are_free_distinct_and_below_those_of_outgoing_connections() {
-        let ports: Vec<u16> = choose(0, 9).unwrap().concat();
-        assert_eq!(ports.len(), 27);
-        let distinct: std::collections::BTreeSet<u16> = ports.iter().copied().collect();
-        assert_eq!(distinct.len(), 27);
-        assert!(distinct.iter().all(|port| RANGE.contains(port) && is_free(*port)));
+    fn ports_are_distinct_and_below_those_of_outgoing_connections() {
+        let ports = Claims::default().choose(0, 9).unwrap().concat();
+        assert_eq!(std::collections::BTreeSet::from_iter(&ports).len(), 27);
+        for _ in 0..10_000 {
+            let ports = block(random_base(9).unwrap(), 9).unwrap().concat();
+            assert!(ports.iter().all(|port| RANGE.contains(port)), "{ports:?}");
+        }
+    }
+
+    #[test]
+    fn ports_that_were_chosen_are_taken_before_anybody_listens_on_them() {
+        let mut first = Claims::default();
+        for port in first.choose(0, 3).unwrap().concat() {
+            assert!(!Claims::default().take_if_free(&[port]), "{port}");
+        }
+    }
+
+    #[test]
+    fn a_port_of_another_program_is_not_taken() {
+        let other = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+        assert!(!Claims::default().take_if_free(&[other.local_addr().unwrap().port()]));
     }
 
     #[test]
     fn a_base_port_is_kept_to_and_must_leave_room() {
-        assert_eq!(choose(7400, 2).unwrap(), [[7400, 7401, 7402], [7410, 7411, 7412]]);
-        let error = choose(65_530, 3).unwrap_err().to_string();
+        assert_eq!(Claims::default().choose(7400, 2).unwrap(), [[7400, 7401, 7402], [7410, 7411, 7412]]);
+        let error = Claims::default().choose(65_530, 3).unwrap_err().to_string();
         assert!(error.contains("--base-port 65530"), "{error}");
     }
 }
