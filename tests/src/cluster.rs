@@ -25,9 +25,9 @@ use crate::{clock::now, http, oracle, process, turn};
 /// How long a cluster may take to become ready.
 const READY_IN: Duration = Duration::from_secs(30);
 
-/// The first port that nodes are given, and how many of them there are.
-const FIRST_PORT: u16 = 10_000;
-const PORTS: u16 = 20_000;
+/// The first port that nodes are given, and how many of them there are: above those of `quorate dev`, which tests run too.
+const FIRST_PORT: u16 = 30_000;
+const PORTS: u16 = 32_768 - FIRST_PORT;
 
 /// The `quorate` binary: `QUORATE_BIN`, or the one beside the test. A test that asks for it waits for its turn first.
 pub fn binary() -> PathBuf {

@@ -2,10 +2,12 @@
 
 use std::fs;
 use std::io::{Read as _, Write as _};
-use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
+
+use quorate_tests::cluster::free_ports;
 
 /// How long anything here may take.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -137,11 +139,6 @@ pub(crate) fn init(home: &Path, name: &str, [client, peer, http]: [u16; 3]) -> P
         command.args(["init", "--name", "test.example/c", "--node", &node, "--out"]).arg(&out).output();
     assert!(made.unwrap().status.success());
     out
-}
-
-fn free_ports() -> [u16; 3] {
-    let held = [(); 3].map(|()| TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap());
-    held.map(|listener| listener.local_addr().unwrap().port())
 }
 
 /// Tries until there is something.

@@ -4,7 +4,7 @@ use std::{
     error::Error as _,
     fs,
     io::{BufRead as _, BufReader},
-    net::{SocketAddr, TcpListener},
+    net::SocketAddr,
     path::{Path, PathBuf},
     process::{Child, ChildStdout, Command, Stdio},
     sync::Arc,
@@ -230,10 +230,4 @@ pub fn evidence_of(node: &Path) -> Vec<PathBuf> {
     let directory = node.join(data.trim_matches('"')).join("evidence");
     let files = fs::read_dir(directory).into_iter().flatten().flatten();
     files.map(|file| file.path()).filter(|path| path.extension().is_some_and(|end| end == "json")).collect()
-}
-
-/// A port that was free a moment ago.
-pub fn free_port() -> u16 {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a port on loopback");
-    listener.local_addr().expect("its address").port()
 }

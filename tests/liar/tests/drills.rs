@@ -17,14 +17,14 @@ use quorate_core::{
 use quorate_liar::{
     lie::Lie,
     notes::{seconds, sign},
-    stage::{Stage, evidence_of, free_port, put},
+    stage::{Stage, evidence_of, put},
     stolen::Stolen,
 };
 use quorate_node::{peer::Peers, signer::Outbox as _};
 use quorate_proto::peer::v1 as pb;
 use quorate_tests::{
     clock::now,
-    cluster::Cluster,
+    cluster::{Cluster, free_ports},
     drill::{Drill, ManualPage},
     http,
 };
@@ -171,7 +171,7 @@ async fn a_node_that_diverged_is_kept_off_and_replaced() {
     let text = fs::read_to_string(&config).unwrap();
     let line = text.lines().find(|line| line.starts_with("peer = \"127.0.0.1:")).unwrap().to_owned();
     let listen: u16 = line.trim_end_matches('"').rsplit_once(':').unwrap().1.parse().unwrap();
-    let to = free_port();
+    let [to] = free_ports();
     fs::write(&config, text.replace(&line, &format!("peer = \"127.0.0.1:{to}\""))).unwrap();
     cluster.start_node(1);
     cluster.start_node(2);

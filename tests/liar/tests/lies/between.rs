@@ -6,11 +6,11 @@ use crate::honest::evidence_anywhere;
 use quorate_liar::{
     lie::Lie,
     row::Row,
-    stage::{Liar, Stage, believe, evidence_of, free_port, put},
+    stage::{Liar, Stage, believe, evidence_of, put},
 };
 use quorate_tests::{
     clock::now,
-    cluster::{Cluster, small_logs},
+    cluster::{Cluster, free_ports, small_logs},
     http,
     shell::Shell,
 };
@@ -43,7 +43,7 @@ impl Scene {
         let text = fs::read_to_string(&config).unwrap();
         let line = text.lines().find(|line| line.starts_with("peer = \"127.0.0.1:")).unwrap().to_owned();
         let listen: u16 = line.trim_end_matches('"').rsplit_once(':').unwrap().1.parse().unwrap();
-        let to = free_port();
+        let [to] = free_ports();
         fs::write(&config, text.replace(&line, &format!("peer = \"127.0.0.1:{to}\""))).unwrap();
         cluster.start_node(1);
         cluster.start_node(2);
