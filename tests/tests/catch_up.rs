@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeSet, fs, time::Duration};
 
-use quorate_client::{Client, Micros, ReadOptions, Transaction};
+use quorate_client::{Client, Micros, ReadOptions, Transaction, Wait};
 use quorate_tests::{
     audit, clock,
     cluster::{Cluster, small_logs},
@@ -106,6 +106,32 @@ async fn a_node_killed_while_it_receives_a_snapshot_ends_equal() {
     audit::replicas(&cluster, &client, "default").await;
     let left = incoming(&cluster, away);
     assert!(left.is_empty(), "left over: {left:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_snapshot_that_is_made_far_behind_the_others_is_certified() {
+    let mut cluster = Cluster::start(3);
+    let client = cluster.client("trust");
+    let away = cluster.leader(&client).await % 3 + 1;
+    cluster.kill(away);
+    // Each is a checkpoint, and nodes keep the signatures of about a thousand in memory.
+    for n in 0..4_000 {
+        let put = Transaction::new().put("key", n.to_string()).wait(Wait::Committed);
+        client.ledger("default").commit(put).await.unwrap();
+    }
+    cluster.configure(away, small_logs);
+    cluster.start_node(away);
+    cluster.wait_ready();
+    audit::wait_equal(&cluster, &client).await;
+
+    // Snapshots are made one at a time: when there is another one, those of the way here are done with.
+    let current = || fs::read(cluster.path().join(format!("node-{away}/data/state/STANDING"))).ok();
+    let (before, start) = (current(), clock::now());
+    while current() == before {
+        assert!(clock::now() - start < Duration::from_secs(60), "no snapshot: {}", cluster.log(away));
+        write(&client, "after", WRITERS).await;
+    }
+    assert_eq!(cluster.metric(away, &["quorate_snapshots_uncertified_total"]), 0, "{}", cluster.log(away));
 }
 
 /// Snapshots go so slowly that they can be cut on the way.

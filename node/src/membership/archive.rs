@@ -8,7 +8,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::position::{Epoch, NodeId};
+use quorate_core::{
+    name::LedgerName,
+    position::{Epoch, NodeId},
+};
 use quorate_proto::peer::v1 as pb;
 
 use crate::{
@@ -91,7 +94,7 @@ impl Archive {
             };
             let node = NodeId::new(cosignature.node_id);
             let stored = StoredCosignature { node, time_s: cosignature.time_s, signature };
-            self.signer.save_epoch_cosignature(size, stored)?;
+            self.signer.save_cosignature(&LedgerName::system(), size, stored)?;
         }
         Ok(())
     }

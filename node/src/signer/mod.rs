@@ -20,6 +20,7 @@
 //! | Who has cosigned which checkpoint, and who lied? | `cosignatures` |
 //! | When is a checkpoint signed again, and for whom? | `renewal` |
 //! | How do cosignatures reach the other nodes and the disk? | `peer_cosignatures` |
+//! | How does a node that is far behind get them? | `old_cosignatures` |
 //! | What have outside witnesses cosigned? | `witness_cosignatures` |
 //! | How does a request wait for its certificate? | `waiting` |
 //! | Is a received snapshot to be believed? | `snapshot_signers` |
@@ -29,6 +30,7 @@ mod batching;
 mod certification;
 mod cosignatures;
 mod external_key;
+mod old_cosignatures;
 mod peer_cosignatures;
 mod renewal;
 #[expect(clippy::module_inception, reason = "the signer itself is looked for under its own name")]

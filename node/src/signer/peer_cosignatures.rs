@@ -210,41 +210,38 @@ impl Signer {
         keeping.await.map_err(|error| StoreFault::io("a thread that flushes", error))?.map(|()| true)
     }
 
-    /// Saves a cosignature of a size of `_system` with which an epoch began, whoever sent it, if its signer counts
-    /// there.
+    /// Saves a cosignature of a checkpoint that may no longer be in memory, whoever sent it, if its signer counts there.
     ///
     /// # Errors
     /// A fault of the store.
-    pub(crate) fn save_epoch_cosignature(
+    pub(crate) fn save_cosignature(
         &self,
+        name: &LedgerName,
         size: TreeSize,
         stored: StoredCosignature,
     ) -> Result<(), StoreFault> {
         let NodeContext { cluster, state, .. } = &self.0.context;
-        let (view, name) = (state.view(), LedgerName::system());
-        let Some(system) = view.ledger(&name) else {
+        let view = state.view();
+        let Some(ledger) = view.ledger(name) else {
             return Ok(());
         };
-        let root = system.root_at(size)?.unwrap_or(Hash::ZERO);
+        let root = ledger.root_at(size)?.unwrap_or(Hash::ZERO);
         let signed = SignedRoot { root, time: stored.time_s, signature: stored.signature };
-        let in_force = self.keys_of(&view.certifiers(system, size)?)?;
+        let in_force = self.keys_of(&view.certifiers(ledger, size)?)?;
         let key = in_force.iter().find_map(|set| set.get(stored.node));
-        if !key.is_some_and(|key| signed.is_by(key, &cluster.origin.ledger(&name), size)) {
-            tracing::warn!(node = %stored.node, %size, "refused a cosignature of the beginning of an epoch");
+        if !key.is_some_and(|key| signed.is_by(key, &cluster.origin.ledger(name), size)) {
+            tracing::warn!(node = %stored.node, ledger = %name, %size, "refused a cosignature");
             return Ok(());
         }
         let node = stored.node;
-        state.put_cosignatures(system.id(), size, &[stored])?;
+        state.put_cosignatures(ledger.id(), size, &[stored])?;
         // In memory too, if it is there. The lock is released before anything follows from it.
         let added = {
             let mut cosignatures = lock(&self.0.cosignatures);
-            cosignatures
-                .checkpoint(&name, size)
-                .is_some()
-                .then(|| cosignatures.add(&name, node, size, signed))
+            cosignatures.checkpoint(name, size).is_some().then(|| cosignatures.add(name, node, size, signed))
         };
         if let Some(Ok(change)) = added
-            && self.act_on(&name, change)
+            && self.act_on(name, change)
         {
             self.note_change();
         }

@@ -166,7 +166,7 @@ impl Signer {
     }
 
     /// This node's own cosignatures of a ledger from a size on, for a member that asks. With `refresh`, the newest
-    /// checkpoint is signed again first, unless that happened within this second.
+    /// checkpoint is signed again first, unless that happened within this second. Of those that are no longer in memory, it gets the one of `from`.
     pub async fn own_cosignatures(
         &self,
         ledger: &LedgerName,
@@ -178,6 +178,16 @@ impl Signer {
             self.sign_again(ledger, self.0.context.clock.now().as_secs()).await;
         }
         let own = lock(&self.0.cosignatures).signed_by(self.0.context.id, ledger, from, limit);
-        own.into_iter().map(|(size, signed)| to_wire(ledger, size, &signed)).collect()
+        let stored = match own.first() {
+            Some((first, _)) if *first == from => None,
+            _ => self.own_old_cosignature(ledger, from),
+        };
+        stored
+            .map(|signed| (from, signed))
+            .into_iter()
+            .chain(own)
+            .take(limit)
+            .map(|(size, signed)| to_wire(ledger, size, &signed))
+            .collect()
     }
 }

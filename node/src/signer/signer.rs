@@ -309,7 +309,7 @@ impl Signer {
             self.act_on(ledger, change);
             // One from before the start is not in memory.
             let stored = StoredCosignature { node: *id, time_s: time, signature };
-            if begins_epoch && let Err(fault) = self.save_epoch_cosignature(size, stored) {
+            if begins_epoch && let Err(fault) = self.save_cosignature(ledger, size, stored) {
                 return health.fail(fault.to_string());
             }
         }
@@ -415,7 +415,11 @@ impl CheckpointSink for Signer {
         async move {
             let notes = heads.iter().map(|head| async {
                 let (size, root) = (head.frontier.size(), head.frontier.root());
-                let certified = signer.wait_for_certified(&head.name, size, root, SNAPSHOT_SIGNED_IN).await;
+                let certified = tokio::select! {
+                    biased;
+                    note = signer.wait_for_certified(&head.name, size, root, SNAPSHOT_SIGNED_IN) => note,
+                    Err(fault) = signer.fetch_old_cosignatures(&head.name, size) => Err(fault.into()),
+                };
                 certified.map(|certified| certified.note.to_string()).map_err(|error| error.to_string())
             });
             futures::future::try_join_all(notes).await
