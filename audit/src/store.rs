@@ -298,13 +298,13 @@ impl LeafCursor for &Leaves<'_, '_> {
         &mut self,
         first: &[u8],
         count: usize,
-        mut each: impl FnMut(LogIndex, &[u8], &[u8]),
+        mut each: impl FnMut(LogIndex, Option<u16>, &[u8], &[u8]),
     ) -> Result<(), StorageError> {
         for row in self.0.range::<&[u8]>(first..)?.take(count) {
             let (key, value) = row?;
             // A malformed row leaves a gap, which the tree's hashes reveal.
             if let Some((index, fixed)) = decode_leaf(value.value()) {
-                each(index, fixed, key.value());
+                each(index, None, fixed, key.value());
             }
         }
         Ok(())

@@ -75,8 +75,9 @@ enum Task<N> {
 /// The first error of the walked tree.
 pub fn prove<W: Walk>(tree: &W, query: &Query) -> Result<Vec<u8>, W::Error> {
     let bits = query.bits();
-    let mut out = Vec::new();
-    let mut tasks = Vec::new();
+    // Room for the path to one key among millions.
+    let mut out = Vec::with_capacity(1_024);
+    let mut tasks = Vec::with_capacity(24);
     match tree.root()? {
         None => out.push(EMPTY),
         Some(root) => tasks.push(Task::Open(root)),

@@ -40,12 +40,12 @@ impl LeafCursor for &Leaves {
         &mut self,
         first: &[u8],
         count: usize,
-        mut each: impl FnMut(LogIndex, &[u8], &[u8]),
+        mut each: impl FnMut(LogIndex, Option<u16>, &[u8], &[u8]),
     ) -> Result<(), Infallible> {
         for (key, (index, op)) in
             self.0.range::<[u8], _>((Bound::Included(first), Bound::Unbounded)).take(count)
         {
-            each(*index, &op[..Operation::FIXED_LEN], key);
+            each(*index, None, &op[..Operation::FIXED_LEN], key);
         }
         Ok(())
     }

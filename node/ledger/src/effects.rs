@@ -31,15 +31,26 @@ pub struct LedgerEffects {
     pub commit_leaf: Vec<u8>,
     /// RFC 6962 hashes of the new leaves, the commit leaf's last.
     pub leaf_hashes: Vec<Hash>,
-    /// Keys whose newest write this block made, in key order: log index and encoded operation (which ends with the key).
-    pub state_leaves: Vec<(LogIndex, Bytes)>,
-    /// For each of these, the write's position in its transaction.
-    pub state_positions: Vec<u16>,
+    /// Keys whose newest write this block made, in key order.
+    pub state_leaves: Vec<(LogIndex, PlacedOperation)>,
     /// In key order.
     pub buckets: Vec<BucketChange>,
     /// What the block erases of earlier blocks. (What it both wrote and erased is already missing in `transactions`.)
     pub erased: Vec<Erasure>,
     pub requests: Vec<NewRequest>,
+}
+
+/// An encoded operation (which ends with the key), and its position in its transaction.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PlacedOperation {
+    pub bytes: Bytes,
+    pub position: u16,
+}
+
+impl AsRef<[u8]> for PlacedOperation {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
 }
 
 /// A request that a transaction of the block answers.

@@ -12,7 +12,7 @@ use quorate_core::{
 
 use crate::{
     block::{Request, Write},
-    effects::{Content, Erasure, LedgerEffects, NewRequest, TransactionRecord},
+    effects::{Content, Erasure, LedgerEffects, NewRequest, PlacedOperation, TransactionRecord},
     error::{ApplyError, StateTreeError},
     judge::{Facts, Newest, WriteFacts, salt},
     keys::{Key, Keys, Location, Written},
@@ -258,8 +258,7 @@ where
         epoch: Epoch,
     ) -> Result<LedgerEffects, StateTreeError<<V as View>::Error>> {
         let first_index = self.index_of(0);
-        let (state_leaves, state_positions): (Vec<_>, Vec<_>) =
-            self.keys.written().map(|written| self.state_leaf(written)).unzip();
+        let state_leaves: Vec<_> = self.keys.written().map(|written| self.state_leaf(written)).collect();
         let state_tree = state_trees.get_mut(self.before.id).expect("the tree of an open ledger was there");
         let buckets = state_tree.update(&self.leaves, &state_leaves)?;
         let commit_leaf = CommitLeaf {
@@ -282,7 +281,6 @@ where
             commit_leaf,
             leaf_hashes,
             state_leaves,
-            state_positions,
             buckets,
             requests: self.requests.into_values().collect(),
             erased: self.erased,
@@ -290,12 +288,12 @@ where
         })
     }
 
-    /// The newest write of a key that the block has written, and the write's position in its transaction.
-    fn state_leaf(&self, written: &Written) -> ((LogIndex, Bytes), u16) {
+    /// The newest write of a key that the block has written.
+    fn state_leaf(&self, written: &Written) -> (LogIndex, PlacedOperation) {
         let (transaction, position) = written.location;
-        let operation = self.transactions[transaction].operations[position].clone();
+        let bytes = self.transactions[transaction].operations[position].clone();
         let position = u16::try_from(position).expect("the form was checked");
-        ((written.newest.index, operation), position)
+        (written.newest.index, PlacedOperation { bytes, position })
     }
 
     pub(crate) fn id(&self) -> LedgerId {

@@ -177,7 +177,6 @@ impl Replay {
             commit_leaf,
             leaf_hashes,
             state_leaves: Vec::new(),
-            state_positions: Vec::new(),
             buckets: Vec::new(),
             erased: done.erased,
             requests: done.requests.into_values().collect(),

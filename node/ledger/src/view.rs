@@ -133,13 +133,13 @@ pub trait LeafSource {
 pub trait LeafCursor {
     type Error;
 
-    /// Calls `each` for up to `count` leaves with keys from `first` on, in key order: log index, the operation's fixed part
-    /// ([`Operation::FIXED_LEN`](quorate_core::entry::Operation::FIXED_LEN) bytes), key. The content is not checked here: the
-    /// tree's hashes do that.
+    /// Calls `each` for up to `count` leaves with keys from `first` on, in key order: log index, the operation's position in its
+    /// transaction if that is at hand, its fixed part ([`Operation::FIXED_LEN`](quorate_core::entry::Operation::FIXED_LEN) bytes), key.
+    /// The content is not checked here: the tree's hashes do that.
     fn read(
         &mut self,
         first: &[u8],
         count: usize,
-        each: impl FnMut(LogIndex, &[u8], &[u8]),
+        each: impl FnMut(LogIndex, Option<u16>, &[u8], &[u8]),
     ) -> Result<(), Self::Error>;
 }

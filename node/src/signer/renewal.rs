@@ -166,7 +166,8 @@ impl Signer {
     }
 
     /// This node's own cosignatures of a ledger from a size on, for a member that asks. With `refresh`, the newest
-    /// checkpoint is signed again first, unless that happened within this second. Of those that are no longer in memory, it gets the one of `from`.
+    /// checkpoint is signed again first, unless that happened within this second. Of those that are no longer in memory,
+    /// it gets the one of `from`.
     pub async fn own_cosignatures(
         &self,
         ledger: &LedgerName,

@@ -9,8 +9,28 @@ use quorate_core::{
     state_tree::{StateLeaf, StateLeafError, branch_hash, first_difference, leaf_hash},
 };
 
+use crate::effects::PlacedOperation;
+
 /// The most keys in a bucket.
 pub const MAX_BUCKET_KEYS: usize = 16;
+
+/// The encoded operation of a new leaf.
+pub trait LeafOperation: AsRef<[u8]> {
+    /// Its position in its transaction, by which the store finds the value. The tree keeps it for readers; no hash covers it.
+    fn position(&self) -> Option<u16> {
+        None
+    }
+}
+
+impl LeafOperation for &[u8] {}
+
+impl LeafOperation for Vec<u8> {}
+
+impl LeafOperation for PlacedOperation {
+    fn position(&self) -> Option<u16> {
+        Some(self.position)
+    }
+}
 
 /// The leaves of a bucket, in key order.
 ///
@@ -28,6 +48,8 @@ pub(super) struct Bucket {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct BucketLeaf {
     index: LogIndex,
+    /// See [`LeafOperation::position`].
+    position: Option<u16>,
     /// Where its operation ends in `ops`; it begins where the one before ends.
     op_end: u32,
     /// The first bit at which it differs from the next leaf; unused in the last one.
@@ -37,7 +59,7 @@ struct BucketLeaf {
 }
 
 impl BucketLeaf {
-    const BLANK: Self = Self { index: LogIndex::new(0), op_end: 0, d: 0, joint: None };
+    const BLANK: Self = Self { index: LogIndex::new(0), position: None, op_end: 0, d: 0, joint: None };
 }
 
 /// What a write did to a leaf.
@@ -68,20 +90,26 @@ impl Bucket {
     }
 
     /// Appends a leaf from the store. Returns `false` and adds nothing if it is not a leaf or its key does not follow the last one.
-    pub(super) fn push(&mut self, index: LogIndex, fixed: &[u8], key: &[u8]) -> bool {
+    pub(super) fn push(&mut self, index: LogIndex, position: Option<u16>, fixed: &[u8], key: &[u8]) -> bool {
         let last = self.len().checked_sub(1).map(|last| self.key(last)).unwrap_or_default();
         let fits = fixed.len() == Operation::FIXED_LEN && last < key && first_difference(last, key).is_some();
         if fits {
-            self.append(index, [fixed, key], None);
+            self.append(index, position, [fixed, key], None);
         }
         fits
     }
 
     /// Appends a leaf whose key is known to follow the last one, with the hash of the joint after it. Its operation is in pieces.
     #[inline]
-    pub(super) fn append<const N: usize>(&mut self, index: LogIndex, op: [&[u8]; N], joint: Option<Hash>) {
+    pub(super) fn append<const N: usize>(
+        &mut self,
+        index: LogIndex,
+        position: Option<u16>,
+        op: [&[u8]; N],
+        joint: Option<Hash>,
+    ) {
         op.iter().for_each(|piece| self.ops.extend_from_slice(piece));
-        self.leaves.push(BucketLeaf { index, op_end: offset(self.ops.len()), d: 0, joint });
+        self.leaves.push(BucketLeaf { index, position, op_end: offset(self.ops.len()), d: 0, joint });
         if let Some(before) = self.len().checked_sub(2) {
             self.find_joint(before);
         }
@@ -104,6 +132,10 @@ impl Bucket {
 
     pub(super) fn index(&self, at: usize) -> LogIndex {
         self.leaves[at].index
+    }
+
+    pub(super) fn position_in_transaction(&self, at: usize) -> Option<u16> {
+        self.leaves[at].position
     }
 
     /// The depth of the joint after the leaf at this position.
@@ -178,7 +210,7 @@ impl Bucket {
 
     /// Merges new leaves, in key order, and says what happened to each leaf. The depths of all joints are right
     /// afterwards, their hashes are not.
-    pub(super) fn write<B: AsRef<[u8]>>(&mut self, changes: &[(LogIndex, B)]) -> Vec<Origin> {
+    pub(super) fn write<B: LeafOperation>(&mut self, changes: &[(LogIndex, B)]) -> Vec<Origin> {
         let mut from = 0;
         let search = |(_, op): &(LogIndex, B)| {
             let place = self.search(from, key_of(op.as_ref()));
@@ -196,9 +228,10 @@ impl Bucket {
             let at = place.unwrap_or_else(|next| next) + added_before;
             added_before += usize::from(place.is_err());
             origins[at] = if place.is_ok() { Origin::Rewritten } else { Origin::New };
+            self.leaves[at].index = *index;
+            self.leaves[at].position = op.position();
             let (start, op) = (self.op_start(at), op.as_ref());
             self.ops[start..start + op.len()].copy_from_slice(op);
-            self.leaves[at].index = *index;
         }
         for at in 1..origins.len() {
             if origins[at - 1] == Origin::New || origins[at] == Origin::New {

@@ -227,7 +227,7 @@ mod tests {
 
     fn bucket(key_len: usize) -> PackedBucket {
         let mut bucket = Bucket::default();
-        assert!(bucket.push(LogIndex::new(0), &[0; Operation::FIXED_LEN], &vec![b'k'; key_len]));
+        assert!(bucket.push(LogIndex::new(0), None, &[0; Operation::FIXED_LEN], &vec![b'k'; key_len]));
         PackedBucket::new(&bucket)
     }
 

@@ -39,7 +39,7 @@ mod trees;
 mod update;
 mod walk;
 
-pub use bucket::MAX_BUCKET_KEYS;
-pub use snapshot::{LeafReader, StateTreeSnapshot};
+pub use bucket::{LeafOperation, MAX_BUCKET_KEYS};
+pub use snapshot::{InMemory, LeafReader, StateTreeSnapshot};
 pub use trees::{StateTree, StateTreeStats, StateTrees};
 pub use walk::{StateTreeWalk, WalkNode};

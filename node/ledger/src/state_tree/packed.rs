@@ -5,10 +5,11 @@
 //!
 //! ```text
 //! bucket: number of leaves | length of the prefix that all keys share | that prefix | leaves
-//! leaf:   flags u8 | the fields that differ from those of the leaf before | rest of the key | value digest | hash of its joint
+//! leaf:   flags u8 | the fields that differ from those of the leaf before | position | rest of the key | value digest | hash of its joint
 //! ```
 //!
 //! Numbers are LEB128. A flag for each of the [`Fields`] says whether it is there, and the last one whether the hash is.
+//! The position in the transaction counts from 1, and 0 stands for none.
 
 use std::hint::black_box;
 
@@ -44,8 +45,7 @@ impl PackedBucket {
         bytes.extend_from_slice(&first[..shared]);
         let mut before = Fields::default();
         for at in 0..bucket.len() {
-            let (fixed, key) = bucket.op(at).split_first_chunk().expect("a leaf has an operation");
-            let leaf = Leaf::new(bucket.index(at), fixed, &key[shared..], bucket.joint_hash(at));
+            let leaf = Leaf::of(bucket, at, shared);
             leaf.put(&before, &mut bytes);
             before = leaf.fields;
         }
@@ -59,6 +59,7 @@ impl PackedBucket {
         for leaf in leaves {
             bucket.append(
                 leaf.index(),
+                leaf.position,
                 [&leaf.fixed(), prefix, leaf.suffix],
                 leaf.joint.copied().map(Hash::new),
             );
@@ -66,12 +67,12 @@ impl PackedBucket {
         bucket
     }
 
-    /// Log index and encoded operation of the leaf with this key.
-    pub(super) fn find(&self, key: &[u8]) -> Option<(LogIndex, Vec<u8>)> {
+    /// Log index, position in the transaction and encoded operation of the leaf with this key.
+    pub(super) fn find(&self, key: &[u8]) -> Option<(LogIndex, Option<u16>, Vec<u8>)> {
         let (_, prefix, mut leaves) = self.open();
         let suffix = key.strip_prefix(prefix)?;
         let leaf = leaves.find(|leaf| leaf.suffix >= suffix).filter(|leaf| leaf.suffix == suffix)?;
-        Some((leaf.index(), [&leaf.fixed(), key].concat()))
+        Some((leaf.index(), leaf.position, [&leaf.fixed(), key].concat()))
     }
 
     /// What the allocator hands out for it: it has four sizes between two powers of two.
@@ -95,6 +96,7 @@ impl PackedBucket {
 
 struct Leaf<'b> {
     fields: Fields,
+    position: Option<u16>,
     /// The key without the bucket's prefix.
     suffix: &'b [u8],
     digest: &'b [u8; Hash::LEN],
@@ -102,9 +104,12 @@ struct Leaf<'b> {
 }
 
 impl<'b> Leaf<'b> {
-    fn new(index: LogIndex, fixed: &'b Fixed, suffix: &'b [u8], joint: Option<&'b Hash>) -> Self {
+    /// The keys of the bucket have their first `shared` bytes in common.
+    fn of(bucket: &'b Bucket, at: usize, shared: usize) -> Self {
+        let (fixed, key): (&Fixed, _) = bucket.op(at).split_first_chunk().expect("a leaf has an operation");
+        let (position, suffix) = (bucket.position_in_transaction(at), &key[shared..]);
         let fields = [
-            index.get(),
+            bucket.index(at).get(),
             u64::from_be_bytes(*part(fixed, REVISION)),
             // "None" is all ones, and becomes the shortest number.
             u64::from_be_bytes(*part(fixed, PREV_INDEX)).wrapping_add(1),
@@ -113,7 +118,8 @@ impl<'b> Leaf<'b> {
             u32::from_be_bytes([0, fixed[KEY_LEN], fixed[KEY_LEN + 1], fixed[0]]).into(),
             suffix.len() as u64,
         ];
-        Self { fields, suffix, digest: part(fixed, DIGEST), joint: joint.map(Hash::as_bytes) }
+        let joint = bucket.joint_hash(at).map(Hash::as_bytes);
+        Self { fields, position, suffix, digest: part(fixed, DIGEST), joint }
     }
 
     fn index(&self) -> LogIndex {
@@ -138,6 +144,7 @@ impl<'b> Leaf<'b> {
             (0..before.len()).fold(0, |flags, at| flags | u8::from(self.fields[at] != before[at]) << at);
         bytes.push(if self.joint.is_some() { differ | HAS_HASH } else { differ });
         ones(differ).for_each(|at| put_number(bytes, self.fields[at]));
+        put_number(bytes, self.position.map_or(0, |position| u64::from(position) + 1));
         bytes.extend_from_slice(self.suffix);
         bytes.extend_from_slice(self.digest);
         if let Some(joint) = self.joint {
@@ -159,10 +166,12 @@ impl<'b> Iterator for Leaves<'b> {
     fn next(&mut self) -> Option<Leaf<'b>> {
         let flags = *self.rest.split_off_first()?;
         ones(flags & !HAS_HASH).for_each(|at| self.fields[at] = self.number());
+        let position = u16::try_from(self.number().wrapping_sub(1)).ok();
         let [.., suffix_len] = self.fields;
         let (suffix, digest) = (self.bytes(suffix_len), self.hash());
         Some(Leaf {
             fields: self.fields,
+            position,
             suffix,
             digest,
             joint: (flags & HAS_HASH != 0).then(|| self.hash()),
@@ -241,13 +250,13 @@ mod tests {
             prefix in bytes(0..200),
             leaves in collection::btree_map(
                 prop_oneof![4 => bytes(1..4), 1 => bytes(1..300)],
-                (bytes(8), bytes(Operation::FIXED_LEN), option::of(any::<[u8; 32]>())),
+                (bytes(8), option::of(select(&[0, 126, 127, u16::MAX])), bytes(Operation::FIXED_LEN), option::of(any::<[u8; 32]>())),
                 1..=16,
             ),
         ) {
             let mut bucket = Bucket::default();
-            for (suffix, (index, fixed, joint)) in &leaves {
-                bucket.append(LogIndex::from_be_bytes(*part(index, 0)), [fixed, &prefix, suffix], joint.map(Hash::new));
+            for (suffix, (index, position, fixed, joint)) in &leaves {
+                bucket.append(LogIndex::from_be_bytes(*part(index, 0)), *position, [fixed, &prefix, suffix], joint.map(Hash::new));
             }
             let packed = PackedBucket::new(&bucket);
             prop_assert_eq!(&packed.unpack(), &bucket);
@@ -255,7 +264,8 @@ mod tests {
                 let other_prefix = [&[!key[0]], &key[1..]].concat();
                 for asked in [key, &key[..key.len() - 1], &[key, &[0]].concat(), &other_prefix] {
                     let at = (0..bucket.len()).find(|at| bucket.key(*at) == asked);
-                    prop_assert_eq!(packed.find(asked), at.map(|at| (bucket.index(at), bucket.op(at).to_vec())));
+                    let leaf = |at| (bucket.index(at), bucket.position_in_transaction(at), bucket.op(at).to_vec());
+                    prop_assert_eq!(packed.find(asked), at.map(leaf));
                 }
             }
         }

@@ -2,7 +2,7 @@
 
 use std::{cell::RefCell, sync::Arc};
 
-use quorate_core::{entry::Operation, hash::Hash, position::LogIndex};
+use quorate_core::{entry::Operation, hash::Hash, position::LogIndex, state_tree::StateLeaf};
 
 use super::{
     assemble::{Assembled, assemble},
@@ -27,6 +27,15 @@ pub struct StateTreeSnapshot {
     pub(super) keys: u64,
     pub(super) buckets: u64,
     pub(super) cache: Arc<BucketCache>,
+}
+
+/// What a tree can say of a key without reading from the store.
+#[derive(Debug, PartialEq, Eq)]
+pub enum InMemory {
+    /// Its newest write, with its [position](super::LeafOperation::position).
+    Write(StateLeaf, Option<u16>),
+    NeverWritten,
+    Unknown,
 }
 
 impl StateTreeSnapshot {
@@ -61,6 +70,17 @@ impl StateTreeSnapshot {
             return Ok(None);
         };
         self.find(stub, &self.load(reader, node, stub)?, key)
+    }
+
+    /// The same without reading a bucket, which takes longer than to ask the store for one key.
+    #[must_use]
+    pub fn in_memory(&self, key: &[u8]) -> InMemory {
+        let Some((_, stub)) = self.root.as_ref().and_then(|root| root.bucket_of(key)) else {
+            return InMemory::NeverWritten;
+        };
+        let Some(bucket) = stub.held() else { return InMemory::Unknown };
+        let Some((index, position, op)) = bucket.find(key) else { return InMemory::NeverWritten };
+        StateLeaf::new(index, op).map_or(InMemory::Unknown, |leaf| InMemory::Write(leaf, position))
     }
 
     /// First the keys whose buckets are in memory; then the others, of which the source is told before.
@@ -133,7 +153,7 @@ impl StateTreeSnapshot {
         bucket: &HeldBucket,
         key: &[u8],
     ) -> Result<Option<(LogIndex, Operation)>, StateTreeError<E>> {
-        let Some((index, op)) = bucket.find(key) else {
+        let Some((index, _, op)) = bucket.find(key) else {
             return Ok(None);
         };
         let operation = Operation::decode(&op)
@@ -222,7 +242,8 @@ impl<'s, S: LeafSource> LeafReader<'s, S> {
         let cursor = open.map_or_else(|| self.source.leaves(ledger), Ok)?;
         let (_, cursor) = kept.insert((ledger, cursor));
         let mut in_order = true;
-        let push = |index, fixed: &[u8], key: &[u8]| in_order &= bucket.push(index, fixed, key);
+        let push =
+            |index, position, fixed: &[u8], key: &[u8]| in_order &= bucket.push(index, position, fixed, key);
         cursor.read(&stub.first_key, stub.len(), push)?;
         Ok(in_order.then_some(bucket))
     }

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use quorate_core::{entry::Operation, hash::Hash, position::LogIndex, state_tree::SortedBuilder};
 
 use super::{
-    bucket::{MAX_BUCKET_KEYS, key_of},
+    bucket::{LeafOperation, MAX_BUCKET_KEYS, key_of},
     node::{BucketCache, Node, Spares, Stub, join},
     snapshot::{LeafReader, StateTreeSnapshot},
     update::Cursor,
@@ -193,7 +193,7 @@ impl StateTree {
     ///
     /// # Errors
     /// [`StateTreeError`] if a bucket could not be read; the tree is then as before.
-    pub fn update<S: LeafSource, B: AsRef<[u8]>>(
+    pub fn update<S: LeafSource, B: LeafOperation>(
         &mut self,
         reader: &LeafReader<'_, S>,
         leaves: &[(LogIndex, B)],

@@ -10,7 +10,7 @@ use quorate_core::{position::LogIndex, state_tree::first_difference};
 
 use super::{
     assemble::assemble,
-    bucket::{Bucket, key_of},
+    bucket::{Bucket, LeafOperation, key_of},
     node::{Node, Spares, Stub, bit},
     prefetch::GROUP,
     snapshot::{LeafReader, StateTreeSnapshot},
@@ -51,7 +51,7 @@ impl<'a, 's, S: LeafSource> Cursor<'a, 's, S> {
     }
 
     /// The version with these leaves, which are in ascending order of their keys, and the buckets that differ.
-    pub(super) fn run<B: AsRef<[u8]>>(
+    pub(super) fn run<B: LeafOperation>(
         mut self,
         leaves: &[(LogIndex, B)],
     ) -> Result<(StateTreeSnapshot, Vec<BucketChange>), StateTreeError<S::Error>> {
@@ -158,7 +158,7 @@ impl<'a, 's, S: LeafSource> Cursor<'a, 's, S> {
     }
 
     /// Builds the slot's new subtree: its bucket, if it has one, with these leaves.
-    fn rewrite<B: AsRef<[u8]>>(
+    fn rewrite<B: LeafOperation>(
         &mut self,
         slot: Option<Arc<Node>>,
         leaves: &[(LogIndex, B)],

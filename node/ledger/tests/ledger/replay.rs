@@ -120,7 +120,7 @@ impl Replays {
 /// The effects of a block as a replay gives them: the state comes at the end.
 pub(crate) fn without_state(effects: &LedgerEffects) -> LedgerEffects {
     let effects = effects.clone();
-    LedgerEffects { state_leaves: Vec::new(), state_positions: Vec::new(), buckets: Vec::new(), ..effects }
+    LedgerEffects { state_leaves: Vec::new(), buckets: Vec::new(), ..effects }
 }
 
 /// What must be said, and the lie that it is about.

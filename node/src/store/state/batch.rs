@@ -235,12 +235,9 @@ impl<'e> Erasures<'e> {
 /// Adds the newest writes of keys, with their positions in their transactions, and the buckets of the state tree.
 fn put_state(batch: &mut Batch<'_>, effects: &LedgerEffects) -> Result<(), StoreFault> {
     let ledger = effects.id();
-    if effects.state_positions.len() != effects.state_leaves.len() {
-        return Err(unfit(effects, "newest writes without a position"));
-    }
     let mut row_key = rows::ledger(ledger).to_vec();
-    for ((index, operation), position) in effects.state_leaves.iter().zip(&effects.state_positions) {
-        put_leaf(batch, &mut row_key, *index, operation, *position)?;
+    for (index, operation) in &effects.state_leaves {
+        put_leaf(batch, &mut row_key, *index, &operation.bytes, operation.position)?;
     }
     for change in &effects.buckets {
         row_key.truncate(4);

@@ -11,7 +11,10 @@ use quorate_core::{
     position::{LogIndex, Revision, TreeSize},
     state_tree::{KeyRange, StateLeaf},
 };
-use quorate_ledger::view::{LeafCursor, LeafSource, LedgerId};
+use quorate_ledger::{
+    state_tree::InMemory,
+    view::{LeafCursor, LeafSource, LedgerId},
+};
 
 use super::{
     database::{Direction, Scan, after_prefix},
@@ -36,11 +39,17 @@ impl LedgerView {
         self.newest_at(key, self.size())
     }
 
-    /// The same, with its position in its transaction, unless the key was written again after this view.
+    /// The same, with its position in its transaction, which may be missing if the key was written again after this view.
+    /// The store is asked only if the state tree does not have the answer in memory.
     pub(crate) fn newest_with_position(
         &self,
         key: &[u8],
     ) -> Result<Option<(StateLeaf, Option<u16>)>, StoreFault> {
+        match self.state_tree.in_memory(key) {
+            InMemory::Write(leaf, position) => return Ok(Some((leaf, position))),
+            InMemory::NeverWritten => return Ok(None),
+            InMemory::Unknown => {}
+        }
         let Some((leaf, position)) = self.stored(key)? else { return Ok(None) };
         let position = self.size().contains(leaf.index()).then_some(position);
         Ok(self.before(leaf, self.size())?.map(|leaf| (leaf, position)))
@@ -268,7 +277,7 @@ impl LeafCursor for ViewLeaves<'_> {
         &mut self,
         first: &[u8],
         count: usize,
-        mut each: impl FnMut(LogIndex, &[u8], &[u8]),
+        mut each: impl FnMut(LogIndex, Option<u16>, &[u8], &[u8]),
     ) -> Result<(), StoreFault> {
         let view = self.view;
         self.sought.clear();
@@ -278,16 +287,16 @@ impl LeafCursor for ViewLeaves<'_> {
         let mut left = count;
         while left > 0 {
             let read = self.rows.next(|row_key, row| {
-                let (index, _, fixed) = view.split_leaf(row_key, row)?;
+                let (index, position, fixed) = view.split_leaf(row_key, row)?;
                 if view.size().contains(index) {
-                    each(index, fixed, row_key.get(4..).unwrap_or_default());
+                    each(index, Some(position), fixed, row_key.get(4..).unwrap_or_default());
                     return Ok(true);
                 }
                 let older =
                     view.read_leaf(row_key, row).and_then(|(leaf, _)| view.before(leaf, view.size()))?;
                 let Some(older) = older else { return Ok(false) };
                 let (fixed, key) = older.op().split_at_checked(Operation::FIXED_LEN).unwrap_or_default();
-                each(older.index(), fixed, key);
+                each(older.index(), None, fixed, key);
                 Ok(true)
             })?;
             match read {

@@ -213,7 +213,7 @@ impl LeafCursor for StoreLeaves<'_> {
         &mut self,
         first: &[u8],
         count: usize,
-        mut each: impl FnMut(LogIndex, &[u8], &[u8]),
+        mut each: impl FnMut(LogIndex, Option<u16>, &[u8], &[u8]),
     ) -> Result<(), ReadFailed> {
         self.store.read()?;
         self.store.buckets_read.borrow_mut().push(first.to_vec());
@@ -221,7 +221,7 @@ impl LeafCursor for StoreLeaves<'_> {
         let leaves = self.store.leaves.range(range).take_while(|((id, _), _)| *id == self.ledger);
         for (_, leaf) in leaves.take(count) {
             let (fixed, key) = leaf.op().split_at(Operation::FIXED_LEN);
-            each(leaf.index(), fixed, key);
+            each(leaf.index(), None, fixed, key);
         }
         Ok(())
     }

@@ -8,7 +8,7 @@ use quorate_ledger::{
 };
 
 use super::super::{
-    Preload, ReadView, StateOptions, StateStore,
+    LedgerView, Preload, ReadView, StateOptions, StateStore,
     keys::ViewLeaves,
     options::Table,
     read_ahead::{helpers_worth, read_with_helpers},
@@ -164,4 +164,29 @@ fn damage_that_is_met_ahead_stops_the_block() {
     let writes = keys().into_iter().step_by(7).map(|key| put(&key, b"new"));
     let fault = apply_to(&store, &block(START + 1, [request("default", "next", writes)]), None).unwrap_err();
     assert!(fault.is_damage() && fault.to_string().contains("15 leaves, not 16"), "{fault}");
+}
+
+#[test]
+fn the_store_is_asked_for_a_key_only_while_its_bucket_is_cold() {
+    let mut rig = filled();
+    let store = cold(&mut rig);
+    let ledger = || Arc::clone(store.view().by_id(LEDGER).unwrap());
+    // The position of the key's newest write, and whether the store was asked.
+    let get = |view: &LedgerView, key: &[u8]| {
+        let expected = view.newest(key).unwrap();
+        view.database.take_read_bytes();
+        let (write, position) = view.newest_with_position(key).unwrap().unzip();
+        assert_eq!(write, expected);
+        (position.flatten(), view.database.take_read_bytes() > 0)
+    };
+    let before = ledger();
+    assert_eq!(get(&before, &[1, 3]), (Some(259), true));
+    let writes = [put(&[1, 2, 0], b"between"), put(&[1, 4], b"new")];
+    apply_to(&store, &block(START + 1, [request("default", "next", writes)]), None).unwrap();
+    assert_eq!(get(&before, &[1, 4]), (Some(260), false));
+    assert_eq!(get(&before, &[1, 2, 0]), (None, false));
+    for (key, position) in [(&[1, 2, 0][..], 0), (&[1, 3], 259), (&[1, 4], 1), (&[1, 15], 271)] {
+        assert_eq!(get(&ledger(), key), (Some(position), false), "{key:?}");
+    }
+    assert_eq!(get(&ledger(), b"far from all"), (None, false));
 }
