@@ -1,13 +1,13 @@
 //! A cluster of one node, as `quorate init` makes it and `quorate server` runs it.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::{Read as _, Write as _};
-use std::net::{Ipv4Addr, TcpStream};
+use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
-
-use quorate_tests::cluster::free_ports;
 
 /// How long anything here may take.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -139,6 +139,14 @@ pub(crate) fn init(home: &Path, name: &str, [client, peer, http]: [u16; 3]) -> P
         command.args(["init", "--name", "test.example/c", "--node", &node, "--out"]).arg(&out).output();
     assert!(made.unwrap().status.success());
     out
+}
+
+/// None is given twice: the system may offer a port again while its node is starting.
+fn free_ports() -> [u16; 3] {
+    static GIVEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
+    let mut given = GIVEN.lock().unwrap();
+    let offer = || TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap().port();
+    [(); 3].map(|()| std::iter::repeat_with(offer).find(|port| given.insert(*port)).unwrap())
 }
 
 /// Tries until there is something.
