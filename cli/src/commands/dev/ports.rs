@@ -84,8 +84,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ports_are_distinct_and_below_those_of_outgoing_connections() {
-        let ports = Claims::default().choose(0, 9).unwrap().concat();
+    fn ports_are_free_distinct_and_below_those_of_outgoing_connections() {
+        let mut claims = Claims::default();
+        let ports = claims.choose(0, 9).unwrap().concat();
+        assert_eq!(ports.len(), 27);
+        let is_free = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
+        assert!(ports.iter().all(|port| RANGE.contains(port) && is_free(*port)));
         assert_eq!(std::collections::BTreeSet::from_iter(&ports).len(), 27);
         for _ in 0..10_000 {
             let ports = block(random_base(9).unwrap(), 9).unwrap().concat();
