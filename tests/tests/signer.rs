@@ -8,10 +8,10 @@ use std::{
     time::Duration,
 };
 
-use quorate_client::Transaction;
+use quorate_client::{Error, Micros, Transaction};
 use quorate_node::agent::protocol::{self, Answer};
 use quorate_tests::{
-    clock::now,
+    clock::{micros_from_now, now},
     cluster::{Cluster, binary},
     http, process,
     shell::{Shell, operate},
@@ -218,6 +218,36 @@ fn an_epoch_that_began_without_the_signer_is_signed_after_a_restart() {
     cluster.start_node(1);
     cluster.wait_ready();
     operate(&cluster, &["member", "promote", "2", "--wait", "20s"]);
+}
+
+/// Without its signer, a leader stays as it is just after any start: nothing is certified in its memory, and its store has what the
+/// founders signed.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_repeated_request_is_not_proven_by_members_that_were_replaced() {
+    let mut cluster = Cluster::start(3);
+    let Some(shell) = with_token(&cluster) else { return };
+    let ledger = cluster.client("trust").ledger("default");
+    let not_after = Micros::new(micros_from_now(Duration::from_secs(600)));
+    let request = Transaction::new().put("key", "value").idempotency_key("once").not_after(not_after);
+    let first = ledger.commit(request.clone()).await.unwrap();
+    for old in [3, 2] {
+        let new = cluster.new_node();
+        operate(&cluster, &["member", "replace", &old.to_string(), "--by", &new.to_string()]);
+        cluster.kill(old);
+        ledger.commit(Transaction::new().put("key", "later")).await.unwrap();
+    }
+    move_key_of_node_1(&cluster, &shell);
+    cluster.terminate(1);
+    cluster.kill(5);
+    cluster.start_node(1);
+    says(&cluster, "cannot be reached");
+    operate(&cluster, &["member", "transfer", "1"]);
+
+    let error = ledger.commit(request.clone().timeout(Duration::from_secs(3))).await.unwrap_err();
+    assert!(matches!(error, Error::Unavailable { .. }), "{error}");
+    let _signer = Signer::of_token(&shell);
+    let again = ledger.commit(request.timeout(Duration::from_secs(30))).await.unwrap();
+    assert_eq!((again.known, again.index), (true, first.index));
 }
 
 #[test]

@@ -126,7 +126,8 @@ impl Api {
                 if let Some(writes) = sent.writes.take() {
                     same_request::check(&ledger, index, writes).await?;
                 }
-                let (transaction, size) = known(&ledger, index, &sent)?;
+                let transaction = known(&ledger, index, &sent)?;
+                let size = self.size_for_known(&ledger, index, wanted.need)?;
                 (ledger, transaction, size, true)
             }
         };
@@ -158,7 +159,25 @@ impl Api {
         Ok(statement.meta(&key, signature).encode_to_vec())
     }
 
-    /// Waits until the first checkpoint that covers the transaction, or a newer one, is certified.
+    /// The size under which to prove a transaction that was committed before: the newest with the required cosignatures if
+    /// it covers the transaction and is of this epoch, or else the head.
+    ///
+    /// The checkpoint of its own block would not do. Its signatures may be lost in a crash, or be those of members that were
+    /// replaced since, which the client no longer believes.
+    fn size_for_known(
+        &self,
+        ledger: &LedgerView,
+        index: LogIndex,
+        need: Requirement,
+    ) -> Result<TreeSize, Problem> {
+        let signed = self.backend().newest_meeting(&ledger.head().name, need);
+        let epoch = self.view().cluster().epoch;
+        let fits =
+            signed.contains(index) && ledger.commit_leaf(signed)?.is_some_and(|leaf| leaf.epoch == epoch);
+        Ok(if fits { signed } else { ledger.size() })
+    }
+
+    /// Waits until the checkpoint at `covering`, or a newer one, is certified.
     async fn certify(
         &self,
         ledger: &Arc<LedgerView>,
@@ -190,10 +209,8 @@ impl Api {
             known,
         })
     }
-}
 
-impl Api {
-    /// The size under which to prove a transaction first covered by the checkpoint at `covering`, and a view
+    /// The size under which to prove a transaction covered by the checkpoint at `covering`, and a view
     /// that contains it.
     async fn covering(
         &self,
@@ -273,13 +290,8 @@ fn fresh(committed: Committed, sent: Sent) -> Result<TransactionProof, Problem> 
     Ok(TransactionProof { index, leaf, path: Vec::new(), operations, meta: Some(sent.meta) })
 }
 
-/// The transaction that this request committed the first time, and the size of the first checkpoint that
-/// covers it.
-fn known(
-    ledger: &Arc<LedgerView>,
-    index: LogIndex,
-    sent: &Sent,
-) -> Result<(TransactionProof, TreeSize), Problem> {
+/// The transaction that this request committed the first time.
+fn known(ledger: &Arc<LedgerView>, index: LogIndex, sent: &Sent) -> Result<TransactionProof, Problem> {
     let gone = || misplaced(index, "the transaction of a known request has to be here");
     let mut transaction =
         Prover::new(Arc::clone(ledger), None).transaction(index, Shown::All)?.ok_or_else(gone)?;
@@ -292,8 +304,7 @@ fn known(
             shown.contents = Some(only_salt(proofs::contents(content, index)?.salt));
         }
     }
-    let size = ledger.checkpoint_with(index)?.ok_or_else(gone)?;
-    Ok((transaction, size))
+    Ok(transaction)
 }
 
 /// The only part of the contents that the client does not have yet: a salt drawn here.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_core::{
     answer::{AddedToOperation, CommitAnswer, IncludedTransaction, SentOperation, SentRequest},
     entry::{OpKind, Operation},
-    position::{LogIndex, Micros, Revision},
+    position::{LogIndex, Micros, Revision, TreeSize},
 };
 use quorate_proto::{
     convert::{CheckpointParts, detail},
@@ -93,6 +93,33 @@ async fn a_commit_is_certified_and_asked_again_it_is_the_same() {
     assert!(again.known);
     let second = verified(&world, &request, again);
     assert_eq!((first.index(), first.leaf()), (second.index(), second.leaf()));
+}
+
+#[tokio::test]
+async fn a_known_request_is_proven_under_a_checkpoint_of_the_present_members() {
+    let world = World::new().await;
+    let grow = async || {
+        world.write(vec![put("other", "x")]).await;
+        world.size()
+    };
+    let request = world.request(vec![put("a", "1")]);
+    let proven_under = async |certified| {
+        *world.fake.certified.lock().unwrap() = Some(TreeSize::new(certified));
+        let answer = world.commit(request.clone()).await.unwrap();
+        assert!(answer.known);
+        verified(&world, &request, answer.clone());
+        world.policy().open(&answer.checkpoint.unwrap().note).unwrap().checkpoint().size.get()
+    };
+    let before = grow().await;
+    world.commit(request.clone()).await.unwrap();
+    let (after, head) = (grow().await, grow().await);
+    assert_eq!(proven_under(after).await, after, "it need not wait for the head");
+    assert_eq!(proven_under(0).await, head, "the node has just started");
+    assert_eq!(proven_under(before).await, head, "its signer is behind");
+    assert_eq!(proven_under(head + 2).await, head, "its signer is ahead of the view");
+    world.next_epoch().await;
+    let head = grow().await;
+    assert_eq!(proven_under(after).await, head, "the members have changed");
 }
 
 #[tokio::test]

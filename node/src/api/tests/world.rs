@@ -67,6 +67,8 @@ pub(super) struct Fake {
     applying: Mutex<()>,
     /// How many of the three sign.
     pub(super) signing: AtomicUsize,
+    /// The largest size that this node knows to be certified, if that is not the head.
+    pub(super) certified: Mutex<Option<TreeSize>>,
     /// When they signed, seconds.
     pub(super) signed_s: AtomicU64,
     /// What a request meets instead of the log.
@@ -197,6 +199,9 @@ impl Backend for Fake {
     }
 
     fn certified_size(&self, ledger: &LedgerName) -> TreeSize {
+        if let Some(size) = *self.certified.lock().unwrap() {
+            return size;
+        }
         let enough = self.signing.load(Ordering::Relaxed) >= self.majority();
         self.state.view().ledger(ledger).filter(|_| enough).map_or(TreeSize::ZERO, |ledger| ledger.size())
     }
@@ -279,6 +284,7 @@ impl World {
             keys: (1..=3).map(key).collect(),
             applying: Mutex::default(),
             signing: AtomicUsize::new(3),
+            certified: Mutex::default(),
             signed_s: AtomicU64::new(START / SECOND),
             submit_error: Mutex::default(),
             read_error: Mutex::default(),
