@@ -162,7 +162,7 @@ impl Ledger {
                 continue;
             }
             let again = session.check_checkpoint(replica.endpoint(), checkpoint.clone(), min_cosigners);
-            return match size_of(checkpoint.as_ref()) {
+            return match note_of(checkpoint.as_ref()).map(|note| note.checkpoint().size) {
                 Some(size) if again.as_ref().is_err_and(Error::is_unmet_policy) => {
                     self.signed_by_more(session, size, min_cosigners).await
                 }
@@ -211,8 +211,8 @@ impl Ledger {
     }
 }
 
-/// The size that a checkpoint claims to have; nothing is verified.
-fn size_of(checkpoint: Option<&v1::CheckpointProof>) -> Option<TreeSize> {
+/// The note of an answer; nothing is verified.
+pub(crate) fn note_of(checkpoint: Option<&v1::CheckpointProof>) -> Option<SignedNote> {
     let parts = CheckpointParts::try_from(checkpoint?.clone()).ok()?;
-    SignedNote::parse(&parts.note).ok().map(|note| note.checkpoint().size)
+    SignedNote::parse(&parts.note).ok()
 }

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use quorate_client::TreeSize;
 use quorate_tests::cluster::{Cluster, free_ports};
 use quorate_tests::process;
 use quorate_tests::shell::{Shell, operate};
@@ -28,7 +29,9 @@ async fn founders_that_were_replaced_are_nobodys_trouble() {
     let listen = SocketAddr::from(([127, 0, 0, 1], port));
     // It knows the founders alone.
     let mut auditor = start(&cluster, &cluster.path().join("audit"), listen);
-    write(&client, 0, 20).await;
+    write(&client, 0, 10).await;
+    let early = cluster.size("default");
+    write(&client, 10, 20).await;
     for old in [3, 2] {
         let new = cluster.new_node();
         operate(&cluster, &["member", "replace", &old.to_string(), "--by", &new.to_string()]);
@@ -42,6 +45,11 @@ async fn founders_that_were_replaced_are_nobodys_trouble() {
     let status = shell.run(["status"]);
     assert_eq!(status.code, 0, "{}{}", status.stdout, status.stderr);
     assert!(status.stderr.contains("3 of 3 replicas are well"), "{}{}", status.stdout, status.stderr);
+
+    let old = shell.run(["checkpoint", "--size", &early.to_string()]);
+    assert!(old.code == 4 && old.stderr.contains("are still members"), "{}: {}", old.code, old.stderr);
+    client.ledger("default").consistency_proof(TreeSize::new(early), None).await.unwrap();
+
     for node in ["node-1", "node-4", "node-5"] {
         let report =
             shell.run(["doctor", "-o", "json", "--config", &format!("{node}/quorate.toml")]).document();

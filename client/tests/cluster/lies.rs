@@ -7,13 +7,14 @@ use futures::TryStreamExt as _;
 use prost::Message as _;
 use quorate_client::{
     CheckpointOptions, Distrust, Error, KeyState, LogIndex, MemoryTrust, Query, Read, ReadOptions,
-    Transaction, Value,
+    Transaction, TreeSize, Value,
 };
 use quorate_core::agreement::AgreementError;
 use quorate_core::answer::AnswerError;
+use quorate_core::checkpoint::Checkpoint;
 use quorate_core::evidence::{EvidenceKind, Keys, Verdict};
 use quorate_core::hash::Hash;
-use quorate_core::note::NoteError;
+use quorate_core::note::{NoteError, SignedNote};
 use quorate_core::policy::PolicyError;
 use quorate_model::Shown;
 use quorate_proto::v1;
@@ -100,6 +101,48 @@ async fn an_older_state_than_was_seen_is_not_believed() {
     let stale = ReadOptions::new().max_staleness(Duration::from_secs(1 << 40));
     assert_eq!(ledger.get("a", stale).await.unwrap().value.unwrap().value, "1");
     node.state().model = now;
+}
+
+/// Node 4 is not in the policy.
+#[tokio::test]
+async fn former_members_excuse_only_an_earlier_checkpoint_that_is_true() {
+    let cluster = Cluster::start().await;
+    let [first, old, latest] = ["1", "2", "3"].map(|value| {
+        cluster.put("a", value);
+        cluster.with(|ledger| ledger.checkpoint(ledger.size()))
+    });
+    let node = &cluster.nodes[0];
+    let answering = |asked: TreeSize, shown: &Checkpoint, nodes: &[u8]| {
+        let note = sign("default", shown, nodes, 1_700_000_000).to_string();
+        let replace = move |response: &mut v1::GetCheckpointResponse| {
+            let proof = response.checkpoint.as_mut().unwrap();
+            if SignedNote::parse(&proof.note).unwrap().checkpoint().size == asked {
+                proof.note.clone_from(&note);
+            }
+        };
+        node.alter(|alter| alter.checkpoint = Some(Arc::new(replace)));
+        client(&[node]).ledger("default")
+    };
+
+    let ledger = answering(old.size, &old, &[1, 4]);
+    let error = ledger.checkpoint(CheckpointOptions::at_size(old.size)).await.unwrap_err();
+    assert!(matches!(&error, Error::NotFound { reason, .. } if reason == "former_members"), "{error}");
+    for (small, large) in [(old.size, latest.size), (first.size, old.size)] {
+        let path = cluster.with(|ledger| ledger.consistency(small.get(), large.get()));
+        assert_eq!(ledger.consistency_proof(small, Some(large)).await.unwrap(), path);
+    }
+
+    let forged = Checkpoint { root: first.root, ..old.clone() };
+    for (asked, shown, nodes) in [
+        (old.size, &forged, &[1, 4][..]),
+        (old.size, &first, &[1, 4]),
+        (old.size, &old, &[1]),
+        (latest.size, &latest, &[1, 4]),
+    ] {
+        let what =
+            distrust(answering(asked, shown, nodes).checkpoint(CheckpointOptions::at_size(asked)).await);
+        assert!(matches!(what, Distrust::Policy(PolicyError::NotMet { .. })), "{what}");
+    }
 }
 
 #[tokio::test]
