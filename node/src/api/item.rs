@@ -60,7 +60,11 @@ impl Reader {
     }
 
     /// The same; the write's `position` in its transaction saves a read.
-    fn present_at(&mut self, write: &StateLeaf, position: Option<u16>) -> Result<ItemParts, Problem> {
+    pub(crate) fn present_at(
+        &mut self,
+        write: &StateLeaf,
+        position: Option<u16>,
+    ) -> Result<ItemParts, Problem> {
         let mut item = ItemParts {
             key: write.key().to_vec(),
             index: Some(write.index()),

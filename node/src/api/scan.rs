@@ -126,15 +126,14 @@ fn page(
     let mut bytes = 0_usize;
     let mut seen = 0_usize;
     let (mut last, mut beyond) = (None, None);
-    for leaf in &mut leaves {
-        let leaf = leaf?;
+    while let Some((leaf, position)) = leaves.next_with_position()? {
         if seen >= question.limit || bytes >= PAGE_BYTES {
             beyond = Some(leaf.key().to_vec());
             break;
         }
         seen = seen.saturating_add(1);
         last = Some(leaf.key().to_vec());
-        if let Some(item) = item(&mut reader, &leaf, at)? {
+        if let Some(item) = item(&mut reader, &leaf, position, at)? {
             let item = v1::Item::from(item);
             bytes = bytes.saturating_add(item.encoded_len());
             items.push(item);
@@ -147,9 +146,14 @@ fn page(
 
 /// The item of a key whose newest write is `newest`. Without proofs, `None` for a key that was not written
 /// yet at `at`.
-fn item(reader: &mut Reader, newest: &StateLeaf, at: LogIndex) -> Result<Option<ItemParts>, Problem> {
+fn item(
+    reader: &mut Reader,
+    newest: &StateLeaf,
+    position: Option<u16>,
+    at: LogIndex,
+) -> Result<Option<ItemParts>, Problem> {
     if newest.index() <= at {
-        return reader.present(newest).map(Some);
+        return reader.present_at(newest, position).map(Some);
     }
     let then = reader.prover.ledger().as_of(newest.key(), at)?;
     if then.write.is_none() && !reader.prover.proves() {

@@ -221,29 +221,27 @@ impl Iterator for StateLeaves<'_> {
     type Item = Result<StateLeaf, StoreFault>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        while !self.ended {
-            match self.step() {
-                Ok(Some(Some(leaf))) => return Some(Ok(leaf)),
-                // A key that was first written later.
-                Ok(Some(None)) => {}
-                Ok(None) => self.ended = true,
-                Err(fault) => {
-                    self.ended = true;
-                    return Some(Err(fault));
-                }
-            }
+        if self.ended {
+            return None;
         }
-        None
+        let next = self.next_with_position().transpose();
+        self.ended = !matches!(next, Some(Ok(_)));
+        next.map(|found| found.map(|(leaf, _)| leaf))
     }
 }
 
 impl StateLeaves<'_> {
-    fn step(&mut self) -> Result<Option<Option<StateLeaf>>, StoreFault> {
+    /// The next write, with its position in its transaction unless the key was written again later.
+    pub(crate) fn next_with_position(&mut self) -> Result<Option<(StateLeaf, Option<u16>)>, StoreFault> {
         let view = self.view;
-        match self.rows.next(|key, row| view.read_leaf(key, row))? {
-            Some((leaf, _)) => view.before(leaf, self.size).map(Some),
-            None => Ok(None),
+        while let Some((leaf, position)) = self.rows.next(|key, row| view.read_leaf(key, row))? {
+            let position = self.size.contains(leaf.index()).then_some(position);
+            // Keys that were first written later are passed over.
+            if let Some(leaf) = view.before(leaf, self.size)? {
+                return Ok(Some((leaf, position)));
+            }
         }
+        Ok(None)
     }
 }
 

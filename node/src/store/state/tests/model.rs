@@ -178,6 +178,11 @@ fn check_scans(view: &LedgerView, model: &Model, pool: &[Vec<u8>]) {
                 }
                 assert_eq!(found, expected);
             }
+            let mut leaves = view.state_leaves(&range, Direction::Ascending, size).unwrap();
+            while let Some((write, position)) = leaves.next_with_position().unwrap() {
+                let operations = &model.records[at(write.index())].operations;
+                assert!(position.is_none_or(|position| operations[usize::from(position)] == write.op()));
+            }
         }
     }
 }
