@@ -10,7 +10,8 @@ from collections.abc import Iterator
 
 # By the beginning of a thread's name.
 KINDS = {"apply": "applying", "tokio": "calls, Raft, signatures", "log-flush": "syncs", "rocksdb": "flushes, compactions"}
-COLUMNS = [*KINDS.values(), "client", "idle"]
+# Stolen: the host of a virtual machine ran something else. Then the cores are not ours alone, though nothing else runs here.
+COLUMNS = [*KINDS.values(), "client", "idle", "stolen"]
 Seconds = dict[str, float]
 
 
@@ -38,8 +39,9 @@ def by_kind(pids: list[int]) -> Iterator[Seconds]:
 def outside() -> Seconds:
     """Seconds so far. The clients are the children of this process that have ended."""
     children = resource.getrusage(resource.RUSAGE_CHILDREN)
-    idle, waiting_for_disk = map(int, pathlib.Path("/proc/stat").read_text().split()[4:6])
-    return {"client": children.ru_utime + children.ru_stime, "idle": (idle + waiting_for_disk) / os.sysconf("SC_CLK_TCK")}
+    ticks = pathlib.Path("/proc/stat").read_text().split()[4:9]
+    idle, waiting_for_disk, _, _, stolen = (int(count) / os.sysconf("SC_CLK_TCK") for count in ticks)
+    return {"client": children.ru_utime + children.ru_stime, "idle": idle + waiting_for_disk, "stolen": stolen}
 
 
 @contextlib.contextmanager
