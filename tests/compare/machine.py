@@ -5,6 +5,8 @@ import json, os, pathlib, shutil, signal, socket, subprocess, sys, tempfile, tim
 READY_S = 60
 # Members that together take less of a core than this only send heartbeats.
 IDLE_SHARE = 0.25
+# The UDP twin of each chosen port, held until this process ends, so that no other run takes it before its member listens.
+CLAIMS = []
 
 
 def say(*words):
@@ -22,11 +24,13 @@ def free_ports(count):
     """Ports below those that the system takes for outgoing connections: a member must get its own again after a kill."""
     found = []
     for port in range(20_000 + os.getpid() % 8_000, 32_000):
-        with socket.socket() as one:
+        with socket.socket(type=socket.SOCK_DGRAM) as claim, socket.socket() as one:
             try:
+                claim.bind(("127.0.0.1", port))
                 one.bind(("127.0.0.1", port))
             except OSError:
                 continue
+            CLAIMS.append(claim.dup())
         found.append(port)
         if len(found) == count:
             return found
