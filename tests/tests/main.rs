@@ -17,6 +17,7 @@ mod scripts;
 mod secrets;
 mod shared_gets;
 mod signing_keys;
+mod small_files;
 mod streams;
 mod subscribe;
 

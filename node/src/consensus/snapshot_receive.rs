@@ -35,7 +35,7 @@ use super::{
     snapshot_files::{PART, Part, Writer, missing},
 };
 
-/// Files in a snapshot, at most: enough for a state of 16 TB, whose files have 64 MB each. An offer names them all, and so many
+/// Files in a snapshot, at most: enough for a state of 4 TB or more, at 16 MiB each or more. An offer names them all, and so many
 /// names and hashes take a third of the largest message (`limits.message_bytes`).
 const MAX_FILES: usize = 262_144;
 

@@ -77,6 +77,11 @@ impl DiskGuard {
         self.0.low.load(Ordering::Relaxed)
     }
 
+    /// Whether so many bytes can be written without touching the reserve.
+    pub(crate) fn has_room_for(&self, bytes: u64) -> bool {
+        self.free().is_none_or(|free| free.saturating_sub(self.0.reserve) >= bytes)
+    }
+
     /// Records the free space, bytes.
     pub(crate) fn note_free(&self, free: u64) {
         let Guard { reserve, low, .. } = &*self.0;
@@ -142,6 +147,16 @@ mod tests {
         );
         let words = guard.low().unwrap();
         assert!(words.starts_with("read-only: 799 MiB") && words.contains("900 MiB"), "{words}");
+    }
+
+    #[test]
+    fn the_reserve_is_no_room() {
+        let guard = DiskGuard::new(&[], 800);
+        assert!(guard.has_room_for(100), "nothing is known");
+        for (free, has_room) in [(900, true), (899, false), (100, false)] {
+            guard.note_free(free);
+            assert_eq!(guard.has_room_for(100), has_room, "{free}");
+        }
     }
 
     #[test]

@@ -15,7 +15,7 @@ use crate::{
     audit_trail::AuditTrail,
     background::{
         activity::Activity,
-        erase, preload, scrub,
+        erase, merge, preload, scrub,
         thread::BackgroundThread,
         throttle::{Load, Rates},
     },
@@ -55,8 +55,8 @@ pub(super) struct Node {
     /// What clients and monitoring use.
     servers: Servers,
     peer_port: PeerPort,
-    /// The scrubber, what destroys erased values, and what fills the cache.
-    background: [BackgroundThread; 3],
+    /// The scrubber, what destroys erased values, what merges small files, and what fills the cache.
+    background: [BackgroundThread; 4],
 }
 
 impl Node {
@@ -100,6 +100,7 @@ impl Node {
         let background = [
             scrub::start(&node, &log, &config.scrub, &activity.scrub),
             erase::start(&node, &log, &consensus, &config.scrub, &activity.erasing),
+            merge::start(&node, &log, &disk),
             preload::start(&node, &log),
         ];
         let witnesses = activity.witnesses.clone();

@@ -28,8 +28,9 @@ pub(crate) struct Database {
 /// A file with rows of one table.
 pub(crate) struct TableFile {
     pub(crate) bytes: u64,
-    first: Vec<u8>,
-    last: Vec<u8>,
+    pub(super) level: i32,
+    pub(super) first: Vec<u8>,
+    pub(super) last: Vec<u8>,
 }
 
 impl TableFile {
@@ -251,6 +252,7 @@ impl Database {
         let files = files.into_iter().filter(|file| file.column_family_name == table.name());
         let file = |file: LiveFile| TableFile {
             bytes: u64::try_from(file.size).unwrap_or(u64::MAX),
+            level: file.level,
             first: file.start_key.unwrap_or_default(),
             last: file.end_key.unwrap_or_default(),
         };

@@ -51,6 +51,7 @@ mod read_ahead;
 mod row_writer;
 mod rows;
 mod scrub;
+mod small_files;
 mod snapshot;
 mod store;
 #[cfg(test)]

@@ -100,7 +100,7 @@ impl Table {
     }
 
     /// Whether new rows are spread over the key range, rather than after the older ones.
-    fn is_scattered(self) -> bool {
+    pub(super) fn is_scattered(self) -> bool {
         matches!(self, Self::Leaves | Self::Revisions | Self::Buckets | Self::Requests)
     }
 
@@ -110,6 +110,8 @@ impl Table {
     }
 }
 
+/// Size of the files that merging makes.
+pub(super) const FILE_BYTES: u64 = 64 << 20;
 /// Bits per key of a bloom filter: about one in a hundred lookups of an absent row reads a block.
 const BLOOM_BITS: f64 = 10.0;
 /// A batch's rows of a table are in key order, so the memtable is searched from the previous row of the same ledger on.
@@ -191,6 +193,7 @@ fn table_options(table: Table, options: &StateOptions, cache: &Cache) -> Result<
     if table.is_scattered() {
         merge_by_size(&mut own);
     }
+    own.set_target_file_size_base(FILE_BYTES);
     if table.is_bulk() {
         blocks.set_block_size(BULK_BLOCK_BYTES);
         own.set_compression_type(DBCompressionType::Lz4);

@@ -11,6 +11,7 @@ mod import;
 mod indexes;
 mod model;
 mod read_ahead;
+mod small_files;
 mod snapshot;
 pub(crate) mod support;
 mod vectors;
