@@ -24,7 +24,7 @@ fn agrees(folder: &Path) {
 
 #[test]
 fn known_verdicts_are_found() {
-    agrees(&Path::new(env!("CARGO_MANIFEST_DIR")).join("histories"));
+    agrees(Path::new("histories"));
     if let Some(more) = std::env::var_os("QUORATE_HISTORIES") {
         agrees(&PathBuf::from(more));
     }
