@@ -49,6 +49,11 @@ pub trait CheckpointSink: Send + Sync + 'static {
     /// the apply thread: it must not wait. After a restart the last ones come again.
     fn checkpoint(&self, checkpoint: NewCheckpoint);
 
+    /// Whether somebody waits for certificates, or is about to.
+    fn is_awaited(&self) -> bool {
+        false
+    }
+
     /// Checks that a received snapshot, every hash of which was recomputed, continues what this node signed, and that
     /// `notes` certify its heads.
     ///
@@ -216,6 +221,10 @@ impl ReplicatedState for StateMachine {
             outcomes.extend(self.apply_entry(entry)?);
         }
         Ok(outcomes)
+    }
+
+    fn is_awaited(&self) -> bool {
+        self.sink.is_awaited()
     }
 
     fn snapshot(&self) -> Result<NewSnapshot, StoreFault> {

@@ -79,7 +79,7 @@ impl AppendStream {
     /// Sends what `input` yields and gives the answers, in order. Puts itself into `keep` at a clean end.
     pub(crate) fn session<'s, S>(
         self,
-        mut input: S,
+        input: S,
         keep: &'s mut Option<AppendStream>,
     ) -> impl Stream<Item = Result<Answer, RPCError<TypeConfig>>> + Send + 's
     where
@@ -89,8 +89,9 @@ impl AppendStream {
         let requests = self.requests.clone();
         let envelope = self.outbound.envelopes.to(self.node);
         let confirmations = self.outbound.confirmations.clone();
+        let (notices, mut input) = (self.outbound.notices.clone(), input.fuse());
         let sending = Sending(tokio::spawn(async move {
-            while let Some(request) = input.next().await {
+            while let Some(request) = notices.next(&mut input).await {
                 let prev = request.prev_log_id.as_ref().map(from_raft_id);
                 let last = request.entries.last().map(|entry| from_raft_id(&entry.log_id)).or(prev);
                 let covered =

@@ -19,6 +19,7 @@
 //! | `openraft_types`, `codec` | openraft's types and messages, to and from ours |
 //! | `inbound`, `refusal` | calls of other nodes: the checks, and why one is refused |
 //! | `outbound`, `append_stream` | calls to other nodes; the one that carries the log |
+//! | `commit_notice` | why a follower may learn a little later what is committed |
 //! | `envelope` | who says what to whom, in every message |
 //! | `applier` | the thread that applies |
 //! | `failure` | what one of this node's own stores fails with |
@@ -41,6 +42,7 @@ mod append_stream;
 mod applier;
 mod candidacy;
 mod codec;
+mod commit_notice;
 mod condition;
 mod confirmations;
 mod contact;

@@ -12,6 +12,7 @@ use quorate_proto::peer::v1 as pb;
 use crate::{background::activity::Transfers, store::log::LogId};
 
 use super::{
+    commit_notice::CommitNotices,
     confirmations::Confirmations,
     envelope::Envelopes,
     membership::NodeId,
@@ -31,6 +32,7 @@ pub(crate) struct Outbound {
     pub(crate) transfers: Transfers,
     pub(crate) applied: PeersApplied,
     pub(crate) confirmations: Confirmations,
+    pub(crate) notices: CommitNotices,
 }
 
 /// Index of the last entry that each peer has applied, as it last reported. Cheap to clone.

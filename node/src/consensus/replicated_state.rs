@@ -163,6 +163,9 @@ pub trait ReplicatedState: Send + Sync + 'static {
     /// A fault stops the node.
     fn apply(&self, entries: Vec<CommittedEntry>) -> Result<Vec<Outcome>, StoreFault>;
 
+    /// Whether somebody waits, or is about to, for other nodes to apply what is committed. It must not wait itself.
+    fn is_awaited(&self) -> bool;
+
     /// Makes durable all that was applied before the call, and a snapshot of what is durable then. May run while `apply`
     /// runs, also of another call.
     ///

@@ -93,7 +93,7 @@ impl Batching {
         self.pause_from(self.clock.monotonic());
     }
 
-    fn is_paused(&self) -> bool {
+    pub(super) fn is_paused(&self) -> bool {
         self.clock.monotonic() < self.times().paused_until
     }
 

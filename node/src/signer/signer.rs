@@ -403,6 +403,10 @@ impl CheckpointSink for Signer {
         }
     }
 
+    fn is_awaited(&self) -> bool {
+        self.0.batching.is_paused()
+    }
+
     fn accepts(&self, snapshot: &ReadView, notes: &[String]) -> Result<(), String> {
         let NodeContext { cluster, state, .. } = &self.0.context;
         let founders = Arc::clone(lock(&self.0.cosignatures).founders());

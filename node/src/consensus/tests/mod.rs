@@ -1,6 +1,7 @@
 //! Consensus on the RocksDB log store: openraft's own suite, and clusters of three nodes in one process.
 
 mod cluster;
+mod commit_notices;
 mod current_snapshot;
 mod failover;
 mod harness;

@@ -53,6 +53,8 @@ pub(super) struct Toy {
     pub(super) certifying: watch::Sender<Certifying>,
     /// While it is set, nothing is applied.
     pub(super) held: AtomicBool,
+    /// Whether somebody waits for the other nodes to apply.
+    pub(super) awaited: AtomicBool,
 }
 
 /// What becomes of the certificates of a snapshot.
@@ -78,6 +80,7 @@ impl Toy {
             snapshots: AtomicU64::new(0),
             certifying: watch::Sender::new(Certifying::Now),
             held: AtomicBool::new(false),
+            awaited: AtomicBool::new(false),
         }
     }
 
@@ -155,6 +158,10 @@ impl ReplicatedState for Toy {
             *self.durable.lock().unwrap() = state.clone();
         }
         Ok(outcomes)
+    }
+
+    fn is_awaited(&self) -> bool {
+        self.awaited.load(Ordering::Relaxed)
     }
 
     fn snapshot(&self) -> Result<NewSnapshot, StoreFault> {
