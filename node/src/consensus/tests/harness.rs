@@ -268,20 +268,7 @@ impl Cluster {
 
     /// The same, where the start may fail.
     pub(super) async fn try_restart(&mut self, node: NodeId) -> Result<(), StartError> {
-        let identity = Identity { cluster_id: CLUSTER, node_id: node };
-        let path = self.dir.path().join(format!("log-{node}"));
-        let mut log = None;
-        for _ in 0..100 {
-            match LogStore::open(&path, identity, LogConfig::default()) {
-                Ok(opened) => {
-                    log = Some(opened);
-                    break;
-                }
-                // Tasks of the run before may still hold the store for a moment.
-                Err(LogFault::InUse { .. }) => tokio::time::sleep(Duration::from_millis(100)).await,
-                Err(fault) => panic!("{fault}"),
-            }
-        }
+        let log = self.open_log(node).await.unwrap();
         let scratch = self.dir.path().join(format!("state-{node}"));
         let toy = Arc::new(Toy::new(&scratch, self.stopped.remove(&node).unwrap(), false));
         let mut config = ConsensusConfig::new(CLUSTER, node);
@@ -289,11 +276,19 @@ impl Cluster {
         (self.tune)(&mut config);
         let transport = Arc::new(TestTransport { net: Arc::clone(&self.net), own: node });
         let state: Arc<Toy> = Arc::clone(&toy);
-        let consensus =
-            Consensus::start(&config, log.unwrap(), state, transport, Arc::new(Guard::default())).await?;
+        let consensus = Consensus::start(&config, log, state, transport, Arc::new(Guard::default())).await?;
         self.net.running.lock().unwrap().insert(node, consensus.clone());
         self.nodes.insert(node, Node { consensus, toy });
         Ok(())
+    }
+
+    /// Opens the log of a stopped node. Tasks of the run before may still hold it for a moment.
+    async fn open_log(&self, node: NodeId) -> Result<LogStore, LogFault> {
+        let identity = Identity { cluster_id: CLUSTER, node_id: node };
+        let open =
+            || LogStore::open(&self.dir.path().join(format!("log-{node}")), identity, LogConfig::default());
+        let is_free = |opened: &Result<_, _>| !matches!(opened, Err(LogFault::InUse { .. }));
+        eventually("a log that nobody holds", || Some(open()).filter(is_free)).await
     }
 
     /// Stops a node; its state forgets what it did not flush.
@@ -372,6 +367,28 @@ impl Cluster {
             (first.len() == count && states.all(|other| other == first)).then_some(first)
         })
         .await
+    }
+}
+
+/// The nodes end before their files are removed: a log store that misses its folder aborts the process, and all tests in it.
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            return self.dir.disable_cleanup(true);
+        }
+        // An answer that is on its way holds the node that gave it.
+        self.net.delayed.send_replace(BTreeSet::new());
+        let end = async {
+            while let Some((&node, running)) = self.nodes.first_key_value() {
+                running.toy.held.store(false, Ordering::Relaxed);
+                self.kill(node).await;
+            }
+            for node in self.stopped.keys() {
+                // A test may have damaged it.
+                self.open_log(*node).await.ok();
+            }
+        };
+        tokio::task::block_in_place(|| tokio::runtime::Handle::current().block_on(end));
     }
 }
 
