@@ -24,7 +24,7 @@ pub(crate) fn fill_random(bytes: &mut [u8]) -> Result<(), CliError> {
 /// Runs `work` to its end on several threads. Blocking work that is still running then is abandoned after two seconds: it
 /// must not keep a process that was asked to stop.
 pub(crate) fn block_on<T>(work: impl Future<Output = Result<T, CliError>>) -> Result<T, CliError> {
-    // As many workers as cores: a single one saved 5 % for one client, nothing for many, and would idle a node's cores.
+    // As many workers as cores: a single one saves a tenth for one client, nothing for many, and would idle a node's cores.
     let runtime = Builder::new_multi_thread().enable_all().build();
     let runtime = runtime.map_err(|error| CliError::other(format!("cannot start threads: {error}")))?;
     let done = runtime.block_on(work);

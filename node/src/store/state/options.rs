@@ -99,9 +99,10 @@ impl Table {
         matches!(self, Self::Leaves | Self::Revisions | Self::Requests | Self::Cosignatures)
     }
 
-    /// Whether new rows are spread over the key range, rather than after the older ones.
+    /// Whether new rows are spread over the key range, rather than after the older ones. Tiles come after the older ones of their
+    /// level only: each flush overlaps the newest file, which merging by levels would write again and again.
     pub(super) fn is_scattered(self) -> bool {
-        matches!(self, Self::Leaves | Self::Revisions | Self::Buckets | Self::Requests)
+        matches!(self, Self::Leaves | Self::Revisions | Self::Buckets | Self::Requests | Self::Tiles)
     }
 
     /// Whether its rows are long and compress well.
