@@ -89,7 +89,7 @@ impl AppendStream {
         let requests = self.requests.clone();
         let envelope = self.outbound.envelopes.to(self.node);
         let confirmations = self.outbound.confirmations.clone();
-        let (notices, mut input) = (self.outbound.notices.clone(), input.fuse());
+        let (mut notices, mut input) = (self.outbound.notices.clone(), input.fuse());
         let sending = Sending(tokio::spawn(async move {
             while let Some(request) = notices.next(&mut input).await {
                 let prev = request.prev_log_id.as_ref().map(from_raft_id);

@@ -198,7 +198,7 @@ impl Consensus {
             transfers: Transfers::default(),
             applied: PeersApplied::default(),
             confirmations: Confirmations::default(),
-            notices: CommitNotices { wait: config.commit_notice_wait, state: Arc::clone(&state) },
+            notices: CommitNotices::new(config.commit_notice_wait, Arc::clone(&state)),
         };
         let raft_log = RaftLog::new(log.clone(), config.max_append_bytes, fault.clone());
         let raft = Raft::new(config.node_id, raft_config, outbound.clone(), raft_log, machine).await;

@@ -2,7 +2,10 @@
 
 use std::{
     fs,
-    sync::{Arc, Mutex},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 use bytes::Bytes;
@@ -38,11 +41,16 @@ use crate::{
 struct Sink {
     seen: Mutex<Vec<NewCheckpoint>>,
     refuse: bool,
+    awaited: AtomicBool,
 }
 
 impl CheckpointSink for Sink {
     fn checkpoint(&self, checkpoint: NewCheckpoint) {
         self.seen.lock().unwrap().push(checkpoint);
+    }
+
+    fn is_awaited(&self) -> bool {
+        self.awaited.load(Ordering::Relaxed)
     }
 
     fn certificates(&self, heads: Vec<Arc<LedgerHead>>) -> BoxFuture<'static, Result<Vec<String>, String>> {
@@ -255,4 +263,12 @@ fn a_snapshot_that_contradicts_what_was_signed_is_refused() {
     let refused = to.machine.check_install(snapshot.position(), snapshot.notes(), &received);
     assert!(matches!(refused, Err(InstallError::Refused(problem)) if problem == "this is not what I signed"));
     fs::remove_dir_all(received).unwrap();
+}
+
+#[test]
+fn consensus_learns_that_somebody_waits_for_certificates() {
+    let node = node(1, false);
+    assert!(!node.machine.is_awaited());
+    node.sink.awaited.store(true, Ordering::Relaxed);
+    assert!(node.machine.is_awaited());
 }

@@ -1,14 +1,72 @@
 //! How followers learn what is committed, when no heartbeat comes by itself.
 
-use std::{sync::atomic::Ordering, time::Duration};
+use std::{
+    path::Path,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
+use futures::{StreamExt as _, stream};
+use openraft::{entry::RaftEntry as _, raft::AppendEntriesRequest};
 use tokio::time::{sleep, timeout};
 
-use super::harness::{Cluster, eventually};
-use crate::consensus::ConsensusConfig;
+use super::{
+    harness::{Cluster, eventually},
+    toy::{Toy, ToyState},
+};
+use crate::{
+    consensus::{
+        ConsensusConfig,
+        commit_notice::CommitNotices,
+        openraft_types::{RaftEntryOf, to_raft_id, to_raft_vote},
+    },
+    store::log::{LogId, Vote},
+};
 
 /// For tasks to do what they can.
 const MOMENT: Duration = Duration::from_millis(200);
+const FOR_EVER: Duration = Duration::from_secs(3_600);
+
+fn notices(wait: Duration) -> (CommitNotices, Arc<Toy>) {
+    let toy = Arc::new(Toy::new(Path::new("unused"), ToyState::default(), false));
+    (CommitNotices::new(wait, toy.clone()), toy)
+}
+
+/// What is said to be committed in the request for this block, or in a notice.
+async fn said(notices: &mut CommitNotices, block: Option<u64>, committed: u64) -> u64 {
+    let id = |index| to_raft_id(LogId { term: 1, index });
+    let request = AppendEntriesRequest {
+        vote: to_raft_vote(Vote { term: 1, node_id: 1, committed: true }),
+        prev_log_id: None,
+        entries: block.map(id).map(RaftEntryOf::new_blank).into_iter().collect(),
+        leader_commit: Some(id(committed)),
+    };
+    notices.next(&mut stream::iter([request]).fuse()).await.unwrap().leader_commit.unwrap().index
+}
+
+#[tokio::test]
+async fn a_block_repeats_what_was_said_only_if_more_will_be_said_and_nobody_waits() {
+    let (mut notices, toy) = notices(FOR_EVER);
+    assert_eq!(said(&mut notices, Some(2), 1).await, 1);
+    assert_eq!(said(&mut notices, Some(3), 2).await, 1);
+    assert_eq!(said(&mut notices, Some(4), 4).await, 4, "no notice follows a block that is committed");
+    assert_eq!(said(&mut notices, Some(6), 5).await, 4);
+    assert_eq!(said(&mut notices, None, 6).await, 6);
+    toy.awaited.store(true, Ordering::Relaxed);
+    assert_eq!(said(&mut notices, Some(8), 7).await, 7);
+}
+
+#[tokio::test]
+async fn blocks_that_keep_coming_say_what_is_committed_once_in_a_while() {
+    let (mut notices, _) = notices(MOMENT);
+    said(&mut notices, Some(2), 1).await;
+    let mut last = 1;
+    for block in 3..=6 {
+        sleep(MOMENT / 4).await;
+        last = said(&mut notices, Some(block), block - 1).await;
+    }
+    assert!(last > 1);
+}
 
 fn without_heartbeats(config: &mut ConsensusConfig) {
     config.heartbeat_ms = 200_000;
@@ -18,7 +76,7 @@ fn without_heartbeats(config: &mut ConsensusConfig) {
 
 fn notices_wait_for_ever(config: &mut ConsensusConfig) {
     without_heartbeats(config);
-    config.commit_notice_wait = Duration::from_secs(3_600);
+    config.commit_notice_wait = FOR_EVER;
 }
 
 /// A cluster that node 1 leads, in which both followers have the whole log, of one block.
@@ -33,14 +91,13 @@ async fn replicating(tune: fn(&mut ConsensusConfig)) -> Cluster {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_next_block_or_a_read_says_what_is_committed() {
+async fn a_read_says_what_is_committed() {
     let cluster = replicating(notices_wait_for_ever).await;
     let applied = |node| cluster.node(node).toy.present().blocks.len();
     cluster.write("more", 2).await;
-    eventually("all but the last block", || (applied(2).min(applied(3)) >= 2).then_some(())).await;
     sleep(MOMENT).await;
     // The other one may have been sent the last block when it was committed already.
-    assert_eq!(applied(2).min(applied(3)), 2, "no notice was sent");
+    assert!(applied(2).min(applied(3)) < 3, "no notice was sent");
 
     // The leader does not know that node 3 has the block when the read comes.
     cluster.net.delayed.send_replace([3].into());
