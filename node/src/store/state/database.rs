@@ -78,8 +78,8 @@ pub(crate) enum Access {
 
 impl Database {
     pub(crate) fn open(path: &Path, bounds: &StateOptions, access: Access) -> Result<Self, StoreFault> {
-        let mut options = options::database(bounds);
         let fault = |error: rocksdb::Error| StoreFault::rocksdb(path.display().to_string(), &error);
+        let mut options = options::database(bounds).map_err(fault)?;
         let tables = options::tables(bounds).map_err(fault)?;
         let opened = match access {
             Access::Read => {

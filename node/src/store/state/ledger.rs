@@ -147,7 +147,7 @@ impl LedgerView {
     pub(super) fn requests(&self, ids: &[Hash]) -> Result<Vec<Option<KnownRequest>>, StoreFault> {
         let keys: Vec<_> = ids.iter().map(|id| rows::request(self.id(), id)).collect();
         let found = self.database.get_all(Table::Requests, &keys)?;
-        let newest = |(key, row): (&[u8; 36], &Option<_>)| {
+        let newest = |(key, row): (&[u8; rows::REQUEST_LEN], &Option<_>)| {
             newest_request(&self.database, key, Option::as_deref(row), self.size())
         };
         keys.iter().zip(&found).map(newest).collect()

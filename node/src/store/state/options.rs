@@ -11,6 +11,7 @@ use rocksdb::{
     WriteOptions,
 };
 
+use super::rows;
 use crate::host;
 
 #[derive(Debug, Clone)]
@@ -105,9 +106,14 @@ impl Table {
         matches!(self, Self::Leaves | Self::Revisions | Self::Buckets | Self::Requests | Self::Tiles)
     }
 
-    /// Whether its rows are long and compress well.
+    /// Whether its rows are long.
     fn is_bulk(self) -> bool {
         matches!(self, Self::Blocks | Self::Contents)
+    }
+
+    /// Whether its rows are more than hashes and signatures. Those of `leaves` shrink by a third, and merging writes them several times.
+    fn compresses(self) -> bool {
+        matches!(self, Self::Blocks | Self::Contents | Self::Leaves | Self::Revisions | Self::Requests)
     }
 }
 
@@ -123,8 +129,8 @@ const UNSORTED: &str = "memtable=vector";
 const WRITE_OUT_BYTES: u64 = 1 << 20;
 /// From this number of files on, those of a table that is merged by size are merged.
 const MERGE_FILES: i32 = 8;
-/// The share of a memtable that its bloom filter takes.
-const MEMTABLE_BLOOM_SHARE: f64 = 0.03;
+/// A hash table has a slot for so many bytes of the write buffer. No transaction takes less.
+const SLOT_BYTES: usize = 512;
 /// Memtables take their memory in this many pieces, and each table's newest counts as full. With RocksDB's own size of 1 MiB, the
 /// nine tables alone would fill a buffer of 8 MiB, which would then be flushed after nearly every block.
 const ARENA_BLOCKS: usize = 256;
@@ -136,8 +142,9 @@ const MAX_SHARDS: usize = 16;
 const INFO_LOG_BYTES: usize = 1 << 20;
 const INFO_LOG_FILES: usize = 2;
 
-pub(crate) fn database(options: &StateOptions) -> Options {
-    let mut db = Options::default();
+pub(crate) fn database(options: &StateOptions) -> Result<Options, Error> {
+    // Otherwise a scan of a table that is [`hashed`] would see only the rows in the slot where it begins.
+    let mut db = Options::default().get_options_from_string("prefix_seek_opt_in_only=true")?;
     db.create_if_missing(false);
     db.create_missing_column_families(false);
     db.set_atomic_flush(true);
@@ -154,7 +161,7 @@ pub(crate) fn database(options: &StateOptions) -> Options {
     db.set_max_log_file_size(INFO_LOG_BYTES);
     db.set_keep_log_file_num(INFO_LOG_FILES);
     db.set_stats_dump_period_sec(0);
-    db
+    Ok(db)
 }
 
 /// The tables with their options, sharing one block cache.
@@ -188,8 +195,12 @@ fn table_options(table: Table, options: &StateOptions, cache: &Cache) -> Result<
         blocks.set_bloom_filter(BLOOM_BITS, false);
         blocks.set_optimize_filters_for_memory(true);
     }
-    // In bulk each ledger is opened as soon as it is written, and each read would sort them all.
-    let memtable = if table == Table::Buckets && !options.bulk { UNSORTED } else { IN_KEY_ORDER };
+    let memtable = match table {
+        Table::Requests => &hashed(options),
+        // In bulk each ledger is opened as soon as it is written, and each read would sort them all.
+        Table::Buckets if !options.bulk => UNSORTED,
+        _ => IN_KEY_ORDER,
+    };
     let mut own = Options::default().get_options_from_string(memtable)?;
     if table.is_scattered() {
         merge_by_size(&mut own);
@@ -197,15 +208,12 @@ fn table_options(table: Table, options: &StateOptions, cache: &Cache) -> Result<
     own.set_target_file_size_base(FILE_BYTES);
     if table.is_bulk() {
         blocks.set_block_size(BULK_BLOCK_BYTES);
-        own.set_compression_type(DBCompressionType::Lz4);
+    }
+    own.set_compression_type(if table.compresses() {
+        DBCompressionType::Lz4
     } else {
-        own.set_compression_type(DBCompressionType::None);
-    }
-    if table == Table::Requests {
-        // Nearly every request is new: the filter tells so without a search of the memtable.
-        own.set_memtable_whole_key_filtering(true);
-        own.set_memtable_prefix_bloom_ratio(MEMTABLE_BLOOM_SHARE);
-    }
+        DBCompressionType::None
+    });
     own.set_block_based_table_factory(&blocks);
     own.set_write_buffer_size(options.write_buffer_bytes);
     own.set_arena_block_size(options.write_buffer_bytes / ARENA_BLOCKS);
@@ -213,6 +221,13 @@ fn table_options(table: Table, options: &StateOptions, cache: &Cache) -> Result<
     // One being filled and one being flushed: writers wait rather than take more memory.
     own.set_max_write_buffer_number(2);
     Ok(own)
+}
+
+/// The memtable of `requests`: a hash table over whole keys. Request ids are hashes, so in a sorted memtable each would take a search
+/// through memory that is in no cache. The flush sorts them in one go, and so does each scan.
+fn hashed(options: &StateOptions) -> String {
+    let slots = (options.write_buffer_bytes / SLOT_BYTES).max(1);
+    format!("prefix_extractor=capped:{};memtable=hash_linkedlist:{slots}", rows::REQUEST_LEN)
 }
 
 /// Merges files of similar size (universal compaction). With levels, scattered rows would be merged with everything

@@ -84,9 +84,11 @@ pub(crate) fn tile(ledger: LedgerId, level: u8, number: u64) -> [u8; 13] {
     key
 }
 
+pub(crate) const REQUEST_LEN: usize = 36;
+
 /// The transactions of a request: ledger ‖ request id.
-pub(crate) fn request(ledger: LedgerId, request_id: &quorate_core::hash::Hash) -> [u8; 36] {
-    let mut key = [0; 36];
+pub(crate) fn request(ledger: LedgerId, request_id: &quorate_core::hash::Hash) -> [u8; REQUEST_LEN] {
+    let mut key = [0; REQUEST_LEN];
     key[..4].copy_from_slice(&ledger.0.to_be_bytes());
     key[4..].copy_from_slice(request_id.as_bytes());
     key

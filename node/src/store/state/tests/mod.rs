@@ -14,4 +14,5 @@ mod read_ahead;
 mod small_files;
 mod snapshot;
 pub(crate) mod support;
+mod tables;
 mod vectors;
