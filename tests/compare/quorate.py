@@ -107,6 +107,13 @@ class Quorate(Party):
 
         return sum(float(count) for address in self.http.values() for count in by(address))
 
+    def written_per_transaction(self, options, least):
+        """Takes at least so many, finishes merging its files, and says what a node has written at most for each since its start."""
+        while (transactions := self.proposed()) < least:
+            self.load(options, 2)
+        self.settle()
+        return max(self.written().values()) / transactions
+
     def tell_callgrind(self, what):
         """For a single node that runs under it."""
         subprocess.run(["callgrind_control", what, str(self.members[0].process.pid)], check=True, capture_output=True)
