@@ -9,6 +9,7 @@ import (
 	"log"
 	mathrand "math/rand"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/codenotary/immudb/pkg/api/schema"
@@ -40,7 +41,7 @@ func main() {
 		all = append(all, connect(*port, fmt.Sprintf("%s/%d", *state, number)))
 	}
 	measure := func(operations int, call func(c immudb.ImmuClient) error) {
-		load.Measure(all, *clients, *duration, operations, call)
+		load.Measure(all, *clients, *duration, operations, patient(call))
 	}
 	ctx := context.Background()
 	switch *what {
@@ -71,6 +72,18 @@ func main() {
 		})
 	default:
 		log.Fatalf("-what %s: set, verified-set, verified-get, batch or fill", *what)
+	}
+}
+
+// patient repeats a call that was refused because immudb prepares at most 30 transactions at a time.
+func patient(call func(immudb.ImmuClient) error) func(immudb.ImmuClient) error {
+	return func(c immudb.ImmuClient) error {
+		err := call(c)
+		for err != nil && strings.Contains(err.Error(), "max concurrency limit exceeded") {
+			time.Sleep(time.Millisecond)
+			err = call(c)
+		}
+		return err
 	}
 }
 
