@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/binary"
 	"fmt"
 	"io"
 	"net/http"
@@ -52,6 +53,11 @@ func flipAt(hundredths int) func([]byte) []byte {
 		b[(len(b)-1)*hundredths/100] ^= 1
 		return b
 	}
+}
+
+// dropFirstEntry leaves a well-formed bundle with one entry less.
+func dropFirstEntry(bundle []byte) []byte {
+	return bundle[2+binary.BigEndian.Uint16(bundle):]
 }
 
 // hurtLine alters one character of the n-th line of a text, from 0, at three quarters of its length: in base64 that is
