@@ -99,13 +99,17 @@ class Quorate(Party):
         command = [self.program, "bench", *options, "--warm-up", "0s", "--duration", f"{seconds}s", "-o", "json"]
         return int(run_json(command, 600, env=self.environment())["operations"])
 
-    def proposed(self):
-        """How many transactions have been put into blocks. `quorate bench` does not count those that end after its time."""
+    def metric(self, name):
+        """Its sum over all nodes."""
         def by(address):
             with urllib.request.urlopen(f"{address}/metrics", timeout=60) as answer:
-                return re.findall(r"^quorate_block_requests_sum (\S+)", answer.read().decode(), re.M)
+                return re.findall(rf"^{name} (\S+)", answer.read().decode(), re.M)
 
         return sum(float(count) for address in self.http.values() for count in by(address))
+
+    def proposed(self):
+        """How many transactions have been put into blocks. `quorate bench` does not count those that end after its time."""
+        return self.metric("quorate_block_requests_sum")
 
     def written_per_transaction(self, options, least):
         """Takes at least so many, finishes merging its files, and says what a node has written at most for each since its start."""

@@ -12,12 +12,19 @@ use crate::output::Table;
 const MIB: u64 = 1 << 20;
 const DAY_S: u64 = 24 * 60 * 60;
 
-/// Kept on each node per entry besides its key and value, bytes: leaf, operation, index rows, tiles, cosignatures, and
-/// what RocksDB has not compacted yet. Measured (docs/operations/README.md, "Sizing").
-const KEPT_PER_ENTRY: u64 = 600;
+/// Kept on each node per entry besides its key and value, bytes: leaf, operation, index rows, tiles, and what RocksDB has not
+/// compacted yet. Measured, as are the figures per block (docs/operations/README.md, "Sizing").
+const KEPT_PER_ENTRY: u64 = 400;
+/// The commit leaf and the cosignatures.
+const KEPT_PER_BLOCK: u64 = 350;
+/// Each sync writes whole pages, however little is in them. With few entries in a block, that is most of what is written.
+const WRITTEN_PER_BLOCK: u64 = 16 << 10;
+/// Up to this rate, each entry is taken to have a block of its own. Assumed: a block takes a sync and a round trip. Slower machines
+/// make fewer and fuller blocks, and need less.
+const BLOCKS_PER_SECOND: u64 = 1_000;
 /// A key is stored in the operation, in the latest write and in the index of its bucket.
 const KEPT_PER_KEY_BYTE: u64 = 2;
-/// Written to disk for each byte that is kept: Raft log, flush, compaction; measured there, too: 1.9 to 2.3.
+/// Written to disk for each byte that is kept: Raft log, flush, compaction. Measured with full blocks (docs/performance.md).
 const WRITTEN_PER_KEPT_TENTHS: u64 = 23;
 /// Raft log, floor file, RocksDB's own logs, and files that are not removed yet.
 const LOG_BYTES: u64 = 1_024 * MIB;
@@ -101,19 +108,24 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
 
 /// `None` when a number does not fit.
 fn plan(args: &Args) -> Option<Document> {
-    let entries = args.entries_per_second.checked_mul(args.days.checked_mul(DAY_S)?)?;
+    let seconds = args.days.checked_mul(DAY_S)?;
+    let entries = args.entries_per_second.checked_mul(seconds)?;
     let keys = args.keys.unwrap_or(entries).min(entries);
     let kept = KEPT_PER_ENTRY
         .checked_add(args.value_bytes)?
         .checked_add(args.key_bytes.checked_mul(KEPT_PER_KEY_BYTE)?)?;
-    let state = entries.checked_mul(kept)?;
+    let blocks_per_second = args.entries_per_second.min(BLOCKS_PER_SECOND);
+    let kept_per_second =
+        args.entries_per_second.checked_mul(kept)?.checked_add(blocks_per_second * KEPT_PER_BLOCK)?;
+    let state = kept_per_second.checked_mul(seconds)?;
     // A second state beside the first while a snapshot is received.
     let disk = state.checked_mul(2)?.checked_add(LOG_BYTES)?;
     let upper = keys.saturating_sub(MEMORY_KEYS).checked_mul(MEMORY_PER_KEY)?;
     let memory = MEMORY_BYTES.checked_add(upper)?.checked_add(SYSTEM_BYTES)?;
     let sent = SENT_PER_ENTRY.checked_add(args.value_bytes)?.checked_add(args.key_bytes)?;
     let network = args.entries_per_second.checked_mul(sent)?.checked_mul(args.nodes.saturating_sub(1))?;
-    let written = args.entries_per_second.checked_mul(kept)?.checked_mul(WRITTEN_PER_KEPT_TENTHS)? / 10;
+    let written = (kept_per_second.checked_mul(WRITTEN_PER_KEPT_TENTHS)? / 10)
+        .checked_add(blocks_per_second * WRITTEN_PER_BLOCK)?;
     Some(Document {
         nodes: args.nodes.to_string(),
         may_fail: (args.nodes.saturating_sub(1) / 2).to_string(),
@@ -196,7 +208,7 @@ mod tests {
     fn a_plan_is_the_sum_of_its_parts() {
         let plan = plan(&args(10, 256, 1)).unwrap();
         let entries = 864_000;
-        let kept = KEPT_PER_ENTRY + 256 + 64;
+        let kept = KEPT_PER_ENTRY + KEPT_PER_BLOCK + 256 + 64;
         assert_eq!(plan.entries, entries.to_string());
         assert_eq!(plan.state_bytes, (entries * kept).to_string());
         assert_eq!(plan.disk_bytes, (entries * kept * 2 + LOG_BYTES).to_string());
@@ -205,6 +217,21 @@ mod tests {
         assert_eq!((plan.may_fail.as_str(), plan.warnings.len()), ("1", 0));
         let text = table(&plan);
         assert!(text.contains("3, of which 1 may fail") && text.contains("memory"), "{text}");
+    }
+
+    /// The figures are those of `tests/compare/sizing`.
+    #[test]
+    fn a_plan_covers_what_was_measured_and_larger_blocks_cost_less() {
+        let per_entry = |rate: u64| {
+            let plan = plan(&Args { key_bytes: 16, ..args(rate, 256, 1) }).unwrap();
+            let number = |text: &str| text.parse::<u64>().unwrap();
+            (number(&plan.state_bytes) / number(&plan.entries), number(&plan.written_bytes_per_second) / rate)
+        };
+        for (rate, stored, written) in [(20, 1_022, 17_682), (200, 1_002, 16_796), (3_000, 679, 2_026)] {
+            let (to_store, to_write) = per_entry(rate);
+            assert!((stored..stored * 5 / 4).contains(&to_store), "{rate}/s: {to_store} stored");
+            assert!((written..written * 4).contains(&to_write), "{rate}/s: {to_write} written");
+        }
     }
 
     #[test]
