@@ -1,19 +1,15 @@
 //! Builds buckets from leaves in key order, and the branches above them where one bucket is not enough.
 //!
 //! The tree over sorted keys is the Cartesian tree of the first bits at which neighbours differ, so one pass with a
-//! stack builds it bottom-up. A branch below which nothing changed keeps its hash.
+//! stack builds it bottom-up.
 
 use std::{ops::Range, sync::Arc};
 
 use super::{
-    bucket::{Bucket, MAX_BUCKET_KEYS, Origin},
+    bucket::{self, MAX_BUCKET_KEYS},
     node::{Node, Stub, join},
-    packed::PackedBucket,
+    packed::{Leaf, PackedBucket},
 };
-
-/// A branch inside a bucket keeps its hash if it has this many leaves. Most branches have fewer: their hashes would take a third of
-/// the cache, and a write needs only one or two of them.
-const KEPT_FROM: usize = 4;
 
 /// A subtree.
 pub(super) struct Assembled {
@@ -22,26 +18,12 @@ pub(super) struct Assembled {
     pub(super) buckets: Vec<(Arc<Node>, PackedBucket)>,
 }
 
-/// Builds the subtree over the leaves of a bucket that was written to: at least one leaf, perhaps too many for one bucket.
-/// `origins` says what happened to each leaf; with `None` no hash is known yet. `old` is the bucket as it was.
-pub(super) fn assemble(bucket: Bucket, origins: Option<&[Origin]>, old: Option<&Stub>) -> Assembled {
-    let mut assembly = Assembly { bucket, buckets: Vec::with_capacity(1), old };
-    let kept = |at: usize| origins.is_some_and(|origins| origins[at] == Origin::Kept);
-    let single = |at: usize| Piece::Inside(Inside { leaves: at..at + 1, kept: kept(at) });
-    let mut open: Vec<(usize, Piece)> = Vec::with_capacity(16);
-    let mut last = single(0);
-    for at in 1..assembly.bucket.len() {
-        let d = assembly.bucket.joint(at - 1);
-        while let Some((joint, left)) = open.pop_if(|(joint, _)| assembly.bucket.joint(*joint) > d) {
-            last = assembly.combine(joint, left, last);
-        }
-        open.push((at - 1, last));
-        last = single(at);
-    }
-    while let Some((joint, left)) = open.pop() {
-        last = assembly.combine(joint, left, last);
-    }
-    let node = assembly.seal(last);
+/// Builds the subtree over [merged](bucket::merge) leaves: at least one, perhaps too many for one bucket. `old` is the bucket as
+/// it was.
+pub(super) fn assemble(leaves: Vec<Leaf<'_>>, old: Option<&Stub>) -> Assembled {
+    let mut assembly = Assembly { leaves, buckets: Vec::with_capacity(1), old };
+    let whole = assembly.whole();
+    let node = assembly.seal(whole);
     let mut buckets = assembly.buckets;
     buckets.sort_unstable_by(|(a, _), (b, _)| a.first_key().cmp(b.first_key()));
     Assembled { node, buckets }
@@ -50,40 +32,41 @@ pub(super) fn assemble(bucket: Bucket, origins: Option<&[Origin]>, old: Option<&
 /// A subtree under construction.
 enum Piece {
     /// Leaves that fit a bucket, perhaps only a part of one.
-    Inside(Inside),
+    Inside(Range<usize>),
     /// More leaves than fit a bucket.
     Upper(Arc<Node>),
 }
 
-/// A subtree inside a bucket.
-struct Inside {
-    leaves: Range<usize>,
-    /// Whether all leaves are as they were.
-    kept: bool,
-}
-
-struct Assembly<'o> {
-    old: Option<&'o Stub>,
-    bucket: Bucket,
+struct Assembly<'a> {
+    old: Option<&'a Stub>,
+    leaves: Vec<Leaf<'a>>,
     buckets: Vec<(Arc<Node>, PackedBucket)>,
 }
 
 impl Assembly<'_> {
-    /// The branch over two pieces, at the joint between them.
-    fn combine(&mut self, joint: usize, left: Piece, right: Piece) -> Piece {
-        let d = self.bucket.joint(joint);
+    /// The piece that has all leaves.
+    fn whole(&mut self) -> Piece {
+        if self.leaves.len() <= MAX_BUCKET_KEYS {
+            return Piece::Inside(0..self.leaves.len());
+        }
+        let mut open: Vec<(u16, Piece)> = Vec::new();
+        let mut last = Piece::Inside(0..1);
+        for at in 1..self.leaves.len() {
+            let d = self.leaves[at - 1].d;
+            while let Some((deeper, left)) = open.pop_if(|(other, _)| *other > d) {
+                last = self.combine(deeper, left, last);
+            }
+            open.push((d, last));
+            last = Piece::Inside(at..at + 1);
+        }
+        open.into_iter().rfold(last, |right, (d, left)| self.combine(d, left, right))
+    }
+
+    /// The branch over two pieces whose keys differ first at bit `d`.
+    fn combine(&mut self, d: u16, left: Piece, right: Piece) -> Piece {
         match (left, right) {
-            (Piece::Inside(left), Piece::Inside(right))
-                if left.leaves.len() + right.leaves.len() <= MAX_BUCKET_KEYS =>
-            {
-                let (leaves, kept) = (left.leaves.start..right.leaves.end, left.kept && right.kept);
-                if !kept {
-                    self.bucket.set_joint_hash(joint, None);
-                }
-                if leaves.len() >= KEPT_FROM && self.bucket.joint_hash(joint).is_none() {
-                    self.bucket.set_joint_hash(joint, Some(self.bucket.hash(&leaves)));
-                }
-                Piece::Inside(Inside { leaves, kept })
+            (Piece::Inside(left), Piece::Inside(right)) if left.len() + right.len() <= MAX_BUCKET_KEYS => {
+                Piece::Inside(left.start..right.end)
             }
             (left, right) => {
                 let left = self.seal(left);
@@ -94,22 +77,20 @@ impl Assembly<'_> {
 
     /// Closes a piece: what fits a bucket becomes one.
     fn seal(&mut self, piece: Piece) -> Arc<Node> {
-        let subtree = match piece {
+        let leaves = match piece {
             Piece::Upper(node) => return node,
-            Piece::Inside(subtree) => subtree,
+            Piece::Inside(range) => &mut self.leaves[range],
         };
-        let hash = self.bucket.hash(&subtree.leaves);
+        let hash = bucket::root(leaves);
         // The node has the topmost hash, and the joint after the last leaf is no part of this bucket.
-        for joint in self.bucket.split(&subtree.leaves).into_iter().chain([subtree.leaves.end - 1]) {
-            self.bucket.set_joint_hash(joint, None);
+        for at in bucket::split(leaves).into_iter().chain([leaves.len() - 1]) {
+            leaves[at].joint = None;
         }
-        let count = u32::try_from(subtree.leaves.len()).expect("a bucket has few keys");
-        let is_all = subtree.leaves.len() == self.bucket.len();
-        let bucket = if is_all { std::mem::take(&mut self.bucket) } else { self.bucket.part(subtree.leaves) };
-        let same = self.old.filter(|old| *old.first_key == *bucket.key(0));
-        let first_key = same.map_or_else(|| Arc::from(bucket.key(0)), |old| Arc::clone(&old.first_key));
+        let count = u32::try_from(leaves.len()).expect("a bucket has few keys");
+        let same = self.old.filter(|old| leaves[0].compare(&old.first_key).is_eq());
+        let first_key = same.map_or_else(|| leaves[0].key().into(), |old| Arc::clone(&old.first_key));
         let node = Arc::new(Node::Bucket(Stub::new(first_key, hash, count)));
-        self.buckets.push((Arc::clone(&node), PackedBucket::new(&bucket)));
+        self.buckets.push((Arc::clone(&node), PackedBucket::new(leaves)));
         node
     }
 }

@@ -196,7 +196,7 @@ mod tests {
     use quorate_core::{entry::Operation, position::LogIndex};
 
     use super::*;
-    use crate::state_tree::bucket::Bucket;
+    use crate::state_tree::{bucket::merge, packed::NewLeaves};
 
     #[derive(Default)]
     struct Peg {
@@ -226,9 +226,9 @@ mod tests {
     }
 
     fn bucket(key_len: usize) -> PackedBucket {
-        let mut bucket = Bucket::default();
-        assert!(bucket.push(LogIndex::new(0), None, &[0; Operation::FIXED_LEN], &vec![b'k'; key_len]));
-        PackedBucket::new(&bucket)
+        let mut leaves = NewLeaves::default();
+        leaves.push(LogIndex::new(0), None, &[0; Operation::FIXED_LEN], &vec![b'k'; key_len]);
+        PackedBucket::new(&merge(None, &leaves))
     }
 
     /// With room for so many buckets of one key of 100 bytes.
@@ -271,7 +271,8 @@ mod tests {
         }
         drop(kept);
         let clock = cache.clock();
-        assert_eq!((cache.bytes(), clock.slots.len(), clock.free.len()), (0, 121, 121));
+        assert!(clock.slots.len() <= 121, "no more were ever held at once");
+        assert_eq!((cache.bytes(), clock.free.len()), (0, clock.slots.len()));
     }
 
     #[test]

@@ -9,7 +9,7 @@
 //! | part | where | how much |
 //! |---|---|---|
 //! | the branches above the buckets, and each bucket's first key, hash and count | memory | about 280 bytes per bucket, 25 per key |
-//! | the buckets' leaves, packed, with the larger hashes inside | a cache with a fixed bound | about 55 bytes per key, and what sets the key apart from its neighbours |
+//! | the buckets' leaves, packed, with the larger hashes inside | a cache with a fixed bound | about 58 bytes per key, and what sets the key apart from its neighbours |
 //! | the leaves; each bucket's first key, hash and count | the store ([`LeafSource`](crate::view::LeafSource), [`BucketChange`](crate::effects::BucketChange)) | everything |
 //!
 //! A writer whose every key extends the previous one gets buckets of one key, at the price of ever longer keys.

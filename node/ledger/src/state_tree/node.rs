@@ -99,7 +99,11 @@ impl Node {
     /// Loads the node and its count of references, which may lie in two cache lines.
     #[inline]
     pub(super) fn touch(self: &Arc<Self>) {
-        black_box((Arc::strong_count(self), self.hash().as_bytes()[Hash::LEN - 1]));
+        let small = match &**self {
+            Self::Branch(branch) => branch.d.into(),
+            Self::Bucket(stub) => stub.count,
+        };
+        black_box((Arc::strong_count(self), self.hash().as_bytes()[Hash::LEN - 1], small));
     }
 
     /// The first key of the subtree: a walk to its first bucket.
@@ -129,21 +133,47 @@ impl Node {
 
     /// The bucket that a key belongs to; `None` if the key would get a bucket of its own.
     pub(super) fn bucket_of<'n>(self: &'n Arc<Self>, key: &[u8]) -> Option<(&'n Arc<Self>, &'n Stub)> {
-        let (mut node, mut above) = (self, None);
-        let stub = loop {
-            match &**node {
-                Self::Bucket(stub) => break stub,
-                Self::Branch(branch) => {
-                    above = Some(branch.d);
-                    node = branch.child(bit(key, branch.d));
-                }
-            }
-        };
-        let inside = match (first_difference(key, &stub.first_key), above) {
+        Place::top(self).toward(key, u16::MAX).bucket_of(key)
+    }
+}
+
+/// A node on the way down from the root.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Place<'n> {
+    pub(super) node: &'n Arc<Node>,
+    /// The depth of the branch above it.
+    above: Option<u16>,
+}
+
+impl<'n> Place<'n> {
+    pub(super) fn top(root: &'n Arc<Node>) -> Self {
+        Self { node: root, above: None }
+    }
+
+    /// The child to which the bits of `key` lead.
+    #[inline]
+    pub(super) fn below(branch: &'n Branch, key: &[u8]) -> Self {
+        Self { node: branch.child(bit(key, branch.d)), above: Some(branch.d) }
+    }
+
+    /// Follows the bits of a key down to a bucket, or to a branch at `limit` or deeper.
+    pub(super) fn toward(mut self, key: &[u8], limit: u16) -> Self {
+        while let Node::Branch(branch) = &**self.node
+            && branch.d < limit
+        {
+            self = Self::below(branch, key);
+        }
+        self
+    }
+
+    /// As [`Node::bucket_of`], where the bits of `key` have led to this bucket.
+    pub(super) fn bucket_of(self, key: &[u8]) -> Option<(&'n Arc<Node>, &'n Stub)> {
+        let stub = self.node.stub();
+        let inside = match (first_difference(key, &stub.first_key), self.above) {
             (Some(difference), Some(above)) => difference > above,
             _ => true,
         };
-        inside.then_some((node, stub))
+        inside.then_some((self.node, stub))
     }
 }
 
@@ -168,11 +198,12 @@ impl Branch {
     }
 
     /// The child on this side (`true`: right).
+    #[inline]
     pub(super) fn child(&self, right: bool) -> &Arc<Node> {
-        let [left_child, right_child] = self.children();
-        if right { right_child } else { left_child }
+        &self.children()[usize::from(right)]
     }
 
+    #[inline]
     pub(super) fn children(&self) -> &[Arc<Node>; 2] {
         self.children.as_ref().expect("a branch has children until it is dropped")
     }

@@ -1,24 +1,28 @@
-//! A bucket as the cache keeps it: one allocation, less than half the size of a [`Bucket`].
+//! A bucket as the cache keeps it: one allocation, which is read and merged without being unpacked.
 //!
-//! Contract: unpacking gives the leaves and the kept hashes that were packed, whatever bytes the operations consist of. This form
-//! never leaves the process, so it may change at any time, and reading it cannot fail.
+//! Contract: a leaf gives back what was packed, whatever bytes its operation consists of. This form never leaves the process, so it
+//! may change at any time, and reading it cannot fail.
 //!
 //! ```text
-//! bucket: number of leaves | length of the prefix that all keys share | that prefix | leaves
-//! leaf:   flags u8 | the fields that differ from those of the leaf before | position | rest of the key | value digest | hash of its joint
+//! bucket: length of the prefix that all keys share | that prefix | leaves
+//! leaf:   length of the rest of the key | length of the write u8 | depth of its joint | rest of the key | write | hash of its joint
+//! write:  value digest | fields
 //! ```
 //!
-//! Numbers are LEB128. A flag for each of the [`Fields`] says whether it is there, and the last one whether the hash is.
-//! The position in the transaction counts from 1, and 0 stands for none.
+//! Numbers are LEB128. The top bit of a write's length says whether the hash is there, and depths count from the end of the prefix.
+//! No leaf depends on another, so those that a block leaves alone are copied as they are.
 
-use std::hint::black_box;
+use std::{cmp::Ordering, hint::black_box};
 
-use quorate_core::{entry::Operation, hash::Hash, position::LogIndex};
+use quorate_core::{
+    entry::{OpKind, Operation},
+    hash::Hash,
+    position::LogIndex,
+    state_tree::{Bits, first_difference},
+};
 
-use super::bucket::Bucket;
-
-/// The numbers of a leaf, of which neighbours have most in common.
-type Fields = [u64; 7];
+/// The numbers of a write. All but the first three are zero for the first put of a key, and zeros at the end are left out.
+type Fields = [u64; 8];
 const HAS_HASH: u8 = 1 << 7;
 
 type Fixed = [u8; Operation::FIXED_LEN];
@@ -31,48 +35,181 @@ const VALUE_LEN: usize = 25;
 const DIGEST: usize = 29;
 const KEY_LEN: usize = 61;
 
+/// A leaf among its neighbours. A *joint* is the gap between a leaf and the next one.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Leaf<'b> {
+    prefix: &'b [u8],
+    /// The rest of the key, and then the write.
+    bytes: &'b [u8],
+    suffix_len: usize,
+    /// The first bit at which its key differs from the next one; unused in the last leaf.
+    pub(super) d: u16,
+    /// The hash of the branch at its joint, if that is kept.
+    pub(super) joint: Option<Hash>,
+    /// Whether it is of [`NewLeaves`]: no kept hash covers it yet.
+    pub(super) is_new: bool,
+}
+
+/// What a leaf says.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Write {
+    pub(super) index: LogIndex,
+    /// See [`LeafOperation::position`](super::LeafOperation::position).
+    pub(super) position: Option<u16>,
+    /// Encoded.
+    pub(super) operation: Vec<u8>,
+}
+
+impl<'b> Leaf<'b> {
+    /// The key without the prefix of its bucket: all of it in a new leaf.
+    pub(super) fn suffix(&self) -> &'b [u8] {
+        &self.bytes[..self.suffix_len]
+    }
+
+    pub(super) fn key(&self) -> Vec<u8> {
+        [self.prefix, self.suffix()].concat()
+    }
+
+    /// How its key compares with this one.
+    pub(super) fn compare(&self, key: &[u8]) -> Ordering {
+        key.strip_prefix(self.prefix).map_or_else(|| self.prefix.cmp(key), |rest| self.suffix().cmp(rest))
+    }
+
+    /// The first bit at which its key differs from this one.
+    pub(super) fn first_difference(&self, key: &[u8]) -> Option<u16> {
+        match key.strip_prefix(self.prefix) {
+            Some(rest) => first_difference(self.suffix(), rest)?.checked_add(bits(self.prefix.len())),
+            None => first_difference(self.prefix, key),
+        }
+    }
+
+    pub(super) fn write(&self) -> Write {
+        let (suffix, write) = self.bytes.split_at(self.suffix_len);
+        let mut write = Reader(write);
+        let digest = write.bytes(Hash::LEN);
+        let mut fields = Fields::default();
+        for field in &mut fields {
+            if write.0.is_empty() {
+                break;
+            }
+            *field = write.number();
+        }
+        let [index, position, value_len, revision, prev_index, expires_at, kind, key_len] = fields;
+        let actual_len = self.prefix.len() + suffix.len();
+        let mut fixed = [kind.to_le_bytes()[0] ^ OpKind::Put.to_byte(); Operation::FIXED_LEN];
+        fixed[REVISION..PREV_INDEX].copy_from_slice(&revision.wrapping_add(1).to_be_bytes());
+        fixed[PREV_INDEX..EXPIRES_AT].copy_from_slice(&prev_index.wrapping_sub(1).to_be_bytes());
+        fixed[EXPIRES_AT..VALUE_LEN].copy_from_slice(&expires_at.to_be_bytes());
+        fixed[VALUE_LEN..DIGEST].copy_from_slice(&value_len.to_be_bytes()[4..]);
+        fixed[DIGEST..KEY_LEN].copy_from_slice(digest);
+        fixed[KEY_LEN..].copy_from_slice(&(key_len ^ actual_len as u64).to_be_bytes()[6..]);
+        let mut operation = Vec::with_capacity(fixed.len() + actual_len);
+        operation.extend_from_slice(&fixed);
+        operation.extend_from_slice(self.prefix);
+        operation.extend_from_slice(suffix);
+        Write {
+            index: LogIndex::new(index),
+            position: u16::try_from(position.wrapping_sub(1)).ok(),
+            operation,
+        }
+    }
+
+    /// Appends it to a bucket whose keys have their first `shared` bytes in common.
+    fn put(&self, shared: usize, bytes: &mut Vec<u8>) {
+        let write_len =
+            u8::try_from(self.bytes.len() - self.suffix_len).expect("a write has at most 87 bytes");
+        put_number(bytes, (self.prefix.len() + self.suffix_len - shared) as u64);
+        bytes.push(if self.joint.is_some() { write_len | HAS_HASH } else { write_len });
+        put_number(bytes, self.d.saturating_sub(bits(shared)).into());
+        if shared < self.prefix.len() {
+            bytes.extend_from_slice(&self.prefix[shared..]);
+        }
+        bytes.extend_from_slice(&self.bytes[shared.saturating_sub(self.prefix.len())..]);
+        if let Some(joint) = &self.joint {
+            bytes.extend_from_slice(joint.as_bytes());
+        }
+    }
+}
+
+/// Leaves that are in no bucket yet, from a block or from the store: packed alike, with whole keys and without joints.
+#[derive(Debug, Default)]
+pub(super) struct NewLeaves {
+    bytes: Vec<u8>,
+    len: usize,
+}
+
+impl NewLeaves {
+    pub(super) fn len(&self) -> usize {
+        self.len
+    }
+
+    pub(super) fn clear(&mut self) {
+        self.bytes.clear();
+        self.len = 0;
+    }
+
+    pub(super) fn push(&mut self, index: LogIndex, position: Option<u16>, fixed: &Fixed, key: &[u8]) {
+        let fields: Fields = [
+            index.get(),
+            position.map_or(0, |position| u64::from(position) + 1),
+            u32::from_be_bytes(*part(fixed, VALUE_LEN)).into(),
+            u64::from_be_bytes(*part(fixed, REVISION)).wrapping_sub(1),
+            // "None" is all ones.
+            u64::from_be_bytes(*part(fixed, PREV_INDEX)).wrapping_add(1),
+            u64::from_be_bytes(*part(fixed, EXPIRES_AT)),
+            (fixed[0] ^ OpKind::Put.to_byte()).into(),
+            u64::from(u16::from_be_bytes(*part(fixed, KEY_LEN))) ^ key.len() as u64,
+        ];
+        let used = fields.iter().rposition(|field| *field != 0).map_or(0, |last| last + 1);
+        let bytes = &mut self.bytes;
+        put_number(bytes, key.len() as u64);
+        let write_len = bytes.len();
+        bytes.extend_from_slice(&[0, 0]);
+        bytes.extend_from_slice(key);
+        let write = bytes.len();
+        bytes.extend_from_slice(&fixed[DIGEST..KEY_LEN]);
+        fields[..used].iter().for_each(|field| put_number(bytes, *field));
+        bytes[write_len] = u8::try_from(bytes.len() - write).expect("a write has at most 87 bytes");
+        self.len += 1;
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = Leaf<'_>> {
+        Leaves { prefix: &[], rest: Reader(&self.bytes) }.map(|leaf| Leaf { is_new: true, ..leaf })
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct PackedBucket(Box<[u8]>);
 
 impl PackedBucket {
-    /// Packs a bucket, which has at least one leaf.
-    pub(super) fn new(bucket: &Bucket) -> Self {
-        let (first, last) = (bucket.key(0), bucket.key(bucket.len() - 1));
-        let shared = first.iter().zip(last).take_while(|(a, b)| a == b).count();
+    /// Packs at least one leaf, with the depths of all joints set.
+    pub(super) fn new(leaves: &[Leaf<'_>]) -> Self {
+        let (first, joints) = (&leaves[0], &leaves[..leaves.len() - 1]);
+        let top = joints.iter().map(|leaf| leaf.d).min().unwrap_or(0);
+        let shared = usize::from(top / bits(1));
         let mut bytes = Vec::with_capacity(2_048);
-        put_number(&mut bytes, bucket.len() as u64);
         put_number(&mut bytes, shared as u64);
-        bytes.extend_from_slice(&first[..shared]);
-        let mut before = Fields::default();
-        for at in 0..bucket.len() {
-            let leaf = Leaf::of(bucket, at, shared);
-            leaf.put(&before, &mut bytes);
-            before = leaf.fields;
-        }
+        let of_prefix = shared.min(first.prefix.len());
+        bytes.extend_from_slice(&first.prefix[..of_prefix]);
+        bytes.extend_from_slice(&first.suffix()[..shared - of_prefix]);
+        leaves.iter().for_each(|leaf| leaf.put(shared, &mut bytes));
         Self(bytes.as_slice().into())
     }
 
-    pub(super) fn unpack(&self) -> Bucket {
-        let (count, prefix, leaves) = self.open();
-        // With room for the leaf that most writes add. No key is longer than its share of all bytes, on average.
-        let mut bucket = Bucket::with_capacity(count + 1, prefix.len() + self.0.len() / count);
-        for leaf in leaves {
-            bucket.append(
-                leaf.index(),
-                leaf.position,
-                [&leaf.fixed(), prefix, leaf.suffix],
-                leaf.joint.copied().map(Hash::new),
-            );
-        }
-        bucket
+    /// In key order.
+    pub(super) fn leaves(&self) -> Leaves<'_> {
+        let mut rest = Reader(&self.0);
+        let shared = rest.length();
+        Leaves { prefix: rest.bytes(shared), rest }
     }
 
-    /// Log index, position in the transaction and encoded operation of the leaf with this key.
-    pub(super) fn find(&self, key: &[u8]) -> Option<(LogIndex, Option<u16>, Vec<u8>)> {
-        let (_, prefix, mut leaves) = self.open();
-        let suffix = key.strip_prefix(prefix)?;
-        let leaf = leaves.find(|leaf| leaf.suffix >= suffix).filter(|leaf| leaf.suffix == suffix)?;
-        Some((leaf.index(), leaf.position, [&leaf.fixed(), key].concat()))
+    /// The leaf with this key.
+    pub(super) fn find(&self, key: &[u8]) -> Option<Write> {
+        let mut leaves = self.leaves();
+        let suffix = key.strip_prefix(leaves.prefix)?;
+        // The last bytes of neighbours differ most, and are compared without a call.
+        let is_it = |leaf: &Leaf<'_>| leaf.suffix().last() == suffix.last() && leaf.suffix() == suffix;
+        leaves.find(is_it).map(|leaf| leaf.write())
     }
 
     /// What the allocator hands out for it: it has four sizes between two powers of two.
@@ -85,78 +222,12 @@ impl PackedBucket {
         const LINE: usize = 64;
         black_box(self.0.iter().step_by(LINE).chain(self.0.last()).fold(0, |sum, byte| sum ^ byte));
     }
-
-    /// The number of leaves, the prefix of their keys, and the leaves.
-    fn open(&self) -> (usize, &[u8], Leaves<'_>) {
-        let mut leaves = Leaves { rest: &self.0, fields: Fields::default() };
-        let (count, shared) = (length(leaves.number()), leaves.number());
-        (count, leaves.bytes(shared), leaves)
-    }
 }
 
-struct Leaf<'b> {
-    fields: Fields,
-    position: Option<u16>,
-    /// The key without the bucket's prefix.
-    suffix: &'b [u8],
-    digest: &'b [u8; Hash::LEN],
-    joint: Option<&'b [u8; Hash::LEN]>,
-}
-
-impl<'b> Leaf<'b> {
-    /// The keys of the bucket have their first `shared` bytes in common.
-    fn of(bucket: &'b Bucket, at: usize, shared: usize) -> Self {
-        let (fixed, key): (&Fixed, _) = bucket.op(at).split_first_chunk().expect("a leaf has an operation");
-        let (position, suffix) = (bucket.position_in_transaction(at), &key[shared..]);
-        let fields = [
-            bucket.index(at).get(),
-            u64::from_be_bytes(*part(fixed, REVISION)),
-            // "None" is all ones, and becomes the shortest number.
-            u64::from_be_bytes(*part(fixed, PREV_INDEX)).wrapping_add(1),
-            u64::from_be_bytes(*part(fixed, EXPIRES_AT)),
-            u32::from_be_bytes(*part(fixed, VALUE_LEN)).into(),
-            u32::from_be_bytes([0, fixed[KEY_LEN], fixed[KEY_LEN + 1], fixed[0]]).into(),
-            suffix.len() as u64,
-        ];
-        let joint = bucket.joint_hash(at).map(Hash::as_bytes);
-        Self { fields, position, suffix, digest: part(fixed, DIGEST), joint }
-    }
-
-    fn index(&self) -> LogIndex {
-        LogIndex::new(self.fields[0])
-    }
-
-    fn fixed(&self) -> Fixed {
-        let [_, revision, prev_index, expires_at, value_len, key_len_and_kind, _] = self.fields;
-        let [.., key_len_high, key_len_low, kind] = key_len_and_kind.to_be_bytes();
-        let mut fixed = [kind; Operation::FIXED_LEN];
-        fixed[REVISION..PREV_INDEX].copy_from_slice(&revision.to_be_bytes());
-        fixed[PREV_INDEX..EXPIRES_AT].copy_from_slice(&prev_index.wrapping_sub(1).to_be_bytes());
-        fixed[EXPIRES_AT..VALUE_LEN].copy_from_slice(&expires_at.to_be_bytes());
-        fixed[VALUE_LEN..DIGEST].copy_from_slice(&value_len.to_be_bytes()[4..]);
-        fixed[DIGEST..KEY_LEN].copy_from_slice(self.digest);
-        fixed[KEY_LEN..].copy_from_slice(&[key_len_high, key_len_low]);
-        fixed
-    }
-
-    fn put(&self, before: &Fields, bytes: &mut Vec<u8>) {
-        let differ =
-            (0..before.len()).fold(0, |flags, at| flags | u8::from(self.fields[at] != before[at]) << at);
-        bytes.push(if self.joint.is_some() { differ | HAS_HASH } else { differ });
-        ones(differ).for_each(|at| put_number(bytes, self.fields[at]));
-        put_number(bytes, self.position.map_or(0, |position| u64::from(position) + 1));
-        bytes.extend_from_slice(self.suffix);
-        bytes.extend_from_slice(self.digest);
-        if let Some(joint) = self.joint {
-            bytes.extend_from_slice(joint);
-        }
-    }
-}
-
-/// The leaves that were not read yet, and the fields of the one before them.
-struct Leaves<'b> {
-    rest: &'b [u8],
-    fields: Fields,
+/// The leaves of a bucket that were not read yet.
+pub(super) struct Leaves<'b> {
+    prefix: &'b [u8],
+    rest: Reader<'b>,
 }
 
 impl<'b> Iterator for Leaves<'b> {
@@ -164,28 +235,29 @@ impl<'b> Iterator for Leaves<'b> {
 
     #[inline(always)]
     fn next(&mut self) -> Option<Leaf<'b>> {
-        let flags = *self.rest.split_off_first()?;
-        ones(flags & !HAS_HASH).for_each(|at| self.fields[at] = self.number());
-        let position = u16::try_from(self.number().wrapping_sub(1)).ok();
-        let [.., suffix_len] = self.fields;
-        let (suffix, digest) = (self.bytes(suffix_len), self.hash());
+        let (prefix, rest) = (self.prefix, &mut self.rest);
+        if rest.0.is_empty() {
+            return None;
+        }
+        let (suffix_len, write_len, d) = (rest.length(), rest.bytes(1)[0], rest.number());
         Some(Leaf {
-            fields: self.fields,
-            position,
-            suffix,
-            digest,
-            joint: (flags & HAS_HASH != 0).then(|| self.hash()),
+            prefix,
+            bytes: rest.bytes(suffix_len + usize::from(write_len & !HAS_HASH)),
+            suffix_len,
+            d: u16::try_from(d).expect("it was a depth when it was packed") + bits(prefix.len()),
+            joint: (write_len & HAS_HASH != 0).then(|| Hash::new(*part(rest.bytes(Hash::LEN), 0))),
+            is_new: false,
         })
     }
 }
 
-impl<'b> Leaves<'b> {
-    fn bytes(&mut self, len: u64) -> &'b [u8] {
-        self.rest.split_off(..length(len)).expect("what was packed is whole")
-    }
+/// The bytes that were not read yet.
+struct Reader<'b>(&'b [u8]);
 
-    fn hash(&mut self) -> &'b [u8; Hash::LEN] {
-        part(self.bytes(Hash::LEN as u64), 0)
+impl<'b> Reader<'b> {
+    #[inline(always)]
+    fn bytes(&mut self, len: usize) -> &'b [u8] {
+        self.0.split_off(..len).expect("what was packed is whole")
     }
 
     #[inline(always)]
@@ -200,6 +272,11 @@ impl<'b> Leaves<'b> {
             shift += 7;
         }
     }
+
+    #[inline(always)]
+    fn length(&mut self) -> usize {
+        usize::try_from(self.number()).expect("it was a length when it was packed")
+    }
 }
 
 #[inline]
@@ -211,21 +288,14 @@ fn put_number(bytes: &mut Vec<u8>, mut number: u64) {
     bytes.push(number.to_le_bytes()[0]);
 }
 
-/// The positions of the bits that are set, from the lowest.
-fn ones(mut bits: u8) -> impl Iterator<Item = usize> {
-    std::iter::from_fn(move || {
-        let lowest = bits.trailing_zeros() as usize;
-        bits &= bits.checked_sub(1)?;
-        Some(lowest)
-    })
+/// The bits that so many bytes of a key take.
+#[inline]
+fn bits(bytes: usize) -> u16 {
+    u16::try_from(bytes * Bits::of_prefix(&[0]).len()).expect("a prefix ends above a joint")
 }
 
 fn part<const N: usize>(bytes: &[u8], start: usize) -> &[u8; N] {
     bytes[start..].first_chunk().expect("the part lies within the bytes")
-}
-
-fn length(number: u64) -> usize {
-    usize::try_from(number).expect("it was a length when it was packed")
 }
 
 #[cfg(test)]
@@ -234,12 +304,34 @@ mod tests {
 
     use super::*;
 
-    /// Mostly the same few bytes, so that neighbours have some fields and a prefix in common.
+    /// Mostly the same few bytes, so that some fields are zero and neighbours have a prefix in common.
     fn bytes(len: impl Into<collection::SizeRange>) -> impl Strategy<Value = Vec<u8>> {
-        let byte =
-            |common| prop_oneof![12 => Just(common), 1 => select(&[0, 0x7f, 0x80, 0xff]), 1 => any::<u8>()];
+        let byte = |common| prop_oneof![12 => Just(common), 1 => select(&[0, 1, 0x7f, 0x80, 0xff]), 1 => any::<u8>()];
         let len = len.into();
         select(&[0, 0xff]).prop_flat_map(move |common| collection::vec(byte(common), len.clone()))
+    }
+
+    /// All that packing must keep.
+    fn contents(leaves: &[Leaf<'_>]) -> (Vec<(Write, Option<Hash>)>, Vec<u16>) {
+        let depths = leaves[..leaves.len() - 1].iter().map(|leaf| leaf.d).collect();
+        (leaves.iter().map(|leaf| (leaf.write(), leaf.joint)).collect(), depths)
+    }
+
+    #[test]
+    fn the_first_put_of_a_key_has_three_fields() {
+        let key = b"key".to_vec();
+        let put = Operation {
+            kind: OpKind::Put,
+            revision: quorate_core::position::Revision::FIRST,
+            prev_index: None,
+            expires_at: None,
+            value_len: 100,
+            value_digest: Hash::ZERO,
+            key: key.clone(),
+        };
+        let mut new = NewLeaves::default();
+        new.push(LogIndex::new(7), Some(0), part(&put.encode(), 0), &key);
+        assert_eq!(new.bytes, [[3, 35, 0].as_slice(), &key, Hash::ZERO.as_bytes(), &[7, 1, 100]].concat());
     }
 
     proptest! {
@@ -248,24 +340,47 @@ mod tests {
         #[test]
         fn any_leaves_come_back_and_only_their_keys_are_found(
             prefix in bytes(0..200),
-            leaves in collection::btree_map(
+            writes in collection::btree_map(
                 prop_oneof![4 => bytes(1..4), 1 => bytes(1..300)],
                 (bytes(8), option::of(select(&[0, 126, 127, u16::MAX])), bytes(Operation::FIXED_LEN), option::of(any::<[u8; 32]>())),
                 1..=16,
             ),
         ) {
-            let mut bucket = Bucket::default();
-            for (suffix, (index, position, fixed, joint)) in &leaves {
-                bucket.append(LogIndex::from_be_bytes(*part(index, 0)), *position, [fixed, &prefix, suffix], joint.map(Hash::new));
+            let keys: Vec<_> = writes.keys().map(|suffix| [&prefix[..], suffix].concat()).collect();
+            let (mut new, mut expected) = (NewLeaves::default(), Vec::new());
+            for (key, (index, position, fixed, joint)) in keys.iter().zip(writes.values()) {
+                let index = LogIndex::from_be_bytes(*part(index, 0));
+                new.push(index, *position, part(fixed, 0), key);
+                let write = Write { index, position: *position, operation: [&fixed[..], key].concat() };
+                expected.push((write, joint.map(Hash::new)));
             }
-            let packed = PackedBucket::new(&bucket);
-            prop_assert_eq!(&packed.unpack(), &bucket);
-            for key in (0..bucket.len()).map(|at| bucket.key(at)) {
+            let mut leaves: Vec<_> = new.iter().collect();
+            for (at, leaf) in leaves.iter_mut().enumerate() {
+                leaf.d = keys.get(at + 1).and_then(|next| first_difference(&keys[at], next)).unwrap_or(0);
+                leaf.joint = expected[at].1;
+            }
+            prop_assert_eq!(&contents(&leaves).0, &expected);
+            let packed = PackedBucket::new(&leaves);
+            let whole: Vec<_> = packed.leaves().collect();
+            prop_assert_eq!(contents(&whole), contents(&leaves));
+
+            // A part may have a longer prefix, which gets shorter again when it is put together with the rest.
+            let front = PackedBucket::new(&whole[..whole.len().div_ceil(2)]);
+            let mut again: Vec<_> = front.leaves().chain(whole[whole.len().div_ceil(2)..].iter().copied()).collect();
+            again[(whole.len() - 1) / 2].d = whole[(whole.len() - 1) / 2].d;
+            let together = PackedBucket::new(&again);
+            prop_assert_eq!(contents(&together.leaves().collect::<Vec<_>>()), contents(&leaves));
+
+            for key in &keys {
                 let other_prefix = [&[!key[0]], &key[1..]].concat();
-                for asked in [key, &key[..key.len() - 1], &[key, &[0]].concat(), &other_prefix] {
-                    let at = (0..bucket.len()).find(|at| bucket.key(*at) == asked);
-                    let leaf = |at| (bucket.index(at), bucket.position_in_transaction(at), bucket.op(at).to_vec());
-                    prop_assert_eq!(packed.find(asked), at.map(leaf));
+                for asked in [key, &key[..key.len() - 1], &key[..key.len() / 2], &[key, &[0][..]].concat(), &other_prefix] {
+                    let at = keys.iter().position(|key| key == asked);
+                    let found = packed.find(asked);
+                    prop_assert_eq!(found.as_ref(), at.map(|at| &expected[at].0));
+                    for (leaf, key) in whole.iter().zip(&keys) {
+                        prop_assert_eq!(leaf.compare(asked), key[..].cmp(asked));
+                        prop_assert_eq!(leaf.first_difference(asked), first_difference(key, asked));
+                    }
                 }
             }
         }

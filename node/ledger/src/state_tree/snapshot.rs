@@ -2,14 +2,19 @@
 
 use std::{cell::RefCell, sync::Arc};
 
-use quorate_core::{entry::Operation, hash::Hash, position::LogIndex, state_tree::StateLeaf};
+use quorate_core::{
+    entry::Operation,
+    hash::Hash,
+    position::LogIndex,
+    state_tree::{StateLeaf, first_difference},
+};
 
 use super::{
     assemble::{Assembled, assemble},
-    bucket::Bucket,
+    bucket::merge,
     node::{BucketCache, HeldBucket, Node, Stub, bit},
-    packed::PackedBucket,
-    prefetch::{GROUP, prefetch},
+    packed::{NewLeaves, PackedBucket, Write},
+    prefetch::{GROUP, Purpose, prefetch},
 };
 use crate::{
     error::StateTreeError,
@@ -79,8 +84,10 @@ impl StateTreeSnapshot {
             return InMemory::NeverWritten;
         };
         let Some(bucket) = stub.held() else { return InMemory::Unknown };
-        let Some((index, position, op)) = bucket.find(key) else { return InMemory::NeverWritten };
-        StateLeaf::new(index, op).map_or(InMemory::Unknown, |leaf| InMemory::Write(leaf, position))
+        let Some(Write { index, position, operation }) = bucket.find(key) else {
+            return InMemory::NeverWritten;
+        };
+        StateLeaf::new(index, operation).map_or(InMemory::Unknown, |leaf| InMemory::Write(leaf, position))
     }
 
     /// First the keys whose buckets are in memory; then the others, of which the source is told before.
@@ -90,12 +97,14 @@ impl StateTreeSnapshot {
         keys: &[&[u8]],
         mut found: impl FnMut(usize, Option<(LogIndex, Operation)>),
     ) -> Result<(), StateTreeError<S::Error>> {
+        let Some(root) = &self.root else {
+            (0..keys.len()).for_each(|at| found(at, None));
+            return Ok(());
+        };
         let mut cold = Vec::new();
-        for (at, key) in keys.iter().enumerate() {
-            if at.is_multiple_of(GROUP) {
-                self.prefetch(keys[at..].iter().copied());
-            }
-            let Some((node, stub)) = self.root.as_ref().and_then(|root| root.bucket_of(key)) else {
+        let places = keys.chunks(GROUP).flat_map(|group| prefetch(root, group, Purpose::Lookup));
+        for (at, (key, place)) in keys.iter().zip(places).enumerate() {
+            let Some((node, stub)) = place.bucket_of(key) else {
                 found(at, None);
                 continue;
             };
@@ -153,18 +162,18 @@ impl StateTreeSnapshot {
         bucket: &HeldBucket,
         key: &[u8],
     ) -> Result<Option<(LogIndex, Operation)>, StateTreeError<E>> {
-        let Some((index, _, op)) = bucket.find(key) else {
+        let Some(Write { index, operation, .. }) = bucket.find(key) else {
             return Ok(None);
         };
-        let operation = Operation::decode(&op)
+        let operation = Operation::decode(&operation)
             .map_err(|error| self.damaged(&stub.first_key, format!("the write at {index}: {error}")))?;
         Ok(Some((index, operation)))
     }
 
-    /// Makes it quicker to look up or write these keys next: the first [`GROUP`] of them.
+    /// Makes it quicker to write these keys next, which ascend: the first [`GROUP`] of them.
     pub(super) fn prefetch<'k>(&self, keys: impl Iterator<Item = &'k [u8]>) {
         if let Some(root) = &self.root {
-            prefetch(root, keys.take(GROUP));
+            prefetch(root, &keys.take(GROUP).collect::<Vec<_>>(), Purpose::Update);
         }
     }
 
@@ -189,10 +198,10 @@ impl StateTreeSnapshot {
         reader: &LeafReader<'_, S>,
         stub: &Stub,
     ) -> Result<PackedBucket, StateTreeError<S::Error>> {
-        let bucket = reader.read(self.ledger, stub).map_err(StateTreeError::Source)?;
-        let bucket = bucket.ok_or_else(|| "they are not operations in the order of their keys".to_owned());
-        bucket
-            .and_then(|bucket| check(stub, bucket))
+        let leaves = reader.read(self.ledger, stub).map_err(StateTreeError::Source)?;
+        let leaves = leaves.ok_or_else(|| "they are not operations in the order of their keys".to_owned());
+        leaves
+            .and_then(|leaves| check(stub, &leaves))
             .map_err(|problem| self.damaged(&stub.first_key, problem))
     }
 
@@ -202,14 +211,14 @@ impl StateTreeSnapshot {
 }
 
 /// Computes a bucket's hashes, and compares it with what is known of it.
-fn check(stub: &Stub, bucket: Bucket) -> Result<PackedBucket, String> {
-    if bucket.len() != stub.len() {
-        return Err(format!("there are {} leaves, not {}", bucket.len(), stub.len()));
+fn check(stub: &Stub, leaves: &NewLeaves) -> Result<PackedBucket, String> {
+    if leaves.len() != stub.len() {
+        return Err(format!("there are {} leaves, not {}", leaves.len(), stub.len()));
     }
-    if bucket.is_empty() {
+    if leaves.len() == 0 {
         return Err("there are none".to_owned());
     }
-    let Assembled { node: built, mut buckets } = assemble(bucket, None, Some(stub));
+    let Assembled { node: built, mut buckets } = assemble(merge(None, leaves), Some(stub));
     match buckets.pop() {
         Some((_, bucket)) if *built.hash() == stub.hash && *built.first_key() == stub.first_key => Ok(bucket),
         _ => Err(format!("their root is {}, not {}", built.hash(), stub.hash)),
@@ -235,16 +244,20 @@ impl<'s, S: LeafSource> LeafReader<'s, S> {
     }
 
     /// The leaves that the store has where `stub` says; `None` if they are not operations in key order.
-    fn read(&self, ledger: LedgerId, stub: &Stub) -> Result<Option<Bucket>, S::Error> {
-        let mut bucket = Bucket::with_capacity(stub.len(), stub.first_key.len());
+    fn read(&self, ledger: LedgerId, stub: &Stub) -> Result<Option<NewLeaves>, S::Error> {
         let mut kept = self.cursor.borrow_mut();
         let open = kept.take().filter(|(of, _)| *of == ledger).map(|(_, cursor)| cursor);
         let cursor = open.map_or_else(|| self.source.leaves(ledger), Ok)?;
         let (_, cursor) = kept.insert((ledger, cursor));
-        let mut in_order = true;
-        let push =
-            |index, position, fixed: &[u8], key: &[u8]| in_order &= bucket.push(index, position, fixed, key);
+        let (mut leaves, mut last, mut in_order) = (NewLeaves::default(), Vec::new(), true);
+        let push = |index, position, fixed: &[u8], key: &[u8]| match fixed.try_into() {
+            Ok(fixed) if *last < *key && first_difference(&last, key).is_some() => {
+                leaves.push(index, position, fixed, key);
+                key.clone_into(&mut last);
+            }
+            _ => in_order = false,
+        };
         cursor.read(&stub.first_key, stub.len(), push)?;
-        Ok(in_order.then_some(bucket))
+        Ok(in_order.then_some(leaves))
     }
 }

@@ -168,6 +168,9 @@ impl StateTree {
     /// The same for many keys in ascending order, which is quicker than one by one. `found` gets the position of each key with its
     /// newest write, in any order.
     ///
+    /// # Panics
+    /// If the keys are not in order.
+    ///
     /// # Errors
     /// [`StateTreeError`] if a bucket could not be read; some keys are left out then.
     pub fn lookup_all<S: LeafSource>(
@@ -176,6 +179,7 @@ impl StateTree {
         keys: &[&[u8]],
         found: impl FnMut(usize, Option<(LogIndex, Operation)>),
     ) -> Result<(), StateTreeError<S::Error>> {
+        assert!(keys.is_sorted(), "the keys of a lookup are in ascending order");
         self.newest.lookup_all(reader, keys, found)
     }
 

@@ -10,8 +10,9 @@ use quorate_core::{position::LogIndex, state_tree::first_difference};
 
 use super::{
     assemble::assemble,
-    bucket::{Bucket, LeafOperation, key_of},
+    bucket::{LeafOperation, key_of, merge},
     node::{Node, Spares, Stub, bit},
+    packed::NewLeaves,
     prefetch::GROUP,
     snapshot::{LeafReader, StateTreeSnapshot},
 };
@@ -27,6 +28,8 @@ pub(super) struct Cursor<'a, 's, S: LeafSource> {
     spares: &'a mut Spares,
     /// The branches above the cursor, from the root.
     path: Vec<Step>,
+    /// Those of the slot. Its memory serves all slots.
+    new_leaves: NewLeaves,
     changes: Vec<BucketChange>,
     new_keys: u64,
     new_buckets: u64,
@@ -47,7 +50,8 @@ impl<'a, 's, S: LeafSource> Cursor<'a, 's, S> {
         reader: &'a LeafReader<'s, S>,
         spares: &'a mut Spares,
     ) -> Self {
-        Self { old, reader, spares, path: Vec::new(), changes: Vec::new(), new_keys: 0, new_buckets: 0 }
+        let (path, new_leaves, changes) = Default::default();
+        Self { old, reader, spares, path, new_leaves, changes, new_keys: 0, new_buckets: 0 }
     }
 
     /// The version with these leaves, which are in ascending order of their keys, and the buckets that differ.
@@ -164,13 +168,17 @@ impl<'a, 's, S: LeafSource> Cursor<'a, 's, S> {
         leaves: &[(LogIndex, B)],
     ) -> Result<Arc<Node>, StateTreeError<S::Error>> {
         let stub = slot.as_deref().map(Node::stub);
-        let mut bucket = match &slot {
-            Some(node) => self.old.load(self.reader, node, node.stub())?.unpack(),
-            None => Bucket::default(),
-        };
-        let origins = bucket.write(leaves);
-        let built = assemble(bucket, Some(&origins), stub);
-        self.new_keys += as_u64(origins.len() - stub.map_or(0, Stub::len));
+        let bucket = slot.as_ref().map(|node| self.old.load(self.reader, node, node.stub())).transpose()?;
+        self.new_leaves.clear();
+        for (index, op) in leaves {
+            let (fixed, key) = op.as_ref().split_first_chunk().expect("a leaf has an operation");
+            self.new_leaves.push(*index, op.position(), fixed, key);
+        }
+        let merged = merge(bucket.as_deref(), &self.new_leaves);
+        self.new_keys += as_u64(merged.len() - stub.map_or(0, Stub::len));
+        let built = assemble(merged, stub);
+        // From here on the cache may evict it.
+        drop(bucket);
         self.new_buckets += as_u64(built.buckets.len() - usize::from(stub.is_some()));
         self.record(stub, built.buckets.iter().map(|(node, _)| node.stub()));
         for (node, bucket) in built.buckets {

@@ -4,12 +4,13 @@ use std::{cell::OnceCell, ops::Range, sync::Arc};
 
 use quorate_core::{
     hash::Hash,
-    state_tree::{Opened, Walk},
+    state_tree::{Opened, StateLeaf, Walk},
 };
 
 use super::{
-    bucket::Bucket,
-    node::{Node, bit},
+    bucket,
+    node::{HeldBucket, Node, bit},
+    packed::Leaf,
     snapshot::{LeafReader, StateTreeSnapshot},
 };
 use crate::{error::StateTreeError, view::LeafSource};
@@ -39,7 +40,7 @@ enum Subtree {
     /// A branch above the buckets, or a bucket that was not read.
     Upper(Upper),
     /// A subtree within a bucket.
-    Inside { bucket: Arc<Bucket>, range: Range<usize> },
+    Inside { bucket: HeldBucket, range: Range<usize> },
 }
 
 #[derive(Debug, Clone)]
@@ -68,22 +69,26 @@ impl<'a, S: LeafSource> StateTreeWalk<'a, S> {
 
     fn open_inside(
         &self,
-        bucket: &Arc<Bucket>,
+        bucket: &HeldBucket,
         range: &Range<usize>,
     ) -> Result<Opened<WalkNode>, StateTreeError<S::Error>> {
         let node = |range| WalkNode(Subtree::Inside { bucket: bucket.clone(), range });
-        match bucket.split(range) {
-            Some(at) => Ok(Opened::Branch {
-                d: bucket.joint(at),
-                left: node(range.start..at + 1),
-                right: node(at + 1..range.end),
-            }),
-            None => bucket
-                .state_leaf(range.start)
-                .map(Opened::Leaf)
-                .map_err(|error| self.tree.damaged(bucket.key(range.start), error.to_string())),
+        let leaves = leaves(bucket, range);
+        if let Some(at) = bucket::split(&leaves) {
+            let middle = range.start + at + 1;
+            let (left, right) = (node(range.start..middle), node(middle..range.end));
+            return Ok(Opened::Branch { d: leaves[at].d, left, right });
         }
+        let write = leaves[0].write();
+        let leaf = StateLeaf::new(write.index, write.operation);
+        leaf.map(Opened::Leaf).map_err(|error| self.tree.damaged(&leaves[0].key(), error.to_string()))
     }
+}
+
+fn leaves<'b>(bucket: &'b HeldBucket, range: &Range<usize>) -> Vec<Leaf<'b>> {
+    let mut leaves = Vec::with_capacity(range.len());
+    leaves.extend(bucket.leaves().take(range.end).skip(range.start));
+    leaves
 }
 
 impl<S: LeafSource> Walk for StateTreeWalk<'_, S> {
@@ -97,7 +102,7 @@ impl<S: LeafSource> Walk for StateTreeWalk<'_, S> {
     fn hash(&self, node: &WalkNode) -> Hash {
         match &node.0 {
             Subtree::Upper(upper) => *upper.node.hash(),
-            Subtree::Inside { bucket, range } => bucket.hash(range),
+            Subtree::Inside { bucket, range } => bucket::root(&mut leaves(bucket, range)),
         }
     }
 
@@ -115,8 +120,8 @@ impl<S: LeafSource> Walk for StateTreeWalk<'_, S> {
                 Ok(Opened::Branch { d: branch.d, left, right })
             }
             Node::Bucket(stub) => {
-                let bucket = Arc::new(self.tree.load(&self.reader, &upper.node, stub)?.unpack());
-                self.open_inside(&bucket, &(0..bucket.len()))
+                let bucket = self.tree.load(&self.reader, &upper.node, stub)?;
+                self.open_inside(&bucket, &(0..stub.len()))
             }
         }
     }
@@ -124,7 +129,7 @@ impl<S: LeafSource> Walk for StateTreeWalk<'_, S> {
     fn key_below(&self, node: &WalkNode) -> Result<Vec<u8>, Self::Error> {
         Ok(match &node.0 {
             Subtree::Upper(upper) => upper.key(self.toward).to_vec(),
-            Subtree::Inside { bucket, range } => bucket.key(range.start).to_vec(),
+            Subtree::Inside { bucket, range } => leaves(bucket, &(range.start..range.start + 1))[0].key(),
         })
     }
 }

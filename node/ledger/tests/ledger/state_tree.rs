@@ -267,13 +267,13 @@ fn scattered(numbers: std::ops::Range<u32>) -> impl Iterator<Item = Vec<u8>> {
 }
 
 #[test]
-fn a_short_key_takes_about_70_bytes_of_the_cache() {
+fn a_short_key_takes_about_75_bytes_of_the_cache() {
     let mut subject = Subject::new(1 << 24);
     (0..100).for_each(|block| subject.write(scattered(100 * block..100 * (block + 1))));
     // Lets go of the version before.
     subject.write([]);
     let stats = subject.state_trees.stats();
-    assert!(stats.cache_misses == 0 && (68..72).contains(&(stats.cache_bytes / 10_000)), "{stats:?}");
+    assert!(stats.cache_misses == 0 && (72..76).contains(&(stats.cache_bytes / 10_000)), "{stats:?}");
 }
 
 #[test]
