@@ -34,10 +34,13 @@ pub fn path_from_wire(field: &str, path: &[Bytes]) -> Result<Vec<Hash>, WireErro
     path.iter().enumerate().map(hash).collect()
 }
 
-/// A path of hashes for the wire.
+/// A path of hashes for the wire. They share one allocation: a certified write is answered with about fifty.
 #[must_use]
 pub fn path_to_wire(path: &[Hash]) -> Vec<Bytes> {
-    path.iter().map(|hash| Bytes::copy_from_slice(hash.as_bytes())).collect()
+    let mut all = Vec::with_capacity(size_of_val(path));
+    path.iter().for_each(|hash| all.extend_from_slice(hash.as_bytes()));
+    let mut rest = Bytes::from(all);
+    path.iter().map(|_| rest.split_to(Hash::LEN)).collect()
 }
 
 /// Reads a salt: exactly 16 bytes.
