@@ -39,6 +39,14 @@ pub async fn run(interrupted: impl Future<Output = ()>) -> ExitCode {
         );
         return ExitCode::from(2);
     }
+    for (program, package) in [("ip", "iproute2"), ("nft", "nftables")] {
+        if let Err(error) = Command::new(program).arg("-V").output().await {
+            eprintln!(
+                "error: {program} cannot be run ({error}): install {package}, or use --loopback for faults without a network"
+            );
+            return ExitCode::from(2);
+        }
+    }
     let folder =
         tempfile::Builder::new().prefix("quorate-jepsen-").tempdir().expect("a temporary directory").keep();
     let program = std::env::current_exe().expect("the path of this program");
