@@ -28,9 +28,9 @@ use crate::{
     http,
     membership::{self, MembershipService, known_peers::KnownPeers},
     peer::Peers,
-    sequencer::Sequencer,
+    sequencer::{Contention, Sequencer},
     signer::Signer,
-    state_machine::StateMachine,
+    state_machine::{CheckpointSink as _, StateMachine},
     store::log::LogStore,
     witness::{self, WitnessSettings},
 };
@@ -89,7 +89,8 @@ impl Node {
         let consensus = start_consensus(config, &node, &log, machine, &peers, &chain).await?;
         signer.start(checkpoints);
         handover::start(&node, &consensus, &Vitals::new(disk.clone(), node.clock.clone()));
-        let sequencer = Sequencer::start(&node, keys.block, &consensus, &chain, peers.versions());
+        let strain = strain(&node, &consensus, &signer);
+        let sequencer = Sequencer::start(&node, keys.block, &consensus, &chain, peers.versions(), strain);
         let membership = MembershipService::new(&node, &consensus, &sequencer, &signer);
         let activity = Activity {
             transfers: consensus.transfers(),
@@ -190,6 +191,16 @@ fn watch_disk(config: &NodeConfig) -> DiskGuard {
 /// The directories where a node stores data; each may be a file system of its own.
 fn store_dirs(data_dir: &Path) -> [PathBuf; 3] {
     [data_dir.to_owned(), data_dir.join("log"), data_dir.join("state")]
+}
+
+/// Says whether each block costs a round of signatures between nodes, while this one is short of processors.
+fn strain(node: &NodeContext, consensus: &Consensus, signer: &Signer) -> impl FnMut() -> bool + use<> {
+    let (status, signer) = (consensus.status(), signer.clone());
+    let mut contention = Contention::new(node.clock.clone());
+    move || {
+        let is_alone = status.borrow().membership.members.len() == 1;
+        !is_alone && signer.is_awaited() && contention.is_high()
+    }
 }
 
 /// Starts consensus, and initialises the cluster if this node has neither a log nor a vote. A cluster that

@@ -3,7 +3,8 @@
 //! A block closes at once when no other is in flight. Otherwise it needs a free slot (at most
 //! `blocks_in_flight` blocks may be unapplied), and must be as large as the one before it, or at a limit.
 //! Under light load a block is one request and leaves at once; under heavy load blocks grow by themselves,
-//! because requests gather while earlier blocks are in flight. There is no timer.
+//! because requests gather while earlier blocks are in flight. Only on a leader that is strained does a block
+//! wait longer, for callers who are about to come back (`crowd`).
 //!
 //! A (term, height) is used once: after a proposal of a term fails, this node proposes nothing more in that
 //! term, and consensus refuses a proposal made for a term other than its own. *Crash between signing and
@@ -15,6 +16,8 @@
 
 mod admission;
 mod block_time;
+mod contention;
+mod crowd;
 pub(crate) mod documents;
 mod features;
 mod gather;
@@ -22,5 +25,6 @@ mod run;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use contention::Contention;
 pub use gather::SubmitError;
 pub use run::Sequencer;

@@ -2,7 +2,7 @@
 
 use std::{
     sync::{
-        Arc,
+        Arc, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
@@ -24,6 +24,7 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use super::{
     admission::Admission,
     block_time::BlockTime,
+    crowd::{Crowd, Wait},
     features::FeatureGate,
     gather::{BlockBounds, OpenBlock, SubmitError, Waiting},
 };
@@ -49,12 +50,14 @@ pub struct Sequencer {
 
 impl Sequencer {
     /// Starts the loop that puts requests into blocks signed with `key`. `peers` knows the releases of the other nodes.
+    /// `is_strained` says whether fewer blocks would save time that the node is short of.
     pub fn start(
         node: &NodeContext,
         key: BlockKey,
         consensus: &Consensus,
         chain: &Arc<Chain>,
         peers: VersionCheck,
+        is_strained: impl FnMut() -> bool + Send + 'static,
     ) -> Self {
         let limits = &node.limits;
         let (queue, waiting) = mpsc::channel(limits.queued_requests);
@@ -77,6 +80,8 @@ impl Sequencer {
             slots: Arc::new(Semaphore::new(limits.blocks_in_flight)),
             arrived: Arc::default(),
             last_len: 0,
+            crowd: Arc::default(),
+            is_strained: Box::new(is_strained),
             bounds: BlockBounds { requests: limits.block_requests, bytes: limits.block_bytes },
             admission,
         };
@@ -197,6 +202,8 @@ struct Sealer {
     arrived: Arc<Notify>,
     /// Number of requests in the previous block.
     last_len: usize,
+    crowd: Arc<Mutex<Crowd>>,
+    is_strained: Box<dyn FnMut() -> bool + Send>,
     bounds: BlockBounds,
     admission: Arc<Admission>,
 }
@@ -231,20 +238,39 @@ impl Sealer {
     ///
     /// A block closes at once when no other is in flight. Otherwise it waits until those are applied, or
     /// until it is full or at least as large as the one before it: the fixed cost of a block (signatures,
-    /// syncs, messages) is then shared by as many requests as are waiting anyway.
-    async fn fill(&self, open: &mut OpenBlock, queue: &mut mpsc::Receiver<Waiting>) -> OwnedSemaphorePermit {
+    /// syncs, messages) is then shared by as many requests as are waiting anyway. A strained leader also
+    /// waits for a [`Crowd`].
+    async fn fill(
+        &mut self,
+        open: &mut OpenBlock,
+        queue: &mut mpsc::Receiver<Waiting>,
+    ) -> OwnedSemaphorePermit {
         loop {
             open.fill(queue);
             let on_their_way = self.node.limits.blocks_in_flight - self.slots.available_permits();
-            let is_time = on_their_way == 0 || open.is_full() || open.len() >= self.last_len;
+            let wait = self.wait_for_crowd(open.len());
+            let is_time = open.is_full()
+                || (wait == Wait::Nothing && (on_their_way == 0 || open.len() >= self.last_len));
             if is_time && let Ok(slot) = Arc::clone(&self.slots).try_acquire_owned() {
                 return slot;
             }
+            let patience = async {
+                match wait {
+                    Wait::Callers(left) => tokio::time::sleep(left).await,
+                    Wait::Nothing | Wait::BlocksInFlight => std::future::pending().await,
+                }
+            };
             tokio::select! {
                 () = self.arrived.notified() => {}
                 Some(next) = queue.recv(), if !open.is_full() => open.add(next),
+                () = patience => {}
             }
         }
+    }
+
+    fn wait_for_crowd(&mut self, open: usize) -> Wait {
+        let wait = lock(&self.crowd).wait(open, self.node.clock.monotonic());
+        if wait != Wait::Nothing && (self.is_strained)() { wait } else { Wait::Nothing }
     }
 
     /// Seals the block: its requests, its time, its place in the chain, its signature.
@@ -316,7 +342,8 @@ impl Sealer {
             }
         }
         let (clock, proposed) = (self.node.clock.clone(), self.node.clock.monotonic());
-        let admission = Arc::clone(&self.admission);
+        let (admission, crowd) = (Arc::clone(&self.admission), Arc::clone(&self.crowd));
+        lock(&crowd).proposed(block.len());
         let proposal = self.consensus.submit(term.get(), payload).await;
         match (&proposal, &mut self.lead) {
             (Ok(_), Some(lead)) => lead.last = Some(link),
@@ -332,11 +359,17 @@ impl Sealer {
                 Ok(_) => admission.arrived(block.len(), proposed, clock.monotonic()),
                 Err(_) => drop(failed_term.fetch_max(term.get(), Ordering::AcqRel)),
             }
+            lock(&crowd).arrived(block.len(), clock.monotonic());
             drop(slot);
             arrived.notify_one();
             finish(block, result);
         });
     }
+}
+
+/// After a panic under the lock the process stops anyway.
+fn lock(crowd: &Mutex<Crowd>) -> MutexGuard<'_, Crowd> {
+    crowd.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Tells every caller in the block what became of its request.

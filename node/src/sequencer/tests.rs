@@ -1,4 +1,5 @@
-//! A leader whose release knows a condition more than some nodes do. For this test [`Condition::NotModifiedAfter`] is new.
+//! A leader with its real log and state. Its release knows a condition more than some nodes do: here [`Condition::NotModifiedAfter`]
+//! is new.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -21,7 +22,7 @@ use quorate_ledger::{
     view::{LedgerHead, Settings},
 };
 
-use super::{Sequencer, SubmitError, documents};
+use super::{Sequencer, SubmitError, crowd::PATIENCE, documents};
 use crate::{
     blocks::Chain,
     clock::Clock,
@@ -96,7 +97,7 @@ struct Leader {
 }
 
 impl Leader {
-    async fn start() -> Self {
+    async fn start(clock: Clock, is_strained: bool) -> Self {
         let home = tempfile::tempdir().unwrap();
         let (log_dir, state_dir) = (home.path().join("log"), home.path().join("state"));
         let options = StateOptions { features: NEWER, ..options() };
@@ -104,7 +105,7 @@ impl Leader {
         LogStore::create(&log_dir, identity(1)).unwrap();
         let log = LogStore::open(&log_dir, identity(1), LogConfig::default()).unwrap();
         let state = Arc::new(StateStore::open(&state_dir, identity(1), options).unwrap());
-        let mut node = NodeContext::of_test(state, Clock::system());
+        let mut node = NodeContext::of_test(state, clock);
         let (id, origin) = (node.cluster.id, node.cluster.origin.clone());
         let members = (1..=3).map(|number| (NodeId::new(number), founder(id, &origin, number)));
         let members: BTreeMap<NodeId, Member> = members.collect();
@@ -128,7 +129,8 @@ impl Leader {
         drop(tokio::time::timeout(Duration::from_secs(20), leads).await.expect("it leads").unwrap());
 
         let peers = peers.versions();
-        let sequencer = Sequencer::start(&node, block_key(1), &consensus, &chain, peers.clone());
+        let sequencer =
+            Sequencer::start(&node, block_key(1), &consensus, &chain, peers.clone(), move || is_strained);
         let leader = Self { node, sequencer, peers, _home: home };
         leader.found().await;
         leader
@@ -156,6 +158,18 @@ impl Leader {
         self.sequencer.submit(self.request(key, vec![(SETTINGS_KEY.to_vec(), settings)], condition)).await
     }
 
+    /// Submits so many requests at once, and waits for them.
+    async fn crowd(&self, name: &str, count: usize) {
+        let write =
+            async |number| self.write(&format!("{name} {number}"), Condition::MustNotExist(true)).await;
+        let all = tokio::time::timeout(Duration::from_secs(20), future::try_join_all((0..count).map(write)));
+        all.await.expect("they are answered").unwrap();
+    }
+
+    fn height(&self) -> u64 {
+        self.node.state.view().cluster().last_block.unwrap().0.get()
+    }
+
     fn features(&self) -> u32 {
         self.node.state.view().cluster().features
     }
@@ -163,7 +177,7 @@ impl Leader {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_condition_is_refused_until_every_node_has_reported_a_release_that_knows_it() {
-    let leader = Leader::start().await;
+    let leader = Leader::start(Clock::system(), false).await;
     let new = Condition::NotModifiedAfter(u64::MAX);
     for (reported, lacking) in
         [(vec![], "node 2, node 3"), (vec![(2, 1)], "node 3"), (vec![(3, 0)], "node 3")]
@@ -192,4 +206,37 @@ async fn a_new_condition_is_refused_until_every_node_has_reported_a_release_that
     assert!(leader.sequencer.too_old(joining).unwrap().contains("node 4"));
     leader.peers.note_features(joining, 1);
     assert_eq!(leader.sequencer.too_old(joining), None);
+}
+
+/// On one thread, so that requests which are submitted at once are all in the queue before the first is taken.
+#[tokio::test]
+async fn a_strained_leader_waits_for_a_crowd_to_come_back_but_not_for_ever() {
+    let (clock, hand) = Clock::manual(Clock::system().now());
+    let leader = Leader::start(clock, true).await;
+    let before = leader.height();
+    leader.crowd("all", 64).await;
+    let late = async {
+        tokio::time::sleep(4 * PATIENCE).await;
+        leader.crowd("late", 47).await;
+    };
+    tokio::join!(leader.crowd("early", 1), late);
+    assert_eq!(leader.height(), before + 2);
+
+    let nobody_comes = async {
+        tokio::time::sleep(4 * PATIENCE).await;
+        assert_eq!(leader.height(), before + 2);
+        hand.advance(PATIENCE);
+    };
+    tokio::join!(leader.crowd("alone", 1), nobody_comes);
+    assert_eq!(leader.height(), before + 3);
+}
+
+#[tokio::test]
+async fn any_other_leader_waits_for_nobody() {
+    let (standing, _) = Clock::manual(Clock::system().now());
+    let leader = Leader::start(standing, false).await;
+    let before = leader.height();
+    leader.crowd("all", 64).await;
+    leader.crowd("alone", 1).await;
+    assert_eq!(leader.height(), before + 2);
 }
