@@ -271,8 +271,7 @@ mod tests {
         }
         drop(kept);
         let clock = cache.clock();
-        assert!(clock.slots.len() <= 121, "no more were ever held at once");
-        assert_eq!((cache.bytes(), clock.free.len()), (0, clock.slots.len()));
+        assert_eq!((cache.bytes(), clock.slots.len(), clock.free.len()), (0, 120, 120));
     }
 
     #[test]

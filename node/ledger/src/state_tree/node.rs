@@ -107,19 +107,13 @@ impl Node {
     }
 
     /// The first key of the subtree: a walk to its first bucket.
-    pub(super) fn first_key(&self) -> &Arc<[u8]> {
+    pub(super) fn first_key(self: &Arc<Self>) -> &Arc<[u8]> {
         self.key_toward(&[])
     }
 
     /// The first key of the bucket to which the bits of `key` lead.
-    pub(super) fn key_toward(&self, key: &[u8]) -> &Arc<[u8]> {
-        let mut node = self;
-        loop {
-            match node {
-                Self::Branch(branch) => node = branch.child(bit(key, branch.d)),
-                Self::Bucket(stub) => return &stub.first_key,
-            }
-        }
+    pub(super) fn key_toward<'n>(self: &'n Arc<Self>, key: &[u8]) -> &'n Arc<[u8]> {
+        &Place::top(self).toward(key, u16::MAX).node.stub().first_key
     }
 
     /// # Panics

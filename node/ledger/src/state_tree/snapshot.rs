@@ -172,8 +172,10 @@ impl StateTreeSnapshot {
 
     /// Makes it quicker to write these keys next, which ascend: the first [`GROUP`] of them.
     pub(super) fn prefetch<'k>(&self, keys: impl Iterator<Item = &'k [u8]>) {
-        if let Some(root) = &self.root {
-            prefetch(root, &keys.take(GROUP).collect::<Vec<_>>(), Purpose::Update);
+        let keys: Vec<_> = keys.take(GROUP).collect();
+        // A single key has no loads to wait for together.
+        if let Some(root) = self.root.as_ref().filter(|_| keys.len() > 1) {
+            prefetch(root, &keys, Purpose::Update);
         }
     }
 
