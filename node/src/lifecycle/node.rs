@@ -28,7 +28,7 @@ use crate::{
     http,
     membership::{self, MembershipService, known_peers::KnownPeers},
     peer::Peers,
-    sequencer::{Contention, Sequencer},
+    sequencer::{Contention, Sequencer, Strain},
     signer::Signer,
     state_machine::{CheckpointSink as _, StateMachine},
     store::log::LogStore,
@@ -193,13 +193,12 @@ fn store_dirs(data_dir: &Path) -> [PathBuf; 3] {
     [data_dir.to_owned(), data_dir.join("log"), data_dir.join("state")]
 }
 
-/// Says whether each block costs a round of signatures between nodes, while this one is short of processors.
-fn strain(node: &NodeContext, consensus: &Consensus, signer: &Signer) -> impl FnMut() -> bool + use<> {
+fn strain(node: &NodeContext, consensus: &Consensus, signer: &Signer) -> impl FnMut() -> Strain + use<> {
     let (status, signer) = (consensus.status(), signer.clone());
     let mut contention = Contention::new(node.clock.clone());
     move || {
-        let is_alone = status.borrow().membership.members.len() == 1;
-        !is_alone && signer.is_awaited() && contention.is_high()
+        let members = status.borrow().membership.members.len();
+        Strain::of(members, contention.is_high(), signer.is_awaited())
     }
 }
 

@@ -26,5 +26,6 @@ mod run;
 mod tests;
 
 pub(crate) use contention::Contention;
+pub use crowd::Strain;
 pub use gather::SubmitError;
 pub use run::Sequencer;

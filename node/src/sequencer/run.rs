@@ -24,7 +24,7 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use super::{
     admission::Admission,
     block_time::BlockTime,
-    crowd::{Crowd, Wait},
+    crowd::{Crowd, Strain, Wait},
     features::FeatureGate,
     gather::{BlockBounds, OpenBlock, SubmitError, Waiting},
 };
@@ -50,14 +50,14 @@ pub struct Sequencer {
 
 impl Sequencer {
     /// Starts the loop that puts requests into blocks signed with `key`. `peers` knows the releases of the other nodes.
-    /// `is_strained` says whether fewer blocks would save time that the node is short of.
+    /// `strain` says what fewer blocks would save at the moment.
     pub fn start(
         node: &NodeContext,
         key: BlockKey,
         consensus: &Consensus,
         chain: &Arc<Chain>,
         peers: VersionCheck,
-        is_strained: impl FnMut() -> bool + Send + 'static,
+        strain: impl FnMut() -> Strain + Send + 'static,
     ) -> Self {
         let limits = &node.limits;
         let (queue, waiting) = mpsc::channel(limits.queued_requests);
@@ -81,7 +81,7 @@ impl Sequencer {
             arrived: Arc::default(),
             last_len: 0,
             crowd: Arc::default(),
-            is_strained: Box::new(is_strained),
+            strain: Box::new(strain),
             bounds: BlockBounds { requests: limits.block_requests, bytes: limits.block_bytes },
             admission,
         };
@@ -203,7 +203,7 @@ struct Sealer {
     /// Number of requests in the previous block.
     last_len: usize,
     crowd: Arc<Mutex<Crowd>>,
-    is_strained: Box<dyn FnMut() -> bool + Send>,
+    strain: Box<dyn FnMut() -> Strain + Send>,
     bounds: BlockBounds,
     admission: Arc<Admission>,
 }
@@ -269,8 +269,8 @@ impl Sealer {
     }
 
     fn wait_for_crowd(&mut self, open: usize) -> Wait {
-        let wait = lock(&self.crowd).wait(open, self.node.clock.monotonic());
-        if wait != Wait::Nothing && (self.is_strained)() { wait } else { Wait::Nothing }
+        let strain = (self.strain)();
+        lock(&self.crowd).wait(open, strain, self.node.clock.monotonic())
     }
 
     /// Seals the block: its requests, its time, its place in the chain, its signature.

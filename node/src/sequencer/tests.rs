@@ -22,7 +22,7 @@ use quorate_ledger::{
     view::{LedgerHead, Settings},
 };
 
-use super::{Sequencer, SubmitError, crowd::PATIENCE, documents};
+use super::{Sequencer, Strain, SubmitError, crowd::PATIENCE, documents};
 use crate::{
     blocks::Chain,
     clock::Clock,
@@ -97,7 +97,7 @@ struct Leader {
 }
 
 impl Leader {
-    async fn start(clock: Clock, is_strained: bool) -> Self {
+    async fn start(clock: Clock, strain: Strain) -> Self {
         let home = tempfile::tempdir().unwrap();
         let (log_dir, state_dir) = (home.path().join("log"), home.path().join("state"));
         let options = StateOptions { features: NEWER, ..options() };
@@ -130,7 +130,7 @@ impl Leader {
 
         let peers = peers.versions();
         let sequencer =
-            Sequencer::start(&node, block_key(1), &consensus, &chain, peers.clone(), move || is_strained);
+            Sequencer::start(&node, block_key(1), &consensus, &chain, peers.clone(), move || strain);
         let leader = Self { node, sequencer, peers, _home: home };
         leader.found().await;
         leader
@@ -177,7 +177,7 @@ impl Leader {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_condition_is_refused_until_every_node_has_reported_a_release_that_knows_it() {
-    let leader = Leader::start(Clock::system(), false).await;
+    let leader = Leader::start(Clock::system(), Strain::None).await;
     let new = Condition::NotModifiedAfter(u64::MAX);
     for (reported, lacking) in
         [(vec![], "node 2, node 3"), (vec![(2, 1)], "node 3"), (vec![(3, 0)], "node 3")]
@@ -212,7 +212,7 @@ async fn a_new_condition_is_refused_until_every_node_has_reported_a_release_that
 #[tokio::test]
 async fn a_strained_leader_waits_for_a_crowd_to_come_back_but_not_for_ever() {
     let (clock, hand) = Clock::manual(Clock::system().now());
-    let leader = Leader::start(clock, true).await;
+    let leader = Leader::start(clock, Strain::Certification).await;
     let before = leader.height();
     leader.crowd("all", 64).await;
     let late = async {
@@ -234,7 +234,7 @@ async fn a_strained_leader_waits_for_a_crowd_to_come_back_but_not_for_ever() {
 #[tokio::test]
 async fn any_other_leader_waits_for_nobody() {
     let (standing, _) = Clock::manual(Clock::system().now());
-    let leader = Leader::start(standing, false).await;
+    let leader = Leader::start(standing, Strain::None).await;
     let before = leader.height();
     leader.crowd("all", 64).await;
     leader.crowd("alone", 1).await;
