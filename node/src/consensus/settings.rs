@@ -21,7 +21,8 @@ pub struct ConsensusConfig {
     /// one for this long, so it sets the failover time when a leader falls silent.
     pub election_max_ms: u64,
     /// How long a request that only says what is committed waits for a block, and how long blocks repeat what was said last: enough
-    /// for a client in the same data centre to write several times.
+    /// for a client in the same data centre to write several times, and for the next block of a crowd to come. A follower then applies
+    /// one block while it syncs the next.
     pub commit_notice_wait: Duration,
     /// Entries in one append request, at most.
     pub max_append_entries: u64,
@@ -63,7 +64,7 @@ impl ConsensusConfig {
             heartbeat_ms: 100,
             election_min_ms: 400,
             election_max_ms: 800,
-            commit_notice_wait: Duration::from_millis(10),
+            commit_notice_wait: Duration::from_millis(25),
             max_append_entries: 1024,
             max_append_bytes: 2 << 20,
             flush_after_entries: 20_000,
