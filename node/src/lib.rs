@@ -50,6 +50,7 @@ pub mod signer;
 pub mod stages;
 pub mod state_machine;
 pub mod store;
+mod sync;
 pub mod tls;
 pub mod traces;
 pub mod witness;

@@ -5,13 +5,13 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
 use quorate_core::position::{Micros, NodeId};
 
-use crate::{clock::Clock, witness::WitnessStatuses};
+use crate::{clock::Clock, sync::lock, witness::WitnessStatuses};
 
 /// Interval between two log lines about one transfer.
 const TELL_EVERY: Duration = Duration::from_secs(10);
@@ -66,10 +66,6 @@ impl Transfers {
     pub fn now(&self) -> Vec<Transfer> {
         lock(&self.0).values().copied().collect()
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// A transfer in progress, until the last clone of this is dropped.

@@ -2,7 +2,7 @@
 
 use std::{
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, Mutex,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
@@ -35,6 +35,7 @@ use crate::{
     health::Health,
     peer::VersionCheck,
     stages::{Stage, Stages},
+    sync::lock,
 };
 
 /// The sequencer of a node. Cheap to clone.
@@ -365,11 +366,6 @@ impl Sealer {
             finish(block, result);
         });
     }
-}
-
-/// After a panic under the lock the process stops anyway.
-fn lock(crowd: &Mutex<Crowd>) -> MutexGuard<'_, Crowd> {
-    crowd.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Tells every caller in the block what became of its request.

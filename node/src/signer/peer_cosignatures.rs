@@ -14,7 +14,7 @@ use super::{
     batching::on_signatures,
     certification::SignedRoot,
     cosignatures::{RefusedCosignature, Unsaved},
-    signer::{Signer, lock, to_wire},
+    signer::{Signer, to_wire},
 };
 use crate::{
     context::NodeContext,
@@ -23,6 +23,7 @@ use crate::{
         faults::StoreFault,
         state::{LedgerView, StoredCosignature},
     },
+    sync::lock,
 };
 
 /// How often cosignatures are saved.

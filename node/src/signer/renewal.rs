@@ -16,9 +16,10 @@ use quorate_proto::peer::v1 as pb;
 
 use super::{
     certification::Requirement,
-    signer::{OwnKey, Signer, lock, to_wire},
+    signer::{OwnKey, Signer, to_wire},
     signing_guard::CheckpointToSign,
 };
+use crate::sync::lock;
 
 /// Age from which a checkpoint is signed again when somebody asks, seconds (trust.md, rule 5).
 const STALE_S: u64 = 10;

@@ -3,7 +3,7 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
@@ -36,6 +36,7 @@ use crate::{
         log::LogStore,
         state::{ReadView, StoredCosignature},
     },
+    sync::lock,
 };
 
 /// How long the signatures of a snapshot's heads are waited for.
@@ -95,10 +96,6 @@ pub(super) struct Inner {
     pub(super) certified: Mutex<BTreeMap<LedgerName, watch::Sender<TreeSize>>>,
     /// Counts changes that somebody may wait for.
     pub(super) changes: watch::Sender<u64>,
-}
-
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Signer {

@@ -16,9 +16,12 @@ use tokio::sync::watch;
 
 use super::{
     certification::{Requirement, SignedRoot, is_certified},
-    signer::{Signer, lock},
+    signer::Signer,
 };
-use crate::store::{faults::StoreFault, state::LedgerView};
+use crate::{
+    store::{faults::StoreFault, state::LedgerView},
+    sync::lock,
+};
 
 /// After this long without enough signatures of nodes, outside witnesses are asked too where they count.
 const NODES_FIRST: Duration = Duration::from_millis(50);

@@ -7,7 +7,7 @@ use std::{
     collections::BTreeMap,
     fs, mem,
     ops::Range,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Mutex, MutexGuard},
 };
 
 use super::{
@@ -18,10 +18,7 @@ use super::{
     tail::Tail,
     types::LogEntry,
 };
-
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
+use crate::sync::lock;
 
 #[derive(Debug)]
 pub(super) struct Journal {

@@ -20,13 +20,13 @@ use super::{
     fault::LogFault,
     flusher::{Completion, Flusher, Promised, Thread, Work},
     identity::Identity,
-    journal::{Journal, lock},
+    journal::Journal,
     recover::recover,
     segment::Folder,
     tail::Tail,
     types::{Bounds, LogEntry, LogId, Vote, next_index, show},
 };
-use crate::{health::abort::fatal, store::faults::StoreFault};
+use crate::{health::abort::fatal, store::faults::StoreFault, sync::lock};
 
 /// Bounds of a log store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

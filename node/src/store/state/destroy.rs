@@ -16,10 +16,10 @@ use super::{
     options::Table,
     rows::operation_parts,
     scrub::Step,
-    store::{StateStore, lock},
+    store::StateStore,
     view::ReadView,
 };
-use crate::store::faults::StoreFault;
+use crate::{store::faults::StoreFault, sync::lock};
 
 /// Files and directories that may hold erased values as long as they exist.
 #[derive(Debug)]

@@ -35,12 +35,13 @@ use super::{
     options::{StateOptions, Table},
     rows,
     scrub::scrub,
-    store::{StateStore, Writer, lock},
+    store::{StateStore, Writer},
     view::ReadView,
 };
 use crate::{
     health::{MIN_RESERVE, free_bytes},
     store::faults::{FaultKind, StoreFault},
+    sync::lock,
 };
 
 /// Bytes of each cache while a snapshot is only checked.

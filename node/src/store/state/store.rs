@@ -7,7 +7,7 @@
 
 use std::{
     path::Path,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock},
+    sync::{Arc, Mutex, PoisonError, RwLock},
 };
 
 use bytes::Bytes;
@@ -33,9 +33,12 @@ use super::{
     usage::Tally,
     view::ReadView,
 };
-use crate::store::{
-    faults::{OpenError, StoreFault},
-    log::{Identity, LogId},
+use crate::{
+    store::{
+        faults::{OpenError, StoreFault},
+        log::{Identity, LogId},
+    },
+    sync::lock,
 };
 
 #[derive(Debug)]
@@ -51,12 +54,6 @@ pub struct StateStore {
     cosigning: Mutex<()>,
     /// Held from choosing a new directory name until the directory exists.
     pub(super) naming: Mutex<()>,
-}
-
-/// Locks, also after a panic of a holder: what is guarded here is complete between any two statements, and a panic
-/// stops the process anyway.
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// What only the apply thread uses.

@@ -13,10 +13,9 @@ use super::super::{
     options::Table,
     read_ahead::{helpers_worth, read_with_helpers},
     rows,
-    store::lock,
 };
 use super::support::{Rig, START, apply_to, block, identity, options, put, request};
-use crate::store::faults::StoreFault;
+use crate::{store::faults::StoreFault, sync::lock};
 
 const LEDGER: LedgerId = LedgerId(1);
 

@@ -12,12 +12,14 @@ use super::super::{
     options::Table,
     rows,
     scrub::scrub,
-    store::lock,
 };
 use super::support::{
     Rig, START, block, copy_directory, delete, erase, identity, names, options, put, request,
 };
-use crate::store::{faults::StoreFault, uncached::tests::read_from_disk};
+use crate::{
+    store::{faults::StoreFault, uncached::tests::read_from_disk},
+    sync::lock,
+};
 use quorate_ledger::block::Block;
 
 const LEDGER: LedgerId = LedgerId(1);
