@@ -6,11 +6,13 @@
 //! turn it back or make it jump ([`Clock::manual`]).
 
 use std::{
-    sync::{Arc, Mutex, OnceLock, PoisonError},
+    sync::{Arc, Mutex, OnceLock},
     time::{Duration, Instant, SystemTime},
 };
 
 use quorate_core::position::Micros;
+
+use crate::sync::lock;
 
 /// A source of time. Cheap to clone; clones show the same time.
 #[derive(Clone, Debug)]
@@ -61,15 +63,14 @@ impl Clock {
     pub fn now(&self) -> Micros {
         match &self.source {
             Source::System => system_now(),
-            Source::Manual(reading) => reading.lock().unwrap_or_else(PoisonError::into_inner).now,
+            Source::Manual(reading) => lock(reading).now,
         }
     }
 
     /// The time for blocks: [`Clock::now`], unless the other nodes agree that it is wrong; then theirs.
     #[must_use]
     pub fn agreed(&self) -> Micros {
-        let others =
-            self.others.as_ref().and_then(|others| *others.lock().unwrap_or_else(PoisonError::into_inner));
+        let others = self.others.as_ref().and_then(|others| *lock(others));
         let Some(then) = others else { return self.now() };
         let passed = self.monotonic().saturating_sub(then.monotonic);
         Micros::new(then.now.get().saturating_add(u64::try_from(passed.as_micros()).unwrap_or(u64::MAX)))
@@ -79,8 +80,7 @@ impl Clock {
     pub fn set_error(&self, ahead_us: i64) {
         if let Some(others) = &self.others {
             let now = Micros::new(self.now().get().saturating_add_signed(ahead_us.saturating_neg()));
-            *others.lock().unwrap_or_else(PoisonError::into_inner) =
-                (ahead_us != 0).then(|| Reading { now, monotonic: self.monotonic() });
+            *lock(others) = (ahead_us != 0).then(|| Reading { now, monotonic: self.monotonic() });
         }
     }
 
@@ -89,7 +89,7 @@ impl Clock {
     pub fn monotonic(&self) -> Duration {
         match &self.source {
             Source::System => system_monotonic(),
-            Source::Manual(reading) => reading.lock().unwrap_or_else(PoisonError::into_inner).monotonic,
+            Source::Manual(reading) => lock(reading).monotonic,
         }
     }
 }
@@ -101,7 +101,7 @@ pub struct ManualClock(Arc<Mutex<Reading>>);
 impl ManualClock {
     /// Advances wall and monotonic time by `time`; the wall time stops at its largest value.
     pub fn advance(&self, time: Duration) {
-        let mut reading = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut reading = lock(&self.0);
         let passed = u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
         reading.now = Micros::new(reading.now.get().saturating_add(passed));
         reading.monotonic = reading.monotonic.saturating_add(time);
@@ -110,7 +110,7 @@ impl ManualClock {
     /// Sets the wall time, forwards or back, as an operator or a faulty time server would. Monotonic time is
     /// unchanged.
     pub fn jump_to(&self, now: Micros) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).now = now;
+        lock(&self.0).now = now;
     }
 }
 

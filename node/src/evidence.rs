@@ -13,10 +13,12 @@ use std::{
     fs,
     io::Write as _,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
 };
 
 use quorate_core::{evidence::Evidence, hash::sha256};
+
+use crate::sync::lock;
 
 /// Name of the directory below the data directory.
 pub const DIRECTORY: &str = "evidence";
@@ -55,7 +57,7 @@ impl EvidenceFiles {
         let text = evidence.to_json();
         let name = name_of(evidence, &text);
         {
-            let mut names = self.0.names.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut names = lock(&self.0.names);
             if names.contains(&name) {
                 return;
             }
@@ -92,7 +94,7 @@ impl EvidenceFiles {
     /// How many files there are.
     #[must_use]
     pub fn count(&self) -> usize {
-        self.0.names.lock().unwrap_or_else(PoisonError::into_inner).len()
+        lock(&self.0.names).len()
     }
 }
 

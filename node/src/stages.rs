@@ -8,13 +8,13 @@
 use std::{
     fmt::Debug,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, Mutex, MutexGuard,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
 };
 
-use crate::clock::Clock;
+use crate::{clock::Clock, sync::lock};
 
 /// What a call can be waiting for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -129,7 +129,7 @@ impl Stages {
             return;
         }
         spent.enter(Stage::Other, now);
-        let Some(others) = LINES.lock().unwrap_or_else(PoisonError::into_inner).line_at(now) else { return };
+        let Some(others) = lock(&LINES).line_at(now) else { return };
         tracing::warn!(
             call,
             ?code,
@@ -146,7 +146,7 @@ impl Stages {
     }
 
     fn lock(&self) -> MutexGuard<'_, Spent> {
-        self.spent.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.spent)
     }
 }
 

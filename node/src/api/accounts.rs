@@ -5,7 +5,7 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Mutex, MutexGuard},
     time::Duration,
 };
 
@@ -18,6 +18,7 @@ use crate::{
         faults::StoreFault,
         state::{ReadView, Usage},
     },
+    sync::lock,
 };
 
 /// What quotas are of, in the order of [`Usage::amounts`].
@@ -146,7 +147,7 @@ impl Accounts {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Account>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }
 

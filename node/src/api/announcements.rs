@@ -3,12 +3,9 @@
 //! Contract: who announces a key is not known yet, and each announcement stays in `_system`. So their number is limited, for each
 //! address and in total.
 
-use std::{
-    collections::BTreeMap,
-    net::IpAddr,
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, net::IpAddr, sync::Mutex, time::Duration};
+
+use crate::sync::lock;
 
 /// How many keys may be announced at once, and how long it takes until there is room for one more.
 type Share = (u32, Duration);
@@ -22,7 +19,7 @@ pub(super) struct Announcements(Mutex<BTreeMap<Option<IpAddr>, Duration>>);
 impl Announcements {
     /// Counts an announcement, unless there were too many.
     pub(super) fn admit(&self, address: Option<IpAddr>, now: Duration) -> bool {
-        let mut used = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut used = lock(&self.0);
         used.retain(|_, until| *until > now);
         let next = |who, (most, every): Share| {
             let until = used.get(&who).copied().unwrap_or(now).saturating_add(every);

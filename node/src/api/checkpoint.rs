@@ -1,7 +1,7 @@
 //! Checkpoints with what belongs to them: the certified note, the commit leaf with its inclusion path, and
 //! the consistency proof from the checkpoint that the client trusts.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use quorate_core::{
     answer::LeafProof,
@@ -19,6 +19,7 @@ use super::{
 use crate::{
     signer::{CosignedNote, Requirement},
     store::state::LedgerView,
+    sync::lock,
 };
 
 /// Maximum number of cached commit leaves.
@@ -76,7 +77,7 @@ impl Api {
         size: TreeSize,
     ) -> Result<Arc<LeafProof>, Problem> {
         let place = (ledger.id(), size);
-        let known = || self.0.commits.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = || lock(&self.0.commits);
         if let Some(proof) = known().get(&place) {
             return Ok(Arc::clone(proof));
         }

@@ -48,6 +48,7 @@ use crate::{
         faults::StoreFault,
         state::{LedgerView, ReadView},
     },
+    sync::lock,
 };
 
 /// Maximum concurrent log streams.
@@ -271,7 +272,7 @@ impl Api {
     pub(super) async fn renew(&self, name: &LedgerName) {
         let now = self.0.parts.node.clock.monotonic();
         {
-            let mut renewed = self.0.renewed.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+            let mut renewed = lock(&self.0.renewed);
             let last = renewed.get(name).copied();
             if last.is_some_and(|last| now.saturating_sub(last) < Duration::from_secs(1)) {
                 return;

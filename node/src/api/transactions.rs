@@ -1,9 +1,6 @@
 //! Transactions as they are in the log: one by index or request, or all of them as a stream.
 
-use std::{
-    sync::{Arc, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt};
@@ -26,7 +23,10 @@ use super::{
     shares::Share,
     validation::{self, ContentsFilter, Options, Which},
 };
-use crate::store::state::{LedgerView, LogRecord, StoredContent};
+use crate::{
+    store::state::{LedgerView, LogRecord, StoredContent},
+    sync::lock,
+};
 
 /// A message of the stream ends after this many bytes.
 const CHUNK_BYTES: usize = 1 << 20;
@@ -125,7 +125,7 @@ impl Api {
 
     /// How long a reader must wait after reading this many bytes of the log.
     pub(super) fn charge_for_log(&self, bytes: usize) -> Duration {
-        let mut pace = self.0.contents_throttle.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pace = lock(&self.0.contents_throttle);
         pace.charge(u64::try_from(bytes).unwrap_or(u64::MAX))
     }
 

@@ -1,13 +1,11 @@
 //! Who calls without a known key while the cluster is open: they would be shut out if it were closed.
 
-use std::{
-    collections::BTreeMap,
-    net::IpAddr,
-    sync::{Mutex, PoisonError},
-};
+use std::{collections::BTreeMap, net::IpAddr, sync::Mutex};
 
 use quorate_core::position::Micros;
 use quorate_proto::v1;
+
+use crate::sync::lock;
 
 /// Callers without a name are remembered up to this many addresses.
 const MAX_UNNAMED: usize = 1_000;
@@ -18,7 +16,7 @@ pub(super) struct UnnamedCallers(Mutex<BTreeMap<IpAddr, (u64, Micros)>>);
 
 impl UnnamedCallers {
     pub(super) fn note(&self, address: IpAddr, now: Micros) {
-        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = lock(&self.0);
         if known.len() < MAX_UNNAMED || known.contains_key(&address) {
             let (calls, last) = known.entry(address).or_default();
             (*calls, *last) = (calls.saturating_add(1), now);
@@ -26,7 +24,7 @@ impl UnnamedCallers {
     }
 
     pub(super) fn now(&self) -> Vec<v1::UnnamedCaller> {
-        let known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = lock(&self.0);
         let row = |(address, (calls, last)): (&IpAddr, &(u64, Micros))| v1::UnnamedCaller {
             address: address.to_string(),
             calls: *calls,

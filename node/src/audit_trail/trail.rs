@@ -1,7 +1,7 @@
 //! Gets records into `_audit`: at once on the leader, or from any node as soon as one leads.
 
 use std::{
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     time::{Duration, UNIX_EPOCH},
 };
 
@@ -22,6 +22,7 @@ use crate::{
     peer::Peers,
     sequencer::{Sequencer, SubmitError, documents},
     signer::Signer,
+    sync::lock,
 };
 
 /// The largest record with its key, bytes.
@@ -89,12 +90,12 @@ impl AuditTrail {
     }
 
     pub(crate) fn count_denial(&self, principal: &str, call: &'static str, reason: String) {
-        self.0.denials.lock().unwrap_or_else(PoisonError::into_inner).count(principal, call, reason);
+        lock(&self.0.denials).count(principal, call, reason);
     }
 
     /// Writes what was counted since the last time.
     pub(crate) async fn write_denials(&self) {
-        let denials = std::mem::take(&mut *self.0.denials.lock().unwrap_or_else(PoisonError::into_inner));
+        let denials = std::mem::take(&mut *lock(&self.0.denials));
         if let Some(value) = denials.into_record() {
             self.write_soon(self.record("denials", value)).await;
         }

@@ -21,7 +21,7 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc, Mutex,
         atomic::{AtomicU64, Ordering},
     },
 };
@@ -52,6 +52,7 @@ use crate::{
         log::{LogEntry, LogId, LogStore, Payload},
         state::StateStore,
     },
+    sync::lock,
 };
 
 /// How far a block's time may be ahead of this node's clock, microseconds.
@@ -148,7 +149,7 @@ impl Chain {
     /// The key of a proposer, if it is or was a node of this cluster.
     fn key_of(&self, proposer: NodeId) -> Option<BlockPublicKey> {
         let registry = Arc::clone(&self.state.view().cluster().registry);
-        let mut keys = self.keys.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut keys = lock(&self.keys);
         keys.follow(registry);
         let founder = self.founders.get(&proposer).filter(|_| keys.registered.is_empty());
         keys.registered.get(&proposer).or(founder).or_else(|| keys.announced.get(&proposer)).copied()
@@ -165,7 +166,7 @@ impl Chain {
                 continue;
             };
             if let Ok(key) = BlockPublicKey::try_from(&*record.block_public_key) {
-                let mut keys = self.keys.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut keys = lock(&self.keys);
                 if keys.announced.len() < ANNOUNCED {
                     keys.announced.entry(NodeId::new(record.node_id)).or_insert(key);
                 }
@@ -218,7 +219,7 @@ impl Chain {
 
     /// The newest blocks accepted here, without their bodies.
     pub fn held(&self) -> Vec<pb::BlockClaim> {
-        let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = lock(&self.known);
         known.values().map(|known| claim(known.proposer, &known.signed)).collect()
     }
 
@@ -227,7 +228,7 @@ impl Chain {
     /// skipped.
     pub fn compare(&self, theirs: &[pb::BlockClaim]) -> Vec<pb::BlockClaim> {
         let own: BTreeMap<_, Known> = {
-            let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+            let known = lock(&self.known);
             let place = |known: &Known| {
                 let header = &known.signed.header;
                 (header.term.get(), header.height.get(), known.proposer.get())
@@ -254,11 +255,11 @@ impl Chain {
     }
 
     fn recall(&self, id: LogId) -> Option<Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner).get(&(id.index, id.term)).copied()
+        lock(&self.known).get(&(id.index, id.term)).copied()
     }
 
     fn remember(&self, id: LogId, block: Known) {
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = lock(&self.known);
         known.insert((id.index, id.term), block);
         while known.len() > REMEMBERED {
             known.pop_first();
@@ -375,7 +376,7 @@ impl BlockGuard for Chain {
 
     fn check(&self, prev: Option<LogId>, entries: &[LogEntry]) -> Result<Guarded, String> {
         let applied = Applied::read(&self.state);
-        let passed = || self.passed.lock().unwrap_or_else(PoisonError::into_inner);
+        let passed = || lock(&self.passed);
         let mut previous = match prev.filter(|prev| applied.index < Some(prev.index)) {
             None => applied.last_block,
             Some(prev) if self.log.id_at(prev.index) == Some(prev) => {

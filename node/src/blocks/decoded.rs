@@ -7,13 +7,13 @@
 
 use std::{
     collections::VecDeque,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Mutex, MutexGuard},
 };
 
 use bytes::Bytes;
 use quorate_ledger::block::Block;
 
-use crate::blocks::CarriedBlock;
+use crate::{blocks::CarriedBlock, sync::lock};
 
 /// Maximum number of blocks: more than are in flight at once, unless a node catches up.
 const BLOCKS: usize = 32;
@@ -59,7 +59,7 @@ impl DecodedBlocks {
 
     /// A panic under the lock can leave a wrong count, never a wrong block.
     fn kept(&self) -> MutexGuard<'_, Kept> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }
 

@@ -6,13 +6,15 @@
 
 use std::{
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc, Mutex,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
 };
 
 use tokio::time::Instant;
+
+use crate::sync::lock;
 
 /// Who may not lead, and until when. Clones share it.
 #[derive(Clone, Debug)]
@@ -42,12 +44,12 @@ impl Candidacy {
 
     /// Leadership is being transferred to this node or from it.
     pub(crate) fn note_transfer(&self) {
-        *self.transferred.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+        *lock(&self.transferred) = Some(Instant::now());
     }
 
     /// Time since the last such transfer; the longest there is if there was none.
     pub(crate) fn since_transfer(&self) -> Duration {
-        let transferred = self.transferred.lock().unwrap_or_else(PoisonError::into_inner);
+        let transferred = lock(&self.transferred);
         transferred.map_or(Duration::MAX, |at| at.elapsed())
     }
 

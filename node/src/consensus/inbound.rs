@@ -8,7 +8,7 @@
 use std::{
     collections::VecDeque,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc, Mutex,
         atomic::{AtomicU64, Ordering},
     },
 };
@@ -18,7 +18,10 @@ use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
 use quorate_proto::peer::v1 as pb;
 use tokio::sync::watch;
 
-use crate::store::log::{Bounds, LogEntry, LogId, LogStore};
+use crate::{
+    store::log::{Bounds, LogEntry, LogId, LogStore},
+    sync::lock,
+};
 
 use super::{
     codec::{self, CheckedAppend},
@@ -87,7 +90,7 @@ struct Unanswered {
 type SharedUnanswered = Arc<Mutex<Unanswered>>;
 
 fn with<T>(unanswered: &SharedUnanswered, f: impl FnOnce(&mut Unanswered) -> T) -> T {
-    f(&mut unanswered.lock().unwrap_or_else(PoisonError::into_inner))
+    f(&mut lock(unanswered))
 }
 
 impl Inbound {

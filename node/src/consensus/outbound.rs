@@ -2,14 +2,14 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
 use openraft::errors::{NetworkError, RPCError, Unreachable};
 use quorate_proto::peer::v1 as pb;
 
-use crate::{background::activity::Transfers, store::log::LogId};
+use crate::{background::activity::Transfers, store::log::LogId, sync::lock};
 
 use super::{
     commit_notice::CommitNotices,
@@ -42,7 +42,7 @@ pub(crate) struct PeersApplied(Arc<Mutex<BTreeMap<NodeId, u64>>>);
 impl PeersApplied {
     /// Notes what an answer reports; older versions report nothing.
     pub(crate) fn told(&self, node: NodeId, index: Option<u64>) {
-        let mut peers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut peers = lock(&self.0);
         match index {
             Some(index) => drop(peers.insert(node, index)),
             None => drop(peers.remove(&node)),
@@ -51,7 +51,7 @@ impl PeersApplied {
 
     /// What `node` last reported.
     pub(crate) fn of(&self, node: NodeId) -> Option<u64> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(&node).copied()
+        lock(&self.0).get(&node).copied()
     }
 }
 

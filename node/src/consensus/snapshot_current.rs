@@ -16,7 +16,7 @@ use std::{
     io,
     path::Path,
     sync::{
-        Arc, Mutex, MutexGuard, OnceLock, PoisonError,
+        Arc, Mutex, MutexGuard, OnceLock,
         atomic::{AtomicU64, AtomicUsize, Ordering},
     },
     time::Duration,
@@ -31,6 +31,7 @@ use crate::{
     clock::Clock,
     host,
     store::{faults::StoreFault, log::LogId, uncached::UncachedFile},
+    sync::lock,
 };
 
 use super::{
@@ -267,7 +268,7 @@ impl CurrentSnapshot {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<Arc<CertifiedSnapshot>>> {
-        self.0.current.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0.current)
     }
 }
 

@@ -5,13 +5,14 @@
 //! never repairs itself silently.
 
 use std::sync::{
-    Arc, Mutex, PoisonError,
+    Arc, Mutex,
     atomic::{AtomicBool, Ordering},
 };
 
 use tokio::sync::watch;
 
 use super::diagnosis::Ailment;
+use crate::sync::lock;
 
 /// Shared by all parts of a node. Cheap to clone.
 #[derive(Debug, Clone, Default)]
@@ -64,13 +65,12 @@ impl Health {
 
     /// What keeps this node from leading, although it serves.
     pub fn ailment(&self) -> Option<Ailment> {
-        *self.0.ailment.lock().unwrap_or_else(PoisonError::into_inner)
+        *lock(&self.0.ailment)
     }
 
     /// Notes what keeps this node from leading.
     pub fn set_ailment(&self, ailment: Option<Ailment>) {
-        let before =
-            std::mem::replace(&mut *self.0.ailment.lock().unwrap_or_else(PoisonError::into_inner), ailment);
+        let before = std::mem::replace(&mut *lock(&self.0.ailment), ailment);
         match (before, ailment) {
             (None, Some(ailment)) => tracing::warn!("this node should not lead: {ailment}"),
             (Some(_), None) => tracing::info!("this node is well again, and may lead"),
@@ -80,12 +80,12 @@ impl Health {
 
     /// Why the process that holds this node's cosigner key gives no signatures.
     pub fn signer_problem(&self) -> Option<String> {
-        self.0.signer_problem.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        lock(&self.0.signer_problem).clone()
     }
 
     /// Notes it, and logs a change.
     pub fn set_signer_problem(&self, problem: Option<String>) {
-        let mut known = self.0.signer_problem.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = lock(&self.0.signer_problem);
         match &problem {
             _ if *known == problem => return,
             Some(problem) => tracing::error!("this node does not cosign: {problem}"),

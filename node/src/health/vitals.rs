@@ -2,12 +2,12 @@
 
 use std::{
     collections::VecDeque,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
 use super::{diagnosis::Delay, disk::DiskGuard};
-use crate::clock::Clock;
+use crate::{clock::Clock, sync::lock};
 
 /// A node is slow after so many slow seconds...
 const STEADY: usize = 3;
@@ -49,7 +49,7 @@ impl Vitals {
     /// Notes the longest time that a write was held up here in the last second: by a sync, by threads that did not
     /// get to run, or for want of memory.
     pub fn note_delay(&self, delay: Duration) {
-        let mut delays = self.0.delays.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut delays = lock(&self.0.delays);
         delays.push_back(delay);
         while delays.len() > REMEMBERED {
             delays.pop_front();
@@ -58,7 +58,7 @@ impl Vitals {
 
     #[must_use]
     pub fn delay(&self) -> Delay {
-        let delays = self.0.delays.lock().unwrap_or_else(PoisonError::into_inner);
+        let delays = lock(&self.0.delays);
         let mut last: Vec<Duration> = delays.iter().rev().take(AMONG).copied().collect();
         last.sort_unstable();
         let steady = last.iter().rev().nth(STEADY - 1).copied().unwrap_or_default();

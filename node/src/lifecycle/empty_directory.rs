@@ -18,7 +18,7 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
@@ -29,6 +29,7 @@ use super::directories::{DirectoryRecordError, KnownDirectories};
 use crate::{
     peer::{Enrolled, Peers},
     store::log::DirectoryId,
+    sync::lock,
 };
 
 /// How long to wait for all others before a cluster is founded without some of them.
@@ -124,7 +125,7 @@ pub(super) async fn admit(directories: &KnownDirectories, peers: &Peers) -> Resu
             Some(Ok((node, enrolled))) = asking.join_next() => drop(answers.insert(node, enrolled)),
             () = &mut patience, if patient => patient = false,
             _ = say.tick() => tracing::warn!(
-                silent = ?silent.lock().unwrap_or_else(PoisonError::into_inner),
+                silent = ?lock(&silent),
                 "the data directory is empty: waiting until the others confirm that it never took part"
             ),
         }
@@ -138,12 +139,12 @@ async fn ask(peers: Peers, node: NodeId, own: DirectoryId, silent: Silent) -> (N
     loop {
         let why = match peers.enroll(node, own).await {
             Ok(enrolled) => {
-                silent.lock().unwrap_or_else(PoisonError::into_inner).remove(&node);
+                lock(&silent).remove(&node);
                 return (node, enrolled);
             }
             Err(error) => error.to_string(),
         };
-        silent.lock().unwrap_or_else(PoisonError::into_inner).insert(node, why);
+        lock(&silent).insert(node, why);
         tokio::time::sleep(ASK_EVERY).await;
     }
 }

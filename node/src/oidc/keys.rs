@@ -2,7 +2,7 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
@@ -14,7 +14,7 @@ use quorate_core::login::{IssuerRecord, check_url};
 use serde::{Deserialize, de::DeserializeOwned};
 
 use super::signatures;
-use crate::clock::Clock;
+use crate::{clock::Clock, sync::lock};
 
 /// Keys are fetched again after this time, so that one that the issuer has withdrawn is good for no longer.
 const KEEP: Duration = Duration::from_secs(3_600);
@@ -88,7 +88,7 @@ impl IssuerKeys {
         }
         let place = (issuer.url.clone(), issuer.keys_url.clone());
         let fetched = {
-            let mut all = self.fetched.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut all = lock(&self.fetched);
             Arc::clone(all.entry(place).or_default())
         };
         let mut fetched = fetched.lock().await;

@@ -3,7 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard},
 };
 
 use quorate_core::position::NodeId;
@@ -19,6 +19,7 @@ use super::{
 use crate::{
     background::activity::RefusedPeers,
     consensus::{Envelopes, PeerError},
+    sync::lock,
     tls::{PeerIdentity, PeerSecurity},
 };
 
@@ -139,7 +140,7 @@ impl Peers {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, Peer>> {
-        self.0.peers.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0.peers)
     }
 }
 

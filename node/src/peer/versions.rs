@@ -13,7 +13,7 @@
 use std::{
     collections::BTreeMap,
     fmt,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
 
@@ -25,7 +25,7 @@ use tonic::{
     metadata::{Ascii, MetadataMap, MetadataValue},
 };
 
-use crate::{background::activity::RefusedPeers, clock::Clock};
+use crate::{background::activity::RefusedPeers, clock::Clock, sync::lock};
 
 /// Name of the metadata entry that says which versions are spoken: `1`, or `1-3` for all from 1 to 3.
 const WIRE_HEADER: &str = "quorate-wire";
@@ -167,7 +167,7 @@ impl VersionCheck {
     }
 
     fn features(&self) -> MutexGuard<'_, BTreeMap<NodeId, u32>> {
-        self.features.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.features)
     }
 
     /// Whether `peer` may be called now.

@@ -8,11 +8,13 @@
 
 use std::{
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc, Mutex,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
 };
+
+use crate::sync::lock;
 
 /// This many are admitted, whatever time they take.
 const ALWAYS: u64 = 256;
@@ -65,7 +67,7 @@ impl Admission {
 
     /// A block of `requests`, proposed at `proposed`, is applied now.
     pub(super) fn arrived(&self, requests: usize, proposed: Duration, now: Duration) {
-        let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut recent = lock(&self.recent);
         // Blocks are in flight at the same time: each one's time counts from the arrival of the one before
         // it.
         let took = now.saturating_sub(proposed.max(recent.last_arrival));

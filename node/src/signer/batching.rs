@@ -8,13 +8,13 @@
 //! too, so that they know before the block's checkpoint reaches them.
 
 use std::{
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Mutex, MutexGuard},
     time::Duration,
 };
 
 use tokio::sync::Notify;
 
-use crate::{clock::Clock, host};
+use crate::{clock::Clock, host, sync::lock};
 
 /// How long a checkpoint waits for others, at most.
 const DELAY: Duration = Duration::from_millis(50);
@@ -107,7 +107,7 @@ impl Batching {
 
     /// A panic under the lock leaves two moments, each right by itself.
     fn times(&self) -> MutexGuard<'_, Times> {
-        self.times.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.times)
     }
 }
 

@@ -4,7 +4,7 @@
 //! its own are missing, and its health says why. They follow when the key is back, with the times that the guard gave them.
 
 use std::{
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Mutex, MutexGuard},
     time::Duration,
 };
 
@@ -15,6 +15,7 @@ use super::{backlog::Backlog, signing_guard::Statement};
 use crate::{
     agent::{AgentError, AgentKey},
     context::NodeContext,
+    sync::lock,
 };
 
 /// Pause after a failure.
@@ -106,6 +107,6 @@ impl ExternalKey {
     }
 
     fn backlog(&self) -> MutexGuard<'_, Backlog> {
-        self.backlog.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.backlog)
     }
 }

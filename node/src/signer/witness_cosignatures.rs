@@ -8,7 +8,7 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard},
 };
 
 use quorate_core::{
@@ -18,7 +18,7 @@ use quorate_core::{
 };
 use tokio::sync::watch;
 
-use crate::store::state::LedgerView;
+use crate::{store::state::LedgerView, sync::lock};
 
 /// Witnessed views of a ledger that are kept.
 pub(super) const KEPT_VIEWS: usize = 4;
@@ -126,6 +126,6 @@ impl WitnessCosignatures {
 
     /// A panic under the lock leaves what is known of each ledger right by itself.
     fn ledgers(&self) -> MutexGuard<'_, BTreeMap<LedgerName, WitnessedLedger>> {
-        self.ledgers.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.ledgers)
     }
 }

@@ -10,7 +10,7 @@ use std::{
     io,
     net::SocketAddr,
     pin::Pin,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard},
     task::{Context, Poll},
     time::Duration,
 };
@@ -29,7 +29,7 @@ use super::{
     Connection, IdentityError, PeerIdentity, PeerSecurity, PeerTls, ServerTls, clients::ClientIdentity,
     connection, handshake_rate::HandshakeRate, verify,
 };
-use crate::{clock::Clock, host};
+use crate::{clock::Clock, host, sync::lock};
 
 /// Connections accepted and waiting to be taken.
 const READY: usize = 64;
@@ -194,7 +194,7 @@ impl LentSocket {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<Arc<TcpListener>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }
 

@@ -3,10 +3,12 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
 };
 
 use quorate_core::{name::LedgerName, position::TreeSize};
+
+use crate::sync::lock;
 
 /// What a witness has cosigned of a ledger.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -31,11 +33,11 @@ impl WitnessStatuses {
     /// A copy of the present state.
     #[must_use]
     pub fn now(&self) -> BTreeMap<(String, LedgerName), WitnessStatus> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        lock(&self.0).clone()
     }
 
     pub(super) fn change(&self, witness: &str, ledger: &LedgerName, change: impl FnOnce(&mut WitnessStatus)) {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = lock(&self.0);
         change(all.entry((witness.to_owned(), ledger.clone())).or_default());
     }
 }

@@ -8,7 +8,7 @@
 
 use std::{
     collections::HashMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard},
 };
 
 use quorate_core::{
@@ -23,7 +23,7 @@ use super::{
     options::Table,
     rows,
 };
-use crate::store::faults::StoreFault;
+use crate::{store::faults::StoreFault, sync::lock};
 
 /// Bytes of a cached tile: 256 hashes and the 255 nodes above them.
 const TILE_BYTES: usize = 16 << 10;
@@ -157,7 +157,7 @@ impl TileCache {
 
     /// A panic under the lock at worst loses cached tiles.
     fn generations(&self) -> MutexGuard<'_, Generations> {
-        self.generations.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.generations)
     }
 
     fn get(&self, key: TileKey) -> Option<Arc<Tile>> {
