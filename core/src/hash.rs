@@ -1,6 +1,6 @@
 //! SHA-256 values, and the one table of prefixes that keeps the hashed formats apart.
 //!
-//! Contract: every hash of the project is made here, and every kind of input starts with a different byte, so
+//! Contract: every hash of the project is defined here, and every kind of input starts with a different byte, so
 //! that bytes of one kind can never pass for another. This is the complete list:
 //!
 //! | prefix | input |
@@ -178,9 +178,25 @@ pub enum ParseHashError {
 // Callers know the lengths of most parts, and so copy them without a call.
 #[inline(always)]
 pub fn sha256(parts: &[&[u8]]) -> Hash {
+    #[cfg(all(feature = "ring", target_arch = "x86_64"))]
+    if !is_x86_feature_detected!("sha") {
+        return by_ring(parts);
+    }
     // The parts are in memory together, so their lengths add up.
     let len = parts.iter().map(|part| part.len()).sum();
     short(parts, len).unwrap_or_else(|| long(parts))
+}
+
+/// On a processor without instructions for SHA-256, ring's assembly takes about two thirds of the time of `sha2`.
+#[cfg(all(feature = "ring", target_arch = "x86_64"))]
+fn by_ring(parts: &[&[u8]]) -> Hash {
+    let mut context = ring::digest::Context::new(&ring::digest::SHA256);
+    for part in parts {
+        context.update(part);
+    }
+    let mut hash = [0; Hash::LEN];
+    hash.copy_from_slice(context.finish().as_ref());
+    Hash(hash)
 }
 
 fn long(parts: &[&[u8]]) -> Hash {
@@ -261,9 +277,13 @@ mod tests {
         for len in 0..bytes.len() {
             let (whole, _) = bytes.split_at(len);
             let (front, back) = whole.split_at(len / 3);
-            let expected: [u8; 32] = Sha256::digest(whole).into();
-            assert_eq!(sha256(&[front, b"", back]), Hash::new(expected), "{len} bytes");
-            assert_eq!(short(&[whole], len).is_some(), len < 120, "{len} bytes");
+            let (parts, expected) = ([front, b"", back], Hash::new(Sha256::digest(whole).into()));
+            assert_eq!(sha256(&parts), expected, "{len} bytes");
+            // Each way by itself too, whichever this processor takes.
+            assert_eq!(short(&parts, len), (len < 120).then_some(expected), "{len} bytes");
+            assert_eq!(long(&parts), expected, "{len} bytes");
+            #[cfg(all(feature = "ring", target_arch = "x86_64"))]
+            assert_eq!(by_ring(&parts), expected, "{len} bytes");
         }
     }
 

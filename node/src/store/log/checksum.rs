@@ -1,17 +1,13 @@
 //! Checksums that bind stored bytes to their place, so that they are also found wrong where they were moved intact.
 
-use sha2::{Digest, Sha256};
+use quorate_core::hash::sha256;
 
 pub(super) const CHECKSUM: usize = 8;
 
 /// SHA-256 over a key and a value, with the key's length in front so that no two pairs collide.
 pub(super) fn pair_digest(key: &[u8], value: &[u8]) -> [u8; 32] {
     let key_len = u32::try_from(key.len()).unwrap_or(u32::MAX);
-    let mut hash = Sha256::new();
-    hash.update(key_len.to_be_bytes());
-    hash.update(key);
-    hash.update(value);
-    hash.finalize().into()
+    sha256(&[&key_len.to_be_bytes(), key, value]).into()
 }
 
 pub(super) fn checksum(place: &[u8], value: &[u8]) -> [u8; CHECKSUM] {
