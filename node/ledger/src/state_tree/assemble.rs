@@ -6,27 +6,21 @@
 use std::{ops::Range, sync::Arc};
 
 use super::{
-    bucket::{self, MAX_BUCKET_KEYS},
-    node::{Node, Stub, join},
-    packed::{Leaf, PackedBucket},
+    bucket::MAX_BUCKET_KEYS,
+    builder::{Builder, Subtree},
+    packed::Leaf,
 };
 
-/// A subtree.
-pub(super) struct Assembled {
-    pub(super) node: Arc<Node>,
-    /// Its buckets in key order: the nodes, and the leaves that they do not hold yet.
-    pub(super) buckets: Vec<(Arc<Node>, PackedBucket)>,
-}
-
-/// Builds the subtree over [merged](bucket::merge) leaves: at least one, perhaps too many for one bucket. `old` is the bucket as
-/// it was.
-pub(super) fn assemble(leaves: Vec<Leaf<'_>>, old: Option<&Stub>) -> Assembled {
-    let mut assembly = Assembly { leaves, buckets: Vec::with_capacity(1), old };
+/// Builds the subtree over [merged](super::bucket::merge) leaves: at least one, perhaps too many for one bucket. `old` is the first
+/// key of the bucket as it was. It is taken if a bucket still begins with it.
+pub(super) fn assemble(
+    leaves: Vec<Leaf<'_>>,
+    old: &mut Option<Arc<[u8]>>,
+    builder: &mut Builder<'_>,
+) -> Subtree {
+    let mut assembly = Assembly { leaves, old, builder };
     let whole = assembly.whole();
-    let node = assembly.seal(whole);
-    let mut buckets = assembly.buckets;
-    buckets.sort_unstable_by(|(a, _), (b, _)| a.first_key().cmp(b.first_key()));
-    Assembled { node, buckets }
+    assembly.seal(whole)
 }
 
 /// A subtree under construction.
@@ -34,16 +28,16 @@ enum Piece {
     /// Leaves that fit a bucket, perhaps only a part of one.
     Inside(Range<usize>),
     /// More leaves than fit a bucket.
-    Upper(Arc<Node>),
+    Upper(Subtree),
 }
 
-struct Assembly<'a> {
-    old: Option<&'a Stub>,
+struct Assembly<'a, 'b> {
     leaves: Vec<Leaf<'a>>,
-    buckets: Vec<(Arc<Node>, PackedBucket)>,
+    old: &'a mut Option<Arc<[u8]>>,
+    builder: &'a mut Builder<'b>,
 }
 
-impl Assembly<'_> {
+impl Assembly<'_, '_> {
     /// The piece that has all leaves.
     fn whole(&mut self) -> Piece {
         if self.leaves.len() <= MAX_BUCKET_KEYS {
@@ -69,28 +63,19 @@ impl Assembly<'_> {
                 Piece::Inside(left.start..right.end)
             }
             (left, right) => {
-                let left = self.seal(left);
-                Piece::Upper(join(d, left, self.seal(right)))
+                let (left, right) = (self.seal(left), self.seal(right));
+                Piece::Upper(self.builder.branch(d, left, right))
             }
         }
     }
 
     /// Closes a piece: what fits a bucket becomes one.
-    fn seal(&mut self, piece: Piece) -> Arc<Node> {
+    fn seal(&mut self, piece: Piece) -> Subtree {
         let leaves = match piece {
-            Piece::Upper(node) => return node,
+            Piece::Upper(subtree) => return subtree,
             Piece::Inside(range) => &mut self.leaves[range],
         };
-        let hash = bucket::root(leaves);
-        // The node has the topmost hash, and the joint after the last leaf is no part of this bucket.
-        for at in bucket::split(leaves).into_iter().chain([leaves.len() - 1]) {
-            leaves[at].joint = None;
-        }
-        let count = u32::try_from(leaves.len()).expect("a bucket has few keys");
-        let same = self.old.filter(|old| leaves[0].compare(&old.first_key).is_eq());
-        let first_key = same.map_or_else(|| leaves[0].key().into(), |old| Arc::clone(&old.first_key));
-        let node = Arc::new(Node::Bucket(Stub::new(first_key, hash, count)));
-        self.buckets.push((Arc::clone(&node), PackedBucket::new(leaves)));
-        node
+        let same = self.old.take_if(|old| leaves[0].compare(old).is_eq());
+        self.builder.bucket(same.unwrap_or_else(|| leaves[0].key().into()), leaves)
     }
 }

@@ -17,7 +17,7 @@ pub const MAX_BUCKET_KEYS: usize = 16;
 
 /// A branch inside a bucket keeps its hash if it has this many leaves. Most branches have fewer: their hashes would take a third of
 /// the cache, and a write needs only one or two of them.
-const KEPT_FROM: usize = 4;
+pub(super) const KEPT_FROM: usize = 4;
 
 /// The encoded operation of a new leaf.
 pub trait LeafOperation: AsRef<[u8]> {
@@ -75,15 +75,18 @@ pub(super) fn split(leaves: &[Leaf<'_>]) -> Option<usize> {
     (0..leaves.len().checked_sub(1)?).min_by_key(|at| leaves[*at].d)
 }
 
+/// The root of a run that is [`split`] after leaf `at`, if it was kept and still holds.
+pub(super) fn kept(leaves: &[Leaf<'_>], at: usize) -> Option<Hash> {
+    leaves[at].joint.filter(|_| !leaves.iter().any(|leaf| leaf.is_new))
+}
+
 /// The root of a subtree of at most [`MAX_BUCKET_KEYS`] leaves. Renews the kept hashes that are missing, or above a new leaf.
 pub(super) fn root(leaves: &mut [Leaf<'_>]) -> Hash {
     let Some(at) = split(leaves) else {
         let write = leaves[0].write();
         return leaf_hash(write.index, &write.operation);
     };
-    if let Some(kept) = leaves[at].joint
-        && !leaves.iter().any(|leaf| leaf.is_new)
-    {
+    if let Some(kept) = kept(leaves, at) {
         return kept;
     }
     let (left, right) = leaves.split_at_mut(at + 1);

@@ -30,9 +30,12 @@
 
 mod assemble;
 mod bucket;
+mod builder;
 mod cache;
+mod lanes;
 mod node;
 mod packed;
+mod plan;
 mod prefetch;
 mod snapshot;
 mod trees;

@@ -187,10 +187,6 @@ impl Holder for Node {
 }
 
 impl Branch {
-    fn new(d: u16, left: Arc<Node>, right: Arc<Node>) -> Self {
-        Self { d, hash: branch_hash(d, left.hash(), right.hash()), children: Some([left, right]) }
-    }
-
     /// The child on this side (`true`: right).
     #[inline]
     pub(super) fn child(&self, right: bool) -> &Arc<Node> {
@@ -205,7 +201,7 @@ impl Branch {
 
 /// The branch over two subtrees whose keys differ first at bit `d`.
 pub(super) fn join(d: u16, left: Arc<Node>, right: Arc<Node>) -> Arc<Node> {
-    Arc::new(Node::Branch(Branch::new(d, left, right)))
+    Spares::default().join(d, left, right)
 }
 
 /// The memory of branches that no version has any more, for those of the next one.
@@ -223,9 +219,15 @@ impl Spares {
 
     /// As [`join`].
     pub(super) fn join(&mut self, d: u16, left: Arc<Node>, right: Arc<Node>) -> Arc<Node> {
-        let Some(mut spare) = self.0.pop() else { return join(d, left, right) };
-        *Arc::get_mut(&mut spare).expect("nobody else has a spare") =
-            Node::Branch(Branch::new(d, left, right));
+        self.branch(d, branch_hash(d, left.hash(), right.hash()), [left, right])
+    }
+
+    /// The same where the hash is known.
+    #[inline]
+    pub(super) fn branch(&mut self, d: u16, hash: Hash, children: [Arc<Node>; 2]) -> Arc<Node> {
+        let branch = Node::Branch(Branch { d, hash, children: Some(children) });
+        let Some(mut spare) = self.0.pop() else { return Arc::new(branch) };
+        *Arc::get_mut(&mut spare).expect("nobody else has a spare") = branch;
         spare
     }
 }

@@ -84,6 +84,13 @@ impl<'b> Leaf<'b> {
     }
 
     pub(super) fn write(&self) -> Write {
+        let mut operation = Vec::with_capacity(Operation::FIXED_LEN + self.prefix.len() + self.suffix_len);
+        let (index, position) = self.unpack(&mut operation);
+        Write { index, position, operation }
+    }
+
+    /// Appends its encoded operation, and returns the other parts of its [`Write`].
+    pub(super) fn unpack(&self, operation: &mut Vec<u8>) -> (LogIndex, Option<u16>) {
         let (suffix, write) = self.bytes.split_at(self.suffix_len);
         let mut write = Reader(write);
         let digest = write.bytes(Hash::LEN);
@@ -103,15 +110,10 @@ impl<'b> Leaf<'b> {
         fixed[VALUE_LEN..DIGEST].copy_from_slice(&value_len.to_be_bytes()[4..]);
         fixed[DIGEST..KEY_LEN].copy_from_slice(digest);
         fixed[KEY_LEN..].copy_from_slice(&(key_len ^ actual_len as u64).to_be_bytes()[6..]);
-        let mut operation = Vec::with_capacity(fixed.len() + actual_len);
         operation.extend_from_slice(&fixed);
         operation.extend_from_slice(self.prefix);
         operation.extend_from_slice(suffix);
-        Write {
-            index: LogIndex::new(index),
-            position: u16::try_from(position.wrapping_sub(1)).ok(),
-            operation,
-        }
+        (LogIndex::new(index), u16::try_from(position.wrapping_sub(1)).ok())
     }
 
     /// Appends it to a bucket whose keys have their first `shared` bytes in common.
@@ -194,6 +196,17 @@ impl PackedBucket {
         bytes.extend_from_slice(&first.suffix()[..shared - of_prefix]);
         leaves.iter().for_each(|leaf| leaf.put(shared, &mut bytes));
         Self(bytes.as_slice().into())
+    }
+
+    /// Replaces the hash of the joint after the leaf with this number.
+    ///
+    /// # Panics
+    /// If that joint was packed without one.
+    pub(super) fn set_joint(&mut self, number: usize, hash: &Hash) {
+        let mut leaves = self.leaves();
+        assert!(leaves.nth(number).is_some_and(|leaf| leaf.joint.is_some()), "the joint has room for a hash");
+        let end = self.0.len() - leaves.rest.0.len();
+        self.0[end - Hash::LEN..end].copy_from_slice(hash.as_bytes());
     }
 
     /// In key order.

@@ -10,9 +10,11 @@ use quorate_core::{
 };
 
 use super::{
-    assemble::{Assembled, assemble},
+    assemble::assemble,
     bucket::merge,
-    node::{BucketCache, HeldBucket, Node, Stub, bit},
+    builder::Builder,
+    lanes::Lanes,
+    node::{BucketCache, HeldBucket, Node, Spares, Stub, bit},
     packed::{NewLeaves, PackedBucket, Write},
     prefetch::{GROUP, Purpose, prefetch},
 };
@@ -220,10 +222,13 @@ fn check(stub: &Stub, leaves: &NewLeaves) -> Result<PackedBucket, String> {
     if leaves.len() == 0 {
         return Err("there are none".to_owned());
     }
-    let Assembled { node: built, mut buckets } = assemble(merge(None, leaves), Some(stub));
-    match buckets.pop() {
-        Some((_, bucket)) if *built.hash() == stub.hash && *built.first_key() == stub.first_key => Ok(bucket),
-        _ => Err(format!("their root is {}, not {}", built.hash(), stub.hash)),
+    let mut spares = Spares::default();
+    let mut builder = Builder::new(&mut spares, Lanes::if_quicker());
+    let subtree = assemble(merge(None, leaves), &mut Some(Arc::clone(&stub.first_key)), &mut builder);
+    let node = builder.build(subtree, std::iter::empty());
+    match builder.take_buckets().last() {
+        Some((_, bucket)) if *node.hash() == stub.hash && *node.first_key() == stub.first_key => Ok(bucket),
+        _ => Err(format!("their root is {}, not {}", node.hash(), stub.hash)),
     }
 }
 

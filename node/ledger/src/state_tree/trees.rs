@@ -6,6 +6,8 @@ use quorate_core::{entry::Operation, hash::Hash, position::LogIndex, state_tree:
 
 use super::{
     bucket::{LeafOperation, MAX_BUCKET_KEYS, key_of},
+    builder::Builder,
+    lanes::Lanes,
     node::{BucketCache, Node, Spares, Stub, join},
     snapshot::{LeafReader, StateTreeSnapshot},
     update::Cursor,
@@ -202,12 +204,23 @@ impl StateTree {
         reader: &LeafReader<'_, S>,
         leaves: &[(LogIndex, B)],
     ) -> Result<Vec<BucketChange>, StateTreeError<S::Error>> {
+        // The hashes above a single leaf depend on each other.
+        self.update_in(Lanes::if_quicker().filter(|_| leaves.len() > 1), reader, leaves)
+    }
+
+    fn update_in<S: LeafSource, B: LeafOperation>(
+        &mut self,
+        lanes: Option<Lanes>,
+        reader: &LeafReader<'_, S>,
+        leaves: &[(LogIndex, B)],
+    ) -> Result<Vec<BucketChange>, StateTreeError<S::Error>> {
         let ascend = leaves.is_sorted_by(|(_, a), (_, b)| key_of(a.as_ref()) < key_of(b.as_ref()));
         assert!(ascend, "the leaves of an update are in strictly ascending order of their keys");
         // At most two bytes for each key.
         let most = usize::try_from(self.newest.buckets / 4).unwrap_or(usize::MAX);
         self.spares.salvage(self.previous.take(), most);
-        let (newest, changes) = Cursor::new(&self.newest, reader, &mut self.spares).run(leaves)?;
+        let builder = Builder::new(&mut self.spares, lanes);
+        let (newest, changes) = Cursor::new(&self.newest, reader, builder).run(leaves)?;
         self.previous = std::mem::replace(&mut self.newest, newest).root;
         Ok(changes)
     }
@@ -215,4 +228,71 @@ impl StateTree {
 
 fn empty(ledger: LedgerId, cache: Arc<BucketCache>) -> StateTreeSnapshot {
     StateTreeSnapshot { ledger, root: None, keys: 0, buckets: 0, cache }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::convert::Infallible;
+
+    use proptest::{
+        collection::{btree_set, vec},
+        prelude::*,
+        test_runner::RngSeed,
+    };
+
+    use super::*;
+    use crate::view::LeafCursor;
+
+    /// The cache holds every bucket.
+    struct NoStore;
+
+    impl LeafSource for NoStore {
+        type Error = Infallible;
+        type Leaves<'s> = Self;
+
+        fn leaves(&self, _: LedgerId) -> Result<Self, Infallible> {
+            Ok(Self)
+        }
+    }
+
+    impl LeafCursor for NoStore {
+        type Error = Infallible;
+
+        fn read(
+            &mut self,
+            _: &[u8],
+            _: usize,
+            _: impl FnMut(LogIndex, Option<u16>, &[u8], &[u8]),
+        ) -> Result<(), Infallible> {
+            Ok(())
+        }
+    }
+
+    /// The hashes that the buckets of these keys keep, which proofs are made of.
+    fn joints<'k>(tree: &StateTree, keys: impl Iterator<Item = &'k [u8]>) -> Vec<Option<Hash>> {
+        let bucket = |key| tree.newest.root.as_ref().unwrap().bucket_of(key).unwrap().1.held().unwrap();
+        keys.flat_map(|key| bucket(key).leaves().map(|leaf| leaf.joint).collect::<Vec<_>>()).collect()
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { cases: 32, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+        /// The tests against the definition see only the way that their processor takes.
+        #[test]
+        fn a_tree_is_the_same_with_lanes_and_without(
+            blocks in vec(btree_set(prop_oneof![vec(0..8_u8, 1..6), vec(any::<u8>(), 1..200)], 0..600), 1..8),
+        ) {
+            let new = || StateTree::new(empty(LedgerId(1), Arc::new(BucketCache::new(usize::MAX))));
+            let mut trees = [(new(), None), (new(), Some(Lanes::new()))];
+            for (number, keys) in (0_u8..).zip(&blocks) {
+                let leaf = |key: &Vec<u8>| (LogIndex::new(number.into()), [&[number; Operation::FIXED_LEN], &key[..]].concat());
+                let leaves: Vec<_> = keys.iter().map(leaf).collect();
+                let [without, with] = trees.each_mut().map(|(tree, lanes)| {
+                    let changes = tree.update_in(*lanes, &LeafReader::new(&NoStore), &leaves).unwrap();
+                    (tree.root(), changes, joints(tree, keys.iter().map(Vec::as_slice)))
+                });
+                prop_assert_eq!(with, without);
+            }
+        }
+    }
 }

@@ -11,7 +11,8 @@ use quorate_core::{position::LogIndex, state_tree::first_difference};
 use super::{
     assemble::assemble,
     bucket::{LeafOperation, key_of, merge},
-    node::{Node, Spares, Stub, bit},
+    builder::{Builder, Subtree},
+    node::{Node, Stub, bit},
     packed::NewLeaves,
     prefetch::GROUP,
     snapshot::{LeafReader, StateTreeSnapshot},
@@ -22,17 +23,23 @@ use crate::{
     view::LeafSource,
 };
 
+/// Slots that are built together: enough that each level of a draft has many hashes, and few enough for the processor's cache.
+const SLOTS: usize = 64;
+
 pub(super) struct Cursor<'a, 's, S: LeafSource> {
     old: &'a StateTreeSnapshot,
     reader: &'a LeafReader<'s, S>,
-    spares: &'a mut Spares,
+    builder: Builder<'a>,
     /// The branches above the cursor, from the root.
     path: Vec<Step>,
     /// Those of the slot. Its memory serves all slots.
     new_leaves: NewLeaves,
+    /// First keys with which no bucket begins any more, since a smaller key has come in.
+    gone: Vec<Arc<[u8]>>,
     changes: Vec<BucketChange>,
-    new_keys: u64,
-    new_buckets: u64,
+    /// Of the new version, so far.
+    keys: u64,
+    buckets: u64,
 }
 
 /// A branch above the cursor.
@@ -40,18 +47,18 @@ struct Step {
     d: u16,
     /// Whether the cursor is on the right side.
     right: bool,
-    /// The subtree on the other side.
-    sibling: Arc<Node>,
+    /// The subtree on the other side. A right one is always of the old version.
+    sibling: Subtree,
 }
 
 impl<'a, 's, S: LeafSource> Cursor<'a, 's, S> {
     pub(super) fn new(
         old: &'a StateTreeSnapshot,
         reader: &'a LeafReader<'s, S>,
-        spares: &'a mut Spares,
+        builder: Builder<'a>,
     ) -> Self {
-        let (path, new_leaves, changes) = Default::default();
-        Self { old, reader, spares, path, new_leaves, changes, new_keys: 0, new_buckets: 0 }
+        let (path, new_leaves, gone, changes) = Default::default();
+        Self { old, reader, builder, path, new_leaves, gone, changes, keys: old.keys, buckets: old.buckets }
     }
 
     /// The version with these leaves, which are in ascending order of their keys, and the buckets that differ.
@@ -60,42 +67,41 @@ impl<'a, 's, S: LeafSource> Cursor<'a, 's, S> {
         leaves: &[(LogIndex, B)],
     ) -> Result<(StateTreeSnapshot, Vec<BucketChange>), StateTreeError<S::Error>> {
         self.changes.reserve(leaves.len());
-        let mut node = self.old.root.clone();
-        let mut previous = None;
+        // The slot that was rewritten last, and its last key.
+        let mut done: Option<(Subtree, &[u8])> = None;
         let mut rest = leaves;
-        let mut not_prefetched = leaves.len();
+        let (mut not_prefetched, mut slots) = (leaves.len(), 0);
         while let Some((_, op)) = rest.first() {
             if rest.len() <= not_prefetched {
                 self.old.prefetch(rest.iter().map(|(_, op)| key_of(op.as_ref())));
                 not_prefetched = rest.len().saturating_sub(GROUP);
             }
             let key = key_of(op.as_ref());
-            node = match (previous, node) {
-                (Some(previous), Some(done)) => self.advance(done, previous, key),
-                (_, node) => node.and_then(|top| self.descend(top, key)),
+            let slot = match done {
+                Some((done, previous)) => self.advance(done, previous, key),
+                None => self.old.root.clone().and_then(|top| self.descend(top, key)),
             };
             let (here, beyond) = rest.split_at(self.count_inside(key, rest));
-            node = Some(self.rewrite(node, here)?);
-            previous = here.last().map(|(_, op)| key_of(op.as_ref()));
+            let mut subtree = self.rewrite(slot, here)?;
+            slots += 1;
+            if slots % SLOTS == 0 {
+                subtree = Subtree::Built(self.build(subtree));
+            }
+            done = here.last().map(|(_, op)| (subtree, key_of(op.as_ref())));
             rest = beyond;
         }
-        while !self.path.is_empty()
-            && let Some(done) = node.take()
-        {
-            node = Some(self.ascend(done));
+        let Some((mut top, _)) = done else { return Ok((self.old.clone(), Vec::new())) };
+        while !self.path.is_empty() {
+            top = self.ascend(top);
         }
-        let new = StateTreeSnapshot {
-            root: node,
-            keys: self.old.keys + self.new_keys,
-            buckets: self.old.buckets + self.new_buckets,
-            ..self.old.clone()
-        };
+        let root = Some(self.build(top));
+        let new = StateTreeSnapshot { root, keys: self.keys, buckets: self.buckets, ..self.old.clone() };
         Ok((new, self.changes))
     }
 
     /// Moves from a finished slot, in which `previous` lies, to the slot of `key`, which is further right. Returns the node
     /// there; `None` for a new slot.
-    fn advance(&mut self, mut done: Arc<Node>, previous: &[u8], key: &[u8]) -> Option<Arc<Node>> {
+    fn advance(&mut self, mut done: Subtree, previous: &[u8], key: &[u8]) -> Option<Arc<Node>> {
         let parting = first_difference(previous, key).expect("the leaves of an update have distinct keys");
         while self.path.last().is_some_and(|step| step.d > parting) {
             done = self.ascend(done);
@@ -103,7 +109,9 @@ impl<'a, 's, S: LeafSource> Cursor<'a, 's, S> {
         match self.path.last_mut() {
             Some(step) if step.d == parting => {
                 step.right = true;
-                let right = std::mem::replace(&mut step.sibling, done);
+                let Subtree::Built(right) = std::mem::replace(&mut step.sibling, done) else {
+                    unreachable!("nothing to the right of the cursor is drafted")
+                };
                 self.descend(right, key)
             }
             _ => {
@@ -123,7 +131,7 @@ impl<'a, 's, S: LeafSource> Cursor<'a, 's, S> {
             // The key differs from that bucket, and so from all keys there, further up.
             (Some(parting), Some(above)) if parting < above.d => {
                 self.path.truncate(entered);
-                let sibling = self.walk(&top, key, parting);
+                let sibling = Subtree::Built(self.walk(&top, key, parting));
                 self.path.push(Step { d: parting, right: bit(key, parting), sibling });
                 None
             }
@@ -138,7 +146,7 @@ impl<'a, 's, S: LeafSource> Cursor<'a, 's, S> {
             && branch.d < limit
         {
             let right = bit(key, branch.d);
-            let sibling = Arc::clone(branch.child(!right));
+            let sibling = Subtree::Built(Arc::clone(branch.child(!right)));
             self.path.push(Step { d: branch.d, right, sibling });
             node = branch.child(right);
         }
@@ -146,10 +154,10 @@ impl<'a, 's, S: LeafSource> Cursor<'a, 's, S> {
     }
 
     /// Joins a finished subtree with the other side of the branch above it.
-    fn ascend(&mut self, done: Arc<Node>) -> Arc<Node> {
+    fn ascend(&mut self, done: Subtree) -> Subtree {
         let step = self.path.pop().expect("the cursor is below a branch");
         let (left, right) = if step.right { (step.sibling, done) } else { (done, step.sibling) };
-        self.spares.join(step.d, left, right)
+        self.builder.branch(step.d, left, right)
     }
 
     /// How many of the leaves lie in the slot where the cursor is. The first one, with `key`, does.
@@ -166,7 +174,7 @@ impl<'a, 's, S: LeafSource> Cursor<'a, 's, S> {
         &mut self,
         slot: Option<Arc<Node>>,
         leaves: &[(LogIndex, B)],
-    ) -> Result<Arc<Node>, StateTreeError<S::Error>> {
+    ) -> Result<Subtree, StateTreeError<S::Error>> {
         let stub = slot.as_deref().map(Node::stub);
         let bucket = slot.as_ref().map(|node| self.old.load(self.reader, node, node.stub())).transpose()?;
         self.new_leaves.clear();
@@ -175,32 +183,30 @@ impl<'a, 's, S: LeafSource> Cursor<'a, 's, S> {
             self.new_leaves.push(*index, op.position(), fixed, key);
         }
         let merged = merge(bucket.as_deref(), &self.new_leaves);
-        self.new_keys += as_u64(merged.len() - stub.map_or(0, Stub::len));
-        let built = assemble(merged, stub);
-        // From here on the cache may evict it.
-        drop(bucket);
-        self.new_buckets += as_u64(built.buckets.len() - usize::from(stub.is_some()));
-        self.record(stub, built.buckets.iter().map(|(node, _)| node.stub()));
-        for (node, bucket) in built.buckets {
-            self.old.cache.admit(&node, bucket);
-        }
-        Ok(built.node)
+        self.keys += as_u64(merged.len() - stub.map_or(0, Stub::len));
+        self.buckets -= u64::from(stub.is_some());
+        let mut first_key = stub.map(|stub| Arc::clone(&stub.first_key));
+        let subtree = assemble(merged, &mut first_key, &mut self.builder);
+        self.gone.extend(first_key);
+        Ok(subtree)
     }
 
-    /// Notes what is to be stored, in key order: the slot's buckets, and the removal of the old one if no bucket begins
-    /// with its first key any more. A bucket's first key only ever gets smaller.
-    fn record<'b>(&mut self, old: Option<&Stub>, new: impl Iterator<Item = &'b Stub>) {
+    /// Builds `here`, where the cursor is, and all that is drafted to its left. Notes what is to be stored, in key order.
+    fn build(&mut self, here: Subtree) -> Arc<Node> {
+        let here = self.builder.build(here, self.path.iter_mut().map(|step| &mut step.sibling));
         let from = self.changes.len();
-        let mut gone = old.map(|old| &*old.first_key);
-        for stub in new {
-            gone = gone.filter(|key| **key != *stub.first_key);
+        for (node, leaves) in self.builder.take_buckets() {
+            self.buckets += 1;
+            let stub = node.stub();
             let bucket = Some(BucketSummary { hash: stub.hash, count: stub.count() });
             self.changes.push(BucketChange { first_key: stub.first_key.to_vec(), bucket });
+            self.old.cache.admit(&node, leaves);
         }
-        if let Some(key) = gone {
-            let at = self.changes[from..].partition_point(|change| change.first_key.as_slice() < key);
-            self.changes.insert(from + at, BucketChange { first_key: key.to_vec(), bucket: None });
+        for first_key in self.gone.drain(..) {
+            self.changes.push(BucketChange { first_key: first_key.to_vec(), bucket: None });
         }
+        self.changes[from..].sort_by(|a, b| a.first_key.cmp(&b.first_key));
+        here
     }
 }
 

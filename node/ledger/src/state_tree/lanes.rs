@@ -1,0 +1,167 @@
+//! SHA-256 of eight inputs at once, each in one lane of the processor's vectors (FIPS 180-4 §6.2).
+//!
+//! Intel's servers before Ice Lake have no instructions for SHA-256. There, eight inputs take about as long this way as three do
+//! one after the other. `sha2` and ring take one input at a time (docs/decisions/0036-hashing-in-lanes.md).
+
+use fearless_simd::{Level, dispatch, prelude::*, u32x8};
+use quorate_core::hash::{Hash, sha256};
+
+const LANES: usize = 8;
+/// Fewer inputs are quicker one by one.
+const FEWEST: usize = 3;
+
+const BLOCK: usize = 64;
+type Block = [u8; BLOCK];
+
+/// §5.3.3.
+const INITIAL: [u32; 8] =
+    [0x6a09_e667, 0xbb67_ae85, 0x3c6e_f372, 0xa54f_f53a, 0x510e_527f, 0x9b05_688c, 0x1f83_d9ab, 0x5be0_cd19];
+
+/// §4.2.2.
+#[rustfmt::skip]
+const ROUND_CONSTANTS: [u32; 64] = [
+    0x428a_2f98, 0x7137_4491, 0xb5c0_fbcf, 0xe9b5_dba5, 0x3956_c25b, 0x59f1_11f1, 0x923f_82a4, 0xab1c_5ed5,
+    0xd807_aa98, 0x1283_5b01, 0x2431_85be, 0x550c_7dc3, 0x72be_5d74, 0x80de_b1fe, 0x9bdc_06a7, 0xc19b_f174,
+    0xe49b_69c1, 0xefbe_4786, 0x0fc1_9dc6, 0x240c_a1cc, 0x2de9_2c6f, 0x4a74_84aa, 0x5cb0_a9dc, 0x76f9_88da,
+    0x983e_5152, 0xa831_c66d, 0xb003_27c8, 0xbf59_7fc7, 0xc6e0_0bf3, 0xd5a7_9147, 0x06ca_6351, 0x1429_2967,
+    0x27b7_0a85, 0x2e1b_2138, 0x4d2c_6dfc, 0x5338_0d13, 0x650a_7354, 0x766a_0abb, 0x81c2_c92e, 0x9272_2c85,
+    0xa2bf_e8a1, 0xa81a_664b, 0xc24b_8b70, 0xc76c_51a3, 0xd192_e819, 0xd699_0624, 0xf40e_3585, 0x106a_a070,
+    0x19a4_c116, 0x1e37_6c08, 0x2748_774c, 0x34b0_bcb5, 0x391c_0cb3, 0x4ed8_aa4a, 0x5b9c_ca4f, 0x682e_6ff3,
+    0x748f_82ee, 0x78a5_636f, 0x84c8_7814, 0x8cc7_0208, 0x90be_fffa, 0xa450_6ceb, 0xbef9_a3f7, 0xc671_78f2,
+];
+
+/// The vector instructions of this processor.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Lanes(Level);
+
+impl Lanes {
+    pub(super) fn new() -> Self {
+        Self(Level::new())
+    }
+
+    /// With AVX2, and without instructions for SHA-256. Other processors were not measured.
+    pub(super) fn if_quicker() -> Option<Self> {
+        #[cfg(target_arch = "x86_64")]
+        let is_quicker = is_x86_feature_detected!("avx2") && !is_x86_feature_detected!("sha");
+        #[cfg(not(target_arch = "x86_64"))]
+        let is_quicker = false;
+        is_quicker.then(Self::new)
+    }
+
+    /// Gives `each` the position of every input, and `H(prefix ‖ input)`. Each takes as long as the longest of its eight.
+    pub(super) fn hash(self, prefix: u8, inputs: &[impl AsRef<[u8]>], mut each: impl FnMut(usize, Hash)) {
+        for (first, group) in (0..).step_by(LANES).zip(inputs.chunks(LANES)) {
+            if group.len() < FEWEST {
+                (first..).zip(group).for_each(|(at, input)| each(at, sha256(&[&[prefix], input.as_ref()])));
+            } else {
+                self.hash_group(prefix, group, |lane, hash| each(first + lane, hash));
+            }
+        }
+    }
+
+    fn hash_group(self, prefix: u8, inputs: &[impl AsRef<[u8]>], mut each: impl FnMut(usize, Hash)) {
+        let mut state = INITIAL.map(|word| [word; LANES]);
+        for number in 0..inputs.iter().map(|input| blocks(input.as_ref())).max().unwrap_or(0) {
+            let mut padded = [[0; BLOCK]; LANES];
+            for (block, input) in padded.iter_mut().zip(inputs) {
+                fill(block, number, prefix, input.as_ref());
+            }
+            self.compress(&mut state, &padded);
+            for lane in (0..inputs.len()).filter(|lane| blocks(inputs[*lane].as_ref()) == number + 1) {
+                let mut hash = [0; Hash::LEN];
+                let words = hash.as_chunks_mut().0.iter_mut().zip(&state);
+                words.for_each(|(bytes, words)| *bytes = words[lane].to_be_bytes());
+                each(lane, Hash::new(hash));
+            }
+        }
+    }
+
+    fn compress(self, state: &mut [[u32; LANES]; 8], blocks: &[Block; LANES]) {
+        dispatch!(self.0, simd => compress(simd, state, blocks));
+    }
+}
+
+/// How many blocks an input has with its prefix and its padding: a byte, and the length (§5.1.1).
+fn blocks(input: &[u8]) -> usize {
+    (1 + input.len() + 1 + size_of::<u64>()).div_ceil(BLOCK)
+}
+
+/// Makes a block of zeros the one with this number, if the input has so many.
+#[inline(always)]
+fn fill(block: &mut Block, number: usize, prefix: u8, input: &[u8]) {
+    if number + 1 == blocks(input) {
+        let bits = 8 * (1 + input.len() as u64);
+        block[BLOCK - size_of::<u64>()..].copy_from_slice(&bits.to_be_bytes());
+    }
+    let (room, rest) = if number == 0 {
+        block[0] = prefix;
+        (&mut block[1..], input)
+    } else {
+        let Some(rest) = input.get(number * BLOCK - 1..) else { return };
+        (&mut block[..], rest)
+    };
+    if let Some(front) = rest.get(..room.len()) {
+        room.copy_from_slice(front);
+    } else {
+        room[..rest.len()].copy_from_slice(rest);
+        room[rest.len()] = 0x80;
+    }
+}
+
+/// §6.2.2, with its names. Only what is inlined here is compiled for the processor's vectors, so it has loops instead of closures.
+#[inline(always)]
+fn compress<S: Simd>(simd: S, state: &mut [[u32; LANES]; 8], blocks: &[Block; LANES]) {
+    let mut w = [u32x8::splat(simd, 0); 64];
+    for (t, words) in w[..16].iter_mut().enumerate() {
+        for (lane, block) in blocks.iter().enumerate() {
+            words[lane] = u32::from_be_bytes(block.as_chunks().0[t]);
+        }
+    }
+    for t in 16..w.len() {
+        let (x, y) = (w[t - 15], w[t - 2]);
+        w[t] = w[t - 16]
+            + (rotr(x, 7) ^ rotr(x, 18) ^ (x >> 3))
+            + w[t - 7]
+            + (rotr(y, 17) ^ rotr(y, 19) ^ (y >> 10));
+    }
+    let mut before = [u32x8::splat(simd, 0); 8];
+    for (words, stored) in before.iter_mut().zip(&*state) {
+        *words = u32x8::from_slice(simd, stored);
+    }
+    let mut working = before;
+    for (words, constant) in w.iter().zip(ROUND_CONSTANTS) {
+        let [a, b, c, d, e, f, g, h] = working;
+        let t1 = h + (rotr(e, 6) ^ rotr(e, 11) ^ rotr(e, 25)) + (g ^ (e & (f ^ g))) + (*words + constant);
+        let t2 = (rotr(a, 2) ^ rotr(a, 13) ^ rotr(a, 22)) + ((a & b) | (c & (a | b)));
+        working = [t1 + t2, a, b, c, d + t1, e, f, g];
+    }
+    for (at, stored) in state.iter_mut().enumerate() {
+        (before[at] + working[at]).store_slice(stored);
+    }
+}
+
+#[inline(always)]
+fn rotr<S: Simd>(words: u32x8<S>, bits: u32) -> u32x8<S> {
+    (words >> bits) | (words << (u32::BITS - bits))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn inputs_of_any_lengths_side_by_side_have_their_own_hashes() {
+        let lanes = Lanes::new();
+        let bytes: Vec<u8> = (0..64_u8).flat_map(|seed| *sha256(&[&[seed]]).as_bytes()).collect();
+        for (count, step) in (0..=2 * LANES + FEWEST).flat_map(|count| [0, 1, 61].map(|step| (count, step))) {
+            for shortest in 0..=200 {
+                let inputs: Vec<_> =
+                    (0..count).map(|at| &bytes[at..][..shortest + at * 7 % count * step]).collect();
+                let mut found = vec![Vec::new(); count];
+                lanes.hash(0xa5, &inputs, |at, hash| found[at].push(hash));
+                let expected: Vec<_> = inputs.iter().map(|input| vec![sha256(&[&[0xa5], input])]).collect();
+                assert_eq!(found, expected, "{count} inputs from {shortest} bytes on, {step} apart");
+            }
+        }
+    }
+}

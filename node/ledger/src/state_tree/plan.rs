@@ -1,0 +1,136 @@
+//! Hashes of the state tree that are planned first, and then computed in [lanes](super::lanes): all leaves, and then the branches
+//! level by level, since those of one level do not depend on each other.
+//!
+//! Contract: the results are those of [`quorate_core::state_tree::leaf_hash`] and [`quorate_core::state_tree::branch_hash`].
+
+use std::ops::{Index, IndexMut, Range};
+
+use quorate_core::{
+    hash::{Hash, LEAF_PREFIX, STATE_BRANCH_PREFIX, STATE_LEAF_PREFIX},
+    position::LogIndex,
+};
+
+use super::{lanes::Lanes, packed::Leaf};
+
+/// A hash of a [`Plan`].
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Planned {
+    number: u32,
+    /// The most planned branches on a way down from it, with itself.
+    level: u32,
+}
+
+impl Planned {
+    /// Counts from 0.
+    pub(super) fn number(self) -> usize {
+        self.number as usize
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Plan {
+    /// Zeros in the place of those that are to be computed.
+    hashes: Hashes,
+    leaves: Vec<PlannedLeaf>,
+    /// Those of the leaves, encoded.
+    operations: Vec<u8>,
+    branches: Vec<PlannedBranch>,
+}
+
+struct PlannedLeaf {
+    hash: Planned,
+    index: LogIndex,
+    operation: Range<usize>,
+}
+
+struct PlannedBranch {
+    hash: Planned,
+    d: u16,
+    left: Planned,
+    right: Planned,
+}
+
+/// The results of a plan.
+#[derive(Default)]
+pub(super) struct Hashes(Vec<Hash>);
+
+impl Plan {
+    pub(super) fn known(&mut self, hash: Hash) -> Planned {
+        self.hashes.push(hash, 0)
+    }
+
+    pub(super) fn leaf(&mut self, leaf: &Leaf<'_>) -> Planned {
+        let (hash, start) = (self.hashes.push(Hash::ZERO, 0), self.operations.len());
+        let (index, _) = leaf.unpack(&mut self.operations);
+        self.leaves.push(PlannedLeaf { hash, index, operation: start..self.operations.len() });
+        hash
+    }
+
+    pub(super) fn branch(&mut self, d: u16, left: Planned, right: Planned) -> Planned {
+        let hash = self.hashes.push(Hash::ZERO, left.level.max(right.level) + 1);
+        self.branches.push(PlannedBranch { hash, d, left, right });
+        hash
+    }
+
+    pub(super) fn compute(self, lanes: Lanes) -> Hashes {
+        let Self { mut hashes, leaves, operations, mut branches } = self;
+        let inputs: Vec<_> = leaves.iter().map(|leaf| &operations[leaf.operation.clone()]).collect();
+        lanes.hash(LEAF_PREFIX, &inputs, |at, hash| hashes[leaves[at].hash] = hash);
+        let inputs: Vec<_> = leaves.iter().map(|leaf| leaf.input(&hashes[leaf.hash])).collect();
+        lanes.hash(STATE_LEAF_PREFIX, &inputs, |at, hash| hashes[leaves[at].hash] = hash);
+
+        branches.sort_unstable_by_key(|branch| branch.hash.level);
+        let mut inputs = Vec::new();
+        for level in branches.chunk_by(|a, b| a.hash.level == b.hash.level) {
+            inputs.clear();
+            inputs.extend(level.iter().map(|branch| branch.input(&hashes)));
+            lanes.hash(STATE_BRANCH_PREFIX, &inputs, |at, hash| hashes[level[at].hash] = hash);
+        }
+        hashes
+    }
+}
+
+impl PlannedLeaf {
+    fn input(&self, operation: &Hash) -> [u8; 8 + Hash::LEN] {
+        let mut input = [0; _];
+        input[..8].copy_from_slice(&self.index.to_be_bytes());
+        input[8..].copy_from_slice(operation.as_bytes());
+        input
+    }
+}
+
+impl PlannedBranch {
+    fn input(&self, hashes: &Hashes) -> [u8; 2 + 2 * Hash::LEN] {
+        let mut input = [0; _];
+        input[..2].copy_from_slice(&self.d.to_be_bytes());
+        input[2..][..Hash::LEN].copy_from_slice(hashes[self.left].as_bytes());
+        input[2..][Hash::LEN..].copy_from_slice(hashes[self.right].as_bytes());
+        input
+    }
+}
+
+impl Hashes {
+    pub(super) fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    fn push(&mut self, hash: Hash, level: u32) -> Planned {
+        let number = u32::try_from(self.0.len()).expect("a plan has fewer than 2^32 hashes");
+        self.0.push(hash);
+        Planned { number, level }
+    }
+}
+
+impl Index<Planned> for Hashes {
+    type Output = Hash;
+
+    fn index(&self, planned: Planned) -> &Hash {
+        &self.0[planned.number()]
+    }
+}
+
+impl IndexMut<Planned> for Hashes {
+    fn index_mut(&mut self, planned: Planned) -> &mut Hash {
+        &mut self.0[planned.number()]
+    }
+}
