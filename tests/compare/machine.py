@@ -60,10 +60,10 @@ def longest_sync_s(folder, done):
     return longest
 
 
-def run_json(command, timeout, **more):
-    """Runs a command that prints one JSON document."""
+def run_json(command, timeout, may_fail=False, **more):
+    """Runs a command that prints one JSON document. With `may_fail`, exit code 1 is no error if it has printed one."""
     done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, timeout=timeout, **more)
-    if done.returncode:
+    if done.returncode and not (may_fail and done.returncode == 1 and done.stdout.strip()):
         raise RuntimeError(f"{' '.join(map(str, command))}: exit code {done.returncode}\n{done.stderr.decode()[-2000:]}")
     return json.loads(done.stdout) if done.stdout.strip() else None
 

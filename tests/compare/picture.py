@@ -33,12 +33,12 @@ PANEL, HEIGHT, TOP, BOTTOM, LEFT, GAP = 300, 452, 84, 340, 62, 34
 
 
 def value(point, path):
-    """The figure at the end of a path: latencies in milliseconds, and MB per second where the path ends so."""
+    """The figure at the end of a path: latencies in milliseconds, and MB per second where the path ends so. None if there is none."""
     if path[-1] == "MB":
         return value(point, path[:-1]) * point["at"] / 1e6
     for step in path:
         point = point[step]
-    return point / 1000 if path[-1].endswith("_us") else point
+    return point / 1000 if point is not None and path[-1].endswith("_us") else point
 
 
 def short(number):
@@ -65,7 +65,7 @@ def panel(points, number, title, x_label, lines):
     right = left + PANEL - LEFT
     xs = [point["at"] for point in points]
     ys = [value(point, path) for _, path in lines for point in points]
-    positive = [y for y in ys if y > 0] or [1]
+    positive = [y for y in ys if y] or [1]
     low, high = min(positive) / 1.5, max(positive) * 1.5
 
     def place(x, y):
@@ -82,7 +82,7 @@ def panel(points, number, title, x_label, lines):
         out.append(text(place(x, low)[0], BOTTOM + 18, short(x), "soft", "middle"))
     out.append(text((left + right) / 2, BOTTOM + 38, x_label, "soft", "middle"))
     for color, (name, path) in enumerate(lines):
-        places = [place(point["at"], value(point, path)) for point in points]
+        places = [place(point["at"], value(point, path)) for point in points if value(point, path) is not None]
         joined = " ".join(f"{x:.1f},{y:.1f}" for x, y in places)
         out.append(f'<polyline class="line c{color}" points="{joined}"/>')
         out += [f'<circle class="f{color}" cx="{x:.1f}" cy="{y:.1f}" r="3"/>' for x, y in places]
@@ -111,6 +111,8 @@ def pictures(done):
 
 
 def shown(figure):
+    if figure is None:
+        return "–"
     return f"{figure:,.0f}" if figure >= 100 else f"{figure:.3g}"
 
 

@@ -72,16 +72,17 @@ class Quorate(Party):
         self.operate("member", "add", node, "--promote", "--wait", f"{limit}s", limit=limit + 60)
 
     def load(self, options, seconds, endpoints=None, limit=3_600, timeout="60s", errors=False, warm_up="1s"):
-        """One run of `quorate bench`. Where errors are what is looked for, they are told."""
+        """One run of `quorate bench`. Where errors are what is looked for, they are told. Latencies are None if no call that began in
+        the measured time succeeded."""
         command = [*self.on_load, self.program, "bench", *options, "--warm-up", warm_up, "--duration", f"{seconds}s", "-o", "json"]
-        result = run_json(command, seconds + limit, env=self.environment(endpoints, timeout))
+        result = run_json(command, seconds + limit, may_fail=errors, env=self.environment(endpoints, timeout))
         if result["errors"] != "0" and not errors:
             raise RuntimeError(f"{' '.join(map(str, command))}: {result['errors']} errors, the first: {result['first_error']}")
         latency = result["latency_us"]
         written = [int(node["written_bytes_per_operation"]) for node in result["nodes"]
                    if node["written_bytes_per_operation"] is not None]
         told = {"operations_per_second": float(result["operations_per_second"]),
-                "p50_us": int(latency["p50"]), "p99_us": int(latency["p99"]), "max_us": int(latency["max"]),
+                **{f"{name}_us": int(latency[name]) if latency else None for name in ("p50", "p99", "max")},
                 "written_per_operation": max(written, default=0)}
         if errors:
             told |= {"refused": int(result["failures"]["refused"]), "not_sent": int(result["not_sent"] or 0),

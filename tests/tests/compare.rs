@@ -31,6 +31,17 @@ fn compare(arguments: &[&str]) -> (bool, String) {
     script("run", arguments)
 }
 
+/// Runs a program in Python that may import the scripts' modules. Its argument is the binary.
+fn with_scripts(program: &str) {
+    if !has_python() {
+        return;
+    }
+    let mut command = Command::new("python3");
+    command.args(["-B", "-c", program]).arg(binary()).env("PYTHONPATH", house::root().join("tests/compare"));
+    let output = process::output(&mut command, LIMIT * 4);
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+}
+
 /// Every curve at its smallest, on real nodes: there are tables and pictures of all of them.
 #[test]
 fn the_curves_are_drawn() {
@@ -63,6 +74,21 @@ fn the_curves_are_drawn() {
     assert!(!ended_well && said.contains("--only takes clients"), "{said}");
 }
 
+/// Under overload, a slow machine may finish no call in time.
+#[test]
+fn a_run_in_which_no_call_succeeds_is_shown_without_latencies() {
+    const OVERLOAD: &str = "import sys, machine, picture, quorate
+with quorate.temporary(sys.argv[1], nodes=1) as party:
+    party.operate('ledger', 'freeze', 'default', '--reason', 'no call succeeds')
+    run = party.load(['put', '--clients', '1'], 1, errors=True)
+    point = {'at': 1, 'committed': run, 'after': run, 'memory_mib': 1}
+    done = {'version': '', 'machine': machine.settings(party.folder), 'rounds': 1, 'seconds': 1, 'load_average': [0, 0],
+            'curves': {'overload': [point]}}
+assert '| 1 | 0 | 0 | – | – | 1 |' in picture.tables(done), picture.tables(done)
+assert picture.pictures(done)['overload'].count('<circle') == 3";
+    with_scripts(OVERLOAD);
+}
+
 /// Threads and the count of writes are found by their names: what is renamed would seem to be nothing.
 #[test]
 fn a_profile_finds_the_threads_that_write() {
@@ -71,13 +97,7 @@ with quorate.temporary(sys.argv[1], nodes=1) as party:
     run = party.profile(['put', '--clients', '16'], 1)
     assert party.proposed() >= run['operations_per_second'] > 0
 assert all(0 < run[kind] < 1 for kind in ('applying', 'calls, Raft, signatures', 'syncs', 'client')), run";
-    if !has_python() {
-        return;
-    }
-    let mut command = Command::new("python3");
-    command.args(["-B", "-c", PROFILE]).arg(binary()).env("PYTHONPATH", house::root().join("tests/compare"));
-    let output = process::output(&mut command, LIMIT * 4);
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    with_scripts(PROFILE);
 }
 
 #[test]
