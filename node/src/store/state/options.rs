@@ -125,8 +125,12 @@ const BLOOM_BITS: f64 = 10.0;
 const IN_KEY_ORDER: &str = "memtable_insert_with_hint_prefix_extractor=fixed:4";
 /// For a table that is read only when the store is opened: rows are appended as they come, and sorted by the flush.
 const UNSORTED: &str = "memtable=vector";
-/// A file goes to the disk in such pieces while it is written. All at once, it would hold up the syncs of the log.
-const WRITE_OUT_BYTES: u64 = 1 << 20;
+/// A file goes to the disk in such pieces while it is written, each when the one before is there. A sync of the log waits behind all
+/// that the disk has been given, and merging makes files faster than most disks take them.
+const WRITE_OUT_BYTES: u64 = 256 << 10;
+/// The first level of a table that grows at its end. A flush with rows of two ledgers overlaps all that the second one has in that
+/// level, which is then written again. One write to `_system` is enough for that.
+const FIRST_LEVEL_BYTES: u64 = 64 << 20;
 /// From this number of files on, those of a table that is merged by size are merged.
 const MERGE_FILES: i32 = 8;
 /// A hash table has a slot for so many bytes of the write buffer. No transaction takes less.
@@ -143,8 +147,11 @@ const INFO_LOG_BYTES: usize = 1 << 20;
 const INFO_LOG_FILES: usize = 2;
 
 pub(crate) fn database(options: &StateOptions) -> Result<Options, Error> {
-    // Otherwise a scan of a table that is [`hashed`] would see only the rows in the slot where it begins.
-    let mut db = Options::default().get_options_from_string("prefix_seek_opt_in_only=true")?;
+    let mut db = Options::default()
+        // Otherwise a scan of a table that is [`hashed`] would see only the rows in the slot where it begins.
+        .get_options_from_string("prefix_seek_opt_in_only=true")?
+        // See `WRITE_OUT_BYTES`.
+        .get_options_from_string("strict_bytes_per_sync=true")?;
     db.create_if_missing(false);
     db.create_missing_column_families(false);
     db.set_atomic_flush(true);
@@ -152,6 +159,7 @@ pub(crate) fn database(options: &StateOptions) -> Result<Options, Error> {
     // There is one writer of blocks, and not every kind of memtable allows more.
     db.set_allow_concurrent_memtable_write(false);
     db.set_bytes_per_sync(WRITE_OUT_BYTES);
+    db.set_writable_file_max_buffer_size(WRITE_OUT_BYTES);
     db.set_db_write_buffer_size(options.write_buffer_bytes);
     db.set_max_background_jobs(2);
     // Otherwise the last reader of replaced files removes them, which may be a call or the apply thread.
@@ -204,6 +212,8 @@ fn table_options(table: Table, options: &StateOptions, cache: &Cache) -> Result<
     let mut own = Options::default().get_options_from_string(memtable)?;
     if table.is_scattered() {
         merge_by_size(&mut own);
+    } else {
+        own.set_max_bytes_for_level_base(FIRST_LEVEL_BYTES);
     }
     own.set_target_file_size_base(FILE_BYTES);
     if table.is_bulk() {
