@@ -24,7 +24,7 @@ use std::{
 
 use bytes::Bytes;
 use quorate_proto::peer::v1 as pb;
-use sha2::{Digest, Sha256};
+use ring::digest::{Context, SHA256};
 
 use crate::{
     background::throttle::{Load, Throttle},
@@ -306,7 +306,7 @@ fn list(dir: &Path, throttle: &mut Throttle) -> io::Result<Vec<pb::SnapshotFile>
             .into_string()
             .map_err(|name| io::Error::other(format!("the file name {} is not UTF-8", name.display())))?;
         let (size, sha256) = digest(&entry.path(), |bytes| throttle.spend(bytes))?;
-        let sha256 = Bytes::copy_from_slice(&sha256.finalize());
+        let sha256 = Bytes::copy_from_slice(sha256.finish().as_ref());
         files.push(pb::SnapshotFile { name, size, sha256 });
     }
     files.sort_by(|a, b| (a.size, &a.name).cmp(&(b.size, &b.name)));
@@ -314,12 +314,12 @@ fn list(dir: &Path, throttle: &mut Throttle) -> io::Result<Vec<pb::SnapshotFile>
 }
 
 /// The length of a file, and the hash of its bytes so far. `read` is told of each piece.
-pub(super) fn digest(path: &Path, mut read: impl FnMut(u64)) -> io::Result<(u64, Sha256)> {
+pub(super) fn digest(path: &Path, mut read: impl FnMut(u64)) -> io::Result<(u64, Context)> {
     let (file, size) = (UncachedFile::open(path)?, path.metadata()?.len());
-    let mut hash = Sha256::new();
+    let mut hash = Context::new(&SHA256);
     for offset in (0..size).step_by(PIECE) {
         let len = usize::try_from(size - offset).unwrap_or(PIECE).min(PIECE);
-        hash.update(file.read_at(offset, len)?);
+        hash.update(&file.read_at(offset, len)?);
         read(len as u64);
     }
     Ok((size, hash))

@@ -12,7 +12,7 @@ use std::{
 };
 
 use quorate_proto::peer::v1 as pb;
-use sha2::{Digest, Sha256};
+use ring::digest::Context;
 
 use super::{
     refusal::{Malformed, Refusal},
@@ -78,7 +78,7 @@ fn is_whole(path: &Path, file: &pb::SnapshotFile) -> io::Result<bool> {
         return Ok(false);
     }
     let (_, hash) = digest(path, |_| ())?;
-    Ok(hash.finalize().as_slice() == file.sha256)
+    Ok(hash.finish().as_ref() == file.sha256)
 }
 
 fn part_name(file: &pb::SnapshotFile) -> String {
@@ -88,7 +88,7 @@ fn part_name(file: &pb::SnapshotFile) -> String {
 /// The file that is being written.
 struct Open {
     file: File,
-    hash: Sha256,
+    hash: Context,
     written: u64,
 }
 
@@ -140,7 +140,7 @@ impl Writer {
             self.open = Some(open);
             return Ok(());
         }
-        if open.hash.finalize().as_slice() != file.sha256 {
+        if open.hash.finish().as_ref() != file.sha256 {
             fs::remove_file(&part).map_err(fault)?;
             return Err(Malformed(format!("{}: the bytes do not match their hash", file.name)).into());
         }
@@ -174,6 +174,8 @@ fn resume(part: &Path, offset: u64) -> io::Result<Open> {
 
 #[cfg(test)]
 mod tests {
+    use sha2::{Digest, Sha256};
+
     use super::*;
 
     fn file(name: &str, bytes: &[u8]) -> pb::SnapshotFile {

@@ -26,8 +26,8 @@ use std::{
 };
 
 use prost::Message;
+use quorate_core::hash::sha256;
 use quorate_proto::peer::v1 as pb;
-use sha2::{Digest, Sha256};
 
 use super::{
     fault::LogFault,
@@ -205,8 +205,8 @@ impl Slot {
         slot.extend_from_slice(MAGIC);
         slot.extend_from_slice(&length.to_be_bytes());
         message.encode_raw(&mut slot);
-        let hash = Sha256::digest(&slot);
-        slot.extend_from_slice(&hash);
+        let hash = sha256(&[&slot]);
+        slot.extend_from_slice(hash.as_bytes());
         assert!(slot.len() <= SLOT, "a slot has room for any promise and the most frames");
         slot.resize(SLOT, 0);
         slot
@@ -218,7 +218,7 @@ impl Slot {
         let end = HEADER.checked_add(length)?;
         let hashed = bytes.get(..end)?;
         let hash = bytes.get(end..end.checked_add(HASH)?)?;
-        if !hashed.starts_with(MAGIC) || Sha256::digest(hashed).as_slice() != hash {
+        if !hashed.starts_with(MAGIC) || sha256(&[hashed]).as_bytes() != hash {
             return None;
         }
         let message = pb::LogFloor::decode(hashed.get(HEADER..)?).ok()?;
