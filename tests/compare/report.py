@@ -28,8 +28,15 @@ GOALS = {
 }
 
 
+def medians(runs: list[dict[str, float | None]]) -> dict[str, float | None]:
+    """For each figure, the median of the runs that have it."""
+    figures = {field: [figure for run in runs if (figure := run[field]) is not None] for field in runs[0]}
+    return {field: statistics.median(found) if found else None for field, found in figures.items()}
+
+
 def rate(run):
-    return f"{run['operations_per_second']:,.0f}/s, p50 {run['p50_us'] / 1000:,.1f} ms, p99 {run['p99_us'] / 1000:,.1f} ms"
+    p50, p99 = ("–" if run[field] is None else f"{run[field] / 1000:,.1f} ms" for field in ("p50_us", "p99_us"))
+    return f"{run['operations_per_second']:,.0f}/s, p50 {p50}, p99 {p99}"
 
 
 def seconds(value):

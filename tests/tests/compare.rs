@@ -77,7 +77,7 @@ fn the_curves_are_drawn() {
 /// Under overload, a slow machine may finish no call in time.
 #[test]
 fn a_run_in_which_no_call_succeeds_is_shown_without_latencies() {
-    const OVERLOAD: &str = "import sys, machine, picture, quorate
+    const OVERLOAD: &str = "import sys, machine, picture, quorate, report
 with quorate.temporary(sys.argv[1], nodes=1) as party:
     party.operate('ledger', 'freeze', 'default', '--reason', 'no call succeeds')
     run = party.load(['put', '--clients', '1'], 1, errors=True)
@@ -85,7 +85,9 @@ with quorate.temporary(sys.argv[1], nodes=1) as party:
     done = {'version': '', 'machine': machine.settings(party.folder), 'rounds': 1, 'seconds': 1, 'load_average': [0, 0],
             'curves': {'overload': [point]}}
 assert '| 1 | 0 | 0 | – | – | 1 |' in picture.tables(done), picture.tables(done)
-assert picture.pictures(done)['overload'].count('<circle') == 3";
+assert picture.pictures(done)['overload'].count('<circle') == 3
+assert report.rate(report.medians([run])) == '0/s, p50 –, p99 –'
+assert report.rate(report.medians([run, run | {'p50_us': 2000}])) == '0/s, p50 2.0 ms, p99 –'";
     with_scripts(OVERLOAD);
 }
 
