@@ -12,8 +12,8 @@ use std::{
 
 use bytes::Bytes;
 use prost::Message;
+use quorate_core::hash::sha256;
 use quorate_proto::peer::v1 as pb;
-use sha2::{Digest, Sha256};
 
 use super::fault::LogFault;
 
@@ -39,8 +39,8 @@ impl Identity {
             node_id: self.node_id,
         };
         let mut bytes = message.encode_to_vec();
-        let hash = Sha256::digest(&bytes);
-        bytes.extend_from_slice(&hash);
+        let hash = sha256(&[&bytes]);
+        bytes.extend_from_slice(hash.as_bytes());
         let temporary = path.with_extension("tmp");
         let mut file = File::create(&temporary).map_err(LogFault::io(&temporary))?;
         file.write_all(&bytes).map_err(LogFault::io(&temporary))?;
@@ -75,7 +75,7 @@ impl Identity {
 
 pub(super) fn decode(bytes: &[u8]) -> Option<pb::LogIdentity> {
     let (body, hash) = bytes.split_at_checked(bytes.len().checked_sub(HASH)?)?;
-    if Sha256::digest(body).as_slice() != hash {
+    if sha256(&[body]).as_bytes() != hash {
         return None;
     }
     pb::LogIdentity::decode(body).ok()
