@@ -2,6 +2,7 @@
 
 use std::future::Future;
 use std::io::Read as _;
+use std::pin::{Pin, pin};
 use std::time::Duration;
 
 use tokio::runtime::Builder;
@@ -27,6 +28,8 @@ pub(crate) fn block_on<T>(work: impl Future<Output = Result<T, CliError>>) -> Re
     // As many workers as cores: a single one saves a tenth for one client, nothing for many, and would idle a node's cores.
     let runtime = Builder::new_multi_thread().enable_all().build();
     let runtime = runtime.map_err(|error| CliError::other(format!("cannot start threads: {error}")))?;
+    // Without `dyn`, all that a command awaits is compiled three times: once for each place where the runtime polls it.
+    let work: Pin<&mut dyn Future<Output = _>> = pin!(work);
     let done = runtime.block_on(work);
     runtime.shutdown_timeout(Duration::from_secs(2));
     done

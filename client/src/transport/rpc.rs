@@ -4,8 +4,8 @@ use std::future::Future;
 use std::pin::pin;
 use std::time::Duration;
 
-use futures::StreamExt as _;
 use futures::stream::BoxStream;
+use futures::{FutureExt as _, StreamExt as _};
 use quorate_proto::v1;
 use tonic::{Request, Status};
 
@@ -65,13 +65,17 @@ macro_rules! unary {
 
             const ROUTE: Route = Route::$route;
 
-            async fn send(self, replica: &Replica, timeout: Duration) -> Result<v1::$response, Failure> {
-                let mut client = replica.$service();
-                let mut request = Request::new(self);
-                request.set_timeout(timeout);
-                // Passed by value, it would be in this future twice.
-                let answer = pin!(client.$method(request));
-                within(replica, timeout, answer).await
+            /// Not an `async fn`, which every crate that awaits it would compile again, with gRPC and the decoder of the answer.
+            fn send(self, replica: &Replica, timeout: Duration) -> impl Future<Output = Result<v1::$response, Failure>> {
+                let call = async move {
+                    let mut client = replica.$service();
+                    let mut request = Request::new(self);
+                    request.set_timeout(timeout);
+                    // Passed by value, it would be in this future twice.
+                    let answer = pin!(client.$method(request));
+                    within(replica, timeout, answer).await
+                };
+                call.boxed()
             }
 
             $(fn min_cosigners(&mut self) -> Option<&mut u32> {
@@ -133,7 +137,7 @@ impl Rpc for StreamableCommit {
         let in_flight = replica.commits().begin();
         match in_flight.send_on_stream(&self.0, timeout).await {
             Some(answer) => answer,
-            None => Box::pin(self.0.send(replica, deadline.remaining().unwrap_or_default())).await,
+            None => self.0.send(replica, deadline.remaining().unwrap_or_default()).await,
         }
     }
 

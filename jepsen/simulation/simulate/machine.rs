@@ -113,7 +113,7 @@ impl Machine {
                 Ok((node, consensus)) => drop(self.observer.replace(Some(Observer::new(node, consensus)))),
                 Err(damage) => drop(self.refusal.replace(Some(damage.to_string()))),
             });
-            match Box::pin(node).await {
+            match node.await {
                 Ok(()) => process.end_now(End::Killed),
                 Err(error) => drop(self.refusal.replace(Some(error.to_string()))),
             }

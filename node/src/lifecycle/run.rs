@@ -2,6 +2,7 @@
 
 use std::{future::Future, pin::pin, sync::Arc, time::Duration};
 
+use futures::future::{BoxFuture, LocalBoxFuture};
 use quorate_core::position::NodeId;
 use tokio::{sync::Notify, task::JoinSet};
 
@@ -33,6 +34,8 @@ use crate::{
 /// A start that waits longer than this for other nodes is reported to clients and monitoring.
 const SILENT_START: Duration = Duration::from_secs(5);
 
+type Observed<'a> = Result<(&'a NodeContext, &'a Consensus), &'a RunError>;
+
 /// Runs a node until `shutdown` completes. Once it answers, `started` is called with its addresses.
 ///
 /// A node whose files are damaged does not start; it serves only the reason until `shutdown` completes. One
@@ -60,7 +63,28 @@ pub async fn run_observed(
     shutdown: impl Future<Output = ()> + Send,
     reload: Arc<Notify>,
     started: impl FnOnce(Running),
-    observe: impl FnOnce(Result<(&NodeContext, &Consensus), &RunError>),
+    observe: impl FnOnce(Observed<'_>),
+) -> Result<(), RunError> {
+    compiled_here(config, Box::pin(shutdown), reload, Box::new(started), Box::new(observe)).await
+}
+
+/// What is generic or `async` is compiled by each program that calls it, with all that it awaits: here, Raft and the servers.
+fn compiled_here<'a>(
+    config: NodeConfig,
+    shutdown: BoxFuture<'a, ()>,
+    reload: Arc<Notify>,
+    started: Box<dyn FnOnce(Running) + 'a>,
+    observe: Box<dyn FnOnce(Observed<'_>) + 'a>,
+) -> LocalBoxFuture<'a, Result<(), RunError>> {
+    Box::pin(start_and_serve(config, shutdown, reload, started, observe))
+}
+
+async fn start_and_serve(
+    config: NodeConfig,
+    shutdown: impl Future<Output = ()> + Send,
+    reload: Arc<Notify>,
+    started: impl FnOnce(Running),
+    observe: impl FnOnce(Observed<'_>),
 ) -> Result<(), RunError> {
     abort::forbid_core_dumps();
     let cluster = Arc::new(Cluster::load(&config.node.cluster_file).map_err(OpenError::from)?);
