@@ -55,10 +55,10 @@ where
     let mut work = Work::begin(view, state_trees, block, height)?;
     let judged = block.requests.iter().enumerate().map(|(position, request)| work.judge(position, request));
     let judged = judged.collect::<Result<Vec<_>, _>>()?;
-    let requests = judged.into_iter().map(|judged| work.outcome(judged)).collect();
     let before = (Arc::clone(&work.before.registry), work.before.epoch);
     let (mut cluster, ledgers) = work.close()?;
     cluster.last_block = Some((height, block_hash));
+    let requests = judged.into_iter().map(|judged| judged.outcome(&ledgers)).collect();
     let checkpoints = ledgers.iter().map(|ledger| checkpoint(ledger, &before, &cluster)).collect();
     Ok(Effects { cluster, ledgers, outcome: BlockOutcome { height, requests, checkpoints } })
 }
@@ -69,6 +69,8 @@ struct Work<'a, V: LeafSource> {
     state_trees: &'a mut StateTrees,
     /// The block's requests with their positions in it, by ledger; those of ledgers that are not open yet.
     requests: BTreeMap<&'a str, Vec<(usize, &'a Request)>>,
+    /// By position in the block.
+    ids: Vec<RequestIds>,
     time: Micros,
     /// The state of the cluster before the block, by which its requests are judged.
     before: ClusterState,
@@ -79,15 +81,32 @@ struct Work<'a, V: LeafSource> {
     ledgers: BTreeMap<LedgerId, OpenLedger<'a, V>>,
 }
 
-/// What became of a request; a committed one gets its outcome when all are judged, since the block's size is known only then.
+/// What became of a request; a committed one gets its outcome when the block is closed, since its leaf and the block's size are
+/// known only then.
 enum Judged {
-    Committed { ledger: LedgerId, transaction: usize },
+    Committed { ledger: LedgerId, index: LogIndex },
     Done(RequestOutcome),
 }
 
 impl Judged {
     fn rejected(rejection: Rejection) -> Self {
         Self::Done(RequestOutcome::Rejected(rejection))
+    }
+
+    fn outcome(self, ledgers: &[LedgerEffects]) -> RequestOutcome {
+        let (ledger, index) = match self {
+            Self::Done(outcome) => return outcome,
+            Self::Committed { ledger, index } => (ledger, index),
+        };
+        let ledger = &ledgers[ledgers.binary_search_by_key(&ledger, LedgerEffects::id).expect("it grew")];
+        let transaction = usize::try_from(index.get() - ledger.first_index.get());
+        let record = &ledger.transactions[transaction.expect("a block has few transactions")];
+        RequestOutcome::Committed(Committed {
+            index,
+            leaf: record.leaf.clone(),
+            operations: record.operations.clone(),
+            size: ledger.head.frontier.size(),
+        })
     }
 }
 
@@ -111,6 +130,7 @@ where
             view,
             state_trees,
             requests: BTreeMap::new(),
+            ids: block.requests.iter().map(RequestIds::of).collect(),
             time: Micros::new(block.time),
             after: before.clone(),
             before,
@@ -151,9 +171,9 @@ where
             return Ok(Judged::rejected(Rejection::UnknownLedger { ledger: request.ledger.clone() }));
         };
         let ledger = &self.ledgers[&id];
-        let request_id = match request_id(&request.author, &request.idempotency_key) {
-            Ok(request_id) => request_id,
-            Err(error) => return Ok(Judged::rejected(unnamed(&error))),
+        let request_id = match &self.ids[position].own {
+            Ok(request_id) => *request_id,
+            Err(error) => return Ok(Judged::rejected(unnamed(error))),
         };
         let again = match ledger.earlier(&request_id) {
             Earlier::Known(index) => return Ok(Judged::Done(RequestOutcome::Known { index })),
@@ -161,7 +181,8 @@ where
             Earlier::Never => false,
         };
         if self.before.features >= features::ACCESS {
-            if let Some(index) = sent_without_name(ledger, request) {
+            if let Some(Earlier::Known(index)) = self.ids[position].without_name.map(|id| ledger.earlier(&id))
+            {
                 return Ok(Judged::Done(RequestOutcome::Known { index }));
             }
             if let Err(denial) = self.check_author(request, ledger) {
@@ -211,10 +232,9 @@ where
             Err(NotCommitted::Newer(document)) => return Err(ApplyError::Newer(document)),
         };
         let ledger = self.ledgers.get_mut(&id).expect("the ledger is open");
-        let transaction = ledger.transactions().len();
-        ledger.commit((position, request), (request_id, again), operations);
+        let index = ledger.commit((position, request), (request_id, again), operations);
         changes.into_iter().for_each(|change| self.change(change));
-        Ok(Judged::Committed { ledger: id, transaction })
+        Ok(Judged::Committed { ledger: id, index })
     }
 
     fn check_author(&self, request: &Request, ledger: &OpenLedger<'a, V>) -> Result<(), Denial> {
@@ -241,10 +261,8 @@ where
             }
             let mut ledger = OpenLedger::new(self.view, head, false, self.time);
             let requests = self.requests.remove(name).unwrap_or_default();
-            let ids = requests.iter().flat_map(|(_, request)| {
-                [request_id(&request.author, &request.idempotency_key).ok(), id_without_name(request)]
-            });
-            ledger.look_up(ids.flatten().collect())?;
+            let ids = requests.iter().map(|(position, _)| &self.ids[*position]);
+            ledger.look_up(ids.flat_map(|ids| ids.own.iter().chain(&ids.without_name)).copied().collect())?;
             ledger.prepare(self.state_trees, &requests);
             self.ledgers.insert(ledger.id(), ledger);
         }
@@ -308,23 +326,6 @@ where
         self.ledgers.insert(id, OpenLedger::new(self.view, Arc::new(head), true, self.time));
     }
 
-    fn outcome(&self, judged: Judged) -> RequestOutcome {
-        match judged {
-            Judged::Done(outcome) => outcome,
-            Judged::Committed { ledger, transaction } => {
-                let ledger = &self.ledgers[&ledger];
-                let record = &ledger.transactions()[transaction];
-                let commit_leaf = ledger.index_of(ledger.transactions().len());
-                RequestOutcome::Committed(Committed {
-                    index: ledger.index_of(transaction),
-                    leaf: record.leaf.clone(),
-                    operations: record.operations.clone(),
-                    size: commit_leaf.size_through().expect("a tree size fits"),
-                })
-            }
-        }
-    }
-
     /// Ends the block in every ledger that grew.
     fn close(mut self) -> Result<(ClusterState, Vec<LedgerEffects>), ApplyError<<V as View>::Error>> {
         if let Some(system) = self.ledgers.get(&LedgerId::SYSTEM).filter(|ledger| ledger.is_touched()) {
@@ -336,22 +337,20 @@ where
     }
 }
 
-/// The transaction of this request if it was committed before its author had a name: a client that gets a credential between two
-/// attempts sends the second one under another name.
-fn sent_without_name<V>(ledger: &OpenLedger<'_, V>, request: &Request) -> Option<LogIndex>
-where
-    V: View + LeafSource<Error = <V as View>::Error>,
-{
-    match ledger.earlier(&id_without_name(request)?) {
-        Earlier::Known(index) => Some(index),
-        Earlier::Forgotten | Earlier::Never => None,
-    }
+/// The ids by which a request may be known.
+struct RequestIds {
+    own: Result<Hash, EntryError>,
+    /// The one it had if it was sent before its author had a name: a client that gets a credential between two attempts sends the
+    /// second one under another name.
+    without_name: Option<Hash>,
 }
 
-/// The id that a request of somebody with a name would have had without it.
-fn id_without_name(request: &Request) -> Option<Hash> {
-    let has_name = ![ANONYMOUS, CLUSTER].contains(&request.author.as_str());
-    has_name.then(|| request_id(ANONYMOUS, &request.idempotency_key).ok())?
+impl RequestIds {
+    fn of(request: &Request) -> Self {
+        let id = |author| request_id(author, &request.idempotency_key);
+        let has_name = ![ANONYMOUS, CLUSTER].contains(&request.author.as_str());
+        Self { own: id(&request.author), without_name: has_name.then(|| id(ANONYMOUS).ok()).flatten() }
+    }
 }
 
 /// The rejection of a request that can have no id.

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use quorate_core::{
-    entry::{MAX_KEY_LEN, MAX_OPS, OpKind, Operation, Salt, value_digest},
+    entry::{MAX_KEY_LEN, MAX_OPS, OpKind, Operation, Salt},
     hash::Hash,
     position::{LogIndex, Micros, Revision},
 };
@@ -77,7 +77,8 @@ pub(crate) fn check_form(request: &Request, repeats: bool, rules: &Rules) -> Res
     Ok(())
 }
 
-/// The operations of the request, if its preconditions hold and its writes are possible.
+/// The operations of the request, if its preconditions hold and its writes are possible. Puts lack the digests of their values,
+/// which are [computed for the whole block](crate::log_hashes).
 pub(crate) fn judge(request: &Request, facts: &Facts, rules: &Rules) -> Result<Vec<Operation>, Rejection> {
     let preconditions = request.preconditions.iter().zip(&facts.preconditions);
     for (position, (precondition, newest)) in preconditions.enumerate() {
@@ -94,7 +95,7 @@ pub(crate) fn malformed(field: String, problem: impl Into<String>) -> Rejection 
     Rejection::Malformed { field, problem: problem.into() }
 }
 
-pub(crate) fn salt(bytes: &[u8]) -> Option<Salt> {
+fn salt(bytes: &[u8]) -> Option<Salt> {
     bytes.try_into().ok()
 }
 
@@ -206,13 +207,11 @@ fn write_operation(
 }
 
 fn put_operation(key: &[u8], put: &Put, newest: Option<&Newest>) -> Operation {
-    let salt = salt(&put.salt).expect("the form was checked");
     Operation {
         revision: next_revision(newest),
         prev_index: newest.map(|newest| newest.index),
         expires_at: (put.expires_at != 0).then_some(Micros::new(put.expires_at)),
         value_len: u32::try_from(put.value.len()).expect("the form was checked"),
-        value_digest: value_digest(&salt, &put.attributes, &put.value),
         ..valueless(OpKind::Put, key)
     }
 }

@@ -22,6 +22,8 @@ pub mod error;
 pub mod features;
 mod judge;
 mod keys;
+mod lanes;
+mod log_hashes;
 mod open_ledger;
 pub mod outcome;
 pub mod registry;

@@ -2,10 +2,9 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use prost::bytes::Bytes;
 use quorate_core::{
-    entry::{CommitLeaf, MAX_KEY_LEN, Operation, TransactionLeaf, meta_digest, ops_root},
-    hash::{Hash, leaf_hash},
+    entry::{CommitLeaf, MAX_KEY_LEN, Operation},
+    hash::Hash,
     name::LedgerName,
     position::{Epoch, LogIndex, Micros, Revision},
 };
@@ -14,8 +13,10 @@ use crate::{
     block::{Request, Write},
     effects::{Content, Erasure, LedgerEffects, NewRequest, PlacedOperation, TransactionRecord},
     error::{ApplyError, StateTreeError},
-    judge::{Facts, Newest, WriteFacts, salt},
+    judge::{Facts, Newest, WriteFacts},
     keys::{Key, Keys, Location, Written},
+    lanes::Lanes,
+    log_hashes::{self, Unhashed},
     state_tree::{LeafReader, StateTrees},
     view::{KnownRequest, LeafSource, LedgerHead, LedgerId, View},
 };
@@ -25,7 +26,7 @@ pub(crate) struct OpenLedger<'v, V: LeafSource> {
     born: bool,
     /// The time of the leaves this block adds.
     time: Micros,
-    transactions: Vec<TransactionRecord>,
+    transactions: Vec<Unhashed<'v>>,
     keys: Keys<'v>,
     requests: BTreeMap<Hash, NewRequest>,
     /// What the view has of the ids that the block's requests may be known by, in ascending order.
@@ -83,14 +84,9 @@ where
     }
 
     /// Log index of the block's transaction with this number, which need not exist yet.
-    pub(crate) fn index_of(&self, transaction: usize) -> LogIndex {
+    fn index_of(&self, transaction: usize) -> LogIndex {
         let first = self.before.frontier.size().next_index();
         u64::try_from(transaction).ok().and_then(|count| first.checked_add(count)).expect("a log index fits")
-    }
-
-    /// Those that the block has committed so far.
-    pub(crate) fn transactions(&self) -> &[TransactionRecord] {
-        &self.transactions
     }
 
     /// # Panics
@@ -202,13 +198,14 @@ where
         written.location_before(usize::try_from(written.newest.revision.since(revision)?).ok()?)
     }
 
-    /// Commits the request at this position of the block with these operations. `again` is [`NewRequest::again`].
+    /// Commits the request at this position of the block with these operations, and returns its log index. `again` is
+    /// [`NewRequest::again`].
     pub(crate) fn commit(
         &mut self,
-        (position, request): (usize, &Request),
+        (position, request): (usize, &'v Request),
         (request_id, again): (Hash, bool),
         operations: Vec<Operation>,
-    ) {
+    ) -> LogIndex {
         let index = self.next_index();
         let keys = self.keys.of_request(position)[request.preconditions.len()..].to_vec();
         for (number, (key, operation)) in keys.into_iter().zip(&operations).enumerate() {
@@ -219,27 +216,14 @@ where
                 self.erase(key, operation);
             }
         }
-        let operations = encode_all(&operations);
         let not_after = Micros::new(request.not_after);
-        let leaf = TransactionLeaf {
-            time: self.time,
-            not_after,
-            op_count: u32::try_from(operations.len()).expect("the form was checked"),
-            ops_root: ops_root(&operations),
-            request_id,
-            meta_digest: meta_digest(&salt(&request.meta_salt).expect("the form was checked"), &request.meta),
-        };
         self.requests.insert(
             request_id,
             NewRequest { id: request_id, known: KnownRequest { index, not_after }, again },
         );
-        self.transactions.push(TransactionRecord {
-            leaf: leaf.encode().to_vec(),
-            operations,
-            meta: request.meta.clone(),
-            meta_salt: request.meta_salt.clone(),
-            contents: request.writes.iter().map(content).collect(),
-        });
+        let contents = request.writes.iter().map(content).collect();
+        self.transactions.push(Unhashed { request, request_id, operations, contents });
+        index
     }
 
     /// Destroys what an earlier transaction wrote: at once if it is one of this block, through the store otherwise.
@@ -258,22 +242,25 @@ where
         epoch: Epoch,
     ) -> Result<LedgerEffects, StateTreeError<<V as View>::Error>> {
         let first_index = self.index_of(0);
-        let state_leaves: Vec<_> = self.keys.written().map(|written| self.state_leaf(written)).collect();
+        let lanes = Lanes::if_quicker();
+        let transactions = log_hashes::records(lanes, self.transactions, self.time);
+        let state_leaves: Vec<_> =
+            self.keys.written().map(|written| state_leaf(&transactions, written)).collect();
         let state_tree = state_trees.get_mut(self.before.id).expect("the tree of an open ledger was there");
         let buckets = state_tree.update(&self.leaves, &state_leaves)?;
         let commit_leaf = CommitLeaf {
             time: self.time,
             first_index,
-            tx_count: u32::try_from(self.transactions.len()).expect("a block has few transactions"),
+            tx_count: u32::try_from(transactions.len()).expect("a block has few transactions"),
             state_root: state_tree.root(),
             epoch,
         };
         let commit_leaf = commit_leaf.encode().to_vec();
-        let leaves = self.transactions.iter().map(|transaction| &transaction.leaf).chain([&commit_leaf]);
-        let leaf_hashes: Vec<Hash> = leaves.map(|leaf| leaf_hash(leaf)).collect();
+        let leaves = transactions.iter().map(|transaction| &transaction.leaf).chain([&commit_leaf]);
+        let leaf_hashes = log_hashes::leaf_hashes(lanes, leaves);
         let mut head =
             LedgerHead { time: self.time, state_root: state_tree.root(), ..(*self.before).clone() };
-        head.frontier.extend(leaf_hashes.iter().copied());
+        log_hashes::extend(lanes, &mut head.frontier, &leaf_hashes);
         Ok(LedgerEffects {
             head,
             born: self.born,
@@ -284,16 +271,8 @@ where
             buckets,
             requests: self.requests.into_values().collect(),
             erased: self.erased,
-            transactions: self.transactions,
+            transactions,
         })
-    }
-
-    /// The newest write of a key that the block has written.
-    fn state_leaf(&self, written: &Written) -> (LogIndex, PlacedOperation) {
-        let (transaction, position) = written.location;
-        let bytes = self.transactions[transaction].operations[position].clone();
-        let position = u16::try_from(position).expect("the form was checked");
-        (written.newest.index, PlacedOperation { bytes, position })
     }
 
     pub(crate) fn id(&self) -> LedgerId {
@@ -301,23 +280,12 @@ where
     }
 }
 
-/// Encodes operations into one allocation, which they share.
-fn encode_all(operations: &[Operation]) -> Vec<Bytes> {
-    let keys: usize = operations.iter().map(|operation| operation.key.len()).sum();
-    let mut bytes = Vec::with_capacity(operations.len() * Operation::FIXED_LEN + keys);
-    let mut encode = |operation: &Operation| {
-        operation.encode_to(&mut bytes);
-        bytes.len()
-    };
-    let ends: Vec<usize> = operations.iter().map(&mut encode).collect();
-    let mut rest = Bytes::from(bytes);
-    let mut start = 0;
-    let split = |end| {
-        let operation = rest.split_to(end - start);
-        start = end;
-        operation
-    };
-    ends.into_iter().map(split).collect()
+/// The newest write of a key that these transactions have written.
+fn state_leaf(transactions: &[TransactionRecord], written: &Written) -> (LogIndex, PlacedOperation) {
+    let (transaction, position) = written.location;
+    let bytes = transactions[transaction].operations[position].clone();
+    let position = u16::try_from(position).expect("the form was checked");
+    (written.newest.index, PlacedOperation { bytes, position })
 }
 
 /// What the store keeps of a write apart from the log, so that it can be erased.

@@ -1,6 +1,6 @@
 //! Makes new nodes of a state tree: at once, or as a *draft* whose hashes are [computed together](super::plan).
 //!
-//! Drafts are for processors that hash faster in [lanes](super::lanes). Others would only pay for the bookkeeping, which adds up
+//! Drafts are for processors that hash faster in [lanes](crate::lanes). Others would only pay for the bookkeeping, which adds up
 //! to a quarter to all that an update does besides hashing.
 //!
 //! Contract: both ways give the same nodes and the same buckets, so that replicas on different processors agree.
@@ -11,11 +11,14 @@ use quorate_core::hash::Hash;
 
 use super::{
     bucket::{self, KEPT_FROM, split},
-    lanes::Lanes,
     node::{Node, Spares, Stub},
     packed::{Leaf, PackedBucket},
     plan::{Plan, Planned},
 };
+use crate::lanes::Lanes;
+
+/// Branches above a changed bucket that it shares with no other, in a tree of some millions of keys.
+const USUAL_BRANCHES: usize = 12;
 
 pub(super) enum Subtree {
     Built(Arc<Node>),
@@ -61,6 +64,17 @@ struct DraftedBranch {
 impl<'a> Builder<'a> {
     pub(super) fn new(spares: &'a mut Spares, lanes: Option<Lanes>) -> Self {
         Self { spares, lanes, draft: Draft::default(), buckets: Vec::new() }
+    }
+
+    /// Makes room for what is usually drafted if so many buckets change: a draft that has to grow is copied each time.
+    pub(super) fn reserve(&mut self, buckets: usize) {
+        if self.lanes.is_some() {
+            let Draft { plan, buckets: drafted, joints, branches } = &mut self.draft;
+            plan.reserve(buckets * KEPT_FROM, buckets * (USUAL_BRANCHES + 2 * KEPT_FROM));
+            drafted.reserve(2 * buckets);
+            joints.reserve(buckets * KEPT_FROM);
+            branches.reserve(buckets * USUAL_BRANCHES);
+        }
     }
 
     /// The branch over two subtrees whose keys differ first at bit `d`.

@@ -32,7 +32,6 @@ mod assemble;
 mod bucket;
 mod builder;
 mod cache;
-mod lanes;
 mod node;
 mod packed;
 mod plan;

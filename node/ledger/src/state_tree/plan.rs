@@ -1,4 +1,4 @@
-//! Hashes of the state tree that are planned first, and then computed in [lanes](super::lanes): all leaves, and then the branches
+//! Hashes of the state tree that are planned first, and then computed in [lanes](crate::lanes): all leaves, and then the branches
 //! level by level, since those of one level do not depend on each other.
 //!
 //! Contract: the results are those of [`quorate_core::state_tree::leaf_hash`] and [`quorate_core::state_tree::branch_hash`].
@@ -6,11 +6,13 @@
 use std::ops::{Index, IndexMut, Range};
 
 use quorate_core::{
+    entry::Operation,
     hash::{Hash, LEAF_PREFIX, STATE_BRANCH_PREFIX, STATE_LEAF_PREFIX},
     position::LogIndex,
 };
 
-use super::{lanes::Lanes, packed::Leaf};
+use super::packed::Leaf;
+use crate::lanes::Lanes;
 
 /// A hash of a [`Plan`].
 #[derive(Debug, Clone, Copy)]
@@ -32,7 +34,7 @@ pub(super) struct Plan {
     /// Zeros in the place of those that are to be computed.
     hashes: Hashes,
     leaves: Vec<PlannedLeaf>,
-    /// Those of the leaves, encoded.
+    /// Those of the leaves, encoded, each behind the prefix of its hash.
     operations: Vec<u8>,
     branches: Vec<PlannedBranch>,
 }
@@ -55,12 +57,20 @@ struct PlannedBranch {
 pub(super) struct Hashes(Vec<Hash>);
 
 impl Plan {
+    pub(super) fn reserve(&mut self, leaves: usize, branches: usize) {
+        self.hashes.0.reserve(leaves + 2 * branches);
+        self.leaves.reserve(leaves);
+        self.operations.reserve(leaves * 2 * Operation::FIXED_LEN);
+        self.branches.reserve(branches);
+    }
+
     pub(super) fn known(&mut self, hash: Hash) -> Planned {
         self.hashes.push(hash, 0)
     }
 
     pub(super) fn leaf(&mut self, leaf: &Leaf<'_>) -> Planned {
         let (hash, start) = (self.hashes.push(Hash::ZERO, 0), self.operations.len());
+        self.operations.push(LEAF_PREFIX);
         let (index, _) = leaf.unpack(&mut self.operations);
         self.leaves.push(PlannedLeaf { hash, index, operation: start..self.operations.len() });
         hash
@@ -75,36 +85,36 @@ impl Plan {
     pub(super) fn compute(self, lanes: Lanes) -> Hashes {
         let Self { mut hashes, leaves, operations, mut branches } = self;
         let inputs: Vec<_> = leaves.iter().map(|leaf| &operations[leaf.operation.clone()]).collect();
-        lanes.hash(LEAF_PREFIX, &inputs, |at, hash| hashes[leaves[at].hash] = hash);
+        lanes.hash(&inputs, |at, hash| hashes[leaves[at].hash] = hash);
         let inputs: Vec<_> = leaves.iter().map(|leaf| leaf.input(&hashes[leaf.hash])).collect();
-        lanes.hash(STATE_LEAF_PREFIX, &inputs, |at, hash| hashes[leaves[at].hash] = hash);
+        lanes.hash(&inputs, |at, hash| hashes[leaves[at].hash] = hash);
 
         branches.sort_unstable_by_key(|branch| branch.hash.level);
         let mut inputs = Vec::new();
         for level in branches.chunk_by(|a, b| a.hash.level == b.hash.level) {
             inputs.clear();
             inputs.extend(level.iter().map(|branch| branch.input(&hashes)));
-            lanes.hash(STATE_BRANCH_PREFIX, &inputs, |at, hash| hashes[level[at].hash] = hash);
+            lanes.hash(&inputs, |at, hash| hashes[level[at].hash] = hash);
         }
         hashes
     }
 }
 
 impl PlannedLeaf {
-    fn input(&self, operation: &Hash) -> [u8; 8 + Hash::LEN] {
-        let mut input = [0; _];
-        input[..8].copy_from_slice(&self.index.to_be_bytes());
-        input[8..].copy_from_slice(operation.as_bytes());
+    fn input(&self, operation: &Hash) -> [u8; 9 + Hash::LEN] {
+        let mut input = [STATE_LEAF_PREFIX; _];
+        input[1..9].copy_from_slice(&self.index.to_be_bytes());
+        input[9..].copy_from_slice(operation.as_bytes());
         input
     }
 }
 
 impl PlannedBranch {
-    fn input(&self, hashes: &Hashes) -> [u8; 2 + 2 * Hash::LEN] {
-        let mut input = [0; _];
-        input[..2].copy_from_slice(&self.d.to_be_bytes());
-        input[2..][..Hash::LEN].copy_from_slice(hashes[self.left].as_bytes());
-        input[2..][Hash::LEN..].copy_from_slice(hashes[self.right].as_bytes());
+    fn input(&self, hashes: &Hashes) -> [u8; 3 + 2 * Hash::LEN] {
+        let mut input = [STATE_BRANCH_PREFIX; _];
+        input[1..3].copy_from_slice(&self.d.to_be_bytes());
+        input[3..][..Hash::LEN].copy_from_slice(hashes[self.left].as_bytes());
+        input[3..][Hash::LEN..].copy_from_slice(hashes[self.right].as_bytes());
         input
     }
 }

@@ -13,13 +13,13 @@ use super::{
     assemble::assemble,
     bucket::merge,
     builder::Builder,
-    lanes::Lanes,
     node::{BucketCache, HeldBucket, Node, Spares, Stub, bit},
     packed::{NewLeaves, PackedBucket, Write},
     prefetch::{GROUP, Purpose, prefetch},
 };
 use crate::{
     error::StateTreeError,
+    lanes::Lanes,
     view::{LeafCursor, LeafSource, LedgerId},
 };
 

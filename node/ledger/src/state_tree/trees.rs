@@ -7,7 +7,6 @@ use quorate_core::{entry::Operation, hash::Hash, position::LogIndex, state_tree:
 use super::{
     bucket::{LeafOperation, MAX_BUCKET_KEYS, key_of},
     builder::Builder,
-    lanes::Lanes,
     node::{BucketCache, Node, Spares, Stub, join},
     snapshot::{LeafReader, StateTreeSnapshot},
     update::Cursor,
@@ -15,6 +14,7 @@ use super::{
 use crate::{
     effects::{BucketChange, BucketSummary},
     error::StateTreeError,
+    lanes::Lanes,
     view::{LeafSource, LedgerId},
 };
 

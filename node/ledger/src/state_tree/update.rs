@@ -76,6 +76,9 @@ impl<'a, 's, S: LeafSource> Cursor<'a, 's, S> {
                 self.old.prefetch(rest.iter().map(|(_, op)| key_of(op.as_ref())));
                 not_prefetched = rest.len().saturating_sub(GROUP);
             }
+            if slots % SLOTS == 0 {
+                self.builder.reserve(rest.len().min(SLOTS));
+            }
             let key = key_of(op.as_ref());
             let slot = match done {
                 Some((done, previous)) => self.advance(done, previous, key),

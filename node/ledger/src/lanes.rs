@@ -7,8 +7,8 @@ use fearless_simd::{Level, dispatch, prelude::*, u32x8};
 use quorate_core::hash::{Hash, sha256};
 
 const LANES: usize = 8;
-/// Fewer inputs are quicker one by one.
-const FEWEST: usize = 3;
+/// Inputs that keep fewer lanes busy are quicker one by one.
+pub(crate) const FEWEST: usize = 3;
 
 const BLOCK: usize = 64;
 type Block = [u8; BLOCK];
@@ -32,15 +32,15 @@ const ROUND_CONSTANTS: [u32; 64] = [
 
 /// The vector instructions of this processor.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Lanes(Level);
+pub(crate) struct Lanes(Level);
 
 impl Lanes {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self(Level::new())
     }
 
     /// With AVX2, and without instructions for SHA-256. Other processors were not measured.
-    pub(super) fn if_quicker() -> Option<Self> {
+    pub(crate) fn if_quicker() -> Option<Self> {
         #[cfg(target_arch = "x86_64")]
         let is_quicker = is_x86_feature_detected!("avx2") && !is_x86_feature_detected!("sha");
         #[cfg(not(target_arch = "x86_64"))]
@@ -48,26 +48,26 @@ impl Lanes {
         is_quicker.then(Self::new)
     }
 
-    /// Gives `each` the position of every input, and `H(prefix ‖ input)`. Each takes as long as the longest of its eight.
-    pub(super) fn hash(self, prefix: u8, inputs: &[impl AsRef<[u8]>], mut each: impl FnMut(usize, Hash)) {
+    /// Gives `each` the position of every input, and its hash. Each takes as long as the longest of its eight.
+    pub(crate) fn hash(self, inputs: &[impl AsRef<[u8]>], mut each: impl FnMut(usize, Hash)) {
         for (first, group) in (0..).step_by(LANES).zip(inputs.chunks(LANES)) {
             if group.len() < FEWEST {
-                (first..).zip(group).for_each(|(at, input)| each(at, sha256(&[&[prefix], input.as_ref()])));
+                (first..).zip(group).for_each(|(at, input)| each(at, sha256(&[input.as_ref()])));
             } else {
-                self.hash_group(prefix, group, |lane, hash| each(first + lane, hash));
+                self.hash_group(group, |lane, hash| each(first + lane, hash));
             }
         }
     }
 
-    fn hash_group(self, prefix: u8, inputs: &[impl AsRef<[u8]>], mut each: impl FnMut(usize, Hash)) {
+    fn hash_group(self, inputs: &[impl AsRef<[u8]>], mut each: impl FnMut(usize, Hash)) {
         let mut state = INITIAL.map(|word| [word; LANES]);
-        for number in 0..inputs.iter().map(|input| blocks(input.as_ref())).max().unwrap_or(0) {
+        for number in 0..inputs.iter().map(|input| blocks(input.as_ref().len())).max().unwrap_or(0) {
             let mut padded = [[0; BLOCK]; LANES];
             for (block, input) in padded.iter_mut().zip(inputs) {
-                fill(block, number, prefix, input.as_ref());
+                fill(block, number, input.as_ref());
             }
             self.compress(&mut state, &padded);
-            for lane in (0..inputs.len()).filter(|lane| blocks(inputs[*lane].as_ref()) == number + 1) {
+            for lane in (0..inputs.len()).filter(|lane| blocks(inputs[*lane].as_ref().len()) == number + 1) {
                 let mut hash = [0; Hash::LEN];
                 let words = hash.as_chunks_mut().0.iter_mut().zip(&state);
                 words.for_each(|(bytes, words)| *bytes = words[lane].to_be_bytes());
@@ -81,30 +81,54 @@ impl Lanes {
     }
 }
 
-/// How many blocks an input has with its prefix and its padding: a byte, and the length (§5.1.1).
-fn blocks(input: &[u8]) -> usize {
-    (1 + input.len() + 1 + size_of::<u64>()).div_ceil(BLOCK)
+/// For each item, the hash of its parts. In lanes, items of similar length go side by side.
+pub(crate) fn hash_all<T, const N: usize>(
+    lanes: Option<Lanes>,
+    items: &[T],
+    parts: impl Fn(&T) -> [&[u8]; N],
+) -> Vec<Hash> {
+    let Some(lanes) = lanes.filter(|_| items.len() >= FEWEST) else {
+        return items.iter().map(|item| sha256(&parts(item))).collect();
+    };
+    let length = |item| parts(item).iter().map(|part| part.len()).sum();
+    let mut by_length: Vec<(usize, usize)> = items.iter().map(length).zip(0..).collect();
+    by_length.sort_unstable();
+    let mut hashes = vec![Hash::ZERO; items.len()];
+    let mut joined: [Vec<u8>; LANES] = Default::default();
+    for group in by_length.chunks(LANES) {
+        let work = group.iter().map(|(length, _)| blocks(*length));
+        if work.clone().sum::<usize>() < FEWEST * work.max().unwrap_or(0) {
+            group.iter().for_each(|(_, at)| hashes[*at] = sha256(&parts(&items[*at])));
+            continue;
+        }
+        for (input, (length, at)) in joined.iter_mut().zip(group) {
+            input.clear();
+            input.reserve(*length);
+            parts(&items[*at]).iter().for_each(|part| input.extend_from_slice(part));
+        }
+        lanes.hash_group(&joined[..group.len()], |lane, hash| hashes[group[lane].1] = hash);
+    }
+    hashes
+}
+
+/// How many blocks an input of this length has with its padding: a byte, and the length (§5.1.1).
+fn blocks(length: usize) -> usize {
+    (length + 1 + size_of::<u64>()).div_ceil(BLOCK)
 }
 
 /// Makes a block of zeros the one with this number, if the input has so many.
 #[inline(always)]
-fn fill(block: &mut Block, number: usize, prefix: u8, input: &[u8]) {
-    if number + 1 == blocks(input) {
-        let bits = 8 * (1 + input.len() as u64);
+fn fill(block: &mut Block, number: usize, input: &[u8]) {
+    if number + 1 == blocks(input.len()) {
+        let bits = 8 * input.len() as u64;
         block[BLOCK - size_of::<u64>()..].copy_from_slice(&bits.to_be_bytes());
     }
-    let (room, rest) = if number == 0 {
-        block[0] = prefix;
-        (&mut block[1..], input)
+    let Some(rest) = input.get(number * BLOCK..) else { return };
+    if let Some(front) = rest.first_chunk() {
+        *block = *front;
     } else {
-        let Some(rest) = input.get(number * BLOCK - 1..) else { return };
-        (&mut block[..], rest)
-    };
-    if let Some(front) = rest.get(..room.len()) {
-        room.copy_from_slice(front);
-    } else {
-        room[..rest.len()].copy_from_slice(rest);
-        room[rest.len()] = 0x80;
+        block[..rest.len()].copy_from_slice(rest);
+        block[rest.len()] = 0x80;
     }
 }
 
@@ -129,15 +153,24 @@ fn compress<S: Simd>(simd: S, state: &mut [[u32; LANES]; 8], blocks: &[Block; LA
         *words = u32x8::from_slice(simd, stored);
     }
     let mut working = before;
-    for (words, constant) in w.iter().zip(ROUND_CONSTANTS) {
-        let [a, b, c, d, e, f, g, h] = working;
-        let t1 = h + (rotr(e, 6) ^ rotr(e, 11) ^ rotr(e, 25)) + (g ^ (e & (f ^ g))) + (*words + constant);
-        let t2 = (rotr(a, 2) ^ rotr(a, 13) ^ rotr(a, 22)) + ((a & b) | (c & (a | b)));
-        working = [t1 + t2, a, b, c, d + t1, e, f, g];
+    // Four at a time, so that fewer variables are moved from register to register.
+    for (w, k) in w.as_chunks::<4>().0.iter().zip(ROUND_CONSTANTS.as_chunks::<4>().0) {
+        working = round(working, w[0] + k[0]);
+        working = round(working, w[1] + k[1]);
+        working = round(working, w[2] + k[2]);
+        working = round(working, w[3] + k[3]);
     }
     for (at, stored) in state.iter_mut().enumerate() {
         (before[at] + working[at]).store_slice(stored);
     }
+}
+
+/// Step 3, for the sum of a word and its constant. `Maj` is written so that the next round has one of its terms already.
+#[inline(always)]
+fn round<S: Simd>([a, b, c, d, e, f, g, h]: [u32x8<S>; 8], sum: u32x8<S>) -> [u32x8<S>; 8] {
+    let t1 = h + (rotr(e, 6) ^ rotr(e, 11) ^ rotr(e, 25)) + (g ^ (e & (f ^ g))) + sum;
+    let t2 = (rotr(a, 2) ^ rotr(a, 13) ^ rotr(a, 22)) + (b ^ ((a ^ b) & (b ^ c)));
+    [t1 + t2, a, b, c, d + t1, e, f, g]
 }
 
 #[inline(always)]
@@ -147,6 +180,8 @@ fn rotr<S: Simd>(words: u32x8<S>, bits: u32) -> u32x8<S> {
 
 #[cfg(test)]
 mod tests {
+    use proptest::{collection::vec, prelude::*, test_runner::RngSeed};
+
     use super::*;
 
     #[test]
@@ -158,9 +193,24 @@ mod tests {
                 let inputs: Vec<_> =
                     (0..count).map(|at| &bytes[at..][..shortest + at * 7 % count * step]).collect();
                 let mut found = vec![Vec::new(); count];
-                lanes.hash(0xa5, &inputs, |at, hash| found[at].push(hash));
-                let expected: Vec<_> = inputs.iter().map(|input| vec![sha256(&[&[0xa5], input])]).collect();
+                lanes.hash(&inputs, |at, hash| found[at].push(hash));
+                let expected: Vec<_> = inputs.iter().map(|input| vec![sha256(&[input])]).collect();
                 assert_eq!(found, expected, "{count} inputs from {shortest} bytes on, {step} apart");
+            }
+        }
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { cases: 64, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+        /// A few long items among short ones make groups that are hashed one by one.
+        #[test]
+        fn items_keep_their_order_whatever_their_lengths(
+            items in vec((any::<[u8; 3]>(), prop_oneof![8 => vec(any::<u8>(), 0..130), 1 => vec(any::<u8>(), 0..3_000)]), 0..40),
+        ) {
+            let expected: Vec<_> = items.iter().map(|(head, rest)| sha256(&[head, rest])).collect();
+            for lanes in [None, Some(Lanes::new())] {
+                prop_assert_eq!(&hash_all(lanes, &items, |(head, rest)| [head, rest]), &expected);
             }
         }
     }
