@@ -1,6 +1,6 @@
 //! The accepted checkpoints of one log, and which of them are proven consistent with each other. Pure.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use quorate_core::agreement::{AgreementError, Comparison, compare};
@@ -12,6 +12,8 @@ use quorate_core::proof::consistency;
 
 /// How many linked checkpoints are remembered. An older one is proven again when it comes again.
 const MAX_LINKED: usize = 1_024;
+/// How many proofs are remembered: more than the answers in flight have between them.
+const MAX_PROVEN: usize = 16;
 
 /// Where an accepted checkpoint is in the chain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,6 +35,9 @@ pub(super) struct CheckpointChain {
     linked: BTreeMap<TreeSize, Arc<OpenedNote>>,
     /// Proven consistent with an earlier linked one only.
     unlinked: BTreeMap<TreeSize, Arc<OpenedNote>>,
+    /// Sizes and roots of which the first was lately proven a prefix of the second. Until a checkpoint is linked, all answers under
+    /// it bring the same few proofs.
+    proven: VecDeque<[(TreeSize, Hash); 2]>,
 }
 
 impl CheckpointChain {
@@ -82,8 +87,8 @@ impl CheckpointChain {
         let size = note.checkpoint().size;
         if let Some(trusted) = trusted {
             match size >= trusted.checkpoint().size {
-                true => check_prefix(trusted, note, path)?,
-                false => check_prefix(note, trusted, path)?,
+                true => self.check_prefix_once(trusted, note, path)?,
+                false => self.check_prefix_once(note, trusted, path)?,
             }
         }
         let is_prefix = trusted.is_some_and(|trusted| size <= trusted.checkpoint().size);
@@ -95,6 +100,23 @@ impl CheckpointChain {
         }
         self.add_unlinked(Arc::new(note.clone()))?;
         Ok(ChainPosition::Unlinked)
+    }
+
+    /// As [`check_prefix`], but what was proven lately needs no proof.
+    fn check_prefix_once(
+        &mut self,
+        small: &OpenedNote,
+        large: &OpenedNote,
+        path: &[Hash],
+    ) -> Result<(), AgreementError> {
+        let trees = [small, large].map(|note| (note.checkpoint().size, note.checkpoint().root));
+        if self.proven.contains(&trees) {
+            return check_notes(small, large);
+        }
+        check_prefix(small, large, path)?;
+        self.proven.push_front(trees);
+        self.proven.truncate(MAX_PROVEN);
+        Ok(())
     }
 
     /// Adds a checkpoint that has to be linked later.

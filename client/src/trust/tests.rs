@@ -363,6 +363,23 @@ async fn answers_at_the_same_time_are_linked_afterwards() {
     assert!(!trust.has_unlinked() && !trust.has_too_many_unlinked() && MAX_UNLINKED > 5);
 }
 
+#[test]
+fn a_proof_stands_in_only_for_one_between_the_same_two_trees() {
+    let (log, fork) = (Log::new(60, 60), Log::new(60, 3));
+    let trust = trust(Arc::new(MemoryTrust::new()));
+    trust.accept(&who(), None, &log.certified(20), &[]).unwrap();
+    let accept = |before: CertifiedCheckpoint, path: &[Hash]| {
+        trust.accept(&who(), Some(&Arc::new(before.opened().clone())), &log.certified(30), path)
+    };
+    for _ in 0..2 {
+        assert!(accept(log.certified(5), &[]).is_err(), "a failed proof is not remembered");
+    }
+    assert_eq!(accept(log.certified(5), &log.path(5, 30)).unwrap(), ChainPosition::Unlinked);
+    assert_eq!(accept(log.certified(5), &[]).unwrap(), ChainPosition::Unlinked);
+    assert!(accept(log.certified(6), &log.path(5, 30)).is_err(), "another size");
+    assert!(accept(fork.certified(5), &log.path(5, 30)).is_err(), "another root");
+}
+
 #[tokio::test]
 async fn a_fork_between_answers_at_the_same_time_ends_all_belief() {
     let (log, fork) = (Log::new(60, 60), Log::new(60, 8));

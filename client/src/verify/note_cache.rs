@@ -24,6 +24,8 @@ struct Opened {
     notes: HashMap<Hash, Arc<OnceLock<Verdict>>>,
     /// From the oldest to the newest.
     order: VecDeque<Hash>,
+    /// The text of the note that was accepted last. It is usually the next one too, and comparing is quicker than hashing.
+    last: Option<(Box<str>, Arc<CertifiedCheckpoint>)>,
 }
 
 impl NoteCache {
@@ -36,9 +38,14 @@ impl NoteCache {
     /// # Errors
     /// [`PolicyError`].
     pub(crate) fn open(&self, note: &str) -> Verdict {
+        if let Some((_, certified)) = self.lock().last.as_ref().filter(|(last, _)| **last == *note) {
+            return Ok(Arc::clone(certified));
+        }
         // The answers of a block arrive together: one call verifies, and the others wait for it.
         let verdict = self.place_of(sha256(&[note.as_bytes()]));
-        verdict.get_or_init(|| self.policy.open(note).map(Arc::new)).clone()
+        let certified = verdict.get_or_init(|| self.policy.open(note).map(Arc::new)).clone()?;
+        self.lock().last = Some((note.into(), Arc::clone(&certified)));
+        Ok(certified)
     }
 
     fn place_of(&self, digest: Hash) -> Arc<OnceLock<Verdict>> {

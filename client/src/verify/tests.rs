@@ -39,6 +39,21 @@ fn item(ledger: &Ledger, key: &[u8]) -> Option<v1::Item> {
 }
 
 #[test]
+fn a_note_is_known_only_by_its_whole_text() {
+    let mut ledger = Ledger::new(5);
+    let notes = notes(&ledger);
+    let texts = [2_000_000_000, 2_000_000_001].map(|time| {
+        ledger.block(time, &[vec![put("a", "v")]]);
+        ledger.note().to_string()
+    });
+    for text in [0, 0, 1, 0, 1, 1].map(|at| &texts[at]) {
+        assert_eq!(*notes.open(text).unwrap(), ledger.policy().open(text).unwrap());
+        let (unsigned, _) = text.split_once('—').unwrap();
+        assert!(notes.open(unsigned).is_err() && notes.open(&format!("{text}x")).is_err());
+    }
+}
+
+#[test]
 fn a_transaction_shown_for_several_keys_is_proven_once() {
     let mut ledger = Ledger::new(5);
     ledger.block(2_000_000_000, &[["a", "b", "c", "d"].map(|key| put(key, "v")).to_vec()]);

@@ -13,17 +13,16 @@ use std::{
 };
 
 use quorate_core::{
-    answer::LeafProof,
     name::LedgerName,
     position::{LogIndex, TreeSize},
 };
-use quorate_ledger::view::LedgerId;
 use tokio::sync::watch;
 
 use super::{
     accounts::Accounts,
     announcements::Announcements,
     backend::Backend,
+    checkpoint::RecentProofs,
     errors::{Problem, Reason},
     shares::Pool,
     unnamed_callers::UnnamedCallers,
@@ -98,8 +97,7 @@ pub(super) struct Inner {
     pub(super) commit_streams: Arc<Pool>,
     /// True once this node stops; this ends streams that have no end of their own.
     pub(super) stopping: watch::Sender<bool>,
-    /// Commit leaves with their inclusion paths, for recently requested sizes.
-    pub(super) commits: Mutex<BTreeMap<(LedgerId, TreeSize), Arc<LeafProof>>>,
+    pub(super) recent_proofs: RecentProofs,
     /// Limits how fast log contents are read.
     pub(super) contents_throttle: Mutex<Throttle>,
     /// When the signatures of a ledger were last asked to be renewed, monotonic.
@@ -154,7 +152,7 @@ impl Api {
             streams: Pool::new("streams", MAX_STREAMS),
             commit_streams: Pool::new("commit_streams", MAX_COMMIT_STREAMS),
             stopping: watch::Sender::new(false),
-            commits: Mutex::default(),
+            recent_proofs: RecentProofs::default(),
             contents_throttle,
             renewed: Mutex::default(),
             caught_up: tokio::sync::Mutex::default(),

@@ -13,7 +13,7 @@ use quorate_core::{
     tree::Frontier,
 };
 use quorate_proto::{
-    convert::{EntryParts, detail, path_from_wire},
+    convert::{CheckpointParts, EntryParts, detail, path_from_wire},
     v1::{self, ledger_server::Ledger},
 };
 use tonic::{Code, Status};
@@ -183,6 +183,40 @@ async fn a_checkpoint_is_given_at_its_size_and_nowhere_else() {
     assert!(world.fake.barriers.load(Ordering::Relaxed) > before);
     world.fake.signing.store(1, std::sync::atomic::Ordering::Relaxed);
     assert_eq!(reason(ask(3, 0, 0).await.unwrap_err()), (Code::DeadlineExceeded, "not_certified".to_owned()));
+}
+
+/// A node remembers the proofs that it has made.
+#[tokio::test]
+async fn ledgers_of_the_same_sizes_each_get_their_own_proofs() {
+    let world = World::new().await;
+    world.create("other").await.unwrap();
+    let mut known = Vec::new();
+    for ledger in ["default", "other"] {
+        for value in ["1", "2", "3"] {
+            let request =
+                v1::CommitRequest { ledger: ledger.to_owned(), ..world.request(vec![put("a", value)]) };
+            let parts =
+                CheckpointParts::try_from(world.commit(request).await.unwrap().checkpoint.unwrap()).unwrap();
+            known.push((ledger, world.policy_of(ledger).open(&parts.note).unwrap().checkpoint().clone()));
+        }
+    }
+    assert_eq!(known[0].1.size, known[3].1.size);
+    for (ledger, new) in known.iter().chain(&known) {
+        for (_, old) in known.iter().filter(|(other, old)| other == ledger && old.size < new.size) {
+            let (size, trusted_size) = (new.size.get(), old.size.get());
+            let request = v1::GetCheckpointRequest {
+                ledger: (*ledger).to_owned(),
+                size,
+                trusted_size,
+                ..v1::GetCheckpointRequest::default()
+            };
+            let answer = world.api.get_checkpoint(tonic::Request::new(request)).await.unwrap().into_inner();
+            let CheckpointParts { commit, consistency, .. } = answer.checkpoint.unwrap().try_into().unwrap();
+            consistency::verify(old.size, &old.root, new.size, &new.root, &consistency).unwrap();
+            let last = new.size.last_index().unwrap();
+            inclusion::verify(&leaf_hash(&commit.leaf), last, new.size, &commit.path, &new.root).unwrap();
+        }
+    }
 }
 
 #[tokio::test]
