@@ -4,27 +4,21 @@ use quorate_core::entry::Salt;
 
 use crate::error::{ConfigError, Error};
 
-/// Length of the idempotency keys that the client generates, bytes.
-const IDEMPOTENCY_KEY_LEN: usize = 16;
-
-/// This many salts of 16 random bytes.
+/// This many salts, and an idempotency key that nobody else uses: 16 random bytes each, from one call to the system. None are kept
+/// in stock, since a forked process or a cloned machine would use the same.
 ///
 /// # Errors
 /// [`ConfigError::Random`] if the operating system provides none. Nothing must be sent then: with a predictable salt,
 /// an erased value could be guessed from its digest.
-pub(crate) fn salts(count: usize) -> Result<Vec<Salt>, Error> {
-    let mut salts = vec![Salt::default(); count];
-    if !salts.is_empty() {
-        fill(salts.as_flattened_mut())?;
-    }
-    Ok(salts)
+pub(crate) fn salts_and_key(count: usize) -> Result<(Vec<Salt>, Vec<u8>), Error> {
+    let mut drawn = vec![Salt::default(); count.saturating_add(1)];
+    fill(drawn.as_flattened_mut())?;
+    let key = drawn.drain(count..).flatten().collect();
+    Ok((drawn, key))
 }
 
-/// An idempotency key that nobody else uses.
 pub(crate) fn idempotency_key() -> Result<Vec<u8>, Error> {
-    let mut key = vec![0; IDEMPOTENCY_KEY_LEN];
-    fill(&mut key)?;
-    Ok(key)
+    salts_and_key(0).map(|(_, key)| key)
 }
 
 /// A number below `bound`, or 0 if that is 0. Only for spreading retries: nothing depends on its quality.
@@ -35,4 +29,23 @@ pub(crate) fn below(bound: u64) -> u64 {
 
 pub(crate) fn fill(bytes: &mut [u8]) -> Result<(), Error> {
     getrandom::fill(bytes).map_err(|error| Error::Config(ConfigError::Random { reason: error.to_string() }))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    /// Whoever knows the key of a request must learn nothing about its salts.
+    #[test]
+    fn a_key_is_none_of_its_salts() {
+        for count in 0..4 {
+            let (salts, key) = salts_and_key(count).unwrap();
+            assert_eq!((salts.len(), key.len()), (count, 16));
+            let all: BTreeSet<&[u8]> =
+                salts.iter().map(Salt::as_slice).chain([key.as_slice(), &[0; 16]]).collect();
+            assert_eq!(all.len(), count + 2);
+        }
+    }
 }

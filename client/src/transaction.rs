@@ -170,12 +170,9 @@ impl Transaction {
         self.check()?;
         let unsalted: Vec<&mut Option<Salt>> =
             self.writes.iter_mut().filter_map(Write::missing_salt).collect();
-        let drawn = random::salts(unsalted.len())?;
+        let (drawn, key) = random::salts_and_key(unsalted.len())?;
         unsalted.into_iter().zip(drawn).for_each(|(salt, drawn)| *salt = Some(drawn));
-        match &self.idempotency_key {
-            Some(key) => Ok(key.clone()),
-            None => random::idempotency_key(),
-        }
+        Ok(self.idempotency_key.clone().unwrap_or(key))
     }
 
     fn check(&self) -> Result<(), Error> {

@@ -5,7 +5,7 @@
 //! block. If the response is lost, or certification takes longer than the caller waits, a retry with the same
 //! idempotency key returns it again.
 
-use std::sync::Arc;
+use std::{cell::RefCell, sync::Arc};
 
 use bytes::Bytes;
 use prost::Message;
@@ -256,11 +256,20 @@ pub(super) fn completed(
     Ok((request, meta))
 }
 
-/// A random salt.
+/// A random salt. Every request needs one, so they are fetched from the system in dozens.
 pub(super) fn draw() -> Result<Salt, Problem> {
-    let mut salt = Salt::default();
-    getrandom::fill(&mut salt).map_err(|error| StoreFault::io("the system's random numbers", error))?;
-    Ok(salt)
+    thread_local!(static UNUSED: RefCell<Vec<Salt>> = const { RefCell::new(Vec::new()) });
+    UNUSED.with_borrow_mut(|unused| {
+        if let Some(salt) = unused.pop() {
+            return Ok(salt);
+        }
+        let mut salts = [Salt::default(); 64];
+        getrandom::fill(salts.as_flattened_mut())
+            .map_err(|error| StoreFault::io("the system's random numbers", error))?;
+        let [salt, others @ ..] = salts;
+        unused.extend(others);
+        Ok(salt)
+    })
 }
 
 /// Draws a salt for each put that came without one.
