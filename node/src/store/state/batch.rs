@@ -294,8 +294,7 @@ fn put_requests(
         let key = rows::request(effects.id(), id);
         let earlier = if *again { database.get(Table::Requests, &key)? } else { None };
         let mut row = earlier.map_or_else(Vec::new, |row| row.to_vec());
-        row.extend_from_slice(&known.index.to_be_bytes());
-        row.extend_from_slice(&known.not_after.to_be_bytes());
+        row.extend_from_slice([known.index.to_be_bytes(), known.not_after.to_be_bytes()].as_flattened());
         batch.put(Table::Requests, &key, &row)?;
     }
     Ok(())
