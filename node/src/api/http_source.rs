@@ -11,9 +11,9 @@ use quorate_core::{
 };
 
 use super::{
-    checkpoint::root_of,
     errors::Problem,
     interface::{Api, blocking},
+    proofs::root_of,
 };
 use crate::{
     http::{HttpSource, ProbeAnswer, SourceError, TileIndex, TileWidth},

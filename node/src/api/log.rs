@@ -9,7 +9,6 @@ use quorate_proto::{
 };
 
 use super::{
-    checkpoint::consistency_between,
     errors::{Problem, Reason},
     interface::{Api, Deadline, check_size},
     proofs,
@@ -61,7 +60,7 @@ impl Api {
             let problem = format_args!("{old} is larger than the new size, {new}");
             return Err(Reason::SizesOutOfOrder.of("old_size", problem).into());
         }
-        let path = consistency_between(&ledger, old, new)?;
+        let path = proofs::consistency_between(&ledger, old, new)?;
         let path = convert::path_to_wire(&path);
         Ok(v1::ConsistencyProofResponse { old_size: old.get(), new_size: new.get(), path })
     }

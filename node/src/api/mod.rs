@@ -26,7 +26,7 @@
 //! | `validation`, `errors`, `page_token` | validation, refusals, page tokens |
 //! | `commit`, `same_request`, `commit_stream`, `ledgers` | writes |
 //! | `read`, `item`, `scan`, `history`, `times` | keys |
-//! | `transactions`, `subscribe`, `log`, `checkpoint`, `epochs`, `proofs` | the log, and proofs |
+//! | `transactions`, `subscribe`, `log`, `checkpoint`, `epochs`, `proofs`, `recent_proofs` | the log, and proofs |
 //! | `status`, `resources`, `metrics`, `metric_table`, `http_source` | the state of this node |
 
 mod access;
@@ -61,6 +61,7 @@ mod proofs;
 mod quotas;
 mod rate;
 mod read;
+mod recent_proofs;
 mod resources;
 mod same_request;
 mod scan;

@@ -237,6 +237,25 @@ pub(crate) fn leaf(ledger: &LedgerView, index: LogIndex, size: TreeSize) -> Resu
     Ok(LeafProof { leaf, path: path(ledger, index, size)? })
 }
 
+/// The log root at a size within the view.
+pub(crate) fn root_of(ledger: &LedgerView, size: TreeSize) -> Result<Hash, Problem> {
+    if size == ledger.size() {
+        return Ok(ledger.head().frontier.root());
+    }
+    let root = ledger.root_at(size)?;
+    root.ok_or_else(|| Problem::Fault(misplaced(size.next_index(), "the tree has to be at least this large")))
+}
+
+/// The consistency proof between two sizes, which are in order and within the view.
+pub(crate) fn consistency_between(
+    ledger: &LedgerView,
+    old: TreeSize,
+    new: TreeSize,
+) -> Result<Vec<Hash>, Problem> {
+    let path = ledger.consistency_path(old, new)?;
+    path.ok_or_else(|| Problem::Fault(misplaced(new.next_index(), "the tree has to be at least this large")))
+}
+
 /// The time of the leaf at `index`, by which a read as of that index judges expiry.
 pub(crate) fn time_of(ledger: &LedgerView, index: LogIndex) -> Result<Micros, Problem> {
     let leaf = ledger.leaf(index)?.ok_or_else(|| misplaced(index, "a leaf has to be here"))?;

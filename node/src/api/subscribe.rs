@@ -19,9 +19,9 @@ use tonic::Status;
 
 use super::{
     access::Caller,
-    checkpoint::consistency_between,
     errors::{Problem, Reason},
     interface::{Api, Deadline, blocking, check_size},
+    proofs::consistency_between,
     shares::Share,
     transactions::chunk,
     validation::{self, CheckpointOptions, Subscription},
