@@ -31,6 +31,9 @@ use crate::transport::{Failure, Replica, Route, Rpc};
 
 /// An attempt gets at least this much time, so that there are not too many of them.
 const MIN_ATTEMPT: Duration = Duration::from_secs(1);
+/// A write is not sent this close to its deadline, or in the last tenth of its time if that is less. The answer might come too late,
+/// and then a write that was only refused so far would have an unknown outcome.
+const LAST_MOMENT: Duration = Duration::from_millis(50);
 
 /// An answer, and the replica that gave it.
 #[derive(Debug)]
@@ -45,13 +48,15 @@ struct Limits {
     deadline: Deadline,
     /// How long the replica is asked to wait before it answers.
     wait: Duration,
+    /// A write is not sent with less time than this.
+    last_moment: Duration,
 }
 
 /// An attempt that is over.
 struct Ended<T> {
     position: usize,
     took: Duration,
-    /// `None`: it was never sent, because there was no time left when it could have been.
+    /// `None`: it was never sent, because too little time was left when it could have been.
     answer: Option<Result<T, Failure>>,
 }
 
@@ -75,7 +80,8 @@ impl Replicas {
         deadline: Deadline,
         wait: Duration,
     ) -> Result<Answered<R::Response>, Error> {
-        let limits = Limits { deadline, wait };
+        let last_moment = LAST_MOMENT.min(deadline.remaining().unwrap_or_default() / 10);
+        let limits = Limits { deadline, wait, last_moment };
         let mut progress = Progress::new();
         let mut attempts = Vec::new();
         let mut next = Next::now(self.first(R::ROUTE));
@@ -130,7 +136,7 @@ impl Replicas {
     async fn attempt<R: Rpc>(
         &self,
         request: &R,
-        Limits { deadline, wait }: Limits,
+        Limits { deadline, wait, last_moment }: Limits,
         position: usize,
         pause: Duration,
     ) -> Ended<R::Response> {
@@ -143,7 +149,7 @@ impl Replicas {
         };
         let unsent = Ended { position, took: Duration::ZERO, answer: None };
         let (Some(left), Some(replica)) = (deadline.remaining(), self.at(position)) else { return unsent };
-        if R::ROUTE == Route::Leader && permit.is_none() {
+        if R::ROUTE == Route::Leader && (permit.is_none() || left < last_moment) {
             return unsent;
         }
         let sent = Stopwatch::start();
@@ -256,7 +262,41 @@ fn attempt_time(left: Duration, wait: Duration, replicas: usize) -> Duration {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::atomic::{AtomicBool, Ordering};
+
     use super::*;
+    use crate::error::Outcome;
+    use crate::transport::{Dialling, EndpointAddress};
+
+    /// A write that is refused shortly before its deadline, and not answered if it is sent again.
+    #[derive(Clone, Default)]
+    struct RefusedLate(Arc<AtomicBool>);
+
+    impl Rpc for RefusedLate {
+        type Response = ();
+
+        const ROUTE: Route = Route::Leader;
+
+        async fn send(self, _: &Replica, timeout: Duration) -> Result<(), Failure> {
+            let is_first = !self.0.swap(true, Ordering::Relaxed);
+            // Blocks, so that the client asks nobody who leads meanwhile.
+            std::thread::sleep(timeout.saturating_sub(LAST_MOMENT * 4 / 5));
+            Err(Failure::TryAgain { message: String::new(), no_effect: is_first })
+        }
+    }
+
+    #[tokio::test]
+    async fn a_refused_write_is_not_sent_again_at_the_last_moment() {
+        let addresses =
+            ["http://127.0.0.1:1", "http://127.0.0.1:2"].map(|at| EndpointAddress::parse(at, true).unwrap());
+        let replicas =
+            Replicas::new(addresses.into(), Dialling { tls: None, connector: None }, None).unwrap();
+        let error = replicas.call(&RefusedLate::default(), Deadline::after(MIN_ATTEMPT)).await.unwrap_err();
+        assert!(
+            matches!(error, Error::Unavailable { outcome: Outcome::NotDone, attempts: 1.., .. }),
+            "{error:?}"
+        );
+    }
 
     #[test]
     fn a_hanging_replica_leaves_time_for_the_others() {
