@@ -3,8 +3,8 @@
 SHELL := /bin/bash
 CARGO_TARGET_DIR ?= $(CURDIR)/target
 export CARGO_TARGET_DIR
-# The c++ in this folder compiles RocksDB in a quarter of the time, and says how.
-export PATH := $(CURDIR)/tools/rocksdb:$(PATH)
+# The compilers in this folder take a fraction of the time for RocksDB and for tests, and say how.
+export PATH := $(CURDIR)/tools/compilers:$(PATH)
 QUORATE := $(CARGO_TARGET_DIR)/debug/quorate
 
 .PHONY: help setup build build-all demo lies drills life hostile test fmt lint doc unit audit deploy-test python bench compare curves audit-figures completeness jepsen sick-nodes package package-test clean
@@ -44,8 +44,9 @@ setup:
 build: setup page
 	cargo build --locked --workspace
 
+# Not the benchmarks: nothing runs them, and the lints check them.
 build-all: setup page
-	cargo build --locked --workspace --all-targets
+	cargo build --locked --workspace --bins --tests --examples
 
 # Only what it shows: without the page and the other programs.
 demo: setup
@@ -76,8 +77,15 @@ hostile: setup
 	cargo build --locked --workspace --bins --examples
 	QUORATE_BIN=$(QUORATE) $(CARGO_TARGET_DIR)/debug/examples/hostile --seconds $(SECONDS_OF_INPUT) --seed $(SEED)
 
-# The tests come last, so that the output ends with their summary.
-test: setup page fmt lint doc audit deploy-test python web operator fuzz-short simulation-short unit
+# The tests leave the processors idle half of the time, so what only compiles is done meanwhile. That and the fuzzer say nothing
+# unless they fail, so that the output ends with the tests' summary.
+test: setup page fmt lint audit deploy-test python web operator simulation-short
+	@$(MAKE) --no-print-directory -j --assume-old=build-all unit meanwhile
+	@$(MAKE) fuzz-short >/dev/null
+
+.PHONY: meanwhile
+meanwhile:
+	@said="$$({ nice $(MAKE) doc && nice tests/fuzz/run build; } 2>&1)" || { echo "$$said" >&2; exit 1; }
 
 fmt:
 	cargo fmt --all --check

@@ -67,8 +67,8 @@ mod witness;
 
 // The documents do what they say, and the sources keep the rules.
 mod compare;
+mod compilers;
 mod documents;
 mod drills;
 mod house;
-mod rocksdb_build;
 mod runbook;

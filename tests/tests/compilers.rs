@@ -1,4 +1,5 @@
-//! `tools/rocksdb/c++` compiles many files at once, and none is lost or compiled twice.
+//! The scripts in `tools/compilers`. `c++` compiles many files at once, and none is lost or compiled twice. `rustc` optimises all
+//! but tests.
 
 use std::{env, fmt::Write as _, fs, path::Path, process::Command};
 
@@ -7,12 +8,18 @@ use quorate_tests::house::root;
 /// More than two units, the last of which is not full.
 const FILES: usize = 50;
 
+/// The compiler that is found by this name under make.
+fn compiler(name: &str) -> Command {
+    let folder = root().join("tools/compilers");
+    let path = env::join_paths([folder].into_iter().chain(env::split_paths(&env::var_os("PATH").unwrap())));
+    let mut command = Command::new(name);
+    command.env("PATH", path.unwrap());
+    command
+}
+
 /// Calls the script as librocksdb-sys does: in the folder of the package, for one file.
 fn compile(package: &Path, source: &str, object: &str) {
-    let folder = root().join("tools/rocksdb");
-    let path = env::join_paths([folder].into_iter().chain(env::split_paths(&env::var_os("PATH").unwrap())));
-    let output = Command::new("c++")
-        .env("PATH", path.unwrap())
+    let output = compiler("c++")
         .env_remove("RUSTC_WRAPPER")
         .current_dir(package)
         .args(["-I", ".", "-o", object, "-c", source])
@@ -62,4 +69,24 @@ fn every_file_is_compiled_once() {
         String::from_utf8_lossy(&output.stdout).matches(" T ").count()
     };
     assert!(functions("0.o") > 1 && functions("1.o") == 0, "the files are compiled one by one");
+}
+
+#[test]
+fn all_but_tests_is_optimised() {
+    let folder = tempfile::tempdir().unwrap();
+    let source = "#[unsafe(no_mangle)] fn sum() -> u32 { (1..11).sum() } fn main() {}";
+    fs::write(folder.path().join("sum.rs"), source).unwrap();
+    let is_optimised = |package: &str, kind: &str| {
+        let output = compiler("rustc")
+            .env("CARGO_PKG_NAME", package)
+            .current_dir(folder.path())
+            .args(["-C", "opt-level=3", "-C", "link-dead-code", kind, "--emit=llvm-ir=-", "sum.rs"])
+            .output()
+            .unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8_lossy(&output.stdout).contains("ret i32 55")
+    };
+    assert!(is_optimised("quorate-cli", "--crate-type=bin"));
+    assert!(!is_optimised("quorate-cli", "--test"));
+    assert!(is_optimised("quorate-ledger", "--test"));
 }
