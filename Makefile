@@ -44,7 +44,7 @@ setup:
 build: setup page
 	cargo build --locked --workspace
 
-# Not the benchmarks: nothing runs them, and the lints check them.
+# Not the benchmarks: only `make bench` runs them, and the lints check them.
 build-all: setup page
 	cargo build --locked --workspace --bins --tests --examples
 
@@ -85,7 +85,7 @@ test: setup page fmt lint audit deploy-test python web operator simulation-short
 
 .PHONY: meanwhile
 meanwhile:
-	@said="$$({ nice $(MAKE) doc && nice tests/fuzz/run build; } 2>&1)" || { echo "$$said" >&2; exit 1; }
+	@said="$$(nice $(MAKE) -j1 doc fuzz-build 2>&1)" || { echo "$$said" >&2; exit 1; }
 
 fmt:
 	cargo fmt --all --check
@@ -208,13 +208,16 @@ simulation-short: build-all
 	$(SIMULATE) --runs 4 --seconds 30 --twice
 
 # Compiles a copy of everything the first time.
-.PHONY: planted-bugs fuzz fuzz-short
+.PHONY: planted-bugs fuzz fuzz-build fuzz-short
 planted-bugs: build
 	jepsen/planted-bugs --judge $(CARGO_TARGET_DIR)/debug/quorate-jepsen --folder $(CARGO_TARGET_DIR)/planted-bugs
 	jepsen/planted-bugs --simulation --folder $(CARGO_TARGET_DIR)/planted-bugs
 
 fuzz: setup
 	tests/fuzz/run long
+
+fuzz-build: setup
+	tests/fuzz/run build
 
 fuzz-short: setup
 	tests/fuzz/run short
