@@ -1,9 +1,9 @@
 //! The scripts in `tools/compilers`. `c++` compiles many files at once, and none is lost or compiled twice. `rustc` optimises all
 //! but tests.
 
-use std::{env, fmt::Write as _, fs, path::Path, process::Command};
+use std::{env, fmt::Write as _, fs, path::Path, process::Command, time::Duration};
 
-use quorate_tests::house::root;
+use quorate_tests::{house::root, process};
 
 /// More than two units, the last of which is not full.
 const FILES: usize = 50;
@@ -89,4 +89,21 @@ fn all_but_tests_is_optimised() {
     assert!(is_optimised("quorate-cli", "--crate-type=bin"));
     assert!(!is_optimised("quorate-cli", "--test"));
     assert!(is_optimised("quorate-ledger", "--test"));
+}
+
+#[test]
+fn the_scripts_of_two_clones_do_not_call_each_other() {
+    let clone = tempfile::tempdir().unwrap();
+    let (ours, theirs) = (root().join("tools/compilers"), clone.path().join("compilers"));
+    fs::create_dir(&theirs).unwrap();
+    let usual = env::var_os("PATH").unwrap();
+    let path = env::join_paths([ours.clone(), theirs.clone()].into_iter().chain(env::split_paths(&usual)));
+    let path = path.unwrap();
+    for name in ["c++", "rustc"] {
+        // Not `fs::copy`: a file that this process has open for writing while another test forks cannot be run.
+        assert!(Command::new("cp").arg(ours.join(name)).arg(&theirs).status().unwrap().success());
+        let mut version = Command::new(name);
+        let output = process::output(version.env("PATH", &path).arg("--version"), Duration::from_secs(20));
+        assert!(output.status.success(), "{name}: {}", String::from_utf8_lossy(&output.stderr));
+    }
 }
