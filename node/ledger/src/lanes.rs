@@ -1,9 +1,10 @@
 //! SHA-256 of eight inputs at once, each in one lane of the processor's vectors (FIPS 180-4 §6.2).
 //!
-//! Intel's servers before Ice Lake have no instructions for SHA-256. There, eight inputs take about as long this way as three do
-//! one after the other. `sha2` and ring take one input at a time (docs/decisions/0036-hashing-in-lanes.md).
+//! Intel's servers before Ice Lake have no instructions for SHA-256. There, eight inputs take less time this way than three do one after
+//! the other, and with AVX-512 than two. `sha2` and ring take one input at a time (docs/decisions/0036-hashing-in-lanes.md).
 
-use fearless_simd::{Level, dispatch, prelude::*, u32x8};
+use fearless_simd::{Level, dispatch, prelude::*, u8x32, u32x8};
+use multiversion::{multiversion, target::match_target};
 use quorate_core::hash::{Hash, sha256};
 
 const LANES: usize = 8;
@@ -12,6 +13,8 @@ pub(crate) const FEWEST: usize = 3;
 
 const BLOCK: usize = 64;
 type Block = [u8; BLOCK];
+/// The eight words of a hash, each for all lanes.
+type State = [[u32; LANES]; 8];
 
 /// §5.3.3.
 const INITIAL: [u32; 8] =
@@ -66,7 +69,7 @@ impl Lanes {
             for (block, input) in padded.iter_mut().zip(inputs) {
                 fill(block, number, input.as_ref());
             }
-            self.compress(&mut state, &padded);
+            compress_quickest(self.0, &mut state, &padded);
             for lane in (0..inputs.len()).filter(|lane| blocks(inputs[*lane].as_ref().len()) == number + 1) {
                 let mut hash = [0; Hash::LEN];
                 let words = hash.as_chunks_mut().0.iter_mut().zip(&state);
@@ -74,10 +77,6 @@ impl Lanes {
                 each(lane, Hash::new(hash));
             }
         }
-    }
-
-    fn compress(self, state: &mut [[u32; LANES]; 8], blocks: &[Block; LANES]) {
-        dispatch!(self.0, simd => compress(simd, state, blocks));
     }
 }
 
@@ -132,37 +131,70 @@ fn fill(block: &mut Block, number: usize, input: &[u8]) {
     }
 }
 
+/// AVX-512 rotates with one instruction and combines three vectors with another, also those of AVX2's width, which do not lower the
+/// processor's clock. `fearless_simd` leaves it alone before Ice Lake, so its code for AVX2 is compiled once more. The target must
+/// include all features of [`fearless_simd::Avx2`], or that code is not inlined and takes thirty times as long.
+#[multiversion(targets("x86_64+avx512vl+bmi1+bmi2+cmpxchg16b+f16c+fma+lzcnt+movbe+popcnt+xsave"))]
+fn compress_quickest(level: Level, state: &mut State, blocks: &[Block; LANES]) {
+    match_target! {
+        "x86_64+avx512vl" => compress(level.as_avx2().expect("the target includes AVX2"), state, blocks),
+        _ => compress_portably(level, state, blocks),
+    }
+}
+
+fn compress_portably(level: Level, state: &mut State, blocks: &[Block; LANES]) {
+    dispatch!(level, simd => compress(simd, state, blocks));
+}
+
 /// §6.2.2, with its names. Only what is inlined here is compiled for the processor's vectors, so it has loops instead of closures.
 #[inline(always)]
-fn compress<S: Simd>(simd: S, state: &mut [[u32; LANES]; 8], blocks: &[Block; LANES]) {
+fn compress<S: Simd>(simd: S, state: &mut State, blocks: &[Block; LANES]) {
     let mut w = [u32x8::splat(simd, 0); 64];
-    for (t, words) in w[..16].iter_mut().enumerate() {
-        for (lane, block) in blocks.iter().enumerate() {
-            words[lane] = u32::from_be_bytes(block.as_chunks().0[t]);
+    for (half, w) in w[..16].as_chunks_mut().0.iter_mut().enumerate() {
+        let mut rows = [u32x8::splat(simd, 0); LANES];
+        for (row, block) in rows.iter_mut().zip(blocks) {
+            *row =
+                u8x32::from_slice(simd, &block.as_chunks::<32>().0[half]).bitcast::<u32x8<S>>().swap_bytes();
         }
-    }
-    for t in 16..w.len() {
-        let (x, y) = (w[t - 15], w[t - 2]);
-        w[t] = w[t - 16]
-            + (rotr(x, 7) ^ rotr(x, 18) ^ (x >> 3))
-            + w[t - 7]
-            + (rotr(y, 17) ^ rotr(y, 19) ^ (y >> 10));
+        *w = transposed(rows);
     }
     let mut before = [u32x8::splat(simd, 0); 8];
     for (words, stored) in before.iter_mut().zip(&*state) {
         *words = u32x8::from_slice(simd, stored);
     }
     let mut working = before;
-    // Four at a time, so that fewer variables are moved from register to register.
-    for (w, k) in w.as_chunks::<4>().0.iter().zip(ROUND_CONSTANTS.as_chunks::<4>().0) {
-        working = round(working, w[0] + k[0]);
-        working = round(working, w[1] + k[1]);
-        working = round(working, w[2] + k[2]);
-        working = round(working, w[3] + k[3]);
+    // Four at a time, so that fewer variables are moved from register to register. Each round waits for the one before, and
+    // meanwhile the processor computes later words.
+    for first in (0..w.len()).step_by(4) {
+        if let Some(w) = w[first..].first_chunk_mut::<20>() {
+            for t in 16..w.len() {
+                let (x, y) = (w[t - 15], w[t - 2]);
+                w[t] = w[t - 16]
+                    + (rotr(x, 7) ^ rotr(x, 18) ^ (x >> 3))
+                    + w[t - 7]
+                    + (rotr(y, 17) ^ rotr(y, 19) ^ (y >> 10));
+            }
+        }
+        for (w, k) in w[first..first + 4].iter().zip(&ROUND_CONSTANTS[first..first + 4]) {
+            working = round(working, *w + *k);
+        }
     }
     for (at, stored) in state.iter_mut().enumerate() {
         (before[at] + working[at]).store_slice(stored);
     }
+}
+
+/// From a vector for each lane to one for each word. If words were copied one by one, the compiler would gather them with AVX-512's
+/// widest vectors, which do lower the clock.
+#[inline(always)]
+fn transposed<S: Simd>(mut rows: [u32x8<S>; LANES]) -> [u32x8<S>; LANES] {
+    for _ in 0..LANES.ilog2() {
+        let before = rows;
+        for at in 0..LANES / 2 {
+            (rows[2 * at], rows[2 * at + 1]) = before[at].interleave(before[at + LANES / 2]);
+        }
+    }
+    rows
 }
 
 /// Step 3, for the sum of a word and its constant. `Maj` is written so that the next round has one of its terms already.
@@ -202,6 +234,15 @@ mod tests {
 
     proptest! {
         #![proptest_config(ProptestConfig { cases: 64, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+        /// The other tests see only the quickest code that their processor has.
+        #[test]
+        fn processors_without_avx_512_get_the_same_state(before: State, blocks: [Block; LANES]) {
+            let (mut quickest, mut portable) = (before, before);
+            compress_quickest(Level::new(), &mut quickest, &blocks);
+            compress_portably(Level::new(), &mut portable, &blocks);
+            prop_assert_eq!(quickest, portable);
+        }
 
         /// A few long items among short ones make groups that are hashed one by one.
         #[test]
