@@ -31,6 +31,8 @@ pub struct LedgerEffects {
     pub commit_leaf: Vec<u8>,
     /// RFC 6962 hashes of the new leaves, the commit leaf's last.
     pub leaf_hashes: Vec<Hash>,
+    /// The nodes of the log tree that these complete: for one leaf after the other those that end with it, from the lowest up.
+    pub node_hashes: Vec<Hash>,
     /// Keys whose newest write this block made, in key order.
     pub state_leaves: Vec<(LogIndex, PlacedOperation)>,
     /// In key order.

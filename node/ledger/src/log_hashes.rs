@@ -101,19 +101,21 @@ fn root(lanes: Option<Lanes>, leaf_hashes: &[Hash]) -> Hash {
         return *only;
     }
     let mut tree = Frontier::new();
-    extend(lanes, &mut tree, leaf_hashes);
+    if lanes.is_some() && leaf_hashes.len() >= 2 * FEWEST {
+        extend(lanes, &mut tree, leaf_hashes);
+    } else {
+        tree.extend(leaf_hashes.iter().copied());
+    }
     tree.root()
 }
 
-/// Appends leaves to a tree. In lanes that goes level by level, since the nodes of one do not depend on each other.
-pub(crate) fn extend(lanes: Option<Lanes>, tree: &mut Frontier, leaf_hashes: &[Hash]) {
-    if lanes.is_none() || leaf_hashes.len() < 2 * FEWEST {
-        return tree.extend(leaf_hashes.iter().copied());
-    }
-    let size = TreeSize::new(tree.size().get() + leaf_hashes.len() as u64);
-    let (mut peaks, mut new_peaks) = (tree.peaks().to_vec(), Vec::new());
+/// Appends leaves to a tree, level by level, since the nodes of one do not depend on each other. Returns the nodes that they
+/// complete, as [`LedgerEffects::node_hashes`](crate::effects::LedgerEffects::node_hashes).
+pub(crate) fn extend(lanes: Option<Lanes>, tree: &mut Frontier, leaf_hashes: &[Hash]) -> Vec<Hash> {
+    let (before, size) = (tree.size().get(), tree.size().get() + leaf_hashes.len() as u64);
+    let (mut peaks, mut new_peaks, mut levels) = (tree.peaks().to_vec(), Vec::new(), Vec::new());
     // The complete nodes of a level: the number of the old ones, and the new ones.
-    let (mut old, mut nodes) = (tree.size().get(), leaf_hashes.to_vec());
+    let (mut old, mut nodes) = (before, leaf_hashes.to_vec());
     while !nodes.is_empty() {
         if old % 2 == 1 {
             nodes.insert(0, peaks.pop().expect("a node without a sibling is a peak"));
@@ -121,10 +123,15 @@ pub(crate) fn extend(lanes: Option<Lanes>, tree: &mut Frontier, leaf_hashes: &[H
         let (pairs, odd) = nodes.as_chunks();
         new_peaks.extend_from_slice(odd);
         nodes = hash_all(lanes, pairs, |[left, right]| [&[NODE_PREFIX], left.as_ref(), right.as_ref()]);
+        levels.push(nodes.clone().into_iter());
         old /= 2;
     }
     peaks.extend(new_peaks.iter().rev());
-    *tree = Frontier::from_parts(size, peaks).expect("a tree has a peak for each bit of its size");
+    *tree =
+        Frontier::from_parts(TreeSize::new(size), peaks).expect("a tree has a peak for each bit of its size");
+    // As in adding 1 to its index, a leaf carries over as many levels as that has trailing ones.
+    let carries = (before..size).flat_map(|index| 0..index.trailing_ones() as usize);
+    carries.map(|level| levels[level].next().expect("each level has its complete nodes")).collect()
 }
 
 /// The tests against the definition see only the way that their processor takes. These take both.
@@ -143,10 +150,17 @@ mod tests {
     #[test]
     fn a_tree_grows_level_by_level_as_it_does_leaf_by_leaf() {
         let leaves: Vec<_> = (0..140_u8).map(|leaf| leaf_hash(&[leaf])).collect();
+        let tree_of = |leaves: &[Hash]| Frontier::from_iter(leaves.iter().copied());
         for (old, new) in (0..70).flat_map(|old| (old..old + 70).map(move |new| (old, new))) {
-            let mut tree = Frontier::from_iter(leaves[..old].iter().copied());
-            extend(Some(Lanes::new()), &mut tree, &leaves[old..new]);
-            assert_eq!(tree, leaves[..new].iter().copied().collect(), "from {old} leaves to {new}");
+            let ending_with =
+                |leaf: usize| (1..=leaf.trailing_ones()).map(move |level| leaf + 1 - (1 << level)..=leaf);
+            let nodes: Vec<_> =
+                (old..new).flat_map(ending_with).map(|below| tree_of(&leaves[below]).root()).collect();
+            for lanes in [None, Some(Lanes::new())] {
+                let mut tree = tree_of(&leaves[..old]);
+                assert_eq!(extend(lanes, &mut tree, &leaves[old..new]), nodes, "from {old} leaves to {new}");
+                assert_eq!(tree, tree_of(&leaves[..new]), "from {old} leaves to {new}");
+            }
         }
     }
 

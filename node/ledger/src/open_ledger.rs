@@ -260,13 +260,14 @@ where
         let leaf_hashes = log_hashes::leaf_hashes(lanes, leaves);
         let mut head =
             LedgerHead { time: self.time, state_root: state_tree.root(), ..(*self.before).clone() };
-        log_hashes::extend(lanes, &mut head.frontier, &leaf_hashes);
+        let node_hashes = log_hashes::extend(lanes, &mut head.frontier, &leaf_hashes);
         Ok(LedgerEffects {
             head,
             born: self.born,
             first_index,
             commit_leaf,
             leaf_hashes,
+            node_hashes,
             state_leaves,
             buckets,
             requests: self.requests.into_values().collect(),

@@ -23,6 +23,8 @@ use quorate_core::{
 
 use crate::{
     effects::{BucketSummary, Erasure, LedgerEffects, NewRequest, TransactionRecord},
+    lanes::Lanes,
+    log_hashes,
     state_tree::MAX_BUCKET_KEYS,
     view::{KnownRequest, LedgerHead},
 };
@@ -168,7 +170,7 @@ impl Replay {
         let born = self.head.frontier.size() == TreeSize::ZERO;
         self.epoch = commit.epoch;
         (self.head.time, self.head.state_root) = (commit.time, commit.state_root);
-        self.head.frontier.extend(leaf_hashes.iter().copied());
+        let node_hashes = log_hashes::extend(Lanes::if_quicker(), &mut self.head.frontier, &leaf_hashes);
         LedgerEffects {
             head: self.head.clone(),
             born,
@@ -176,6 +178,7 @@ impl Replay {
             transactions: done.transactions,
             commit_leaf,
             leaf_hashes,
+            node_hashes,
             state_leaves: Vec::new(),
             buckets: Vec::new(),
             erased: done.erased,

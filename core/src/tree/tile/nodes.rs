@@ -76,6 +76,19 @@ impl Tile {
     /// # Errors
     /// [`TileFull`] if all 256 hashes are there already.
     pub fn push(&mut self, hash: Hash) -> Result<Option<Hash>, TileFull> {
+        self.push_with(hash, node_hash)
+    }
+
+    /// The same for a caller who has hashed the nodes already. `parent` is asked for each node that the hash completes, from the
+    /// lowest up, and must give the [`node_hash`] of its two children. That is not checked.
+    ///
+    /// # Errors
+    /// [`TileFull`] if all 256 hashes are there already.
+    pub fn push_with(
+        &mut self,
+        hash: Hash,
+        mut parent: impl FnMut(&Hash, &Hash) -> Hash,
+    ) -> Result<Option<Hash>, TileFull> {
         if self.is_full() {
             return Err(TileFull);
         }
@@ -90,7 +103,7 @@ impl Tile {
             else {
                 break;
             };
-            node = node_hash(&left, &node);
+            node = parent(&left, &node);
             self.inner.push(node);
             nodes >>= 1;
             level = level.saturating_add(1);

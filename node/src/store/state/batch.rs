@@ -50,8 +50,9 @@ pub(crate) fn put_ledger(
     }
     put_state(batch, effects)?;
     put_requests(batch, database, effects)?;
+    let mut nodes = effects.node_hashes.iter().copied();
     for (position, hash) in (effects.first_index.get()..).zip(&effects.leaf_hashes) {
-        edge.push(effects.id(), TreeSize::new(position), *hash, batch)?;
+        edge.push(effects.id(), TreeSize::new(position), *hash, &mut nodes, batch)?;
     }
     batch.put(Table::Meta, &rows::head(effects.id()), &meta::encode_head(&effects.head))
 }
@@ -75,10 +76,12 @@ fn check_shape(effects: &LedgerEffects) -> Result<LogIndex, StoreFault> {
     let commit =
         effects.first_index.checked_add(transactions).ok_or_else(|| unfit(effects, "log index overflow"))?;
     let size = effects.head.frontier.size();
-    if commit.size_through() != Some(size) || effects.leaf_hashes.len() != effects.transactions.len() + 1 {
+    let (leaves, nodes) = (effects.leaf_hashes.len(), effects.node_hashes.len());
+    let completed: usize =
+        (effects.first_index.get()..=commit.get()).map(|index| index.trailing_ones() as usize).sum();
+    if commit.size_through() != Some(size) || leaves != effects.transactions.len() + 1 || nodes != completed {
         let found = format!(
-            "a commit leaf at {commit}, {} leaf hashes and a head of size {size}",
-            effects.leaf_hashes.len()
+            "a commit leaf at {commit}, hashes of {leaves} leaves and {nodes} nodes, and a head of size {size}"
         );
         return Err(unfit(effects, found));
     }

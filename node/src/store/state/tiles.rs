@@ -43,12 +43,14 @@ pub(crate) struct Edge {
 }
 
 impl Edge {
-    /// Appends a leaf to the tree, which has `size` leaves, and writes the tiles that this completes.
+    /// Appends a leaf to the tree, which has `size` leaves, and writes the tiles that this completes. Takes the nodes that it
+    /// completes from `nodes`, which must have them.
     pub(crate) fn push(
         &mut self,
         ledger: LedgerId,
         size: TreeSize,
         leaf_hash: Hash,
+        nodes: &mut impl Iterator<Item = Hash>,
         batch: &mut Batch<'_>,
     ) -> Result<(), StoreFault> {
         let mut hash = leaf_hash;
@@ -58,7 +60,8 @@ impl Edge {
                 self.tiles.push(Arc::default());
             }
             let tile = Arc::make_mut(&mut self.tiles[at]);
-            let Some(root) = tile.push(hash).map_err(|full| edge_fault(ledger, level, &full))? else {
+            let pushed = tile.push_with(hash, |_, _| nodes.next().expect("the nodes were counted"));
+            let Some(root) = pushed.map_err(|full| edge_fault(ledger, level, &full))? else {
                 break;
             };
             let row = tile.hashes().iter().flat_map(|hash| *hash.as_bytes()).collect::<Vec<u8>>();
