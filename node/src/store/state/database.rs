@@ -212,7 +212,7 @@ impl Database {
 
     /// A batch for [`Database::write`], with room for about this many bytes.
     pub(crate) fn batch(&self, bytes: usize) -> Batch<'_> {
-        Batch { database: self, rows: WriteBatch::with_capacity_bytes(bytes) }
+        Batch { database: self, rows: WriteBatch::with_capacity_bytes(bytes), handles: [None; _] }
     }
 
     /// Writes a batch: all of it or nothing. It is readable on return, and on disk only after a flush.
@@ -330,18 +330,29 @@ pub(crate) fn after_prefix(prefix: &[u8]) -> Option<Vec<u8>> {
 pub(crate) struct Batch<'d> {
     database: &'d Database,
     rows: WriteBatch,
+    /// By table. The database finds them by name, which is too slow for each row.
+    handles: [Option<&'d ColumnFamily>; Table::ALL.len()],
 }
 
-impl Batch<'_> {
+impl<'d> Batch<'d> {
     /// Adds a row, or replaces the one with the same key.
     pub(crate) fn put(&mut self, table: Table, key: &[u8], row: &[u8]) -> Result<(), StoreFault> {
-        self.rows.put_cf(self.database.handle(table)?, key, row);
+        let handle = self.handle(table)?;
+        self.rows.put_cf(handle, key, row);
         Ok(())
     }
 
     pub(crate) fn delete(&mut self, table: Table, key: &[u8]) -> Result<(), StoreFault> {
-        self.rows.delete_cf(self.database.handle(table)?, key);
+        let handle = self.handle(table)?;
+        self.rows.delete_cf(handle, key);
         Ok(())
+    }
+
+    fn handle(&mut self, table: Table) -> Result<&'d ColumnFamily, StoreFault> {
+        match &mut self.handles[table as usize] {
+            Some(handle) => Ok(handle),
+            unknown => Ok(unknown.insert(self.database.handle(table)?)),
+        }
     }
 }
 
