@@ -35,7 +35,7 @@ const ROUND_CONSTANTS: [u32; 64] = [
 
 /// The vector instructions of this processor.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Lanes(Level);
+pub struct Lanes(Level);
 
 impl Lanes {
     pub(crate) fn new() -> Self {
@@ -43,7 +43,7 @@ impl Lanes {
     }
 
     /// With AVX2, and without instructions for SHA-256. Other processors were not measured.
-    pub(crate) fn if_quicker() -> Option<Self> {
+    pub fn if_quicker() -> Option<Self> {
         #[cfg(target_arch = "x86_64")]
         let is_quicker = is_x86_feature_detected!("avx2") && !is_x86_feature_detected!("sha");
         #[cfg(not(target_arch = "x86_64"))]
@@ -81,7 +81,7 @@ impl Lanes {
 }
 
 /// For each item, the hash of its parts. In lanes, items of similar length go side by side.
-pub(crate) fn hash_all<T, const N: usize>(
+pub fn hash_all<T, const N: usize>(
     lanes: Option<Lanes>,
     items: &[T],
     parts: impl Fn(&T) -> [&[u8]; N],

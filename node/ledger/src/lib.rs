@@ -22,7 +22,7 @@ pub mod error;
 pub mod features;
 mod judge;
 mod keys;
-mod lanes;
+pub mod lanes;
 mod log_hashes;
 mod open_ledger;
 pub mod outcome;

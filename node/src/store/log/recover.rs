@@ -94,8 +94,10 @@ impl Replay {
     /// Takes in what follows the head of a segment.
     fn follow(&mut self, mut reader: Reader, carried: Option<&Frames>) -> Result<(), LogFault> {
         self.end = reader.place();
-        while let Some(change) = reader.read()? {
-            self.take(&change, reader.place())?;
+        while let changes = reader.read_many()?
+            && !changes.is_empty()
+        {
+            changes.iter().try_for_each(|(change, end)| self.take(change, *end))?;
         }
         self.broken = (!reader.is_at_end()).then(|| reader.name());
         if let Some(carried) = carried

@@ -5,7 +5,7 @@
 
 use std::{
     fs::{self, File},
-    io::{self, BufReader, Read},
+    io::{self, BufReader, Read, Seek, SeekFrom},
     os::unix::fs::FileExt,
     path::{Path, PathBuf},
     sync::Arc,
@@ -16,7 +16,7 @@ use prost::Message;
 
 use super::{
     change::Change,
-    checksum::{CHECKSUM, checked, checksum},
+    checksum::{CHECKSUM, checked, checksum, count_checked},
     fault::LogFault,
     identity::sync_directory,
 };
@@ -24,6 +24,9 @@ use crate::store::uncached;
 
 const LENGTH: usize = size_of::<u32>();
 const READ_AHEAD: usize = 256 << 10;
+/// [`Reader::read_many`] takes no further frame once it has so many, or so many bytes.
+pub(super) const MANY_FRAMES: usize = 1_024;
+const MANY_BYTES: u64 = 16 << 20;
 
 /// Where a frame begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -232,22 +235,50 @@ impl Reader {
     /// The next change. `None` if there is no whole frame with its checksum: nothing more may be read then.
     pub(super) fn read(&mut self) -> Result<Option<Change>, LogFault> {
         let left = self.length.saturating_sub(self.next.offset);
-        let found = unframe(&mut self.file, left, self.next);
-        self.take(found)
+        let found = unframe(&mut self.file, left, self.next).map_err(LogFault::io(&self.path))?;
+        found.map(|bytes| self.take(&bytes)).transpose()
+    }
+
+    /// The next changes, each with the place where its frame ends; none if [`Reader::read`] would find none. Their checksums
+    /// are computed together, which is quicker on a processor that hashes in lanes.
+    pub(super) fn read_many(&mut self) -> Result<Vec<(Change, Place)>, LogFault> {
+        let mut frames = self.unchecked_frames().map_err(LogFault::io(&self.path))?;
+        frames.truncate(count_checked(&frames));
+        let change =
+            |(_, stored): (_, Vec<u8>)| Ok((self.take(&stored[..stored.len() - CHECKSUM])?, self.next));
+        let changes = frames.into_iter().map(change).collect::<Result<_, LogFault>>()?;
+        // The file may have been read beyond a broken frame.
+        self.file.seek(SeekFrom::Start(self.next.offset)).map_err(LogFault::io(&self.path))?;
+        Ok(changes)
+    }
+
+    /// What look like the next frames: the keys of their places, and their contents with the checksums.
+    fn unchecked_frames(&mut self) -> io::Result<Vec<(Vec<u8>, Vec<u8>)>> {
+        let (mut frames, mut place) = (Vec::new(), self.next);
+        while frames.len() < MANY_FRAMES
+            && place.offset - self.next.offset < MANY_BYTES
+            && let Some(stored) = unchecked_frame(&mut self.file, self.length.saturating_sub(place.offset))?
+        {
+            let key = place.key();
+            place.offset += (LENGTH + stored.len()) as u64;
+            frames.push((key, stored));
+        }
+        Ok(frames)
     }
 
     /// The next change from a copy, where the segment has none.
     pub(super) fn read_copy(&mut self, copy: &Frames) -> Result<Option<Change>, LogFault> {
         let mut rest = copy.rest(self.next).unwrap_or_default();
         let left = rest.len() as u64;
-        self.take(unframe(&mut rest, left, self.next))
+        let found = unframe(&mut rest, left, self.next).map_err(LogFault::io(&self.path))?;
+        found.map(|bytes| self.take(&bytes)).transpose()
     }
 
-    fn take(&mut self, found: io::Result<Option<Vec<u8>>>) -> Result<Option<Change>, LogFault> {
-        let Some(bytes) = found.map_err(LogFault::io(&self.path))? else { return Ok(None) };
-        let change = Change::decode(&bytes).map_err(|why| LogFault::undecodable(&self.name(), why))?;
+    /// Goes on behind the next frame, which has these contents.
+    fn take(&mut self, bytes: &[u8]) -> Result<Change, LogFault> {
+        let change = Change::decode(bytes).map_err(|why| LogFault::undecodable(&self.name(), why))?;
         self.next.offset += (LENGTH + bytes.len() + CHECKSUM) as u64;
-        Ok(Some(change))
+        Ok(change)
     }
 
     /// The next change, where there has to be one.
@@ -263,6 +294,14 @@ impl Reader {
 
 /// The contents of the frame at `place`, if it lies within the `left` bytes that follow and matches its checksum.
 pub(super) fn unframe(from: &mut impl Read, left: u64, place: Place) -> io::Result<Option<Vec<u8>>> {
+    Ok(unchecked_frame(from, left)?.and_then(|mut stored| {
+        stored.truncate(checked(&place.key(), &stored)?.len());
+        Some(stored)
+    }))
+}
+
+/// The contents and the checksum of the next frame, if it lies within the `left` bytes that follow.
+fn unchecked_frame(from: &mut impl Read, left: u64) -> io::Result<Option<Vec<u8>>> {
     let Some(room) = left.checked_sub((LENGTH + CHECKSUM) as u64) else { return Ok(None) };
     let mut length = [0; LENGTH];
     from.read_exact(&mut length)?;
@@ -272,9 +311,7 @@ pub(super) fn unframe(from: &mut impl Read, left: u64, place: Place) -> io::Resu
     }
     let mut bytes = vec![0; length as usize + CHECKSUM];
     from.read_exact(&mut bytes)?;
-    let is_whole = checked(&place.key(), &bytes).is_some();
-    bytes.truncate(length as usize);
-    Ok(is_whole.then_some(bytes))
+    Ok(Some(bytes))
 }
 
 /// How much of each segment a power cut would leave.

@@ -2,8 +2,12 @@
 
 use futures::executor::block_on;
 
-use super::{Files, all, append, create, entries, entry, files, id, open, put, refusal};
-use crate::store::log::{LogFault, LogStore, Vote, change::Change};
+use super::{Files, IDENTITY, all, append, create, entries, entry, files, id, open, put, refusal, small};
+use crate::store::log::{
+    LogConfig, LogFault, LogStore, Vote,
+    change::Change,
+    segment::{Folder, MANY_FRAMES, Reader},
+};
 
 const VOTE: Vote = Vote { term: 3, node_id: 2, committed: false };
 
@@ -38,6 +42,32 @@ fn a_segment_that_is_cut_off_or_has_a_flipped_bit_is_refused() {
             refusal(&files.with(&name, |bytes| bytes.truncate(at)));
             let fault = refusal(&files.with(&name, |bytes| bytes[at] ^= 1 << (at % 8)));
             assert!(fault.to_string().contains(name.to_str().unwrap()), "{fault}");
+        }
+    }
+}
+
+/// A start checks many frames at a time.
+#[test]
+fn a_long_segment_breaks_off_just_at_its_damaged_frame() {
+    let (dir, written) = (tempfile::tempdir().unwrap(), entries(1, 0..2 * MANY_FRAMES as u64 + 9));
+    let path = dir.path().join("log");
+    LogStore::create(&path, IDENTITY).unwrap();
+    let store = LogStore::open(&path, IDENTITY, LogConfig { segment_bytes: 1 << 30, ..small() }).unwrap();
+    append(&store, written.clone());
+    drop(store);
+    let files = Files::of(&path);
+    assert_eq!(all(&files.open().unwrap().1), written);
+
+    let mut reader = Reader::open(&Folder::of_store(&path), 1).unwrap();
+    let starts: Vec<_> =
+        std::iter::from_fn(|| reader.read().unwrap().map(|_| reader.place().offset)).collect();
+    for frame in [0, 1, MANY_FRAMES - 1, MANY_FRAMES, MANY_FRAMES + 1, 2 * MANY_FRAMES, written.len() - 1] {
+        let start = usize::try_from(starts[frame]).unwrap();
+        // In the length, which then fits the segment or does not; in the change; in the checksum.
+        for at in [start, start + 3, start + 6, usize::try_from(starts[frame + 1]).unwrap() - 1] {
+            let fault = refusal(&files.with(&files.segments()[0], |bytes| bytes[at] ^= 1));
+            let LogFault::BreaksOff { place, .. } = &fault else { panic!("{fault}") };
+            assert!(place.ends_with(&format!(" at byte {start}")), "byte {at}: {fault}");
         }
     }
 }
