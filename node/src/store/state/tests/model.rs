@@ -15,13 +15,14 @@ use quorate_core::{
     },
 };
 use quorate_ledger::{
+    apply::apply,
     block::{Request, Write},
     effects::{Content, Effects, NewRequest},
     view::{KnownRequest, LedgerId},
 };
 
 use super::super::{Direction, ReadView, StoredContent, ledger::LedgerView, scrub::scrub};
-use super::support::{Rig, START, block, default, delete, erase, put, request};
+use super::support::{Rig, START, block, default, delete, erase, next_entry, put, request};
 
 /// Everything that happened to the ledger, in a list.
 #[derive(Default)]
@@ -332,6 +333,25 @@ fn a_long_log_is_read_through_full_tiles_and_many_chunks() {
         txs.collect::<Vec<_>>()
     };
     run(&(0..9).map(|n| block(n * 7)).collect());
+}
+
+#[test]
+fn effects_with_too_few_or_too_many_nodes_are_refused() {
+    // After the leaf that the ledger is born with, these two and the commit leaf complete a tree of four.
+    let requests = ["a", "b"].map(|key| request("default", key, [put(b"k", b"v")]));
+    for nodes in [2, 4] {
+        let rig = Rig::founded();
+        let refused = rig.store().apply(next_entry(rig.store()), |view, state_trees| {
+            let height = view.cluster.last_block.unwrap().0.next().unwrap();
+            let mut effects =
+                apply(view, state_trees, &block(START, requests.clone()), height, Hash::ZERO).unwrap();
+            assert_eq!(effects.ledgers[0].node_hashes.len(), 3);
+            effects.ledgers[0].node_hashes.resize(nodes, Hash::ZERO);
+            Ok(effects)
+        });
+        let fault = refused.unwrap_err().to_string();
+        assert!(fault.contains(&format!("3 leaves and {nodes} nodes")), "{fault}");
+    }
 }
 
 #[test]
