@@ -133,7 +133,7 @@ fn fill(block: &mut Block, number: usize, input: &[u8]) {
 
 /// AVX-512 rotates with one instruction and combines three vectors with another, also those of AVX2's width, which do not lower the
 /// processor's clock. `fearless_simd` leaves it alone before Ice Lake, so its code for AVX2 is compiled once more. The target must
-/// include all features of [`fearless_simd::Avx2`], or that code is not inlined and takes thirty times as long.
+/// include all features of [`fearless_simd::Avx2`], or that code is not inlined and takes many times as long.
 #[multiversion(targets("x86_64+avx512vl+bmi1+bmi2+cmpxchg16b+f16c+fma+lzcnt+movbe+popcnt+xsave"))]
 fn compress_quickest(level: Level, state: &mut State, blocks: &[Block; LANES]) {
     match_target! {
