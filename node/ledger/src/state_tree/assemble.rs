@@ -13,11 +13,7 @@ use super::{
 
 /// Builds the subtree over [merged](super::bucket::merge) leaves: at least one, perhaps too many for one bucket. `old` is the first
 /// key of the bucket as it was. It is taken if a bucket still begins with it.
-pub(super) fn assemble(
-    leaves: Vec<Leaf<'_>>,
-    old: &mut Option<Arc<[u8]>>,
-    builder: &mut Builder<'_>,
-) -> Subtree {
+pub(super) fn assemble(leaves: Vec<Leaf<'_>>, old: &mut Option<Arc<[u8]>>, builder: &mut Builder) -> Subtree {
     let mut assembly = Assembly { leaves, old, builder };
     let whole = assembly.whole();
     assembly.seal(whole)
@@ -31,13 +27,13 @@ enum Piece {
     Upper(Subtree),
 }
 
-struct Assembly<'a, 'b> {
+struct Assembly<'a> {
     leaves: Vec<Leaf<'a>>,
     old: &'a mut Option<Arc<[u8]>>,
-    builder: &'a mut Builder<'b>,
+    builder: &'a mut Builder,
 }
 
-impl Assembly<'_, '_> {
+impl Assembly<'_> {
     /// The piece that has all leaves.
     fn whole(&mut self) -> Piece {
         if self.leaves.len() <= MAX_BUCKET_KEYS {

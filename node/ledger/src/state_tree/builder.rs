@@ -29,8 +29,8 @@ pub(super) enum Subtree {
 /// A bucket's node, and the leaves that it does not hold yet.
 pub(super) type NewBucket = (Arc<Node>, PackedBucket);
 
-pub(super) struct Builder<'a> {
-    spares: &'a mut Spares,
+pub(super) struct Builder {
+    spares: Spares,
     /// Without them, nothing is drafted.
     lanes: Option<Lanes>,
     draft: Draft,
@@ -61,8 +61,8 @@ struct DraftedBranch {
     right: Subtree,
 }
 
-impl<'a> Builder<'a> {
-    pub(super) fn new(spares: &'a mut Spares, lanes: Option<Lanes>) -> Self {
+impl Builder {
+    pub(super) fn new(spares: Spares, lanes: Option<Lanes>) -> Self {
         Self { spares, lanes, draft: Draft::default(), buckets: Vec::new() }
     }
 

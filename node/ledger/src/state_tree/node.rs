@@ -15,6 +15,9 @@ use quorate_core::{
 
 use super::cache::{self, Holder};
 
+/// Nodes that are taken apart together: more than a processor has loads in flight, and few enough to stay in its nearest cache.
+const TOGETHER: usize = 32;
+
 pub(super) type BucketCache = cache::BucketCache<Node>;
 pub(super) type HeldBucket = cache::HeldBucket<Node>;
 
@@ -204,17 +207,21 @@ pub(super) fn join(d: u16, left: Arc<Node>, right: Arc<Node>) -> Arc<Node> {
     Spares::default().join(d, left, right)
 }
 
-/// The memory of branches that no version has any more, for those of the next one.
+/// An old version, which is taken apart as the next one needs memory. Its branches are used again.
 ///
-/// A write replaces ten branches or more, which lie all over the heap. To free them and allocate others has the allocator go
-/// through its own tables for each, and in a large tree these are in no cache either.
+/// A write replaces a bucket and several branches, which lie all over the heap. Were those of a whole block freed first, they
+/// would have left the processor's cache again before their memory is used, and the allocator would go through its tables for each.
 #[derive(Debug, Default)]
-pub(super) struct Spares(Vec<Arc<Node>>);
+pub(super) struct Spares {
+    subtrees: Vec<Arc<Node>>,
+    /// Without children. Nobody else has them.
+    branches: Vec<Arc<Node>>,
+}
 
 impl Spares {
-    /// Drops a version, and keeps the branches that only it had, until there are `most`.
-    pub(super) fn salvage(&mut self, root: Option<Arc<Node>>, most: usize) {
-        take_apart(root.into_iter().collect(), |spare| self.0.extend((self.0.len() < most).then_some(spare)));
+    /// What other versions share with this one stays whole.
+    pub(super) fn of(root: Option<Arc<Node>>) -> Self {
+        Self { subtrees: root.into_iter().collect(), branches: Vec::new() }
     }
 
     /// As [`join`].
@@ -226,9 +233,18 @@ impl Spares {
     #[inline]
     pub(super) fn branch(&mut self, d: u16, hash: Hash, children: [Arc<Node>; 2]) -> Arc<Node> {
         let branch = Node::Branch(Branch { d, hash, children: Some(children) });
-        let Some(mut spare) = self.0.pop() else { return Arc::new(branch) };
+        while self.branches.is_empty() && !self.subtrees.is_empty() {
+            take_some_apart(&mut self.subtrees, |spare| self.branches.push(spare));
+        }
+        let Some(mut spare) = self.branches.pop() else { return Arc::new(branch) };
         *Arc::get_mut(&mut spare).expect("nobody else has a spare") = branch;
         spare
+    }
+}
+
+impl Drop for Spares {
+    fn drop(&mut self) {
+        take_apart(&mut self.subtrees);
     }
 }
 
@@ -241,56 +257,80 @@ pub(super) fn bit(key: &[u8], d: u16) -> bool {
 impl Drop for Branch {
     fn drop(&mut self) {
         if let Some(children) = self.children.take() {
-            take_apart(children.into(), drop);
+            take_apart(&mut children.into());
         }
     }
 }
 
-/// Drops subtrees without recursing: a tree may be thousands of branches deep. `spare` gets branches that nobody else holds,
-/// without their children. Each level is loaded first, because changing a count of references waits for its load, and for all
-/// before it.
-fn take_apart(mut level: Vec<Arc<Node>>, mut spare: impl FnMut(Arc<Node>)) {
-    let (mut below, mut stubs) = (Vec::new(), Vec::new());
-    while !level.is_empty() {
-        level.iter().for_each(Node::touch);
-        for mut node in level.drain(..) {
-            if Arc::strong_count(&node) == 1
-                && let Some(Node::Branch(branch)) = Arc::get_mut(&mut node)
-            {
-                below.extend(branch.children.take().into_iter().flatten());
-                spare(node);
-                continue;
-            }
-            match Arc::into_inner(node) {
-                // Its other holder has let go this moment.
-                Some(Node::Branch(mut branch)) => below.extend(branch.children.take().into_iter().flatten()),
-                Some(Node::Bucket(stub)) => stubs.push(stub),
-                None => {}
-            }
-        }
-        stubs.iter_mut().for_each(Stub::touch);
-        stubs.clear();
-        std::mem::swap(&mut level, &mut below);
+/// Drops subtrees without recursing: a tree may be thousands of branches deep.
+fn take_apart(subtrees: &mut Vec<Arc<Node>>) {
+    while !subtrees.is_empty() {
+        take_some_apart(subtrees, drop);
     }
+}
+
+/// Lets go of the last few subtrees. Of a branch that nobody else holds, the children take its place and `spare` gets the rest.
+/// All are loaded first, because changing a count of references waits for its load, and for all before it.
+fn take_some_apart(subtrees: &mut Vec<Arc<Node>>, mut spare: impl FnMut(Arc<Node>)) {
+    let last = subtrees.split_off(subtrees.len().saturating_sub(TOGETHER));
+    let mut stubs = Vec::new();
+    last.iter().for_each(Node::touch);
+    for mut node in last {
+        if Arc::strong_count(&node) == 1
+            && let Some(Node::Branch(branch)) = Arc::get_mut(&mut node)
+        {
+            subtrees.extend(branch.children.take().into_iter().flatten());
+            spare(node);
+            continue;
+        }
+        match Arc::into_inner(node) {
+            // Its other holder has let go this moment.
+            Some(Node::Branch(mut branch)) => subtrees.extend(branch.children.take().into_iter().flatten()),
+            Some(Node::Bucket(stub)) => stubs.push(stub),
+            None => {}
+        }
+    }
+    stubs.iter_mut().for_each(Stub::touch);
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn stub() -> Arc<Node> {
+        Arc::new(Node::Bucket(Stub::new(Arc::default(), Hash::ZERO, 1)))
+    }
+
     #[test]
     fn only_branches_that_nobody_else_has_are_used_again() {
-        let stub = || Arc::new(Node::Bucket(Stub::new(Arc::default(), Hash::ZERO, 1)));
         let shared = join(2, join(3, stub(), stub()), stub());
-        let version = || Some(join(0, join(1, stub(), Arc::clone(&shared)), stub()));
-        let mut spares = Spares::default();
-        for expected in [2, 3] {
-            spares.salvage(version(), 3);
-            assert_eq!((spares.0.len(), Arc::strong_count(&shared)), (expected, 1));
-        }
-        let place = spares.0.last().map(Arc::as_ptr);
-        let again = spares.join(2, join(3, stub(), stub()), stub());
-        assert_eq!((Some(Arc::as_ptr(&again)), again.hash()), (place, shared.hash()));
+        let lower = join(1, stub(), Arc::clone(&shared));
+        let lower_place = Arc::as_ptr(&lower);
+        let root = join(0, lower, stub());
+        let places = [Arc::as_ptr(&root), lower_place];
+        let mut spares = Spares::of(Some(root));
+        let first = spares.join(3, stub(), stub());
+        let second = spares.join(2, Arc::clone(&first), stub());
+        assert_eq!(([&first, &second].map(Arc::as_ptr), second.hash()), (places, shared.hash()));
+        spares.join(0, stub(), stub());
+        assert_eq!(Arc::strong_count(&shared), 1);
         assert!(shared.first_key().is_empty(), "it is still whole");
+    }
+
+    #[test]
+    fn buckets_are_freed_in_step_with_the_branches_that_are_made_and_the_rest_at_the_end() {
+        let mut level: Vec<_> = (0..4_096).map(|_| stub()).collect();
+        let buckets: Vec<_> = level.iter().map(Arc::downgrade).collect();
+        let freed = || buckets.iter().filter(|bucket| bucket.strong_count() == 0).count();
+        while level.len() > 1 {
+            level = level.chunks(2).map(|pair| join(0, Arc::clone(&pair[0]), Arc::clone(&pair[1]))).collect();
+        }
+        let mut spares = Spares::of(level.pop());
+        for made in 1..=2_000_usize {
+            spares.join(0, stub(), stub());
+            assert!(freed().abs_diff(made) <= 8 * TOGETHER, "{} are freed after {made} branches", freed());
+        }
+        drop(spares);
+        assert_eq!(freed(), buckets.len());
     }
 }

@@ -222,8 +222,7 @@ fn check(stub: &Stub, leaves: &NewLeaves) -> Result<PackedBucket, String> {
     if leaves.len() == 0 {
         return Err("there are none".to_owned());
     }
-    let mut spares = Spares::default();
-    let mut builder = Builder::new(&mut spares, Lanes::if_quicker());
+    let mut builder = Builder::new(Spares::default(), Lanes::if_quicker());
     let subtree = assemble(merge(None, leaves), &mut Some(Arc::clone(&stub.first_key)), &mut builder);
     let node = builder.build(subtree, std::iter::empty());
     match builder.take_buckets().last() {

@@ -117,12 +117,11 @@ pub struct StateTree {
     newest: StateTreeSnapshot,
     /// The root of the version before. By the next update, its readers have mostly let go of it.
     previous: Option<Arc<Node>>,
-    spares: Spares,
 }
 
 impl StateTree {
     fn new(newest: StateTreeSnapshot) -> Self {
-        Self { newest, previous: None, spares: Spares::default() }
+        Self { newest, previous: None }
     }
 
     fn open<E>(
@@ -216,10 +215,7 @@ impl StateTree {
     ) -> Result<Vec<BucketChange>, StateTreeError<S::Error>> {
         let ascend = leaves.is_sorted_by(|(_, a), (_, b)| key_of(a.as_ref()) < key_of(b.as_ref()));
         assert!(ascend, "the leaves of an update are in strictly ascending order of their keys");
-        // At most two bytes for each key.
-        let most = usize::try_from(self.newest.buckets / 4).unwrap_or(usize::MAX);
-        self.spares.salvage(self.previous.take(), most);
-        let builder = Builder::new(&mut self.spares, lanes);
+        let builder = Builder::new(Spares::of(self.previous.take()), lanes);
         let (newest, changes) = Cursor::new(&self.newest, reader, builder).run(leaves)?;
         self.previous = std::mem::replace(&mut self.newest, newest).root;
         Ok(changes)

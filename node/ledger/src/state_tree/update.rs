@@ -29,7 +29,7 @@ const SLOTS: usize = 64;
 pub(super) struct Cursor<'a, 's, S: LeafSource> {
     old: &'a StateTreeSnapshot,
     reader: &'a LeafReader<'s, S>,
-    builder: Builder<'a>,
+    builder: Builder,
     /// The branches above the cursor, from the root.
     path: Vec<Step>,
     /// Those of the slot. Its memory serves all slots.
@@ -52,11 +52,7 @@ struct Step {
 }
 
 impl<'a, 's, S: LeafSource> Cursor<'a, 's, S> {
-    pub(super) fn new(
-        old: &'a StateTreeSnapshot,
-        reader: &'a LeafReader<'s, S>,
-        builder: Builder<'a>,
-    ) -> Self {
+    pub(super) fn new(old: &'a StateTreeSnapshot, reader: &'a LeafReader<'s, S>, builder: Builder) -> Self {
         let (path, new_leaves, gone, changes) = Default::default();
         Self { old, reader, builder, path, new_leaves, gone, changes, keys: old.keys, buckets: old.buckets }
     }
