@@ -5,7 +5,7 @@
 //! records share one sync. **If we crash** between the sync and the floor, the disk holds more than was promised, which
 //! is always allowed: nobody was notified yet. While little is unsynced, the floor carries it instead, and is the only sync.
 //!
-//! The same thread begins new segments. Another one removes old ones, which takes a file system long.
+//! The same thread begins new segments. Another one does the [chores](Chore) with old ones, which take a file system long.
 //!
 //! A failed sync is never retried: the kernel may have dropped the pages, and would then report the next sync as
 //! successful. The process stops ([`crate::health::abort::fatal`]).
@@ -45,6 +45,14 @@ pub(super) enum Work {
     Seal { done: Option<Completion> },
 }
 
+/// What is done with the old segment of this number.
+enum Chore {
+    /// Only a follower that is far behind will read it again. In the system's cache it would take the place of the state's files,
+    /// and each new segment would need fresh pages, which are slow on some virtual machines.
+    Evict(u64),
+    Remove(u64),
+}
+
 /// A thread of the store. Dropping it finishes all queued jobs first.
 pub(super) struct Thread<J: Send + 'static>(Option<Worker<J>>);
 
@@ -78,7 +86,7 @@ pub(super) struct Flusher {
     /// The length at which the newest segment is full. Its head does not count: many records would fill each at once.
     full_at: u64,
     // Dropped before the floor, whose lock keeps the next process out.
-    remover: Thread<u64>,
+    chores: Thread<Chore>,
     floor: Floor,
     /// Kept after an error, until the process has stopped. Otherwise those who wait would see a closed channel, and might
     /// stop the process first and give that as the reason.
@@ -92,13 +100,18 @@ impl Flusher {
         segment_bytes: u64,
     ) -> Result<Thread<Work>, LogFault> {
         let folder = journal.folder.clone();
-        let remover = Thread::start("log-remove", move |mut segments| {
-            if let Err(fault) = segments.try_for_each(|segment| folder.remove(segment)) {
-                fatal("log store", fault);
+        let chores = Thread::start("log-chores", move |chores| {
+            for chore in chores {
+                match chore {
+                    Chore::Evict(segment) => folder.evict(segment),
+                    Chore::Remove(segment) => {
+                        folder.remove(segment).unwrap_or_else(|fault| fatal("log store", fault));
+                    }
+                }
             }
         })?;
         let mut flusher =
-            Self { journal, segment_bytes, full_at: segment_bytes, remover, floor, waiting: Vec::new() };
+            Self { journal, segment_bytes, full_at: segment_bytes, chores, floor, waiting: Vec::new() };
         Thread::start("log-flush", move |mut group| {
             if let Err(fault) = flusher.run(&mut group) {
                 fatal("log store", fault);
@@ -171,8 +184,11 @@ impl Flusher {
             // Whoever sees that they are gone takes their values for destroyed.
             self.floor.clear()?;
         }
-        needless.for_each(|segment| self.remover.queue(segment));
-        self.full_at = self.journal.end().offset.saturating_add(self.segment_bytes);
+        needless.for_each(|segment| self.chores.queue(Chore::Remove(segment)));
+        let end = self.journal.end();
+        // The one that has just ended stays, for followers that are a little behind.
+        self.chores.queue(Chore::Evict(end.segment.saturating_sub(2)));
+        self.full_at = end.offset.saturating_add(self.segment_bytes);
         Ok(())
     }
 }

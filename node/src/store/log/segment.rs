@@ -99,6 +99,13 @@ impl Folder {
         Ok(numbers)
     }
 
+    /// Has the kernel drop its copy of a synced segment, if that is still there.
+    pub(super) fn evict(&self, segment: u64) {
+        if let Ok(file) = File::open(self.path_of(segment)) {
+            uncached::evict(&file);
+        }
+    }
+
     /// Removes a segment for good.
     pub(super) fn remove(&self, segment: u64) -> Result<(), LogFault> {
         let path = self.path_of(segment);

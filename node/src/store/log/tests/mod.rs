@@ -1,5 +1,6 @@
 //! The log store: what it keeps through crashes, what it refuses, and that it behaves like a plain list.
 
+mod cache;
 mod crash;
 mod damage;
 mod floor;

@@ -1,0 +1,31 @@
+//! Only the newest segments stay in the system's cache.
+
+use std::fs;
+
+use bytes::Bytes;
+
+use super::{all, append, create, id, open};
+use crate::store::{
+    log::{LogEntry, Payload, segment::Folder},
+    uncached::tests::read_from_disk,
+};
+
+#[test]
+fn older_segments_are_read_from_the_disk() {
+    const BYTES: usize = 64 << 10;
+    let dir = tempfile::tempdir().unwrap();
+    let (store, path) = (create(&dir), dir.path().join("log"));
+    let filling = |index| LogEntry { id: id(1, index), payload: Payload::Block(Bytes::from(vec![7; BYTES])) };
+    let entries: Vec<_> = (0..4).map(filling).collect();
+    for entry in &entries {
+        append(&store, vec![entry.clone()]);
+    }
+    drop(store);
+    let folder = Folder::of_store(&path);
+    assert_eq!(folder.numbers().unwrap(), [1, 2, 3, 4, 5]);
+    for segment in 1..=3 {
+        let read = read_from_disk(|| drop(fs::read(folder.path_of(segment)).unwrap()));
+        assert!(read.is_none_or(|read| read >= BYTES as u64), "segment {segment}: {read:?}");
+    }
+    assert_eq!(all(&open(&path).unwrap()), entries);
+}
