@@ -3,10 +3,11 @@
 use std::fs;
 
 use bytes::Bytes;
+use futures::executor::block_on;
 
-use super::{all, append, create, id, open};
+use super::{IDENTITY, all, append, id, open};
 use crate::store::{
-    log::{LogEntry, Payload, segment::Folder},
+    log::{LogConfig, LogEntry, LogStore, Payload, segment::Folder},
     uncached::tests::read_from_disk,
 };
 
@@ -14,11 +15,15 @@ use crate::store::{
 fn older_segments_are_read_from_the_disk() {
     const BYTES: usize = 64 << 10;
     let dir = tempfile::tempdir().unwrap();
-    let (store, path) = (create(&dir), dir.path().join("log"));
+    let path = dir.path().join("log");
+    LogStore::create(&path, IDENTITY).unwrap();
+    // No segment gets full: the next one would begin while the test goes on.
+    let store = LogStore::open(&path, IDENTITY, LogConfig::default()).unwrap();
     let filling = |index| LogEntry { id: id(1, index), payload: Payload::Block(Bytes::from(vec![7; BYTES])) };
     let entries: Vec<_> = (0..4).map(filling).collect();
     for entry in &entries {
         append(&store, vec![entry.clone()]);
+        block_on(store.seal());
     }
     drop(store);
     let folder = Folder::of_store(&path);
