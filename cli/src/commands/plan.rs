@@ -44,7 +44,7 @@ const BATCHED_PER_SECOND: u64 = 39_625;
 /// The cache of the state tree that the plan counts, and what a key takes in it besides its own bytes, of which it may share some with
 /// its neighbours (docs/operations/storage.md).
 const CACHE_BYTES: u64 = 128 * MIB;
-const CACHED_PER_KEY: u64 = 59;
+const CACHED_PER_KEY: u64 = 55;
 
 /// Estimate the disk, memory and network that a load needs
 #[derive(Debug, clap::Args)]
@@ -242,8 +242,8 @@ mod tests {
         };
         has(&args(5_000, 100, 1), "batches");
         has(&args(50_000, 100, 1), "ever measured");
-        has(&args(100, 100, 365), "state_cache_bytes, by about 91 bytes");
-        has(&Args { key_bytes: 200, ..args(10, 100, 1) }, "about 518215 keys");
+        has(&args(100, 100, 365), "state_cache_bytes, by about 87 bytes");
+        has(&Args { key_bytes: 200, ..args(10, 100, 1) }, "about 526344 keys");
         has(&Args { nodes: 4, ..args(1, 1, 1) }, "no more failures than 3");
         has(&Args { nodes: 1, ..args(1, 1, 1) }, "fewer than 3");
         assert!(plan(&args(u64::MAX, 1, 365)).is_none());

@@ -3,7 +3,7 @@
 //! The tree over sorted keys is the Cartesian tree of the first bits at which neighbours differ, so one pass with a
 //! stack builds it bottom-up.
 
-use std::{ops::Range, sync::Arc};
+use std::ops::Range;
 
 use super::{
     bucket::MAX_BUCKET_KEYS,
@@ -13,7 +13,11 @@ use super::{
 
 /// Builds the subtree over [merged](super::bucket::merge) leaves: at least one, perhaps too many for one bucket. `old` is the first
 /// key of the bucket as it was. It is taken if a bucket still begins with it.
-pub(super) fn assemble(leaves: Vec<Leaf<'_>>, old: &mut Option<Arc<[u8]>>, builder: &mut Builder) -> Subtree {
+pub(super) fn assemble(
+    leaves: Vec<Leaf<'_>>,
+    old: &mut Option<Vec<u8>>,
+    builder: &mut Builder<'_>,
+) -> Subtree {
     let mut assembly = Assembly { leaves, old, builder };
     let whole = assembly.whole();
     assembly.seal(whole)
@@ -27,13 +31,13 @@ enum Piece {
     Upper(Subtree),
 }
 
-struct Assembly<'a> {
+struct Assembly<'a, 't> {
     leaves: Vec<Leaf<'a>>,
-    old: &'a mut Option<Arc<[u8]>>,
-    builder: &'a mut Builder,
+    old: &'a mut Option<Vec<u8>>,
+    builder: &'a mut Builder<'t>,
 }
 
-impl Assembly<'_> {
+impl Assembly<'_, '_> {
     /// The piece that has all leaves.
     fn whole(&mut self) -> Piece {
         if self.leaves.len() <= MAX_BUCKET_KEYS {
@@ -72,6 +76,6 @@ impl Assembly<'_> {
             Piece::Inside(range) => &mut self.leaves[range],
         };
         let same = self.old.take_if(|old| leaves[0].compare(old).is_eq());
-        self.builder.bucket(same.unwrap_or_else(|| leaves[0].key().into()), leaves)
+        self.builder.bucket(same.unwrap_or_else(|| leaves[0].key()), leaves)
     }
 }

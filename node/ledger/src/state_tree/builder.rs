@@ -1,36 +1,64 @@
-//! Makes new nodes of a state tree: at once, or as a *draft* whose hashes are [computed together](super::plan).
+//! Makes new nodes of a state tree: with their hashes at once, or as a *draft* whose hashes are [computed together](super::plan).
 //!
 //! Drafts are for processors that hash faster in [lanes](crate::lanes). Others would only pay for the bookkeeping, which adds up
 //! to a quarter to all that an update does besides hashing.
 //!
 //! Contract: both ways give the same nodes and the same buckets, so that replicas on different processors agree.
 
-use std::sync::Arc;
-
-use quorate_core::hash::Hash;
+use quorate_core::{hash::Hash, state_tree::branch_hash};
 
 use super::{
     bucket::{self, KEPT_FROM, split},
-    node::{Node, Spares, Stub},
+    node::{Kind, Link, Node, Nodes},
     packed::{Leaf, PackedBucket},
-    plan::{Plan, Planned},
+    plan::{Hashes, Plan, Planned},
+    spares::Spares,
 };
 use crate::lanes::Lanes;
 
 /// Branches above a changed bucket that it shares with no other, in a tree of some millions of keys.
-const USUAL_BRANCHES: usize = 12;
+pub(super) const USUAL_BRANCHES: usize = 12;
 
-pub(super) enum Subtree {
-    Built(Arc<Node>),
-    /// It is known by its hash, until [`Builder::build`].
-    Drafted(Planned),
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Subtree {
+    pub(super) link: Link,
+    /// Stands for the hash of the link, until [`Builder::build`] has computed that.
+    planned: Option<Planned>,
 }
 
-/// A bucket's node, and the leaves that it does not hold yet.
-pub(super) type NewBucket = (Arc<Node>, PackedBucket);
+impl From<Link> for Subtree {
+    fn from(link: Link) -> Self {
+        Self { link, planned: None }
+    }
+}
 
-pub(super) struct Builder {
-    spares: Spares,
+impl Subtree {
+    fn drafted(node: Node, hash: Planned) -> Self {
+        Self { link: Link { node, hash: Hash::ZERO }, planned: Some(hash) }
+    }
+
+    fn complete(&mut self, hashes: &Hashes) {
+        if let Some(planned) = self.planned.take() {
+            self.link.hash = hashes[planned];
+        }
+    }
+}
+
+/// A bucket whose node is still empty.
+pub(super) struct NewBucket {
+    pub(super) subtree: Subtree,
+    pub(super) first_key: Vec<u8>,
+    pub(super) count: u32,
+    pub(super) leaves: PackedBucket,
+}
+
+pub(super) struct Builder<'t> {
+    nodes: &'t Nodes,
+    spares: &'t mut Spares,
+    /// The number of the version that is being built.
+    pub(super) born: u64,
+    /// All its nodes so far.
+    taken: Vec<Node>,
     /// Without them, nothing is drafted.
     lanes: Option<Lanes>,
     draft: Draft,
@@ -40,152 +68,132 @@ pub(super) struct Builder {
 #[derive(Default)]
 struct Draft {
     plan: Plan,
-    buckets: Vec<DraftedBucket>,
+    /// Those above the buckets.
+    branches: Vec<DraftedBranch>,
     /// The hashes that buckets keep and do not have yet: the numbers of the bucket and of the leaf before the joint, and the hash.
     joints: Vec<(usize, usize, Planned)>,
-    /// Those above the buckets. Children come before their parents.
-    branches: Vec<DraftedBranch>,
-}
-
-struct DraftedBucket {
-    hash: Planned,
-    first_key: Arc<[u8]>,
-    count: u32,
-    leaves: PackedBucket,
 }
 
 struct DraftedBranch {
-    hash: Planned,
+    node: Node,
     d: u16,
-    left: Subtree,
-    right: Subtree,
+    children: [(Node, Planned); 2],
 }
 
-impl Builder {
-    pub(super) fn new(spares: Spares, lanes: Option<Lanes>) -> Self {
-        Self { spares, lanes, draft: Draft::default(), buckets: Vec::new() }
+impl<'t> Builder<'t> {
+    pub(super) fn new(nodes: &'t Nodes, spares: &'t mut Spares, born: u64, lanes: Option<Lanes>) -> Self {
+        Self { nodes, spares, born, taken: Vec::new(), lanes, draft: Draft::default(), buckets: Vec::new() }
     }
 
-    /// Makes room for what is usually drafted if so many buckets change: a draft that has to grow is copied each time.
+    /// Makes room for what is usually made if so many buckets change: a list that has to grow is copied each time.
     pub(super) fn reserve(&mut self, buckets: usize) {
+        self.taken.reserve(buckets * USUAL_BRANCHES);
+        self.buckets.reserve(2 * buckets);
         if self.lanes.is_some() {
-            let Draft { plan, buckets: drafted, joints, branches } = &mut self.draft;
+            let Draft { plan, branches, joints } = &mut self.draft;
             plan.reserve(buckets * KEPT_FROM, buckets * (USUAL_BRANCHES + 2 * KEPT_FROM));
-            drafted.reserve(2 * buckets);
-            joints.reserve(buckets * KEPT_FROM);
             branches.reserve(buckets * USUAL_BRANCHES);
+            joints.reserve(buckets * KEPT_FROM);
         }
     }
 
     /// The branch over two subtrees whose keys differ first at bit `d`.
     #[inline(always)]
     pub(super) fn branch(&mut self, d: u16, left: Subtree, right: Subtree) -> Subtree {
-        match (left, right) {
-            (Subtree::Built(left), Subtree::Built(right)) if self.lanes.is_none() => {
-                Subtree::Built(self.spares.join(d, left, right))
-            }
-            (left, right) => Subtree::Drafted(self.draft.branch(d, left, right)),
+        let node = self.take(Kind::Branch);
+        if self.lanes.is_some() {
+            return Subtree::drafted(node, self.draft.branch(node, d, [left, right]));
         }
+        self.nodes.set_branch(node, self.born, d, [left.link, right.link]);
+        Link { node, hash: branch_hash(d, &left.link.hash, &right.link.hash) }.into()
     }
 
     /// The bucket of these [merged](bucket::merge) leaves, which fit one.
-    pub(super) fn bucket(&mut self, first_key: Arc<[u8]>, leaves: &mut [Leaf<'_>]) -> Subtree {
+    pub(super) fn bucket(&mut self, first_key: Vec<u8>, leaves: &mut [Leaf<'_>]) -> Subtree {
+        let node = self.take(Kind::Bucket);
+        let subtree = if self.lanes.is_some() {
+            Subtree::drafted(node, self.draft.root(self.buckets.len(), leaves, 0, leaves.len()))
+        } else {
+            Link { node, hash: bucket::root(leaves) }.into()
+        };
         let count = u32::try_from(leaves.len()).expect("a bucket has few keys");
-        if self.lanes.is_some() {
-            let hash = self.draft.root(leaves, 0, leaves.len());
-            self.draft.buckets.push(DraftedBucket { hash, first_key, count, leaves: pack(leaves) });
-            return Subtree::Drafted(hash);
-        }
-        let stub = Stub::new(first_key, bucket::root(leaves), count);
-        Subtree::Built(self.finish_bucket(stub, pack(leaves)))
+        self.buckets.push(NewBucket { subtree, first_key, count, leaves: pack(leaves) });
+        subtree
     }
 
-    fn finish_bucket(&mut self, stub: Stub, leaves: PackedBucket) -> Arc<Node> {
-        let node = Arc::new(Node::Bucket(stub));
-        self.buckets.push((Arc::clone(&node), leaves));
+    #[inline]
+    fn take(&mut self, kind: Kind) -> Node {
+        let node = self.spares.take(kind);
+        self.taken.push(node);
         node
     }
 
-    /// Builds all that is drafted. The subtrees that have no parent yet are `one`, whose node is returned, and the `others`.
+    /// Computes all hashes that are drafted, and returns the buckets since the last call. `open` are the subtrees without a parent.
     pub(super) fn build<'s>(
         &mut self,
-        one: Subtree,
-        others: impl Iterator<Item = &'s mut Subtree>,
-    ) -> Arc<Node> {
-        let mut built = self.lanes.map(|lanes| self.build_draft(lanes)).unwrap_or_default();
-        for other in others {
-            if let Subtree::Drafted(hash) = *other {
-                *other = Subtree::Built(built.take(Subtree::Drafted(hash)));
+        open: impl Iterator<Item = &'s mut Subtree>,
+    ) -> std::vec::Drain<'_, NewBucket> {
+        if let Some(lanes) = self.lanes {
+            let Draft { plan, branches, joints } = std::mem::take(&mut self.draft);
+            let hashes = plan.compute(lanes);
+            for DraftedBranch { node, d, children } in branches {
+                let children = children.map(|(node, hash)| Link { node, hash: hashes[hash] });
+                self.nodes.set_branch(node, self.born, d, children);
             }
+            for (bucket, leaf, hash) in joints {
+                self.buckets[bucket].leaves.set_joint(leaf, &hashes[hash]);
+            }
+            self.buckets.iter_mut().for_each(|bucket| bucket.subtree.complete(&hashes));
+            open.for_each(|subtree| subtree.complete(&hashes));
         }
-        built.take(one)
-    }
-
-    fn build_draft(&mut self, lanes: Lanes) -> Built {
-        let Draft { plan, mut buckets, joints, branches } = std::mem::take(&mut self.draft);
-        let hashes = plan.compute(lanes);
-        for (bucket, leaf, hash) in joints {
-            buckets[bucket].leaves.set_joint(leaf, &hashes[hash]);
-        }
-        let mut built = Built(vec![None; hashes.len()]);
-        for DraftedBucket { hash, first_key, count, leaves } in buckets {
-            built.0[hash.number()] =
-                Some(self.finish_bucket(Stub::new(first_key, hashes[hash], count), leaves));
-        }
-        for DraftedBranch { hash, d, left, right } in branches {
-            let children = [built.take(left), built.take(right)];
-            built.0[hash.number()] = Some(self.spares.branch(d, hashes[hash], children));
-        }
-        built
-    }
-
-    /// The buckets that were built since the last call.
-    pub(super) fn take_buckets(&mut self) -> impl Iterator<Item = NewBucket> {
         self.buckets.drain(..)
+    }
+
+    /// There will be no such version.
+    pub(super) fn give_up(self) {
+        self.spares.give_back(self.born, self.taken);
     }
 }
 
 impl Draft {
-    fn branch(&mut self, d: u16, left: Subtree, right: Subtree) -> Planned {
-        let [left_hash, right_hash] = [&left, &right].map(|child| match child {
-            Subtree::Built(node) => self.plan.known(*node.hash()),
-            Subtree::Drafted(hash) => *hash,
-        });
-        let hash = self.plan.branch(d, left_hash, right_hash);
-        self.branches.push(DraftedBranch { hash, d, left, right });
-        hash
+    fn branch(&mut self, node: Node, d: u16, children: [Subtree; 2]) -> Planned {
+        let planned =
+            |Subtree { link, planned }| (link.node, planned.unwrap_or_else(|| self.plan.known(link.hash)));
+        let children @ [(_, left), (_, right)] = children.map(planned);
+        self.branches.push(DraftedBranch { node, d, children });
+        self.plan.branch(d, left, right)
     }
 
-    /// As [`bucket::root`], for a run that begins at leaf `first` of the next bucket, which has `count` leaves. A hash that is to be
-    /// kept only gets its room.
-    fn root(&mut self, run: &mut [Leaf<'_>], first: usize, count: usize) -> Planned {
+    /// As [`bucket::root`], for a run that begins at leaf `first` of the bucket with this number, which has `count` leaves. A hash that
+    /// is to be kept only gets its room.
+    fn root(&mut self, number: usize, run: &mut [Leaf<'_>], first: usize, count: usize) -> Planned {
         let Some(at) = split(run) else { return self.plan.leaf(&run[0]) };
         if let Some(kept) = bucket::kept(run, at) {
             return self.plan.known(kept);
         }
         let (left, right) = run.split_at_mut(at + 1);
-        let (left, right) = (self.root(left, first, count), self.root(right, first + at + 1, count));
+        let left = self.root(number, left, first, count);
+        let right = self.root(number, right, first + at + 1, count);
         let hash = self.plan.branch(run[at].d, left, right);
         let is_kept = (KEPT_FROM..count).contains(&run.len());
         run[at].joint = is_kept.then_some(Hash::ZERO);
         if is_kept {
-            self.joints.push((self.buckets.len(), first + at, hash));
+            self.joints.push((number, first + at, hash));
         }
         hash
     }
 }
 
-/// The nodes of a draft that no branch has taken, by the numbers of their hashes.
-#[derive(Default)]
-struct Built(Vec<Option<Arc<Node>>>);
-
-impl Built {
-    fn take(&mut self, subtree: Subtree) -> Arc<Node> {
-        match subtree {
-            Subtree::Built(node) => node,
-            Subtree::Drafted(hash) => self.0[hash.number()].take().expect("a subtree has one parent"),
-        }
+/// As [`Builder::bucket`], for a bucket that has its node already: its root, and the leaves for the cache.
+pub(super) fn bucket_alone(lanes: Option<Lanes>, leaves: &mut [Leaf<'_>]) -> (Hash, PackedBucket) {
+    let Some(lanes) = lanes else { return (bucket::root(leaves), pack(leaves)) };
+    let mut draft = Draft::default();
+    let root = draft.root(0, leaves, 0, leaves.len());
+    let (hashes, mut packed) = (draft.plan.compute(lanes), pack(leaves));
+    for (_, leaf, hash) in draft.joints {
+        packed.set_joint(leaf, &hashes[hash]);
     }
+    (hashes[root], packed)
 }
 
 fn pack(leaves: &mut [Leaf<'_>]) -> PackedBucket {

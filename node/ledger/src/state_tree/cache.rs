@@ -1,111 +1,246 @@
-//! The cache of buckets that all state trees and all their versions share.
+//! The buckets of each state tree, and the cache that decides whose leaves are in memory.
 //!
-//! Contract: a bucket hangs at its node, so whoever has the node finds it without a search, and it is freed with the last
-//! version that has the node. All held buckets together take at most `capacity` bytes. A bucket in use stays in memory, and is
-//! counted, until its user drops it.
+//! Contract: leaves hang in the cell of their bucket, so every version that has the bucket finds them without a search. Those of all
+//! trees together take at most `capacity` bytes. A reader keeps the leaves that it has been given, even if they are evicted.
 //!
-//! Eviction is by the CLOCK algorithm: each held bucket has a slot, a hand goes round them, and a bucket that was used since its
+//! Eviction is by the CLOCK algorithm: a hand goes round the buckets that have leaves, tree after tree, and one that was used since its
 //! last turn is spared once. No step takes longer in a larger cache.
 
 use std::{
-    ops::Deref,
+    collections::VecDeque,
+    hint::black_box,
     sync::{
         Arc, Mutex, MutexGuard, PoisonError, Weak,
         atomic::{AtomicU64, AtomicUsize, Ordering},
     },
 };
 
-use super::packed::PackedBucket;
+use quorate_core::state_tree::first_difference;
 
-/// Bytes that a held bucket takes besides itself: its [`Entry`] and its slot.
-const OVERHEAD: usize = 56;
+use super::{packed::PackedBucket, table::Table};
 
 /// Buckets that are spared to make room for one. Where all are in use, the hand would go round a million while writes wait.
 const MOST_SPARED: usize = 32;
 
-/// Where a bucket hangs.
-pub(super) trait Holder: Sized {
-    /// Takes the bucket, which counts as a use.
-    fn keep(&self, bucket: HeldBucket<Self>);
-
-    /// Whether the bucket was used since the last call.
-    fn was_used(&self) -> bool;
-
-    fn evict(&self);
+/// What is in memory of a bucket, besides its hash.
+#[derive(Debug, Clone)]
+pub(super) struct Stub {
+    /// The first version that has it.
+    pub(super) born: u64,
+    /// How many keys it has.
+    pub(super) count: u32,
+    pub(super) contents: Contents,
 }
 
-#[derive(Debug)]
-pub(super) struct BucketCache<H> {
-    /// Dropping a bucket takes this lock, so neither a bucket nor a holder may be dropped under it.
-    clock: Mutex<Clock<H>>,
+#[derive(Debug, Clone)]
+pub(super) enum Contents {
+    Leaves(PackedBucket),
+    /// Where they begin in the store.
+    FirstKey(Arc<[u8]>),
+}
+
+impl Stub {
+    pub(super) fn first_key(&self) -> Vec<u8> {
+        match &self.contents {
+            Contents::Leaves(bucket) => bucket.first().key(),
+            Contents::FirstKey(first) => first.to_vec(),
+        }
+    }
+
+    /// The first bit at which its first key differs from this one.
+    pub(super) fn first_difference(&self, key: &[u8]) -> Option<u16> {
+        match &self.contents {
+            Contents::Leaves(bucket) => bucket.first().first_difference(key),
+            Contents::FirstKey(first) => first_difference(first, key),
+        }
+    }
+}
+
+impl Contents {
+    /// What the cache counts.
+    fn bytes(&self) -> usize {
+        match self {
+            Self::Leaves(bucket) => bucket.memory_bytes(),
+            Self::FirstKey(_) => 0,
+        }
+    }
+
+    /// Loads their beginning, where the count of references is.
+    #[inline]
+    fn touch(&self) {
+        black_box(match self {
+            Self::Leaves(bucket) => bucket.references(),
+            Self::FirstKey(first) => Arc::strong_count(first),
+        });
+    }
+}
+
+/// The buckets of one tree, by their numbers.
+pub(super) struct Shelf {
+    cells: Table<Mutex<Cell>>,
+    ring: Mutex<Ring>,
+    pub(super) cache: Arc<Cache>,
+}
+
+/// The fields of a [`Stub`] are repeated here, or the flags would take 8 bytes of their own.
+#[derive(Default)]
+struct Cell {
+    /// `None` in a cell that is free.
+    contents: Option<Contents>,
+    born: u64,
+    count: u32,
+    /// Since the hand passed last.
+    used: bool,
+    in_ring: bool,
+}
+
+/// The cells that have leaves, and those that have lost them since the hand passed. These mostly get new ones soon, so a write
+/// seldom needs the ring.
+#[derive(Default)]
+struct Ring {
+    numbers: VecDeque<u32>,
+    /// How many of them the hand passes before it goes on to the next tree.
+    left: usize,
+}
+
+impl Shelf {
+    pub(super) fn new(cache: &Arc<Cache>) -> Arc<Self> {
+        let shelf =
+            Arc::new(Self { cells: Table::default(), ring: Mutex::default(), cache: Arc::clone(cache) });
+        lock(&cache.shelves).push_back(Arc::downgrade(&shelf));
+        shelf
+    }
+
+    /// Counts as a use. `None` if the cell is free.
+    pub(super) fn get(&self, number: u32) -> Option<Stub> {
+        let mut cell = lock(&self.cells[number]);
+        cell.used = true;
+        Some(Stub { born: cell.born, count: cell.count, contents: cell.contents.clone()? })
+    }
+
+    /// Counts as a use, and evicts leaves if need be.
+    pub(super) fn put(&self, number: u32, Stub { born, count, contents }: Stub) {
+        let mut cell = lock(&self.cells[number]);
+        if matches!(contents, Contents::Leaves(_)) && !std::mem::replace(&mut cell.in_ring, true) {
+            lock(&self.ring).numbers.push_back(number);
+        }
+        (cell.born, cell.count, cell.used) = (born, count, true);
+        self.cache.bytes.fetch_add(contents.bytes(), Ordering::Relaxed);
+        self.cache.forget(cell.contents.replace(contents));
+        drop(cell);
+        self.cache.trim();
+    }
+
+    /// Frees some cells. What they have is loaded together first, because changing a count of references waits for its load.
+    pub(super) fn clear(&self, numbers: impl IntoIterator<Item = u32>) {
+        let cells = self.loaded(numbers);
+        let contents: Vec<_> = cells.iter().filter_map(|cell| lock(cell).contents.take()).collect();
+        contents.iter().for_each(Contents::touch);
+        self.cache.forget(contents);
+    }
+
+    /// Some cells, loaded into the processor's cache together.
+    fn loaded(&self, numbers: impl IntoIterator<Item = u32>) -> Vec<&Mutex<Cell>> {
+        let cells: Vec<_> = numbers.into_iter().map(|number| &self.cells[number]).collect();
+        black_box(cells.iter().filter(|cell| cell.is_poisoned()).count());
+        cells
+    }
+
+    /// Loads all that some cells have.
+    pub(super) fn touch(&self, numbers: impl ExactSizeIterator<Item = u32>) {
+        // Taking a lock waits for all loads before it, so all are taken first. None is waited for: a number may come twice.
+        let mut cells = Vec::with_capacity(numbers.len());
+        cells.extend(self.loaded(numbers).iter().filter_map(|cell| cell.try_lock().ok()));
+        let contents = cells.iter().filter_map(|cell| cell.contents.as_ref());
+        contents.clone().for_each(Contents::touch);
+        for contents in contents {
+            if let Contents::Leaves(bucket) = contents {
+                bucket.touch();
+            }
+        }
+    }
+
+    /// Takes the next cell out of the ring; `None` at the end of a round.
+    fn advance(&self) -> Option<u32> {
+        let mut ring = lock(&self.ring);
+        if ring.left == 0 {
+            ring.left = ring.numbers.len();
+            return None;
+        }
+        ring.left -= 1;
+        ring.numbers.pop_front()
+    }
+
+    /// Evicts the leaves of a cell that was taken out of the ring, or spares them and says so.
+    fn pass(&self, number: u32, may_spare: bool) -> bool {
+        let mut cell = lock(&self.cells[number]);
+        let was_used = std::mem::take(&mut cell.used);
+        if let Some(Contents::Leaves(bucket)) = &cell.contents {
+            if was_used && may_spare {
+                lock(&self.ring).numbers.push_back(number);
+                return true;
+            }
+            let first_key = Contents::FirstKey(bucket.first().key().into());
+            self.cache.forget(cell.contents.replace(first_key));
+        }
+        cell.in_ring = false;
+        false
+    }
+}
+
+impl Drop for Shelf {
+    fn drop(&mut self) {
+        let ring = lock(&self.ring);
+        self.cache
+            .forget(ring.numbers.iter().filter_map(|number| lock(&self.cells[*number]).contents.take()));
+        lock(&self.cache.shelves).retain(|shelf| shelf.strong_count() > 0);
+    }
+}
+
+/// The bound that all trees share.
+#[derive(Debug, Default)]
+pub(super) struct Cache {
+    /// The hand is at the first. Dropping a shelf takes this lock, so none may be dropped under it.
+    shelves: Mutex<VecDeque<Weak<Shelf>>>,
     bytes: AtomicUsize,
     capacity: usize,
     hits: AtomicU64,
     misses: AtomicU64,
 }
 
-#[derive(Debug)]
-struct Clock<H> {
-    slots: Vec<Weak<H>>,
-    /// Used again from the end, so that a new bucket is mostly just behind the hand.
-    free: Vec<usize>,
-    hand: usize,
-}
-
-impl<H: Holder> BucketCache<H> {
-    /// Hangs a bucket at its holder, and evicts others if need be.
-    pub(super) fn admit(self: &Arc<Self>, holder: &Arc<H>, bucket: PackedBucket) {
-        holder.keep(self.hold(holder, bucket));
-        self.trim();
+impl Cache {
+    /// A cache of at most this many bytes.
+    pub(super) fn new(capacity: usize) -> Arc<Self> {
+        Arc::new(Self { capacity, ..Self::default() })
     }
 
-    /// The same for a caller who goes on to use it.
-    pub(super) fn admit_for_use(self: &Arc<Self>, holder: &Arc<H>, bucket: PackedBucket) -> HeldBucket<H> {
-        let held = self.hold(holder, bucket);
-        holder.keep(held.clone());
-        self.trim();
-        held
-    }
-
-    fn hold(self: &Arc<Self>, holder: &Arc<H>, bucket: PackedBucket) -> HeldBucket<H> {
-        self.bytes.fetch_add(bucket.memory_bytes() + OVERHEAD, Ordering::Relaxed);
-        let slot = self.clock().occupy(Arc::downgrade(holder));
-        HeldBucket(Arc::new(Entry { bucket, slot, cache: Arc::clone(self) }))
+    fn forget(&self, contents: impl IntoIterator<Item = Contents>) {
+        let bytes = contents.into_iter().map(|contents| contents.bytes()).sum();
+        if bytes > 0 {
+            self.bytes.fetch_sub(bytes, Ordering::Relaxed);
+        }
     }
 
     fn trim(&self) {
-        let (mut steps, mut spared) = (0, 0);
+        let (mut ends, mut spared) = (0, 0);
         while self.bytes() > self.capacity {
-            let mut clock = self.clock();
-            // What the first round spares, the second finds unused. The rest is in the hands of readers.
-            if steps >= 2 * clock.slots.len() {
+            let mut shelves = lock(&self.shelves);
+            // One round is under way, and what the second spares, the third finds unused. The rest is being freed by others.
+            if ends >= 3 * shelves.len() {
                 return;
             }
-            let holder = clock.advance();
-            drop(clock);
-            steps += 1;
-            match holder {
-                Some(holder) if spared < MOST_SPARED && holder.was_used() => spared += 1,
-                Some(holder) => holder.evict(),
-                None => {}
+            let shelf = shelves[0].upgrade();
+            let number = shelf.as_ref().and_then(|shelf| shelf.advance());
+            shelves.rotate_left(number.is_none().into());
+            drop(shelves);
+            match shelf.zip(number) {
+                Some((shelf, number)) => spared += usize::from(shelf.pass(number, spared < MOST_SPARED)),
+                None => ends += 1,
             }
         }
     }
-}
 
-impl<H> BucketCache<H> {
-    /// A cache of at most this many bytes.
-    pub(super) fn new(capacity: usize) -> Self {
-        Self {
-            clock: Mutex::new(Clock { slots: Vec::new(), free: Vec::new(), hand: 0 }),
-            bytes: AtomicUsize::new(0),
-            capacity,
-            hits: AtomicU64::new(0),
-            misses: AtomicU64::new(0),
-        }
-    }
-
-    /// Counts a use: whether the bucket was in memory.
+    /// Counts a use: whether the leaves were in memory.
     pub(super) fn count(&self, is_hit: bool) {
         let counter = if is_hit { &self.hits } else { &self.misses };
         counter.fetch_add(1, Ordering::Relaxed);
@@ -127,163 +262,93 @@ impl<H> BucketCache<H> {
     pub(super) fn hits_and_misses(&self) -> (u64, u64) {
         (self.hits.load(Ordering::Relaxed), self.misses.load(Ordering::Relaxed))
     }
-
-    /// A panic under the lock at worst loses a slot: what the cache holds stays right.
-    fn clock(&self) -> MutexGuard<'_, Clock<H>> {
-        self.clock.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
-impl<H> Clock<H> {
-    fn occupy(&mut self, holder: Weak<H>) -> usize {
-        let slot = self.free.pop().unwrap_or_else(|| {
-            self.slots.push(Weak::new());
-            self.slots.len() - 1
-        });
-        self.slots[slot] = holder;
-        slot
-    }
-
-    fn vacate(&mut self, slot: usize) {
-        self.slots[slot] = Weak::new();
-        self.free.push(slot);
-    }
-
-    /// The holder in the slot that the hand passes, unless that is free.
-    fn advance(&mut self) -> Option<Arc<H>> {
-        let slot = self.hand;
-        self.hand = (slot + 1) % self.slots.len();
-        self.slots[slot].upgrade()
-    }
-}
-
-/// A bucket that has a slot, and whose memory is counted, for as long as anybody holds it.
-#[derive(Debug)]
-pub(super) struct HeldBucket<H>(Arc<Entry<H>>);
-
-#[derive(Debug)]
-struct Entry<H> {
-    bucket: PackedBucket,
-    slot: usize,
-    cache: Arc<BucketCache<H>>,
-}
-
-impl<H> Drop for Entry<H> {
-    fn drop(&mut self) {
-        self.cache.bytes.fetch_sub(self.bucket.memory_bytes() + OVERHEAD, Ordering::Relaxed);
-        self.cache.clock().vacate(self.slot);
-    }
-}
-
-impl<H> Clone for HeldBucket<H> {
-    fn clone(&self) -> Self {
-        Self(Arc::clone(&self.0))
-    }
-}
-
-impl<H> Deref for HeldBucket<H> {
-    type Target = PackedBucket;
-
-    fn deref(&self) -> &PackedBucket {
-        &self.0.bucket
-    }
+/// A panic under one of these locks at worst miscounts a bucket: what the cells have stays right.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
 mod tests {
-    use std::{collections::VecDeque, sync::atomic::AtomicBool};
-
     use quorate_core::{entry::Operation, position::LogIndex};
 
     use super::*;
     use crate::state_tree::{bucket::merge, packed::NewLeaves};
 
-    #[derive(Default)]
-    struct Peg {
-        bucket: Mutex<Option<HeldBucket<Self>>>,
-        used: AtomicBool,
-    }
-
-    impl Holder for Peg {
-        fn keep(&self, bucket: HeldBucket<Self>) {
-            *self.bucket.lock().unwrap() = Some(bucket);
-            self.used.store(true, Ordering::Relaxed);
-        }
-
-        fn was_used(&self) -> bool {
-            self.used.swap(false, Ordering::Relaxed)
-        }
-
-        fn evict(&self) {
-            *self.bucket.lock().unwrap() = None;
-        }
-    }
-
-    impl Peg {
-        fn held(&self) -> Option<HeldBucket<Self>> {
-            self.bucket.lock().unwrap().clone()
-        }
-    }
-
-    fn bucket(key_len: usize) -> PackedBucket {
+    /// With one key.
+    fn stub(key_len: usize) -> Stub {
         let mut leaves = NewLeaves::default();
         leaves.push(LogIndex::new(0), None, &[0; Operation::FIXED_LEN], &vec![b'k'; key_len]);
-        PackedBucket::new(&merge(None, &leaves))
+        Stub { born: 0, count: 1, contents: Contents::Leaves(PackedBucket::new(&merge(None, &leaves))) }
     }
 
     /// With room for so many buckets of one key of 100 bytes.
-    fn cache(buckets: usize) -> Arc<BucketCache<Peg>> {
-        Arc::new(BucketCache::new(buckets * (bucket(100).memory_bytes() + OVERHEAD)))
+    fn cache(buckets: usize) -> Arc<Cache> {
+        Cache::new(buckets * stub(100).contents.bytes())
     }
 
-    fn admit(key_len: usize, cache: &Arc<BucketCache<Peg>>) -> Arc<Peg> {
-        let peg = Arc::default();
-        cache.admit(&peg, bucket(key_len));
-        peg
+    fn has_leaves(shelf: &Shelf, number: u32) -> bool {
+        matches!(lock(&shelf.cells[number]).contents, Some(Contents::Leaves(_)))
     }
 
     #[test]
     fn an_unused_bucket_goes_before_a_used_one() {
-        let cache = cache(3);
-        let mut pegs: Vec<_> = (0..3).map(|_| admit(100, &cache)).collect();
-        assert!(pegs[1].was_used());
-        pegs.push(admit(100, &cache));
-        let held: Vec<_> = pegs.iter().map(|peg| peg.held().is_some()).collect();
-        assert_eq!(held, [true, false, true, true]);
+        let shelf = Shelf::new(&cache(3));
+        (0..4).for_each(|number| shelf.put(number, stub(100)));
+        shelf.get(1);
+        shelf.put(4, stub(100));
+        assert_eq!(
+            [0, 1, 2, 3, 4].map(|number| has_leaves(&shelf, number)),
+            [false, true, false, true, true]
+        );
     }
 
     #[test]
     fn making_room_looks_at_few_buckets_even_if_all_are_used() {
-        let cache = cache(1_000);
-        let pegs: Vec<_> = (0..1_001).map(|_| admit(100, &cache)).collect();
-        assert_eq!(cache.bytes(), cache.capacity());
-        assert_eq!(pegs.iter().filter(|peg| !peg.was_used()).count(), MOST_SPARED);
+        let shelf = Shelf::new(&cache(1_000));
+        (0..1_001).for_each(|number| shelf.put(number, stub(100)));
+        assert_eq!(shelf.cache.bytes(), shelf.cache.capacity());
+        let is_spared = |number: &u32| has_leaves(&shelf, *number) && !lock(&shelf.cells[*number]).used;
+        assert_eq!((0..1_001).filter(is_spared).count(), MOST_SPARED);
     }
 
     #[test]
-    fn the_bound_holds_and_slots_are_used_again() {
+    fn a_busy_tree_gets_the_room_of_one_that_is_not_used() {
         let cache = cache(100);
-        let mut kept = VecDeque::new();
-        for number in 0..10_000 {
-            kept.push_front(admit(1 + number % 700, &cache));
-            kept.truncate(120);
-            assert!(cache.bytes() <= cache.capacity());
+        let [idle, busy] = [(); 2].map(|()| Shelf::new(&cache));
+        (0..100).for_each(|number| idle.put(number, stub(100)));
+        for number in (0..90).cycle().take(900) {
+            match busy.get(number) {
+                Some(Stub { contents: Contents::Leaves(_), .. }) => {}
+                _ => busy.put(number, stub(100)),
+            }
         }
-        drop(kept);
-        let clock = cache.clock();
-        assert_eq!((cache.bytes(), clock.slots.len(), clock.free.len()), (0, 120, 120));
+        assert!((0..90).all(|number| has_leaves(&busy, number)));
     }
 
     #[test]
-    fn a_bucket_in_use_is_readable_and_counted_until_its_reader_lets_go() {
-        let cache = cache(1);
-        let first = admit(100, &cache);
-        let in_use = first.held().unwrap();
-        let all = [first, admit(100, &cache), admit(100, &cache)];
-        assert!(all.iter().all(|peg| peg.held().is_none()), "there is no room beside it");
-        assert!(in_use.find(&[b'k'; 100]).is_some());
-        assert_eq!(cache.bytes(), cache.capacity());
-        drop(in_use);
-        assert_eq!(cache.bytes(), 0);
+    fn the_bound_holds_and_nothing_is_left_of_trees_that_are_dropped() {
+        let cache = cache(100);
+        let shelves = [(); 3].map(|()| Shelf::new(&cache));
+        for step in 0..10_000_u32 {
+            let shelf = &shelves[step as usize % shelves.len()];
+            shelf.put(step % 50, stub(1 + step as usize % 700));
+            shelf.clear([step * 7 % 50]);
+            assert!(cache.bytes() <= cache.capacity() && lock(&shelf.ring).numbers.len() <= 50);
+        }
+        drop(shelves);
+        assert_eq!((cache.bytes(), lock(&cache.shelves).len()), (0, 0));
+    }
+
+    #[test]
+    fn an_evicted_bucket_keeps_its_first_key_and_its_reader_the_leaves() {
+        let shelf = Shelf::new(&cache(1));
+        shelf.put(0, stub(100));
+        let in_use = shelf.get(0).unwrap();
+        (1..3).for_each(|number| shelf.put(number, stub(100)));
+        assert!(!has_leaves(&shelf, 0));
+        assert_eq!(shelf.get(0).unwrap().first_key(), [b'k'; 100]);
+        assert!(matches!(in_use.contents, Contents::Leaves(bucket) if bucket.find(&[b'k'; 100]).is_some()));
     }
 }

@@ -8,8 +8,8 @@
 //!
 //! | part | where | how much |
 //! |---|---|---|
-//! | the branches above the buckets, and each bucket's first key, hash and count | memory | about 280 bytes per bucket, 25 per key |
-//! | the buckets' leaves, packed, with the larger hashes inside | a cache with a fixed bound | about 58 bytes per key, and what sets the key apart from its neighbours |
+//! | the branches above the buckets, and each bucket's first key, hash and count | memory | about 160 bytes per bucket, 15 per key |
+//! | the buckets' leaves, packed, with the larger hashes inside | a cache with a fixed bound | about 55 bytes per key, and what sets the key apart from its neighbours |
 //! | the leaves; each bucket's first key, hash and count | the store ([`LeafSource`](crate::view::LeafSource), [`BucketChange`](crate::effects::BucketChange)) | everything |
 //!
 //! A writer whose every key extends the previous one gets buckets of one key, at the price of ever longer keys.
@@ -18,7 +18,7 @@
 //!   order and hashes each branch above them once.
 //! - [`StateTreeSnapshot`] is one version. It never changes, shares with later versions what they did not change, and must be
 //!   read with a [`LeafSource`](crate::view::LeafSource) of the same version.
-//! - [`StateTrees`] holds the trees of all ledgers and the cache they share. A bucket in memory hangs at its node, so it is
+//! - [`StateTrees`] holds the trees of all ledgers and the cache they share. The leaves in memory hang at their bucket, so they are
 //!   right for every version that has the node.
 //! - [`LeafReader`] reads buckets that are not in memory.
 //!
@@ -26,7 +26,7 @@
 //! ([`StateTreeError::Damaged`](crate::error::StateTreeError)), found before any of it is used. A failed update changes
 //! nothing.
 //!
-//! Nested keys can make a tree 9,217 branches deep, so nothing above the buckets recurses, not even dropping a tree.
+//! Nested keys can make a tree 9,217 branches deep, so nothing above the buckets recurses.
 
 mod assemble;
 mod bucket;
@@ -37,8 +37,11 @@ mod packed;
 mod plan;
 mod prefetch;
 mod snapshot;
+mod spares;
+mod table;
 mod trees;
 mod update;
+mod version;
 mod walk;
 
 pub use bucket::{LeafOperation, MAX_BUCKET_KEYS};

@@ -12,7 +12,7 @@
 //! Numbers are LEB128. The top bit of a write's length says whether the hash is there, and depths count from the end of the prefix.
 //! No leaf depends on another, so those that a block leaves alone are copied as they are.
 
-use std::{cmp::Ordering, hint::black_box};
+use std::{cmp::Ordering, hint::black_box, sync::Arc};
 
 use quorate_core::{
     entry::{OpKind, Operation},
@@ -180,8 +180,9 @@ impl NewLeaves {
     }
 }
 
-#[derive(Debug)]
-pub(super) struct PackedBucket(Box<[u8]>);
+/// Cheap to clone.
+#[derive(Debug, Clone)]
+pub(super) struct PackedBucket(Arc<[u8]>);
 
 impl PackedBucket {
     /// Packs at least one leaf, with the depths of all joints set.
@@ -201,12 +202,13 @@ impl PackedBucket {
     /// Replaces the hash of the joint after the leaf with this number.
     ///
     /// # Panics
-    /// If that joint was packed without one.
+    /// If that joint was packed without one, or the bucket was cloned.
     pub(super) fn set_joint(&mut self, number: usize, hash: &Hash) {
         let mut leaves = self.leaves();
         assert!(leaves.nth(number).is_some_and(|leaf| leaf.joint.is_some()), "the joint has room for a hash");
         let end = self.0.len() - leaves.rest.0.len();
-        self.0[end - Hash::LEN..end].copy_from_slice(hash.as_bytes());
+        let bytes = Arc::get_mut(&mut self.0).expect("nobody reads a bucket before it is complete");
+        bytes[end - Hash::LEN..end].copy_from_slice(hash.as_bytes());
     }
 
     /// In key order.
@@ -214,6 +216,10 @@ impl PackedBucket {
         let mut rest = Reader(&self.0);
         let shared = rest.length();
         Leaves { prefix: rest.bytes(shared), rest }
+    }
+
+    pub(super) fn first(&self) -> Leaf<'_> {
+        self.leaves().next().expect("a bucket has a leaf")
     }
 
     /// The leaf with this key.
@@ -225,9 +231,15 @@ impl PackedBucket {
         leaves.find(is_it).map(|leaf| leaf.write())
     }
 
-    /// What the allocator hands out for it: it has four sizes between two powers of two.
+    /// What the allocator hands out for it and its counts of references: it has four sizes between two powers of two.
     pub(super) fn memory_bytes(&self) -> usize {
-        self.0.len().next_multiple_of((self.0.len().next_power_of_two() / 8).max(16))
+        let len = self.0.len() + 2 * size_of::<usize>();
+        len.next_multiple_of((len.next_power_of_two() / 8).max(16))
+    }
+
+    #[inline]
+    pub(super) fn references(&self) -> usize {
+        Arc::strong_count(&self.0)
     }
 
     /// Loads all of it into the processor's cache.

@@ -3,7 +3,10 @@
 //!
 //! Contract: the results are those of [`quorate_core::state_tree::leaf_hash`] and [`quorate_core::state_tree::branch_hash`].
 
-use std::ops::{Index, IndexMut, Range};
+use std::{
+    num::NonZeroU32,
+    ops::{Index, IndexMut, Range},
+};
 
 use quorate_core::{
     entry::Operation,
@@ -14,18 +17,13 @@ use quorate_core::{
 use super::packed::Leaf;
 use crate::lanes::Lanes;
 
-/// A hash of a [`Plan`].
+/// A hash of a [`Plan`]: its number, from 1.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Planned {
-    number: u32,
-    /// The most planned branches on a way down from it, with itself.
-    level: u32,
-}
+pub(super) struct Planned(NonZeroU32);
 
 impl Planned {
-    /// Counts from 0.
-    pub(super) fn number(self) -> usize {
-        self.number as usize
+    fn at(self) -> usize {
+        self.0.get() as usize - 1
     }
 }
 
@@ -33,6 +31,8 @@ impl Planned {
 pub(super) struct Plan {
     /// Zeros in the place of those that are to be computed.
     hashes: Hashes,
+    /// For each of them, the most planned branches on a way down from it, with itself.
+    levels: Vec<u32>,
     leaves: Vec<PlannedLeaf>,
     /// Those of the leaves, encoded, each behind the prefix of its hash.
     operations: Vec<u8>,
@@ -47,6 +47,7 @@ struct PlannedLeaf {
 
 struct PlannedBranch {
     hash: Planned,
+    level: u32,
     d: u16,
     left: Planned,
     right: Planned,
@@ -59,17 +60,18 @@ pub(super) struct Hashes(Vec<Hash>);
 impl Plan {
     pub(super) fn reserve(&mut self, leaves: usize, branches: usize) {
         self.hashes.0.reserve(leaves + 2 * branches);
+        self.levels.reserve(leaves + 2 * branches);
         self.leaves.reserve(leaves);
         self.operations.reserve(leaves * 2 * Operation::FIXED_LEN);
         self.branches.reserve(branches);
     }
 
     pub(super) fn known(&mut self, hash: Hash) -> Planned {
-        self.hashes.push(hash, 0)
+        self.push(hash, 0)
     }
 
     pub(super) fn leaf(&mut self, leaf: &Leaf<'_>) -> Planned {
-        let (hash, start) = (self.hashes.push(Hash::ZERO, 0), self.operations.len());
+        let (hash, start) = (self.push(Hash::ZERO, 0), self.operations.len());
         self.operations.push(LEAF_PREFIX);
         let (index, _) = leaf.unpack(&mut self.operations);
         self.leaves.push(PlannedLeaf { hash, index, operation: start..self.operations.len() });
@@ -77,21 +79,29 @@ impl Plan {
     }
 
     pub(super) fn branch(&mut self, d: u16, left: Planned, right: Planned) -> Planned {
-        let hash = self.hashes.push(Hash::ZERO, left.level.max(right.level) + 1);
-        self.branches.push(PlannedBranch { hash, d, left, right });
+        let level = self.levels[left.at()].max(self.levels[right.at()]) + 1;
+        let hash = self.push(Hash::ZERO, level);
+        self.branches.push(PlannedBranch { hash, level, d, left, right });
         hash
     }
 
+    fn push(&mut self, hash: Hash, level: u32) -> Planned {
+        self.hashes.0.push(hash);
+        self.levels.push(level);
+        let number = u32::try_from(self.levels.len()).ok().and_then(NonZeroU32::new);
+        Planned(number.expect("a plan has fewer than 2^32 hashes"))
+    }
+
     pub(super) fn compute(self, lanes: Lanes) -> Hashes {
-        let Self { mut hashes, leaves, operations, mut branches } = self;
+        let Self { mut hashes, leaves, operations, mut branches, .. } = self;
         let inputs: Vec<_> = leaves.iter().map(|leaf| &operations[leaf.operation.clone()]).collect();
         lanes.hash(&inputs, |at, hash| hashes[leaves[at].hash] = hash);
         let inputs: Vec<_> = leaves.iter().map(|leaf| leaf.input(&hashes[leaf.hash])).collect();
         lanes.hash(&inputs, |at, hash| hashes[leaves[at].hash] = hash);
 
-        branches.sort_unstable_by_key(|branch| branch.hash.level);
+        branches.sort_unstable_by_key(|branch| branch.level);
         let mut inputs = Vec::new();
-        for level in branches.chunk_by(|a, b| a.hash.level == b.hash.level) {
+        for level in branches.chunk_by(|a, b| a.level == b.level) {
             inputs.clear();
             inputs.extend(level.iter().map(|branch| branch.input(&hashes)));
             lanes.hash(&inputs, |at, hash| hashes[level[at].hash] = hash);
@@ -119,28 +129,16 @@ impl PlannedBranch {
     }
 }
 
-impl Hashes {
-    pub(super) fn len(&self) -> usize {
-        self.0.len()
-    }
-
-    fn push(&mut self, hash: Hash, level: u32) -> Planned {
-        let number = u32::try_from(self.0.len()).expect("a plan has fewer than 2^32 hashes");
-        self.0.push(hash);
-        Planned { number, level }
-    }
-}
-
 impl Index<Planned> for Hashes {
     type Output = Hash;
 
     fn index(&self, planned: Planned) -> &Hash {
-        &self.0[planned.number()]
+        &self.0[planned.at()]
     }
 }
 
 impl IndexMut<Planned> for Hashes {
     fn index_mut(&mut self, planned: Planned) -> &mut Hash {
-        &mut self.0[planned.number()]
+        &mut self.0[planned.at()]
     }
 }

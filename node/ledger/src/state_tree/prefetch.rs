@@ -7,52 +7,41 @@
 //!
 //! Contract: nothing changes, and nothing is read from the store.
 
-use std::{hint::black_box, sync::Arc};
+use std::hint::black_box;
 
 use quorate_core::state_tree::first_difference;
 
-use super::node::{Node, Place};
+use super::{
+    node::Loads,
+    version::{Place, Version, bit},
+};
 
 /// Keys that go down together: more than a processor has loads in flight, and few enough that all they need stays in its cache.
 pub(super) const GROUP: usize = 32;
 
-/// What is done with the keys next.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Purpose {
-    Lookup,
-    /// Needs the nodes beside the paths too.
-    Update,
-}
-
-/// Loads the paths of these keys, which ascend, and the buckets at their ends that are in memory. Returns where each path ends.
-pub(super) fn prefetch<'n>(root: &'n Arc<Node>, keys: &[&[u8]], purpose: Purpose) -> Vec<Place<'n>> {
-    let (Some(first), Some(last)) = (keys.first(), keys.last()) else { return Vec::new() };
+/// Loads the paths of these keys, which ascend, and the buckets at their ends that are in memory. Returns where each path ends; nothing
+/// in an empty tree.
+pub(super) fn prefetch<'v>(version: &'v Version, keys: &[&[u8]]) -> Vec<Place<'v>> {
+    let (Some(root), Some(first), Some(last)) = (version.root, keys.first(), keys.last()) else {
+        return Vec::new();
+    };
+    // The keys are in order, but lie all over their block.
+    black_box(keys.iter().filter_map(|key| key.first()).fold(0, |sum, byte| sum ^ byte));
     // What the first key has in common with the last, it has with all.
     let parting = first_difference(first, last).unwrap_or(u16::MAX);
-    let mut places = vec![Place::top(root).toward(first, parting); keys.len()];
-    let mut level = Vec::with_capacity(2 * keys.len());
+    let mut places = vec![version.toward(Place::top(root.node), first, parting); keys.len()];
+    let mut level = Loads::new(&version.nodes, keys.len());
     loop {
         for (place, key) in places.iter_mut().zip(keys) {
-            if let Node::Branch(branch) = &**place.node {
-                *place = Place::below(branch, key);
-                match purpose {
-                    Purpose::Lookup => level.push(place.node),
-                    Purpose::Update => level.extend(branch.children()),
-                }
+            if let Some(branch) = version.branch(place.node) {
+                *place = Place::below(branch, bit(key, branch.d));
+                level.add(place.node);
             }
         }
-        if level.is_empty() {
+        if !level.run() {
             break;
         }
-        level.drain(..).for_each(Node::touch);
     }
-    // Taking a lock waits for all loads before it, so all are taken first. None is waited for: several keys may lead to it.
-    let lock = |place: &Place<'n>| Some((place.node.stub(), place.node.stub().try_leaves()?));
-    let mut locked = Vec::with_capacity(keys.len());
-    locked.extend(places.iter().filter_map(lock));
-    for (stub, held) in &locked {
-        black_box((stub.first_key.first().copied(), held.as_ref().map(|bucket| bucket.memory_bytes())));
-    }
-    locked.iter().filter_map(|(_, held)| held.as_ref()).for_each(|bucket| bucket.touch());
+    version.nodes.buckets.touch(places.iter().map(|place| place.node.number()));
     places
 }

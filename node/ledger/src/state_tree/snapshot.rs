@@ -10,12 +10,13 @@ use quorate_core::{
 };
 
 use super::{
-    assemble::assemble,
     bucket::merge,
-    builder::Builder,
-    node::{BucketCache, HeldBucket, Node, Spares, Stub, bit},
+    builder::bucket_alone,
+    cache::{Cache, Contents, Stub},
+    node::Link,
     packed::{NewLeaves, PackedBucket, Write},
-    prefetch::{GROUP, Purpose, prefetch},
+    prefetch::{GROUP, prefetch},
+    version::{Place, Version, bit},
 };
 use crate::{
     error::StateTreeError,
@@ -30,10 +31,9 @@ const READ_AHEAD: usize = 1_024;
 #[derive(Debug, Clone)]
 pub struct StateTreeSnapshot {
     pub(super) ledger: LedgerId,
-    pub(super) root: Option<Arc<Node>>,
+    pub(super) version: Arc<Version>,
     pub(super) keys: u64,
     pub(super) buckets: u64,
-    pub(super) cache: Arc<BucketCache>,
 }
 
 /// What a tree can say of a key without reading from the store.
@@ -49,7 +49,7 @@ impl StateTreeSnapshot {
     /// The root hash: 32 zero bytes without keys.
     #[must_use]
     pub fn root(&self) -> Hash {
-        self.root.as_ref().map_or(Hash::ZERO, |node| *node.hash())
+        self.version.root.map_or(Hash::ZERO, |root| root.hash)
     }
 
     /// How many keys were ever written.
@@ -61,7 +61,11 @@ impl StateTreeSnapshot {
     /// What the cache holds now, of all trees and versions.
     #[must_use]
     pub fn cache_bytes(&self) -> usize {
-        self.cache.bytes()
+        self.cache().bytes()
+    }
+
+    fn cache(&self) -> &Cache {
+        &self.version.nodes.buckets.cache
     }
 
     /// The newest write of a key: its log index and operation. `None`: never written.
@@ -73,19 +77,15 @@ impl StateTreeSnapshot {
         reader: &LeafReader<'_, S>,
         key: &[u8],
     ) -> Result<Option<(LogIndex, Operation)>, StateTreeError<S::Error>> {
-        let Some((node, stub)) = self.root.as_ref().and_then(|root| root.bucket_of(key)) else {
-            return Ok(None);
-        };
-        self.find(stub, &self.load(reader, node, stub)?, key)
+        let Some((place, stub)) = self.version.bucket_of(key) else { return Ok(None) };
+        self.find(&self.load(reader, self.version.link(place), stub)?, key)
     }
 
     /// The same without reading a bucket, which takes longer than to ask the store for one key.
     #[must_use]
     pub fn in_memory(&self, key: &[u8]) -> InMemory {
-        let Some((_, stub)) = self.root.as_ref().and_then(|root| root.bucket_of(key)) else {
-            return InMemory::NeverWritten;
-        };
-        let Some(bucket) = stub.held() else { return InMemory::Unknown };
+        let Some((_, stub)) = self.version.bucket_of(key) else { return InMemory::NeverWritten };
+        let Contents::Leaves(bucket) = stub.contents else { return InMemory::Unknown };
         let Some(Write { index, position, operation }) = bucket.find(key) else {
             return InMemory::NeverWritten;
         };
@@ -99,33 +99,33 @@ impl StateTreeSnapshot {
         keys: &[&[u8]],
         mut found: impl FnMut(usize, Option<(LogIndex, Operation)>),
     ) -> Result<(), StateTreeError<S::Error>> {
-        let Some(root) = &self.root else {
+        if self.version.root.is_none() {
             (0..keys.len()).for_each(|at| found(at, None));
             return Ok(());
-        };
+        }
         let mut cold = Vec::new();
-        let places = keys.chunks(GROUP).flat_map(|group| prefetch(root, group, Purpose::Lookup));
+        let places = keys.chunks(GROUP).flat_map(|group| prefetch(&self.version, group));
         for (at, (key, place)) in keys.iter().zip(places).enumerate() {
-            let Some((node, stub)) = place.bucket_of(key) else {
-                found(at, None);
-                continue;
-            };
-            match stub.held() {
-                Some(bucket) => {
-                    self.cache.count(true);
-                    found(at, self.find(stub, &bucket, key)?);
+            match self.version.bucket_at(place, key).map(|stub| stub.contents) {
+                None => found(at, None),
+                Some(Contents::Leaves(bucket)) => {
+                    self.cache().count(true);
+                    found(at, self.find(&bucket, key)?);
                 }
-                None => cold.push((at, node, stub)),
+                Some(Contents::FirstKey(first_key)) => cold.push((at, place, first_key)),
             }
         }
         for cold in cold.chunks(READ_AHEAD) {
-            let mut buckets: Vec<_> = cold.iter().map(|(_, _, stub)| Arc::clone(&stub.first_key)).collect();
+            let mut buckets: Vec<_> = cold.iter().map(|(_, _, first_key)| Arc::clone(first_key)).collect();
             buckets.dedup();
             reader.source.read_ahead(self.ledger, &buckets);
-            for &(at, node, stub) in cold {
-                // What was read ahead has counted as a miss, and is no hit now.
-                let bucket = stub.held().map_or_else(|| self.load(reader, node, stub), Ok)?;
-                found(at, self.find(stub, &bucket, keys[at])?);
+            for &(at, place, _) in cold {
+                let bucket = match self.version.stub(place.node) {
+                    // What was read ahead has counted as a miss, and is no hit now.
+                    Stub { contents: Contents::Leaves(bucket), .. } => bucket,
+                    stub => self.load(reader, self.version.link(place), stub)?,
+                };
+                found(at, self.find(&bucket, keys[at])?);
             }
         }
         Ok(())
@@ -143,32 +143,32 @@ impl StateTreeSnapshot {
         count: usize,
     ) -> Result<Option<Arc<[u8]>>, StateTreeError<S::Error>> {
         // The subtrees to the right of the way down, the nearest last.
-        let mut ahead: Vec<&Arc<Node>> = self.root.iter().collect();
+        let version = &*self.version;
+        let mut ahead: Vec<_> = version.root.iter().map(|root| Place::top(root.node)).collect();
         for _ in 0..count {
-            let Some(mut node) = ahead.pop().filter(|_| self.cache.has_room()) else { return Ok(None) };
-            while let Node::Branch(branch) = &**node {
+            let Some(mut place) = ahead.pop().filter(|_| self.cache().has_room()) else { return Ok(None) };
+            while let Some(branch) = version.branch(place.node) {
                 let right = bit(from, branch.d);
-                ahead.extend((!right).then(|| branch.child(true)));
-                node = branch.child(right);
+                ahead.extend((!right).then(|| Place::below(branch, true)));
+                place = Place::below(branch, right);
             }
-            self.load(reader, node, node.stub())?;
+            self.load(reader, version.link(place), version.stub(place.node))?;
             from = &[];
         }
-        Ok(ahead.last().map(|node| Arc::clone(node.first_key())))
+        Ok(ahead.last().map(|place| version.key_toward(place.node, &[]).into()))
     }
 
     /// The newest write of a key that belongs in this bucket.
     fn find<E>(
         &self,
-        stub: &Stub,
-        bucket: &HeldBucket,
+        bucket: &PackedBucket,
         key: &[u8],
     ) -> Result<Option<(LogIndex, Operation)>, StateTreeError<E>> {
         let Some(Write { index, operation, .. }) = bucket.find(key) else {
             return Ok(None);
         };
         let operation = Operation::decode(&operation)
-            .map_err(|error| self.damaged(&stub.first_key, format!("the write at {index}: {error}")))?;
+            .map_err(|error| self.damaged(&bucket.first().key(), format!("the write at {index}: {error}")))?;
         Ok(Some((index, operation)))
     }
 
@@ -176,37 +176,31 @@ impl StateTreeSnapshot {
     pub(super) fn prefetch<'k>(&self, keys: impl Iterator<Item = &'k [u8]>) {
         let keys: Vec<_> = keys.take(GROUP).collect();
         // A single key has no loads to wait for together.
-        if let Some(root) = self.root.as_ref().filter(|_| keys.len() > 1) {
-            prefetch(root, &keys, Purpose::Update);
+        if keys.len() > 1 {
+            prefetch(&self.version, &keys);
         }
     }
 
-    /// A bucket, from memory or the store. `stub` is the bucket that `node` is.
+    /// The leaves of a bucket: those that its `stub` has, or from the store, checked.
     pub(super) fn load<S: LeafSource>(
         &self,
         reader: &LeafReader<'_, S>,
-        node: &Arc<Node>,
-        stub: &Stub,
-    ) -> Result<HeldBucket, StateTreeError<S::Error>> {
-        let held = stub.held();
-        self.cache.count(held.is_some());
-        if let Some(bucket) = held {
-            return Ok(bucket);
-        }
-        Ok(self.cache.admit_for_use(node, self.read(reader, stub)?))
-    }
-
-    /// A bucket from the store, checked.
-    fn read<S: LeafSource>(
-        &self,
-        reader: &LeafReader<'_, S>,
-        stub: &Stub,
+        Link { node, hash }: Link,
+        Stub { born, count, contents }: Stub,
     ) -> Result<PackedBucket, StateTreeError<S::Error>> {
-        let leaves = reader.read(self.ledger, stub).map_err(StateTreeError::Source)?;
-        let leaves = leaves.ok_or_else(|| "they are not operations in the order of their keys".to_owned());
-        leaves
-            .and_then(|leaves| check(stub, &leaves))
-            .map_err(|problem| self.damaged(&stub.first_key, problem))
+        self.cache().count(matches!(contents, Contents::Leaves(_)));
+        let first_key = match contents {
+            Contents::Leaves(bucket) => return Ok(bucket),
+            Contents::FirstKey(first_key) => first_key,
+        };
+        let (nodes, len) = (&self.version.nodes, count as usize);
+        let leaves = reader.read(self.ledger, &first_key, len).map_err(StateTreeError::Source)?;
+        let bucket = leaves
+            .ok_or_else(|| "they are not operations in the order of their keys".to_owned())
+            .and_then(|leaves| check(&leaves, &first_key, len, hash))
+            .map_err(|problem| self.damaged(&first_key, problem))?;
+        nodes.buckets.put(node.number(), Stub { born, count, contents: Contents::Leaves(bucket.clone()) });
+        Ok(bucket)
     }
 
     pub(super) fn damaged<E>(&self, first_key: &[u8], problem: String) -> StateTreeError<E> {
@@ -215,19 +209,16 @@ impl StateTreeSnapshot {
 }
 
 /// Computes a bucket's hashes, and compares it with what is known of it.
-fn check(stub: &Stub, leaves: &NewLeaves) -> Result<PackedBucket, String> {
-    if leaves.len() != stub.len() {
-        return Err(format!("there are {} leaves, not {}", leaves.len(), stub.len()));
+fn check(leaves: &NewLeaves, first_key: &[u8], len: usize, hash: Hash) -> Result<PackedBucket, String> {
+    if leaves.len() != len {
+        return Err(format!("there are {} leaves, not {len}", leaves.len()));
     }
-    if leaves.len() == 0 {
-        return Err("there are none".to_owned());
-    }
-    let mut builder = Builder::new(Spares::default(), Lanes::if_quicker());
-    let subtree = assemble(merge(None, leaves), &mut Some(Arc::clone(&stub.first_key)), &mut builder);
-    let node = builder.build(subtree, std::iter::empty());
-    match builder.take_buckets().last() {
-        Some((_, bucket)) if *node.hash() == stub.hash && *node.first_key() == stub.first_key => Ok(bucket),
-        _ => Err(format!("their root is {}, not {}", node.hash(), stub.hash)),
+    match bucket_alone(Lanes::if_quicker(), &mut merge(None, leaves)) {
+        (root, _) if root != hash => Err(format!("their root is {root}, not {hash}")),
+        (_, bucket) if bucket.first().compare(first_key).is_ne() => {
+            Err("the first has another key".to_owned())
+        }
+        (_, bucket) => Ok(bucket),
     }
 }
 
@@ -249,8 +240,8 @@ impl<'s, S: LeafSource> LeafReader<'s, S> {
         Self { source, cursor: RefCell::new(None) }
     }
 
-    /// The leaves that the store has where `stub` says; `None` if they are not operations in key order.
-    fn read(&self, ledger: LedgerId, stub: &Stub) -> Result<Option<NewLeaves>, S::Error> {
+    /// So many leaves of the store, from this key on; `None` if they are not operations in key order.
+    fn read(&self, ledger: LedgerId, first_key: &[u8], len: usize) -> Result<Option<NewLeaves>, S::Error> {
         let mut kept = self.cursor.borrow_mut();
         let open = kept.take().filter(|(of, _)| *of == ledger).map(|(_, cursor)| cursor);
         let cursor = open.map_or_else(|| self.source.leaves(ledger), Ok)?;
@@ -263,7 +254,7 @@ impl<'s, S: LeafSource> LeafReader<'s, S> {
             }
             _ => in_order = false,
         };
-        cursor.read(&stub.first_key, stub.len(), push)?;
+        cursor.read(first_key, len, push)?;
         Ok(in_order.then_some(leaves))
     }
 }

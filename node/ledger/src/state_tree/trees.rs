@@ -2,14 +2,22 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use quorate_core::{entry::Operation, hash::Hash, position::LogIndex, state_tree::SortedBuilder};
+use quorate_core::{
+    entry::Operation,
+    hash::Hash,
+    position::LogIndex,
+    state_tree::{SortedBuilder, branch_hash},
+};
 
 use super::{
     bucket::{LeafOperation, MAX_BUCKET_KEYS, key_of},
     builder::Builder,
-    node::{BucketCache, Node, Spares, Stub, join},
+    cache::{Cache, Contents, Stub},
+    node::{Kind, Link, Node, Nodes},
     snapshot::{LeafReader, StateTreeSnapshot},
-    update::Cursor,
+    spares::Spares,
+    update::{Cursor, Update},
+    version::Version,
 };
 use crate::{
     effects::{BucketChange, BucketSummary},
@@ -18,14 +26,14 @@ use crate::{
     view::{LeafSource, LedgerId},
 };
 
-/// About how many bytes a bucket takes in memory besides its leaves: its node, its first key, and the branch above it.
-const BYTES_PER_BUCKET: u64 = 280;
+/// About how many bytes a node takes in memory, as the mean of a branch and of a bucket with a short first key and without leaves.
+const BYTES_PER_NODE: u64 = 80;
 
 /// The state trees of all ledgers, which share one cache.
 #[derive(Debug)]
 pub struct StateTrees {
     state_trees: BTreeMap<LedgerId, StateTree>,
-    cache: Arc<BucketCache>,
+    cache: Arc<Cache>,
 }
 
 /// What the state trees of all ledgers take in memory.
@@ -34,7 +42,7 @@ pub struct StateTreeStats {
     /// Keys ever written.
     pub keys: u64,
     pub buckets: u64,
-    /// What the trees take without the buckets' leaves: an estimate.
+    /// What the trees take without the buckets' leaves, with older versions and spare nodes: an estimate.
     pub upper_bytes: u64,
     pub cache_bytes: usize,
     pub cache_capacity: usize,
@@ -46,7 +54,7 @@ impl StateTrees {
     /// No trees yet. The leaves of all of them will share a cache of `cache_bytes`.
     #[must_use]
     pub fn new(cache_bytes: usize) -> Self {
-        Self { state_trees: BTreeMap::new(), cache: Arc::new(BucketCache::new(cache_bytes)) }
+        Self { state_trees: BTreeMap::new(), cache: Cache::new(cache_bytes) }
     }
 
     /// No trees yet, and the same cache: its bound holds for both sets of trees together.
@@ -66,7 +74,7 @@ impl StateTrees {
         expected_root: &Hash,
         buckets: impl IntoIterator<Item = Result<(Vec<u8>, BucketSummary), E>>,
     ) -> Result<(), StateTreeError<E>> {
-        let state_tree = StateTree::open(ledger, Arc::clone(&self.cache), buckets)?;
+        let state_tree = StateTree::open(ledger, &self.cache, buckets)?;
         if state_tree.root() != *expected_root {
             let (expected, found) = (*expected_root, state_tree.root());
             return Err(StateTreeError::WrongRoot { ledger, expected, found });
@@ -77,7 +85,7 @@ impl StateTrees {
 
     /// Adds the empty tree of a new ledger.
     pub fn create(&mut self, ledger: LedgerId) {
-        self.state_trees.insert(ledger, StateTree::new(empty(ledger, Arc::clone(&self.cache))));
+        self.state_trees.insert(ledger, StateTree::empty(ledger, &self.cache));
     }
 
     #[must_use]
@@ -98,11 +106,11 @@ impl StateTrees {
     #[must_use]
     pub fn stats(&self) -> StateTreeStats {
         let (cache_hits, cache_misses) = self.cache.hits_and_misses();
-        let buckets = self.state_trees.values().map(|state_tree| state_tree.newest.buckets).sum();
+        let sum = |of: fn(&StateTree) -> u64| self.state_trees.values().map(of).sum();
         StateTreeStats {
-            keys: self.state_trees.values().map(|state_tree| state_tree.newest.keys).sum(),
-            buckets,
-            upper_bytes: buckets * BYTES_PER_BUCKET,
+            keys: sum(|state_tree| state_tree.newest.keys),
+            buckets: sum(|state_tree| state_tree.newest.buckets),
+            upper_bytes: sum(|state_tree| state_tree.spares.made() * BYTES_PER_NODE),
             cache_bytes: self.cache.bytes(),
             cache_capacity: self.cache.capacity(),
             cache_hits,
@@ -115,37 +123,50 @@ impl StateTrees {
 #[derive(Debug)]
 pub struct StateTree {
     newest: StateTreeSnapshot,
-    /// The root of the version before. By the next update, its readers have mostly let go of it.
-    previous: Option<Arc<Node>>,
+    spares: Spares,
 }
 
 impl StateTree {
-    fn new(newest: StateTreeSnapshot) -> Self {
-        Self { newest, previous: None }
+    fn empty(ledger: LedgerId, cache: &Arc<Cache>) -> Self {
+        Self::first(ledger, Nodes::new(cache), None, 0, 0)
+    }
+
+    /// The tree has the first nodes of each kind.
+    fn first(ledger: LedgerId, nodes: Arc<Nodes>, root: Option<Link>, keys: u64, buckets: u32) -> Self {
+        let spares = Spares::new(&nodes, [buckets.saturating_sub(1), buckets]);
+        let version = Arc::new(Version { nodes, number: 0, root });
+        Self { newest: StateTreeSnapshot { ledger, version, keys, buckets: buckets.into() }, spares }
     }
 
     fn open<E>(
         ledger: LedgerId,
-        cache: Arc<BucketCache>,
-        buckets: impl IntoIterator<Item = Result<(Vec<u8>, BucketSummary), E>>,
+        cache: &Arc<Cache>,
+        stored: impl IntoIterator<Item = Result<(Vec<u8>, BucketSummary), E>>,
     ) -> Result<Self, StateTreeError<E>> {
-        let mut newest = empty(ledger, cache);
-        let mut builder = SortedBuilder::new(join);
-        for (number, bucket) in buckets.into_iter().enumerate() {
-            let (first_key, summary) = bucket.map_err(StateTreeError::Source)?;
+        let nodes = Nodes::new(cache);
+        let (mut keys, mut buckets, mut branches) = (0, 0, 0);
+        let mut builder = SortedBuilder::new(|d, left: Link, right: Link| {
+            let node = Node::new(Kind::Branch, branches);
+            branches += 1;
+            nodes.set_branch(node, 0, d, [left, right]);
+            Link { node, hash: branch_hash(d, &left.hash, &right.hash) }
+        });
+        for (number, bucket) in stored.into_iter().enumerate() {
+            let (first_key, BucketSummary { hash, count }) = bucket.map_err(StateTreeError::Source)?;
             let damaged = |problem| StateTreeError::DamagedBucket { ledger, number, problem };
-            let count = usize::try_from(summary.count).unwrap_or(usize::MAX);
-            if !(1..=MAX_BUCKET_KEYS).contains(&count) {
+            if !(1..=MAX_BUCKET_KEYS).contains(&(count as usize)) {
                 return Err(damaged(format!("it has {count} keys, not 1 to {MAX_BUCKET_KEYS}")));
             }
-            let stub = Stub::new(Arc::from(first_key.as_slice()), summary.hash, summary.count);
-            let node = Arc::new(Node::Bucket(stub));
-            builder.push(&first_key, node).map_err(|error| damaged(error.to_string()))?;
-            newest.keys += u64::from(summary.count);
-            newest.buckets += 1;
+            let link = Link { node: Node::new(Kind::Bucket, buckets), hash };
+            builder.push(&first_key, link).map_err(|error| damaged(error.to_string()))?;
+            nodes
+                .buckets
+                .put(buckets, Stub { born: 0, count, contents: Contents::FirstKey(first_key.into()) });
+            keys += u64::from(count);
+            buckets += 1;
         }
-        newest.root = builder.finish();
-        Ok(Self::new(newest))
+        let root = builder.finish();
+        Ok(Self::first(ledger, nodes, root, keys, buckets))
     }
 
     /// The root hash: 32 zero bytes without keys.
@@ -215,15 +236,16 @@ impl StateTree {
     ) -> Result<Vec<BucketChange>, StateTreeError<S::Error>> {
         let ascend = leaves.is_sorted_by(|(_, a), (_, b)| key_of(a.as_ref()) < key_of(b.as_ref()));
         assert!(ascend, "the leaves of an update are in strictly ascending order of their keys");
-        let builder = Builder::new(Spares::of(self.previous.take()), lanes);
-        let (newest, changes) = Cursor::new(&self.newest, reader, builder).run(leaves)?;
-        self.previous = std::mem::replace(&mut self.newest, newest).root;
+        let (nodes, number) = (Arc::clone(&self.newest.version.nodes), self.newest.version.number + 1);
+        self.spares.release();
+        let builder = Builder::new(&nodes, &mut self.spares, number, lanes);
+        let Update { root, keys, buckets, changes, replaced } =
+            Cursor::new(&self.newest, reader, builder).run(leaves)?;
+        let version = Arc::new(Version { nodes, number, root });
+        let newest = StateTreeSnapshot { ledger: self.newest.ledger, version, keys, buckets };
+        self.spares.retire(std::mem::replace(&mut self.newest, newest).version, replaced);
         Ok(changes)
     }
-}
-
-fn empty(ledger: LedgerId, cache: Arc<BucketCache>) -> StateTreeSnapshot {
-    StateTreeSnapshot { ledger, root: None, keys: 0, buckets: 0, cache }
 }
 
 #[cfg(test)]
@@ -266,7 +288,10 @@ mod tests {
 
     /// The hashes that the buckets of these keys keep, which proofs are made of.
     fn joints<'k>(tree: &StateTree, keys: impl Iterator<Item = &'k [u8]>) -> Vec<Option<Hash>> {
-        let bucket = |key| tree.newest.root.as_ref().unwrap().bucket_of(key).unwrap().1.held().unwrap();
+        let bucket = |key| match tree.newest.version.bucket_of(key).unwrap().1.contents {
+            Contents::Leaves(bucket) => bucket,
+            Contents::FirstKey(_) => panic!("the cache holds every bucket"),
+        };
         keys.flat_map(|key| bucket(key).leaves().map(|leaf| leaf.joint).collect::<Vec<_>>()).collect()
     }
 
@@ -278,7 +303,7 @@ mod tests {
         fn a_tree_is_the_same_with_lanes_and_without(
             blocks in vec(btree_set(prop_oneof![vec(0..8_u8, 1..6), vec(any::<u8>(), 1..200)], 0..600), 1..8),
         ) {
-            let new = || StateTree::new(empty(LedgerId(1), Arc::new(BucketCache::new(usize::MAX))));
+            let new = || StateTree::empty(LedgerId(1), &Cache::new(usize::MAX));
             let mut trees = [(new(), None), (new(), Some(Lanes::new()))];
             for (number, keys) in (0_u8..).zip(&blocks) {
                 let leaf = |key: &Vec<u8>| (LogIndex::new(number.into()), [&[number; Operation::FIXED_LEN], &key[..]].concat());

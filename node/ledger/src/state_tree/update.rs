@@ -4,18 +4,19 @@
 //! the way up it rebuilds and hashes each branch once; on the way down it remembers the branches it opened. The old version
 //! is never changed, so an error leaves it as it was, and readers may keep it as long as they like.
 
-use std::sync::Arc;
-
 use quorate_core::{position::LogIndex, state_tree::first_difference};
 
 use super::{
     assemble::assemble,
     bucket::{LeafOperation, key_of, merge},
-    builder::{Builder, Subtree},
-    node::{Node, Stub, bit},
+    builder::{Builder, NewBucket, Subtree, USUAL_BRANCHES},
+    cache::{Contents, Stub},
+    node::Link,
     packed::NewLeaves,
     prefetch::GROUP,
     snapshot::{LeafReader, StateTreeSnapshot},
+    spares::Replaced,
+    version::bit,
 };
 use crate::{
     effects::{BucketChange, BucketSummary},
@@ -29,18 +30,29 @@ const SLOTS: usize = 64;
 pub(super) struct Cursor<'a, 's, S: LeafSource> {
     old: &'a StateTreeSnapshot,
     reader: &'a LeafReader<'s, S>,
-    builder: Builder,
+    builder: Builder<'a>,
     /// The branches above the cursor, from the root.
     path: Vec<Step>,
     /// Those of the slot. Its memory serves all slots.
     new_leaves: NewLeaves,
     /// First keys with which no bucket begins any more, since a smaller key has come in.
-    gone: Vec<Arc<[u8]>>,
-    changes: Vec<BucketChange>,
-    /// Of the new version, so far.
-    keys: u64,
-    buckets: u64,
+    gone: Vec<Vec<u8>>,
+    update: Update,
 }
+
+/// A new version, and how it differs from the old one.
+pub(super) struct Update {
+    pub(super) root: Option<Link>,
+    pub(super) keys: u64,
+    pub(super) buckets: u64,
+    /// In key order.
+    pub(super) changes: Vec<BucketChange>,
+    /// The nodes that only the old one has.
+    pub(super) replaced: Vec<Replaced>,
+}
+
+/// The bucket of the old version that hangs at the cursor; `None` where a new one will hang.
+type Slot = Option<(Link, Stub)>;
 
 /// A branch above the cursor.
 struct Step {
@@ -52,17 +64,32 @@ struct Step {
 }
 
 impl<'a, 's, S: LeafSource> Cursor<'a, 's, S> {
-    pub(super) fn new(old: &'a StateTreeSnapshot, reader: &'a LeafReader<'s, S>, builder: Builder) -> Self {
-        let (path, new_leaves, gone, changes) = Default::default();
-        Self { old, reader, builder, path, new_leaves, gone, changes, keys: old.keys, buckets: old.buckets }
+    pub(super) fn new(
+        old: &'a StateTreeSnapshot,
+        reader: &'a LeafReader<'s, S>,
+        builder: Builder<'a>,
+    ) -> Self {
+        let (path, new_leaves, gone, changes, replaced) = Default::default();
+        let update =
+            Update { root: old.version.root, keys: old.keys, buckets: old.buckets, changes, replaced };
+        Self { old, reader, builder, path, new_leaves, gone, update }
     }
 
-    /// The version with these leaves, which are in ascending order of their keys, and the buckets that differ.
+    /// The version with these leaves, which are in ascending order of their keys.
     pub(super) fn run<B: LeafOperation>(
         mut self,
         leaves: &[(LogIndex, B)],
-    ) -> Result<(StateTreeSnapshot, Vec<BucketChange>), StateTreeError<S::Error>> {
-        self.changes.reserve(leaves.len());
+    ) -> Result<Update, StateTreeError<S::Error>> {
+        self.update.changes.reserve(leaves.len());
+        self.update.replaced.reserve(leaves.len().min(SLOTS) * USUAL_BRANCHES);
+        if let Err(error) = self.write(leaves) {
+            self.builder.give_up();
+            return Err(error);
+        }
+        Ok(self.update)
+    }
+
+    fn write<B: LeafOperation>(&mut self, leaves: &[(LogIndex, B)]) -> Result<(), StateTreeError<S::Error>> {
         // The slot that was rewritten last, and its last key.
         let mut done: Option<(Subtree, &[u8])> = None;
         let mut rest = leaves;
@@ -78,39 +105,32 @@ impl<'a, 's, S: LeafSource> Cursor<'a, 's, S> {
             let key = key_of(op.as_ref());
             let slot = match done {
                 Some((done, previous)) => self.advance(done, previous, key),
-                None => self.old.root.clone().and_then(|top| self.descend(top, key)),
+                None => self.old.version.root.and_then(|top| self.descend(top, key)),
             };
             let (here, beyond) = rest.split_at(self.count_inside(key, rest));
             let mut subtree = self.rewrite(slot, here)?;
             slots += 1;
             if slots % SLOTS == 0 {
-                subtree = Subtree::Built(self.build(subtree));
+                self.build(&mut subtree);
             }
             done = here.last().map(|(_, op)| (subtree, key_of(op.as_ref())));
             rest = beyond;
         }
-        let Some((mut top, _)) = done else { return Ok((self.old.clone(), Vec::new())) };
-        while !self.path.is_empty() {
-            top = self.ascend(top);
-        }
-        let root = Some(self.build(top));
-        let new = StateTreeSnapshot { root, keys: self.keys, buckets: self.buckets, ..self.old.clone() };
-        Ok((new, self.changes))
+        let Some((done, _)) = done else { return Ok(()) };
+        let mut top = self.ascend(done, None);
+        self.build(&mut top);
+        self.update.root = Some(top.link);
+        Ok(())
     }
 
-    /// Moves from a finished slot, in which `previous` lies, to the slot of `key`, which is further right. Returns the node
-    /// there; `None` for a new slot.
-    fn advance(&mut self, mut done: Subtree, previous: &[u8], key: &[u8]) -> Option<Arc<Node>> {
+    /// Moves from a finished slot, in which `previous` lies, to the slot of `key`, which is further right.
+    fn advance(&mut self, done: Subtree, previous: &[u8], key: &[u8]) -> Slot {
         let parting = first_difference(previous, key).expect("the leaves of an update have distinct keys");
-        while self.path.last().is_some_and(|step| step.d > parting) {
-            done = self.ascend(done);
-        }
+        let done = self.ascend(done, Some(parting));
         match self.path.last_mut() {
             Some(step) if step.d == parting => {
                 step.right = true;
-                let Subtree::Built(right) = std::mem::replace(&mut step.sibling, done) else {
-                    unreachable!("nothing to the right of the cursor is drafted")
-                };
+                let right = std::mem::replace(&mut step.sibling, done).link;
                 self.descend(right, key)
             }
             _ => {
@@ -120,43 +140,43 @@ impl<'a, 's, S: LeafSource> Cursor<'a, 's, S> {
         }
     }
 
-    /// Moves from the top of an unchanged subtree down to the slot of `key` in it; returns `None` for a new slot. `key` and all
-    /// keys of the subtree share the bits that lead to it.
-    fn descend(&mut self, top: Arc<Node>, key: &[u8]) -> Option<Arc<Node>> {
-        let entered = self.path.len();
-        let slot = self.walk(&top, key, u16::MAX);
-        let parting = first_difference(key, &slot.stub().first_key);
-        match (parting, self.path.last()) {
+    /// Moves from the top of an unchanged subtree down to the slot of `key` in it. `key` and all keys of the subtree share the bits
+    /// that lead to it.
+    fn descend(&mut self, top: Link, key: &[u8]) -> Slot {
+        let (steps, replaced) = (self.path.len(), self.update.replaced.len());
+        let bucket = self.walk(top, key, u16::MAX);
+        let stub = self.old.version.stub(bucket.node);
+        match (stub.first_difference(key), self.path.last()) {
             // The key differs from that bucket, and so from all keys there, further up.
             (Some(parting), Some(above)) if parting < above.d => {
-                self.path.truncate(entered);
-                let sibling = Subtree::Built(self.walk(&top, key, parting));
+                self.path.truncate(steps);
+                self.update.replaced.truncate(replaced);
+                let sibling = self.walk(top, key, parting).into();
                 self.path.push(Step { d: parting, right: bit(key, parting), sibling });
                 None
             }
-            _ => Some(slot),
+            _ => Some((bucket, stub)),
         }
     }
 
-    /// Follows the bits of a key from `top` down to a bucket, or to a branch at `limit` or deeper.
-    fn walk(&mut self, top: &Arc<Node>, key: &[u8], limit: u16) -> Arc<Node> {
-        let mut node = top;
-        while let Node::Branch(branch) = &**node
-            && branch.d < limit
-        {
+    /// Opens the branches along the bits of a key, from `node` down to a bucket, or to a branch at `limit` or deeper.
+    fn walk(&mut self, mut link: Link, key: &[u8], limit: u16) -> Link {
+        while let Some(branch) = self.old.version.branch(link.node).filter(|branch| branch.d < limit) {
             let right = bit(key, branch.d);
-            let sibling = Subtree::Built(Arc::clone(branch.child(!right)));
-            self.path.push(Step { d: branch.d, right, sibling });
-            node = branch.child(right);
+            self.path.push(Step { d: branch.d, right, sibling: branch.link(!right).into() });
+            self.update.replaced.push(Replaced { node: link.node, born: branch.born });
+            link = branch.link(right);
         }
-        Arc::clone(node)
+        link
     }
 
-    /// Joins a finished subtree with the other side of the branch above it.
-    fn ascend(&mut self, done: Subtree) -> Subtree {
-        let step = self.path.pop().expect("the cursor is below a branch");
-        let (left, right) = if step.right { (step.sibling, done) } else { (done, step.sibling) };
-        self.builder.branch(step.d, left, right)
+    /// Joins a finished subtree with the other sides of the branches above it: all of them, or those deeper than `limit`.
+    fn ascend(&mut self, mut done: Subtree, limit: Option<u16>) -> Subtree {
+        while let Some(step) = self.path.pop_if(|step| Some(step.d) > limit) {
+            let (left, right) = if step.right { (step.sibling, done) } else { (done, step.sibling) };
+            done = self.builder.branch(step.d, left, right);
+        }
+        done
     }
 
     /// How many of the leaves lie in the slot where the cursor is. The first one, with `key`, does.
@@ -171,44 +191,42 @@ impl<'a, 's, S: LeafSource> Cursor<'a, 's, S> {
     /// Builds the slot's new subtree: its bucket, if it has one, with these leaves.
     fn rewrite<B: LeafOperation>(
         &mut self,
-        slot: Option<Arc<Node>>,
+        slot: Slot,
         leaves: &[(LogIndex, B)],
     ) -> Result<Subtree, StateTreeError<S::Error>> {
-        let stub = slot.as_deref().map(Node::stub);
-        let bucket = slot.as_ref().map(|node| self.old.load(self.reader, node, node.stub())).transpose()?;
+        let (mut bucket, mut first_key) = (None, None);
+        if let Some((link, stub)) = slot {
+            self.update.replaced.push(Replaced { node: link.node, born: stub.born });
+            self.update.keys -= u64::from(stub.count);
+            self.update.buckets -= 1;
+            first_key = Some(stub.first_key());
+            bucket = Some(self.old.load(self.reader, link, stub)?);
+        }
         self.new_leaves.clear();
         for (index, op) in leaves {
             let (fixed, key) = op.as_ref().split_first_chunk().expect("a leaf has an operation");
             self.new_leaves.push(*index, op.position(), fixed, key);
         }
-        let merged = merge(bucket.as_deref(), &self.new_leaves);
-        self.keys += as_u64(merged.len() - stub.map_or(0, Stub::len));
-        self.buckets -= u64::from(stub.is_some());
-        let mut first_key = stub.map(|stub| Arc::clone(&stub.first_key));
+        let merged = merge(bucket.as_ref(), &self.new_leaves);
         let subtree = assemble(merged, &mut first_key, &mut self.builder);
         self.gone.extend(first_key);
         Ok(subtree)
     }
 
     /// Builds `here`, where the cursor is, and all that is drafted to its left. Notes what is to be stored, in key order.
-    fn build(&mut self, here: Subtree) -> Arc<Node> {
-        let here = self.builder.build(here, self.path.iter_mut().map(|step| &mut step.sibling));
-        let from = self.changes.len();
-        for (node, leaves) in self.builder.take_buckets() {
-            self.buckets += 1;
-            let stub = node.stub();
-            let bucket = Some(BucketSummary { hash: stub.hash, count: stub.count() });
-            self.changes.push(BucketChange { first_key: stub.first_key.to_vec(), bucket });
-            self.old.cache.admit(&node, leaves);
+    fn build(&mut self, here: &mut Subtree) {
+        let (nodes, born) = (&self.old.version.nodes, self.builder.born);
+        let Update { keys, buckets, changes, .. } = &mut self.update;
+        let from = changes.len();
+        let open = self.path.iter_mut().map(|step| &mut step.sibling).chain([here]);
+        for NewBucket { subtree, first_key, count, leaves } in self.builder.build(open) {
+            let Link { node, hash } = subtree.link;
+            *keys += u64::from(count);
+            *buckets += 1;
+            changes.push(BucketChange { first_key, bucket: Some(BucketSummary { hash, count }) });
+            nodes.buckets.put(node.number(), Stub { born, count, contents: Contents::Leaves(leaves) });
         }
-        for first_key in self.gone.drain(..) {
-            self.changes.push(BucketChange { first_key: first_key.to_vec(), bucket: None });
-        }
-        self.changes[from..].sort_by(|a, b| a.first_key.cmp(&b.first_key));
-        here
+        changes.extend(self.gone.drain(..).map(|first_key| BucketChange { first_key, bucket: None }));
+        changes[from..].sort_by(|a, b| a.first_key.cmp(&b.first_key));
     }
-}
-
-fn as_u64(count: usize) -> u64 {
-    u64::try_from(count).expect("a count of things in memory fits")
 }

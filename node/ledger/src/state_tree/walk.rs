@@ -9,9 +9,10 @@ use quorate_core::{
 
 use super::{
     bucket,
-    node::{HeldBucket, Node, bit},
-    packed::Leaf,
+    node::Link,
+    packed::{Leaf, PackedBucket},
     snapshot::{LeafReader, StateTreeSnapshot},
+    version::{Version, bit},
 };
 use crate::{error::StateTreeError, view::LeafSource};
 
@@ -40,23 +41,23 @@ enum Subtree {
     /// A branch above the buckets, or a bucket that was not read.
     Upper(Upper),
     /// A subtree within a bucket.
-    Inside { bucket: HeldBucket, range: Range<usize> },
+    Inside { bucket: PackedBucket, range: Range<usize> },
 }
 
 #[derive(Debug, Clone)]
 struct Upper {
-    node: Arc<Node>,
+    link: Link,
     /// One of its keys, once it was looked for. The child that has it inherits it, so that no part of the tree is walked twice.
     key: OnceCell<Arc<[u8]>>,
 }
 
 impl Upper {
-    fn new(node: &Arc<Node>) -> Self {
-        Self { node: Arc::clone(node), key: OnceCell::new() }
+    fn new(link: Link) -> Self {
+        Self { link, key: OnceCell::new() }
     }
 
-    fn key(&self, toward: &[u8]) -> &Arc<[u8]> {
-        self.key.get_or_init(|| Arc::clone(self.node.key_toward(toward)))
+    fn key(&self, version: &Version, toward: &[u8]) -> &Arc<[u8]> {
+        self.key.get_or_init(|| version.key_toward(self.link.node, toward).into())
     }
 }
 
@@ -69,7 +70,7 @@ impl<'a, S: LeafSource> StateTreeWalk<'a, S> {
 
     fn open_inside(
         &self,
-        bucket: &HeldBucket,
+        bucket: &PackedBucket,
         range: &Range<usize>,
     ) -> Result<Opened<WalkNode>, StateTreeError<S::Error>> {
         let node = |range| WalkNode(Subtree::Inside { bucket: bucket.clone(), range });
@@ -85,7 +86,7 @@ impl<'a, S: LeafSource> StateTreeWalk<'a, S> {
     }
 }
 
-fn leaves<'b>(bucket: &'b HeldBucket, range: &Range<usize>) -> Vec<Leaf<'b>> {
+fn leaves<'b>(bucket: &'b PackedBucket, range: &Range<usize>) -> Vec<Leaf<'b>> {
     let mut leaves = Vec::with_capacity(range.len());
     leaves.extend(bucket.leaves().take(range.end).skip(range.start));
     leaves
@@ -96,12 +97,12 @@ impl<S: LeafSource> Walk for StateTreeWalk<'_, S> {
     type Error = StateTreeError<S::Error>;
 
     fn root(&self) -> Result<Option<WalkNode>, Self::Error> {
-        Ok(self.tree.root.as_ref().map(|node| WalkNode(Subtree::Upper(Upper::new(node)))))
+        Ok(self.tree.version.root.map(|root| WalkNode(Subtree::Upper(Upper::new(root)))))
     }
 
     fn hash(&self, node: &WalkNode) -> Hash {
         match &node.0 {
-            Subtree::Upper(upper) => *upper.node.hash(),
+            Subtree::Upper(upper) => upper.link.hash,
             Subtree::Inside { bucket, range } => bucket::root(&mut leaves(bucket, range)),
         }
     }
@@ -111,24 +112,22 @@ impl<S: LeafSource> Walk for StateTreeWalk<'_, S> {
             Subtree::Inside { bucket, range } => return self.open_inside(bucket, range),
             Subtree::Upper(upper) => upper,
         };
-        match &*upper.node {
-            Node::Branch(branch) => {
-                let mut children = branch.children().each_ref().map(Upper::new);
-                let heir = &mut children[usize::from(bit(self.toward, branch.d))];
-                heir.key = OnceCell::from(Arc::clone(upper.key(self.toward)));
-                let [left, right] = children.map(|child| WalkNode(Subtree::Upper(child)));
-                Ok(Opened::Branch { d: branch.d, left, right })
-            }
-            Node::Bucket(stub) => {
-                let bucket = self.tree.load(&self.reader, &upper.node, stub)?;
-                self.open_inside(&bucket, &(0..stub.len()))
-            }
-        }
+        let version = &self.tree.version;
+        let Some(branch) = version.branch(upper.link.node) else {
+            let stub = version.stub(upper.link.node);
+            let all = 0..stub.count as usize;
+            return self.open_inside(&self.tree.load(&self.reader, upper.link, stub)?, &all);
+        };
+        let mut children = [false, true].map(|right| Upper::new(branch.link(right)));
+        let heir = &mut children[usize::from(bit(self.toward, branch.d))];
+        heir.key = OnceCell::from(Arc::clone(upper.key(version, self.toward)));
+        let [left, right] = children.map(|child| WalkNode(Subtree::Upper(child)));
+        Ok(Opened::Branch { d: branch.d, left, right })
     }
 
     fn key_below(&self, node: &WalkNode) -> Result<Vec<u8>, Self::Error> {
         Ok(match &node.0 {
-            Subtree::Upper(upper) => upper.key(self.toward).to_vec(),
+            Subtree::Upper(upper) => upper.key(&self.tree.version, self.toward).to_vec(),
             Subtree::Inside { bucket, range } => leaves(bucket, &(range.start..range.start + 1))[0].key(),
         })
     }

@@ -18,3 +18,4 @@ mod state_tree;
 mod support;
 mod system;
 mod vectors;
+mod versions;

@@ -103,7 +103,7 @@ fn naive_leaves(state: &BTreeMap<Vec<u8>, (u64, Vec<u8>)>) -> Vec<naive::Leaf<'_
     state.iter().map(|(key, (index, op))| (key.as_slice(), *index, op.as_slice())).collect()
 }
 
-fn check_reads(
+pub(crate) fn check_reads(
     state_tree: &StateTreeSnapshot,
     store: &Store,
     state: &BTreeMap<Vec<u8>, (u64, Vec<u8>)>,
@@ -141,7 +141,7 @@ pub(crate) fn any_key() -> impl Strategy<Value = Vec<u8>> {
     ]
 }
 
-fn any_query() -> impl Strategy<Value = Query> {
+pub(crate) fn any_query() -> impl Strategy<Value = Query> {
     prop_oneof![
         any_key().prop_map(Query::Key),
         prop::collection::vec(any::<u8>(), 0..2).prop_map(Query::Prefix),
@@ -150,7 +150,7 @@ fn any_query() -> impl Strategy<Value = Query> {
     ]
 }
 
-fn any_cache() -> impl Strategy<Value = usize> {
+pub(crate) fn any_cache() -> impl Strategy<Value = usize> {
     prop::sample::select(vec![0, 16 * 2_000, 16 * 12_000, 1 << 24])
 }
 
@@ -196,24 +196,6 @@ proptest! {
         }
         prop_assert_eq!(at_once.snapshot().root(), in_parts.snapshot().root());
         prop_assert_eq!(&at_once.store.buckets, &in_parts.store.buckets);
-    }
-
-    #[test]
-    fn a_snapshot_stays_as_it_was(
-        batches in prop::collection::vec(prop::collection::vec(any_key(), 1..150), 2..6),
-        queries in prop::collection::vec(any_query(), 8),
-        cache_bytes in any_cache(),
-    ) {
-        let mut subject = Subject::new(cache_bytes);
-        let mut versions = Vec::new();
-        for keys in batches {
-            subject.write(keys);
-            versions.push((subject.snapshot(), subject.store.clone(), subject.state.clone()));
-        }
-        for (state_tree, store, state) in &versions {
-            prop_assert_eq!(state_tree.root(), naive::state_root(&naive_leaves(state)));
-            check_reads(state_tree, store, state, &queries);
-        }
     }
 }
 
@@ -262,18 +244,18 @@ fn the_cache_serves_what_fits_it() {
 }
 
 /// Keys of 16 bytes in random order.
-fn scattered(numbers: std::ops::Range<u32>) -> impl Iterator<Item = Vec<u8>> {
+pub(crate) fn scattered(numbers: std::ops::Range<u32>) -> impl Iterator<Item = Vec<u8>> {
     numbers.map(|number| sha256(&[&number.to_be_bytes()]).as_bytes()[..16].to_vec())
 }
 
 #[test]
-fn a_short_key_takes_about_75_bytes_of_the_cache() {
+fn a_short_key_takes_about_70_bytes_of_the_cache() {
     let mut subject = Subject::new(1 << 24);
     (0..100).for_each(|block| subject.write(scattered(100 * block..100 * (block + 1))));
     // Lets go of the version before.
     subject.write([]);
     let stats = subject.state_trees.stats();
-    assert!(stats.cache_misses == 0 && (72..76).contains(&(stats.cache_bytes / 10_000)), "{stats:?}");
+    assert!(stats.cache_misses == 0 && (68..72).contains(&(stats.cache_bytes / 10_000)), "{stats:?}");
 }
 
 #[test]
