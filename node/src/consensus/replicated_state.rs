@@ -7,7 +7,6 @@
 //! [`StoreFault`] from any method stops the node: a fault is never an answer.
 
 use std::{
-    fs,
     path::{Path, PathBuf},
     sync::atomic::{AtomicBool, Ordering},
 };
@@ -20,6 +19,7 @@ use quorate_proto::peer::v1 as pb;
 use crate::store::{
     faults::StoreFault,
     log::{LogEntry, LogId},
+    removal,
 };
 
 /// A committed entry, ready to be applied.
@@ -123,7 +123,7 @@ impl Drop for SnapshotHandle {
         if self.stays.load(Ordering::Acquire) {
             return;
         }
-        if let Err(error) = fs::remove_dir_all(&self.dir) {
+        if let Err(error) = removal::remove_dir_all(&self.dir) {
             tracing::warn!(dir = %self.dir.display(), %error, "a snapshot directory could not be removed");
         }
     }

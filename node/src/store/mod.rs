@@ -11,5 +11,6 @@
 
 pub mod faults;
 pub mod log;
+pub(crate) mod removal;
 pub mod state;
 pub(crate) mod uncached;

@@ -22,17 +22,23 @@ impl LogStore {
             (state.segments.clone(), state.contents.records.clone())
         };
         records.check().map_err(fault)?;
-        for (segment, length) in segments {
+        'segments: for (segment, length) in segments {
+            let is_gone = || !journal.state().segments.contains_key(&segment);
             let mut reader = match Reader::open(&journal.folder, segment) {
                 Ok(reader) => reader,
-                Err(_) if !journal.state().segments.contains_key(&segment) => continue,
+                Err(_) if is_gone() => continue,
                 Err(error) => return Err(fault(error)),
             };
             reader.bypass_cache();
             while reader.place().offset < length {
                 let start = reader.place().offset;
                 while reader.place().offset < length.min(start + STEP_BYTES) {
-                    reader.expect().map_err(fault)?;
+                    match reader.expect() {
+                        Ok(_) => {}
+                        // It is being cut shorter.
+                        Err(_) if is_gone() => continue 'segments,
+                        Err(error) => return Err(fault(error)),
+                    }
                 }
                 step(reader.place().offset - start)?;
             }

@@ -20,7 +20,7 @@ use super::{
     fault::LogFault,
     identity::sync_directory,
 };
-use crate::store::uncached;
+use crate::store::{removal, uncached};
 
 const LENGTH: usize = size_of::<u32>();
 const READ_AHEAD: usize = 256 << 10;
@@ -109,8 +109,9 @@ impl Folder {
     /// Removes a segment for good.
     pub(super) fn remove(&self, segment: u64) -> Result<(), LogFault> {
         let path = self.path_of(segment);
-        match fs::remove_file(&path) {
-            Ok(()) => sync_directory(&self.0),
+        match removal::remove_file(&path) {
+            // A segment that came back shorter after a crash would look damaged.
+            Ok(removed) => sync_directory(&self.0).map(|()| removed.free()),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             Err(error) => Err(LogFault::io(path)(error)),
         }

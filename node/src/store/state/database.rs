@@ -13,7 +13,7 @@ use rocksdb::{ColumnFamily, DB, DBPinnableSlice, DBRawIterator, LiveFile, ReadOp
 use super::options::{self, StateOptions, Table};
 use crate::{
     health::free_bytes,
-    store::{faults::StoreFault, state::older_files::rewriting, uncached::UncachedFile},
+    store::{faults::StoreFault, removal, state::older_files::rewriting, uncached::UncachedFile},
 };
 
 /// Shared by the writer and all views.
@@ -55,7 +55,7 @@ impl Drop for Files {
             return;
         }
         // Nothing depends on this: what is left is removed at the next start.
-        if let Err(error) = std::fs::remove_dir_all(&self.path) {
+        if let Err(error) = removal::remove_dir_all(&self.path) {
             tracing::warn!(path = %self.path.display(), %error, "a replaced state database was not removed");
         }
     }

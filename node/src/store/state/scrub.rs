@@ -41,7 +41,7 @@ use super::{
     store::StateStore,
     view::ReadView,
 };
-use crate::store::faults::StoreFault;
+use crate::store::{faults::StoreFault, removal};
 
 /// Called with the number of bytes read since the last call; an error ends the pass.
 pub(crate) type Step<'s> = dyn FnMut(u64) -> Result<(), StoreFault> + 's;
@@ -87,7 +87,7 @@ impl StateStore {
         let copy = self.snapshot()?;
         let present = self.view().database.path().display().to_string();
         let scrubbed = self.scrub_copy(&copy.path, step);
-        if let Err(error) = std::fs::remove_dir_all(&copy.path) {
+        if let Err(error) = removal::remove_dir_all(&copy.path) {
             tracing::warn!(path = %copy.path.display(), %error, "the copy that was scrubbed was not removed");
         }
         // The copy's files are those of the present database: name that.

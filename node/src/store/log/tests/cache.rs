@@ -1,4 +1,4 @@
-//! Only the newest segments stay in the system's cache.
+//! Old segments leave the system's cache, and at last the disk.
 
 use std::fs;
 
@@ -8,6 +8,7 @@ use futures::executor::block_on;
 use super::{IDENTITY, all, append, id, open};
 use crate::store::{
     log::{LogConfig, LogEntry, LogStore, Payload, segment::Folder},
+    removal::tests::wait_until_cut,
     uncached::tests::read_from_disk,
 };
 
@@ -33,4 +34,26 @@ fn older_segments_are_read_from_the_disk() {
         assert!(read.is_none_or(|read| read >= BYTES as u64), "segment {segment}: {read:?}");
     }
     assert_eq!(all(&open(&path).unwrap()), entries);
+}
+
+#[test]
+fn a_segment_that_is_cut_away_under_a_scrub_is_no_damage() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("log");
+    LogStore::create(&path, IDENTITY).unwrap();
+    let store = LogStore::open(&path, IDENTITY, LogConfig::default()).unwrap();
+    let filling =
+        |index| LogEntry { id: id(1, index), payload: Payload::Block(Bytes::from(vec![7; 1 << 20])) };
+    append(&store, (0..8).map(filling).collect());
+    block_on(store.seal());
+    let mut first = fs::File::open(Folder::of_store(&path).path_of(1)).ok();
+    let mut step = |_| {
+        if let Some(first) = first.take() {
+            store.purge(id(1, 7)).unwrap();
+            wait_until_cut(&first);
+        }
+        Ok(())
+    };
+    store.scrub(&mut step).unwrap();
+    assert!(first.is_none());
 }
