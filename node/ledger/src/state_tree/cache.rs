@@ -315,16 +315,19 @@ mod tests {
 
     #[test]
     fn a_busy_tree_gets_the_room_of_one_that_is_not_used() {
-        let cache = cache(100);
-        let [idle, busy] = [(); 2].map(|()| Shelf::new(&cache));
-        (0..100).for_each(|number| idle.put(number, stub(100)));
-        for number in (0..90).cycle().take(900) {
-            match busy.get(number) {
-                Some(Stub { contents: Contents::Leaves(_), .. }) => {}
-                _ => busy.put(number, stub(100)),
+        for which in [0, 1] {
+            let cache = cache(100);
+            let shelves = [(); 2].map(|()| Shelf::new(&cache));
+            let (idle, busy) = (&shelves[which], &shelves[1 - which]);
+            (0..100).for_each(|number| idle.put(number, stub(100)));
+            for number in (0..90).cycle().take(900) {
+                match busy.get(number) {
+                    Some(Stub { contents: Contents::Leaves(_), .. }) => {}
+                    _ => busy.put(number, stub(100)),
+                }
             }
+            assert!((0..90).all(|number| has_leaves(busy, number)), "tree {which} is idle");
         }
-        assert!((0..90).all(|number| has_leaves(&busy, number)));
     }
 
     #[test]
