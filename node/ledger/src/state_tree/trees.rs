@@ -259,7 +259,7 @@ mod tests {
     };
 
     use super::*;
-    use crate::view::LeafCursor;
+    use crate::{state_tree::builder::bucket_alone, view::LeafCursor};
 
     /// The cache holds every bucket.
     struct NoStore;
@@ -295,6 +295,20 @@ mod tests {
         keys.flat_map(|key| bucket(key).leaves().map(|leaf| leaf.joint).collect::<Vec<_>>()).collect()
     }
 
+    /// The bucket of a key must come out the same both ways when it is read from the store, without the hashes that it kept.
+    fn check_alone(tree: &StateTree, key: &[u8]) {
+        let version = &tree.newest.version;
+        let (place, stub) = version.bucket_of(key).unwrap();
+        let Contents::Leaves(bucket) = stub.contents else { panic!("the cache holds every bucket") };
+        for lanes in [None, Some(Lanes::new())] {
+            let mut leaves: Vec<_> = bucket.leaves().collect();
+            leaves.iter_mut().for_each(|leaf| leaf.joint = None);
+            let (root, read) = bucket_alone(lanes, &mut leaves);
+            assert_eq!(root, version.link(place).hash);
+            assert!(read.leaves().map(|leaf| leaf.joint).eq(bucket.leaves().map(|leaf| leaf.joint)));
+        }
+    }
+
     proptest! {
         #![proptest_config(ProptestConfig { cases: 32, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
@@ -313,6 +327,7 @@ mod tests {
                     (tree.root(), changes, joints(tree, keys.iter().map(Vec::as_slice)))
                 });
                 prop_assert_eq!(with, without);
+                keys.iter().take(20).for_each(|key| check_alone(&trees[0].0, key));
             }
         }
     }
