@@ -5,7 +5,7 @@
 //! RocksDB's `DeleteScheduler` does likewise.
 //!
 //! Contract: a file that has another name is never cut. Whoever still reads one that has none may find it shorter. Its space is free
-//! after some twenty seconds at most, or when the process ends.
+//! some seconds later, or when the process ends.
 
 use std::{
     fs::{self, File},

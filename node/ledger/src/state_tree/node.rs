@@ -85,7 +85,7 @@ impl Branch<'_> {
 #[derive(Default)]
 #[repr(C, align(16))]
 struct Cell {
-    /// 48 bits of the first last for 89 years at 100,000 blocks a second, and each start counts anew.
+    /// The version has 48 bits. They last for 89 years at 100,000 blocks a second, and each start counts anew.
     born_and_d: AtomicU64,
     children: [AtomicU32; 2],
     hashes: [[AtomicU64; 4]; 2],

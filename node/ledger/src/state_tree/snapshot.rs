@@ -142,8 +142,8 @@ impl StateTreeSnapshot {
         mut from: &[u8],
         count: usize,
     ) -> Result<Option<Arc<[u8]>>, StateTreeError<S::Error>> {
-        // The subtrees to the right of the way down, the nearest last.
         let version = &*self.version;
+        // The subtrees to the right of the way down, the nearest last.
         let mut ahead: Vec<_> = version.root.iter().map(|root| Place::top(root.node)).collect();
         for _ in 0..count {
             let Some(mut place) = ahead.pop().filter(|_| self.cache().has_room()) else { return Ok(None) };

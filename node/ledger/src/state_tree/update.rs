@@ -159,7 +159,7 @@ impl<'a, 's, S: LeafSource> Cursor<'a, 's, S> {
         }
     }
 
-    /// Opens the branches along the bits of a key, from `node` down to a bucket, or to a branch at `limit` or deeper.
+    /// Opens the branches along the bits of a key, from `link` down to a bucket, or to a branch at `limit` or deeper.
     fn walk(&mut self, mut link: Link, key: &[u8], limit: u16) -> Link {
         while let Some(branch) = self.old.version.branch(link.node).filter(|branch| branch.d < limit) {
             let right = bit(key, branch.d);
