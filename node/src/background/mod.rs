@@ -1,4 +1,4 @@
-//! Work that yields to writes: how fast it may go, and what is shown of it.
+//! Work beside the writes: how fast it may go, and what is shown of it.
 //!
 //! * [`throttle`]: bytes per second for work that can wait, fewer while clients write
 //! * [`scrub`]: now and then reads everything stored again, and recomputes it

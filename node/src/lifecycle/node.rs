@@ -15,7 +15,7 @@ use crate::{
     audit_trail::AuditTrail,
     background::{
         activity::Activity,
-        erase, merge, preload, scrub,
+        erase, merge, scrub,
         thread::BackgroundThread,
         throttle::{Load, Rates},
     },
@@ -55,8 +55,8 @@ pub(super) struct Node {
     /// What clients and monitoring use.
     servers: Servers,
     peer_port: PeerPort,
-    /// The scrubber, what destroys erased values, what merges small files, and what fills the cache.
-    background: [BackgroundThread; 4],
+    /// The scrubber, what destroys erased values, and what merges small files.
+    background: [BackgroundThread; 3],
 }
 
 impl Node {
@@ -102,7 +102,6 @@ impl Node {
             scrub::start(&node, &log, &config.scrub, &activity.scrub),
             erase::start(&node, &log, &consensus, &config.scrub, &activity.erasing),
             merge::start(&node, &log, &disk),
-            preload::start(&node, &log),
         ];
         let witnesses = activity.witnesses.clone();
         witness::start(&node, &config.witness, signer.clone(), consensus.clone(), witnesses)?;

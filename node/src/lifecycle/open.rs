@@ -191,14 +191,13 @@ pub(super) fn port_security(
     Ok(PortSecurity { client, peer, reloader: Some(reloader) })
 }
 
-/// Opens both stores, or creates them for a new node. The log is created last: if it exists, the state does
-/// too.
-pub(super) fn stores(config: &NodeConfig, cluster: &Cluster) -> Result<Stores, OpenError> {
+/// Opens the state, or creates it for a new node.
+pub(super) fn state(config: &NodeConfig, cluster: &Cluster) -> Result<Arc<StateStore>, OpenError> {
     let dir = &config.node.data_dir;
     files::create_private_dir(dir)?;
     check_ours(dir)?;
     let (log_dir, state_dir) = (dir.join("log"), dir.join("state"));
-    let identity = Identity { cluster_id: *cluster.id.as_bytes(), node_id: config.node.id };
+    let identity = identity(config, cluster);
     let options = StateOptions {
         block_cache_bytes: config.storage.block_cache_bytes,
         write_buffer_bytes: config.storage.write_buffer_bytes,
@@ -222,14 +221,29 @@ pub(super) fn stores(config: &NodeConfig, cluster: &Cluster) -> Result<Stores, O
     if let Some(continues) = cluster.continues.as_ref().filter(|_| state.view().applied().last.is_some()) {
         continues.check(&state.view()).map_err(store::faults::OpenError::from)?;
     }
-    if !has_log {
+    Ok(Arc::new(state))
+}
+
+/// Opens the log that belongs to this state, or creates it for a new node. It is created last: if it exists, the state does too.
+pub(super) fn with_log(
+    state: Arc<StateStore>,
+    config: &NodeConfig,
+    cluster: &Cluster,
+) -> Result<Stores, OpenError> {
+    let (dir, identity) = (&config.node.data_dir, identity(config, cluster));
+    let log_dir = dir.join("log");
+    if !LogStore::exists(&log_dir) {
         if state.view().applied().last.is_some() {
-            return Err(OpenError::Incomplete { missing: log_dir, there: state_dir });
+            return Err(OpenError::Incomplete { missing: log_dir, there: dir.join("state") });
         }
         LogStore::create(&log_dir, identity)?;
     }
     let log = LogStore::open(&log_dir, identity, LogConfig::default())?;
-    Ok(Stores { log, state: Arc::new(state) })
+    Ok(Stores { log, state })
+}
+
+fn identity(config: &NodeConfig, cluster: &Cluster) -> Identity {
+    Identity { cluster_id: *cluster.id.as_bytes(), node_id: config.node.id }
 }
 
 /// Refuses a directory that has no store and is not empty: it belongs to something else. Only reads.

@@ -19,7 +19,10 @@ use super::{
 };
 use crate::{
     api::{Absence, Api, Stopped},
-    background::activity::RefusedPeers,
+    background::{
+        activity::RefusedPeers,
+        preload::{self, Preloading},
+    },
     clock::Clock,
     config::{NodeConfig, cluster::Cluster},
     consensus::Consensus,
@@ -110,8 +113,8 @@ async fn start_and_serve(
     }
     let running = ports.running;
     let mut serving = || serving(running);
-    let node = match start.begin(&ports, shutdown.as_mut(), &mut serving).await {
-        Ok(Some((node, api))) => node.serve(api, ports),
+    let (node, _preloading) = match start.begin(&ports, shutdown.as_mut(), &mut serving).await {
+        Ok(Some((node, api, preloading))) => (node.serve(api, ports), preloading),
         Ok(None) => return Ok(()),
         Err(error) if error.is_damage() => {
             // The signer may have started before consensus refused: this stops it.
@@ -145,7 +148,7 @@ async fn start_and_serve(
 pub(crate) async fn prepare_directory(config: &NodeConfig) -> Result<DirectoryId, RunError> {
     let cluster = Cluster::load(&config.node.cluster_file).map_err(OpenError::from)?;
     let id = open::own_id(config, &cluster)?;
-    let stores = open::stores(config, &cluster)?;
+    let stores = open::with_log(open::state(config, &cluster)?, config, &cluster)?;
     Ok(KnownDirectories::open(id, &cluster, &stores).await?.own())
 }
 
@@ -198,10 +201,12 @@ impl Start<'_> {
         ports: &Ports,
         mut shutdown: impl Future<Output = ()> + Unpin,
         serving: impl FnOnce(),
-    ) -> Result<Option<(Node, Api)>, RunError> {
+    ) -> Result<Option<(Node, Api, Preloading)>, RunError> {
         let (config, cluster) = (self.config, &self.cluster);
         let keys = open::keys(config, cluster, self.id)?;
-        let stores = open::stores(config, cluster)?;
+        let state = open::state(config, cluster)?;
+        let preloading = preload::start(&state, &self.health);
+        let stores = open::with_log(state, config, cluster)?;
         let known_peers = KnownPeers::new(self.id, cluster, Arc::clone(&stores.state));
         if let Some(epoch) = known_peers.removed() {
             return Err(RunError::Removed(epoch));
@@ -241,7 +246,8 @@ impl Start<'_> {
             limits: Arc::new(config.limits.clone()),
         };
         let opened = Opened { keys, log: stores.log, peers, known_peers, peer_port };
-        Node::start(config, ports, node, opened).await.map(Some)
+        let (node, api) = Node::start(config, ports, node, opened).await?;
+        Ok(Some((node, api, preloading)))
     }
 
     /// What this node answers while it does not take part.

@@ -15,7 +15,7 @@ use super::super::{
     rows,
 };
 use super::support::{Rig, START, apply_to, block, identity, options, put, request};
-use crate::{store::faults::StoreFault, sync::lock};
+use crate::{background::preload, health::Health, store::faults::StoreFault, sync::lock};
 
 const LEDGER: LedgerId = LedgerId(1);
 
@@ -133,17 +133,25 @@ fn preloading_brings_in_all_ledgers_and_begins_anew_in_another_database() {
     let mut preload = Preload::default();
     for mut rig in [filled(), filled()] {
         let store = cold(&mut rig);
-        assert!((0..10).any(|_| preload.step(&store.view(), 50).unwrap().is_none()));
+        assert!((0..10).any(|_| !preload.step(&store.view(), 50).unwrap()));
         let stats = lock(&store.writer).state_trees.stats();
         assert_eq!(stats.cache_misses, stats.buckets);
     }
 }
 
 #[test]
-fn preloading_a_small_ledger_counts_as_little_work() {
+fn the_thread_that_preloads_needs_only_the_store_and_lets_go_of_it_when_dropped() {
     let mut rig = filled();
-    let bytes = Preload::default().step(&cold(&mut rig).view(), 1_024).unwrap().unwrap();
-    assert!(bytes < 16 << 10, "{bytes} for _system");
+    let store = Arc::new(cold(&mut rig));
+    let preloading = preload::start(&store, &Health::new());
+    let is_complete = |_| {
+        std::thread::sleep(Duration::from_millis(10));
+        let stats = lock(&store.writer).state_trees.stats();
+        stats.cache_misses == stats.buckets
+    };
+    assert!((0..6_000).any(is_complete));
+    drop(preloading);
+    assert_eq!(Arc::strong_count(&store), 1);
 }
 
 #[test]
