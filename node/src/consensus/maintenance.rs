@@ -38,8 +38,11 @@ pub(crate) fn start(
     let (entries, bytes) = (config.flush_after_entries.max(1), config.flush_after_bytes.max(1));
     let keep_bytes = config.keep_bytes;
     tokio::spawn(async move {
-        let mut base_index = next_index(*applied.borrow_and_update());
-        let mut base_bytes = log.appended_bytes();
+        // What earlier runs have added counts too. Otherwise a node that dies again and again would keep all its log, and take longer
+        // for each start.
+        let mut base_index = next_index(snapshot.position(log.bounds().purged).and_then(|kept| kept.last));
+        let mut due_bytes =
+            log.appended_bytes().saturating_add(bytes).saturating_sub(log.weight_from(base_index));
         let mut tried: Option<Instant> = None;
         loop {
             if let Ok(Err(_)) = tokio::time::timeout(LOOK_EVERY, applied.changed()).await {
@@ -47,8 +50,7 @@ pub(crate) fn start(
             }
             let index = next_index(*applied.borrow_and_update());
             let appended = log.appended_bytes();
-            let grown =
-                index.saturating_sub(base_index) >= entries || appended.saturating_sub(base_bytes) >= bytes;
+            let grown = index.saturating_sub(base_index) >= entries || appended >= due_bytes;
             let may_try = index > 0 && tried.is_none_or(|at| at.elapsed() >= AGAIN_AFTER);
             let due = grown || (may_try && is_missing_or_old(&snapshot, &log));
             if !due || snapshot.holds_log() {
@@ -63,7 +65,7 @@ pub(crate) fn start(
             if raft.trigger().snapshot().await.is_err() {
                 return;
             }
-            (base_index, base_bytes, tried) = (index, appended, Some(Instant::now()));
+            (base_index, due_bytes, tried) = (index, appended.saturating_add(bytes), Some(Instant::now()));
             receiver.discard().await;
         }
     })

@@ -45,6 +45,24 @@ async fn few_large_entries_are_purged_by_their_bytes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_never_runs_for_long_still_renews_its_snapshot() {
+    let by_entries: fn(&mut ConsensusConfig) = |config| config.flush_after_entries = 50;
+    for tune in [by_entries, |config| config.flush_after_bytes = 500_000] {
+        let mut cluster = Cluster::start(3, tune).await;
+        let node = cluster.leader().await.0 % 3 + 1;
+        let flushed = |cluster: &Cluster| cluster.node(node).consensus.status().borrow().flushed;
+        for round in 1..=8 {
+            cluster.write(&"x".repeat(10_000), 10).await;
+            cluster.settled(10 * round).await;
+            eventually("a snapshot", || flushed(&cluster)).await;
+            cluster.kill(node).await;
+            cluster.restart(node).await;
+        }
+        eventually("a later snapshot", || flushed(&cluster).filter(|id| id.index >= 40)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_fault_of_the_state_is_told_in_its_own_words() {
     let cluster = Cluster::start(3, calm).await;
     let (leader, term) = cluster.leader().await;

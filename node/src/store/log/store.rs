@@ -146,6 +146,12 @@ impl LogStore {
         self.journal().state().appended_bytes
     }
 
+    /// About how many bytes the entries from this index on take.
+    pub(crate) fn weight_from(&self, index: u64) -> u64 {
+        let state = self.journal().state();
+        state.contents.held(index, u64::MAX, usize::MAX).map(|held| held.weight as u64).sum()
+    }
+
     /// The index up to which the log has to be purged for about so many bytes to be left; `None` if it has no more.
     pub(crate) fn last_before(&self, bytes: u64) -> Option<u64> {
         self.journal().state().contents.last_before(bytes)
