@@ -35,7 +35,7 @@ pub(super) fn examine(config: &NodeConfig, cluster: &Cluster, clock: &Clock) -> 
         found.push(Finding::ok("stores", dir.display().to_string(), "it is empty: this node never ran"));
         return found;
     }
-    let owner = Identity { cluster_id: *cluster.id.as_bytes(), node_id: config.node.id };
+    let owner = Identity::new(cluster.id, config.node.id);
     found.push(judged("Raft log", &log, LogStore::check_owner(&log, owner), |format| {
         format!("; format {format}")
     }));

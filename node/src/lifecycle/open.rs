@@ -197,7 +197,7 @@ pub(super) fn state(config: &NodeConfig, cluster: &Cluster) -> Result<Arc<StateS
     files::create_private_dir(dir)?;
     check_ours(dir)?;
     let (log_dir, state_dir) = (dir.join("log"), dir.join("state"));
-    let identity = identity(config, cluster);
+    let identity = Identity::new(cluster.id, config.node.id);
     let options = StateOptions {
         block_cache_bytes: config.storage.block_cache_bytes,
         write_buffer_bytes: config.storage.write_buffer_bytes,
@@ -230,7 +230,7 @@ pub(super) fn with_log(
     config: &NodeConfig,
     cluster: &Cluster,
 ) -> Result<Stores, OpenError> {
-    let (dir, identity) = (&config.node.data_dir, identity(config, cluster));
+    let (dir, identity) = (&config.node.data_dir, Identity::new(cluster.id, config.node.id));
     let log_dir = dir.join("log");
     if !LogStore::exists(&log_dir) {
         if state.view().applied().last.is_some() {
@@ -240,10 +240,6 @@ pub(super) fn with_log(
     }
     let log = LogStore::open(&log_dir, identity, LogConfig::default())?;
     Ok(Stores { log, state })
-}
-
-fn identity(config: &NodeConfig, cluster: &Cluster) -> Identity {
-    Identity { cluster_id: *cluster.id.as_bytes(), node_id: config.node.id }
 }
 
 /// Refuses a directory that has no store and is not empty: it belongs to something else. Only reads.

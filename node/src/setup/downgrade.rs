@@ -31,6 +31,5 @@ pub fn downgrade(config: &NodeConfig, cluster: &Cluster) -> Result<bool, Downgra
         }
         _ => {}
     }
-    let identity = Identity { cluster_id: *cluster.id.as_bytes(), node_id: config.node.id };
-    Ok(LogStore::downgrade(&path, identity)?)
+    Ok(LogStore::downgrade(&path, Identity::new(cluster.id, config.node.id))?)
 }

@@ -108,7 +108,7 @@ impl Survivor {
     }
 
     fn identity(&self) -> Identity {
-        Identity { cluster_id: *self.cluster.id.as_bytes(), node_id: self.id() }
+        Identity::new(self.cluster.id, self.id())
     }
 
     fn log_dir(&self) -> PathBuf {

@@ -74,7 +74,7 @@ pub(super) fn make(
     let making = new.path();
     let cluster = provision_continuing(plan, making, now, continues)?;
     let data = |id: u64| making.join(format!("node-{id}")).join(&plan.data_dir);
-    let identity = |node_id| Identity { cluster_id: *cluster.id.as_bytes(), node_id };
+    let identity = |node_id| Identity::new(cluster.id, node_id);
     let mut first = None;
     let mut seed = Some(seed);
     for node in &plan.nodes {

@@ -12,7 +12,7 @@ use std::{
 
 use bytes::Bytes;
 use prost::Message;
-use quorate_core::hash::sha256;
+use quorate_core::{hash::sha256, name::ClusterId};
 use quorate_proto::peer::v1 as pb;
 
 use super::fault::LogFault;
@@ -31,6 +31,10 @@ pub struct Identity {
 }
 
 impl Identity {
+    pub(crate) fn new(cluster: ClusterId, node_id: u64) -> Self {
+        Self { cluster_id: *cluster.as_bytes(), node_id }
+    }
+
     /// Writes the file, synced, and syncs its directory.
     pub(crate) fn write(&self, path: &Path, format_version: u32) -> Result<(), LogFault> {
         let message = pb::LogIdentity {
