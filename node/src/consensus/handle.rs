@@ -180,7 +180,8 @@ impl Consensus {
         let fault = OwnFault::default();
         let written = log.clone();
         let load = Load::new(move || written.appended_bytes());
-        let snapshot = CurrentSnapshot::new(Arc::clone(&state), config.snapshot, load);
+        let snapshot =
+            CurrentSnapshot::new(Arc::clone(&state), config.snapshot, load, |index| log.weight_from(index));
         let machine = RaftMachine::new(
             Arc::clone(&state),
             snapshot.clone(),

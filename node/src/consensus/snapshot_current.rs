@@ -30,7 +30,11 @@ use crate::{
     background::throttle::{Load, Throttle},
     clock::Clock,
     host,
-    store::{faults::StoreFault, log::LogId, uncached::UncachedFile},
+    store::{
+        faults::StoreFault,
+        log::{LogId, next_index},
+        uncached::UncachedFile,
+    },
     sync::lock,
 };
 
@@ -119,21 +123,30 @@ struct Inner {
     load: Load,
     clock: Clock,
     current: Mutex<Option<Arc<CertifiedSnapshot>>>,
-    /// Bytes that the log had taken when the current one was begun.
-    written: AtomicU64,
+    /// The load at which the log has grown by all that may be held behind the current one.
+    large_at: AtomicU64,
     /// Held while one is made, and while one is hashed.
     making: tokio::sync::Mutex<()>,
     hashing: tokio::sync::Mutex<()>,
 }
 
 impl CurrentSnapshot {
-    /// Begins with the snapshot that an earlier run kept. `load` tells the bytes that the log took.
-    pub(crate) fn new(state: Arc<dyn ReplicatedState>, settings: SnapshotSettings, load: Load) -> Self {
-        let (clock, written) = (Clock::system(), AtomicU64::new(load.written()));
+    /// Begins with the snapshot that an earlier run kept. `load` tells the bytes that the log takes, and `weight_from` those that it
+    /// has already from an index on.
+    pub(crate) fn new(
+        state: Arc<dyn ReplicatedState>,
+        settings: SnapshotSettings,
+        load: Load,
+        weight_from: impl FnOnce(u64) -> u64,
+    ) -> Self {
+        let clock = Clock::system();
         let kept = state.kept().map(|handle| Arc::new(CertifiedSnapshot::new(handle, clock.monotonic())));
+        let held = weight_from(next_index(kept.as_ref().and_then(|kept| kept.handle.position().last)));
+        let room = settings.held_log_bytes.saturating_sub(held);
+        let large_at = AtomicU64::new(load.written().saturating_add(room));
         let (making, hashing) = (tokio::sync::Mutex::default(), tokio::sync::Mutex::default());
         let current = Mutex::new(kept);
-        Self(Arc::new(Inner { state, settings, load, clock, current, written, making, hashing }))
+        Self(Arc::new(Inner { state, settings, load, clock, current, large_at, making, hashing }))
     }
 
     /// Limits how fast its files are read.
@@ -224,7 +237,7 @@ impl CurrentSnapshot {
         }
         self.0.state.keep(&made.handle)?;
         made.handle.stay(true);
-        self.0.written.store(written, Ordering::Relaxed);
+        self.0.large_at.store(written.saturating_add(self.0.settings.held_log_bytes), Ordering::Relaxed);
         let before = self.lock().replace(Arc::clone(&made));
         remove(before);
         Ok(made)
@@ -256,8 +269,7 @@ impl CurrentSnapshot {
 
     /// Whether the log has grown by all that may be held of it since the current snapshot was begun.
     pub(crate) fn is_large(&self) -> bool {
-        let grown = self.0.load.written().saturating_sub(self.0.written.load(Ordering::Relaxed));
-        grown >= self.0.settings.held_log_bytes
+        self.0.load.written() >= self.0.large_at.load(Ordering::Relaxed)
     }
 
     fn is_used(&self, snapshot: &CertifiedSnapshot) -> bool {

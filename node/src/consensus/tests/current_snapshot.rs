@@ -1,13 +1,24 @@
 //! The current snapshot is certified, and the log behind it stays as long as a follower may need it.
 
-use std::{path::Path, sync::Arc, thread, time::Duration};
+use std::{
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    thread,
+    time::Duration,
+};
 
 use futures::FutureExt as _;
 
 use super::toy::{Certifying, Toy, ToyState};
 use crate::{
     background::throttle::Load,
-    consensus::{ConsensusConfig, ReplicatedState, snapshot_current::CurrentSnapshot},
+    consensus::{
+        ConsensusConfig, Position, ReplicatedState, SnapshotSettings, snapshot_current::CurrentSnapshot,
+    },
+    store::log::LogId,
 };
 
 fn snapshots(dir: &Path, kept: Duration) -> (Arc<Toy>, CurrentSnapshot) {
@@ -15,7 +26,7 @@ fn snapshots(dir: &Path, kept: Duration) -> (Arc<Toy>, CurrentSnapshot) {
     let state: Arc<dyn ReplicatedState> = Arc::<Toy>::clone(&toy);
     let mut settings = ConsensusConfig::new([7; 16], 1).snapshot;
     settings.kept = kept;
-    (toy, CurrentSnapshot::new(state, settings, Load::none()))
+    (toy, CurrentSnapshot::new(state, settings, Load::none(), |_| 0))
 }
 
 fn copies(dir: &Path) -> usize {
@@ -49,7 +60,7 @@ async fn a_snapshot_that_is_fetched_is_not_replaced() {
     thread::sleep(Duration::from_millis(5));
     assert!(!current.holds_log(), "nobody needs it any more");
     assert!(!Arc::ptr_eq(&kept, &current.renew().await.unwrap()));
-    assert_eq!(toy.snapshots.load(std::sync::atomic::Ordering::Relaxed), 3);
+    assert_eq!(toy.snapshots.load(Ordering::Relaxed), 3);
 }
 
 /// A transfer that was cut is begun again a moment later.
@@ -63,6 +74,35 @@ async fn a_snapshot_is_kept_for_a_while_after_its_transfer_has_ended() {
     let (_toy, current) = snapshots(dir.path(), Duration::from_secs(60));
     current.renew().await.unwrap();
     assert!(!current.holds_log());
+}
+
+/// Otherwise the disk of a node that is restarted now and then could fill up.
+#[tokio::test]
+async fn the_log_that_a_snapshot_holds_is_bounded_over_all_runs() {
+    let dir = tempfile::tempdir().unwrap();
+    let written = Arc::new(AtomicU64::new(0));
+    let start = || {
+        let position = Position { last: Some(LogId { term: 1, index: 9 }), membership: None };
+        let toy = Toy::new(dir.path(), ToyState { position, ..ToyState::default() }, true);
+        let settings =
+            SnapshotSettings { held_log_bytes: 1_000, ..ConsensusConfig::new([7; 16], 1).snapshot };
+        let written = Arc::clone(&written);
+        let load = Load::new(move || written.load(Ordering::Relaxed));
+        // The log has 16 entries of 100 bytes.
+        CurrentSnapshot::new(Arc::new(toy), settings, load, |index| (16 - index) * 100)
+    };
+    start().renew().await.unwrap();
+    let current = start();
+    let transfer = current.get(None).await.unwrap();
+    written.store(399, Ordering::Relaxed);
+    assert!(current.holds_log());
+    written.store(400, Ordering::Relaxed);
+    assert!(!current.holds_log());
+    assert!(!Arc::ptr_eq(transfer.snapshot(), &current.renew().await.unwrap()));
+    written.store(1_399, Ordering::Relaxed);
+    assert!(!current.is_large());
+    written.store(1_400, Ordering::Relaxed);
+    assert!(current.is_large());
 }
 
 /// What only this node has is of no use to anybody; what a majority signed before stays.

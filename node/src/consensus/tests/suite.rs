@@ -87,7 +87,7 @@ impl StoreBuilder<TypeConfig, RaftLog, Machine, TempDir> for Builder {
         let store = LogStore::open(&dir.path().join("log"), identity, config).unwrap();
         let state: Arc<dyn ReplicatedState> = Arc::new(Toy::new(dir.path(), ToyState::default(), true));
         let settings = ConsensusConfig::new(identity.cluster_id, identity.node_id).snapshot;
-        let snapshot = CurrentSnapshot::new(Arc::clone(&state), settings, Load::none());
+        let snapshot = CurrentSnapshot::new(Arc::clone(&state), settings, Load::none(), |_| 0);
         // The suite purges what it never applied; a limit is only set when consensus starts.
         let applied = Arc::new(watch::channel(None).0);
         let adapter =
