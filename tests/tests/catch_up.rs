@@ -64,6 +64,8 @@ async fn a_node_that_was_away_for_long_gets_a_snapshot() {
     let sent = (1..=3).map(|id| cluster.metric(id, &["quorate_snapshots_sent_total"])).sum::<u64>();
     assert!(sent > 0, "nobody counted a snapshot that was sent");
     assert!(cluster.log(away).contains("a snapshot was received and installed"), "{}", cluster.log(away));
+    clock::wait_until("it purges its log", || cluster.log(away).contains("in case it holds erased values"));
+    assert!(!cluster.log(away).contains("what was erased"), "nothing was: {}", cluster.log(away));
 
     operate(&cluster, &["member", "transfer", &away.to_string()]);
     assert_eq!(cluster.leader(&client).await, away);

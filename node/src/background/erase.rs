@@ -123,7 +123,12 @@ impl Worker {
         }
         let erased = state.erased(AT_ONCE)?;
         let Some(last) = erased.iter().map(ErasedValue::entry).max() else { return Ok(()) };
-        tracing::info!(values = erased.len(), "destroying what was erased");
+        let values = erased.iter().filter(|value| !value.is_log()).count();
+        if values == 0 {
+            tracing::info!("purging the older part of the log, in case it holds erased values");
+        } else {
+            tracing::info!(values, "destroying what was erased");
+        }
         let sealed = self.runtime.block_on(self.log.seal());
         // A segment goes as a whole, with the entries that came after the erase.
         let last = || last.max(self.log.last_in(sealed).unwrap_or(0));
@@ -148,7 +153,9 @@ impl Worker {
             || self.log.has_files(sealed).map(|has| !has),
         )?;
         state.forget_erased(&erased, &older)?;
-        tracing::info!(values = erased.len(), "what was erased is destroyed on this node");
+        if values > 0 {
+            tracing::info!(values, "what was erased is destroyed on this node");
+        }
         Ok(())
     }
 

@@ -35,6 +35,11 @@ impl ErasedValue {
         self.entry
     }
 
+    /// Whether this stands for no value, but for all that the log may hold up to its entry.
+    pub(crate) fn is_log(&self) -> bool {
+        self.row == rows::ERASED
+    }
+
     /// The first and the last key that contents of its transaction can have; `None` if this is about the log only.
     pub(super) fn contents(&self) -> Option<(Vec<u8>, Vec<u8>)> {
         let first = self.row.get(WRITTEN)?.to_vec();
