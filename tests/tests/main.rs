@@ -33,6 +33,7 @@ mod overload;
 mod power_cut;
 mod sick_nodes;
 mod signer;
+mod warm_start;
 
 // What operators do.
 mod access;
