@@ -34,7 +34,7 @@ use quorate_proto::{convert, v1};
 use tonic::{Code, Status};
 
 use super::{callers::CallOrigin, errors::Reason, interface::Api, shares::Holder};
-use crate::tls::ConnectionInfo;
+use crate::{consensus::ReadError, tls::ConnectionInfo};
 
 /// What a call needs in a closed cluster. An open one asks only who changes the cluster itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -128,6 +128,9 @@ const CHECK_STREAMS: Duration = Duration::from_millis(500);
 
 /// The least time between two questions to the leader before refusals.
 const ASK_EVERY: Duration = Duration::from_millis(200);
+
+/// How long a refusal waits for a leader that can be asked, unless the node is isolated before.
+const WAIT_FOR_LEADER: Duration = Duration::from_secs(5);
 
 /// A node that has not heard from a leader for so long serves only what is public.
 const LONGEST_SILENCE: Duration = Duration::from_secs(60);
@@ -448,15 +451,12 @@ impl Api {
         origin: &CallOrigin,
         subject: &(impl Subject + Sync),
     ) -> Result<Caller, Status> {
-        let answer = match self.permit(call, origin, subject) {
-            // Who shows no key is not helped by news.
-            Err(_) if origin.connection.is_some_and(|info| info.credential.is_some()) => {
-                self.catch_up().await;
-                self.permit(call, origin, subject)
-            }
-            answer => answer,
-        };
-        answer.inspect_err(|refusal| self.count_denial(call, origin, refusal))
+        if let Ok(caller) = self.permit(call, origin, subject) {
+            return Ok(caller);
+        }
+        // For a caller without a key too: there may be a new grant to `anonymous`.
+        self.catch_up().await;
+        self.permit(call, origin, subject).inspect_err(|refusal| self.count_denial(call, origin, refusal))
     }
 
     /// Counts a refusal for the audit trail, if it is one for want of permission in a closed cluster.
@@ -481,12 +481,16 @@ impl Api {
         let clock = &self.parts().node.clock;
         let arrived = clock.monotonic();
         let mut last = self.0.caught_up.lock().await;
-        if *last < arrived {
+        while *last < arrived {
             tokio::time::sleep(ASK_EVERY.saturating_sub(clock.monotonic().saturating_sub(*last))).await;
             let began = clock.monotonic();
-            // Without a leader, what is known here stands.
-            if self.backend().read_barrier().await.is_ok() {
-                *last = began;
+            match self.backend().read_barrier().await {
+                Ok(()) => *last = began,
+                // Without a leader, what is known here stands.
+                Err(ReadError::Isolated(_) | ReadError::Stopped) => return,
+                Err(_) if clock.monotonic().saturating_sub(arrived) >= WAIT_FOR_LEADER => return,
+                // One is being elected, or this node has just started and knows only an earlier one.
+                Err(_) => tokio::time::sleep(ASK_EVERY).await,
             }
         }
     }

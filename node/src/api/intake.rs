@@ -204,7 +204,7 @@ fn is_stranger(api: &Api, connection: &ConnectionInfo) -> bool {
         && api.view().cluster().access.grants(ANONYMOUS).is_empty()
 }
 
-/// Dismisses a stranger with the refusal that its call would get, unless this node only had yet to hear of its key.
+/// Dismisses a stranger with the refusal that its call would get, unless this node only had yet to hear of its key or of a grant to all.
 async fn check_known(api: Api, connection: Arc<ConnectionHandle>) -> Result<(), Status> {
     connection.dismiss();
     let origin = CallOrigin { connection: Some(connection.info), ..CallOrigin::default() };

@@ -1,14 +1,21 @@
-//! A node that is behind does not know yet who is shut out. What it reads after it has caught up is not for them.
+//! A node that is behind does not know yet who is shut out. What it reads after it has caught up is not for them. Nor does it know who
+//! was let in, and clients take a refusal for final.
+
+use std::{sync::atomic::Ordering, time::Duration};
 
 use futures::StreamExt as _;
+use quorate_core::access::{ANONYMOUS, Grant, Role};
 use quorate_proto::v1::{self, ledger_server::Ledger as _};
 use tonic::{Code, Request};
 
 use super::{
-    closed::closing,
+    closed::{Closed, closing, granting},
     world::{World, proven, put},
 };
-use crate::api::Backend as _;
+use crate::{
+    api::Backend as _,
+    consensus::{Isolation, ReadError},
+};
 
 /// A node that has missed that the cluster was closed.
 async fn behind() -> World {
@@ -18,11 +25,61 @@ async fn behind() -> World {
     world
 }
 
+/// A node of a closed cluster that has missed that everybody may read. It gets this answer when it asks for the leader's position.
+async fn without_the_grant(error: Option<ReadError>) -> World {
+    let Closed { world, .. } = Closed::new().await;
+    let grant = granting(&world, ANONYMOUS, [Grant::new(Role::Reader, "default")]);
+    *world.fake.missed.lock().unwrap() = vec![grant];
+    *world.fake.read_error.lock().unwrap() = error;
+    world.pass(1);
+    world
+}
+
+async fn get(world: &World) -> Result<(), Code> {
+    let get = v1::GetRequest { ledger: "default".to_owned(), key: "key".into(), options: proven(None) };
+    world.api.get(Request::new(get)).await.map(drop).map_err(|refusal| refusal.code())
+}
+
+/// The same, with a change after the node has asked the leader in vain.
+async fn get_while(world: &World, change: impl FnOnce()) -> Result<(), Code> {
+    let before = world.fake.barriers.load(Ordering::Relaxed);
+    let changed = async {
+        while world.fake.barriers.load(Ordering::Relaxed) == before {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+        change();
+        std::future::pending().await
+    };
+    tokio::select! {
+        answer = get(world) => answer,
+        never = changed => never,
+    }
+}
+
+#[tokio::test]
+async fn a_caller_without_a_key_is_refused_only_by_a_node_that_has_caught_up() {
+    assert_eq!(get(&without_the_grant(None).await).await, Ok(()));
+}
+
+#[tokio::test]
+async fn a_refusal_waits_for_the_end_of_an_election() {
+    let world = without_the_grant(Some(ReadError::NotLeader { leader: None })).await;
+    assert_eq!(get_while(&world, || *world.fake.read_error.lock().unwrap() = None).await, Ok(()));
+}
+
+#[tokio::test]
+async fn a_refusal_does_not_wait_for_ever() {
+    let world = without_the_grant(Some(ReadError::NoQuorum)).await;
+    let late = tokio::time::timeout(Duration::from_secs(30), get_while(&world, || world.pass(5)));
+    assert_eq!(late.await, Ok(Err(Code::Unauthenticated)));
+    *world.fake.read_error.lock().unwrap() = Some(Isolation { led: false, others: Vec::new() }.into());
+    let at_once = tokio::time::timeout(Duration::from_secs(30), get(&world));
+    assert_eq!(at_once.await, Ok(Err(Code::Unauthenticated)));
+}
+
 #[tokio::test]
 async fn a_read_is_judged_by_the_state_that_it_reads() {
-    let get = v1::GetRequest { ledger: "default".to_owned(), key: "key".into(), options: proven(None) };
-    let refusal = behind().await.api.get(Request::new(get)).await.unwrap_err();
-    assert_eq!(refusal.code(), Code::Unauthenticated, "{refusal}");
+    assert_eq!(get(&behind().await).await, Err(Code::Unauthenticated));
 }
 
 #[tokio::test]

@@ -37,6 +37,11 @@ pub(super) fn closing(world: &World) -> Vec<Request> {
     ]
 }
 
+/// The request that says what a principal may do.
+pub(super) fn granting(world: &World, name: &str, grants: impl Into<Vec<Grant>>) -> Request {
+    writing(world, principal_key(name), &PrincipalRecord { name: name.to_owned(), grants: grants.into() })
+}
+
 /// Writes a document of `_system`, as the cluster's own nodes do.
 fn writing(world: &World, key: Vec<u8>, document: &impl Message) -> Request {
     let put = Put { salt: vec![2; 16].into(), value: document.encode_to_vec().into(), ..Put::default() };
@@ -82,8 +87,7 @@ impl Closed {
 
     /// Says what a principal may do.
     pub(super) async fn grant(&self, name: &str, grants: impl Into<Vec<Grant>>) {
-        let record = PrincipalRecord { name: name.to_owned(), grants: grants.into() };
-        self.write(principal_key(name), &record).await;
+        self.submit(granting(&self.world, name, grants)).await;
     }
 
     /// Registers a public key as it is changed by `change`.

@@ -123,10 +123,13 @@ impl Backend for Fake {
 
     fn read_barrier(&self) -> BoxFuture<'_, Result<(), ReadError>> {
         self.barriers.fetch_add(1, Ordering::Relaxed);
+        if let Some(error) = self.read_error.lock().unwrap().clone() {
+            return Box::pin(async { Err(error) });
+        }
         for request in std::mem::take(&mut *self.missed.lock().unwrap()) {
             self.block(vec![request]);
         }
-        Box::pin(async { self.read_error.lock().unwrap().clone().map_or(Ok(()), Err) })
+        Box::pin(async { Ok(()) })
     }
 
     fn consensus(&self) -> consensus::Status {
