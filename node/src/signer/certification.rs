@@ -205,7 +205,7 @@ impl CosignedCheckpoint {
 pub(crate) const MAX_NAMED_WITNESSES: usize = 16;
 
 /// Which cosignatures a call asks for. Cheap to copy: it goes with every read.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct Requirement {
     /// Cosignatures altogether; 0: a majority of the nodes.
     pub cosigners: usize,

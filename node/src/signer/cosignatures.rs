@@ -334,6 +334,15 @@ impl Cosignatures {
         newest.map_or(TreeSize::ZERO, |(size, _)| *size)
     }
 
+    /// Whether a checkpoint is known not to meet a requirement. Of one that has left the memory, only the store can tell.
+    pub(super) fn lacks(&self, ledger: &LedgerName, size: TreeSize, requirement: &Requirement) -> bool {
+        let checkpoint = self.ledgers.get(ledger).and_then(|checkpoints| checkpoints.by_size.get(&size));
+        match checkpoint.filter(|checkpoint| checkpoint.root.is_some()) {
+            Some(checkpoint) => checkpoint.times_meeting(requirement).is_none(),
+            None => size > self.head_size(ledger),
+        }
+    }
+
     /// The checkpoint of a size, if it is in memory.
     pub(super) fn checkpoint(
         &mut self,

@@ -22,7 +22,7 @@
 //! | How do cosignatures reach the other nodes and the disk? | `peer_cosignatures` |
 //! | How does a node that is far behind get them? | `old_cosignatures` |
 //! | What have outside witnesses cosigned? | `witness_cosignatures` |
-//! | How does a request wait for its certificate? | `waiting` |
+//! | How does a request wait for its certificate? | `waiting`, `waiters` |
 //! | Is a received snapshot to be believed? | `snapshot_signers` |
 
 mod backlog;
@@ -37,6 +37,9 @@ mod renewal;
 mod signer;
 mod signing_guard;
 mod snapshot_signers;
+#[cfg(test)]
+mod tests;
+mod waiters;
 mod waiting;
 mod witness_cosignatures;
 

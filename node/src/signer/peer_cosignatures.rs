@@ -184,6 +184,8 @@ impl Signer {
                 state.put_cosignatures(ledger.id(), size, &stored)?;
             }
         }
+        // Some may have left the memory before they were in the store.
+        self.note_change();
         Ok(())
     }
 
@@ -241,11 +243,10 @@ impl Signer {
             let mut cosignatures = lock(&self.0.cosignatures);
             cosignatures.checkpoint(name, size).is_some().then(|| cosignatures.add(name, node, size, signed))
         };
-        if let Some(Ok(change)) = added
-            && self.act_on(name, change)
-        {
-            self.note_change();
+        if let Some(Ok(change)) = added {
+            self.act_on(name, change);
         }
+        self.note_change();
         Ok(())
     }
 }

@@ -25,6 +25,7 @@ use super::{
     external_key::ExternalKey,
     signing_guard::{CheckpointToSign, SigningGuard, Statement, check_state, epoch_statements},
     snapshot_signers::{KnownSigners, check_snapshot},
+    waiters::{Waiters, Wanted},
     witness_cosignatures::WitnessCosignatures,
 };
 use crate::{
@@ -92,10 +93,12 @@ pub(super) struct Inner {
     pub(super) witnesses: WitnessCosignatures,
     /// Held by whoever has the signatures of a ledger renewed for all who wait for that.
     pub(super) renewing: Mutex<BTreeMap<LedgerName, Arc<AsyncMutex<()>>>>,
-    /// The largest certified size of each ledger.
+    /// The largest size that was certified since somebody first waited for one, by ledger.
     pub(super) certified: Mutex<BTreeMap<LedgerName, watch::Sender<TreeSize>>>,
     /// Counts changes that somebody may wait for.
     pub(super) changes: watch::Sender<u64>,
+    /// Locked before `cosignatures`, where both are.
+    pub(super) waiters: Waiters,
 }
 
 impl Signer {
@@ -134,6 +137,7 @@ impl Signer {
             renewing: Mutex::default(),
             certified: Mutex::default(),
             changes: watch::Sender::new(0),
+            waiters: Waiters::default(),
         }));
         for head in head_checkpoints(&view).map_err(|fault| fault.to_string())? {
             signer.checkpoint(head);
@@ -244,11 +248,13 @@ impl Signer {
                 batch.push(CheckpointToSign { begins_epoch, ..to_sign(ledger, size, root) });
             }
         }
-        let mut cosignatures = lock(&self.0.cosignatures);
-        let again = cosignatures.adopt_newest_set();
-        if cosignatures.newest_set().contains(*id) {
+        let again = lock(&self.0.cosignatures).adopt_newest_set();
+        again.iter().for_each(|(ledger, ..)| self.announce_certified(ledger));
+        if lock(&self.0.cosignatures).newest_set().contains(*id) {
             batch.extend(again.into_iter().map(|(ledger, size, root)| to_sign(ledger, size, root)));
         }
+        // The signatures of the others may be here already, and no further one may come.
+        self.note_change();
         Some(())
     }
 
@@ -326,15 +332,24 @@ impl Signer {
                 false
             }
             Change::Certified => {
-                let size = self.certified_size(ledger);
-                let mut all = lock(&self.0.certified);
-                all.entry(ledger.clone()).or_insert_with(|| watch::Sender::new(size)).send_replace(size);
+                self.announce_certified(ledger);
                 true
             }
             Change::Disagreement(disagreement) => {
                 self.report(ledger, &disagreement);
-                false
+                // The disagreement may be an earlier signature's, and this one may have made a majority.
+                self.announce_certified(ledger);
+                true
             }
+        }
+    }
+
+    /// Wakes those who wait for a larger certified size.
+    fn announce_certified(&self, ledger: &LedgerName) {
+        let size = self.certified_size(ledger);
+        if let Some(announced) = lock(&self.0.certified).get(ledger) {
+            // Another thread may have overtaken this one.
+            announced.send_modify(|announced| *announced = size.max(*announced));
         }
     }
 
@@ -355,8 +370,12 @@ impl Signer {
         }
     }
 
+    /// Has to follow each new root and signature, in memory or in the store.
     pub(super) fn note_change(&self) {
         self.0.changes.send_modify(|count| *count = count.wrapping_add(1));
+        self.0.waiters.wake_unless(|Wanted { ledger, size, required }| {
+            lock(&self.0.cosignatures).lacks(ledger, *size, required)
+        });
     }
 
     /// The keys of these sets, which were checked when they were applied.

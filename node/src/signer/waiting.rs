@@ -17,6 +17,7 @@ use tokio::sync::watch;
 use super::{
     certification::{Requirement, SignedRoot, is_certified},
     signer::Signer,
+    waiters::Wanted,
 };
 use crate::{
     store::{faults::StoreFault, state::LedgerView},
@@ -144,21 +145,11 @@ impl Signer {
             }
             found
         };
-        let enough = async {
-            if *required == Requirement::default() {
-                return find_when_certified(self.watch_certified(ledger), size, look).await;
-            }
-            let mut changes = self.0.changes.subscribe();
-            loop {
-                if let Some(found) = look() {
-                    return found;
-                }
-                if changes.changed().await.is_err() {
-                    std::future::pending::<()>().await;
-                }
-            }
-        };
-        let waited = tokio::time::timeout(timeout, enough).await;
+        if let Some(found) = look() {
+            return found;
+        }
+        let wanted = Wanted { ledger: ledger.clone(), size, required: *required };
+        let waited = tokio::time::timeout(timeout, self.0.waiters.find(wanted, look)).await;
         waited.unwrap_or_else(|_| Err(self.too_few(ledger, size, required)))
     }
 
@@ -290,6 +281,11 @@ impl Signer {
         let Some(held) = view.ledger(ledger) else {
             return Ok(None);
         };
+        let stored = view.cosignatures(held.id(), size)?;
+        // The usual case: the block is applied, and the signer has not come to it yet.
+        if stored.is_empty() {
+            return Ok(None);
+        }
         let in_force = self.keys_of(&view.certifiers(held, size)?)?;
         // The newest set vouches for the head of a ledger that has not grown since.
         let later = (size == held.size() && in_force.len() == 1)
@@ -297,7 +293,7 @@ impl Signer {
         let key = |node: NodeId| in_force.iter().chain(&later).find_map(|set| set.get(node));
         let origin = self.0.context.cluster.origin.ledger(ledger);
         let mut signed: Vec<(NodeId, &VerifierKey, SignedRoot)> = Vec::new();
-        for stored in view.cosignatures(held.id(), size)? {
+        for stored in stored {
             let root = SignedRoot { root, time: stored.time_s, signature: stored.signature };
             if let Some(key) = key(stored.node).filter(|key| root.is_by(key, &origin, size)) {
                 signed.push((stored.node, key, root));
@@ -370,51 +366,7 @@ impl Signer {
     }
 }
 
-/// Looks until something is found: at once, and when `size` or a larger one is certified.
-async fn find_when_certified<T>(
-    mut certified: watch::Receiver<TreeSize>,
-    size: TreeSize,
-    mut look: impl FnMut() -> Option<T>,
-) -> T {
-    loop {
-        // Read before the look: a size that is certified just after it was not passed over.
-        let was_passed = *certified.borrow() >= size;
-        if let Some(found) = look() {
-            return found;
-        }
-        // A size that is not certified although a larger one is may never get enough signatures, and nothing tells if it does.
-        if was_passed || certified.wait_for(|certified| *certified >= size).await.is_err() {
-            tokio::time::sleep(LOOK_EVERY).await;
-        }
-    }
-}
-
 fn newest_first(mut times: Vec<u64>) -> Vec<u64> {
     times.sort_unstable_by(|a, b| b.cmp(a));
     times
-}
-
-#[cfg(test)]
-mod tests {
-    use futures::FutureExt as _;
-
-    use super::*;
-
-    const SIZE: TreeSize = TreeSize::new(7);
-
-    #[tokio::test]
-    async fn a_size_that_is_certified_just_after_a_look_is_found_without_a_pause() {
-        let certified = watch::Sender::new(TreeSize::ZERO);
-        let look = || (certified.send_replace(SIZE) == SIZE).then_some("the note");
-        assert_eq!(find_when_certified(certified.subscribe(), SIZE, look).now_or_never(), Some("the note"));
-    }
-
-    #[tokio::test]
-    async fn a_size_that_was_passed_over_is_looked_for_again_after_a_pause() {
-        let certified = watch::Sender::new(TreeSize::new(9));
-        let mut looks = [None, None, Some("the note")].into_iter();
-        let mut found = pin!(find_when_certified(certified.subscribe(), SIZE, || looks.next().unwrap()));
-        assert!(futures::poll!(&mut found).is_pending());
-        assert_eq!(found.await, "the note");
-    }
 }

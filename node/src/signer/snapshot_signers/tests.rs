@@ -1,65 +1,31 @@
 //! A snapshot that a leader made up is refused: its heads without a majority, or its chain of cosigner sets, by a new
 //! node and by one that was away.
 
-use bytes::Bytes;
 use prost::Message;
 use quorate_core::{
-    block::BlockKey,
     checkpoint::Checkpoint,
     hash::{Hash, sha256},
     key::CosignerKey,
     name::ClusterId,
     position::Micros,
-    possession::NodeStatement,
 };
-use quorate_ledger::registry::{COSIGNERS_KEY, NodeRecord, NodeState, node_key};
+use quorate_ledger::registry::{COSIGNERS_KEY, NodeState};
 
 use super::*;
-use crate::store::state::{
-    StoredCosignature,
-    tests::support::{CLUSTER, CLUSTER_NAME, Rig, START, block, genesis, origin, put, request},
+use crate::{
+    signer::tests::founders::{document, founded, founder, key},
+    store::state::{
+        StoredCosignature,
+        tests::support::{Rig, START, block, origin, put, request},
+    },
 };
-
-const NODES: std::ops::RangeInclusive<u8> = 1..=3;
-
-fn key(node: u8) -> CosignerKey {
-    CosignerKey::from_seed(&origin().node(NodeId::new(node.into())), &[node; 32]).unwrap()
-}
-
-fn founder(node: u8) -> NodeRecord {
-    let (key, block) = (key(node), BlockKey::from_seed(&[node | 0x80; 32]));
-    let statement = NodeStatement {
-        cluster: ClusterId::new(CLUSTER),
-        node: NodeId::new(node.into()),
-        cosigner: *key.verifier().public_key(),
-        block: *block.public().as_bytes(),
-    };
-    NodeRecord {
-        node_id: node.into(),
-        vkey: key.verifier().to_string(),
-        block_public_key: Bytes::copy_from_slice(block.public().as_bytes()),
-        client_address: format!("{node}.example:1"),
-        peer_address: format!("{node}.example:2"),
-        state: NodeState::Member.into(),
-        cosigner_proof: Bytes::copy_from_slice(&key.possess(&statement)),
-        block_proof: Bytes::copy_from_slice(&block.possess(&statement)),
-        ..NodeRecord::default()
-    }
-}
 
 /// The state that a leader sends: the nodes 1 to 3 founded the cluster, 3 was removed in epoch 2, and 2 in epoch 3.
 struct Sent(Rig);
 
 impl Sent {
     fn new() -> Self {
-        let rig = Rig::new();
-        rig.apply(&genesis(CLUSTER_NAME, CLUSTER, START));
-        let records: Vec<NodeRecord> = NODES.map(founder).collect();
-        let cosigners = records.iter().map(NodeRecord::cosigner).collect();
-        let mut writes = vec![put(COSIGNERS_KEY, &CosignerSet { epoch: 1, cosigners }.encode_to_vec())];
-        writes.extend(records.iter().map(document));
-        rig.apply(&block(START, [request("_system", "found", writes)]));
-        let sent = Self(rig);
+        let sent = Self(founded());
         for (epoch, leaving) in [(2, 3), (3, 2)] {
             let record = founder(leaving).in_state(NodeState::Leaving);
             sent.write(&format!("{leaving} leaves"), vec![document(&record)]);
@@ -107,10 +73,6 @@ impl Sent {
         let why = self.followed(own).unwrap_err();
         assert!(why.contains(words), "{why}");
     }
-}
-
-fn document(record: &NodeRecord) -> quorate_ledger::block::Write {
-    put(&node_key(NodeId::new(record.node_id)), &record.encode_to_vec())
 }
 
 fn founders(nodes: &[u8]) -> Arc<CosignerKeys> {

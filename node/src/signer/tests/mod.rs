@@ -1,0 +1,4 @@
+//! Tests of the signer as a whole.
+
+pub(super) mod founders;
+mod waiting;
