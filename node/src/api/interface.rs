@@ -23,6 +23,7 @@ use super::{
     announcements::Announcements,
     backend::Backend,
     errors::{Problem, Reason},
+    metrics::CallMetrics,
     recent_proofs::RecentProofs,
     shares::Pool,
     unnamed_callers::UnnamedCallers,
@@ -97,6 +98,7 @@ pub(super) struct Inner {
     pub(super) commit_streams: Arc<Pool>,
     /// True once this node stops; this ends streams that have no end of their own.
     pub(super) stopping: watch::Sender<bool>,
+    pub(super) call_metrics: CallMetrics,
     pub(super) recent_proofs: RecentProofs,
     /// Limits how fast log contents are read.
     pub(super) contents_throttle: Mutex<Throttle>,
@@ -152,6 +154,7 @@ impl Api {
             streams: Pool::new("streams", MAX_STREAMS),
             commit_streams: Pool::new("commit_streams", MAX_COMMIT_STREAMS),
             stopping: watch::Sender::new(false),
+            call_metrics: CallMetrics::default(),
             recent_proofs: RecentProofs::default(),
             contents_throttle,
             renewed: Mutex::default(),

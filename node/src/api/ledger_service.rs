@@ -18,7 +18,6 @@ use super::{
     commit_stream::Answers,
     errors::{Problem, Reason},
     interface::{Api, Deadline},
-    metrics,
     shares::Holder,
     subscribe::Feed,
     transactions::Entries,
@@ -87,10 +86,10 @@ impl Api {
         let result = stages.of(self.admitted(holder, deadline, work)).await;
         let code = result.as_ref().map_or_else(Status::code, |_| Code::Ok);
         let took = clock.monotonic().saturating_sub(started);
-        metrics::answered(name, code, took);
+        self.0.call_metrics.answered(name, code, took);
         stages.log_if_slow(name, code, took);
         #[cfg(feature = "otel")]
-        trace.answered((name, metrics::code_name(code)), clock, started, &stages);
+        trace.answered((name, super::metrics::code_name(code)), clock, started, &stages);
         result
     }
 

@@ -5,9 +5,15 @@
 //!
 //! Ledger names are the only labels that callers choose, and creating a ledger is a write.
 
-use std::{path::Path, sync::OnceLock, thread, time::Duration};
+use std::{
+    collections::BTreeMap,
+    path::Path,
+    sync::{Mutex, OnceLock},
+    thread,
+    time::Duration,
+};
 
-use metrics::{counter, gauge, histogram};
+use metrics::{Counter, Histogram, counter, gauge, histogram};
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 use tonic::Code;
 
@@ -18,7 +24,7 @@ use super::{
     shares::Pool,
     status::certification_lag,
 };
-use crate::{background::activity::Direction, consensus::Role, health::Ailment};
+use crate::{background::activity::Direction, consensus::Role, health::Ailment, sync::lock};
 
 /// How often values are sorted into buckets.
 const UPKEEP: Duration = Duration::from_secs(5);
@@ -61,10 +67,23 @@ fn keep_up(recorder: PrometheusHandle) {
     }
 }
 
-/// Records an answered call.
-pub(super) fn answered(call: &'static str, code: Code, took: Duration) {
-    counter!("quorate_calls_total", "call" => call, "code" => code_name(code)).increment(1);
-    histogram!("quorate_call_seconds", "call" => call).record(took.as_secs_f64());
+/// Records answered calls. It keeps the series that it has used: finding one by its labels takes longer than counting. So the
+/// [`recorder`] has to be there before the first call.
+#[derive(Default)]
+pub(super) struct CallMetrics(Mutex<BTreeMap<CodeAndCall, (Counter, Histogram)>>);
+
+type CodeAndCall = (i32, &'static str);
+
+impl CallMetrics {
+    pub(super) fn answered(&self, call: &'static str, code: Code, took: Duration) {
+        let mut series = lock(&self.0);
+        let (calls, seconds) = series.entry((code.into(), call)).or_insert_with(|| {
+            let calls = counter!("quorate_calls_total", "call" => call, "code" => code_name(code));
+            (calls, histogram!("quorate_call_seconds", "call" => call))
+        });
+        calls.increment(1);
+        seconds.record(took.as_secs_f64());
+    }
 }
 
 impl Api {
@@ -229,5 +248,29 @@ pub(super) const fn code_name(code: Code) -> &'static str {
         Code::Unavailable => "UNAVAILABLE",
         Code::DataLoss => "DATA_LOSS",
         Code::Unauthenticated => "UNAUTHENTICATED",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_call_and_code_has_its_own_count() {
+        let (recorder, calls) = (PrometheusBuilder::new().build_recorder(), CallMetrics::default());
+        for (call, code) in
+            [("Get", Code::Ok), ("Get", Code::NotFound), ("Scan", Code::Ok), ("Get", Code::Ok)]
+        {
+            metrics::with_local_recorder(&recorder, || calls.answered(call, code, Duration::from_secs(2)));
+        }
+        let shown = recorder.handle().render();
+        for line in [
+            r#"quorate_calls_total{call="Get",code="OK"} 2"#,
+            r#"quorate_calls_total{call="Get",code="NOT_FOUND"} 1"#,
+            r#"quorate_calls_total{call="Scan",code="OK"} 1"#,
+            r#"quorate_call_seconds_sum{call="Get"} 6"#,
+        ] {
+            assert!(shown.lines().any(|shown| shown == line), "{line} is missing in\n{shown}");
+        }
     }
 }

@@ -80,9 +80,9 @@ async fn third_parties_read_the_log_as_tiles() {
 
 #[tokio::test]
 async fn metrics_tell_of_calls_and_sizes() {
-    let world = World::new().await;
     // Installed before the first call is counted; in a process with many tests somebody may have been first.
     assert!(crate::api::recorder().is_some());
+    let world = World::new().await;
     world.write(vec![put("a", "1")]).await;
     let text = HttpSource::metrics(&world.api);
     for line in [
