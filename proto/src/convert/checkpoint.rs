@@ -36,6 +36,14 @@ impl TryFrom<v1::CheckpointProof> for CheckpointParts {
     type Error = WireError;
 
     fn try_from(proof: v1::CheckpointProof) -> Result<Self, WireError> {
+        Self::try_from(&proof)
+    }
+}
+
+impl TryFrom<&v1::CheckpointProof> for CheckpointParts {
+    type Error = WireError;
+
+    fn try_from(proof: &v1::CheckpointProof) -> Result<Self, WireError> {
         if proof.note.is_empty() {
             return Err(WireError::new("note", WireProblem::Missing));
         }
@@ -45,8 +53,8 @@ impl TryFrom<v1::CheckpointProof> for CheckpointParts {
         let path = path_from_wire("commit_path", &proof.commit_path)?;
         Ok(Self {
             consistency: path_from_wire("consistency", &proof.consistency)?,
-            commit: LeafProof { leaf: owned(proof.commit_leaf), path },
-            note: proof.note,
+            commit: LeafProof { leaf: proof.commit_leaf.to_vec(), path },
+            note: proof.note.clone(),
         })
     }
 }

@@ -26,12 +26,14 @@ pub fn path_from_wire(field: &str, path: &[Bytes]) -> Result<Vec<Hash>, WireErro
     if path.len() > MAX_PATH {
         return Err(WireError::new(field, WireProblem::PathLength { got: path.len() }));
     }
-    let hash = |(place, bytes): (usize, &Bytes)| {
-        Hash::try_from(bytes.as_ref()).map_err(|_| {
+    // Collecting results would not know the length, and grow the vector several times.
+    let mut hashes = Vec::with_capacity(path.len());
+    for (place, bytes) in path.iter().enumerate() {
+        hashes.push(Hash::try_from(bytes.as_ref()).map_err(|_| {
             WireError::new(format!("{field}[{place}]"), WireProblem::HashLength { got: bytes.len() })
-        })
-    };
-    path.iter().enumerate().map(hash).collect()
+        })?);
+    }
+    Ok(hashes)
 }
 
 /// A path of hashes for the wire. They share one allocation: a certified write is answered with about fifty.
