@@ -152,7 +152,7 @@ impl Ledger {
         checkpoint: Option<v1::CheckpointProof>,
         min_cosigners: Option<u32>,
     ) -> Result<Accepted, Error> {
-        let accepted = session.check_checkpoint(replica.endpoint(), checkpoint.clone(), min_cosigners);
+        let accepted = session.check_checkpoint(replica.endpoint(), checkpoint.as_ref(), min_cosigners);
         if !accepted.as_ref().is_err_and(Error::is_unmet_policy) {
             return accepted.inspect_err(|error| session.reject(replica, error));
         }
@@ -161,7 +161,7 @@ impl Ledger {
             if !self.update_membership(session).await? {
                 continue;
             }
-            let again = session.check_checkpoint(replica.endpoint(), checkpoint.clone(), min_cosigners);
+            let again = session.check_checkpoint(replica.endpoint(), checkpoint.as_ref(), min_cosigners);
             return match note_of(checkpoint.as_ref()).map(|note| note.checkpoint().size) {
                 Some(size) if again.as_ref().is_err_and(Error::is_unmet_policy) => {
                     self.signed_by_more(session, size, min_cosigners).await
@@ -213,6 +213,6 @@ impl Ledger {
 
 /// The note of an answer; nothing is verified.
 pub(crate) fn note_of(checkpoint: Option<&v1::CheckpointProof>) -> Option<SignedNote> {
-    let parts = CheckpointParts::try_from(checkpoint?.clone()).ok()?;
+    let parts = CheckpointParts::try_from(checkpoint?).ok()?;
     SignedNote::parse(&parts.note).ok()
 }

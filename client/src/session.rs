@@ -55,8 +55,31 @@ pub(crate) struct LedgerState {
     /// which a replica can put off. The states for all memberships share it.
     pub(crate) seen: Arc<AtomicU64>,
     pub(crate) gets: SharedGets,
+    demands: Demands,
     notes: NoteCache,
     trust: TrustState,
+}
+
+/// The cosignatures that a policy makes each request ask for.
+#[derive(Debug)]
+struct Demands {
+    cosigners: u32,
+    /// The key ids of the outside witnesses that count.
+    witnesses: Vec<u32>,
+    /// How many of them are required in any case.
+    min_witnesses: u32,
+}
+
+impl Demands {
+    fn of(policy: &Policy, cluster: &ClusterOrigin) -> Self {
+        let is_outside = |witness: &Witness| cluster.node_of(witness.key().name()).is_none();
+        let counted = policy.counted_witnesses().filter(|witness| is_outside(witness));
+        Self {
+            cosigners: u32::try_from(policy.threshold()).unwrap_or(u32::MAX),
+            witnesses: counted.map(|witness| u32::from_be_bytes(*witness.key().id().as_bytes())).collect(),
+            min_witnesses: u32::try_from(policy.least_of(is_outside)).unwrap_or(u32::MAX),
+        }
+    }
 }
 
 impl LedgerState {
@@ -71,6 +94,7 @@ impl LedgerState {
         let keys = policy.keys().iter().chain(&membership.earlier_keys).cloned().collect();
         let allows_first_contact = !shared.settings.known_only;
         Self {
+            demands: Demands::of(&policy, &shared.cluster),
             notes: NoteCache::new(Arc::clone(&policy)),
             trust: TrustState::new(origin.to_string(), keys, Arc::clone(&shared.trust), allows_first_contact),
             shared,
@@ -122,16 +146,12 @@ impl LedgerState {
 
     /// How many cosignatures to ask for: what the policy requires, or more.
     pub(crate) fn min_cosigners(&self, asked: Option<u32>) -> u32 {
-        let needed = u32::try_from(self.policy.threshold()).unwrap_or(u32::MAX);
-        asked.unwrap_or_default().max(needed)
+        asked.unwrap_or_default().max(self.demands.cosigners)
     }
 
     /// The key ids of the outside witnesses that count for the policy, and how many of them it requires in any case.
     pub(crate) fn outside_witnesses(&self) -> (Vec<u32>, u32) {
-        let is_outside = |witness: &Witness| self.origin.cluster().node_of(witness.key().name()).is_none();
-        let counted = self.policy.counted_witnesses().filter(|witness| is_outside(witness));
-        let ids = counted.map(|witness| u32::from_be_bytes(*witness.key().id().as_bytes())).collect();
-        (ids, u32::try_from(self.policy.least_of(is_outside)).unwrap_or(u32::MAX))
+        (self.demands.witnesses.clone(), self.demands.min_witnesses)
     }
 
     /// Links all accepted checkpoints, and stores the newest.
@@ -282,7 +302,7 @@ impl Session {
         checkpoint: Option<v1::CheckpointProof>,
         min_cosigners: Option<u32>,
     ) -> Result<Accepted, Error> {
-        let accepted = self.check_checkpoint(replica.endpoint(), checkpoint, min_cosigners);
+        let accepted = self.check_checkpoint(replica.endpoint(), checkpoint.as_ref(), min_cosigners);
         accepted.inspect_err(|error| self.reject(replica, error))
     }
 
@@ -296,7 +316,7 @@ impl Session {
     pub(crate) fn check_checkpoint(
         &self,
         endpoint: &Arc<str>,
-        checkpoint: Option<v1::CheckpointProof>,
+        checkpoint: Option<&v1::CheckpointProof>,
         min_cosigners: Option<u32>,
     ) -> Result<Accepted, Error> {
         let state = &self.state;

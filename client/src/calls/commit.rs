@@ -65,7 +65,7 @@ impl Ledger {
         let request = sent.to_wire(&session, sent.signature(&session)?);
         let streamed = session.state.shared.settings.stream_commits && !transaction.erases();
         let answered = match streamed {
-            true => session.call(&StreamableCommit(request)).await?,
+            true => session.call(&StreamableCommit(Arc::new(request))).await?,
             false => session.call(&request).await?,
         };
         self.verify_commit(&mut session, &sent, answered).await.map_err(|error| match error {

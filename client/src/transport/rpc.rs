@@ -2,6 +2,7 @@
 
 use std::future::Future;
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::stream::BoxStream;
@@ -123,9 +124,10 @@ unary! {
     ChangeAccessRequest => change_access -> ChangeAccessResponse;
 }
 
-/// A commit that may share a stream with others, see [`commit_stream`](super::commit_stream).
+/// A commit that may share a stream with others, see [`commit_stream`](super::commit_stream). Cheap to clone, since the stream
+/// takes a copy of its own.
 #[derive(Debug, Clone)]
-pub(crate) struct StreamableCommit(pub(crate) v1::CommitRequest);
+pub(crate) struct StreamableCommit(pub(crate) Arc<v1::CommitRequest>);
 
 impl Rpc for StreamableCommit {
     type Response = v1::CommitResponse;
@@ -137,12 +139,14 @@ impl Rpc for StreamableCommit {
         let in_flight = replica.commits().begin();
         match in_flight.send_on_stream(&self.0, timeout).await {
             Some(answer) => answer,
-            None => self.0.send(replica, deadline.remaining().unwrap_or_default()).await,
+            None => {
+                Arc::unwrap_or_clone(self.0).send(replica, deadline.remaining().unwrap_or_default()).await
+            }
         }
     }
 
     fn min_cosigners(&mut self) -> Option<&mut u32> {
-        self.0.min_cosigners()
+        Arc::make_mut(&mut self.0).min_cosigners()
     }
 }
 
