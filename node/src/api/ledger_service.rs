@@ -89,7 +89,7 @@ impl Api {
         self.0.call_metrics.answered(name, code, took);
         stages.log_if_slow(name, code, took);
         #[cfg(feature = "otel")]
-        trace.answered((name, super::metrics::code_name(code)), clock, started, &stages);
+        trace.answered((name, super::call_metrics::code_name(code)), clock, started, &stages);
         result
     }
 

@@ -1,21 +1,14 @@
-//! Metrics: calls are recorded as they are answered, everything else when the metrics are read. What each one means:
-//! `metric_table`.
+//! Metrics: calls are recorded as they are answered (`call_metrics`), everything else when the metrics are read. What each one
+//! means: `metric_table`.
 //!
 //! The buckets of a histogram follow from its unit, which is the suffix of its name.
 //!
 //! Ledger names are the only labels that callers choose, and creating a ledger is a write.
 
-use std::{
-    collections::BTreeMap,
-    path::Path,
-    sync::{Mutex, OnceLock},
-    thread,
-    time::Duration,
-};
+use std::{path::Path, sync::OnceLock, thread, time::Duration};
 
-use metrics::{Counter, Histogram, counter, gauge, histogram};
+use metrics::gauge;
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
-use tonic::Code;
 
 use super::{
     accounts::{AMOUNTS, TOTAL},
@@ -24,7 +17,7 @@ use super::{
     shares::Pool,
     status::certification_lag,
 };
-use crate::{background::activity::Direction, consensus::Role, health::Ailment, sync::lock};
+use crate::{background::activity::Direction, consensus::Role, health::Ailment};
 
 /// How often values are sorted into buckets.
 const UPKEEP: Duration = Duration::from_secs(5);
@@ -64,25 +57,6 @@ fn keep_up(recorder: PrometheusHandle) {
     };
     if let Err(error) = thread::Builder::new().name("metrics".to_owned()).spawn(sorting) {
         tracing::error!(%error, "a thread cannot be started: memory grows unless /metrics is read");
-    }
-}
-
-/// Records answered calls. It keeps the series that it has used: finding one by its labels takes longer than counting. So the
-/// [`recorder`] has to be there before the first call.
-#[derive(Default)]
-pub(super) struct CallMetrics(Mutex<BTreeMap<CodeAndCall, (Counter, Histogram)>>);
-
-type CodeAndCall = (i32, &'static str);
-
-impl CallMetrics {
-    pub(super) fn answered(&self, call: &'static str, code: Code, took: Duration) {
-        let mut series = lock(&self.0);
-        let (calls, seconds) = series.entry((code.into(), call)).or_insert_with(|| {
-            let calls = counter!("quorate_calls_total", "call" => call, "code" => code_name(code));
-            (calls, histogram!("quorate_call_seconds", "call" => call))
-        });
-        calls.increment(1);
-        seconds.record(took.as_secs_f64());
     }
 }
 
@@ -226,51 +200,4 @@ fn measure_machine(data_dir: &Path) {
 #[expect(clippy::cast_precision_loss, reason = "gauges are floats; nothing is decided by them")]
 fn set(gauge: metrics::Gauge, value: u64) {
     gauge.set(value as f64);
-}
-
-/// The name of a code as gRPC spells it.
-pub(super) const fn code_name(code: Code) -> &'static str {
-    match code {
-        Code::Ok => "OK",
-        Code::Cancelled => "CANCELLED",
-        Code::Unknown => "UNKNOWN",
-        Code::InvalidArgument => "INVALID_ARGUMENT",
-        Code::DeadlineExceeded => "DEADLINE_EXCEEDED",
-        Code::NotFound => "NOT_FOUND",
-        Code::AlreadyExists => "ALREADY_EXISTS",
-        Code::PermissionDenied => "PERMISSION_DENIED",
-        Code::ResourceExhausted => "RESOURCE_EXHAUSTED",
-        Code::FailedPrecondition => "FAILED_PRECONDITION",
-        Code::Aborted => "ABORTED",
-        Code::OutOfRange => "OUT_OF_RANGE",
-        Code::Unimplemented => "UNIMPLEMENTED",
-        Code::Internal => "INTERNAL",
-        Code::Unavailable => "UNAVAILABLE",
-        Code::DataLoss => "DATA_LOSS",
-        Code::Unauthenticated => "UNAUTHENTICATED",
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_call_and_code_has_its_own_count() {
-        let (recorder, calls) = (PrometheusBuilder::new().build_recorder(), CallMetrics::default());
-        for (call, code) in
-            [("Get", Code::Ok), ("Get", Code::NotFound), ("Scan", Code::Ok), ("Get", Code::Ok)]
-        {
-            metrics::with_local_recorder(&recorder, || calls.answered(call, code, Duration::from_secs(2)));
-        }
-        let shown = recorder.handle().render();
-        for line in [
-            r#"quorate_calls_total{call="Get",code="OK"} 2"#,
-            r#"quorate_calls_total{call="Get",code="NOT_FOUND"} 1"#,
-            r#"quorate_calls_total{call="Scan",code="OK"} 1"#,
-            r#"quorate_call_seconds_sum{call="Get"} 6"#,
-        ] {
-            assert!(shown.lines().any(|shown| shown == line), "{line} is missing in\n{shown}");
-        }
-    }
 }

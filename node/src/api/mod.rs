@@ -36,6 +36,7 @@ mod actions;
 mod admin_service;
 mod announcements;
 mod backend;
+mod call_metrics;
 mod callers;
 mod checkpoint;
 mod commit;
