@@ -27,7 +27,7 @@
 //! | `commit`, `same_request`, `commit_stream`, `ledgers` | writes |
 //! | `read`, `item`, `scan`, `history`, `times` | keys |
 //! | `transactions`, `subscribe`, `log`, `checkpoint`, `epochs`, `proofs`, `recent_proofs` | the log, and proofs |
-//! | `status`, `resources`, `metrics`, `metric_table`, `http_source` | the state of this node |
+//! | `status`, `resources`, `metrics`, `call_metrics`, `metric_table`, `http_source` | the state of this node |
 
 mod access;
 mod access_service;
