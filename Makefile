@@ -23,6 +23,7 @@ help:
 	@echo 'make drills          each fault of the runbook and each task of an operator; is all true that the nodes say?'
 	@echo 'make lies            each lie of docs/trust.md is told; a table of how it is caught'
 	@echo 'make jepsen          faults on five real nodes, for three hours and more; needs root (docs/reliability.md)'
+	@echo 'make network-matrix  idle clusters and the largest transaction at 2 to 250 ms and 10 to 100 Mbit/s; needs root'
 	@echo 'make simulation      a hundred simulated hours of faults, from 2,000 seeds (SEEDS=100: fewer)'
 	@echo 'make planted-bugs    bugs are planted in a copy; a table of what finds each; needs root'
 	@echo 'make fuzz            ten million inputs for each decoder and verifier; half an hour where each input takes long'
@@ -193,6 +194,12 @@ RUNS ?= 12
 jepsen: build
 	$(JEPSEN) run --seconds $(SECONDS_EACH) --seed $(SEED) --runs $(RUNS) --out $(CARGO_TARGET_DIR)/jepsen
 	$(JEPSEN) summary $(CARGO_TARGET_DIR)/jepsen
+
+.PHONY: network-matrix
+IDLE_SECONDS ?= 300
+
+network-matrix: build
+	$(JEPSEN) matrix --idle-seconds $(IDLE_SECONDS) --out $(CARGO_TARGET_DIR)/network-matrix
 
 .PHONY: simulation simulation-short
 SIMULATE := $(CARGO_TARGET_DIR)/debug/examples/simulate

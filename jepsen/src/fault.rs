@@ -181,7 +181,7 @@ impl Begun {
             }
             Fault::PowerCut(ids) => power_up(nodes, ids),
             Fault::LyingSync(id) | Fault::Damage(id, _) => nodes.replace(*id)?,
-            Fault::Leave(id) => nodes.remove_and_add(*id)?,
+            Fault::Leave(id) => nodes.remove(*id).and_then(|()| nodes.add(*id))?,
             Fault::Upgrade(id) => nodes.upgrade(*id),
             Fault::Downgrade(id) => {
                 wait_refused(nodes, *id)?;

@@ -11,6 +11,7 @@ use std::{
 
 use quorate_core::hash::Hash;
 use quorate_tests::clock::now;
+use tokio::sync::watch;
 
 /// A write of a key; `None` deletes it.
 pub type Write = (String, Option<String>);
@@ -113,11 +114,18 @@ pub struct Recorder {
     operations: Mutex<Vec<Operation>>,
     /// Until when a node lied.
     lied_until: AtomicU64,
+    /// Whether clients have to hold back their calls.
+    idle: watch::Sender<bool>,
 }
 
 impl Default for Recorder {
     fn default() -> Self {
-        Self { start: now(), operations: Mutex::default(), lied_until: AtomicU64::new(0) }
+        Self {
+            start: now(),
+            operations: Mutex::default(),
+            lied_until: AtomicU64::new(0),
+            idle: watch::Sender::new(false),
+        }
     }
 }
 
@@ -135,6 +143,16 @@ impl Recorder {
     /// Whether a call that began at this time may have met a liar.
     pub fn was_lied_since(&self, time: u64) -> bool {
         self.lied_until.load(Ordering::SeqCst) > time
+    }
+
+    /// Starts or ends an idle period.
+    pub fn set_idle(&self, is_idle: bool) {
+        self.idle.send_replace(is_idle);
+    }
+
+    /// Waits for the end of an idle period, if there is one.
+    pub async fn wait_while_idle(&self) {
+        self.idle.subscribe().wait_for(|is_idle| !is_idle).await.ok();
     }
 
     /// Notes a call that has ended now.

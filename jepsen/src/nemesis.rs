@@ -1,4 +1,5 @@
-//! Carries out a schedule: makes the faults of each step, puts them right, and notices nodes that fail without a cause.
+//! Carries out a schedule: makes the faults of each step, puts them right, and notices nodes that fail without a cause
+//! and writes that do not resume.
 
 use std::{fs, time::Duration};
 
@@ -8,6 +9,7 @@ use crate::{
     fault::Begun,
     history::{Fired, Recorder},
     judge::{accused, all::HEALED_IN},
+    liveness::{checks::RESUME_WITHIN, processes::Processes, scenarios, writes},
     nodes::Nodes,
     schedule::{Kind, Step},
     states::State,
@@ -21,42 +23,69 @@ const LIAR_WAITS_US: u64 = 20_000_000;
 /// # Errors
 /// The first thing that a node did wrong. No step follows it, so that the files show the cause.
 pub async fn run(
-    nodes: &mut Nodes,
+    bed: &mut Processes<'_>,
     steps: &[Step],
     recorder: &Recorder,
     timeline: &mut Vec<Fired>,
 ) -> Result<(), String> {
     for step in steps {
         // A node that is behind may not know yet that the way back has ended.
-        if step.kinds.iter().any(|kind| kind.loses_a_node() || *kind == Kind::Downgrade) {
-            wait_ready(nodes).await?;
+        if step.is_scenario() || step.kinds.iter().any(|kind| kind.loses_a_node() || *kind == Kind::Downgrade)
+        {
+            wait_ready(bed.nodes).await?;
         }
-        let (begun, has_liar) = (recorder.time(), step.kinds.contains(&Kind::Lie));
-        if has_liar {
-            recorder.note_liar(true);
-        }
-        let faults = begin(nodes, step);
-        tokio::time::sleep(step.lasts).await;
-        while has_liar && !recorder.has_caught_since(begun) && recorder.time() - begun < LIAR_WAITS_US {
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-        let what: Vec<String> = faults.iter().map(|fault| fault.describe(nodes)).collect();
+        let (begun, kinds) = (recorder.time(), step.kinds.iter().map(ToString::to_string).collect());
+        let (what, healed) = match step.is_scenario() {
+            true => match scenarios::run(bed, step, recorder) {
+                Ok(what) => (vec![what], Ok(())),
+                Err(finding) => (vec![step.kinds[0].to_string()], Err(finding)),
+            },
+            false => inject(bed, step, recorder).await,
+        };
         println!("{:>6} s  {}", begun / 1_000_000, what.join(", "));
-        let excused: Vec<u64> = faults.iter().filter_map(Begun::may_stop).collect();
-        let mut healed = check_processes(nodes, &excused);
-        for fault in faults.into_iter().rev() {
-            healed = healed.and_then(|()| fault.heal(nodes));
-        }
-        if has_liar {
-            recorder.note_liar(false);
-        }
-        let kinds = step.kinds.iter().map(ToString::to_string).collect();
         timeline.push(Fired { kinds, what, begun, healed: recorder.time() });
         healed?;
-        tokio::time::sleep(step.rest).await;
-        check_nodes(nodes)?;
+        let resumed = writes_resume(bed);
+        tokio::time::sleep(step.rest.saturating_sub(resumed.clone().unwrap_or_default())).await;
+        // A node that has stopped explains more than the writes that fail because of it.
+        check_nodes(bed.nodes).and(resumed)?;
     }
-    wait_ready(nodes).await
+    wait_ready(bed.nodes).await
+}
+
+/// Injects the faults of a step and heals them. Returns their descriptions, and the first finding.
+async fn inject(
+    bed: &mut Processes<'_>,
+    step: &Step,
+    recorder: &Recorder,
+) -> (Vec<String>, Result<(), String>) {
+    let (begun, has_liar) = (recorder.time(), step.kinds.contains(&Kind::Lie));
+    if has_liar {
+        recorder.note_liar(true);
+    }
+    let faults = begin(bed.nodes, step);
+    let lasting = tokio::time::sleep(step.lasts);
+    let resumed = if step.leaves_majority() { writes_resume(bed).map(drop) } else { Ok(()) };
+    lasting.await;
+    while has_liar && !recorder.has_caught_since(begun) && recorder.time() - begun < LIAR_WAITS_US {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    let what = faults.iter().map(|fault| fault.describe(bed.nodes)).collect();
+    let excused: Vec<u64> = faults.iter().filter_map(Begun::may_stop).collect();
+    let mut healed = check_processes(bed.nodes, &excused).and(resumed);
+    for fault in faults.into_iter().rev() {
+        healed = healed.and_then(|()| fault.heal(bed.nodes));
+    }
+    if has_liar {
+        recorder.note_liar(false);
+    }
+    (what, healed)
+}
+
+/// The majority may include a node that an earlier fault left behind, and that has to verify a snapshot first.
+fn writes_resume(bed: &mut Processes<'_>) -> Result<Duration, String> {
+    let bound = RESUME_WITHIN + bed.nodes.operator.time_for_history();
+    writes::small(bed, bound)
 }
 
 fn begin(nodes: &mut Nodes, step: &Step) -> Vec<Begun> {

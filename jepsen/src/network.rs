@@ -68,8 +68,9 @@ impl Network {
         ip(&format!("link add v{id} type veth peer name e0 netns {pid}"));
         ip(&format!("addr add 10.99.{id}.1/30 dev v{id}"));
         ip(&format!("link set v{id} up"));
+        // A shaped link passes or drops an offloaded group of segments as a whole, so the groups have to be small.
         let inside = format!(
-            "ip link set lo up; ip addr add {}/30 dev e0; ip link set e0 up; ip route add default via 10.99.{id}.1",
+            "ip link set lo up; ip addr add {}/30 dev e0; ip link set e0 gso_max_segs 8 up; ip route add default via 10.99.{id}.1",
             Self::host(id)
         );
         run(self.inside(id, Path::new("sh")).args(["-ec", &inside]));

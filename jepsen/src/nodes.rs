@@ -5,6 +5,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
+    ops::RangeInclusive,
     os::unix::fs::FileExt as _,
     path::{Path, PathBuf},
     process::Command,
@@ -23,10 +24,13 @@ use quorate_tests::{
 };
 use tokio::net::TcpStream;
 
-use crate::{network::Network, operator::Operator};
+use crate::{liveness::testbed::Retention, network::Network, operator::Operator};
 
 /// Most nodes of a cluster.
 pub const MAX_NODES: u64 = 7;
+
+/// `limits.message_bytes` in fault runs. With the default, transactions at the limit would make up most of every snapshot.
+pub const MESSAGE_BYTES: usize = 3 << 20;
 
 /// Size of a disk, MiB. Only what is written to it takes space.
 const DISK_MIB: u64 = 2_048;
@@ -43,10 +47,10 @@ pub struct Machines {
 }
 
 impl Machines {
-    /// Machines with networks of their own, or this one.
-    pub fn new(quorate: PathBuf, previous: Option<PathBuf>, loopback: bool) -> Self {
+    /// `count` machines with networks of their own, or this one.
+    pub fn new(quorate: PathBuf, previous: Option<PathBuf>, count: u64, loopback: bool) -> Self {
         let whole = |path: PathBuf| fs::canonicalize(&path).unwrap_or(path);
-        let network = (!loopback).then(|| Network::new(MAX_NODES));
+        let network = (!loopback).then(|| Network::new(count));
         Self { quorate: whole(quorate), previous: previous.map(whole), network }
     }
 
@@ -73,6 +77,8 @@ pub struct Nodes {
     pub unreliable: BTreeSet<String>,
     /// The machines on which the previous release is installed.
     pub older: BTreeSet<u64>,
+    /// Overrides the configuration of nodes that start.
+    pub retention: Option<Retention>,
     /// The processes and their files.
     pub cluster: Cluster,
     /// Where they run.
@@ -83,12 +89,17 @@ pub struct Nodes {
 impl Nodes {
     /// Starts an open cluster on machines 1 to `count`, which every release can, and waits until all are ready.
     pub fn start(machines: &Arc<Machines>, count: u64) -> Self {
-        Self::prepare(machines, count, |out| cluster::init(&machines.quorate, out)).started()
+        Self::start_on(machines, 1..=count)
+    }
+
+    /// The same on these machines.
+    pub fn start_on(machines: &Arc<Machines>, ids: RangeInclusive<u64>) -> Self {
+        Self::prepare(machines, ids, |out| cluster::init(&machines.quorate, out)).started()
     }
 
     /// Starts a cluster with short logs, on disks of its own where they can be had. The previous release founds it, if there is one.
     pub fn start_for_faults(machines: &Arc<Machines>, count: u64) -> Self {
-        let mut nodes = Self::prepare(machines, count, |out| {
+        let mut nodes = Self::prepare(machines, 1..=count, |out| {
             let mut init = Command::new(machines.previous.as_ref().unwrap_or(&machines.quorate));
             init.args(["init", "--name", "test.example/cluster", "--out"]).arg(out);
             init
@@ -117,17 +128,22 @@ impl Nodes {
         Some(self.cluster.path().join("client")).filter(|folder| folder.join("client.key").exists())
     }
 
-    fn prepare(machines: &Arc<Machines>, count: u64, init: impl FnOnce(&Path) -> Command) -> Self {
+    fn prepare(
+        machines: &Arc<Machines>,
+        ids: RangeInclusive<u64>,
+        init: impl FnOnce(&Path) -> Command,
+    ) -> Self {
         let cluster = match machines.network {
-            Some(_) => Cluster::made_at((1..=count).map(|id| (id, Network::host(id))), init),
-            None => Cluster::made_by(count, init),
+            Some(_) => Cluster::made_at(ids.map(|id| (id, Network::host(id))), init),
+            None => Cluster::made_by(ids.count() as u64, init),
         };
         Self {
             disks: BTreeMap::new(),
             operator: Operator::of(&cluster, &machines.quorate),
-            members: (1..=count).map(|id| (id, id.to_string())).collect(),
+            members: cluster.nodes.keys().map(|id| (*id, id.to_string())).collect(),
             unreliable: BTreeSet::new(),
             older: BTreeSet::new(),
+            retention: None,
             skew: skew::library(&cluster.path()),
             machines: Arc::clone(machines),
             cluster,
@@ -136,6 +152,7 @@ impl Nodes {
 
     fn equip(&mut self, id: u64) {
         self.cluster.configure(id, short_logs);
+        self.cluster.configure(id, small_messages);
         if self.machines.network.is_some() {
             self.disks.insert(id, Disk::of(&self.cluster, id, DISK_MIB));
         }
@@ -171,12 +188,19 @@ impl Nodes {
         self.operator.insist(&format!("member replace {old} --by {new} --wait 30s")).map(drop)
     }
 
-    /// Finishes the removal of the node on a machine, and adds a new one there.
+    /// Finishes the removal of the node on a machine.
     ///
     /// # Errors
     /// The command that does not succeed.
-    pub fn remove_and_add(&mut self, id: u64) -> Result<(), String> {
-        self.operator.insist(&self.removal(id))?;
+    pub fn remove(&self, id: u64) -> Result<(), String> {
+        self.operator.insist(&self.removal(id)).map(drop)
+    }
+
+    /// Adds a new member on the machine of a removed one.
+    ///
+    /// # Errors
+    /// The command that does not succeed.
+    pub fn add(&mut self, id: u64) -> Result<(), String> {
         let new = self.reinstall(id)?;
         self.operator.insist(&format!("member add {new} --promote --wait 30s")).map(drop)
     }
@@ -216,6 +240,12 @@ impl Nodes {
         let previous = self.machines.previous.as_ref().filter(|_| self.older.contains(&id));
         let mut program = self.machines.command(id, previous.unwrap_or(&self.machines.quorate));
         program.env("LD_PRELOAD", &self.skew).env("QUORATE_SKEW_FILE", self.clock_file(id));
+        if let Some(retention) = self.retention {
+            program.env("QUORATE_STORAGE__SNAPSHOT_ENTRIES", retention.snapshot_entries.to_string());
+            program.env("QUORATE_STORAGE__KEPT_ENTRIES", retention.kept_entries.to_string());
+            program.env("QUORATE_STORAGE__KEPT_BYTES", retention.kept_bytes.to_string());
+            program.env("QUORATE_SNAPSHOT__HELD_LOG_BYTES", retention.held_log_bytes.to_string());
+        }
         self.cluster.start_node_by(id, &mut program);
     }
 
@@ -290,6 +320,12 @@ fn short_logs(config: String) -> String {
     let short = short.replace("kept_entries = 10000", "kept_entries = 200");
     assert!(short.contains("= 1000") && short.contains("= 200"), "other defaults than expected: {short}");
     short
+}
+
+fn small_messages(config: String) -> String {
+    let small = config.replace("message_bytes = 41943040", &format!("message_bytes = {MESSAGE_BYTES}"));
+    assert_ne!(small, config, "limits.message_bytes has another default than expected");
+    small
 }
 
 /// For calls that have to end some time, whatever is wrong.

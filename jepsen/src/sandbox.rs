@@ -39,7 +39,7 @@ pub async fn run(interrupted: impl Future<Output = ()>) -> ExitCode {
         );
         return ExitCode::from(2);
     }
-    for (program, package) in [("ip", "iproute2"), ("nft", "nftables")] {
+    for (program, package) in [("ip", "iproute2"), ("nft", "nftables"), ("iptables-legacy", "iptables")] {
         if let Err(error) = Command::new(program).arg("-V").output().await {
             eprintln!(
                 "error: {program} cannot be run ({error}): install {package}, or use --loopback for faults without a network"

@@ -15,6 +15,9 @@ use crate::{
     liar::LIES,
 };
 
+/// The length of an idle period, and the time that a schedule allows for any other scenario.
+const SCENARIO: Duration = Duration::from_secs(15);
+
 /// A kind of fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
 pub enum Kind {
@@ -59,6 +62,16 @@ pub enum Kind {
     Upgrade,
     /// A node is started with the previous release when it is too late for that.
     Downgrade,
+    /// A transaction at the message size limit.
+    LargestTransaction,
+    /// All links are so slow that one value takes seconds to send.
+    SlowLinks,
+    /// Clients are silent while the nodes are 70 to 250 ms apart.
+    Idle,
+    /// The link to one follower is slower than the writes.
+    SlowFollower,
+    /// Members are removed and added while another one is down.
+    ChangeWhileDown,
 }
 
 /// What a kind needs, and with which others it can come together: not with those of its own family. Faults begin in this order
@@ -89,7 +102,35 @@ pub struct Step {
     pub rest: Duration,
 }
 
+impl Step {
+    /// Whether it is a liveness scenario. Those are never combined with faults.
+    pub fn is_scenario(&self) -> bool {
+        self.kinds.iter().any(|kind| kind.is_scenario())
+    }
+
+    /// Whether a majority of healthy nodes stays fully connected, so that writes have to resume before the fault heals.
+    pub fn leaves_majority(&self) -> bool {
+        use Kind::{Bridge, CrashOne, CutOneWay, CutPair, Isolate, Pause, PowerCutOne, Stop};
+        matches!(
+            self.kinds[..],
+            [CrashOne | Stop | Pause | PowerCutOne | CutPair | CutOneWay | Isolate | Bridge]
+        )
+    }
+}
+
 impl Kind {
+    /// Whether `liveness::scenarios` carries it out.
+    pub const fn is_scenario(self) -> bool {
+        matches!(
+            self,
+            Self::LargestTransaction
+                | Self::SlowLinks
+                | Self::Idle
+                | Self::SlowFollower
+                | Self::ChangeWhileDown
+        )
+    }
+
     const fn family(self) -> Family {
         match self {
             Self::CutPair | Self::CutOneWay | Self::Isolate | Self::Bridge | Self::Ring => Family::Ways,
@@ -111,7 +152,8 @@ impl Kind {
                 | Self::PowerCutMajority
                 | Self::PowerCutAll
         );
-        is_large && (has_machines || !(needs_disk || matches!(self.family(), Family::Ways | Family::Packets)))
+        let needs_network = self.is_scenario() || matches!(self.family(), Family::Ways | Family::Packets);
+        is_large && (has_machines || !(needs_disk || needs_network))
     }
 
     pub const fn needs_strace(self) -> bool {
@@ -120,15 +162,20 @@ impl Kind {
 
     /// Whether a node and its data are gone for good afterwards.
     pub const fn loses_a_node(self) -> bool {
-        matches!(self, Self::LyingSync | Self::Damage | Self::Leave)
+        matches!(self, Self::LyingSync | Self::Damage | Self::Leave | Self::ChangeWhileDown)
     }
 
     /// Whether it can happen while some nodes are of the previous release, and knows nothing of the present one.
     const fn suits_any_release(self) -> bool {
-        !self.loses_a_node() && !matches!(self, Self::Lie | Self::Upgrade | Self::Downgrade)
+        !self.loses_a_node()
+            && !self.is_scenario()
+            && !matches!(self, Self::Lie | Self::Upgrade | Self::Downgrade)
     }
 
     /// What it does to nodes in this order.
+    ///
+    /// # Panics
+    /// If it is a scenario.
     pub fn fault(self, order: &[u64], strength: u32, seed: u64) -> Fault {
         let first = order[0];
         let (majority, half) = (order.len() / 2 + 1, order.len() / 2);
@@ -168,6 +215,11 @@ impl Kind {
             Self::Lie => Fault::Lie(first, LIES[strength as usize % LIES.len()]),
             Self::Upgrade => Fault::Upgrade(first),
             Self::Downgrade => Fault::Downgrade(first),
+            Self::LargestTransaction
+            | Self::SlowLinks
+            | Self::Idle
+            | Self::SlowFollower
+            | Self::ChangeWhileDown => panic!("{self} is a scenario, not a single fault"),
         }
     }
 }
@@ -216,6 +268,7 @@ pub fn rolling_upgrade(seed: u64, nodes: u64, kinds: &[Kind]) -> Vec<Step> {
 fn step(random: &mut ChaCha8Rng, nodes: u64, first: Kind, others: &[Kind]) -> Step {
     let other =
         others.choose(random).filter(|other| other.family() != first.family() && random.random_bool(0.3));
+    let other = other.filter(|other| !other.is_scenario() && !first.is_scenario());
     let mut kinds: Vec<Kind> = other.copied().into_iter().chain([first]).collect();
     kinds.sort_by_key(|kind| kind.family());
     let mut order: Vec<u64> = (1..=nodes).collect();
@@ -226,7 +279,11 @@ fn step(random: &mut ChaCha8Rng, nodes: u64, first: Kind, others: &[Kind]) -> St
         order,
         leader_first: random.random_bool(0.5),
         strength: random.random_range(1..=100),
-        lasts: Duration::from_millis(random.random_range(1_000..=6_000)),
+        lasts: if first.is_scenario() {
+            SCENARIO
+        } else {
+            Duration::from_millis(random.random_range(1_000..=6_000))
+        },
         rest: Duration::from_millis(random.random_range(500..=3_000)),
     }
 }
@@ -246,7 +303,7 @@ mod tests {
 
     #[test]
     fn a_seed_gives_the_same_schedule_again_and_every_kind_comes() {
-        let minutes = Duration::from_secs(180);
+        let minutes = Duration::from_secs(300);
         let text = |seed| format!("{:?}", schedule(seed, 5, Kind::value_variants(), minutes));
         assert_eq!(text(1), text(1));
         assert_ne!(text(1), text(2));
@@ -254,6 +311,7 @@ mod tests {
         let all: std::collections::BTreeSet<Kind> =
             steps.iter().flat_map(|step| step.kinds.clone()).collect();
         assert_eq!(all.len(), Kind::value_variants().len());
+        assert!(steps.iter().all(|step| !step.is_scenario() || step.kinds.len() == 1));
     }
 
     #[test]
@@ -262,7 +320,9 @@ mod tests {
         let upgrades = steps.iter().filter(|step| step.kinds.contains(&Kind::Upgrade));
         assert_eq!(upgrades.map(|step| step.order[0]).collect::<Vec<_>>(), [1, 2, 3, 4, 5]);
         assert_eq!(steps.len(), 10);
-        assert!(!steps.iter().flat_map(|step| &step.kinds).any(|kind| kind.loses_a_node()));
+        assert!(
+            !steps.iter().flat_map(|step| &step.kinds).any(|kind| kind.loses_a_node() || kind.is_scenario())
+        );
     }
 
     #[test]

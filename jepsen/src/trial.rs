@@ -10,7 +10,7 @@ use std::{
 
 use clap::ValueEnum as _;
 use quorate_client::{Client, ReadOptions};
-use quorate_tests::{folder, house, strace};
+use quorate_tests::{cluster, folder, house, strace};
 use serde_json::{Value, json};
 
 use crate::{
@@ -19,11 +19,13 @@ use crate::{
         all::compare,
         coverage::{self, Findings, answers, happened},
     },
-    liar, nemesis,
+    liar,
+    liveness::processes::Processes,
+    nemesis,
     nodes::{Machines, Nodes},
     picture::picture,
     record::{VERDICT, write_history},
-    schedule::{Kind, rolling_upgrade, schedule},
+    schedule::{Kind, Step, rolling_upgrade, schedule},
     states::Watchers,
     workload::{
         clients::Clients,
@@ -37,7 +39,7 @@ use crate::{
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
     /// How long faults come and go, seconds. The time for replacing nodes is added
-    #[arg(long, default_value_t = 180)]
+    #[arg(long, default_value_t = 300)]
     seconds: u64,
 
     /// Decides what clients ask, and which faults happen when
@@ -117,10 +119,11 @@ async fn one(machines: &Arc<Machines>, arguments: &Arguments, seed: u64, out: &P
     let steps = schedule(seed, arguments.nodes, &kinds, Duration::from_secs(arguments.seconds));
     let (mut findings, mut timeline, mut guards) = (Findings::default(), Vec::new(), None);
     let healed = async {
-        nemesis::run(&mut nodes, &upgrade, &recorder, &mut timeline).await?;
-        nodes.close()?;
-        guards = Some((Promises::start(&nodes, seed, &recorder), Strangers::start(&nodes, &recorder)));
-        nemesis::run(&mut nodes, &steps, &recorder, &mut timeline).await
+        let mut bed = Processes::new(&mut nodes);
+        nemesis::run(&mut bed, &upgrade, &recorder, &mut timeline).await?;
+        bed.nodes.close()?;
+        guards = Some((Promises::start(bed.nodes, seed, &recorder), Strangers::start(bed.nodes, &recorder)));
+        nemesis::run(&mut bed, &steps, &recorder, &mut timeline).await
     };
     let healed = healed.await;
     let (healed_at, steps) = (recorder.time(), &[upgrade, steps].concat()[..timeline.len()]);
@@ -139,7 +142,8 @@ async fn one(machines: &Arc<Machines>, arguments: &Arguments, seed: u64, out: &P
     match healed {
         Ok(()) => {
             findings.wrong.extend(compare(&nodes, &all, &operations, followers).await);
-            findings.doubts.extend(coverage::doubts(&operations, seconds, healed_at, &kinds, steps));
+            let active = seconds - idle_seconds(steps, &timeline);
+            findings.doubts.extend(coverage::doubts(&operations, active, healed_at, &kinds, steps));
             let unchecked = promises::KINDS.iter().filter(|kind| !promised.kept.contains_key(*kind));
             findings.doubts.extend(unchecked.map(|kind| format!("nothing was seen to stay {kind}")));
         }
@@ -172,7 +176,8 @@ fn kinds(machines: &Machines, arguments: &Arguments) -> Vec<Kind> {
     let (has_machines, has_strace) = (machines.network.is_some(), strace::available());
     let is_possible = |kind: &Kind| match kind {
         Kind::Lie => liar::program().is_file(),
-        Kind::Upgrade | Kind::Downgrade => machines.previous.is_some(),
+        Kind::Upgrade => machines.previous.is_some(),
+        Kind::Downgrade => machines.previous.as_deref().is_some_and(lacks_access_control),
         _ => kind.is_possible(arguments.nodes, has_machines) && (has_strace || !kind.needs_strace()),
     };
     let (possible, left_out): (Vec<Kind>, Vec<Kind>) = asked.iter().copied().partition(is_possible);
@@ -181,6 +186,17 @@ fn kinds(machines: &Machines, arguments: &Arguments) -> Vec<Kind> {
         println!("cannot be made here (docs/reliability.md says what they need): {}", names.join(", "));
     }
     possible.into_iter().filter(|kind| *kind != Kind::Upgrade).collect()
+}
+
+/// Only such a release has to refuse the state of a closed cluster.
+fn lacks_access_control(release: &Path) -> bool {
+    cluster::init(release, Path::new("")).get_args().all(|argument| argument != "--open")
+}
+
+/// For how long clients were told to be silent.
+fn idle_seconds(steps: &[Step], timeline: &[Fired]) -> u64 {
+    let idle = steps.iter().zip(timeline).filter(|(step, _)| step.kinds == [Kind::Idle]);
+    idle.map(|(_, fired)| (fired.healed - fired.begun) / 1_000_000).sum()
 }
 
 /// Waits until every client was served again.

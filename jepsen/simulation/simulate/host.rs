@@ -15,6 +15,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use turmoil::net::{TcpListener, TcpStream};
 
 use crate::{
+    bandwidth::Pacer,
     disk::End,
     kernel::{Process, one_in, random},
 };
@@ -56,22 +57,28 @@ impl Port for Listener {
 struct Socket {
     stream: Option<TcpStream>,
     ends: (SocketAddr, SocketAddr),
+    pacer: Pacer,
     process: Option<Arc<Process>>,
 }
 
 impl Socket {
     fn of(stream: TcpStream) -> io::Result<Box<dyn Link>> {
         let ends = (stream.local_addr()?, stream.peer_addr()?);
-        Ok(Box::new(Self { stream: Some(stream), ends, process: Process::current() }))
+        Ok(Box::new(Self {
+            stream: Some(stream),
+            ends,
+            pacer: Pacer::new(ends),
+            process: Process::current(),
+        }))
     }
 
     fn end(&self) -> Option<End> {
         self.process.as_ref()?.end.get().copied()
     }
 
-    fn poll<T>(&mut self, poll: impl FnOnce(Pin<&mut TcpStream>) -> Poll<T>) -> Poll<T> {
+    fn poll<T>(&mut self, poll: impl FnOnce(Pin<&mut TcpStream>, &mut Pacer) -> Poll<T>) -> Poll<T> {
         match (self.end(), &mut self.stream) {
-            (None, Some(stream)) => poll(Pin::new(stream)),
+            (None, Some(stream)) => poll(Pin::new(stream), &mut self.pacer),
             _ => Poll::Pending,
         }
     }
@@ -98,20 +105,20 @@ impl AsyncRead for Socket {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        self.get_mut().poll(|stream| stream.poll_read(context, buffer))
+        self.get_mut().poll(|stream, _| stream.poll_read(context, buffer))
     }
 }
 
 impl AsyncWrite for Socket {
     fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        self.get_mut().poll(|stream| stream.poll_write(context, bytes))
+        self.get_mut().poll(|stream, pacer| pacer.poll_write(stream, context, bytes))
     }
 
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.get_mut().poll(|stream| stream.poll_flush(context))
+        self.get_mut().poll(|stream, _| stream.poll_flush(context))
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.get_mut().poll(|stream| stream.poll_shutdown(context))
+        self.get_mut().poll(|stream, _| stream.poll_shutdown(context))
     }
 }

@@ -9,6 +9,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
 };
 
+use quorate_jepsen::liveness::testbed::Retention;
 use quorate_node::{
     config::NodeConfig,
     lifecycle::run_observed,
@@ -24,6 +25,8 @@ use crate::{
 };
 
 const CLIENT_PORT: u16 = 7_000;
+/// `limits.message_bytes`: small, so that a transaction at the limit is cheap.
+pub(crate) const MESSAGE_BYTES: usize = 1 << 20;
 
 pub(crate) fn name(machine: u64) -> String {
     format!("machine-{machine}")
@@ -50,12 +53,26 @@ pub(crate) fn plan(machine: u64, id: u64) -> NodePlan {
 pub(crate) fn configuration(folder: &Path) -> Result<NodeConfig> {
     let mut config = NodeConfig::load(&folder.join(CONFIG_FILE))?;
     config.listen.insecure_plaintext = true;
-    config.storage.snapshot_entries = random(20..200);
-    config.storage.kept_entries = random(1..20);
+    config.limits.message_bytes = MESSAGE_BYTES;
+    retain(&mut config, None);
     // These would depend on the real machine: its free space, and a thread that sleeps.
     config.storage.disk_reserve_bytes = 0;
     (config.snapshot.bytes_per_second, config.snapshot.busy_bytes_per_second) = (0, 0);
     Ok(config)
+}
+
+/// Configures this retention, or a random one that is bounded by entries alone.
+pub(crate) fn retain(config: &mut NodeConfig, retention: Option<Retention>) {
+    let retention = retention.unwrap_or_else(|| Retention {
+        snapshot_entries: random(20..200),
+        kept_entries: random(1..20),
+        kept_bytes: 1 << 30,
+        held_log_bytes: 1 << 30,
+    });
+    config.storage.snapshot_entries = retention.snapshot_entries;
+    config.storage.kept_entries = retention.kept_entries;
+    config.storage.kept_bytes = retention.kept_bytes;
+    config.snapshot.held_log_bytes = retention.held_log_bytes;
 }
 
 pub(crate) struct Machine {

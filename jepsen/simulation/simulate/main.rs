@@ -2,12 +2,15 @@
 //!
 //! ```text
 //! kernel, disk, host   what they run on: clocks, chance, what a crash leaves of files, the network
+//! bandwidth            limited links
 //! machine, observer    a node, and what is seen of it
 //! world                a cluster; time passes, and the invariants are checked
 //! nemesis, operator    faults, and changes of members
+//! testbed              the cluster as the liveness scenarios see it
 //! trial                one seed
 //! ```
 
+mod bandwidth;
 mod disk;
 mod host;
 mod kernel;
@@ -15,6 +18,7 @@ mod machine;
 mod nemesis;
 mod observer;
 mod operator;
+mod testbed;
 mod trial;
 mod world;
 
@@ -29,6 +33,7 @@ use std::{
 };
 
 use clap::Parser;
+use quorate_jepsen::schedule::Kind;
 use quorate_node::health::abort;
 use tikv_jemallocator::Jemalloc;
 use tracing_subscriber::fmt::format::Writer;
@@ -54,6 +59,9 @@ struct Arguments {
     /// How long faults come and go in each, simulated seconds
     #[arg(long, default_value_t = 180)]
     seconds: u64,
+    /// Only these kinds of faults [default: all that can be simulated]
+    #[arg(long, value_delimiter = ',', conflicts_with = "record")]
+    faults: Vec<Kind>,
     /// Run each seed twice, and fail if the runs differ
     #[arg(long)]
     twice: bool,
@@ -148,6 +156,7 @@ fn one(arguments: &Arguments, seed: u64) -> Result<Passed> {
     let variables = env::vars_os().filter(|(name, _)| !name.to_string_lossy().starts_with("QUORATE_"));
     command.env_clear().envs(variables).env("MALLOC_CONF", KEEP_MEMORY).arg("--inside").arg(folder.path());
     command.args([format!("--seed={seed}"), format!("--seconds={}", arguments.seconds)]);
+    command.args(arguments.faults.iter().map(|kind| format!("--faults={kind}")));
     if let Some(filter) = &arguments.log {
         command.args(["--log", filter]).stderr(Stdio::inherit());
     }
@@ -167,7 +176,7 @@ fn inside(arguments: &Arguments, folder: &Path) -> Result {
     }
     let simulation = || {
         kernel::start(arguments.seed);
-        match trial::run(arguments.seed, Duration::from_secs(arguments.seconds), folder) {
+        match trial::run(arguments.seed, Duration::from_secs(arguments.seconds), &arguments.faults, folder) {
             Ok(passed) => println!("{}", serde_json::json!(passed)),
             Err(wrong) => println!("after {:?}: {wrong}", kernel::elapsed()),
         }

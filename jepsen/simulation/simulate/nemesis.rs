@@ -5,6 +5,8 @@ use std::{fs, time::Duration};
 use quorate_client::Client;
 use quorate_jepsen::{
     fault::Fault,
+    history::Recorder,
+    liveness::{checks::RESUME_WITHIN, scenarios, writes},
     schedule::{Kind, Step},
     workload::clients::Clients,
 };
@@ -16,11 +18,12 @@ use crate::{
     kernel::{self, one_in, random},
     machine::name,
     operator,
+    testbed::Simulated,
     world::{LATENCY, World},
 };
 
 /// Those that can be simulated. The damage is always that the whole directory is lost.
-pub(crate) const KINDS: [Kind; 18] = [
+const KINDS: [Kind; 18] = [
     Kind::CrashOne,
     Kind::CrashMajority,
     Kind::CrashAll,
@@ -41,6 +44,29 @@ pub(crate) const KINDS: [Kind; 18] = [
     Kind::Leave,
 ];
 
+/// The kinds for one seed. Scenarios are long and would displace the faults, so consecutive seeds share them out.
+pub(crate) fn kinds(seed: u64, nodes: u64) -> Vec<Kind> {
+    let scenarios: &[Kind] = match seed % 4 {
+        0 => &[Kind::LargestTransaction, Kind::SlowLinks],
+        1 => &[Kind::Idle],
+        2 => &[Kind::SlowFollower],
+        _ => &[],
+    };
+    // Three nodes only have to refuse the change, so the rarer clusters of five always get it.
+    let change = (nodes > 3 || scenarios.is_empty()).then_some(&Kind::ChangeWhileDown);
+    KINDS.iter().chain(scenarios).chain(change).copied().collect()
+}
+
+/// Runs the liveness scenario of a step.
+pub(crate) fn scenario(world: &mut World, client: &Client, recorder: &Recorder, step: &Step) -> Result {
+    eprintln!("{:?} {:?}", kernel::elapsed(), step.kinds);
+    // A leader whose clock still drifts is right to hand over, even while the cluster is idle.
+    world.machines.values().for_each(|machine| machine.troubles().drifts_since = None);
+    let what = scenarios::run(&mut Simulated { world, client }, step, recorder)?;
+    eprintln!("{:?} {what}", kernel::elapsed());
+    pass_with_write(world, client, step.rest)
+}
+
 /// Makes the faults of a step, and puts them right. Both happen while calls of all clients are under way.
 pub(crate) fn take(world: &mut World, client: &Client, clients: &Clients, step: &Step) -> Result {
     begin_calls(world, clients)?;
@@ -54,10 +80,19 @@ pub(crate) fn take(world: &mut World, client: &Client, clients: &Clients, step: 
         step.kinds.iter().map(|kind| kind.fault(&order, step.strength, step.seed)).collect();
     eprintln!("{:?} {faults:?} for {:?}", kernel::elapsed(), step.lasts);
     faults.iter().try_for_each(|fault| begin(world, client, fault))?;
-    world.pass(step.lasts)?;
+    match step.leaves_majority() {
+        true => pass_with_write(world, client, step.lasts)?,
+        false => world.pass(step.lasts)?,
+    }
     begin_calls(world, clients)?;
     faults.iter().rev().try_for_each(|fault| heal(world, client, fault))?;
-    world.pass(step.rest)
+    pass_with_write(world, client, step.rest)
+}
+
+/// Lets this time pass, or more until a write is certified.
+fn pass_with_write(world: &mut World, client: &Client, time: Duration) -> Result {
+    let took = writes::small(&mut Simulated { world, client }, RESUME_WITHIN)?;
+    world.pass(time.saturating_sub(took))
 }
 
 /// Leaves them at any point between being sent and being answered.
@@ -135,11 +170,8 @@ fn heal(world: &mut World, client: &Client, fault: &Fault) -> Result {
             operator::wait_until(world, old, NodeState::Removed)?;
         }
         Fault::Leave(id) => {
-            let (admin, old) = (client.admin(), operator::node(world, id));
-            world.insist("a removal", async move || admin.remove(old, 0).await)?;
-            operator::wait_until(world, old, NodeState::Removed)?;
-            let (admin, new) = (client.admin(), operator::reinstall(world, client, id)?);
-            world.insist("a promotion", async move || admin.promote(new, 0).await)?;
+            operator::remove(world, client, id)?;
+            let new = operator::add(world, client, id)?;
             interrupt(world)?;
             operator::wait_until(world, new, NodeState::Member)?;
         }

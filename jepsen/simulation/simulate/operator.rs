@@ -21,6 +21,21 @@ pub(crate) fn node(world: &World, machine: u64) -> NodeId {
     NodeId::new(world.machines[&machine].config.borrow().node.id)
 }
 
+/// Removes the node on a machine, and waits until the change is complete.
+pub(crate) fn remove(world: &mut World, client: &Client, machine: u64) -> Result {
+    let (admin, old) = (client.admin(), node(world, machine));
+    world.machines[&machine].is_excused.set(true);
+    world.insist("a removal", async move || admin.remove(old, 0).await)?;
+    wait_until(world, old, NodeState::Removed)
+}
+
+/// Starts the promotion of a new node on the machine of a removed one.
+pub(crate) fn add(world: &mut World, client: &Client, machine: u64) -> Result<NodeId> {
+    let (admin, new) = (client.admin(), reinstall(world, client, machine)?);
+    world.insist("a promotion", async move || admin.promote(new, 0).await)?;
+    Ok(new)
+}
+
 /// Has a new node on a machine join, in place of the one that was there.
 pub(crate) fn reinstall(world: &mut World, client: &Client, machine: u64) -> Result<NodeId> {
     world.end(machine, End::Killed);

@@ -14,7 +14,8 @@ use quorate_core::name::LedgerName;
 use quorate_jepsen::{
     history::Recorder,
     judge::{accused, all, coverage, replicas::Agreed},
-    schedule::schedule,
+    liveness::testbed::LEDGER,
+    schedule::{Kind, schedule},
     workload::{clients::Clients, subscribers::Subscriber},
 };
 use quorate_node::{clock::Clock, store::state::LedgerView};
@@ -28,9 +29,6 @@ use crate::{
     world::World,
 };
 
-/// The ledger of the requests that are sent again.
-const REPEATED: &str = "repeated";
-
 /// A run in which nothing was wrong.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Passed {
@@ -42,7 +40,7 @@ pub(crate) struct Passed {
     pub(crate) digest: String,
 }
 
-pub(crate) fn run(seed: u64, length: Duration, folder: &Path) -> Result<Passed> {
+pub(crate) fn run(seed: u64, length: Duration, only: &[Kind], folder: &Path) -> Result<Passed> {
     let nodes = if one_in(4) { 5 } else { 3 };
     // Never dropped: the process ends with the run.
     let world = Box::leak(Box::new(World::new(nodes, folder)?));
@@ -56,19 +54,25 @@ pub(crate) fn run(seed: u64, length: Duration, folder: &Path) -> Result<Passed> 
     let (count, recorder) = (connections.len(), Arc::new(Recorder::default()));
     let (pause, noting, first) = (pause(), Arc::clone(&recorder), client.clone());
     let (clients, subscriber) = world.call("the first writes", async move {
-        first.create_ledger(REPEATED).await.expect("a healthy cluster");
+        first.create_ledger(LEDGER).await.expect("a healthy cluster");
         (
             Clients::start(connections, seed, ReadOptions::new(), pause, &noting).await,
             Subscriber::start(&first),
         )
     })?;
 
-    let kinds: Vec<_> = nemesis::KINDS.into_iter().filter(|kind| kind.is_possible(nodes, true)).collect();
+    let mut kinds = if only.is_empty() { nemesis::kinds(seed, nodes) } else { only.to_vec() };
+    kinds.retain(|kind| kind.is_possible(nodes, true));
     let mut steps = Vec::new();
     for step in schedule(seed, nodes, &kinds, length).into_iter().take_while(|_| kernel::elapsed() < length) {
         let request = (step.kinds.iter().any(|kind| kind.loses_a_node()) || one_in(4)).then(request);
         let first = request.clone().map(|request| commit(world, &client, request)).transpose()?;
-        nemesis::take(world, &client, &clients, &step)?;
+        if step.is_scenario() {
+            world.wait_for("all nodes to catch up", settled)?;
+            nemesis::scenario(world, &client, &recorder, &step)?;
+        } else {
+            nemesis::take(world, &client, &clients, &step)?;
+        }
         let again = request.map(|request| commit(world, &client, request)).transpose()?;
         if again != first {
             return Err(format!("a known request's answer never changes: {first:?}, then {again:?}").into());
@@ -111,7 +115,7 @@ fn request() -> Transaction {
 }
 
 fn commit(world: &mut World, client: &Client, request: Transaction) -> Result<LogIndex> {
-    let ledger = client.ledger(REPEATED);
+    let ledger = client.ledger(LEDGER);
     Ok(world.insist("a write", async move || ledger.commit(request.clone()).await)?.index)
 }
 

@@ -80,6 +80,7 @@ impl Clients {
         let (stop, alarm) = (Arc::clone(&self.stop), Arc::clone(&self.alarm));
         self.tasks.push(tokio::spawn(async move {
             while !stop.load(Ordering::Relaxed) {
+                one.recorder.wait_while_idle().await;
                 one.act().await;
                 tokio::time::timeout(pause, alarm.notified()).await.ok();
             }

@@ -101,6 +101,7 @@ impl Maker {
         let mut made: VecDeque<(Instant, &str, String, Promise)> = VecDeque::new();
         let mut tally = Tally::default();
         for (number, kind) in KINDS.into_iter().cycle().enumerate() {
+            self.recorder.wait_while_idle().await;
             let (begun, name) = (now(), format!("{kind}-{number}"));
             match self.make(kind, &name).await {
                 Some(promise) => made.push_front((begun, kind, name, promise)),
@@ -108,6 +109,7 @@ impl Maker {
             }
             made.retain(|(begun, ..)| begun.elapsed() < ASKED_FOR);
             for (_, kind, name, promise) in made.iter().cycle().take(QUESTIONS) {
+                self.recorder.wait_while_idle().await;
                 let replica = self.replicas.choose(&mut random).unwrap_or(&self.ledger);
                 let begun = self.recorder.time();
                 let held = holds(promise, name, replica).await;

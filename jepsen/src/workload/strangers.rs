@@ -23,6 +23,7 @@ impl Strangers {
             let ledger = nodes.captive(id).build().expect("a client").ledger("default");
             async move {
                 loop {
+                    recorder.wait_while_idle().await;
                     let begun = recorder.time();
                     let read = ledger.get("account/0", ReadOptions::new().timeout(LIMIT)).await;
                     // A liar shows what it likes.
