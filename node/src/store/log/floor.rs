@@ -174,7 +174,7 @@ impl Drop for Floor {
 }
 
 fn locked(path: &Path) -> Result<File, LogFault> {
-    let file = OpenOptions::new().read(true).write(true).open(path).map_err(LogFault::io(path))?;
+    let file = OpenOptions::new().read(true).write(true).open(path).map_err(LogFault::of_needed(path))?;
     match file.try_lock() {
         Ok(()) => Ok(file),
         Err(TryLockError::WouldBlock) => Err(LogFault::InUse { path: path.to_owned() }),

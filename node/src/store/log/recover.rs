@@ -42,6 +42,10 @@ pub(super) fn recover(folder: Folder, floor: &mut Floor, tail: Tail) -> Result<J
     }
     let appender = Appender::resume(&folder, found.end, &found.restored)?;
     floor.clear()?;
+    // Writes that survived above the floor are acknowledged from now on without being written again, so the floor must cover them.
+    // It is cleared first: a crash during this write must not tear one pair of slots while the other is still broken.
+    let Bounds { last, vote, .. } = found.contents.bounds;
+    floor.raise(Promise { last, vote, records: found.contents.records.state() })?;
     Ok(Journal::new(folder, appender, found.contents, found.segments, tail))
 }
 

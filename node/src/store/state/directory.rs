@@ -179,7 +179,7 @@ impl Directory {
                 Err(StoreFault::damaged(path.display().to_string(), problem))
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            Err(error) => Err(StoreFault::file(&path, "reading", &error)),
+            Err(error) => Err(unreadable(&path, &error)),
         }
     }
 
@@ -194,7 +194,7 @@ impl Directory {
                     None => StoreFault::file(&path, "opening", &error).into(),
                 });
             }
-            Err(error) => return Err(StoreFault::file(&path, "reading", &error).into()),
+            Err(error) => return Err(unreadable(&path, &error).into()),
         };
         let found = parse_identity(&text).ok_or_else(|| {
             StoreFault::damaged(path.display().to_string(), "the file does not match its checksum")
@@ -221,7 +221,7 @@ impl Directory {
 
     fn current(&self) -> Result<String, StoreFault> {
         let path = self.path.join(CURRENT);
-        let text = fs::read_to_string(&path).map_err(|error| StoreFault::file(&path, "reading", &error))?;
+        let text = fs::read_to_string(&path).map_err(|error| unreadable(&path, &error))?;
         let name = text.strip_suffix('\n').filter(|name| is_database(name));
         let name = name.ok_or_else(|| {
             StoreFault::mismatch(
@@ -280,6 +280,15 @@ impl Directory {
         let numbers = numbers.iter().filter_map(|name| name.strip_prefix(prefix)?.parse::<u64>().ok());
         let next = numbers.max().unwrap_or(0) + 1;
         Ok(self.path.join(format!("{prefix}{next}")))
+    }
+}
+
+/// A required file that is missing or is not text is damage: a restart does not bring it back.
+fn unreadable(path: &Path, error: &io::Error) -> StoreFault {
+    match error.kind() {
+        io::ErrorKind::NotFound => StoreFault::damaged(path.display().to_string(), "the file is missing"),
+        io::ErrorKind::InvalidData => StoreFault::damaged(path.display().to_string(), error),
+        _ => StoreFault::file(path, "reading", error),
     }
 }
 

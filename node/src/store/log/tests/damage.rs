@@ -165,3 +165,11 @@ fn damage_under_an_open_store_is_found_by_reads_and_scrubs() {
         assert!(store.scrub(&mut |_| Ok(())).unwrap_err().is_damage());
     }
 }
+
+#[test]
+fn the_loss_of_any_file_is_damage() {
+    let files = whole();
+    for name in files.0.keys() {
+        refusal(&files.without(name));
+    }
+}

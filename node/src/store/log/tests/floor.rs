@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use futures::executor::block_on;
 
-use super::{Files, IDENTITY, all, append, create, entries, entry, files, id, open, refusal};
+use super::{Files, IDENTITY, all, append, create, entries, entry, files, id, open, put, refusal};
 use crate::store::log::{
     LogConfig, LogEntry, LogFault, LogStore, Payload, Vote,
     floor::{Promise, SLOT, Slot},
@@ -171,4 +171,23 @@ fn a_slot_has_room_for_the_most_frames_beside_the_largest_promise() {
         carried: Some(Frames { start, bytes: vec![7; Frames::MOST_BYTES].into() }),
     };
     assert_eq!(Slot::decode(&slot.encode()), Some(slot));
+}
+
+#[test]
+fn writes_that_survive_a_crash_above_the_floor_are_protected_after_recovery() {
+    let writes: [fn(&LogStore); 3] = [
+        |store| append(store, vec![entry(1, 0)]),
+        |store| block_on(store.save_vote(Vote { term: 2, node_id: 1, committed: false })),
+        |store| put(store, "signed", "root"),
+    ];
+    for write in writes {
+        let dir = tempfile::tempdir().unwrap();
+        let store = create(&dir);
+        let mut before = files(&dir);
+        write(&store);
+        let crashed = files(&dir).with("FLOOR", |floor| floor.clone_from(before.bytes("FLOOR")));
+        let (recovered, _store) = crashed.open().unwrap();
+        let name = segment(&before);
+        refusal(&Files::of(recovered.path()).with(&name, |bytes| bytes.clone_from(before.bytes(&name))));
+    }
 }

@@ -91,7 +91,32 @@ fn a_damaged_or_missing_part_is_a_fault_never_an_empty_store() {
         }
         let error = open(&rig, identity(1));
         let OpenError::Fault(fault) = &error else { panic!("{name} {text:?}: {error}") };
-        assert!(matches!(fault.kind(), FaultKind::Damaged | FaultKind::Io), "{fault}");
+        assert_eq!(fault.kind(), FaultKind::Damaged, "{fault}");
+    }
+}
+
+/// After any other error the process exits, and its supervisor restarts it in vain.
+#[test]
+fn every_lost_or_overwritten_file_is_harmless_or_reported_as_damage() {
+    let mut rig = Rig::founded();
+    rig.store().flush().unwrap();
+    let applied = rig.view().applied().clone();
+    rig.close();
+    let database = names(&rig.path().join("db-1")).into_iter().map(|name| format!("db-1/{name}"));
+    let files: Vec<_> = database.chain(["CURRENT", "IDENTITY"].map(String::from)).collect();
+    for (name, overwritten) in files.iter().flat_map(|name| [(name, false), (name, true)]) {
+        let copy = tempfile::tempdir().unwrap();
+        fs::create_dir(copy.path().join("db-1")).unwrap();
+        for other in files.iter().filter(|other| *other != name) {
+            fs::copy(rig.path().join(other), copy.path().join(other)).unwrap();
+        }
+        if overwritten {
+            fs::write(copy.path().join(name), [0xff; 100]).unwrap();
+        }
+        match StateStore::open(copy.path(), identity(1), options()) {
+            Ok(store) => assert_eq!(store.view().applied(), &applied, "{name}"),
+            Err(error) => assert!(error.is_damage(), "{name}: {error}"),
+        }
     }
 }
 
