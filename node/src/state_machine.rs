@@ -27,6 +27,7 @@ use quorate_ledger::{
     state_tree::StateTrees,
     view::LedgerHead,
 };
+use quorate_proto::peer::v1 as pb;
 
 use crate::{
     blocks::{CarriedBlock, DecodedBlock, DecodedBlocks},
@@ -244,8 +245,8 @@ impl ReplicatedState for StateMachine {
         handle.inspect_err(|error| tracing::warn!(%error, "a snapshot that was kept is not used")).ok()
     }
 
-    fn begin_install(&self, bytes: u64) -> Result<PathBuf, InstallError> {
-        self.store.begin_install(bytes).map_err(install_error)
+    fn begin_install(&self, files: &[pb::SnapshotFile]) -> Result<PathBuf, StoreFault> {
+        self.store.begin_install(files)
     }
 
     fn discard_install(&self) -> Result<(), StoreFault> {

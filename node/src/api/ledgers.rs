@@ -32,6 +32,20 @@ use crate::{
     store::state::{Freeze, StoredContent},
 };
 
+/// A snapshot offer is one peer message with a cosigned note for each ledger. This many fit, even with the longest names and the most
+/// cosigners. Only the API enforces it, so that all releases apply a block alike, and a cluster that has more keeps working.
+const MAX_LEDGERS: usize = 100_000;
+
+fn check_ledger_count(existing: usize) -> Result<(), Problem> {
+    if existing < MAX_LEDGERS {
+        return Ok(());
+    }
+    let problem = format_args!(
+        "the cluster has reached the limit of {MAX_LEDGERS} ledgers: use an existing ledger, or another cluster"
+    );
+    Err(Reason::QuotaExceeded.of("ledger", problem).into())
+}
+
 impl Api {
     pub(super) async fn answer_create_ledger(
         &self,
@@ -53,6 +67,10 @@ impl Api {
         let once = (checked.idempotency_key, checked.not_after);
         let (request, _) = completed(LedgerName::system().as_str(), once, vec![write], vec![new], caller)?;
         self.check_space()?;
+        // A retry of the request that created the last ledger must still get its result.
+        if self.view().ledger(&name).is_none() {
+            check_ledger_count(self.view().ledgers().len())?;
+        }
         let index = match self.backend().submit(request, Duration::MAX).await? {
             RequestOutcome::Committed(committed) => committed.index,
             RequestOutcome::Known { index } => index,
@@ -120,4 +138,15 @@ impl Api {
 pub(super) fn freeze(freeze: Freeze) -> v1::LedgerFreeze {
     let frozen = freeze.record.is_frozen();
     v1::LedgerFreeze { frozen, reason: freeze.record.reason, revision: freeze.revision.get() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_ledger_is_created_beyond_the_limit() {
+        assert!(check_ledger_count(MAX_LEDGERS - 1).is_ok());
+        assert!(matches!(check_ledger_count(MAX_LEDGERS), Err(Problem::Refused(_))));
+    }
 }

@@ -14,7 +14,7 @@
 //! *Crash here:* the values are still on the list, and the next start begins anew. Nothing is purged that could not be
 //! purged at any time: the limits of the log and of certified snapshots hold here too.
 //!
-//! It takes at most a tenth of the time, however often values are erased, and rewrites files as fast as scrubbing reads.
+//! It rests between rounds, however often values are erased, and rewrites files as fast as scrubbing reads.
 
 use std::time::Duration;
 
@@ -48,6 +48,9 @@ const PURGE_EVERY: Duration = Duration::from_secs(1);
 /// After each round it rests so many times as long as the round took.
 const RESTS: u32 = 9;
 
+/// The longest rest. A round that took hours has mostly waited, for example for a slow follower, and must not delay the next for days.
+const LONGEST_REST: Duration = Duration::from_secs(60 * 60);
+
 /// Values of one round.
 const AT_ONCE: usize = 10_000;
 
@@ -66,6 +69,10 @@ pub fn start(
     BackgroundThread::start("erase", move |stop| {
         Worker { node, log, consensus, runtime, rates, shown, stop }.run();
     })
+}
+
+fn rest_after(round: Duration) -> Duration {
+    round.saturating_mul(RESTS).min(LONGEST_REST)
 }
 
 struct Worker {
@@ -90,7 +97,7 @@ impl Worker {
             }
             self.shown.waits_for("");
             let ended = clock.monotonic();
-            let until = ended.saturating_add(ended.saturating_sub(began).saturating_mul(RESTS));
+            let until = ended.saturating_add(rest_after(ended.saturating_sub(began)));
             std::thread::sleep(LOOK_EVERY);
             while clock.monotonic() < until && !self.is_stopping() {
                 std::thread::sleep(LOOK_EVERY);
@@ -143,7 +150,7 @@ impl Worker {
         self.wait(
             "the log to be purged",
             PURGE_EVERY,
-            || drop(self.runtime.block_on(self.consensus.purge(last()))),
+            || self.consensus.purge(last()),
             || Ok(next_index(self.log.bounds().purged) > last()),
         )?;
         self.wait(
@@ -179,5 +186,16 @@ impl Worker {
             std::thread::sleep(LOOK_EVERY);
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_round_that_waited_for_hours_does_not_delay_the_next_for_days() {
+        assert_eq!(rest_after(Duration::from_secs(2)), Duration::from_secs(18));
+        assert_eq!(rest_after(Duration::from_secs(6 * 60 * 60)), LONGEST_REST);
     }
 }

@@ -182,12 +182,12 @@ pub trait ReplicatedState: Send + Sync + 'static {
     /// The snapshot that an earlier run kept, if it is still there.
     fn kept(&self) -> Option<SnapshotHandle>;
 
-    /// A directory on the file system of the state, for the files of a snapshot of so many bytes. What was received of
-    /// one that was not installed is still in it, also after a start.
+    /// A directory on the file system of the state, for the `files` of a snapshot. It holds what was received earlier, also after a
+    /// restart, and hard links to files of the present state that may be among `files`. The caller compares their hashes.
     ///
     /// # Errors
-    /// [`InstallError::Refused`]: there is no space for it; a fault stops the node.
-    fn begin_install(&self, bytes: u64) -> Result<PathBuf, InstallError>;
+    /// A fault stops the node.
+    fn begin_install(&self, files: &[pb::SnapshotFile]) -> Result<PathBuf, StoreFault>;
 
     /// Removes what was received of a snapshot that is not needed any more. Not while one is received.
     ///

@@ -11,20 +11,20 @@
 //! fetches them, and for a while after, the snapshot is not replaced (within the same bound, and for some hours at most):
 //! otherwise a follower would find, each time, that the log it needs next is gone. Copying and hashing a large state takes
 //! many seconds, and so does checking it at the receiver: both count.
+//!
+//! Once the snapshot is replaced, its transfers release its files ([`Transfer::replaced`]), which may hold erased values.
 
 use std::{
     io,
-    path::Path,
     sync::{
-        Arc, Mutex, MutexGuard, OnceLock,
+        Arc, Mutex, MutexGuard,
         atomic::{AtomicU64, AtomicUsize, Ordering},
     },
     time::Duration,
 };
 
-use bytes::Bytes;
 use quorate_proto::peer::v1 as pb;
-use ring::digest::{Context, SHA256};
+use tokio::sync::watch;
 
 use crate::{
     background::throttle::{Load, Throttle},
@@ -33,7 +33,6 @@ use crate::{
     store::{
         faults::StoreFault,
         log::{LogId, next_index},
-        uncached::UncachedFile,
     },
     sync::lock,
 };
@@ -41,22 +40,20 @@ use crate::{
 use super::{
     replicated_state::{NewSnapshot, Position, ReplicatedState, SnapshotHandle},
     settings::SnapshotSettings,
+    snapshot_hashes::HashCache,
 };
 
-/// The longest time for which followers can keep a snapshot from being replaced.
+/// The longest time for which followers can keep a snapshot from being replaced, and thereby delay erasure.
 const OLDEST: Duration = Duration::from_secs(6 * 60 * 60);
-
-/// Bytes hashed at once.
-const PIECE: usize = 1 << 20;
 
 /// A snapshot that followers accept.
 #[derive(Debug)]
 pub(crate) struct CertifiedSnapshot {
     pub(crate) handle: SnapshotHandle,
-    /// Its files with their hashes, by name; listed for the first transfer.
-    files: OnceLock<Vec<pb::SnapshotFile>>,
+    /// Set when it is no longer the current snapshot.
+    replaced: watch::Sender<bool>,
     made_at: Duration,
-    /// Until when it is kept for a follower that took a piece of it, monotonic milliseconds.
+    /// Until when it is kept after a transfer has ended, monotonic milliseconds.
     used_until_ms: AtomicU64,
     /// Transfers of it that have not ended.
     transfers: AtomicUsize,
@@ -65,12 +62,7 @@ pub(crate) struct CertifiedSnapshot {
 impl CertifiedSnapshot {
     fn new(handle: SnapshotHandle, made_at: Duration) -> Self {
         let (used_until_ms, transfers) = (AtomicU64::new(0), AtomicUsize::new(0));
-        Self { handle, files: OnceLock::new(), made_at, used_until_ms, transfers }
-    }
-
-    /// Its files with their hashes, by name; of one that is transferred.
-    pub(crate) fn files(&self) -> &[pb::SnapshotFile] {
-        self.files.get().map_or(&[], Vec::as_slice)
+        Self { handle, replaced: watch::Sender::new(false), made_at, used_until_ms, transfers }
     }
 }
 
@@ -90,11 +82,24 @@ impl Transfer {
     pub(crate) fn snapshot(&self) -> &Arc<CertifiedSnapshot> {
         &self.snapshot
     }
+
+    /// Lists the files of the snapshot with their hashes. Fails if the snapshot is replaced meanwhile.
+    pub(crate) async fn files(&self) -> io::Result<Vec<pb::SnapshotFile>> {
+        let mut hashes = Arc::clone(&self.current.0.hashes).lock_owned().await;
+        let (snapshot, mut throttle) = (Arc::clone(&self.snapshot), self.current.throttle());
+        host::blocking(move || list(&snapshot, &mut hashes, &mut throttle)).await?
+    }
+
+    /// Completes when the snapshot is no longer the current one. The transfer must then be dropped.
+    pub(crate) async fn replaced(&self) {
+        self.snapshot.replaced.subscribe().wait_for(|replaced| *replaced).await.ok();
+    }
 }
 
 impl Drop for Transfer {
     fn drop(&mut self) {
-        self.current.touch(&self.snapshot);
+        let until = self.current.0.clock.monotonic().saturating_add(self.current.0.settings.kept);
+        self.snapshot.used_until_ms.store(millis(until), Ordering::Relaxed);
         self.snapshot.transfers.fetch_sub(1, Ordering::Relaxed);
     }
 }
@@ -125,9 +130,9 @@ struct Inner {
     current: Mutex<Option<Arc<CertifiedSnapshot>>>,
     /// The load at which the log has grown by all that may be held behind the current one.
     large_at: AtomicU64,
-    /// Held while one is made, and while one is hashed.
+    /// Held while one is made.
     making: tokio::sync::Mutex<()>,
-    hashing: tokio::sync::Mutex<()>,
+    hashes: Arc<tokio::sync::Mutex<HashCache>>,
 }
 
 impl CurrentSnapshot {
@@ -144,9 +149,9 @@ impl CurrentSnapshot {
         let held = weight_from(next_index(kept.as_ref().and_then(|kept| kept.handle.position().last)));
         let room = settings.held_log_bytes.saturating_sub(held);
         let large_at = AtomicU64::new(load.written().saturating_add(room));
-        let (making, hashing) = (tokio::sync::Mutex::default(), tokio::sync::Mutex::default());
+        let (making, hashes) = (tokio::sync::Mutex::default(), Arc::default());
         let current = Mutex::new(kept);
-        Self(Arc::new(Inner { state, settings, load, clock, current, large_at, making, hashing }))
+        Self(Arc::new(Inner { state, settings, load, clock, current, large_at, making, hashes }))
     }
 
     /// Limits how fast its files are read.
@@ -168,31 +173,15 @@ impl CurrentSnapshot {
 
     /// A snapshot of a state that has at least the entry `least`, to be sent: the current one, or a new one.
     pub(crate) async fn get(&self, least: Option<LogId>) -> Result<Transfer, String> {
-        let transfer = match self.transfer(least) {
-            Some(transfer) => transfer,
-            None => {
-                let _one_at_a_time = self.0.making.lock().await;
-                match self.transfer(least) {
-                    Some(transfer) => transfer,
-                    None => {
-                        let made = self.make().await.map_err(|e| format!("making a snapshot: {e}"))?;
-                        Transfer::of(self, &made)
-                    }
-                }
-            }
-        };
-        let _once = self.0.hashing.lock().await;
-        let (snapshot, mut throttle) = (Arc::clone(transfer.snapshot()), self.throttle());
-        if snapshot.files.get().is_none() {
-            let listed = host::blocking(move || {
-                let files = list(snapshot.handle.dir(), &mut throttle)?;
-                snapshot.files.get_or_init(|| files);
-                Ok(())
-            });
-            let listed: io::Result<()> = listed.await.map_err(|error| error.to_string())?;
-            listed.map_err(|e| format!("reading the snapshot: {e}"))?;
+        if let Some(transfer) = self.transfer(least) {
+            return Ok(transfer);
         }
-        Ok(transfer)
+        let _one_at_a_time = self.0.making.lock().await;
+        if let Some(transfer) = self.transfer(least) {
+            return Ok(transfer);
+        }
+        let made = self.make().await.map_err(|e| format!("making a snapshot: {e}"))?;
+        Ok(Transfer::of(self, &made))
     }
 
     /// A transfer of the current snapshot, if that has the entry `least`. From here on it is not replaced.
@@ -243,10 +232,9 @@ impl CurrentSnapshot {
         Ok(made)
     }
 
-    /// Notes that a follower wants a snapshot, or took a piece of it.
-    pub(crate) fn touch(&self, snapshot: &CertifiedSnapshot) {
-        let until = self.0.clock.monotonic().saturating_add(self.0.settings.kept);
-        snapshot.used_until_ms.store(millis(until), Ordering::Relaxed);
+    /// Makes the next transfer hash every file again.
+    pub(crate) async fn clear_hashes(&self) {
+        self.0.hashes.lock().await.clear();
     }
 
     /// Gives up this snapshot, if it is the current one: the next one is made anew.
@@ -288,6 +276,7 @@ impl CurrentSnapshot {
 fn remove(replaced: Option<Arc<CertifiedSnapshot>>) {
     if let Some(snapshot) = replaced {
         snapshot.handle.stay(false);
+        snapshot.replaced.send_replace(true);
         off_this_thread(snapshot);
     }
 }
@@ -304,11 +293,18 @@ fn millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// The files of a directory with the hashes of their bytes, the smallest first. RocksDB numbers the files of a flush by addresses in
+/// The files of a snapshot with the hashes of their bytes, the smallest first. RocksDB numbers the files of a flush by addresses in
 /// memory, so in the order of their names a simulation would send them otherwise each time.
-fn list(dir: &Path, throttle: &mut Throttle) -> io::Result<Vec<pb::SnapshotFile>> {
-    let mut files = Vec::new();
+fn list(
+    snapshot: &CertifiedSnapshot,
+    hashes: &mut HashCache,
+    throttle: &mut Throttle,
+) -> io::Result<Vec<pb::SnapshotFile>> {
+    let (dir, mut files) = (snapshot.handle.dir(), Vec::new());
     for entry in std::fs::read_dir(dir)? {
+        if *snapshot.replaced.borrow() {
+            return Err(io::Error::other("a newer snapshot has replaced it"));
+        }
         let entry = entry?;
         if !entry.metadata()?.is_file() {
             return Err(io::Error::other(format!("{} is not a file", entry.path().display())));
@@ -317,22 +313,9 @@ fn list(dir: &Path, throttle: &mut Throttle) -> io::Result<Vec<pb::SnapshotFile>
             .file_name()
             .into_string()
             .map_err(|name| io::Error::other(format!("the file name {} is not UTF-8", name.display())))?;
-        let (size, sha256) = digest(&entry.path(), |bytes| throttle.spend(bytes))?;
-        let sha256 = Bytes::copy_from_slice(sha256.finish().as_ref());
-        files.push(pb::SnapshotFile { name, size, sha256 });
+        files.push(hashes.describe(dir, &name, |bytes| throttle.spend(bytes))?);
     }
+    hashes.retain(&files);
     files.sort_by(|a, b| (a.size, &a.name).cmp(&(b.size, &b.name)));
     Ok(files)
-}
-
-/// The length of a file, and the hash of its bytes so far. `read` is told of each piece.
-pub(super) fn digest(path: &Path, mut read: impl FnMut(u64)) -> io::Result<(u64, Context)> {
-    let (file, size) = (UncachedFile::open(path)?, path.metadata()?.len());
-    let mut hash = Context::new(&SHA256);
-    for offset in (0..size).step_by(PIECE) {
-        let len = usize::try_from(size - offset).unwrap_or(PIECE).min(PIECE);
-        hash.update(&file.read_at(offset, len)?);
-        read(len as u64);
-    }
-    Ok((size, hash))
 }

@@ -1,8 +1,10 @@
 //! The files of a snapshot that is being received: what is here already, and how the rest is written.
 //!
-//! A file that is whole has its name; one that is not is named by the hash it will have, with the ending `.part`. Hashes
-//! are recomputed from the bytes on disk when a transfer goes on, so neither a crash nor a damaged disk is believed, and
-//! whatever an offer does not name is removed. *Crash here:* what is on disk is taken up by the next offer.
+//! A file that is whole has its name; one that is not is named by the hash it will have, with the ending `.part`. A file
+//! counts only if this process has hashed it ([`HashCache`]), so nothing that a crash left is trusted. Whatever an offer does not name
+//! is removed. A whole file may be a hard link into the database in use, and is never written to.
+//!
+//! *Crash here:* what is on disk is taken up by the next offer.
 
 use std::{
     collections::BTreeMap,
@@ -16,12 +18,15 @@ use ring::digest::Context;
 
 use super::{
     refusal::{Malformed, Refusal},
-    snapshot_current::digest,
+    snapshot_hashes::{HashCache, digest},
 };
 use crate::store::uncached;
 
 /// The ending of files that are not whole yet.
 pub(super) const PART: &str = ".part";
+
+/// Part of the refusal of a file whose bytes differ from the offer. The sender recognises it.
+pub(super) const HASH_MISMATCH: &str = "the bytes do not match their hash";
 
 /// After so many bytes of a file they are put on the disk: a whole file at once would keep a log on the same disk waiting.
 const SYNC_EVERY: u64 = 8 << 20;
@@ -29,8 +34,20 @@ const SYNC_EVERY: u64 = 8 << 20;
 /// A part of a file that is missing at the receiver: which file, and from where.
 pub(super) type Part = (usize, u64);
 
+/// The size of all files, and of the missing parts.
+pub(super) fn sizes(files: &[pb::SnapshotFile], missing: &[Part]) -> (u64, u64) {
+    let rest = |(file, offset): &Part| files.get(*file).map_or(0, |file| file.size.saturating_sub(*offset));
+    let total = files.iter().map(|file| file.size).fold(0, u64::saturating_add);
+    (total, missing.iter().map(rest).fold(0, u64::saturating_add))
+}
+
 /// What of `files` is missing in `dir`, by ascending file. Removes from it what belongs to none of them.
-pub(super) fn missing(dir: &Path, files: &[pb::SnapshotFile]) -> io::Result<Vec<Part>> {
+pub(super) fn missing(
+    dir: &Path,
+    files: &[pb::SnapshotFile],
+    hashes: &mut HashCache,
+) -> io::Result<Vec<Part>> {
+    hashes.retain(files);
     let by_name: BTreeMap<&str, usize> = files.iter().map(|file| file.name.as_str()).zip(0..).collect();
     let mut offsets: Vec<Option<u64>> = vec![Some(0); files.len()];
     let mut parts = BTreeMap::new();
@@ -38,7 +55,7 @@ pub(super) fn missing(dir: &Path, files: &[pb::SnapshotFile]) -> io::Result<Vec<
         let entry = entry?;
         let (path, name) = (entry.path(), entry.file_name().to_string_lossy().into_owned());
         if let Some(number) = by_name.get(name.as_str()).copied()
-            && is_whole(&path, &files[number])?
+            && is_whole(dir, &files[number], hashes)?
         {
             offsets[number] = None;
         } else if name.ends_with(PART) && entry.file_type()?.is_file() {
@@ -72,13 +89,11 @@ fn remove(path: &Path) -> io::Result<()> {
     }
 }
 
-fn is_whole(path: &Path, file: &pb::SnapshotFile) -> io::Result<bool> {
-    let metadata = fs::symlink_metadata(path)?;
-    if !metadata.is_file() || metadata.len() != file.size {
-        return Ok(false);
-    }
-    let (_, hash) = digest(path, |_| ())?;
-    Ok(hash.finish().as_ref() == file.sha256)
+fn is_whole(dir: &Path, file: &pb::SnapshotFile, hashes: &mut HashCache) -> io::Result<bool> {
+    let metadata = fs::symlink_metadata(dir.join(&file.name))?;
+    Ok(metadata.is_file()
+        && metadata.len() == file.size
+        && hashes.describe(dir, &file.name, |_| ())? == *file)
 }
 
 fn part_name(file: &pb::SnapshotFile) -> String {
@@ -110,7 +125,7 @@ impl Writer {
     }
 
     /// Writes a piece.
-    pub(super) fn take(&mut self, data: &pb::SnapshotData) -> Result<(), Refusal> {
+    pub(super) fn take(&mut self, data: &pb::SnapshotData, hashes: &mut HashCache) -> Result<(), Refusal> {
         let wanted = self.next.filter(|(number, _)| usize::try_from(data.file) == Ok(*number));
         let file = wanted.and_then(|(number, offset)| Some((self.files.get(number)?.clone(), offset)));
         let Some((file, offset)) = file else {
@@ -142,11 +157,12 @@ impl Writer {
         }
         if open.hash.finish().as_ref() != file.sha256 {
             fs::remove_file(&part).map_err(fault)?;
-            return Err(Malformed(format!("{}: the bytes do not match their hash", file.name)).into());
+            return Err(Malformed(format!("{}: {HASH_MISMATCH}", file.name)).into());
         }
         open.file.sync_all().map_err(fault)?;
         uncached::evict(&open.file);
         fs::rename(&part, self.dir.join(&file.name)).map_err(fault)?;
+        hashes.insert(&self.dir, &file).map_err(fault)?;
         self.next = self.missing.next();
         Ok(())
     }
@@ -198,7 +214,7 @@ mod tests {
         fs::create_dir(at("folder")).unwrap();
         fs::write(at("0000.part"), b"of another snapshot").unwrap();
         fs::write(at(&part_name(&files[3])), b"fou").unwrap();
-        assert_eq!(missing(dir.path(), &files).unwrap(), [(1, 0), (2, 0), (3, 3)]);
+        assert_eq!(missing(dir.path(), &files, &mut HashCache::default()).unwrap(), [(1, 0), (2, 0), (3, 3)]);
         let mut left: Vec<_> = fs::read_dir(dir.path())
             .unwrap()
             .map(|e| e.unwrap().file_name().into_string().unwrap())
@@ -209,7 +225,7 @@ mod tests {
         assert_eq!(left, expected);
         // A part that is as long as the file, or longer, is none.
         fs::write(at(&part_name(&files[3])), b"fourth and more").unwrap();
-        assert_eq!(missing(dir.path(), &files).unwrap(), [(1, 0), (2, 0), (3, 0)]);
+        assert_eq!(missing(dir.path(), &files, &mut HashCache::default()).unwrap(), [(1, 0), (2, 0), (3, 0)]);
     }
 
     #[test]
@@ -217,14 +233,14 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let files = vec![file("a", b"first"), file("b", b"second"), file("c", b"")];
         fs::write(dir.path().join(part_name(&files[1])), b"sec").unwrap();
-        let wanted = missing(dir.path(), &files).unwrap();
+        let wanted = missing(dir.path(), &files, &mut HashCache::default()).unwrap();
         let mut writer = Writer::new(dir.path().to_owned(), files.clone(), wanted);
-        writer.take(&piece(0, 0, b"fi", false)).unwrap();
-        writer.take(&piece(0, 2, b"rst", true)).unwrap();
-        writer.take(&piece(1, 3, b"ond", true)).unwrap();
-        writer.take(&piece(2, 0, b"", true)).unwrap();
+        writer.take(&piece(0, 0, b"fi", false), &mut HashCache::default()).unwrap();
+        writer.take(&piece(0, 2, b"rst", true), &mut HashCache::default()).unwrap();
+        writer.take(&piece(1, 3, b"ond", true), &mut HashCache::default()).unwrap();
+        writer.take(&piece(2, 0, b"", true), &mut HashCache::default()).unwrap();
         writer.finish().unwrap();
-        assert_eq!(missing(dir.path(), &files).unwrap(), []);
+        assert_eq!(missing(dir.path(), &files, &mut HashCache::default()).unwrap(), []);
     }
 
     #[test]
@@ -232,12 +248,12 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let files = vec![file("b", b"second")];
         fs::write(dir.path().join(part_name(&files[0])), b"sEc").unwrap();
-        let wanted = missing(dir.path(), &files).unwrap();
+        let wanted = missing(dir.path(), &files, &mut HashCache::default()).unwrap();
         assert_eq!(wanted, [(0, 3)]);
         let mut writer = Writer::new(dir.path().to_owned(), files.clone(), wanted);
-        let refused = writer.take(&piece(0, 3, b"ond", true)).unwrap_err();
+        let refused = writer.take(&piece(0, 3, b"ond", true), &mut HashCache::default()).unwrap_err();
         assert!(refused.to_string().contains("do not match"), "{refused}");
-        assert_eq!(missing(dir.path(), &files).unwrap(), [(0, 0)]);
+        assert_eq!(missing(dir.path(), &files, &mut HashCache::default()).unwrap(), [(0, 0)]);
     }
 
     #[test]
@@ -246,10 +262,24 @@ mod tests {
         let bytes: Vec<u8> = (0..251).cycle().take(3_000_001).collect();
         let files = vec![file("a", &bytes)];
         let mut writer = Writer::new(dir.path().to_owned(), files.clone(), vec![(0, 0)]);
-        writer.take(&pb::SnapshotData { data: bytes.into(), ..piece(0, 0, b"", true) }).unwrap();
-        assert_eq!(missing(dir.path(), &files).unwrap(), []);
+        writer
+            .take(
+                &pb::SnapshotData { data: bytes.into(), ..piece(0, 0, b"", true) },
+                &mut HashCache::default(),
+            )
+            .unwrap();
+        assert_eq!(missing(dir.path(), &files, &mut HashCache::default()).unwrap(), []);
         let read = uncached::tests::read_from_disk(|| drop(fs::read(dir.path().join("a")).unwrap()));
         assert!(read.is_none_or(|read| read > 0), "all of it was in the cache");
+    }
+
+    #[test]
+    fn a_received_file_is_not_read_again_for_the_next_offer() {
+        let (dir, mut hashes) = (tempfile::tempdir().unwrap(), HashCache::default());
+        let mut writer = Writer::new(dir.path().to_owned(), vec![file("a", b"first")], vec![(0, 0)]);
+        writer.take(&piece(0, 0, b"first", true), &mut hashes).unwrap();
+        let found = hashes.describe(dir.path(), "a", |_| panic!("it is read again"));
+        assert_eq!(found.unwrap(), file("a", b"first"));
     }
 
     #[test]
@@ -265,7 +295,10 @@ mod tests {
             let dir = tempfile::tempdir().unwrap();
             let files = vec![file("a", b"first"), file("b", b"second")];
             let mut writer = Writer::new(dir.path().to_owned(), files, vec![(0, 0), (1, 0)]);
-            assert!(matches!(writer.take(&wrong), Err(Refusal::Malformed(_))), "{wrong:?}");
+            assert!(
+                matches!(writer.take(&wrong, &mut HashCache::default()), Err(Refusal::Malformed(_))),
+                "{wrong:?}"
+            );
         }
         let dir = tempfile::tempdir().unwrap();
         let writer = Writer::new(dir.path().to_owned(), vec![file("a", b"first")], vec![(0, 0)]);

@@ -3,6 +3,9 @@
 //!
 //! *Crash here, or a connection that is cut:* what arrived stays, and the next offer goes on with it. Until Raft installs
 //! it, nothing refers to the directory. Installing is one step of the state ([`ReplicatedState::install`]).
+//!
+//! Each call runs in a task of its own, which holds the lock on the directory. Writing, checking and installing happen on other threads
+//! and cannot be cancelled, so the lock must outlive a cancelled call.
 
 use std::{
     collections::BTreeSet,
@@ -14,14 +17,20 @@ use std::{
 
 use futures::{StreamExt, stream::BoxStream};
 use openraft::alias::{SnapshotMetaOf, SnapshotOf};
+use prost::Message;
 use quorate_proto::peer::v1 as pb;
-use tokio::sync::{Mutex, oneshot};
+use tokio::{
+    sync::{Mutex, MutexGuard, oneshot},
+    time::Instant,
+};
 
 use crate::{
     background::activity::{Direction, Moving, Transfers},
     clock::Clock,
+    health::{MIN_RESERVE, free_bytes},
     host,
     store::log::{LogId, LogStore, Vote, show},
+    sync::lock,
 };
 
 use super::{
@@ -32,15 +41,9 @@ use super::{
     openraft_types::{TypeConfig, from_raft_vote, to_raft_id, to_raft_vote},
     refusal::{Malformed, Refusal, need},
     replicated_state::{InstallError, Position, ReplicatedState},
-    snapshot_files::{PART, Part, Writer, missing},
+    snapshot_files::{PART, Part, Writer, missing, sizes},
+    snapshot_hashes::HashCache,
 };
-
-/// Files in a snapshot, at most: enough for a state of 4 TB or more, at 16 MiB each or more. An offer names them all, and so many
-/// names and hashes take a third of the largest message (`limits.message_bytes`).
-const MAX_FILES: usize = 262_144;
-
-/// Ledgers in a snapshot, at most: one note each.
-const MAX_NOTES: usize = 65_536;
 
 /// How a refusal begins that says that the snapshot itself is wrong: it is not to be sent again.
 pub(super) const WRONG: &str = "what it holds is wrong: ";
@@ -56,12 +59,25 @@ pub(crate) struct SnapshotReceiver {
     pub(crate) idle: Duration,
     /// Where snapshots in flight are shown.
     pub(crate) transfers: Transfers,
-    /// The snapshot that was offered last. Held while one is received.
-    pub(crate) expected: Arc<Mutex<Option<Expected>>>,
+    /// Locked while the directory is in use.
+    pub(crate) incoming: Arc<Mutex<Incoming>>,
 }
 
+/// What is known about the directory that snapshots are received into.
+#[derive(Default)]
+pub(crate) struct Incoming {
+    /// The snapshot that was offered last.
+    expected: Option<Expected>,
+    /// The last entry of the snapshot in the directory, and when its sender's last call ended.
+    active: Option<(Option<LogId>, Instant)>,
+    hashes: SharedHashes,
+}
+
+/// Shared with the threads that read and write the files.
+type SharedHashes = Arc<std::sync::Mutex<HashCache>>;
+
 /// What is waited for after an offer.
-pub(crate) struct Expected {
+struct Expected {
     peer: NodeId,
     header: pb::SnapshotHeader,
     vote: Vote,
@@ -87,6 +103,15 @@ impl SnapshotReceiver {
         peer: NodeId,
         offer: pb::SnapshotOffer,
     ) -> Result<pb::snapshot_answer::Result, Refusal> {
+        let this = self.clone();
+        to_completion(async move { this.compare(peer, offer).await }).await
+    }
+
+    async fn compare(
+        &self,
+        peer: NodeId,
+        offer: pb::SnapshotOffer,
+    ) -> Result<pb::snapshot_answer::Result, Refusal> {
         use pb::snapshot_answer::Result as Out;
         self.envelopes.check(offer.envelope.as_ref(), peer)?;
         let header = need(offer.header, "header")?;
@@ -94,22 +119,19 @@ impl SnapshotReceiver {
             Judged::Settled(vote) => return Ok(Out::Settled(vote.into())),
             Judged::Wanted(vote, position) => (vote, position),
         };
-        let Ok(mut receiving) = self.expected.try_lock() else {
-            return Err(Refusal::Snapshot("another one is being received".to_owned()));
-        };
-        *receiving = None;
-        let total = header.files.iter().fold(0, |sum: u64, file| sum.saturating_add(file.size));
-        let (state, files) = (Arc::clone(&self.state), header.files.clone());
+        let mut incoming = self.lock_incoming()?;
+        incoming.expected = None;
+        let (state, files, hashes) =
+            (Arc::clone(&self.state), header.files.clone(), Arc::clone(&incoming.hashes));
         let begun = blocking(move || {
-            let dir = state.begin_install(total)?;
-            let found =
-                missing(&dir, &files).map_err(|e| Refusal::Fault(format!("{}: {e}", dir.display())))?;
+            let dir = state.begin_install(&files)?;
+            let found = missing(&dir, &files, &mut lock(&hashes));
+            let found = found.map_err(|e| Refusal::Fault(format!("{}: {e}", dir.display())))?;
             Ok::<_, Refusal>((dir, found))
         });
         let (dir, missing) = begun.await??;
-        let bytes = missing.iter().fold(0, |sum: u64, (file, offset)| {
-            sum.saturating_add(header.files.get(*file).map_or(0, |file| file.size.saturating_sub(*offset)))
-        });
+        let (total, bytes) = sizes(&header.files, &missing);
+        check_space(&dir, bytes)?;
         metrics::counter!("quorate_snapshot_resumed_bytes_total").increment(total.saturating_sub(bytes));
         let parts = missing.iter().map(|(file, offset)| {
             Ok(pb::MissingPart {
@@ -119,7 +141,8 @@ impl SnapshotReceiver {
         });
         let parts = parts.collect::<Result<Vec<_>, Malformed>>()?;
         tracing::info!(peer, total, missing = bytes, "a snapshot is offered");
-        *receiving = Some(Expected { peer, header, vote, position, dir, missing, bytes, total });
+        incoming.active = Some((position.last, Instant::now()));
+        incoming.expected = Some(Expected { peer, header, vote, position, dir, missing, bytes, total });
         Ok(Out::Missing(pb::SnapshotMissing { parts }))
     }
 
@@ -129,29 +152,55 @@ impl SnapshotReceiver {
         peer: NodeId,
         mut chunks: BoxStream<'static, pb::SnapshotChunk>,
     ) -> Result<Vote, Refusal> {
-        let Ok(mut receiving) = self.expected.try_lock() else {
-            return Err(Refusal::Snapshot("another one is being received".to_owned()));
-        };
-        let pb::snapshot_chunk::Step::Header(header) = self.next_step(peer, &mut chunks).await? else {
-            return Err(Malformed("a snapshot does not begin with its header".to_owned()).into());
-        };
-        let expected = receiving.take().filter(|expected| expected.peer == peer && expected.header == header);
-        let expected =
-            expected.ok_or_else(|| Refusal::Snapshot("it is not the one that was offered".to_owned()))?;
+        let this = self.clone();
+        to_completion(async move {
+            let mut incoming = this.lock_incoming()?;
+            let not_offered = || Refusal::Snapshot("it is not the one that was offered".to_owned());
+            let expected =
+                incoming.expected.take_if(|expected| expected.peer == peer).ok_or_else(not_offered)?;
+            match this.next_step(peer, &mut chunks, header_timeout(this.idle, &expected.header)).await? {
+                pb::snapshot_chunk::Step::Header(header) if header == expected.header => {}
+                pb::snapshot_chunk::Step::Header(_) => return Err(not_offered()),
+                _ => return Err(Malformed("a snapshot does not begin with its header".to_owned()).into()),
+            }
+            let received = this.receive_files(&expected, chunks, &incoming.hashes).await;
+            incoming.active = Some((expected.position.last, Instant::now()));
+            received
+        })
+        .await
+    }
+
+    fn lock_incoming(&self) -> Result<MutexGuard<'_, Incoming>, Refusal> {
+        self.incoming.try_lock().map_err(|_| Refusal::Snapshot("another one is being received".to_owned()))
+    }
+
+    /// The last entry known to be committed. Installing a snapshot purges the log, but does not move the commit marker.
+    fn committed(&self) -> Option<LogId> {
+        let bounds = self.log.bounds();
+        bounds.committed.max(bounds.purged)
+    }
+
+    async fn receive_files(
+        &self,
+        expected: &Expected,
+        mut chunks: BoxStream<'static, pb::SnapshotChunk>,
+        hashes: &SharedHashes,
+    ) -> Result<Vote, Refusal> {
+        let Expected { header, vote, position, dir, bytes, total, .. } = expected;
+        let peer = expected.peer;
         // The log may have moved on since the offer.
-        if let Judged::Settled(vote) = self.judge(&header, peer)? {
+        if let Judged::Settled(vote) = self.judge(header, peer)? {
             return Ok(vote);
         }
-        let Expected { vote, position, dir, bytes, total, .. } = &expected;
         let clock = Clock::system();
         let began = clock.monotonic();
         let moving = self.transfers.begin(Direction::Received, peer, total.saturating_sub(*bytes), *total);
-        let writer = Writer::new(dir.clone(), header.files, expected.missing.clone());
-        self.write_files(peer, &mut chunks, writer, &moving).await?;
+        let writer = Writer::new(dir.clone(), header.files.clone(), expected.missing.clone());
+        self.write_files(peer, &mut chunks, writer, &moving, hashes).await?;
         moving.checking();
-        self.check_content(position, header.notes, dir).await?;
-        check_against(position, *vote, self.log.bounds().committed)?;
-        let answered = self.install(&expected).await?;
+        self.check_content(expected, hashes).await?;
+        check_against(position, *vote, self.committed())?;
+        let answered = self.install(expected).await?;
         if vote.keeps(&answered) {
             let seconds = clock.monotonic().saturating_sub(began).as_secs_f64();
             let last = position.last;
@@ -180,8 +229,9 @@ impl SnapshotReceiver {
         &self,
         peer: NodeId,
         chunks: &mut BoxStream<'static, pb::SnapshotChunk>,
+        limit: Duration,
     ) -> Result<pb::snapshot_chunk::Step, Refusal> {
-        let chunk = tokio::time::timeout(self.idle, chunks.next()).await;
+        let chunk = tokio::time::timeout(limit, chunks.next()).await;
         let chunk = chunk.map_err(|_| Refusal::Snapshot("the sender stalled".to_owned()))?;
         let chunk =
             chunk.ok_or_else(|| Refusal::Snapshot("the stream ended before the snapshot did".to_owned()))?;
@@ -191,29 +241,27 @@ impl SnapshotReceiver {
 
     fn judge(&self, header: &pb::SnapshotHeader, peer: NodeId) -> Result<Judged, Refusal> {
         let (vote, position) = check_header(header, peer)?;
-        let bounds = self.log.bounds();
-        if let Some(own) = bounds.vote.filter(|own| !vote.keeps(own)) {
+        let committed = self.committed();
+        if let Some(own) = self.log.bounds().vote.filter(|own| !vote.keeps(own)) {
             return Ok(Judged::Settled(own));
         }
-        if position.last <= bounds.committed {
+        if position.last <= committed {
             // Everything in it is here already.
             return Ok(Judged::Settled(vote));
         }
-        check_against(&position, vote, bounds.committed)?;
+        check_against(&position, vote, committed)?;
         Ok(Judged::Wanted(vote, position))
     }
 
     /// Has the state check a snapshot that is complete. What is wrong is removed, so that it is never taken up again.
-    async fn check_content(
-        &self,
-        position: &Position,
-        notes: Vec<String>,
-        dir: &Path,
-    ) -> Result<(), Refusal> {
-        let (state, position, checked) = (Arc::clone(&self.state), position.clone(), dir.to_owned());
+    async fn check_content(&self, expected: &Expected, hashes: &SharedHashes) -> Result<(), Refusal> {
+        let Expected { position, header, dir, .. } = expected;
+        let (state, position, notes, checked) =
+            (Arc::clone(&self.state), position.clone(), header.notes.clone(), dir.clone());
         match at_low_priority(move || state.check_install(&position, &notes, &checked)).await? {
             Ok(()) => Ok(()),
             Err(InstallError::Refused(why)) => {
+                rule_out_local_damage(expected, hashes).await?;
                 tracing::error!(%why, "a snapshot is refused");
                 metrics::counter!("quorate_snapshots_refused_total").increment(1);
                 let dir = dir.to_owned();
@@ -232,15 +280,17 @@ impl SnapshotReceiver {
         chunks: &mut BoxStream<'static, pb::SnapshotChunk>,
         mut writer: Writer,
         moving: &Moving,
+        hashes: &SharedHashes,
     ) -> Result<(), Refusal> {
         use pb::snapshot_chunk::Step;
         loop {
-            match self.next_step(peer, chunks).await? {
+            match self.next_step(peer, chunks, self.idle).await? {
                 Step::Header(_) => return Err(Malformed("a second header".to_owned()).into()),
                 Step::Data(data) => {
                     let length = u64::try_from(data.data.len()).unwrap_or(u64::MAX);
+                    let hashes = Arc::clone(hashes);
                     let (back, result) = blocking(move || {
-                        let result = writer.take(&data);
+                        let result = writer.take(&data, &mut lock(&hashes));
                         (writer, result)
                     })
                     .await?;
@@ -256,13 +306,17 @@ impl SnapshotReceiver {
     /// Removes what is left of a snapshot, unless one is being received: a node that got the log by entries needs none, and
     /// its files only take space.
     pub(crate) async fn discard(&self) {
-        let Ok(mut receiving) = Arc::clone(&self.expected).try_lock_owned() else {
+        let Ok(mut incoming) = Arc::clone(&self.incoming).try_lock_owned() else {
             return;
         };
-        *receiving = None;
+        // The directory is unlocked between two calls of a transfer. Removing it then would restart the transfer from nothing.
+        if incoming.active.is_some_and(|(last, at)| last > self.committed() && at.elapsed() < self.idle) {
+            return;
+        }
+        incoming.expected = None;
         let state = Arc::clone(&self.state);
         let discarded = host::blocking(move || {
-            let _nobody_receives = receiving;
+            let _nobody_receives = incoming;
             state.discard_install()
         });
         match discarded.await {
@@ -271,6 +325,45 @@ impl SnapshotReceiver {
             Err(error) => tracing::warn!(%error, "what is left of a snapshot could not be removed"),
         }
     }
+}
+
+/// How long a header may take to arrive: `idle` for each MiB, as for the files. It is one message, which grows with the number of files
+/// and ledgers.
+pub(super) fn header_timeout(idle: Duration, header: &pb::SnapshotHeader) -> Duration {
+    idle.saturating_mul(u32::try_from(header.encoded_len().div_ceil(1 << 20)).unwrap_or(u32::MAX))
+}
+
+fn check_space(dir: &Path, missing_bytes: u64) -> Result<(), Refusal> {
+    let (free, needed) = (free_bytes(dir).unwrap_or(u64::MAX), missing_bytes.saturating_add(MIN_RESERVE));
+    if free >= needed {
+        return Ok(());
+    }
+    Err(Refusal::Snapshot(format!(
+        "{} MiB are free on this node's disk, and the rest of the snapshot needs {} MiB: make space",
+        free >> 20,
+        needed >> 20
+    )))
+}
+
+/// Hashes all files again before the sender is blamed for them, and removes those that were corrupted after their hash was cached.
+async fn rule_out_local_damage(expected: &Expected, hashes: &SharedHashes) -> Result<(), Refusal> {
+    let (dir, files, hashes) = (expected.dir.clone(), expected.header.files.clone(), Arc::clone(hashes));
+    lock(&hashes).clear();
+    let damaged = blocking(move || missing(&dir, &files, &mut lock(&hashes))).await?;
+    if damaged.is_ok_and(|damaged| damaged.is_empty()) {
+        return Ok(());
+    }
+    let dir = expected.dir.display();
+    Err(Refusal::Snapshot(format!(
+        "files in {dir} were corrupted after they were received: check the receiver's disk"
+    )))
+}
+
+/// Runs `work` to its end, even if the caller is cancelled.
+async fn to_completion<T: Send + 'static>(
+    work: impl Future<Output = Result<T, Refusal>> + Send + 'static,
+) -> Result<T, Refusal> {
+    tokio::spawn(work).await.map_err(|e| Refusal::Fault(e.to_string()))?
 }
 
 async fn blocking<T: Send + 'static>(f: impl FnOnce() -> T + Send + 'static) -> Result<T, Refusal> {
@@ -310,13 +403,6 @@ pub(super) fn check_header(header: &pb::SnapshotHeader, peer: NodeId) -> Result<
     if position.membership.as_ref().is_some_and(|(id, _)| Some(*id) > position.last) {
         return Err("the membership is later than the snapshot".to_owned().into());
     }
-    for (what, count, most) in
-        [("files", header.files.len(), MAX_FILES), ("notes", header.notes.len(), MAX_NOTES)]
-    {
-        if count > most {
-            return Err(format!("{count} {what} in a snapshot, at most {most} are taken").into());
-        }
-    }
     let mut names = BTreeSet::new();
     for file in &header.files {
         let name = file.name.as_str();
@@ -348,10 +434,7 @@ fn check_against(position: &Position, vote: Vote, committed: Option<LogId>) -> R
 
 #[cfg(test)]
 mod tests {
-    use prost::Message;
-
     use super::*;
-    use crate::config::Limits;
 
     fn header_of(files: usize) -> pb::SnapshotHeader {
         let file = |number| pb::SnapshotFile {
@@ -371,10 +454,16 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_of_16_tb_is_taken_and_fits_into_a_message() {
-        let largest = header_of(MAX_FILES);
-        assert!(check_header(&largest, 1).is_ok());
-        assert!(largest.encoded_len() < Limits::default().message_bytes / 2);
-        assert!(check_header(&header_of(MAX_FILES + 1), 1).is_err());
+    fn only_the_message_size_limits_the_number_of_files_and_ledgers() {
+        let header = pb::SnapshotHeader { notes: vec![String::new(); 70_000], ..header_of(270_000) };
+        assert!(check_header(&header, 1).is_ok());
+    }
+
+    #[test]
+    fn a_large_header_may_arrive_as_slowly_as_the_files() {
+        let idle = Duration::from_secs(30);
+        assert_eq!(header_timeout(idle, &header_of(1)), idle);
+        let large = pb::SnapshotHeader { notes: vec!["n".repeat(1 << 20); 3], ..header_of(1) };
+        assert_eq!(header_timeout(idle, &large), 4 * idle);
     }
 }

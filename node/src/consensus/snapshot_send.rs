@@ -3,17 +3,13 @@
 //! The position sent is that of the files. It may be later than the one openraft asked for (the state went on), which is
 //! safe: openraft assumes less of the follower than it has.
 //! A transfer that is cut is begun again by openraft, with another offer of the same files ([`super::snapshot_current`]).
+//!
+//! If the snapshot is replaced meanwhile, the log after it is about to be purged, so installing it would not help. The transfer ends,
+//! and the next one sends only those files of the new snapshot that the receiver lacks. Sending has no overall time limit.
 
-use std::{
-    io,
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
-    time::Duration,
-};
+use std::{io, pin::pin, sync::Arc, time::Duration};
 
-use futures::StreamExt;
+use futures::{FutureExt, StreamExt, future};
 use quorate_proto::peer::v1 as pb;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -35,9 +31,9 @@ use super::{
     membership::NodeId,
     outbound::Outbound,
     peer_transport::PeerError,
-    snapshot_current::{CertifiedSnapshot, CurrentSnapshot},
-    snapshot_files::Part,
-    snapshot_receive::WRONG,
+    snapshot_current::{CertifiedSnapshot, CurrentSnapshot, Transfer},
+    snapshot_files::{HASH_MISMATCH, Part, sizes},
+    snapshot_receive::{WRONG, header_timeout},
 };
 
 /// Pieces that wait to be sent: together with what the connection buffers, the memory a transfer takes.
@@ -45,6 +41,9 @@ const QUEUE: usize = 4;
 
 /// A receiver hashes what it has, and checks what it got, at least this fast, bytes per second.
 const CHECKED_PER_SECOND: u64 = 1 << 20;
+
+/// Pause after a refused offer. Offers can be large, and a receiver that is busy or lacks space stays so for a while.
+const REFUSED_PAUSE: Duration = Duration::from_millis(500);
 
 /// Sends a snapshot with at least the entry `least` to `node` in the name of the leader's `vote`. Gives the
 /// receiver's vote: later than the leader's means refused, otherwise it is installed.
@@ -58,54 +57,57 @@ pub(crate) async fn send(
     // No copy is made for a node that is away: it would hold the log for as long as openraft tries.
     outbound.ask_room(node).await?;
     let transfer = current.get(least).await.map_err(|why| PeerError::failed(node, why))?;
-    let snapshot = transfer.snapshot();
+    let files =
+        transfer.files().await.map_err(|e| PeerError::failed(node, format!("reading the snapshot: {e}")))?;
+    let (snapshot, last) = (Arc::downgrade(transfer.snapshot()), transfer.snapshot().handle.position().last);
     let clock = Clock::system();
     let began = clock.monotonic();
-    let header = header(snapshot, vote);
-    let total = header.files.iter().fold(0, |sum: u64, file| sum.saturating_add(file.size));
-    let offered = offer(outbound, node, &header, total).await?;
-    current.touch(snapshot);
+    let header = header(transfer.snapshot(), files, vote);
+    let offered = tokio::select! {
+        biased;
+        offered = offer(outbound, node, &header) => offered?,
+        () = transfer.replaced() => return Err(PeerError::failed(node, "a newer snapshot has replaced the offered one")),
+    };
     let parts = match offered {
         Offered::Settled(answered) => return Ok(answered),
         Offered::Missing(parts) => parts,
     };
-    let missing = parts.iter().fold(0, |sum: u64, (file, offset)| {
-        let size = header.files.get(*file).map_or(0, |file| file.size);
-        sum.saturating_add(size.saturating_sub(*offset))
-    });
+    let (total, missing) = sizes(&header.files, &parts);
     let moving = outbound.transfers.begin(Direction::Sent, node, total.saturating_sub(missing), total);
     tracing::info!(peer = node, total, missing, "sending a snapshot");
     let (pieces, receiver) = mpsc::channel(QUEUE);
-    let taken = Arc::new(AtomicU64::new(0));
+    let limit = response_timeout(outbound, &header);
     let reader = Reader {
-        snapshot: Arc::clone(snapshot),
-        current: current.clone(),
+        snapshot: Arc::clone(transfer.snapshot()),
+        // Pieces wait behind the header.
+        idle: header_timeout(outbound.timeouts.snapshot_idle, &header),
         header,
         parts,
         envelope: outbound.envelopes.to(node),
         chunk_bytes: outbound.snapshot_chunk_bytes,
         pieces,
-        taken: Arc::clone(&taken),
         moving: moving.clone(),
     };
-    // Reads ahead of the connection; ends when the call ends.
-    let reading = tokio::spawn(reader.run());
-    let call = outbound.transport.install_snapshot(node, ReceiverStream::new(receiver).boxed());
-    let patience = Patience { idle: outbound.timeouts.snapshot_idle, check: checking_time(outbound, total) };
-    let answer = patience.wait(node, call, &taken, missing).await;
-    if matches!(&answer, Err(PeerError::Failed { why, .. }) if why.contains(WRONG)) {
-        // It would be refused again, by every follower.
-        current.forget(snapshot);
+    let answer = tokio::select! {
+        biased;
+        answer = outbound.transport.install_snapshot(node, ReceiverStream::new(receiver).boxed()) => answer,
+        error = supervise(node, transfer, reader.run(current.throttle()), limit) => Err(error),
+    };
+    if let Err(PeerError::Failed { why, .. }) = &answer {
+        if let Some(snapshot) = snapshot.upgrade().filter(|_| why.contains(WRONG)) {
+            // It would be refused again, by every follower.
+            current.forget(&snapshot);
+        }
+        if why.contains(WRONG) || why.contains(HASH_MISMATCH) {
+            current.clear_hashes().await;
+        }
     }
     let answer = answer?;
-    let read = reading.await.map_err(|e| PeerError::failed(node, e))?;
-    read.map_err(|e| PeerError::failed(node, format!("reading the snapshot: {e}")))?;
     let checked = outbound.envelopes.check(answer.envelope.as_ref(), node);
     checked.map_err(|e| PeerError::failed(node, e))?;
     let answered: Vote = answer.vote.ok_or_else(|| PeerError::failed(node, MissingField("vote")))?.into();
     if vote.keeps(&answered) {
         let seconds = clock.monotonic().saturating_sub(began).as_secs_f64();
-        let last = snapshot.handle.position().last;
         tracing::info!(peer = node, last = %show(last), bytes = missing, seconds, "a snapshot was sent and installed");
         metrics::counter!("quorate_snapshots_sent_total").increment(1);
         metrics::counter!("quorate_snapshot_bytes_total", "direction" => "sent").increment(missing);
@@ -114,11 +116,41 @@ pub(crate) async fn send(
     Ok(answered)
 }
 
-fn header(snapshot: &CertifiedSnapshot, vote: Vote) -> pb::SnapshotHeader {
+/// Feeds the call, and releases the snapshot as soon as it is replaced. Completes only if the call has to be abandoned: `reading`
+/// failed, or there is no response within `limit` after the last piece.
+pub(super) async fn supervise(
+    node: NodeId,
+    transfer: Transfer,
+    reading: impl Future<Output = io::Result<()>>,
+    limit: Duration,
+) -> PeerError {
+    let mut released = pin!(async move {
+        transfer.replaced().await;
+        tracing::warn!(
+            peer = node,
+            "the snapshot was replaced before the follower installed it, so the changed files are sent next; if the follower \
+             never catches up, raise snapshot.held_log_bytes or snapshot.busy_bytes_per_second"
+        );
+        // The last user removes the files, which blocks.
+        drop(host::blocking(move || drop(transfer)));
+    });
+    tokio::select! {
+        biased;
+        // Dropping `reading` ends the stream. The receiver stores the pieces that are in flight, and then responds.
+        () = &mut released => tokio::time::sleep(limit).await,
+        read = reading => match read {
+            Ok(()) => drop(tokio::time::timeout(limit, released.then(|()| future::pending::<()>())).await),
+            Err(error) => return PeerError::failed(node, format!("sending the snapshot: {error}")),
+        },
+    }
+    PeerError::timeout(node, limit)
+}
+
+fn header(snapshot: &CertifiedSnapshot, files: Vec<pb::SnapshotFile>, vote: Vote) -> pb::SnapshotHeader {
     pb::SnapshotHeader {
         vote: Some(vote.into()),
         meta: Some(snapshot.handle.position().into()),
-        files: snapshot.files().to_vec(),
+        files,
         notes: snapshot.handle.notes().to_vec(),
     }
 }
@@ -129,17 +161,16 @@ enum Offered {
     Missing(Vec<Part>),
 }
 
-async fn offer(
-    outbound: &Outbound,
-    node: NodeId,
-    header: &pb::SnapshotHeader,
-    total: u64,
-) -> Result<Offered, PeerError> {
+async fn offer(outbound: &Outbound, node: NodeId, header: &pb::SnapshotHeader) -> Result<Offered, PeerError> {
     let envelope = Some(outbound.envelopes.to(node));
     let answer =
         outbound.transport.offer_snapshot(node, pb::SnapshotOffer { envelope, header: Some(header.clone()) });
-    let limit = checking_time(outbound, total);
-    match outbound.ask(node, limit, answer, |answer| answer.envelope.as_ref()).await?.result {
+    let limit = response_timeout(outbound, header);
+    let answer = outbound.ask(node, limit, answer, |answer| answer.envelope.as_ref()).await;
+    if matches!(answer, Err(PeerError::Failed { .. })) {
+        tokio::time::sleep(REFUSED_PAUSE).await;
+    }
+    match answer?.result {
         Some(pb::snapshot_answer::Result::Settled(vote)) => Ok(Offered::Settled(vote.into())),
         Some(pb::snapshot_answer::Result::Missing(missing)) => {
             let parts = checked_parts(&missing, &header.files);
@@ -162,62 +193,30 @@ fn checked_parts(missing: &pb::SnapshotMissing, files: &[pb::SnapshotFile]) -> R
     Ok(parts)
 }
 
-/// How long a receiver may take to read and check so many bytes.
-fn checking_time(outbound: &Outbound, bytes: u64) -> Duration {
-    let reading = Duration::from_secs(bytes.checked_div(CHECKED_PER_SECOND).unwrap_or(0));
-    outbound.timeouts.snapshot_install.saturating_add(reading)
-}
-
-/// How long an answer is waited for.
-struct Patience {
-    /// While pieces are to be taken: between two of them.
-    idle: Duration,
-    /// After the last one.
-    check: Duration,
-}
-
-impl Patience {
-    async fn wait<T>(
-        &self,
-        node: NodeId,
-        call: impl Future<Output = Result<T, PeerError>>,
-        taken: &AtomicU64,
-        all: u64,
-    ) -> Result<T, PeerError> {
-        tokio::pin!(call);
-        let mut seen = 0;
-        loop {
-            let limit = if seen >= all { self.check } else { self.idle };
-            if let Ok(answer) = tokio::time::timeout(limit, &mut call).await {
-                return answer;
-            }
-            let now = taken.load(Ordering::Relaxed);
-            if now == seen {
-                return Err(PeerError::timeout(node, limit));
-            }
-            seen = now;
-        }
-    }
+/// How long a receiver may take to get the header, and to read and check all files.
+fn response_timeout(outbound: &Outbound, header: &pb::SnapshotHeader) -> Duration {
+    let (total, _) = sizes(&header.files, &[]);
+    let reading = Duration::from_secs(total / CHECKED_PER_SECOND);
+    let sending = header_timeout(outbound.timeouts.snapshot_idle, header);
+    outbound.timeouts.snapshot_install.saturating_add(reading).saturating_add(sending)
 }
 
 /// Reads the header, the missing parts and the end into the call.
 struct Reader {
     snapshot: Arc<CertifiedSnapshot>,
-    current: CurrentSnapshot,
     header: pb::SnapshotHeader,
     parts: Vec<Part>,
     envelope: pb::Envelope,
     chunk_bytes: usize,
     pieces: mpsc::Sender<pb::SnapshotChunk>,
-    /// Bytes that the connection took.
-    taken: Arc<AtomicU64>,
+    /// How long the connection may take to accept one piece.
+    idle: Duration,
     moving: Moving,
 }
 
 impl Reader {
-    async fn run(self) -> io::Result<()> {
-        let mut throttle = self.current.throttle();
-        if !self.give(pb::snapshot_chunk::Step::Header(self.header.clone())).await {
+    async fn run(self, mut throttle: Throttle) -> io::Result<()> {
+        if !self.give(pb::snapshot_chunk::Step::Header(self.header.clone())).await? {
             return Ok(());
         }
         for part in &self.parts {
@@ -226,19 +225,21 @@ impl Reader {
             }
         }
         self.moving.checking();
-        self.give(pb::snapshot_chunk::Step::End(pb::SnapshotEnd {})).await;
+        self.give(pb::snapshot_chunk::Step::End(pb::SnapshotEnd {})).await?;
         Ok(())
     }
 
     /// Sends a step; `false` when the call has ended: then its own error is the one that counts.
-    async fn give(&self, step: pb::snapshot_chunk::Step) -> bool {
+    async fn give(&self, step: pb::snapshot_chunk::Step) -> io::Result<bool> {
         let chunk = pb::SnapshotChunk { envelope: Some(self.envelope.clone()), step: Some(step) };
-        self.pieces.send(chunk).await.is_ok()
+        let sent = tokio::time::timeout(self.idle, self.pieces.send(chunk)).await;
+        let stalled = |_| io::Error::other(format!("the receiver accepted no data for {:?}", self.idle));
+        Ok(sent.map_err(stalled)?.is_ok())
     }
 
     /// Sends the pieces of one file from an offset on; `false` when the call has ended.
     async fn file(&self, (number, offset): Part, throttle: &mut Throttle) -> io::Result<bool> {
-        let announced = self.snapshot.files().get(number).ok_or_else(|| io::Error::other("no such file"))?;
+        let announced = self.header.files.get(number).ok_or_else(|| io::Error::other("no such file"))?;
         let path = self.snapshot.handle.dir().join(&announced.name);
         let file = Arc::new(host::blocking(move || UncachedFile::open(&path)).await??);
         let (number, mut offset) = (u32::try_from(number).map_err(io::Error::other)?, offset);
@@ -254,12 +255,10 @@ impl Reader {
             }
             let last = left == length;
             let data = pb::SnapshotData { file: number, offset, data: piece, last };
-            if !self.give(pb::snapshot_chunk::Step::Data(data)).await {
+            if !self.give(pb::snapshot_chunk::Step::Data(data)).await? {
                 return Ok(false);
             }
-            self.taken.fetch_add(length, Ordering::Relaxed);
             self.moving.moved(length);
-            self.current.touch(&self.snapshot);
             if last {
                 return Ok(true);
             }

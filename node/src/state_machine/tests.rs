@@ -237,7 +237,7 @@ fn a_snapshot_goes_from_machine_to_machine_and_its_heads_are_signed() {
     let snapshot = snapshot(&from);
     assert_eq!(snapshot.position().last, from.store.view().applied().last);
     assert_eq!(snapshot.notes(), ["_system 3", "default 3"], "the heads of the copy itself are certified");
-    let received = to.machine.begin_install(0).unwrap();
+    let received = to.machine.begin_install(&[]).unwrap();
     copy_directory(snapshot.dir(), &received);
     to.machine.check_install(snapshot.position(), snapshot.notes(), &received).unwrap();
     to.machine.install(snapshot.position(), &received).unwrap();
@@ -258,7 +258,7 @@ fn a_snapshot_that_contradicts_what_was_signed_is_refused() {
     let (from, to) = (node(1, false), node(2, true));
     from.machine.apply(Leader::new().founding()).unwrap();
     let snapshot = snapshot(&from);
-    let received = to.machine.begin_install(0).unwrap();
+    let received = to.machine.begin_install(&[]).unwrap();
     copy_directory(snapshot.dir(), &received);
     let refused = to.machine.check_install(snapshot.position(), snapshot.notes(), &received);
     assert!(matches!(refused, Err(InstallError::Refused(problem)) if problem == "this is not what I signed"));

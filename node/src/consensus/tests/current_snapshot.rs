@@ -10,13 +10,14 @@ use std::{
     time::Duration,
 };
 
-use futures::FutureExt as _;
+use futures::{FutureExt as _, future};
 
 use super::toy::{Certifying, Toy, ToyState};
 use crate::{
     background::throttle::Load,
     consensus::{
         ConsensusConfig, Position, ReplicatedState, SnapshotSettings, snapshot_current::CurrentSnapshot,
+        snapshot_send::supervise,
     },
     store::log::LogId,
 };
@@ -158,4 +159,23 @@ async fn a_snapshot_that_is_given_up_is_removed() {
     drop(making);
     only(dir.path(), 0).await;
     assert!(!current.holds_log() && current.age().is_none());
+}
+
+/// Its files may hold erased values, so a slow follower must not keep them.
+#[tokio::test]
+async fn a_transfer_releases_a_replaced_snapshot_while_it_sends_and_while_it_awaits_the_response() {
+    for reading in [future::pending().boxed(), future::ready(Ok(())).boxed()] {
+        let dir = tempfile::tempdir().unwrap();
+        let toy = Arc::new(Toy::new(dir.path(), ToyState::default(), true));
+        let settings = SnapshotSettings { held_log_bytes: 0, ..ConsensusConfig::new([7; 16], 1).snapshot };
+        let current = CurrentSnapshot::new(toy, settings, Load::none(), |_| 0);
+        let (sending, hashing) = (current.get(None).await.unwrap(), current.get(None).await.unwrap());
+        let call = tokio::spawn(supervise(2, sending, reading, Duration::from_secs(600)));
+        tokio::task::yield_now().await;
+        current.renew().await.unwrap();
+        hashing.files().await.unwrap_err();
+        drop(hashing);
+        only(dir.path(), 1).await;
+        assert!(!call.is_finished(), "the receiver may still respond");
+    }
 }

@@ -59,7 +59,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
         let SnapshotSource::Local(from) = snapshot else { panic!("there is no network") };
         let transfer = from.get(None).await.unwrap();
         let sent = &transfer.snapshot().handle;
-        let dir = self.state.begin_install(0).unwrap();
+        let dir = self.state.begin_install(&[]).unwrap();
         for entry in fs::read_dir(sent.dir()).unwrap() {
             let entry = entry.unwrap();
             fs::copy(entry.path(), dir.join(entry.file_name())).unwrap();

@@ -47,11 +47,12 @@ pub(super) struct Toy {
     scratch: PathBuf,
     names: AtomicU64,
     pub(super) installs: AtomicU64,
+    pub(super) install_begun: AtomicBool,
     /// How many snapshots were made.
     pub(super) snapshots: AtomicU64,
     /// Whether a majority signs what is in a snapshot.
     pub(super) certifying: watch::Sender<Certifying>,
-    /// While it is set, nothing is applied.
+    /// While it is set, nothing is applied or installed.
     pub(super) held: AtomicBool,
     /// Whether somebody waits for the other nodes to apply.
     pub(super) awaited: AtomicBool,
@@ -77,6 +78,7 @@ impl Toy {
             scratch: scratch.to_owned(),
             names: AtomicU64::new(fs::read_dir(scratch).map_or(0, |entries| entries.count() as u64)),
             installs: AtomicU64::new(0),
+            install_begun: AtomicBool::new(false),
             snapshots: AtomicU64::new(0),
             certifying: watch::Sender::new(Certifying::Now),
             held: AtomicBool::new(false),
@@ -90,6 +92,12 @@ impl Toy {
 
     pub(super) fn durable(&self) -> ToyState {
         self.durable.lock().unwrap().clone()
+    }
+
+    fn wait_while_held(&self) {
+        while self.held.load(Ordering::Relaxed) {
+            std::thread::sleep(Duration::from_millis(1));
+        }
     }
 
     fn new_dir(&self, kind: &str) -> PathBuf {
@@ -127,9 +135,7 @@ impl ReplicatedState for Toy {
     }
 
     fn apply(&self, entries: Vec<CommittedEntry>) -> Result<Vec<Outcome>, StoreFault> {
-        while self.held.load(Ordering::Relaxed) {
-            std::thread::sleep(Duration::from_millis(1));
-        }
+        self.wait_while_held();
         let mut state = self.present.lock().unwrap();
         let mut outcomes = Vec::new();
         for entry in entries {
@@ -192,7 +198,7 @@ impl ReplicatedState for Toy {
         dir.exists().then(|| SnapshotHandle::from_label(dir, &label).unwrap())
     }
 
-    fn begin_install(&self, _: u64) -> Result<PathBuf, InstallError> {
+    fn begin_install(&self, _: &[pb::SnapshotFile]) -> Result<PathBuf, StoreFault> {
         let dir = self.scratch.join("incoming");
         fs::create_dir_all(&dir).unwrap();
         Ok(dir)
@@ -212,6 +218,8 @@ impl ReplicatedState for Toy {
     }
 
     fn install(&self, position: &Position, dir: &Path) -> Result<(), StoreFault> {
+        self.install_begun.store(true, Ordering::Relaxed);
+        self.wait_while_held();
         let state = read_state(dir);
         if state.position != *position {
             return Err(StoreFault::mismatch(

@@ -17,12 +17,14 @@
 //! that the node does not begin to catch up with nothing in memory.
 
 use std::{
+    collections::BTreeMap,
     fs,
     path::{Path, PathBuf},
     sync::Arc,
 };
 
 use quorate_ledger::view::{LedgerHead, LedgerId};
+use quorate_proto::peer::v1 as pb;
 use rocksdb::checkpoint::Checkpoint;
 
 use super::{
@@ -39,7 +41,6 @@ use super::{
     view::ReadView,
 };
 use crate::{
-    health::{MIN_RESERVE, free_bytes},
     store::faults::{FaultKind, StoreFault},
     sync::lock,
 };
@@ -54,7 +55,7 @@ const WITHOUT_FLUSH: u64 = u64::MAX;
 /// Why a received snapshot is not installed.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum SnapshotError {
-    /// Its content is wrong, which is the sender's fault, or there is no space for it. Nothing here was changed.
+    /// Its content is wrong, which is the sender's fault. Nothing here was changed.
     #[error("the snapshot is refused: {0}")]
     Refused(String),
     #[error(transparent)]
@@ -156,23 +157,27 @@ impl StateStore {
 
     /// The directory for the files of a snapshot that is to be received. What was received of it before is still there.
     ///
+    /// Tables of the present state with the name and size of one of `files` are linked into it, because a state that was installed from
+    /// a snapshot shares most tables with the sender's next one. The caller compares their hashes. Only finished tables are linked:
+    /// RocksDB still writes to its other files.
+    ///
     /// # Errors
-    /// [`SnapshotError::Refused`] if there is no space for `bytes` in all; a fault of the disk.
-    pub fn begin_install(&self, bytes: u64) -> Result<PathBuf, SnapshotError> {
+    /// A fault of the disk.
+    pub fn begin_install(&self, files: &[pb::SnapshotFile]) -> Result<PathBuf, StoreFault> {
         let path = self.directory.incoming();
         if !path.exists() {
             fs::create_dir(&path).map_err(|error| StoreFault::file(&path, "creating", &error))?;
         }
-        let here = directory_bytes(&path)?;
-        let free = free_bytes(&path).unwrap_or(u64::MAX);
-        let needed = bytes.saturating_sub(here).saturating_add(MIN_RESERVE);
-        if free < needed {
-            let mib = |bytes: u64| bytes >> 20;
-            return Err(SnapshotError::Refused(format!(
-                "{} MiB are free on this node's disk, and the rest of the snapshot needs {} MiB: make space",
-                mib(free),
-                mib(needed)
-            )));
+        // Listed after the directory exists: an erasure that rewrites one of these tables then waits for the directory to be removed.
+        let database = Arc::clone(&self.view().database);
+        let tables = database.rocksdb().live_files();
+        let tables =
+            tables.map_err(|error| StoreFault::rocksdb(database.path().display().to_string(), &error))?;
+        let sizes: BTreeMap<_, _> =
+            tables.iter().map(|table| (table.name.trim_start_matches('/'), table.size as u64)).collect();
+        for file in files.iter().filter(|file| sizes.get(file.name.as_str()) == Some(&file.size)) {
+            // It may be there already, or compacted away by now. Whatever is not linked is fetched.
+            fs::hard_link(database.path().join(&file.name), path.join(&file.name)).ok();
         }
         Ok(path)
     }
@@ -323,12 +328,6 @@ fn check_position(expected: &Applied, view: &ReadView) -> Result<(), SnapshotErr
     Err(SnapshotError::Refused(format!(
         "it was announced for entry {expected} and holds the state of {found}"
     )))
-}
-
-fn directory_bytes(path: &Path) -> Result<u64, StoreFault> {
-    let fault = |error: std::io::Error| StoreFault::file(path, "listing", &error);
-    let sizes = fs::read_dir(path).map_err(fault)?.map(|entry| entry.and_then(|entry| entry.metadata()));
-    sizes.map(|metadata| metadata.map(|metadata| metadata.len()).map_err(fault)).sum()
 }
 
 /// RocksDB's info log and lock file, which are no part of the state.

@@ -53,7 +53,7 @@ fn a_ledger_stays_frozen_over_starts_crashes_and_snapshots() {
     }
     let to = Rig::of(identity(2));
     let StateCopy { applied: position, path: files, .. } = rig.store().snapshot().unwrap();
-    let received = to.store().begin_install(0).unwrap();
+    let received = to.store().begin_install(&[]).unwrap();
     copy_directory(&files, &received);
     to.store().check_snapshot(&position, &received, |_| Ok(())).unwrap();
     to.store().install(&position, &received).unwrap();
@@ -87,7 +87,7 @@ fn what_a_newer_version_wrote_is_neither_opened_nor_installed() {
         let before = Rig::of(identity(2));
         apply_newer(rig.store(), &newer);
         let StateCopy { applied: position, path: files, .. } = rig.store().snapshot().unwrap();
-        let received = before.store().begin_install(0).unwrap();
+        let received = before.store().begin_install(&[]).unwrap();
         copy_directory(&files, &received);
         std::fs::remove_dir_all(files).unwrap();
         match before.store().check_snapshot(&position, &received, |_| Ok(())) {

@@ -4,6 +4,7 @@ use std::{fs, path::Path};
 
 use quorate_core::position::{LogIndex, NodeId, Revision, TreeSize};
 use quorate_ledger::view::LedgerId;
+use quorate_proto::peer::v1 as pb;
 
 use super::super::{
     Applied, SnapshotError, StateCopy, StateStore, StoredCosignature,
@@ -14,7 +15,7 @@ use super::super::{
     scrub::scrub,
 };
 use super::support::{
-    Rig, START, block, copy_directory, delete, erase, identity, names, options, put, request,
+    Rig, START, block, copy_directory, delete, erase, files_with, identity, names, options, put, request,
 };
 use crate::{
     store::{faults::StoreFault, uncached::tests::read_from_disk},
@@ -43,7 +44,7 @@ fn source() -> Rig {
 
 /// Copies the files of a snapshot, as the network does.
 fn receive(from: &Path, store: &StateStore) -> std::path::PathBuf {
-    let to = store.begin_install(0).unwrap();
+    let to = store.begin_install(&[]).unwrap();
     copy_directory(from, &to);
     to
 }
@@ -91,6 +92,59 @@ fn an_installed_snapshot_has_equal_roots_and_both_go_on_alike() {
     scrub(&to.view()).unwrap();
 }
 
+/// Names and sizes of the files in a directory.
+fn offer(dir: &Path) -> Vec<pb::SnapshotFile> {
+    let file = |name: String| {
+        let size = dir.join(&name).metadata().unwrap().len();
+        pb::SnapshotFile { name, size, ..pb::SnapshotFile::default() }
+    };
+    names(dir).into_iter().map(file).collect()
+}
+
+#[test]
+fn the_tables_of_an_installed_snapshot_are_reused_for_the_next_one() {
+    let (from, mut to) = (Rig::founded(), Rig::of(identity(2)));
+    let value = quorate_core::hash::sha256(&[b"incompressible"]);
+    from.commit([put(b"old", value.as_bytes())]);
+    transfer(from.store(), to.store());
+    from.commit([put(b"new", b"value")]);
+    let next = from.store().snapshot().unwrap();
+    let incoming = to.store().begin_install(&offer(&next.path)).unwrap();
+    assert_eq!(files_with(&incoming, value.as_bytes()).len(), 1);
+    assert!(names(&incoming).iter().all(|name| name.ends_with(".sst")), "other files are still written to");
+    for name in names(&next.path) {
+        let (offered, path) = (fs::read(next.path.join(&name)).unwrap(), incoming.join(name));
+        if fs::read(&path).ok().as_ref() != Some(&offered) {
+            fs::remove_file(&path).ok();
+            fs::write(path, offered).unwrap();
+        }
+    }
+    to.store().check_snapshot(&next.applied, &incoming, |_| Ok(())).unwrap();
+    to.store().install(&next.applied, &incoming).unwrap();
+    to.crash();
+    assert_eq!(to.ledger().head(), from.ledger().head());
+    scrub(&to.view()).unwrap();
+}
+
+#[test]
+fn an_erased_value_does_not_survive_in_a_table_that_was_linked_for_reuse() {
+    let rig = Rig::founded();
+    let value = quorate_core::hash::sha256(&[b"incompressible"]);
+    rig.commit([put(b"key", value.as_bytes())]);
+    let copy = rig.store().snapshot().unwrap();
+    let incoming = rig.store().begin_install(&offer(&copy.path)).unwrap();
+    fs::remove_dir_all(copy.path).unwrap();
+    rig.commit([erase(b"key", 1)]);
+    let older = rig.store().rewrite_erased(&rig.store().erased(9).unwrap(), &mut |_| Ok(())).unwrap();
+    assert_eq!(files_with(&incoming, value.as_bytes()).len(), 1);
+    assert!(rig.store().has_older(&older).unwrap());
+    rig.store().discard_install().unwrap();
+    while rig.store().has_older(&older).unwrap() {
+        std::thread::yield_now();
+    }
+    assert!(files_with(&rig.path(), value.as_bytes()).is_empty());
+}
+
 #[test]
 fn the_buckets_that_the_check_has_read_are_not_read_again() {
     let (from, to) = (source(), Rig::of(identity(2)));
@@ -116,7 +170,6 @@ fn the_trees_of_a_check_stay_within_the_cache_and_go_with_their_snapshot() {
     assert_eq!(held(), 0);
 }
 
-/// A check goes on when its transfer is cut, and may end after that of the next snapshot.
 #[test]
 fn the_trees_of_another_snapshot_are_not_installed() {
     let (from, to) = (source(), Rig::of(identity(2)));
