@@ -16,6 +16,7 @@ use std::{
 use futures::future::BoxFuture;
 use tokio::{
     io::{AsyncRead, AsyncWrite},
+    runtime::{Handle, RuntimeFlavor},
     sync::mpsc,
     task::JoinHandle,
 };
@@ -65,6 +66,16 @@ pub(crate) fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'sta
         tokio::time::sleep(simulator.delay("blocking")).await;
         work()
     })
+}
+
+/// Runs `work`, which copies or hashes `bytes`, on this thread. If they are many, the thread's other tasks move to another
+/// thread first, because heartbeats are among them.
+pub(crate) fn in_place<T>(bytes: usize, work: impl FnOnce() -> T) -> T {
+    const MANY_BYTES: usize = 4 << 20;
+    if bytes > MANY_BYTES && Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread {
+        return tokio::task::block_in_place(work);
+    }
+    work()
 }
 
 /// A thread with a queue of jobs, which needs no bound as long as those who queue wait for their results. Once this is dropped,

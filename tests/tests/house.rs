@@ -99,18 +99,6 @@ fn every_workspace_has_the_same_lints() {
     assert_eq!(lints("client/web/wasm/Cargo.toml"), lints("Cargo.toml").replace("forbid", "deny"));
 }
 
-/// If openraft asks for another version, cargo only warns that the patch is not used.
-#[test]
-fn openraft_gets_histograms_without_tables() {
-    let lock = read("Cargo.lock");
-    let versions: Vec<&str> =
-        lock.split("\n\n").filter(|package| package.contains("name = \"base2histogram\"")).collect();
-    assert!(
-        matches!(versions[..], [ours] if !ours.contains("source =")),
-        "give node/no-histogram the version that openraft asks for, or remove it if openraft needs none: {versions:?}"
-    );
-}
-
 #[test]
 fn licences_of_all_dependencies_are_allowed() {
     check_licences("");

@@ -28,6 +28,7 @@ mod failover;
 mod frozen_node;
 mod fsync_error;
 mod hostile;
+mod message_limit;
 mod missing_data;
 mod overload;
 mod power_cut;

@@ -259,7 +259,7 @@ impl Later3 {
         let security = PeerSecurity::Tls(PeerTls::new(own, credentials, roots, now).unwrap());
         let refused = RefusedPeers::default();
         let versions = VersionCheck::new(own.node, spoken, refused.clone());
-        let peers = Peers::speaking(own, security.clone(), 1 << 20, versions.clone());
+        let peers = Peers::speaking(own, security.clone(), 1 << 20, Duration::from_secs(1), versions.clone());
         for (id, member) in &file.members {
             peers.learn_address(*id, &member.peer);
         }

@@ -250,6 +250,7 @@ impl From<SubmitError> for Problem {
         let text = error.to_string();
         Self::Refused(match error {
             SubmitError::Full | SubmitError::Late { .. } => Reason::QueueFull.refuse(text),
+            SubmitError::TooLarge { .. } => Reason::RequestTooLarge.refuse(text),
             SubmitError::NotLeader { leader } => {
                 let leader = leader.map_or(0, u64::from);
                 let whom =

@@ -12,7 +12,7 @@ const MIN_LOG_RATE: u64 = 1 << 20;
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Limits {
-    /// Largest gRPC message, bytes.
+    /// Largest gRPC message of a client, bytes.
     pub message_bytes: usize,
     /// Requests waiting for a block; further ones are refused at once.
     pub queued_requests: usize,
@@ -40,6 +40,13 @@ pub struct Limits {
 }
 
 impl Limits {
+    /// Bytes of the requests in one block, at most, whatever is configured.
+    pub(crate) const MAX_BLOCK_BYTES: usize = 512 << 20;
+
+    /// Largest message between nodes. It is not configurable, so that every node accepts every block of every leader, also
+    /// after a limit was lowered. The factor leaves room for the framing of many small requests.
+    pub(crate) const PEER_MESSAGE_BYTES: usize = 2 * Self::MAX_BLOCK_BYTES;
+
     /// The longest time that a write may wait, if there is a limit.
     pub(crate) fn write_wait(&self) -> Option<Duration> {
         (self.write_wait_ms > 0).then(|| Duration::from_millis(self.write_wait_ms))

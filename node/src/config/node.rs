@@ -230,6 +230,14 @@ pub struct Raft {
     pub election_max_ms: u64,
 }
 
+impl Raft {
+    /// The round trip between nodes that bulk data may cause. One heartbeat is in flight at a time, so two round trips must
+    /// fit into the leader's lease.
+    pub(crate) fn round_trip_target(&self) -> std::time::Duration {
+        std::time::Duration::from_millis(self.election_max_ms) / 100 * 45
+    }
+}
+
 impl Default for Raft {
     fn default() -> Self {
         Self { heartbeat_ms: 100, election_min_ms: 400, election_max_ms: 800 }

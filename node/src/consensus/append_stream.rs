@@ -5,36 +5,61 @@
 //! requests through it and takes exactly as many answers. A session that ends with everything answered
 //! hands the stream back; one that is dropped or fails takes the call down with it, because answers would
 //! otherwise be attributed to the wrong requests.
+//!
+//! A request may take any time as long as its bytes keep arriving. A session fails when they stop, when its term is over, or
+//! when the follower is so far behind that it blocks a purge ([`super::retention`]).
 
-use std::sync::{Mutex, PoisonError};
+use std::{
+    sync::{Mutex, PoisonError},
+    time::Duration,
+};
 
 use futures::{Stream, StreamExt, stream};
 use openraft::{
     errors::RPCError,
-    raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult},
+    raft::{AppendEntriesRequest, AppendResult},
 };
 use quorate_proto::peer::v1 as pb;
-use tokio::{sync::mpsc, task::JoinHandle};
+use tokio::{
+    sync::mpsc,
+    task::JoinHandle,
+    time::{Instant, timeout},
+};
 use tokio_stream::wrappers::ReceiverStream;
 
-use crate::store::log::LogId;
+use crate::store::log::{LogId, next_index};
 
 use super::{
     codec,
-    confirmations::Sent,
     membership::NodeId,
     openraft_types::{TypeConfig, from_raft_id, from_raft_vote},
     outbound::Outbound,
     peer_transport::{AppendAnswers, PeerError},
+    retention::LogPin,
 };
 
 /// Requests in flight in one session. Enough to keep a connection and the follower's disk busy.
 const IN_FLIGHT: usize = 16;
 
+/// How often a session that waits for a response checks whether to keep waiting.
+const CHECK_EVERY: Duration = Duration::from_millis(200);
+
+/// What a stream carries.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Traffic {
+    Entries,
+    Heartbeats,
+}
+
 /// An open append call.
 pub(crate) struct AppendStream {
     outbound: Outbound,
     node: NodeId,
+    traffic: Traffic,
+    /// The longest time without progress.
+    limit: Duration,
+    /// The transport's count of delivered bytes at the last check.
+    delivered: u64,
     requests: mpsc::Sender<pb::AppendRequest>,
     /// Never locked: the mutex makes the stream `Sync`, as openraft wants it.
     answers: Mutex<AppendAnswers>,
@@ -44,10 +69,10 @@ pub(crate) struct AppendStream {
 struct Covered {
     prev: Option<LogId>,
     last: Option<LogId>,
-    sent: Sent,
+    term: u64,
 }
 
-type Answer = StreamAppendResult<TypeConfig>;
+type Answer = AppendResult<TypeConfig>;
 
 /// The task that sends the requests of a session; it ends with the session.
 struct Sending(JoinHandle<()>);
@@ -62,18 +87,23 @@ struct Session<'s> {
     stream: AppendStream,
     covered: mpsc::Receiver<Covered>,
     keep: &'s mut Option<AppendStream>,
+    /// Taken with the first request that has entries.
+    pin: Option<LogPin>,
     _sending: Sending,
 }
 
 impl AppendStream {
     /// Opens the call.
-    pub(crate) async fn open(outbound: Outbound, node: NodeId) -> Result<Self, PeerError> {
+    pub(crate) async fn open(outbound: Outbound, node: NodeId, traffic: Traffic) -> Result<Self, PeerError> {
         let (requests, receiver) = mpsc::channel(1);
-        let call = outbound.transport.append(node, ReceiverStream::new(receiver).boxed());
-        let limit = outbound.timeouts.append;
-        let answers = tokio::time::timeout(limit, call).await;
-        let answers = answers.map_err(|_| PeerError::timeout(node, limit))??;
-        Ok(Self { outbound, node, requests, answers: Mutex::new(answers) })
+        let (transport, receiver) = (&outbound.transport, ReceiverStream::new(receiver).boxed());
+        let (call, limit) = match traffic {
+            Traffic::Entries => (transport.append(node, receiver), outbound.timeouts.append),
+            Traffic::Heartbeats => (transport.heartbeats(node, receiver), outbound.timeouts.heartbeat),
+        };
+        let answers = timeout(limit, call).await.map_err(|_| PeerError::timeout(node, limit))??;
+        let delivered = transport.delivered_bytes(node);
+        Ok(Self { outbound, node, traffic, limit, delivered, requests, answers: Mutex::new(answers) })
     }
 
     /// Sends what `input` yields and gives the answers, in order. Puts itself into `keep` at a clean end.
@@ -88,14 +118,12 @@ impl AppendStream {
         let (sent, covered) = mpsc::channel(IN_FLIGHT);
         let requests = self.requests.clone();
         let envelope = self.outbound.envelopes.to(self.node);
-        let confirmations = self.outbound.confirmations.clone();
         let (mut notices, mut input) = (self.outbound.notices.clone(), input.fuse());
         let sending = Sending(tokio::spawn(async move {
             while let Some(request) = notices.next(&mut input).await {
                 let prev = request.prev_log_id.as_ref().map(from_raft_id);
                 let last = request.entries.last().map(|entry| from_raft_id(&entry.log_id)).or(prev);
-                let covered =
-                    Covered { prev, last, sent: confirmations.sending(from_raft_vote(&request.vote).term) };
+                let covered = Covered { prev, last, term: from_raft_vote(&request.vote).term };
                 let message = codec::append_request(envelope.clone(), request);
                 // The reader of the answers finds out that the call is gone.
                 if sent.send(covered).await.is_err() || requests.send(message).await.is_err() {
@@ -103,15 +131,46 @@ impl AppendStream {
                 }
             }
         }));
-        let session = Session { stream: self, covered, keep, _sending: sending };
+        let session = Session { stream: self, covered, keep, pin: None, _sending: sending };
         stream::unfold(Some(session), |session| async move { session?.next().await })
     }
 
-    /// The next answer, within the time limit.
-    async fn answer(&mut self) -> Result<pb::AppendResponse, PeerError> {
-        let limit = self.outbound.timeouts.append;
-        let answer = tokio::time::timeout(limit, self.answer_or_end()).await;
-        answer.map_err(|_| PeerError::timeout(self.node, limit))?
+    /// Waits for the response to a request of `term`.
+    async fn answer(&mut self, term: u64, pin: Option<&LogPin>) -> Result<pb::AppendResponse, PeerError> {
+        let mut progressed = Instant::now();
+        loop {
+            if pin.is_some_and(LogPin::is_overrun) {
+                tracing::info!(
+                    peer = self.node,
+                    "a follower is too far behind for the log, and will get a snapshot"
+                );
+                return Err(PeerError::failed(self.node, "the entries that it needs are being purged"));
+            }
+            if let Ok(answer) = timeout(CHECK_EVERY, self.answer_or_end()).await {
+                return answer;
+            }
+            // openraft lets requests finish after a leader has stepped down, which can occupy a slow link for minutes.
+            if self.outbound.log.bounds().vote.is_some_and(|vote| vote.term > term) {
+                return Err(PeerError::failed(self.node, "this node is no longer the leader"));
+            }
+            if self.record_progress() {
+                progressed = Instant::now();
+            } else if progressed.elapsed() >= self.limit {
+                return Err(PeerError::timeout(self.node, self.limit));
+            }
+        }
+    }
+
+    /// Returns whether more bytes have reached the follower. It is not called for requests that are refused right away, so
+    /// sending one again and again does not look like progress.
+    fn record_progress(&mut self) -> bool {
+        if self.traffic == Traffic::Heartbeats {
+            return false;
+        }
+        let delivered = self.outbound.transport.delivered_bytes(self.node);
+        let new = delivered.saturating_sub(std::mem::replace(&mut self.delivered, delivered));
+        self.outbound.followers.update(self.node, |follower| follower.received_bytes += new);
+        new > 0
     }
 
     /// The next answer, or the end of the call, whenever it comes.
@@ -123,14 +182,14 @@ impl AppendStream {
         }
     }
 
-    fn check(&self, answer: pb::AppendResponse, covered: &Covered) -> Result<Answer, PeerError> {
+    fn check(&mut self, answer: pb::AppendResponse, covered: &Covered) -> Result<Answer, PeerError> {
         let checked = self.outbound.envelopes.check(answer.envelope.as_ref(), self.node);
         checked.map_err(|error| PeerError::failed(self.node, error))?;
-        self.outbound.applied.told(self.node, answer.applied_index);
+        self.outbound.followers.update(self.node, |follower| follower.applied = answer.applied_index);
         let result = codec::append_result(answer, covered.prev, covered.last);
         let result = result.map_err(|error| PeerError::failed(self.node, error))?;
-        if !matches!(result, Err(StreamAppendError::HigherVote(_))) {
-            self.outbound.confirmations.confirm(self.node, covered.sent);
+        if result.is_ok() {
+            self.record_progress();
         }
         Ok(result)
     }
@@ -157,7 +216,13 @@ impl<'s> Session<'s> {
         let (covered, answer) = tokio::select! {
             biased;
             covered = self.covered.recv() => match covered {
-                Some(covered) => (covered, self.stream.answer().await?),
+                Some(covered) => {
+                    if self.pin.is_none() && covered.last > covered.prev {
+                        self.pin = Some(self.stream.outbound.retention.pin(next_index(covered.prev)));
+                    }
+                    let answer = self.stream.answer(covered.term, self.pin.as_ref()).await?;
+                    (covered, answer)
+                }
                 None => return Ok(None),
             },
             answer = self.stream.answer_or_end() => {
@@ -169,6 +234,9 @@ impl<'s> Session<'s> {
                 (covered?, answer)
             }
         };
+        if let Some(pin) = &self.pin {
+            pin.advance(next_index(covered.last));
+        }
         self.stream.check(answer, &covered).map(Some)
     }
 }

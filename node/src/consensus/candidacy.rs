@@ -2,7 +2,6 @@
 //!
 //! A node that an operator drained, or that is not well, leaves it to the others. But a cluster needs a leader: if
 //! none is heard for much longer than an election takes, the others cannot lead either, and this node stands after all.
-//! That also ends a transfer that failed: openraft never takes one back, and such a leader sends no heartbeats.
 
 use std::{
     sync::{

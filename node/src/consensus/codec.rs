@@ -104,15 +104,15 @@ impl CheckedAppend {
 pub(crate) fn append_response(
     envelope: pb::Envelope,
     applied: Option<LogId>,
-    result: raft::StreamAppendResult<TypeConfig>,
+    result: raft::AppendResult<TypeConfig>,
 ) -> pb::AppendResponse {
     use pb::append_response::Result as Out;
     let out = match result {
         Ok(matching) => {
             Out::Accepted(pb::AppendAccepted { matching: matching.map(|id| from_raft_id(&id).into()) })
         }
-        Err(raft::StreamAppendError::Conflict(id)) => Out::Conflict(from_raft_id(&id).into()),
-        Err(raft::StreamAppendError::HigherVote(vote)) => Out::HigherVote(from_raft_vote(&vote).into()),
+        Err(raft::AppendError::Conflict { log_id, .. }) => Out::Conflict(from_raft_id(&log_id).into()),
+        Err(raft::AppendError::HigherVote(vote)) => Out::HigherVote(from_raft_vote(&vote).into()),
     };
     let applied_index = Some(applied.map_or(0, |id| id.index));
     pb::AppendResponse { envelope: Some(envelope), result: Some(out), applied_index }
@@ -123,7 +123,7 @@ pub(crate) fn append_result(
     response: pb::AppendResponse,
     prev: Option<LogId>,
     last: Option<LogId>,
-) -> Result<raft::StreamAppendResult<TypeConfig>, Malformed> {
+) -> Result<raft::AppendResult<TypeConfig>, Malformed> {
     use pb::append_response::Result as In;
     match need(response.result, "result")? {
         In::Accepted(accepted) => {
@@ -134,11 +134,9 @@ pub(crate) fn append_result(
         In::Conflict(id) => {
             let id: LogId = id.into();
             ensure(prev == Some(id), || format!("conflict at {id} in answer to {prev:?}"))?;
-            Ok(Err(raft::StreamAppendError::Conflict(to_raft_id(id))))
+            Ok(Err(raft::AppendError::Conflict { log_id: to_raft_id(id), hint: None }))
         }
-        In::HigherVote(vote) => {
-            Ok(Err(raft::StreamAppendError::HigherVote(to_raft_vote(possible_vote(vote)?))))
-        }
+        In::HigherVote(vote) => Ok(Err(raft::AppendError::HigherVote(to_raft_vote(possible_vote(vote)?)))),
     }
 }
 
@@ -152,14 +150,15 @@ pub(crate) fn vote_request(
         vote: Some(from_raft_vote(&request.vote).into()),
         last_log_id: request.last_log_id.as_ref().map(|id| from_raft_id(id).into()),
         pre_vote,
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer: request.leadership_transfer_from.is_some(),
     }
 }
 
-/// A vote request that node `from` sent for itself.
+/// A vote request that node `from` sent for itself. `leader` is the node that the receiver follows.
 pub(crate) fn checked_vote(
     request: &pb::VoteRequest,
     from: u64,
+    leader: u64,
 ) -> Result<raft::VoteRequest<TypeConfig>, Malformed> {
     let vote = possible_vote(need(request.vote, "vote")?)?;
     ensure(!vote.committed && vote.node_id == from, || format!("node {from} asks for the vote: {vote}"))?;
@@ -168,7 +167,9 @@ pub(crate) fn checked_vote(
         format!("its log ends in a later term than {}", vote.term)
     })?;
     let mut out = raft::VoteRequest::new(to_raft_vote(vote), last.map(to_raft_id));
-    out.leadership_transfer = request.leadership_transfer;
+    // The message does not name the leader that authorized the transfer, but it can only be the one of the previous term.
+    let previous = Vote { term: vote.term.saturating_sub(1), node_id: leader, committed: true };
+    out.leadership_transfer_from = request.leadership_transfer.then(|| to_raft_vote(previous));
     Ok(out)
 }
 

@@ -52,6 +52,14 @@ impl Condition {
         }
     }
 
+    /// Whether a leader sends heartbeats after so much time without a majority. An isolated one alternates between pausing, so
+    /// that the followers that it still reaches can elect another, and trying again.
+    ///
+    /// openraft's own pause begins as soon as the lease expires, which turns one late heartbeat into an election.
+    pub(crate) fn sends_heartbeats(&self, silence: Duration) -> bool {
+        (silence.as_millis() / self.isolated_after.as_millis().max(1)).is_multiple_of(2)
+    }
+
     /// Completes when this node is isolated, at once if it is.
     pub(crate) async fn isolated(&self) -> Isolation {
         let mut isolation = self.isolation.subscribe();

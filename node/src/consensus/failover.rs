@@ -2,13 +2,17 @@
 //!
 //! Its kernel closes its connections and refuses new ones. A follower that sees both ends its *own* lease, so that it would vote
 //! for another node, and asks by pre-vote. Those who still hear the leader refuse, so one broken connection unseats nobody.
+//! If the leader is heard again, its lease is restored ([`super::lease`]).
 //! Safety does not depend on any of this: no lease is trusted for reads (`read_index`). A machine that is silent is left to the
 //! timeouts.
 
 use std::time::Duration;
 
 use openraft::{async_runtime::watch::WatchReceiver as _, errors::Fatal, raft::TransferLeaderRequest};
-use tokio::{task::JoinHandle, time::sleep};
+use tokio::{
+    task::JoinHandle,
+    time::{Instant, sleep},
+};
 
 use super::{
     condition::Condition,
@@ -57,12 +61,18 @@ impl Failover {
     async fn replace_if_gone(&self) -> Result<(), Fatal<TypeConfig>> {
         let (vote, own) = (self.vote(), self.condition.node);
         let leader = from_raft_vote(&vote).node_id;
+        let probed = Instant::now();
         if !vote.committed || leader == own || !self.is_gone(leader).await {
             return Ok(());
         }
         tracing::info!(leader, "the leader has closed its connections and takes no new ones");
+        // A refused connection takes a round trip. Distant voters need that long to hear of each other's candidacy.
+        let turn = self.turn.max(probed.elapsed());
         // To openraft, a transfer to any other node means just this: the lease has ended, if the vote is still the same.
-        let end_lease = || self.raft.handle_transfer_leader(TransferLeaderRequest::new(vote, leader, None));
+        let end_lease = || {
+            self.outbound.lease.revoke(from_raft_vote(&vote).term);
+            self.raft.handle_transfer_leader(TransferLeaderRequest::new(vote, leader, None))
+        };
         end_lease().await?.ok();
         sleep(self.turn / 5).await;
         let heard = self.condition.contact.last_heard();
@@ -75,7 +85,7 @@ impl Failover {
             if voter == own && self.condition.candidacy.is_willing() {
                 self.raft.trigger().elect(true).await?;
             }
-            sleep(self.turn).await;
+            sleep(turn).await;
         }
         Ok(())
     }

@@ -120,7 +120,7 @@ fn vote(input: &[u8]) -> Option<()> {
     let sent = pb::VoteRequest::decode(input).ok()?;
     let again = codec::vote_request(
         pb::Envelope::default(),
-        &codec::checked_vote(&sent, SENDER).ok()?,
+        &codec::checked_vote(&sent, SENDER, 2).ok()?,
         sent.pre_vote,
     );
     assert!(sent.vote.is_some_and(|vote| !vote.committed && vote.node_id == SENDER));

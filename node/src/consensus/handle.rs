@@ -25,20 +25,22 @@ use crate::{
 use super::{
     commit_notice::CommitNotices,
     condition::Condition,
-    confirmations::Confirmations,
     contact::Isolation,
     envelope::Envelopes,
     failover,
     inbound::{BlockGuard, Inbound},
+    lease::Lease,
     maintenance,
     membership::{Member, NodeId},
     openraft_log::RaftLog,
     openraft_state_machine::{Raft, RaftMachine},
     openraft_types::{Applied, Block, OwnFault, TypeConfig},
-    outbound::{Outbound, PeersApplied, VoterState},
+    outbound::{Follower, Followers, Outbound},
     peer_transport::{PeerTransport, RaftHandler},
+    probe::{self, Probe},
     read_index::{ReadError, ReadRounds},
     replicated_state::{Outcome, ReplicatedState},
+    retention::Retention,
     settings::ConsensusConfig,
     snapshot_current::CurrentSnapshot,
     snapshot_receive::SnapshotReceiver,
@@ -190,24 +192,16 @@ impl Consensus {
             fault.clone(),
         );
         let machine = machine.map_err(|e| StartError::Recovery(e.into()))?;
-        let (envelopes, timeouts) = (Envelopes::new(config.cluster_id, config.node_id), config.timeouts());
-        let outbound = Outbound {
-            transport,
-            envelopes: envelopes.clone(),
-            timeouts,
-            snapshot_chunk_bytes: config.snapshot_chunk_bytes.max(1),
-            transfers: Transfers::default(),
-            applied: PeersApplied::default(),
-            confirmations: Confirmations::default(),
-            notices: CommitNotices::new(config.commit_notice_wait, Arc::clone(&state)),
-        };
+        let condition = Condition::new(config);
+        let outbound = outbound(config, transport, &log, &state, &condition);
+        let (envelopes, timeouts) = (outbound.envelopes.clone(), outbound.timeouts);
         let raft_log = RaftLog::new(log.clone(), config.max_append_bytes, fault.clone());
+        let appends = raft_log.appends.clone();
         let raft = Raft::new(config.node_id, raft_config, outbound.clone(), raft_log, machine).await;
         let raft = raft.map_err(|e| StartError::Recovery(fault.or(&e)))?;
-        let condition = Condition::new(config);
-        let (status, stopped, follow) = status::follow(&raft, fault, condition.clone());
+        let (status, stopped, follow) = status::follow(&raft, fault, condition.clone(), appends);
         let failover = failover::start(config, &raft, &outbound, &condition);
-        let (leader_reads, lead) = ReadRounds::of_leader(&raft, &outbound);
+        let (leader_reads, lead) = ReadRounds::of_leader(&raft);
         let (member_reads, read) = ReadRounds::of_member(config.node_id, &raft, &leader_reads, &outbound);
         let snapshots = SnapshotReceiver {
             raft: raft.clone(),
@@ -216,10 +210,12 @@ impl Consensus {
             envelopes: envelopes.clone(),
             idle: timeouts.snapshot_idle,
             transfers: outbound.transfers.clone(),
-            expected: Arc::default(),
+            incoming: Arc::default(),
         };
         let (raft_of, log_of, receiver) = (raft.clone(), log.clone(), snapshots.clone());
         let maintain = maintenance::start(config, raft_of, log_of, applied.clone(), snapshot, receiver);
+        let purge =
+            maintenance::start_purging(config.clone(), raft.clone(), log.clone(), outbound.retention.clone());
         let inbound = Inbound {
             raft: raft.clone(),
             log: log.clone(),
@@ -230,17 +226,18 @@ impl Consensus {
             applied: applied.clone(),
             stopped,
             condition,
+            lease: outbound.lease.clone(),
             refused_term: Arc::default(),
         };
-        let tasks = [follow, failover, maintain, lead, read].iter().map(|task| task.abort_handle()).collect();
+        let tasks =
+            [follow, failover, maintain, purge, lead, read].iter().map(|task| task.abort_handle()).collect();
         let offer_again = Duration::from_millis((config.heartbeat_ms / 4).max(1));
         let inner = Inner { raft, offer_again, log, inbound, outbound, member_reads, status, applied, tasks };
         Ok(Self { inner: Arc::new(inner) })
     }
 
-    /// Index of the last entry that another node has applied, as it last reported.
-    pub(super) fn applied_by(&self, node: NodeId) -> Option<u64> {
-        self.inner.outbound.applied.of(node)
+    pub(super) fn follower(&self, node: NodeId) -> Follower {
+        self.inner.outbound.followers.get(node)
     }
 
     pub(super) fn raft(&self) -> &Raft {
@@ -358,23 +355,16 @@ impl Consensus {
         self.condition().longest_delay.take()
     }
 
-    /// Asks the other voters for one that has room to lead: of these the one with the longest log.
-    pub async fn voter_with_room(&self) -> Option<NodeId> {
-        let with_room = self.ask_voters().await.into_iter().filter(|(_, state)| state.has_room);
-        with_room.max_by_key(|(_, state)| state.last).map(|(node, _)| node)
+    /// The voters other than this node.
+    pub(crate) fn other_voters(&self) -> Vec<NodeId> {
+        let membership = &self.inner.status.borrow().membership;
+        let others = membership.members.keys().copied().filter(|node| *node != self.condition().node);
+        others.filter(|node| membership.is_voter(*node)).collect()
     }
 
-    /// Asks the other voters for their condition; gives that of those who answer.
-    pub async fn ask_voters(&self) -> Vec<(NodeId, VoterState)> {
-        let (own, voters) = {
-            let status = self.inner.status.borrow();
-            let voters = status.membership.members.keys().copied();
-            let voters = voters.filter(|node| status.membership.is_voter(*node)).collect::<Vec<_>>();
-            (self.condition().node, voters)
-        };
-        let others = voters.into_iter().filter(|node| *node != own);
-        let ask = async |node| Some((node, self.inner.outbound.ask_room(node).await.ok()?));
-        futures::future::join_all(others.map(ask)).await.into_iter().flatten().collect()
+    /// Asks the other voters for their condition, and returns the responses that arrive in time.
+    pub async fn ask_voters(&self) -> Vec<Probe> {
+        probe::all(&self.inner.outbound, self.other_voters()).await
     }
 
     /// Flushes the state and purges the log, now rather than when it is due.
@@ -397,12 +387,9 @@ impl Consensus {
     }
 
     /// Purges the log up to the entry `index`, also what is kept for followers that are slightly behind, as far as the
-    /// current snapshot and replication allow.
-    ///
-    /// # Errors
-    /// [`MembershipError::Stopped`].
-    pub async fn purge(&self, index: u64) -> Result<(), MembershipError> {
-        self.inner.raft.trigger().purge_log(index).await.map_err(|_| MembershipError::Stopped)
+    /// current snapshot allows. A follower that is receiving those entries gets a grace period. Does not wait for the purge.
+    pub fn purge(&self, index: u64) {
+        self.inner.outbound.retention.demand(index.saturating_add(1));
     }
 
     /// Ends consensus in good order: nothing is proposed, acknowledged or applied afterwards.
@@ -441,6 +428,27 @@ impl Consensus {
     #[must_use]
     pub fn transfers(&self) -> Transfers {
         self.inner.outbound.transfers.clone()
+    }
+}
+
+fn outbound(
+    config: &ConsensusConfig,
+    transport: Arc<dyn PeerTransport>,
+    log: &LogStore,
+    state: &Arc<dyn ReplicatedState>,
+    condition: &Condition,
+) -> Outbound {
+    Outbound {
+        transport,
+        envelopes: Envelopes::new(config.cluster_id, config.node_id),
+        timeouts: config.timeouts(),
+        snapshot_chunk_bytes: config.snapshot_chunk_bytes.max(1),
+        transfers: Transfers::default(),
+        followers: Followers::default(),
+        log: log.clone(),
+        retention: Retention::default(),
+        lease: Lease::new(condition.contact.clone(), Duration::from_millis(config.election_max_ms)),
+        notices: CommitNotices::new(config.commit_notice_wait, Arc::clone(state)),
     }
 }
 

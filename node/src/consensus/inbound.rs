@@ -14,11 +14,14 @@ use std::{
 };
 
 use futures::{FutureExt, Stream, StreamExt, future, stream, stream::BoxStream};
-use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendResult};
+use prost::Message as _;
 use quorate_proto::peer::v1 as pb;
 use tokio::sync::watch;
 
 use crate::{
+    background::activity::Direction,
+    host,
     store::log::{Bounds, LogEntry, LogId, LogStore},
     sync::lock,
 };
@@ -28,9 +31,10 @@ use super::{
     condition::Condition,
     contact::LeaderStream,
     envelope::Envelopes,
+    lease::Lease,
     membership::NodeId,
     openraft_state_machine::Raft,
-    openraft_types::TypeConfig,
+    openraft_types::{TypeConfig, from_raft_vote},
     peer_transport::{RaftAnswer, RaftHandler},
     read_index::{ReadError, ReadRounds},
     refusal::{Refusal, ensure},
@@ -75,6 +79,7 @@ pub(crate) struct Inbound {
     /// Ends open streams when consensus stops.
     pub(crate) stopped: Stopped,
     pub(crate) condition: Condition,
+    pub(crate) lease: Lease,
     /// The term of the last leader whose block was refused.
     pub(crate) refused_term: Arc<AtomicU64>,
 }
@@ -104,7 +109,7 @@ impl Inbound {
         let state = (self.clone(), requests, unanswered);
         stream::unfold(state, move |(this, mut requests, unanswered)| async move {
             let request = requests.next().await?;
-            match this.check_append(peer, request) {
+            match host::in_place(request.encoded_len(), || this.check_append(peer, request)) {
                 Ok((ids, request)) => {
                     with(&unanswered, |u| u.ids.push_back(ids));
                     Some((request, (this, requests, unanswered)))
@@ -157,7 +162,7 @@ impl Inbound {
     fn answer(
         &self,
         peer: NodeId,
-        result: StreamAppendResult<TypeConfig>,
+        result: AppendResult<TypeConfig>,
         unanswered: &SharedUnanswered,
     ) -> Result<pb::AppendResponse, Refusal> {
         let ids = with(unanswered, |u| u.ids.pop_front()).unwrap_or_default();
@@ -218,10 +223,14 @@ impl RaftHandler for Inbound {
     fn vote(&self, peer: NodeId, request: pb::VoteRequest) -> RaftAnswer<'_, pb::VoteResponse> {
         let answer = async move {
             self.envelopes.check(request.envelope.as_ref(), peer)?;
-            let vote = codec::checked_vote(&request, peer)?;
+            let leader = self.log.bounds().vote.map_or(0, |own| own.node_id);
+            let vote = codec::checked_vote(&request, peer, leader)?;
             let answer =
                 if request.pre_vote { self.raft.pre_vote(vote).await } else { self.raft.vote(vote).await };
-            let answer = answer.map_err(|_| Refusal::Stopped)?;
+            let mut answer = answer.map_err(|_| Refusal::Stopped)?;
+            if request.pre_vote && self.lease.is_restored(from_raft_vote(&answer.vote).term) {
+                answer.vote_granted = false;
+            }
             Ok(codec::vote_response(self.envelopes.to(peer), &answer))
         };
         answer.boxed()
@@ -260,7 +269,13 @@ impl RaftHandler for Inbound {
         use pb::read_index_response::Result as Out;
         let answer = async move {
             self.envelopes.check(request.envelope.as_ref(), peer)?;
-            let result = match self.leader_reads.ask().await {
+            // A read triggers heartbeats, which an isolated leader pauses so that it can be replaced.
+            let position = tokio::select! {
+                biased;
+                isolation = self.condition.isolated() => Err(isolation.into()),
+                position = self.leader_reads.ask() => position,
+            };
+            let result = match position {
                 Ok(position) => Out::ReadLogId(position.into()),
                 Err(ReadError::Stopped) => return Err(Refusal::Stopped),
                 Err(ReadError::NotLeader { leader }) => {
@@ -278,13 +293,20 @@ impl RaftHandler for Inbound {
     fn ask_room(&self, peer: NodeId, request: pb::RoomRequest) -> RaftAnswer<'_, pb::RoomResponse> {
         let checked = self.envelopes.check(request.envelope.as_ref(), peer);
         let vitals = self.condition.vitals.get();
-        let delay = vitals.map(|vitals| vitals.delay().worst.as_millis());
+        let fitness = vitals.map(|vitals| vitals.fitness()).unwrap_or_default();
+        let millis = |time: std::time::Duration| u32::try_from(time.as_millis()).unwrap_or(u32::MAX);
+        // A leader of an earlier release does not check whether its successor has caught up.
+        let is_catching_up =
+            self.snapshots.transfers.now().iter().any(|one| one.direction == Direction::Received);
         let answer = checked.map(|()| pb::RoomResponse {
             envelope: Some(self.envelopes.to(peer)),
             has_room: self.condition.candidacy.is_willing()
+                && !is_catching_up
                 && vitals.is_some_and(|vitals| !vitals.disk().is_low()),
             last_log_id: self.log.bounds().last.map(Into::into),
-            delay_ms: delay.map(|millis| u32::try_from(millis).unwrap_or(u32::MAX)),
+            delay_ms: vitals.map(|vitals| millis(vitals.delay().worst)),
+            quorum_round_trip_ms: fitness.quorum_round_trip.map(millis),
+            is_certifying: fitness.is_certifying,
             clock_us: vitals.map(|vitals| vitals.clock().now().get()),
         });
         future::ready(answer.map_err(Into::into)).boxed()

@@ -2,8 +2,8 @@
 //!
 //! After a crash the log is applied again from the flushed position, so this bounds both the log on disk
 //! and the time of a start. With each flush a certified snapshot replaces the current one
-//! ([`super::snapshot_current`]), and openraft purges the log up to it, less what is kept for followers that are slightly
-//! behind. It counts that in entries; the bound in bytes is kept here. While a follower fetches a snapshot, the log behind it is
+//! ([`super::snapshot_current`]), and the log is purged up to it, less what [`super::retention`] keeps for
+//! followers. While a follower fetches a snapshot, the log behind it is
 //! kept for it, within a bound.
 
 use std::time::Duration;
@@ -13,8 +13,8 @@ use tokio::{sync::watch, task::JoinHandle, time::Instant};
 use crate::store::log::{LogId, LogStore, next_index};
 
 use super::{
-    openraft_state_machine::Raft, settings::ConsensusConfig, snapshot_current::CurrentSnapshot,
-    snapshot_receive::SnapshotReceiver,
+    openraft_state_machine::Raft, retention::Retention, settings::ConsensusConfig,
+    snapshot_current::CurrentSnapshot, snapshot_receive::SnapshotReceiver,
 };
 
 /// How often the current snapshot is looked at although nothing is applied.
@@ -26,6 +26,33 @@ const AGAIN_AFTER: Duration = Duration::from_secs(15);
 /// Age from which a snapshot is replaced although little was applied: it keeps files that RocksDB has replaced.
 const OLD: Duration = Duration::from_secs(600);
 
+/// How often a purge is considered between two snapshots: followers advance, and the log grows.
+const PURGE_EVERY: Duration = Duration::from_millis(500);
+
+/// Purges the log as `retention` allows. The task ends when consensus does.
+pub(crate) fn start_purging(
+    config: ConsensusConfig,
+    raft: Raft,
+    log: LogStore,
+    retention: Retention,
+) -> JoinHandle<()> {
+    tokio::spawn(async move {
+        let mut snapshots = raft.watch_snapshot_progress();
+        loop {
+            let snapshot_end = snapshots.get().map_or(0, |last| last.index + 1);
+            if let Some(end) = retention.due(&config, &log, snapshot_end) {
+                if raft.trigger().purge_log(end - 1).await.is_err() {
+                    return;
+                }
+                retention.release(end);
+            }
+            if let Ok(Err(_)) = tokio::time::timeout(PURGE_EVERY, snapshots.changed()).await {
+                return;
+            }
+        }
+    })
+}
+
 /// Watches what is applied and triggers flushes. The task ends when consensus does.
 pub(crate) fn start(
     config: &ConsensusConfig,
@@ -36,7 +63,6 @@ pub(crate) fn start(
     receiver: SnapshotReceiver,
 ) -> JoinHandle<()> {
     let (entries, bytes) = (config.flush_after_entries.max(1), config.flush_after_bytes.max(1));
-    let keep_bytes = config.keep_bytes;
     tokio::spawn(async move {
         // What earlier runs have added counts too. Otherwise a node that dies again and again would keep all its log, and take longer
         // for each start.
@@ -55,12 +81,6 @@ pub(crate) fn start(
             let due = grown || (may_try && is_missing_or_old(&snapshot, &log));
             if !due || snapshot.holds_log() {
                 continue;
-            }
-            // openraft goes no further than the snapshot, which is still the one before.
-            if let Some(last) = log.last_before(keep_bytes)
-                && raft.trigger().purge_log(last).await.is_err()
-            {
-                return;
             }
             if raft.trigger().snapshot().await.is_err() {
                 return;

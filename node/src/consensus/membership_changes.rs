@@ -21,6 +21,8 @@ pub struct Progress {
     pub matched: Option<u64>,
     /// Index of the last entry that it has applied, as it last reported; `None` = its version does not report that.
     pub applied: Option<u64>,
+    /// A counter that grows while log entries are reaching it, also in the middle of a large entry.
+    pub received_bytes: u64,
     /// Time since it last answered; `None` = it never did.
     pub silence: Option<Duration>,
 }
@@ -44,9 +46,11 @@ impl Consensus {
         let heard = metrics.heartbeat.as_ref();
         let progress = |(id, matched): (&NodeId, &Option<RaftLogId>)| {
             let heard = heard.and_then(|heard| heard.get(id)).and_then(Option::as_ref);
+            let follower = self.follower(*id);
             let progress = Progress {
                 matched: matched.as_ref().map(|id| id.index),
-                applied: self.applied_by(*id),
+                applied: follower.applied,
+                received_bytes: follower.received_bytes,
                 silence: heard.map(|at| at.elapsed()),
             };
             (*id, progress)

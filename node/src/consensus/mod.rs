@@ -24,12 +24,13 @@
 //! | `applier` | the thread that applies |
 //! | `failure` | what one of this node's own stores fails with |
 //! | `snapshot_current` | the snapshot in use, from which followers catch up |
-//! | `snapshot_send`, `snapshot_receive`, `snapshot_files` | its way to another node |
-//! | `maintenance` | when the state is flushed and the log purged |
+//! | `snapshot_send`, `snapshot_receive`, `snapshot_files`, `snapshot_hashes` | its way to another node |
+//! | `maintenance`, `retention` | when the state is flushed, and how far the log is purged |
 //! | `membership`, `membership_changes` | who takes part, and how that changes |
-//! | `failover` | a leader whose process has ended is replaced at once |
-//! | `read_index`, `confirmations` | the read barrier, and who has confirmed for it that this node leads |
+//! | `failover`, `lease` | a leader whose process has ended is replaced at once, and one that is back is not |
+//! | `read_index` | the read barrier |
 //! | `condition`, `contact`, `delay`, `candidacy` | how this node is: who hears whom, how quick it is, whether it should lead |
+//! | `probe` | the condition of the other voters, and the round trip to each |
 //! | `settings`, `status` | timings and bounds; what consensus says about itself |
 //!
 //! Invariants, by the names the simulation uses: *applied ≤ committed* · *purge ≤ flushed* · one block per (term, height)
@@ -44,7 +45,6 @@ mod candidacy;
 mod codec;
 mod commit_notice;
 mod condition;
-mod confirmations;
 mod contact;
 mod delay;
 mod envelope;
@@ -54,6 +54,7 @@ mod failure;
 pub mod fuzz;
 mod handle;
 mod inbound;
+mod lease;
 mod maintenance;
 mod membership;
 mod membership_changes;
@@ -63,12 +64,15 @@ mod openraft_state_machine;
 mod openraft_types;
 mod outbound;
 mod peer_transport;
+mod probe;
 mod read_index;
 mod refusal;
 mod replicated_state;
+mod retention;
 mod settings;
 mod snapshot_current;
 mod snapshot_files;
+mod snapshot_hashes;
 mod snapshot_receive;
 mod snapshot_send;
 mod status;
@@ -85,6 +89,7 @@ pub use membership::{Member, Membership, NodeId, encode_membership};
 pub use membership_changes::Progress;
 pub use outbound::VoterState;
 pub use peer_transport::{AppendAnswers, PeerAnswer, PeerError, PeerTransport, RaftAnswer, RaftHandler};
+pub use probe::Probe;
 pub use read_index::ReadError;
 pub use refusal::{Malformed, Refusal};
 pub use replicated_state::{

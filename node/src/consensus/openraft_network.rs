@@ -15,14 +15,14 @@ use openraft::{
         RaftNetworkFactory,
     },
     raft::{
-        AppendEntriesRequest, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-        TransferLeaderResponse, VoteRequest, VoteResponse,
+        AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+        VoteRequest, VoteResponse,
     },
 };
 use tokio::time::Instant;
 
 use super::{
-    append_stream::AppendStream,
+    append_stream::{AppendStream, Traffic},
     codec,
     membership::{Member, NodeId},
     openraft_state_machine::SnapshotSource,
@@ -39,7 +39,17 @@ impl RaftNetworkFactory<TypeConfig> for Outbound {
 
     async fn new_client(&mut self, target: NodeId, member: &Member) -> RaftClient {
         self.transport.learn(target, member);
-        RaftClient { outbound: self.clone(), node: target, stream: None, asked: None }
+        RaftClient {
+            outbound: self.clone(),
+            node: target,
+            traffic: Traffic::Entries,
+            stream: None,
+            asked: None,
+        }
+    }
+
+    async fn new_heartbeat_client(&mut self, target: NodeId, member: &Member) -> RaftClient {
+        RaftClient { traffic: Traffic::Heartbeats, ..self.new_client(target, member).await }
     }
 }
 
@@ -47,10 +57,11 @@ impl RaftNetworkFactory<TypeConfig> for Outbound {
 /// back is heard in time.
 const REOPEN_PAUSE: Duration = Duration::from_millis(50);
 
-/// Openraft's calls to one peer. Replication, heartbeats and snapshots have one each, on the same connection.
+/// Openraft's calls to one peer. Replication, heartbeats and snapshots have one each.
 pub(crate) struct RaftClient {
     outbound: Outbound,
     node: NodeId,
+    traffic: Traffic,
     /// The open append stream, kept between sessions. `None` before the first and after an error.
     stream: Option<AppendStream>,
     /// When a stream was last asked for.
@@ -58,14 +69,14 @@ pub(crate) struct RaftClient {
 }
 
 impl RaftClient {
-    /// A new stream. Openraft asks again without a pause of its own when a peer is down, thousands of times a second;
-    /// a heartbeat, which has little time, never has to wait.
+    /// A new stream. Every round of reads triggers a heartbeat, so without a pause a peer that is down would be called
+    /// thousands of times a second.
     async fn open(&mut self) -> Result<AppendStream, PeerError> {
         if let Some(asked) = self.asked {
             tokio::time::sleep_until(asked + REOPEN_PAUSE).await;
         }
         self.asked = Some(Instant::now());
-        AppendStream::open(self.outbound.clone(), self.node).await
+        AppendStream::open(self.outbound.clone(), self.node, self.traffic).await
     }
 
     async fn ask_vote(
@@ -92,7 +103,7 @@ impl NetStreamAppend<TypeConfig> for RaftClient {
         &'s mut self,
         input: S,
         _option: RPCOption,
-    ) -> BoxFuture<'s, Rpc<BoxStream<'s, Rpc<StreamAppendResult<TypeConfig>>>>>
+    ) -> BoxFuture<'s, Rpc<BoxStream<'s, Rpc<AppendResult<TypeConfig>>>>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
@@ -120,6 +131,9 @@ impl NetVote<TypeConfig> for RaftClient {
         request: VoteRequest<TypeConfig>,
         _option: RPCOption,
     ) -> Rpc<VoteResponse<TypeConfig>> {
+        if self.outbound.lease.is_restored(from_raft_vote(&request.vote).term.saturating_sub(1)) {
+            return Err(PeerError::failed(self.node, "the leader's lease has not expired").into());
+        }
         self.ask_vote(&request, true).await
     }
 }

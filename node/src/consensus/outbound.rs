@@ -9,15 +9,20 @@ use std::{
 use openraft::errors::{NetworkError, RPCError, Unreachable};
 use quorate_proto::peer::v1 as pb;
 
-use crate::{background::activity::Transfers, store::log::LogId, sync::lock};
+use crate::{
+    background::activity::Transfers,
+    store::log::{LogId, LogStore},
+    sync::lock,
+};
 
 use super::{
     commit_notice::CommitNotices,
-    confirmations::Confirmations,
     envelope::Envelopes,
+    lease::Lease,
     membership::NodeId,
     openraft_types::TypeConfig,
     peer_transport::{PeerAnswer, PeerError, PeerTransport, checked_answer},
+    retention::Retention,
     settings::Timeouts,
 };
 
@@ -30,28 +35,31 @@ pub(crate) struct Outbound {
     pub(crate) snapshot_chunk_bytes: usize,
     /// Where snapshots in flight are shown.
     pub(crate) transfers: Transfers,
-    pub(crate) applied: PeersApplied,
-    pub(crate) confirmations: Confirmations,
+    pub(crate) followers: Followers,
+    pub(crate) log: LogStore,
+    pub(crate) retention: Retention,
+    pub(crate) lease: Lease,
     pub(crate) notices: CommitNotices,
 }
 
-/// Index of the last entry that each peer has applied, as it last reported. Cheap to clone.
+/// What the append streams have learned about each follower. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct PeersApplied(Arc<Mutex<BTreeMap<NodeId, u64>>>);
+pub(crate) struct Followers(Arc<Mutex<BTreeMap<NodeId, Follower>>>);
 
-impl PeersApplied {
-    /// Notes what an answer reports; older versions report nothing.
-    pub(crate) fn told(&self, node: NodeId, index: Option<u64>) {
-        let mut peers = lock(&self.0);
-        match index {
-            Some(index) => drop(peers.insert(node, index)),
-            None => drop(peers.remove(&node)),
-        }
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Follower {
+    /// Index of the last entry that it has applied, as it last reported; older versions report nothing.
+    pub(crate) applied: Option<u64>,
+    pub(crate) received_bytes: u64,
+}
+
+impl Followers {
+    pub(crate) fn update(&self, node: NodeId, change: impl FnOnce(&mut Follower)) {
+        change(lock(&self.0).entry(node).or_default());
     }
 
-    /// What `node` last reported.
-    pub(crate) fn of(&self, node: NodeId) -> Option<u64> {
-        lock(&self.0).get(&node).copied()
+    pub(crate) fn get(&self, node: NodeId) -> Follower {
+        lock(&self.0).get(&node).copied().unwrap_or_default()
     }
 }
 
@@ -66,6 +74,10 @@ pub struct VoterState {
     pub delay: Option<Duration>,
     /// Its clock when it answered, microseconds since the Unix epoch. `None`: as above.
     pub clock_us: Option<u64>,
+    /// The time within which it reaches a majority without the leader. `None`: it reaches none, or as above.
+    pub quorum_round_trip: Option<Duration>,
+    /// Whether it reports that its certified sizes keep up with what it applies.
+    pub is_certifying: bool,
 }
 
 impl Outbound {
@@ -98,6 +110,8 @@ impl Outbound {
             last: answer.last_log_id.map(Into::into),
             delay: answer.delay_ms.map(|millis| Duration::from_millis(millis.into())),
             clock_us: answer.clock_us,
+            quorum_round_trip: answer.quorum_round_trip_ms.map(|millis| Duration::from_millis(millis.into())),
+            is_certifying: answer.is_certifying,
         })
     }
 }

@@ -1,7 +1,7 @@
 //! Raft's messages between nodes, in both directions: [`PeerTransport`] makes the calls of this node,
 //! [`RaftHandler`] answers those of others. A boundary: [`crate::peer`] is on the other side.
 //!
-//! Contract. One connection per peer; messages of one `append` call arrive in order, and so do its answers.
+//! Contract. Messages of one `append` call arrive in order, and so do its answers.
 //! A failure to get an answer is an error, and nothing else: it is never taken for a grant. Timeouts of
 //! whole calls are enforced by the caller, keepalive and message size limits by the connection.
 
@@ -72,6 +72,22 @@ pub trait PeerTransport: Send + Sync + 'static {
         node: NodeId,
         requests: BoxStream<'static, pb::AppendRequest>,
     ) -> PeerAnswer<AppendAnswers>;
+
+    /// Like [`PeerTransport::append`], for requests without entries. A transport with limited bandwidth must not queue them
+    /// behind entries or snapshots.
+    fn heartbeats(
+        &self,
+        node: NodeId,
+        requests: BoxStream<'static, pb::AppendRequest>,
+    ) -> PeerAnswer<AppendAnswers> {
+        self.append(node, requests)
+    }
+
+    /// A counter that grows while entries or snapshots reach `node`, also in the middle of a message. A transport that
+    /// delivers each message at once does not need one.
+    fn delivered_bytes(&self, _node: NodeId) -> u64 {
+        0
+    }
 
     /// Asks for a vote or a pre-vote.
     fn vote(&self, node: NodeId, request: pb::VoteRequest) -> PeerAnswer<pb::VoteResponse>;

@@ -4,12 +4,11 @@
 //! A round that starts after a read arrived serves that read, and a thousand that arrived with it: callers
 //! wait in a queue, one round runs at a time, and each round takes everybody who is waiting. The leader
 //! confirms its leadership with a quorum in every round; a lease is never trusted (clocks may jump, and
-//! openraft's lease does not survive restarts).
+//! fast failover revokes leases early).
 
 use futures::future::BoxFuture;
 use openraft::{
     LinearizerOption, ReadPolicy,
-    async_runtime::watch::WatchReceiver as _,
     errors::{LinearizableReadError, RaftError},
 };
 use quorate_proto::peer::v1 as pb;
@@ -21,8 +20,8 @@ use tokio::{
 use crate::store::log::LogId;
 
 use super::{
-    confirmations::Sent, contact::Isolation, membership::NodeId, openraft_state_machine::Raft,
-    openraft_types::from_raft_id, outbound::Outbound, peer_transport::PeerError,
+    contact::Isolation, membership::NodeId, openraft_state_machine::Raft, openraft_types::from_raft_id,
+    outbound::Outbound, peer_transport::PeerError,
 };
 
 /// Reads that wait for a round, at most; more wait to be queued.
@@ -60,9 +59,9 @@ pub(crate) struct ReadRounds {
 
 impl ReadRounds {
     /// The reads that this node serves as the leader.
-    pub(crate) fn of_leader(raft: &Raft, outbound: &Outbound) -> (Self, JoinHandle<()>) {
-        let (raft, outbound) = (raft.clone(), outbound.clone());
-        Self::start(move || Box::pin(leader_round(raft.clone(), outbound.clone())))
+    pub(crate) fn of_leader(raft: &Raft) -> (Self, JoinHandle<()>) {
+        let raft = raft.clone();
+        Self::start(move || Box::pin(leader_round(raft.clone())))
     }
 
     /// The reads of this node's clients, whoever leads.
@@ -101,23 +100,7 @@ impl ReadRounds {
 }
 
 /// One round of a node that believes it leads.
-async fn leader_round(raft: Raft, outbound: Outbound) -> Answer {
-    let round = outbound.confirmations.begin_round();
-    let position = read_position(&raft).await?;
-    let (own, members) = {
-        let metrics = raft.metrics();
-        let metrics = metrics.borrow_watched();
-        (metrics.id, metrics.membership_config.clone())
-    };
-    // The position is no earlier than the leader's first entry, so it has the leader's term.
-    let since = Sent { term: position.term, round };
-    let confirmed = outbound.confirmations.by_majority(own, members.membership().get_joint_config(), since);
-    tokio::time::timeout(outbound.timeouts.read, confirmed).await.map_err(|_| ReadError::NoQuorum)?;
-    Ok(position)
-}
-
-/// Has openraft send a heartbeat to each node, and gives its position once it is content with the answers.
-async fn read_position(raft: &Raft) -> Answer {
+async fn leader_round(raft: Raft) -> Answer {
     let option = LinearizerOption::from(ReadPolicy::ReadIndex);
     match raft.get_read_log_id(option).await {
         Ok((read, _)) => Ok(from_raft_id(read.log_id())),

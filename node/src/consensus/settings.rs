@@ -26,8 +26,7 @@ pub struct ConsensusConfig {
     pub commit_notice_wait: Duration,
     /// Entries in one append request, at most.
     pub max_append_entries: u64,
-    /// Bytes of entries in one append request, at most, except that one entry is always sent. Below the
-    /// message limit of the connection, less the largest block.
+    /// Bytes of entries in one append request, at most, except that one entry is always sent.
     pub max_append_bytes: usize,
     /// Entries applied since the last flush that trigger the next one (and a purge).
     pub flush_after_entries: u64,
@@ -37,6 +36,8 @@ pub struct ConsensusConfig {
     pub keep_entries: u64,
     /// Bytes of entries, counted from the end of the log, beyond which they are not kept for that.
     pub keep_bytes: u64,
+    /// How long a slow follower may delay a purge that erasure waits for.
+    pub purge_grace: Duration,
     /// Bytes of one piece of a snapshot file that is sent.
     pub snapshot_chunk_bytes: usize,
     /// How snapshots are sent.
@@ -71,6 +72,7 @@ impl ConsensusConfig {
             flush_after_bytes: 256 << 20,
             keep_entries: 4096,
             keep_bytes: 512 << 20,
+            purge_grace: Duration::from_secs(30),
             snapshot_chunk_bytes: 1 << 20,
             snapshot: SnapshotSettings {
                 rates: Rates { idle: 0, busy: 0 },
@@ -83,18 +85,22 @@ impl ConsensusConfig {
     /// Openraft's configuration. What is not named keeps openraft's default.
     ///
     /// Off on purpose: log reversion (a member that lost its log must not be welcomed back), restoring
-    /// leadership after a restart without a vote, and snapshots by its own policy (see `maintenance`).
+    /// leadership after a restart without a vote, and snapshots and purges by its own policy (see `maintenance` and
+    /// `retention`).
     pub(crate) fn raft(&self) -> Result<Arc<Config>, ConfigError> {
         let config = Config {
             cluster_name: hex::encode(self.cluster_id),
             heartbeat_interval: self.heartbeat_ms,
             election_timeout_min: self.election_min_ms,
             election_timeout_max: self.election_max_ms,
-            quorum_loss_probe_interval: Some(self.election_max_ms.saturating_mul(2)),
+            // See `Condition::sends_heartbeats`.
+            quorum_loss_probe_interval: None,
             enable_pre_vote: Some(true),
             max_payload_entries: self.max_append_entries,
             snapshot_policy: SnapshotPolicy::Never,
-            max_in_snapshot_log_to_keep: self.keep_entries,
+            max_in_snapshot_log_to_keep: u64::MAX,
+            // A peer that is back should not wait long. The transport has its own backoff for connecting.
+            backoff: Some("50ms".to_owned()),
             allow_log_reversion: Some(false),
             enable_leader_restore: Some(false),
             broadcast_submitted_on_append: Some(true),
@@ -116,9 +122,11 @@ impl ConsensusConfig {
     pub(crate) fn timeouts(&self) -> Timeouts {
         let election = Duration::from_millis(self.election_max_ms);
         Timeouts {
-            vote: Duration::from_millis(self.election_min_ms),
-            append: election.saturating_mul(2),
-            read: election,
+            vote: election,
+            heartbeat: election.saturating_mul(2),
+            append: election.saturating_mul(8),
+            // The leader may first have to finish a round of heartbeats, and then needs one for this read.
+            read: election.saturating_mul(2),
             transfer: election,
             snapshot_idle: Duration::from_secs(30).max(election),
             snapshot_install: Duration::from_secs(600),
@@ -130,7 +138,8 @@ impl ConsensusConfig {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Timeouts {
     pub(crate) vote: Duration,
-    /// Per answer, while requests are in flight.
+    pub(crate) heartbeat: Duration,
+    /// Without progress, while entries are in flight. It covers the follower's sync of the largest entry.
     pub(crate) append: Duration,
     pub(crate) read: Duration,
     pub(crate) transfer: Duration,

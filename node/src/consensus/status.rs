@@ -10,7 +10,7 @@ use crate::store::log::LogId;
 use super::{
     condition::Condition,
     contact::Isolation,
-    delay::DelayWatch,
+    delay::{Appends, DelayWatch},
     membership::{Membership, NodeId},
     openraft_state_machine::Raft,
     openraft_types::{OwnFault, TypeConfig, from_raft_id, from_raft_stored},
@@ -123,12 +123,11 @@ fn look(
     condition: &Condition,
     delays: &mut DelayWatch,
 ) -> Option<Isolation> {
-    let flushed = raft.watch_log_progress().get().and_then(|flushed| flushed.last_log_id);
-    let flushed = flushed.map(|id| id.index);
-    delays.look(condition.contact.now(), LOOK_EVERY, metrics.last_log_index, flushed);
+    delays.look(condition.contact.now(), LOOK_EVERY);
     let silence = condition.contact.silence(metrics);
     raft.runtime_config().elect(condition.candidacy.stands(silence));
     let leads = metrics.state == ServerState::Leader;
+    raft.runtime_config().heartbeat(!leads || condition.sends_heartbeats(silence));
     (silence > condition.isolated_after).then(|| Isolation::of(metrics.id, leads, membership))
 }
 
@@ -138,6 +137,7 @@ pub(crate) fn follow(
     raft: &Raft,
     own: OwnFault,
     condition: Condition,
+    appends: Appends,
 ) -> (watch::Receiver<Status>, Stopped, JoinHandle<()>) {
     let mut metrics = raft.metrics();
     let mut first = Status::default();
@@ -149,7 +149,7 @@ pub(crate) fn follow(
         let recovered = raft.wait_for_recovery(None);
         tokio::pin!(recovered);
         let mut waiting = true;
-        let mut delays = DelayWatch::new(condition.longest_delay.clone());
+        let mut delays = DelayWatch::new(condition.longest_delay.clone(), appends);
         let mut looks = tokio::time::interval(LOOK_EVERY);
         looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {

@@ -16,11 +16,7 @@ use crate::{
     blocks::Chain,
     consensus::{Consensus, RaftHandler},
     health::Health,
-    membership::{
-        MembershipService,
-        known_peers::{KnownPeers, Stranger},
-        vouching::Vouching,
-    },
+    membership::{MembershipService, known_peers::KnownPeers},
     peer::{self, Admission, Enrolled, HandlerSlot, Handlers, Joined, PeerHandler, Peers, Unauthorized},
     signer::Signer,
     store::log::DirectoryId,
@@ -44,7 +40,7 @@ impl PeerPort {
     ) -> Self {
         let node = HandlerSlot::default();
         let mut servers = Servers::new();
-        let admission = Arc::new(NodeAdmission { known_peers, vouching: Vouching::new(peers), directories });
+        let admission = Arc::new(NodeAdmission { known_peers, directories, peers: peers.clone() });
         let handlers = Handlers { admission, node: node.clone(), versions: peers.versions() };
         let (incoming, own, stopping) = (port.incoming(), peers.own(), servers.stopping());
         servers.spawn(async move {
@@ -52,6 +48,7 @@ impl PeerPort {
                 health.fail(format!("the peer port has ended: {error}"));
             }
         });
+        peers.announce_start();
         Self { servers, node }
     }
 
@@ -71,20 +68,21 @@ impl PeerPort {
 /// Which nodes may make calls, from the applied state, and which ones took part before.
 struct NodeAdmission {
     known_peers: KnownPeers,
-    vouching: Vouching,
     directories: KnownDirectories,
+    peers: Peers,
 }
 
 impl Admission for NodeAdmission {
     fn authorize(&self, peer: NodeId) -> Result<(), Unauthorized> {
-        match self.known_peers.admit(peer) {
-            Err(Stranger::Invited(_)) if self.vouching.admits(peer) => Ok(()),
-            admitted => Ok(admitted?),
-        }
+        Ok(self.known_peers.admit(peer)?)
     }
 
     fn enroll(&self, peer: NodeId, directory_id: DirectoryId) -> BoxFuture<'_, Result<Enrolled, String>> {
         self.directories.enroll(peer, directory_id).boxed()
+    }
+
+    fn called_by(&self, peer: NodeId) {
+        self.peers.called_by(peer);
     }
 }
 

@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// Maximum connections of other nodes.
-const PEER_CONNECTIONS: usize = 64;
+const PEER_CONNECTIONS: usize = 128;
 
 /// Maximum connections on the HTTP port, half of which are served at a time.
 const HTTP_CONNECTIONS: usize = 1_024;

@@ -24,7 +24,7 @@ use crate::{
         preload::{self, Preloading},
     },
     clock::Clock,
-    config::{NodeConfig, cluster::Cluster},
+    config::{Limits, NodeConfig, cluster::Cluster},
     consensus::Consensus,
     context::NodeContext,
     health::{Health, abort},
@@ -208,13 +208,10 @@ impl Start<'_> {
         let preloading = preload::start(&state, &self.health);
         let stores = open::with_log(state, config, cluster)?;
         let known_peers = KnownPeers::new(self.id, cluster, Arc::clone(&stores.state));
-        if let Some(epoch) = known_peers.removed() {
-            return Err(RunError::Removed(epoch));
-        }
         let directories = KnownDirectories::open(self.id, cluster, &stores).await?;
-        let bytes = config.limits.message_bytes;
+        let (bytes, round_trip) = (Limits::PEER_MESSAGE_BYTES, config.raft.round_trip_target());
         let versions = VersionCheck::new(self.id, SPOKEN, self.refused.clone());
-        let peers = Peers::speaking(ports.own, ports.peer_security.clone(), bytes, versions);
+        let peers = Peers::speaking(ports.own, ports.peer_security.clone(), bytes, round_trip, versions);
         for (node, address) in known_peers.addresses() {
             peers.learn_address(node, &address);
         }

@@ -1,15 +1,18 @@
-//! The connection to one peer: how it is made, what every call on it says of its caller, and what a failed call means.
+//! The connections to one peer: how they are made, what every call says of its caller, and what a failed call means.
 
 use std::{
     error::Error,
+    sync::Arc,
     task::{Context, Poll},
     time::Duration,
 };
 
-use futures::{FutureExt, future::BoxFuture};
+use futures::{FutureExt, TryStreamExt as _, future::BoxFuture};
+use http_body_util::{BodyExt as _, StreamBody};
+use hyper::body::Frame;
 use hyper_util::rt::TokioIo;
 use quorate_core::position::NodeId;
-use quorate_proto::peer::v1::peer_client::PeerClient;
+use quorate_proto::peer::v1::{Blank, peer_client::PeerClient};
 use tonic::{
     Code, Status,
     body::Body,
@@ -18,10 +21,14 @@ use tonic::{
     transport::{Channel, Endpoint, Uri},
 };
 
-use super::versions::VersionCheck;
+use super::{
+    backoff::{Backoff, root_cause},
+    send_window::{MAX_WINDOW, SendWindow},
+    versions::VersionCheck,
+};
 use crate::{
     consensus::PeerError,
-    tls::{DialError, PeerIdentity, PeerSecurity},
+    tls::{PeerIdentity, PeerSecurity},
 };
 
 /// Name of the metadata entry by which a node says who it is where nothing proves it.
@@ -36,11 +43,10 @@ pub(super) const PING_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) const PING_TIMEOUT: Duration = Duration::from_secs(3);
 /// TCP and TLS together may take this long.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
-/// Bytes in flight in one call, and in all calls of a connection: bounds memory, and how long a heartbeat can wait
-/// behind a snapshot.
-pub(super) const STREAM_WINDOW: u32 = 2 << 20;
+/// Bytes in flight in one call, and in all calls of a connection: bounds memory.
+pub(super) const STREAM_WINDOW: u32 = MAX_WINDOW;
 pub(super) const CONNECTION_WINDOW: u32 = 8 << 20;
-/// Bytes in one HTTP/2 frame: a block fits few of them, and a heartbeat waits for one at most.
+/// Bytes in one HTTP/2 frame: a block fits few of them, and another call waits for one at most.
 pub(super) const MAX_FRAME: u32 = 256 << 10;
 
 /// Makes the channels to peers.
@@ -48,20 +54,50 @@ pub(super) struct Dialler {
     pub(super) own: PeerIdentity,
     pub(super) security: PeerSecurity,
     pub(super) message_bytes: usize,
+    /// The round trip that bulk data may cause by filling queues ([`SendWindow`]).
+    pub(super) round_trip_target: Duration,
     pub(super) versions: VersionCheck,
 }
 
+/// The two connections to one peer. Each connects with its first call, and again with the next call after it was lost.
+pub(super) struct Connections {
+    /// Heartbeats, votes, cosignatures and other small messages, which must not queue behind data.
+    pub(super) control: Client,
+    /// Log entries and snapshots.
+    pub(super) data: Client,
+    /// Paces `data`.
+    pub(super) window: SendWindow,
+    pub(super) backoff: Backoff,
+}
+
 impl Dialler {
-    /// A client for calls to `peer` at `address` ("host:port"). It connects with the first call, and again with the next
-    /// call after a connection was lost.
-    pub(super) fn client(&self, peer: NodeId, address: &str) -> Client {
-        let (security, address) = (self.security.clone(), address.to_owned());
+    /// The connections to `peer` at `address` ("host:port").
+    pub(super) fn connections(&self, peer: NodeId, address: &str) -> Connections {
+        let backoff = Backoff::default();
+        let control = self.client(self.channel(peer, address, &backoff));
+        let data = self.channel(peer, address, &backoff);
+        let unpaced = self.client(data.clone());
+        let window = SendWindow::new(self.round_trip_target, Arc::new(move || ping(unpaced.clone()).boxed()));
+        let data = self.client(PeerChannel { window: Some(window.clone()), ..data });
+        Connections { control, data, window, backoff }
+    }
+
+    fn client(&self, channel: PeerChannel) -> Client {
+        Client::new(channel)
+            .max_decoding_message_size(self.message_bytes)
+            .max_encoding_message_size(self.message_bytes)
+    }
+
+    fn channel(&self, peer: NodeId, address: &str, backoff: &Backoff) -> PeerChannel {
+        let (security, address, backoff) = (self.security.clone(), address.to_owned(), backoff.clone());
+        // A distant peer needs several round trips for TCP and TLS.
+        let timeout = DIAL_TIMEOUT.max(self.round_trip_target.saturating_mul(4));
         let connector = tower::service_fn(move |_: Uri| {
-            let (security, address) = (security.clone(), address.clone());
+            let (security, address, backoff) = (security.clone(), address.clone(), backoff.clone());
             async move {
-                let connection = security.dial(&address, peer, DIAL_TIMEOUT).await?;
+                let connection = backoff.attempt(security.dial(&address, peer, timeout)).await?;
                 tracing::info!(%peer, %address, "connected to a peer");
-                Ok::<_, DialError>(TokioIo::new(connection))
+                Ok::<_, StdError>(TokioIo::new(connection))
             }
         });
         // The name in the endpoint is only what HTTP/2 wants to see; the connector knows the address.
@@ -74,10 +110,13 @@ impl Dialler {
             .max_frame_size(MAX_FRAME)
             .connect_with_connector_lazy(connector);
         let unproven = matches!(self.security, PeerSecurity::Plaintext).then_some(self.own.node);
-        Client::new(PeerChannel { channel, peer, versions: self.versions.clone(), unproven })
-            .max_decoding_message_size(self.message_bytes)
-            .max_encoding_message_size(self.message_bytes)
+        PeerChannel { channel, peer, versions: self.versions.clone(), unproven, window: None }
     }
+}
+
+/// Returns whether the peer responded. Older releases respond that they do not know the call.
+pub(super) async fn ping(mut client: Client) -> bool {
+    client.ping(Blank {}).await.err().is_none_or(|status| status.code() == Code::Unimplemented)
 }
 
 /// The client for calls to one peer.
@@ -85,13 +124,15 @@ pub(super) type Client = PeerClient<PeerChannel>;
 
 /// The channel to one peer. Every call says which versions its caller speaks, and an answer without one in common is an
 /// error.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(super) struct PeerChannel {
     channel: Channel,
     peer: NodeId,
     versions: VersionCheck,
     /// This node, where the connection does not prove who calls.
     unproven: Option<NodeId>,
+    /// Paces the bodies of requests.
+    window: Option<SendWindow>,
 }
 
 impl Service<http::Request<Body>> for PeerChannel {
@@ -111,6 +152,10 @@ impl Service<http::Request<Body>> for PeerChannel {
         if let Some(own) = self.unproven {
             request.headers_mut().insert(NODE_HEADER, own.get().into());
         }
+        if let Some(window) = self.window.clone() {
+            let frames = |body: Body| window.pace(body.into_data_stream()).map_ok(Frame::data);
+            request = request.map(|body| Body::new(StreamBody::new(frames(body))));
+        }
         let (answer, versions, peer) = (self.channel.call(request), self.versions.clone(), self.peer);
         async move {
             let response = answer.await?;
@@ -123,12 +168,7 @@ impl Service<http::Request<Body>> for PeerChannel {
 
 /// A failed call, with the deepest reason known.
 pub(super) fn peer_error(node: NodeId, status: &Status) -> PeerError {
-    let mut why = status.message().to_owned();
-    let mut cause = status.source();
-    while let Some(inner) = cause {
-        why = inner.to_string();
-        cause = inner.source();
-    }
+    let why = status.source().map_or_else(|| status.message().to_owned(), root_cause);
     match status.code() {
         Code::Unavailable => PeerError::Unreachable { node: node.get(), why },
         code => PeerError::failed(node.get(), format!("{code:?}: {why}")),

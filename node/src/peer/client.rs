@@ -8,7 +8,11 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures::{FutureExt, Stream, StreamExt, future::BoxFuture, stream::BoxStream};
+use futures::{
+    FutureExt, Stream, StreamExt, TryFutureExt as _,
+    future::{self, BoxFuture},
+    stream::BoxStream,
+};
 use quorate_core::{
     name::LedgerName,
     position::{NodeId, TreeSize},
@@ -19,7 +23,7 @@ use tonic::{Response, Status};
 use zeroize::Zeroizing;
 
 use super::{
-    channel::{Client, peer_error},
+    channel::{Client, Connections, peer_error},
     handler::{Enrolled, Joined},
     peers::Peers,
 };
@@ -41,14 +45,46 @@ pub(super) const MAX_BLOCKS: usize = 4_096;
 /// Cosignatures asked for at once.
 const ASKED: u32 = 1024;
 
+/// Selects one of the connections to a peer.
+type Route = fn(&Connections) -> Client;
+const CONTROL: Route = |connections| connections.control.clone();
+const DATA: Route = |connections| connections.data.clone();
+
 impl Peers {
+    /// Opens an append stream.
+    fn open_append(
+        &self,
+        node: u64,
+        route: Route,
+        requests: BoxStream<'static, pb::AppendRequest>,
+    ) -> PeerAnswer<AppendAnswers> {
+        let node = NodeId::new(node);
+        // Dropped with the answers: HTTP/2 alone would keep the call open while requests may still come.
+        let (open, ended) = oneshot::channel::<()>();
+        let requests = Messages(requests.take_until(ended).boxed());
+        let opened = self.request(node, route, |mut client| async move { client.append(requests).await });
+        async move {
+            let answers = opened.await?.map(move |answer: Result<_, Status>| {
+                let _keeps_the_call = &open;
+                answer.map_err(|status| peer_error(node, &status))
+            });
+            Ok(answers.boxed())
+        }
+        .boxed()
+    }
+
     /// Makes one call and gives its answer, whenever it comes.
-    fn request<T, F>(&self, node: NodeId, call: impl FnOnce(Client) -> F + Send + 'static) -> PeerAnswer<T>
+    fn request<T, F>(
+        &self,
+        node: NodeId,
+        route: Route,
+        call: impl FnOnce(Client) -> F + Send + 'static,
+    ) -> PeerAnswer<T>
     where
         T: Send + 'static,
         F: Future<Output = Result<Response<T>, Status>> + Send,
     {
-        let (client, this) = (self.reach(node), self.clone());
+        let (client, this) = (self.reach(node, route), self.clone());
         async move {
             let answer = call(client?).await;
             answer.map(Response::into_inner).map_err(|status| this.failed(node, &status))
@@ -69,7 +105,7 @@ impl Peers {
         F: Future<Output = Result<Response<T>, Status>> + Send,
     {
         let own = Some(self.envelopes().to(node.get()));
-        let answer = self.request(node, |client| call(client, own));
+        let answer = self.request(node, CONTROL, |client| call(client, own));
         checked_answer(self.envelopes(), node.get(), limit, answer, envelope).await
     }
 
@@ -85,19 +121,6 @@ impl Peers {
         let directory_id = DirectoryId::from_bytes(&answer.life)
             .ok_or_else(|| PeerError::failed(node.get(), "a directory id is 16 bytes"))?;
         Ok(Enrolled { directory_id, takes_part: answer.takes_part })
-    }
-
-    /// The other node that `node` follows, if it answers that there is one.
-    pub(crate) async fn followed_by(&self, node: NodeId) -> Option<NodeId> {
-        let call = |mut client: Client, envelope| async move {
-            client.read_index(pb::ReadIndexRequest { envelope }).await
-        };
-        match self.call(node, TIMEOUT, call, |answer| answer.envelope.as_ref()).await.ok()?.result? {
-            pb::read_index_response::Result::NotLeader(other) if other.leader != 0 => {
-                Some(NodeId::new(other.leader))
-            }
-            _ => None,
-        }
     }
 
     /// Asks `node` to register this node with an encoded record.
@@ -223,27 +246,28 @@ impl PeerTransport for Peers {
         node: u64,
         requests: BoxStream<'static, pb::AppendRequest>,
     ) -> PeerAnswer<AppendAnswers> {
-        let node = NodeId::new(node);
-        // Dropped with the answers: HTTP/2 alone would keep the call open while requests may still come.
-        let (open, ended) = oneshot::channel::<()>();
-        let requests = Messages(requests.take_until(ended).boxed());
-        let opened = self.request(node, |mut client| async move { client.append(requests).await });
-        async move {
-            let answers = opened.await?.map(move |answer: Result<_, Status>| {
-                let _keeps_the_call = &open;
-                answer.map_err(|status| peer_error(node, &status))
-            });
-            Ok(answers.boxed())
-        }
-        .boxed()
+        self.open_append(node, DATA, requests)
+    }
+
+    fn heartbeats(
+        &self,
+        node: u64,
+        requests: BoxStream<'static, pb::AppendRequest>,
+    ) -> PeerAnswer<AppendAnswers> {
+        // Waiting for the response headers would delay a new leader's first heartbeat by a round trip.
+        future::ok(self.open_append(node, CONTROL, requests).try_flatten_stream().boxed()).boxed()
+    }
+
+    fn delivered_bytes(&self, node: u64) -> u64 {
+        self.reach(NodeId::new(node), |connections| connections.window.delivered_bytes()).unwrap_or(0)
     }
 
     fn vote(&self, node: u64, request: pb::VoteRequest) -> PeerAnswer<pb::VoteResponse> {
-        self.request(NodeId::new(node), |mut client| async move { client.vote(request).await })
+        self.request(NodeId::new(node), CONTROL, |mut client| async move { client.vote(request).await })
     }
 
     fn offer_snapshot(&self, node: u64, offer: pb::SnapshotOffer) -> PeerAnswer<pb::SnapshotAnswer> {
-        self.request(NodeId::new(node), |mut client| async move { client.offer_snapshot(offer).await })
+        self.request(NodeId::new(node), DATA, |mut client| async move { client.offer_snapshot(offer).await })
     }
 
     fn install_snapshot(
@@ -252,15 +276,19 @@ impl PeerTransport for Peers {
         chunks: BoxStream<'static, pb::SnapshotChunk>,
     ) -> PeerAnswer<pb::SnapshotResponse> {
         let chunks = Messages(chunks);
-        self.request(NodeId::new(node), |mut client| async move { client.install_snapshot(chunks).await })
+        self.request(
+            NodeId::new(node),
+            DATA,
+            |mut client| async move { client.install_snapshot(chunks).await },
+        )
     }
 
     fn read_index(&self, node: u64, request: pb::ReadIndexRequest) -> PeerAnswer<pb::ReadIndexResponse> {
-        self.request(NodeId::new(node), |mut client| async move { client.read_index(request).await })
+        self.request(NodeId::new(node), CONTROL, |mut client| async move { client.read_index(request).await })
     }
 
     fn ask_room(&self, node: u64, request: pb::RoomRequest) -> PeerAnswer<pb::RoomResponse> {
-        self.request(NodeId::new(node), |mut client| async move { client.ask_room(request).await })
+        self.request(NodeId::new(node), CONTROL, |mut client| async move { client.ask_room(request).await })
     }
 
     fn transfer_leader(
@@ -268,6 +296,10 @@ impl PeerTransport for Peers {
         node: u64,
         request: pb::TransferLeaderRequest,
     ) -> PeerAnswer<pb::TransferLeaderResponse> {
-        self.request(NodeId::new(node), |mut client| async move { client.transfer_leader(request).await })
+        self.request(
+            NodeId::new(node),
+            CONTROL,
+            |mut client| async move { client.transfer_leader(request).await },
+        )
     }
 }

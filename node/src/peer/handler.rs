@@ -41,6 +41,9 @@ pub trait Admission: Send + Sync + 'static {
     /// # Errors
     /// Why it is not noted, for the peer's log.
     fn enroll(&self, peer: NodeId, directory_id: DirectoryId) -> BoxFuture<'_, Result<Enrolled, String>>;
+
+    /// `peer` has made a call, authorized or not, so it is running. Must not block.
+    fn called_by(&self, _peer: NodeId) {}
 }
 
 /// Why a node may not make calls.

@@ -6,19 +6,21 @@
 //! |---|---|
 //! | `peers` | which nodes are called, and where they are |
 //! | `client` | the calls to them |
-//! | `channel`, `cosign_stream` | the connection to one of them; the stream of cosignatures on it |
+//! | `channel`, `cosign_stream` | the connections to one of them; the stream of cosignatures |
+//! | `backoff`, `send_window` | how often a missing peer is dialled; how much data is in flight |
 //! | `service` | the server that answers their calls |
 //! | `handler` | what it hands them to, and when that is there |
 //! | `versions` | which versions of the wire are spoken |
 //!
 //! Contract:
-//! - One connection per peer and direction. [`Peers`] dials, and redials when a connection was lost; [`serve`]
+//! - Two connections per peer and direction, so that heartbeats and votes do not queue behind entries and snapshots.
+//!   [`Peers`] dials, and redials when a connection was lost; [`serve`]
 //!   answers. Every call is made by the node that dialled.
 //! - The other end is the node that its certificate proves ([`crate::tls`]). That identity, not what a message says,
 //!   is handed to [`PeerHandler`]; a message whose envelope names another sender, receiver or cluster is refused. Where
 //!   plaintext was asked for, a node says who it is in the call's metadata and is believed.
-//! - A node that was removed, or never was one, is refused with the reason ([`Admission`]). One that was invited may ask
-//!   to be registered, and nothing else.
+//! - A node that was removed, or never was one, is refused with the reason ([`Admission`]). So is one whose
+//!   invitation expired unused.
 //! - A node answers from the beginning, and takes part later ([`HandlerSlot`]): until then it refuses Raft's messages.
 //! - Nodes of different releases talk when they speak a version of the wire in common, and refuse each other with the
 //!   reason when they do not.
@@ -30,11 +32,13 @@
 //!
 //! [`PeerTransport`]: crate::consensus::PeerTransport
 
+mod backoff;
 mod channel;
 mod client;
 mod cosign_stream;
 mod handler;
 mod peers;
+mod send_window;
 mod service;
 mod versions;
 

@@ -4,6 +4,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
     sync::{Arc, Mutex, MutexGuard},
+    time::Duration,
 };
 
 use quorate_core::position::NodeId;
@@ -12,12 +13,13 @@ use tokio::sync::watch;
 use tonic::{Code, Status};
 
 use super::{
-    channel::{Client, Dialler, REMOVED_HEADER, peer_error},
+    channel::{Connections, Dialler, REMOVED_HEADER, peer_error, ping},
     cosign_stream::CosignQueue,
     versions::{SPOKEN, VersionCheck},
 };
 use crate::{
     background::activity::RefusedPeers,
+    config,
     consensus::{Envelopes, PeerError},
     sync::lock,
     tls::{PeerIdentity, PeerSecurity},
@@ -42,7 +44,7 @@ struct Inner {
 /// One peer, at one address.
 struct Peer {
     address: String,
-    client: Client,
+    connections: Connections,
     cosignatures: CosignQueue,
 }
 
@@ -51,19 +53,20 @@ impl Peers {
     #[must_use]
     pub fn new(own: PeerIdentity, security: PeerSecurity, message_bytes: usize) -> Self {
         let versions = VersionCheck::new(own.node, SPOKEN, RefusedPeers::default());
-        Self::speaking(own, security, message_bytes, versions)
+        Self::speaking(own, security, message_bytes, config::Raft::default().round_trip_target(), versions)
     }
 
-    /// The same, where the versions that are spoken are given.
+    /// The same, with the round trip that bulk data may cause, and the versions that are spoken.
     #[must_use]
     pub fn speaking(
         own: PeerIdentity,
         security: PeerSecurity,
         message_bytes: usize,
+        round_trip_target: Duration,
         versions: VersionCheck,
     ) -> Self {
         let envelopes = Envelopes::new(*own.cluster.as_bytes(), own.node.get());
-        let dialler = Dialler { own, security, message_bytes, versions };
+        let dialler = Dialler { own, security, message_bytes, round_trip_target, versions };
         let (peers, removal_notices) = (Mutex::default(), watch::Sender::default());
         Self(Arc::new(Inner { dialler, envelopes, peers, removal_notices }))
     }
@@ -104,9 +107,22 @@ impl Peers {
         if peers.get(&node).is_some_and(|known| known.address == address) {
             return;
         }
-        let client = self.0.dialler.client(node, address);
-        let cosignatures = CosignQueue::start(node, client.clone(), self.envelopes().to(node.get()));
-        peers.insert(node, Peer { address: address.to_owned(), client, cosignatures });
+        let connections = self.0.dialler.connections(node, address);
+        let cosignatures =
+            CosignQueue::start(node, connections.control.clone(), self.envelopes().to(node.get()));
+        peers.insert(node, Peer { address: address.to_owned(), connections, cosignatures });
+    }
+
+    /// Calls every peer once, so that those that could not reach this node end their backoff.
+    pub(crate) fn announce_start(&self) {
+        for peer in self.lock().values() {
+            tokio::spawn(ping(peer.connections.control.clone()));
+        }
+    }
+
+    /// Shortens the backoff towards a peer that has just called this node.
+    pub(crate) fn called_by(&self, node: NodeId) {
+        self.reach(node, |connections| connections.backoff.peer_is_alive()).ok();
     }
 
     /// Which versions are spoken on its connections.
@@ -124,9 +140,13 @@ impl Peers {
         &self.0.envelopes
     }
 
-    /// The client for calls to a peer.
-    pub(super) fn reach(&self, node: NodeId) -> Result<Client, PeerError> {
-        self.lock().get(&node).map(|peer| peer.client.clone()).ok_or_else(|| PeerError::Unreachable {
+    /// Applies `select` to the connections to a peer.
+    pub(super) fn reach<T>(
+        &self,
+        node: NodeId,
+        select: impl FnOnce(&Connections) -> T,
+    ) -> Result<T, PeerError> {
+        self.lock().get(&node).map(|peer| select(&peer.connections)).ok_or_else(|| PeerError::Unreachable {
             node: node.get(),
             why: "its address is not known yet".to_owned(),
         })

@@ -119,6 +119,7 @@ impl Service {
     fn identified<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
         let peer = caller(request)?;
         self.handlers.versions.check(peer, request.metadata())?;
+        self.handlers.admission.called_by(peer);
         Ok(peer)
     }
 
@@ -156,6 +157,10 @@ impl Peer for Service {
             Err(refusal) => stream::once(future::ready(Err(refusal))).boxed(),
         };
         Ok(self.answers(answers.map(|answer| answer.map_err(status))))
+    }
+
+    async fn ping(&self, request: Request<pb::Blank>) -> Result<Response<pb::Blank>, Status> {
+        self.identified(&request).map(|_| Response::new(pb::Blank {}))
     }
 
     async fn vote(&self, request: Request<pb::VoteRequest>) -> Result<Response<pb::VoteResponse>, Status> {

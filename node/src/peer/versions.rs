@@ -11,7 +11,7 @@
 //! Nothing else depends on it: who a node is, its certificate proves.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fmt,
     sync::{Arc, Mutex, MutexGuard},
     time::Duration,
@@ -35,6 +35,9 @@ const PROGRAM_HEADER: &str = "quorate-version";
 
 /// Name of the metadata entry with the number of the newest feature that a program knows.
 const FEATURES_HEADER: &str = "quorate-features";
+
+/// Name of the metadata entry by which a node says that it does not apply `limits.message_bytes` to its peers.
+const LARGE_MESSAGES_HEADER: &str = "quorate-large-messages";
 
 /// Characters of another program's version that are shown.
 const SHOWN: usize = 32;
@@ -91,6 +94,8 @@ pub struct VersionCheck {
     refused: RefusedPeers,
     /// Number of the newest feature that each peer knows, as it last said.
     features: Arc<Mutex<BTreeMap<NodeId, u32>>>,
+    /// Peers whose last call or response lacked [`LARGE_MESSAGES_HEADER`].
+    limited: Arc<Mutex<BTreeSet<NodeId>>>,
     clock: Clock,
 }
 
@@ -98,7 +103,14 @@ impl VersionCheck {
     /// Node `own` speaks these versions; the peers it refuses are shown in `refused`.
     #[must_use]
     pub fn new(own: NodeId, spoken: Versions, refused: RefusedPeers) -> Self {
-        Self { own, spoken, refused, features: Arc::default(), clock: Clock::system() }
+        Self {
+            own,
+            spoken,
+            refused,
+            features: Arc::default(),
+            limited: Arc::default(),
+            clock: Clock::system(),
+        }
     }
 
     /// Whom this node refuses.
@@ -114,6 +126,7 @@ impl VersionCheck {
             (WIRE_HEADER, spoken.as_str()),
             (PROGRAM_HEADER, env!("CARGO_PKG_VERSION")),
             (FEATURES_HEADER, features.as_str()),
+            (LARGE_MESSAGES_HEADER, "1"),
         ] {
             if let Ok(value) = http::HeaderValue::from_str(value) {
                 headers.insert(name, value);
@@ -132,6 +145,7 @@ impl VersionCheck {
         };
         let features = said.get(FEATURES_HEADER).and_then(|value| text(value).parse().ok());
         self.note_features(peer, features.unwrap_or(0));
+        self.note_client_limit(peer, !said.contains_key(LARGE_MESSAGES_HEADER));
         let wire = said.get(WIRE_HEADER).map(text);
         let versions = wire.as_deref().map_or(Some(UNSAID), Versions::parse);
         if versions.is_some_and(|versions| versions.common(self.spoken).is_some()) {
@@ -159,6 +173,19 @@ impl VersionCheck {
     #[must_use]
     pub fn features_of(&self, peer: NodeId) -> u32 {
         self.features().get(&peer).copied().unwrap_or(0)
+    }
+
+    /// Whether `peer` runs a release that applies `limits.message_bytes` to the messages of other nodes too.
+    pub(crate) fn applies_client_limit(&self, peer: NodeId) -> bool {
+        lock(&self.limited).contains(&peer)
+    }
+
+    pub(crate) fn note_client_limit(&self, peer: NodeId, applies: bool) {
+        if applies {
+            lock(&self.limited).insert(peer);
+        } else {
+            lock(&self.limited).remove(&peer);
+        }
     }
 
     /// Notes what `peer` says it knows.
@@ -229,6 +256,18 @@ mod tests {
             versions.check(peer, &headers).unwrap();
             assert_eq!(versions.features_of(peer), knows, "{said:?}");
         }
+    }
+
+    #[test]
+    fn an_older_peer_applies_the_client_limit_until_it_is_upgraded() {
+        let peer = NodeId::new(2);
+        let versions = VersionCheck::new(NodeId::new(1), SPOKEN, RefusedPeers::default());
+        versions.check(peer, &MetadataMap::new()).unwrap();
+        assert!(versions.applies_client_limit(peer));
+        let mut headers = http::HeaderMap::new();
+        versions.announce(&mut headers);
+        versions.check(peer, &MetadataMap::from_headers(headers)).unwrap();
+        assert!(!versions.applies_client_limit(peer));
     }
 
     #[test]

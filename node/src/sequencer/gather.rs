@@ -47,6 +47,11 @@ pub enum SubmitError {
         feature: &'static str,
         nodes: String,
     },
+    /// The request could not be replicated. Nothing was done.
+    #[error(
+        "the request takes {bytes} bytes in the log, but {limited_by} accepts only {limit}: split it into smaller transactions"
+    )]
+    TooLarge { bytes: usize, limit: usize, limited_by: String },
     /// Leadership was lost while the block was in flight: it may have been committed, or may still be.
     #[error("the outcome is unknown: ask again with the same idempotency key")]
     OutcomeUnknown,

@@ -11,7 +11,8 @@
 //! appending:* a restarted node never leads again in the same term, so the signed block stays the only one.
 //!
 //! The queue is bounded in requests, bytes and time (`admission`); what exceeds a bound is refused at once. A
-//! request whose caller has given up goes into no block, and neither does one that a node would misread (`features`).
+//! request whose caller has given up goes into no block, and neither does one that a node would misread (`features`),
+//! or the retry of a large one that is committed (`retries`).
 //! [`documents`] makes the transactions in `_system` that a node submits by itself.
 
 mod admission;
@@ -21,6 +22,7 @@ mod crowd;
 pub(crate) mod documents;
 mod features;
 mod gather;
+mod retries;
 mod run;
 #[cfg(test)]
 mod tests;

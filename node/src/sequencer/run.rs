@@ -27,12 +27,14 @@ use super::{
     crowd::{Crowd, Strain, Wait},
     features::FeatureGate,
     gather::{BlockBounds, OpenBlock, SubmitError, Waiting},
+    retries::{LARGE_REQUEST_BYTES, earlier_outcome},
 };
 use crate::{
     blocks::{Chain, DecodedBlock, Link, seal},
+    config::Limits,
     consensus::{Consensus, Outcome, ProposeError, Role},
     context::NodeContext,
-    health::Health,
+    host,
     peer::VersionCheck,
     stages::{Stage, Stages},
     sync::lock,
@@ -45,7 +47,7 @@ pub struct Sequencer {
     bytes: Arc<Semaphore>,
     admission: Arc<Admission>,
     consensus: Consensus,
-    health: Health,
+    node: NodeContext,
     features: FeatureGate,
 }
 
@@ -68,7 +70,7 @@ impl Sequencer {
             bytes: Arc::new(Semaphore::new(limits.queued_bytes.min(Semaphore::MAX_PERMITS))),
             admission: Arc::clone(&admission),
             consensus: consensus.clone(),
-            health: node.health.clone(),
+            node: node.clone(),
             features: FeatureGate { node: node.clone(), consensus: consensus.clone(), peers },
         };
         let sealer = Sealer {
@@ -83,7 +85,10 @@ impl Sequencer {
             last_len: 0,
             crowd: Arc::default(),
             strain: Box::new(strain),
-            bounds: BlockBounds { requests: limits.block_requests, bytes: limits.block_bytes },
+            bounds: BlockBounds {
+                requests: limits.block_requests,
+                bytes: limits.block_bytes.min(Limits::MAX_BLOCK_BYTES),
+            },
             admission,
         };
         tokio::spawn(sealer.run(waiting));
@@ -124,8 +129,15 @@ impl Sequencer {
             _ => Some(self.admission.enter(patience).map_err(|expected| SubmitError::Late { expected })?),
         };
         let weight = request.encoded_len();
+        self.features.check_size(weight)?;
         let permits = u32::try_from(weight).map_err(|_| SubmitError::Full)?;
         let share = Arc::clone(&self.bytes).try_acquire_many_owned(permits).map_err(|_| SubmitError::Full)?;
+        // Boxed, so that the future of an ordinary write stays small.
+        if weight > LARGE_REQUEST_BYTES
+            && let Some(outcome) = Box::pin(earlier_outcome(&self.node, &self.consensus, &request)).await
+        {
+            return Ok(outcome);
+        }
         match self.wait(Some(request), weight, Some(share)).await? {
             Some(outcome) => Ok(outcome),
             None => Err(SubmitError::OutcomeUnknown),
@@ -151,7 +163,7 @@ impl Sequencer {
         weight: usize,
         share: Option<OwnedSemaphorePermit>,
     ) -> Result<Option<RequestOutcome>, SubmitError> {
-        if let Some(fault) = self.health.fault() {
+        if let Some(fault) = self.node.health.fault() {
             return Err(SubmitError::Stopped(fault));
         }
         let watch = self.consensus.status();
@@ -228,7 +240,8 @@ impl Sealer {
             self.last_len = block.len();
             metrics::histogram!("quorate_block_requests")
                 .record(u32::try_from(block.len()).unwrap_or(u32::MAX));
-            match self.seal(&mut block) {
+            let bytes = block.iter().map(|waiting| waiting.weight).sum();
+            match host::in_place(bytes, || self.seal(&mut block)) {
                 Ok((term, link, payload)) => self.propose(term, link, payload, block, slot).await,
                 Err(error) => block.into_iter().for_each(|waiting| waiting.tell(Err(error.clone()))),
             }

@@ -198,6 +198,25 @@ async fn a_snapshot_that_is_cut_after_every_piece_arrives_all_the_same_and_is_se
     assert!(sent <= size, "{sent} bytes were sent of a snapshot of at most {size}");
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn waiting_for_a_snapshot_is_not_a_slow_disk() {
+    let (mut cluster, leader, behind) = far_behind("waiting").await;
+    cluster.cut_snapshots_after(Some(1));
+    cluster.restart(behind).await;
+    let other = (1..=3).find(|node| ![leader, behind].contains(node)).unwrap();
+    cluster.node(leader).consensus.transfer_leadership(other).await.unwrap();
+    cluster.leader_other_than(leader).await;
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    // A busy machine causes delays too, but they do not keep growing.
+    for _ in 0..20 {
+        tokio::time::sleep(Duration::from_millis(300)).await;
+        if cluster.node(behind).consensus.take_longest_delay() < Duration::from_millis(500) {
+            return;
+        }
+    }
+    panic!("a node with nothing to write reports that it waits for its disk");
+}
+
 /// About the bytes of a snapshot of what a node has now.
 fn snapshot_size(cluster: &Cluster, node: NodeId) -> usize {
     let state = cluster.node(node).toy.present();
@@ -353,12 +372,14 @@ async fn a_node_that_is_alone_by_membership_is_never_isolated() {
 async fn after_a_hand_over_to_a_dead_node_a_drained_one_leads() {
     let mut cluster = Cluster::start(3, quick).await;
     cluster.write("before", 1).await;
-    let (leader, _) = cluster.leader().await;
-    let (dead, drained) = (leader % 3 + 1, (leader + 1) % 3 + 1);
-    cluster.node(drained).consensus.stand_for_election(false);
+    let (leader, term) = cluster.leader().await;
+    let dead = leader % 3 + 1;
     cluster.kill(dead).await;
+    // A leader that is not drained would simply stand again.
+    cluster.nodes.values().for_each(|node| node.consensus.stand_for_election(false));
     cluster.node(leader).consensus.transfer_leadership(dead).await.unwrap();
-    assert_eq!(cluster.leader_other_than(leader).await.0, drained);
+    let status = cluster.node(leader).consensus.status();
+    eventually("an election", || (status.borrow().term > term).then_some(())).await;
     cluster.write("after", 1).await;
 }
 
@@ -369,6 +390,7 @@ async fn a_block_enters_the_log_only_in_the_term_it_was_made_for() {
     let follower = (1..=3).find(|node| *node != leader).unwrap();
     let wrong_term = cluster.node(leader).consensus.propose(term + 1, Bytes::from_static(b"x")).await;
     assert!(matches!(wrong_term, Err(ProposeError::NotLeader { .. })), "{wrong_term:?}");
+    eventually("the first heartbeat", || cluster.node(follower).consensus.status().borrow().leader).await;
     let elsewhere = cluster.node(follower).consensus.propose(term, Bytes::from_static(b"x")).await;
     assert_eq!(elsewhere, Err(ProposeError::NotLeader { leader: Some(leader) }));
     cluster.write("right", 1).await;
@@ -478,13 +500,16 @@ async fn a_leader_without_room_finds_a_voter_that_has_some() {
     let (leader, _) = cluster.leader().await;
     let others: Vec<NodeId> = (1..=3).filter(|node| *node != leader).collect();
     let consensus = &cluster.node(leader).consensus;
-    assert_eq!(consensus.voter_with_room().await, None, "nobody has said yet");
+    let with_room = async || {
+        consensus.ask_voters().await.iter().find(|probe| probe.state.has_room).map(|probe| probe.node)
+    };
+    assert_eq!(with_room().await, None, "nobody has said yet");
     let here = tempfile::tempdir().unwrap();
     let with = |reserve| Vitals::new(DiskGuard::new(&[here.path().to_owned()], reserve), Clock::system());
     cluster.node(others[0]).consensus.watch_condition(with(u64::MAX));
-    assert_eq!(consensus.voter_with_room().await, None, "a disk below its reserve is no room");
+    assert_eq!(with_room().await, None, "a disk below its reserve is no room");
     cluster.node(others[1]).consensus.watch_condition(with(0));
-    assert_eq!(consensus.voter_with_room().await, Some(others[1]));
+    assert_eq!(with_room().await, Some(others[1]));
     consensus.transfer_leadership(others[1]).await.unwrap();
     let (next, _) = cluster.leader_other_than(leader).await;
     assert_eq!(next, others[1]);
@@ -501,4 +526,19 @@ async fn a_leader_with_a_block_that_is_dated_ahead_is_replaced() {
     cluster.leader_other_than(leader).await;
     cluster.write("after", 1).await;
     assert_eq!(cluster.settled(2).await, ["before-0", "after-0"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_that_reaches_only_a_minority_lets_it_vote_for_another() {
+    let mut cluster = Cluster::start(5, quick).await;
+    cluster.write("before", 1).await;
+    cluster.settled(1).await;
+    let (leader, _) = cluster.leader().await;
+    let others: Vec<u64> = (1..=5).filter(|node| *node != leader).collect();
+    // Every majority includes the last of them, which still hears the leader.
+    cluster.kill(others[0]).await;
+    cluster.part(leader, others[1]);
+    cluster.part(leader, others[2]);
+    let (next, term) = cluster.leader_other_than(leader).await;
+    cluster.node(next).consensus.propose(term, "after".into()).await.unwrap();
 }

@@ -38,3 +38,17 @@ async fn one_broken_connection_unseats_nobody() {
     let terms: Vec<u64> = cluster.nodes.values().map(|node| node.consensus.status().borrow().term).collect();
     assert_eq!(terms, [1, 1, 1]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_that_hears_its_leader_again_supports_no_other_candidate() {
+    let cluster = led_by_node_1().await;
+    // Each follower in turn takes the leader for gone. The other one still hears it, or hears it again.
+    for follower in [2, 3] {
+        cluster.part(1, follower);
+        tokio::time::sleep(Duration::from_millis(3_500)).await;
+        cluster.heal();
+        cluster.write("after the blip", 1).await;
+        cluster.settled(usize::try_from(follower).unwrap()).await;
+    }
+    assert_eq!(cluster.leader().await, (1, 1));
+}

@@ -34,6 +34,9 @@ pub(super) struct Net {
     cut: Mutex<BTreeSet<(NodeId, NodeId)>>,
     /// Whose answers to the appends of node 1 stay on their way, whatever is cut meanwhile.
     pub(super) delayed: watch::Sender<BTreeSet<NodeId>>,
+    /// The time that each KiB of an append request takes to reach a node.
+    pub(super) time_per_kib: Mutex<BTreeMap<NodeId, Duration>>,
+    delivered: Mutex<BTreeMap<NodeId, u64>>,
     /// After how many pieces each transfer of a snapshot is cut; `None`: none is.
     cut_after: Mutex<Option<usize>>,
     /// Bytes of snapshot files that went over the network.
@@ -41,6 +44,15 @@ pub(super) struct Net {
 }
 
 impl Net {
+    async fn carry(self: Arc<Self>, to: NodeId, request: pb::AppendRequest) -> pb::AppendRequest {
+        for _ in 0..request.encoded_len() / 1024 {
+            let Some(time) = self.time_per_kib.lock().unwrap().get(&to).copied() else { break };
+            tokio::time::sleep(time).await;
+            *self.delivered.lock().unwrap().entry(to).or_default() += 1024;
+        }
+        over_the_wire(&request)
+    }
+
     fn open(&self, from: NodeId, to: NodeId) -> bool {
         !self.cut.lock().unwrap().contains(&(from, to)) && self.running.lock().unwrap().contains_key(&to)
     }
@@ -109,9 +121,10 @@ impl PeerTransport for TestTransport {
         async move {
             let target = net.find(own, node)?;
             let (there, delayed) = (Arc::clone(&net), net.delayed.subscribe());
+            let link = Arc::clone(&net);
             let requests = requests
                 .take_while(move |_| future::ready(there.open(own, node)))
-                .map(|request| over_the_wire(&request));
+                .then(move |request| Arc::clone(&link).carry(node, request));
             let answers = target.inbound().append(own, requests.boxed()).map(move |answer| {
                 let answer = answer.map_err(refused(node))?;
                 if net.open(node, own) { Ok(over_the_wire(&answer)) } else { Err(lost(node)) }
@@ -126,6 +139,10 @@ impl PeerTransport for TestTransport {
             Ok(arrived.boxed())
         }
         .boxed()
+    }
+
+    fn delivered_bytes(&self, node: NodeId) -> u64 {
+        self.net.delivered.lock().unwrap().get(&node).copied().unwrap_or(0)
     }
 
     fn vote(&self, node: NodeId, request: pb::VoteRequest) -> PeerAnswer<pb::VoteResponse> {

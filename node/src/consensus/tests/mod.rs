@@ -7,5 +7,7 @@ mod failover;
 mod harness;
 mod hostile;
 mod late_answers;
+mod slow_links;
+mod snapshot_receive;
 mod suite;
 mod toy;

@@ -142,6 +142,7 @@ async fn messages_over_the_limit_are_refused_and_just_below_it_taken() {
     let requests = stream::iter([block(MESSAGE_BYTES - 200)]).chain(stream::pending()).boxed();
     let mut answers = two.append(1, requests).await.unwrap();
     assert_eq!(matching(answers.next().await), 1);
+    assert!(two.delivered_bytes(1) > 1 << 20, "pings acknowledge the parts of a message");
     let requests = stream::iter([block(MESSAGE_BYTES)]).chain(stream::pending()).boxed();
     let refused = match two.append(1, requests).await {
         Ok(mut answers) => answers.next().await.unwrap().map(|_| ()),
@@ -173,7 +174,7 @@ async fn a_slow_receiver_of_a_snapshot_holds_back_the_sender() {
     tokio::time::sleep(Duration::from_millis(500)).await;
     let ahead = pulled.load(Ordering::Relaxed);
     assert!((1..12).contains(&ahead), "{ahead} MiB were read ahead of a receiver that takes nothing");
-    // Other calls on the same connection go on meanwhile.
+    // Other calls go on meanwhile.
     tokio::time::timeout(PATIENCE, two.vote(1, vote(2))).await.unwrap().unwrap();
     drop(closed);
     tokio::time::timeout(PATIENCE, sending).await.unwrap().unwrap().unwrap();

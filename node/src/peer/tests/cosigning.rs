@@ -85,7 +85,7 @@ async fn a_message_of_another_cluster_sender_or_receiver_is_refused() {
         (Some(pb::Envelope { cluster_id: vec![7; 15].into(), from: 2, to: 1 }), "of cluster"),
     ];
     for (envelope, reason) in planted {
-        let mut client = two.reach(id(1)).unwrap();
+        let mut client = two.reach(id(1), |peer| peer.control.clone()).unwrap();
         let refused = client.get_cosignatures(question(envelope.clone())).await.unwrap_err();
         assert_eq!(refused.code(), Code::PermissionDenied, "{reason}");
         assert!(refused.message().contains(reason), "{refused}");
@@ -96,7 +96,7 @@ async fn a_message_of_another_cluster_sender_or_receiver_is_refused() {
         assert_eq!(refused.code(), Code::PermissionDenied, "{reason}");
     }
     assert!(one.recorder.saw(|seen| seen.cosignatures.is_empty() && seen.asked.is_empty()));
-    let mut client = two.reach(id(1)).unwrap();
+    let mut client = two.reach(id(1), |peer| peer.control.clone()).unwrap();
     client.get_cosignatures(question(Some(envelope(node(2), id(1))))).await.unwrap();
 }
 
@@ -105,7 +105,7 @@ async fn an_overlong_batch_and_a_ledger_that_is_none_are_refused() {
     let cluster = Cluster::new();
     let one = Answering::start(cluster.security(node(1))).await;
     let two = cluster.dialler(2, &one.address);
-    let mut client = two.reach(id(1)).unwrap();
+    let mut client = two.reach(id(1), |peer| peer.control.clone()).unwrap();
     let own = Some(envelope(node(2), id(1)));
     let batch = pb::CosignBatch { envelope: own.clone(), cosignatures: vec![cosignature(1); MAX_BATCH + 1] };
     let call = client.cosign(futures::stream::iter([batch])).await.unwrap();

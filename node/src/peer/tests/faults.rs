@@ -132,6 +132,22 @@ async fn a_silent_connection_is_given_up_and_replaced() {
 }
 
 #[tokio::test]
+async fn heartbeats_and_votes_do_not_wait_for_a_stuck_data_connection() {
+    let cluster = Cluster::new();
+    let one = Answering::start(cluster.security(node(1))).await;
+    let (address, swallow) = tunnel(one.address.clone()).await;
+    let two = cluster.dialler(2, &address);
+    let _entries = two.append(1, stream::pending().boxed()).await.unwrap();
+    // Only the connection that exists now stays stuck.
+    swallow.send_replace(true);
+    tokio::time::sleep(Duration::from_millis(50)).await;
+    swallow.send_replace(false);
+    let heartbeat = stream::iter([pb::AppendRequest::default()]).boxed();
+    two.heartbeats(1, heartbeat).await.unwrap().next().await.unwrap().unwrap();
+    two.vote(1, vote()).await.unwrap();
+}
+
+#[tokio::test]
 async fn a_removed_node_is_turned_away_from_everything_and_hears_why() {
     let cluster = Cluster::new();
     let one = Answering::start(cluster.security(node(1))).await;

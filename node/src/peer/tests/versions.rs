@@ -19,7 +19,7 @@ fn vote() -> pb::VoteRequest {
 fn dialler(cluster: &Cluster, address: &str, spoken: Versions) -> (Peers, RefusedPeers) {
     let refused = RefusedPeers::default();
     let versions = VersionCheck::new(id(2), spoken, refused.clone());
-    let peers = Peers::speaking(node(2), cluster.security(node(2)), MESSAGE_BYTES, versions);
+    let peers = Peers::speaking(node(2), cluster.security(node(2)), MESSAGE_BYTES, PATIENCE, versions);
     peers.learn_address(id(1), address);
     (peers, refused)
 }
