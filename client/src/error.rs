@@ -445,6 +445,12 @@ impl Error {
         matches!(self, Self::Untrusted { what, .. } if unmet(what))
     }
 
+    /// Whether a note lacks signatures that the policy or the caller requires.
+    pub(crate) fn lacks_cosignatures(&self) -> bool {
+        self.is_unmet_policy()
+            || matches!(self, Self::Untrusted { what, .. } if matches!(**what, Distrust::TooFewCosigners { .. }))
+    }
+
     /// Whether a request asked for more cosignatures than there are cosigners.
     pub(crate) fn asks_for_too_many_cosigners(&self) -> bool {
         matches!(self, Self::InvalidArgument { field, .. } if field.ends_with("min_cosigners"))

@@ -163,7 +163,7 @@ impl Ledger {
             }
             let again = session.check_checkpoint(replica.endpoint(), checkpoint.as_ref(), min_cosigners);
             return match note_of(checkpoint.as_ref()).map(|note| note.checkpoint().size) {
-                Some(size) if again.as_ref().is_err_and(Error::is_unmet_policy) => {
+                Some(size) if again.as_ref().is_err_and(Error::lacks_cosignatures) => {
                     self.signed_by_more(session, size, min_cosigners).await
                 }
                 _ => again.inspect_err(|error| session.reject(replica, error)),

@@ -3,7 +3,7 @@
 //! Contract: a client starts with the replicas in its policy. Before its first call and every minute it asks how the
 //! cosigner set has changed since, and verifies each change ([`EpochChain`]): a quorum of the old set and a quorum of
 //! the new set must have signed it. From then on it uses the policy for the newest set, and knows the addresses of its
-//! members. It asks at once when a note does not satisfy the policy.
+//! members. It asks at once when a note does not satisfy the policy, and while a call waits unusually long.
 //!
 //! The proofs are kept in the trust store. Every process verifies them again from the policy on, so the store is not
 //! trusted with anything. A replica that withholds changes only keeps a client where it is: notes signed by the new set
@@ -21,7 +21,7 @@ use quorate_core::policy::Policy;
 use quorate_core::position::{Epoch, NodeId};
 use quorate_proto::v1;
 
-use crate::clock::Deadline;
+use crate::clock::{Deadline, Stopwatch};
 use crate::error::{Distrust, Error, TrustError};
 use crate::routing::Replicas;
 use crate::trust::TrustStore;
@@ -33,6 +33,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 /// How long the cluster may take to answer.
 const TIMEOUT: Duration = Duration::from_secs(1);
+/// The shortest interval between checks on behalf of slow calls, however many there are.
+pub(crate) const SLOW_CALL: Duration = Duration::from_secs(1);
 /// Most pages of changes that are read at once.
 const MAX_PAGES: usize = 1_000;
 
@@ -73,6 +75,8 @@ struct KnownEpochs {
     has_news: bool,
     /// Why the cluster did not say what has changed, when it was last asked.
     unanswered: Option<Error>,
+    /// When the last check on behalf of a slow call ended, or began if it was cancelled.
+    polled: Option<Stopwatch>,
 }
 
 impl MembershipTracker {
@@ -87,6 +91,7 @@ impl MembershipTracker {
             is_loaded: false,
             has_news: false,
             unanswered: None,
+            polled: None,
         };
         Self {
             current: RwLock::new(Arc::new(Membership { policy, earlier_keys: Vec::new(), number: 0 })),
@@ -132,15 +137,34 @@ impl MembershipTracker {
             self.use_newest(&epochs, replicas);
         }
 
-        let answered = epochs.ask(replicas).await;
-        if epochs.has_news {
-            self.save(&epochs)?;
-            self.use_newest(&epochs, replicas);
-            epochs.has_news = false;
-        }
-        let interval = if answered? { CHECK_INTERVAL } else { RETRY_INTERVAL };
+        let interval = if self.fetch(&mut epochs, replicas).await? { CHECK_INTERVAL } else { RETRY_INTERVAL };
         *self.next_check() = Some(Deadline::after(interval));
         Ok(())
+    }
+
+    /// Asks for changes on behalf of a slow call. Unlike after [`Self::recheck`], other calls do not wait for the result.
+    pub(crate) async fn poll(&self, replicas: &Replicas) {
+        let mut epochs = self.epochs.lock().await;
+        if !epochs.is_loaded || epochs.polled.is_some_and(|last| last.elapsed() < SLOW_CALL) {
+            return;
+        }
+        epochs.polled = Some(Stopwatch::start());
+        if self.fetch(&mut epochs, replicas).await.is_err() {
+            // The slow call may be a write that succeeds, so the next call reports the error.
+            self.recheck();
+        }
+        epochs.polled = Some(Stopwatch::start());
+    }
+
+    /// Fetches, stores and applies the changes. Returns whether a replica responded.
+    async fn fetch(&self, epochs: &mut KnownEpochs, replicas: &Replicas) -> Result<bool, Error> {
+        let answered = epochs.ask(replicas).await;
+        if epochs.has_news {
+            self.save(epochs)?;
+            self.use_newest(epochs, replicas);
+            epochs.has_news = false;
+        }
+        answered
     }
 
     /// [`Error::Unavailable`] if the cluster could not be asked for changes the last time.

@@ -16,12 +16,12 @@ use quorate_proto::v1;
 use tokio::sync::Mutex;
 
 use crate::clock::{self, Deadline};
-use crate::error::{Distrust, Error, OrUntrusted as _};
-use crate::membership::{Membership, MembershipTracker};
+use crate::error::{Distrust, Error, OrUntrusted as _, Outcome};
+use crate::membership::{Membership, MembershipTracker, SLOW_CALL};
 use crate::options::{Consistency, ReadOptions, Settings};
 use crate::routing::{Answered, Replicas};
 use crate::shared_gets::SharedGets;
-use crate::transport::{Replica, Rpc};
+use crate::transport::{Replica, Route, Rpc};
 use crate::trust::{ChainPosition, Prover, TrustState, TrustStore};
 use crate::values::Comparison;
 use crate::verify::{AnswerCheckpoint, AsOfIndex, NoteCache};
@@ -242,25 +242,53 @@ impl Session {
 
     /// The same for a request that replicas may answer only after this time.
     ///
-    /// If the cluster has become so small that it cannot give as many cosignatures as the policy requires, the request asks
-    /// for those of a majority. They lead to the new replicas, like every answer that does not satisfy the policy.
+    /// If the cluster has shrunk, it may refuse the number of cosignatures that the old policy requires, or wait for them in
+    /// vain. The request is then repeated for a majority. That leads to the new replicas, like every response that does not
+    /// satisfy the policy.
     pub(crate) async fn call_and_wait<R: Rpc>(
         &self,
         request: &R,
         wait: Duration,
     ) -> Result<Answered<R::Response>, Error> {
         let replicas = &self.state.shared.replicas;
-        let answered = replicas.call_and_wait(request, self.deadline, wait).await;
-        if !answered.as_ref().is_err_and(Error::asks_for_too_many_cosigners) {
-            return answered;
-        }
-        let required = self.state.min_cosigners(None);
+        let (smaller, was_in_flight) = tokio::select! {
+            biased;
+            answered = replicas.call_and_wait(request, self.deadline, wait) => {
+                let is_too_many = answered.as_ref().is_err_and(Error::asks_for_too_many_cosigners);
+                match is_too_many.then(|| self.for_majority(request)).flatten() {
+                    Some(smaller) => (smaller, false),
+                    None => return answered,
+                }
+            }
+            Some(smaller) = self.once_quorum_shrinks(request) => (smaller, true),
+        };
+        replicas.call_and_wait(&smaller, self.deadline, wait).await.map_err(|error| match error {
+            Error::Unavailable { attempts, last, .. } if was_in_flight && R::ROUTE == Route::Leader => {
+                Error::Unavailable { outcome: Outcome::Unknown, attempts, last }
+            }
+            error => error,
+        })
+    }
+
+    /// The same request for the cosignatures of a majority; `None` unless it asks for those that the policy requires.
+    fn for_majority<R: Rpc>(&self, request: &R) -> Option<R> {
         let mut smaller = request.clone();
-        match smaller.min_cosigners().filter(|asked| **asked == required) {
-            Some(asked) => *asked = 0,
-            None => return answered,
+        *smaller.min_cosigners().filter(|asked| **asked == self.state.min_cosigners(None))? = 0;
+        Some(smaller)
+    }
+
+    /// Watches the membership while a request is slow. Returns the request to send instead once fewer cosignatures suffice.
+    async fn once_quorum_shrinks<R: Rpc>(&self, request: &R) -> Option<R> {
+        let Shared { membership, replicas, .. } = &*self.state.shared;
+        let interval = SLOW_CALL.min(self.deadline.remaining()? / 3);
+        loop {
+            tokio::time::sleep(interval).await;
+            // Boxed to keep the future of every call small.
+            Box::pin(membership.poll(replicas)).await;
+            if membership.current().policy.threshold() < self.state.policy.threshold() {
+                return self.for_majority(request);
+            }
         }
-        replicas.call_and_wait(&smaller, self.deadline, wait).await
     }
 
     pub(crate) fn read_options(&self, options: ReadOptions) -> v1::ReadOptions {

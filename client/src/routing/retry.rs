@@ -13,6 +13,9 @@
 //! - A *write* that is not answered is sent nowhere else as long as the same replica leads. The others are asked who does, and
 //!   it is repeated when the lead has changed. So there is never more than one attempt whose answer counts.
 //!
+//! A *large* write may take long to replicate, and each copy would queue behind the previous one. So it gets all of the remaining
+//! time, and is not repeated when the leader reports a timeout.
+//!
 //! An overloaded leader is asked again after a pause, and nobody else is: the others would only name the leader.
 //! Whether an *answer* is trusted is decided later, and never leads to another attempt.
 
@@ -35,6 +38,9 @@ const MIN_ATTEMPT: Duration = Duration::from_secs(1);
 /// and then a write that was only refused so far would have an unknown outcome.
 const LAST_MOMENT: Duration = Duration::from_millis(50);
 
+/// The size in bytes above which a write is large: replicating it to four followers at 10 Mbit/s takes about [`MIN_ATTEMPT`].
+const LARGE_WRITE: usize = 256 << 10;
+
 /// An answer, and the replica that gave it.
 #[derive(Debug)]
 pub(crate) struct Answered<T> {
@@ -50,6 +56,7 @@ struct Limits {
     wait: Duration,
     /// A write is not sent with less time than this.
     last_moment: Duration,
+    is_large: bool,
 }
 
 /// An attempt that is over.
@@ -81,7 +88,8 @@ impl Replicas {
         wait: Duration,
     ) -> Result<Answered<R::Response>, Error> {
         let last_moment = LAST_MOMENT.min(deadline.remaining().unwrap_or_default() / 10);
-        let limits = Limits { deadline, wait, last_moment };
+        let is_large = R::ROUTE == Route::Leader && request.bytes() > LARGE_WRITE;
+        let limits = Limits { deadline, wait, last_moment, is_large };
         let mut progress = Progress::new();
         let mut attempts = Vec::new();
         let mut next = Next::now(self.first(R::ROUTE));
@@ -103,7 +111,8 @@ impl Replicas {
             };
             let position = ended.position;
             let Some(replica) = self.at(position) else { break };
-            if !matches!(ended.answer, None | Some(Err(Failure::TryAgain { .. }))) {
+            if !matches!(ended.answer, None | Some(Err(Failure::TryAgain { .. } | Failure::TimedOut { .. })))
+            {
                 replica.count_answer();
             }
             progress.end(position);
@@ -116,6 +125,10 @@ impl Replicas {
                 Some(Err(Failure::Busy { message })) if R::ROUTE == Route::Leader && self.leads(position) => {
                     next = progress.after_busy_leader(position, message);
                     continue;
+                }
+                Some(Err(failure @ (Failure::TimedOut { .. } | Failure::Uncertified { .. }))) if is_large => {
+                    progress.note(failure, self.len(), true)?;
+                    break;
                 }
                 Some(Err(failure)) => failure,
                 None => {
@@ -136,7 +149,7 @@ impl Replicas {
     async fn attempt<R: Rpc>(
         &self,
         request: &R,
-        Limits { deadline, wait, last_moment }: Limits,
+        Limits { deadline, wait, last_moment, is_large }: Limits,
         position: usize,
         pause: Duration,
     ) -> Ended<R::Response> {
@@ -153,13 +166,16 @@ impl Replicas {
             return unsent;
         }
         let sent = Stopwatch::start();
-        let answer = request.clone().send(&replica, attempt_time(left, wait, self.len())).await;
+        let timeout = if is_large { left } else { attempt_time(left, wait, self.len()) };
+        let answer = request.clone().send(&replica, timeout).await;
         let took = sent.elapsed();
         if permit.is_some() {
             match &answer {
                 Ok(_) => self.write_limit.accepted(took),
                 Err(Failure::Busy { .. }) => self.write_limit.refused(),
-                Err(Failure::TryAgain { no_effect: false, .. }) => self.write_limit.unanswered(took),
+                Err(Failure::TryAgain { no_effect: false, .. } | Failure::TimedOut { .. }) => {
+                    self.write_limit.unanswered(took)
+                }
                 Err(_) => {}
             }
         }
@@ -294,6 +310,38 @@ mod tests {
         let error = replicas.call(&RefusedLate::default(), Deadline::after(MIN_ATTEMPT)).await.unwrap_err();
         assert!(
             matches!(error, Error::Unavailable { outcome: Outcome::NotDone, attempts: 1.., .. }),
+            "{error:?}"
+        );
+    }
+
+    /// A large write that is still replicating when the leader's own time limit ends.
+    #[derive(Clone)]
+    struct LargeWrite;
+
+    impl Rpc for LargeWrite {
+        type Response = ();
+
+        const ROUTE: Route = Route::Leader;
+
+        async fn send(self, _: &Replica, timeout: Duration) -> Result<(), Failure> {
+            assert!(timeout > Duration::from_secs(30), "{timeout:?}");
+            Err(Failure::TimedOut { message: String::new() })
+        }
+
+        fn bytes(&self) -> usize {
+            4 << 20
+        }
+    }
+
+    #[tokio::test]
+    async fn a_large_write_gets_all_the_time_and_is_sent_once() {
+        let listeners = [(); 2].map(|()| std::net::TcpListener::bind("127.0.0.1:0").unwrap());
+        let addresses = listeners.iter().map(|listener| listener.local_addr().unwrap().to_string());
+        let addresses = addresses.map(|at| EndpointAddress::parse(&at, true).unwrap()).collect();
+        let replicas = Replicas::new(addresses, Dialling { tls: None, connector: None }, None).unwrap();
+        let error = replicas.call(&LargeWrite, Deadline::after(Duration::from_secs(60))).await.unwrap_err();
+        assert!(
+            matches!(error, Error::Unavailable { outcome: Outcome::Unknown, attempts: 1, .. }),
             "{error:?}"
         );
     }

@@ -40,6 +40,11 @@ pub(crate) trait Rpc: Clone + Send + Sync {
     fn min_cosigners(&mut self) -> Option<&mut u32> {
         None
     }
+
+    /// Its size on the wire, where that matters for retries.
+    fn bytes(&self) -> usize {
+        0
+    }
 }
 
 /// The field of a request in which it says how many cosignatures it asks for.
@@ -77,6 +82,10 @@ macro_rules! unary {
                     within(replica, timeout, answer).await
                 };
                 call.boxed()
+            }
+
+            fn bytes(&self) -> usize {
+                prost::Message::encoded_len(self)
             }
 
             $(fn min_cosigners(&mut self) -> Option<&mut u32> {
@@ -147,6 +156,10 @@ impl Rpc for StreamableCommit {
 
     fn min_cosigners(&mut self) -> Option<&mut u32> {
         Arc::make_mut(&mut self.0).min_cosigners()
+    }
+
+    fn bytes(&self) -> usize {
+        self.0.bytes()
     }
 }
 
