@@ -219,19 +219,18 @@ impl Cluster {
 
     /// Waits until every node that runs is ready.
     pub fn wait_ready(&self) {
+        self.nodes
+            .iter()
+            .filter(|(_, node)| node.process.is_some())
+            .for_each(|(id, _)| self.wait_node_ready(*id));
+    }
+
+    /// Waits until one node is ready.
+    pub fn wait_node_ready(&self, id: u64) {
         let start = now();
-        for (id, node) in self.nodes.iter().filter(|(_, node)| node.process.is_some()) {
-            loop {
-                if http::get(node.http, "/readyz").is_ok_and(|answer| answer.status == 200) {
-                    break;
-                }
-                assert!(
-                    now() - start < READY_IN,
-                    "node {id} is not ready after {READY_IN:?}:\n{}",
-                    self.log(*id)
-                );
-                std::thread::sleep(Duration::from_millis(50));
-            }
+        while !http::get(self.nodes[&id].http, "/readyz").is_ok_and(|answer| answer.status == 200) {
+            assert!(now() - start < READY_IN, "node {id} is not ready after {READY_IN:?}:\n{}", self.log(id));
+            std::thread::sleep(Duration::from_millis(50));
         }
     }
 

@@ -153,6 +153,8 @@ async fn a_change_goes_on_when_its_leader_is_killed_at_any_step() {
         cluster.kill(leader);
         // Of the last two voters, it is one: without it nothing can be finished.
         cluster.start_node(leader);
+        // If the request was lost with the leader, a new one is refused until this node is back.
+        cluster.wait_node_ready(leader);
         asking.join().unwrap();
         operate(&cluster, &["member", "remove", &goes]);
         assert_eq!(state(&cluster, goes.parse().unwrap()).0, "removed");
@@ -203,14 +205,29 @@ async fn what_would_do_harm_is_refused_with_the_reason() {
     cluster.wait_ready();
 }
 
-#[test]
-fn a_cluster_does_not_shrink_to_one_member() {
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_single_remaining_member_proves_the_change_after_a_restart() {
     let mut cluster = Cluster::start(1);
-    let new = cluster.new_node().to_string();
-    refused(&operator(&cluster, &["member", "replace", "1", "--by", &new]), "a single member would be left");
-    operate(&cluster, &["member", "promote", &new]);
-    refused(&operator(&cluster, &["member", "remove", "1"]), "a single member would be left");
-    operate(&cluster, &["ledger", "create", "still-certified"]);
+    refused(&operator(&cluster, &["member", "remove", "1"]), "no voter would be left");
+    let new = cluster.new_node();
+    operate(&cluster, &["member", "replace", "1", "--by", &new.to_string()]);
+    cluster.wait_unready(1, "was removed");
+    cluster.forget(1);
+    cluster.kill(new);
+    cluster.start_node(new);
+    cluster.wait_ready();
+    // This client knows only the key of node 1.
+    write(&cluster.client("trust"), "after").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_running_client_follows_a_removal_while_another_member_is_down() {
+    let mut cluster = Cluster::start(4);
+    let client = cluster.client("trust");
+    cluster.terminate(3);
+    write(&client, "three of four").await;
+    operate(&cluster, &["member", "remove", "4", "--wait", "30s"]);
+    write(&client, "two of three").await;
 }
 
 #[test]
@@ -390,7 +407,7 @@ async fn who_was_away_over_four_changes_goes_on_with_the_policy_of_the_beginning
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_saw_only_the_invitation_of_its_leader_follows_it() {
+async fn a_node_that_saw_only_the_invitation_of_a_candidate_elects_and_follows_it() {
     let mut cluster = Cluster::start(3);
     let (new, invited) = cluster.invite();
     // A read there waits until it has applied the invitation.
@@ -398,8 +415,12 @@ async fn a_node_that_saw_only_the_invitation_of_its_leader_follows_it() {
     assert_eq!(cluster.terminate(3), Some(0));
     assert_eq!(cluster.join(new, &invited).code, 0);
     cluster.start_node(new);
-    operate(&cluster, &["member", "add", "4", "--promote", "--wait", "30s"]);
-    operate(&cluster, &["member", "transfer", "4"]);
+    operate(&cluster, &["member", "add", "4", "--wait", "30s"]);
+    operate(&cluster, &["member", "replace", "2", "--by", "4", "--wait", "30s"]);
+    operate(&cluster, &["member", "transfer", "1"]);
+    // Of the voters 1, 3 and 4, only node 4 can win now, and it needs the vote of node 3.
+    cluster.forget(2);
+    cluster.forget(1);
     cluster.start_node(3);
     cluster.wait_ready();
 }

@@ -152,6 +152,34 @@ async fn a_change_of_members_goes_on_from_every_step() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leaving_node_that_missed_its_removal_signs_it_after_a_restart() {
+    if !strace::available() {
+        return;
+    }
+    let mut cluster = Cluster::start(2);
+    let client = cluster.client("trust");
+    let leader = cluster.leader(&client).await;
+    let leaving = 3 - leader;
+    let mut stepped = Stepped::attach(&cluster, leader);
+    let shell = Shell::of(&cluster).operator();
+    let asking =
+        std::thread::spawn(move || shell.run(["member", "remove", &leaving.to_string(), "--wait", "60s"]));
+    stepped.until(SOON, |line| line.contains("out of the cosigner set"));
+    cluster.kill(leaving);
+    drop(stepped);
+    quorate_tests::process::send(cluster.pid(leader), "CONT");
+    reached(&cluster, leaving, "removed", false);
+    cluster.kill(leader);
+    cluster.start_node(leader);
+    assert!(!asking.is_finished(), "the command must wait for the signature");
+    cluster.start_node(leaving);
+    let ran = asking.join().unwrap();
+    assert_eq!(ran.code, 0, "{}", ran.stderr);
+    cluster.wait_unready(leaving, "was removed");
+    client.ledger("default").commit(quorate_client::Transaction::new().put("key", "value")).await.unwrap();
+}
+
 /// A node registers, and the leader is killed when it is about to send it the log.
 async fn joining_killed_at(cluster: &mut Cluster, client: &Client, id: u64, invited: &Invited) -> String {
     let dir = cluster.path().join(format!("node-{id}"));

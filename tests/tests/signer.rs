@@ -220,6 +220,20 @@ fn an_epoch_that_began_without_the_signer_is_signed_after_a_restart() {
     operate(&cluster, &["member", "promote", "2", "--wait", "20s"]);
 }
 
+#[test]
+fn a_removal_that_could_not_be_certified_is_refused() {
+    let mut cluster = Cluster::prepare(3);
+    let Some(shell) = with_token(&cluster) else { return };
+    move_key_of_node_1(&cluster, &shell);
+    let signer = Signer::of_token(&shell);
+    cluster.start_all();
+    drop(signer);
+    // Until the last signature of node 1 is too old to show that it can sign.
+    std::thread::sleep(Duration::from_secs(3));
+    let ran = shell.operator().script("quorate member remove 3 --timeout 30s");
+    assert!(ran.code != 0 && ran.stderr.contains("node 1 is not signing"), "{}", ran.stderr);
+}
+
 /// Without its signer, a leader stays as it is just after any start: nothing is certified in its memory, and its store has what the
 /// founders signed.
 #[tokio::test(flavor = "multi_thread")]

@@ -24,6 +24,10 @@ pub struct Feature {
 /// Number of the feature `access`: from then on requests are judged by who sends them.
 pub const ACCESS: u32 = 1;
 
+/// Number of the feature by which a node announces that it signs the checkpoint that removes it. No request needs this feature, so
+/// it is never recorded.
+pub const SIGNED_REMOVAL: u32 = 4;
+
 /// The features that a release knows. Each has a number, the same in every release: its place in the list, from 1.
 #[derive(Debug, Clone, Copy)]
 pub struct Features(&'static [Feature]);
@@ -34,6 +38,7 @@ impl Features {
         Feature { name: "access", is_in: access::is_in },
         Feature { name: "nodes that move", is_in: has_moved_node },
         Feature { name: "signing keys", is_in: signatures::is_in },
+        Feature { name: "signed removal", is_in: |_| false },
     ]);
 
     /// The features of another release, to see how that one and this one get along.

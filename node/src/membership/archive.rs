@@ -14,6 +14,7 @@ use quorate_core::{
 };
 use quorate_proto::peer::v1 as pb;
 
+use super::known_peers::KnownPeers;
 use crate::{
     context::NodeContext,
     peer::Peers,
@@ -31,6 +32,7 @@ pub(crate) struct Archive {
     pub(crate) node: NodeContext,
     pub(crate) signer: Signer,
     pub(crate) peers: Peers,
+    pub(crate) known_peers: KnownPeers,
 }
 
 impl Archive {
@@ -51,6 +53,7 @@ impl Archive {
                     Err(fault) => return self.node.health.fail(fault.to_string()),
                 }
             }
+            self.known_peers.set_certified(Epoch::new(complete));
         }
     }
 

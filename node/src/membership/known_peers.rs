@@ -1,20 +1,29 @@
 //! Which nodes are admitted on the peer port, and their addresses, from the applied state.
 //!
-//! A removed node, and an id that was never registered, are refused with the reason. An id *above* all ids
-//! known here is admitted if its certificate proves it: ids ascend, so this node may not know of it yet, and
-//! it may even be the leader from which this node would learn of it. Raft accepts nothing from it that is not
-//! signed by a known node.
+//! A node is refused if the applied state proves that it is not a member: it was removed, or it can no longer
+//! register. Any other node with a valid certificate is admitted, because this node may be behind. The caller
+//! may be the only candidate that can win an election, or the leader from which this node would learn of it.
+//! Raft accepts no block that is not signed by a registered node.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+};
 
-use quorate_core::position::NodeId;
-use quorate_ledger::registry::{NodeState, Registry};
+use quorate_core::position::{Epoch, Micros, NodeId};
+use quorate_ledger::registry::{NodeRecord, NodeState, Registry};
 
 use crate::{
     config::{addresses::NewAddress, cluster::Cluster},
     peer::Unauthorized,
     store::state::StateStore,
 };
+
+/// A later leader whose clock is behind by this much may still accept an invitation that looks expired here.
+const CLOCK_SKEW_US: u64 = 60_000_000;
 
 /// Why a node is not admitted.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -28,9 +37,11 @@ pub(crate) enum Stranger {
         /// The first epoch without it.
         epoch: u64,
     },
-    /// Its id is reserved for it, but it has not registered.
-    #[error("node {0} was invited and has not registered: `quorate join` does that")]
-    Invited(NodeId),
+    /// It must keep running, because the checkpoint that removes it may need its signature.
+    #[error("node {0} is being removed from this cluster: keep it running until the change is certified")]
+    RemovalPending(NodeId),
+    #[error("the invitation for node {0} expired unused: create a new one with `quorate member invite`")]
+    InvitationExpired(NodeId),
     #[error("node {0} is no node of this cluster: `quorate member list` shows them")]
     Unknown(NodeId),
 }
@@ -41,12 +52,19 @@ pub(crate) struct KnownPeers {
     me: NodeId,
     cluster: Arc<Cluster>,
     state: Arc<StateStore>,
+    /// The newest epoch whose certificate is known to be durable on this node.
+    certified: Arc<AtomicU64>,
 }
 
 impl KnownPeers {
     #[must_use]
     pub(crate) fn new(me: NodeId, cluster: &Cluster, state: Arc<StateStore>) -> Self {
-        Self { me, cluster: Arc::new(cluster.clone()), state }
+        Self { me, cluster: Arc::new(cluster.clone()), state, certified: Arc::default() }
+    }
+
+    /// Records that the certificate of an epoch is durable, so the nodes that it removes may be told to stop.
+    pub(crate) fn set_certified(&self, epoch: Epoch) {
+        self.certified.fetch_max(epoch.get(), Ordering::Relaxed);
     }
 
     /// The registry as of the last applied block.
@@ -60,24 +78,11 @@ impl KnownPeers {
     /// # Errors
     /// [`Stranger`]: why it is refused.
     pub(crate) fn admit(&self, node: NodeId) -> Result<(), Stranger> {
-        let registry = self.registry();
-        if registry.cosigners().is_none() {
-            // As far as this node knows, the cluster is not founded yet. If this node joined later, it waits
-            // for a leader that it may not know.
-            let known = self.cluster.joined.is_some() || self.cluster.members.contains_key(&node);
-            return if known { Ok(()) } else { Err(Stranger::Unknown(node)) };
-        }
-        match registry.node(node) {
-            Some(record) if record.standing() == NodeState::Removed => {
-                Err(Stranger::Removed { node, epoch: record.removed_in_epoch })
-            }
-            Some(_) => Ok(()),
-            None if node > registry.highest_id() => Ok(()),
-            // It was registered when this node was invited, which may be later than the snapshot that this node got.
-            None if self.cluster.peers().contains_key(&node) => Ok(()),
-            None if registry.invitation(node).is_some() => Err(Stranger::Invited(node)),
-            None => Err(Stranger::Unknown(node)),
-        }
+        let view = self.state.view();
+        let certified = Epoch::new(self.certified.load(Ordering::Relaxed));
+        let applied_time =
+            || view.ledgers().iter().map(|ledger| ledger.head().time).max().unwrap_or_default();
+        admit(&view.cluster().registry, node, certified, applied_time)
     }
 
     /// Addresses of the other nodes: as recorded, or before that as in the cluster file; or those that they have moved to
@@ -107,6 +112,40 @@ impl KnownPeers {
     }
 }
 
+/// The admission rule. Invitations expire by `applied_time`, the time of the applied log, and not by the clock: a
+/// node that is behind must not conclude that an invitation went unused.
+fn admit(
+    registry: &Registry,
+    node: NodeId,
+    certified: Epoch,
+    applied_time: impl Fn() -> Micros,
+) -> Result<(), Stranger> {
+    match (registry.node(node), registry.invitation(node)) {
+        (Some(record), _) if is_removal_pending(registry, record, certified) => {
+            Err(Stranger::RemovalPending(node))
+        }
+        (Some(record), _) if record.standing() == NodeState::Removed => {
+            Err(Stranger::Removed { node, epoch: record.removed_in_epoch })
+        }
+        // Before the first cosigner set, any invitations are those of the cluster that this one was restored from.
+        _ if registry.cosigners().is_none() => Ok(()),
+        (None, Some(invitation))
+            if applied_time().get() > invitation.expires_at.saturating_add(CLOCK_SKEW_US) =>
+        {
+            Err(Stranger::InvitationExpired(node))
+        }
+        (None, None) if node <= registry.highest_id() => Err(Stranger::Unknown(node)),
+        _ => Ok(()),
+    }
+}
+
+/// Whether a node was removed in an epoch that is not known to be certified. That can only be the current
+/// epoch, because the next one does not begin before it is certified.
+pub(super) fn is_removal_pending(registry: &Registry, record: &NodeRecord, certified: Epoch) -> bool {
+    let epoch = registry.epoch();
+    record.standing() == NodeState::Removed && record.removed_in_epoch == epoch.get() && certified < epoch
+}
+
 /// The moves that this node was told of in a file, and that are not recorded yet.
 pub(super) fn unrecorded_moves<'a>(
     registry: &Registry,
@@ -121,7 +160,8 @@ pub(super) fn unrecorded_moves<'a>(
 pub(crate) fn removal_notice(epoch: u64) -> String {
     format!(
         "this node was removed from the cluster in epoch {epoch}: it neither votes, signs nor serves, and never will again; \
-         stop it, and destroy its keys; its machine can join as a new node under a new id"
+         once `quorate member list` shows no change under way, stop it, and destroy its keys; \
+         its machine can join as a new node under a new id"
     )
 }
 
@@ -129,8 +169,41 @@ impl From<Stranger> for Unauthorized {
     fn from(stranger: Stranger) -> Self {
         let removed_in = match &stranger {
             Stranger::Removed { epoch, .. } => Some(*epoch),
-            Stranger::Invited(_) | Stranger::Unknown(_) => None,
+            Stranger::RemovalPending(_) | Stranger::InvitationExpired(_) | Stranger::Unknown(_) => None,
         };
         Self { why: stranger.to_string(), removed_in }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_ledger::registry::{CosignerSet, InvitationRecord};
+
+    use super::*;
+    use crate::store::state::tests::support::origin;
+
+    /// In epoch 2, which removed node 1. The invitation for node 3 expires at time 100.
+    fn admission(node: u64, certified: u64, time: u64) -> Result<(), Stranger> {
+        let invitation = InvitationRecord { node_id: 3, expires_at: 100, ..InvitationRecord::default() };
+        let set = CosignerSet { epoch: 2, cosigners: Vec::new() };
+        let removed = NodeRecord { node_id: 1, removed_in_epoch: 2, ..NodeRecord::default() };
+        let registry = Registry::from_documents(&origin(), [], [invitation], Some(set));
+        let registry = registry.with(removed.in_state(NodeState::Removed));
+        admit(&registry, NodeId::new(node), Epoch::new(certified), || Micros::new(time))
+    }
+
+    #[test]
+    fn a_node_is_admitted_while_it_may_have_registered() {
+        assert_eq!(admission(3, 2, 100 + CLOCK_SKEW_US), Ok(()));
+        assert_eq!(admission(4, 2, 101), Ok(()));
+        assert_eq!(admission(3, 2, 101 + CLOCK_SKEW_US), Err(Stranger::InvitationExpired(NodeId::new(3))));
+        assert_eq!(admission(2, 2, 0), Err(Stranger::Unknown(NodeId::new(2))));
+        assert_eq!(admit(&Registry::default(), NodeId::new(4), Epoch::new(0), || Micros::new(0)), Ok(()));
+    }
+
+    #[test]
+    fn a_removed_node_is_refused_at_once_and_told_to_stop_after_certification() {
+        let notice = |certified| Unauthorized::from(admission(1, certified, 0).unwrap_err()).removed_in;
+        assert_eq!((notice(1), notice(2)), (None, Some(2)));
     }
 }

@@ -9,14 +9,14 @@
 //! carries it out step by step; the next step follows from the records and from Raft's configuration alone
 //! ([`plan`]), so a new leader continues where the old one stopped. Adding: registered → learner → caught up
 //! → in the cosigner set, certified by the old and the new set → voter. Removing: leadership transferred → no
-//! voter → out of the cosigner set → forgotten by Raft. So a voter is always in the cosigner set before it
-//! can lead, and a node that leaves the set no longer votes.
+//! voter → out of the cosigner set → certified by both sets → forgotten by Raft. So a voter is always in the
+//! cosigner set before it can lead, and a node that leaves the set no longer votes.
 //!
 //! | part | what |
 //! |---|---|
 //! | [`known_peers`] | which nodes are admitted, and their addresses, from the applied state |
-//! | [`vouching`] | a leader that this node knows only as invited |
 //! | [`plan`] | the next step, as a pure function |
+//! | [`certifiable`] | whether enough nodes would sign a removal |
 //! | [`driver`] | takes the steps, on the leader |
 //! | [`service`] | the requests of operators and joining nodes |
 //! | [`addresses`] | records where nodes are that moved |
@@ -29,6 +29,7 @@
 
 pub(crate) mod addresses;
 pub(crate) mod archive;
+pub(crate) mod certifiable;
 pub(crate) mod driver;
 pub(crate) mod follow;
 pub(crate) mod freeze;
@@ -39,7 +40,6 @@ pub(crate) mod plan;
 pub(crate) mod refusal;
 pub(crate) mod service;
 mod start;
-pub(crate) mod vouching;
 
 pub use addresses::Move;
 pub use freeze::{Freezing, Frozen};

@@ -91,6 +91,14 @@ pub(crate) fn member(record: &NodeRecord) -> Member {
     Member { peer_address: record.peer_address.clone(), client_address: record.client_address.clone() }
 }
 
+/// The reason to wait while the current epoch is not certified.
+pub(crate) fn awaiting_certificate(registry: &Registry) -> String {
+    let epoch = registry.epoch();
+    format!(
+        "waiting until a majority of the old and of the new cosigner set have signed the beginning of epoch {epoch}"
+    )
+}
+
 /// Ids as text for people.
 pub(crate) fn list(ids: impl IntoIterator<Item = u64>) -> String {
     ids.into_iter().map(|id| id.to_string()).collect::<Vec<_>>().join(", ")
@@ -113,10 +121,7 @@ impl Situation<'_> {
             return Step::Nothing;
         }
         if !self.certified {
-            let epoch = self.registry.epoch();
-            return Step::Wait(format!(
-                "waiting until a majority of the old and of the new cosigner set have signed the beginning of epoch {epoch}"
-            ));
+            return Step::Wait(awaiting_certificate(self.registry));
         }
         let target: BTreeSet<u64> = self.in_state(NodeState::Member).collect();
         if target != *voters {
@@ -135,7 +140,11 @@ impl Situation<'_> {
         }
     }
 
-    fn towards(&self, target: BTreeSet<u64>, voters: &BTreeSet<u64>) -> Step {
+    fn towards(&self, mut target: BTreeSet<u64>, voters: &BTreeSet<u64>) -> Step {
+        // When the only member is replaced, its successor has to vote before it can take over.
+        if target.is_disjoint(voters) {
+            target.extend(voters);
+        }
         if !target.contains(&self.me.get()) {
             let heirs = target.intersection(voters).copied();
             let heir = heirs.filter(|id| self.is_close(*id)).max_by_key(|id| self.reached(*id));
@@ -231,6 +240,7 @@ mod tests {
             });
             let set = CosignerSet { epoch: 2, cosigners: Vec::new() };
             let here = |matched| Progress {
+                received_bytes: 0,
                 matched: Some(matched),
                 applied: Some(matched),
                 silence: Some(Duration::from_millis(50)),
@@ -339,6 +349,14 @@ mod tests {
     fn a_dead_node_is_replaced_in_one_change_of_voters() {
         let scene = Scene::new(&[(1, Voting), (2, Voting), (3, Leaving), (4, Voting)], &[1, 2, 3]).away(3);
         assert_eq!(scene.by(1), Step::SetVoters(BTreeSet::from([1, 2, 4])));
+    }
+
+    #[test]
+    fn the_successor_of_the_only_member_votes_before_it_takes_over() {
+        let scene = |voters| Scene::new(&[(1, Leaving), (2, Voting)], voters);
+        assert_eq!(scene(&[1]).by(1), Step::SetVoters(BTreeSet::from([1, 2])));
+        assert_eq!(scene(&[1, 2]).by(1), Step::HandOver(node(2)));
+        assert_eq!(scene(&[1, 2]).by(2), Step::SetVoters(BTreeSet::from([2])));
     }
 
     #[test]

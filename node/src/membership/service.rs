@@ -31,14 +31,15 @@ use tokio::sync::{Mutex, MutexGuard, watch};
 use zeroize::Zeroizing;
 
 use super::{
-    archive,
-    plan::{Situation, Step, list},
+    archive, certifiable,
+    known_peers::is_removal_pending,
+    plan::{Situation, Step, awaiting_certificate, list},
     refusal::Refusal,
 };
 use crate::{
     consensus::{Consensus, Membership, Role, Status},
     context::NodeContext,
-    peer::Joined,
+    peer::{Joined, VersionCheck},
     sequencer::{Sequencer, SubmitError, documents},
     signer::Signer,
     store::faults::StoreFault,
@@ -64,6 +65,7 @@ struct Inner {
     consensus: Consensus,
     sequencer: Sequencer,
     signer: Signer,
+    versions: VersionCheck,
     /// Held while a change is judged and committed.
     judging: Mutex<()>,
     /// What the driver is doing, or waiting for.
@@ -84,12 +86,19 @@ pub struct Invited {
 
 impl MembershipService {
     #[must_use]
-    pub fn new(node: &NodeContext, consensus: &Consensus, sequencer: &Sequencer, signer: &Signer) -> Self {
+    pub fn new(
+        node: &NodeContext,
+        consensus: &Consensus,
+        sequencer: &Sequencer,
+        signer: &Signer,
+        versions: VersionCheck,
+    ) -> Self {
         Self(Arc::new(Inner {
             node: node.clone(),
             consensus: consensus.clone(),
             sequencer: sequencer.clone(),
             signer: signer.clone(),
+            versions,
             judging: Mutex::default(),
             doing: watch::Sender::new(String::new()),
             certified: AtomicU64::new(0),
@@ -130,7 +139,14 @@ impl MembershipService {
     /// What the leader is doing about the members; empty if this node does not lead.
     #[must_use]
     pub fn doing(&self) -> String {
-        if self.leads() { self.0.doing.borrow().clone() } else { String::new() }
+        // A new leader must not report a removal as done before its driver has run: the node may still have to sign.
+        let (registry, certified) = (self.registry(), Epoch::new(self.0.certified.load(Ordering::Relaxed)));
+        let is_pending = registry.nodes().values().any(|node| is_removal_pending(&registry, node, certified));
+        match self.leads() {
+            false => String::new(),
+            true if is_pending => awaiting_certificate(&registry),
+            true => self.0.doing.borrow().clone(),
+        }
     }
 
     pub(crate) fn says(&self, words: String) {
@@ -183,8 +199,15 @@ impl MembershipService {
         let registry = self.registry();
         Ok(match self.look(&registry, certified, |situation| situation.next()) {
             Step::Nothing if !self.unrecorded(&registry).is_empty() => Step::RecordMoves,
+            step @ Step::Retire(_) => {
+                self.obstacle(&registry).await.map_or(step, |why| Step::Wait(format!("waiting: {why}")))
+            }
             step => step,
         })
+    }
+
+    async fn obstacle(&self, after: &Registry) -> Option<String> {
+        certifiable::obstacle(&self.0.node, &self.0.signer, &self.0.versions, after).await
     }
 
     fn look<T>(&self, registry: &Registry, certified: bool, see: impl FnOnce(&Situation<'_>) -> T) -> T {
@@ -282,7 +305,7 @@ impl MembershipService {
             _ => {}
         }
         self.may_change(&registry, expected).await?;
-        self.is_ready(&registry, node, &[])?;
+        self.is_ready(&registry, node, None).await?;
         self.change(&registry, &[record.in_state(NodeState::Member)]).await
     }
 
@@ -309,7 +332,7 @@ impl MembershipService {
         }
         self.may_change(&registry, expected).await?;
         let after = registry.with(record.in_state(NodeState::Leaving));
-        self.keeps_quorum(&after)?;
+        self.keeps_quorum(&after).await?;
         self.write(&registry, vec![(node_key(node), record.in_state(NodeState::Leaving).encode_to_vec())])
             .await?;
         Ok(registry.epoch())
@@ -339,7 +362,7 @@ impl MembershipService {
             }
         }
         self.may_change(&registry, expected).await?;
-        self.is_ready(&registry, new, &[going.in_state(NodeState::Leaving)])?;
+        self.is_ready(&registry, new, Some(going)).await?;
         let changed = [coming.in_state(NodeState::Member), going.in_state(NodeState::Leaving)];
         self.change(&registry, &changed).await
     }
@@ -432,9 +455,13 @@ impl MembershipService {
         Err(Refusal::Epoch { expected, found })
     }
 
-    /// Refuses unless the node has caught up, and the voters would have a quorum with it and with these
-    /// changes.
-    fn is_ready(&self, registry: &Registry, node: NodeId, changes: &[NodeRecord]) -> Result<(), Refusal> {
+    /// Refuses unless the node has caught up, and the voters would have a quorum with it and without `old`.
+    async fn is_ready(
+        &self,
+        registry: &Registry,
+        node: NodeId,
+        old: Option<&NodeRecord>,
+    ) -> Result<(), Refusal> {
         let behind = self.look(registry, true, |situation| {
             if situation.is_close(node.get()) {
                 return None;
@@ -455,29 +482,24 @@ impl MembershipService {
             return Err(Refusal::Behind { node, why });
         }
         let mut after = registry.with(known(registry, node)?.in_state(NodeState::Member));
-        for change in changes {
-            after = after.with(change.clone());
+        if let Some(old) = old {
+            after = after.with(old.in_state(NodeState::Leaving));
         }
-        self.keeps_quorum(&after)
+        self.keeps_quorum(&after).await
     }
 
-    /// Refuses if the remaining voters could not commit anything.
-    fn keeps_quorum(&self, after: &Registry) -> Result<(), Refusal> {
-        // A majority of two cosigners is both, and a node does not sign the epoch that begins without it.
-        if self.look(after, true, |situation| situation.in_state(NodeState::Member).count()) == 1 {
-            return Err(Refusal::State(
-                "a single member would be left, which cannot prove that to clients: add another node first, or restore a \
-                 backup into a cluster of one"
-                    .to_owned(),
-            ));
-        }
-        let problem = self.look(after, true, |situation| {
+    /// Refuses if the remaining voters could not commit anything, or if a removal could not be certified.
+    async fn keeps_quorum(&self, after: &Registry) -> Result<(), Refusal> {
+        let mut problem = self.look(after, true, |situation| {
             let voters: BTreeSet<u64> = situation.in_state(NodeState::Member).collect();
             if voters.is_empty() {
                 return Some("no voter would be left".to_owned());
             }
             situation.lost_quorum(&voters)
         });
+        if problem.is_none() && after.nodes().values().any(|node| node.standing() == NodeState::Leaving) {
+            problem = self.obstacle(after).await;
+        }
         problem.map_or(Ok(()), |problem| Err(Refusal::Quorum(problem)))
     }
 
@@ -525,9 +547,7 @@ impl MembershipService {
             RequestOutcome::Rejected(rejection) => Err(Refusal::Rules(rejection.to_string())),
         }
     }
-}
 
-impl MembershipService {
     /// `peer` was invited and asks to be registered with this record, which is not checked yet.
     pub(crate) async fn join(&self, peer: NodeId, record: Bytes) -> Joined {
         let record = match NodeRecord::decode(record) {

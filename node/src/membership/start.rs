@@ -9,7 +9,13 @@ use crate::peer::Peers;
 pub(crate) fn start(membership: &MembershipService, vkey: String, known_peers: KnownPeers, peers: &Peers) {
     let (node, consensus) = (membership.node().clone(), membership.consensus().clone());
     tokio::spawn(driver::drive(membership.clone()));
-    let archive = Archive { node: node.clone(), signer: membership.signer().clone(), peers: peers.clone() };
+    let signer = membership.signer().clone();
+    let archive = Archive {
+        node: node.clone(),
+        signer: signer.clone(),
+        peers: peers.clone(),
+        known_peers: known_peers.clone(),
+    };
     tokio::spawn(archive.run());
-    tokio::spawn(Follower { node, vkey, known_peers, consensus, peers: peers.clone() }.run());
+    tokio::spawn(Follower { node, vkey, known_peers, consensus, signer, peers: peers.clone() }.run());
 }

@@ -160,7 +160,13 @@ impl CosignedCheckpoint {
 
     /// When those signed who count for a requirement, in seconds; `None` if it is not met.
     pub(super) fn times_meeting(&self, requirement: &Requirement) -> Option<Vec<u64>> {
-        let mut times: Vec<u64> = self.agreeing_nodes().map(|(_, signed)| signed.time).collect();
+        // Clients of the new set ignore a node that this checkpoint removes, so it counts only within a complete certificate.
+        let counts = |node| match self.in_force.as_slice() {
+            [_, new] => new.contains(node) || self.is_certified(),
+            _ => true,
+        };
+        let counted = self.agreeing_nodes().filter(|(node, _)| counts(*node));
+        let mut times: Vec<u64> = counted.map(|(_, signed)| signed.time).collect();
         let nodes = times.len();
         let witnesses = self.agreeing_witnesses().filter(|(id, _)| requirement.counts(*id));
         times.extend(witnesses.map(|(_, signed)| signed.time));
@@ -171,13 +177,17 @@ impl CosignedCheckpoint {
         (is_enough && is_ours).then_some(times)
     }
 
+    /// The other root with the most support. A single faulty node must not hide a majority against this node.
     pub(super) fn disagreement(&self, size: TreeSize) -> Option<Disagreement> {
         let ours = self.root?;
-        let theirs = self.by_nodes.values().map(|signed| signed.root).find(|root| *root != ours)?;
-        let signed_theirs = self.by_nodes.iter().filter(|(_, signed)| signed.root == theirs);
-        let nodes: Vec<NodeId> = signed_theirs.map(|(id, _)| *id).collect();
-        let outvoted = self.in_force.iter().any(|set| set.has_majority(|node, _| nodes.contains(&node)));
-        Some(Disagreement { size, ours, theirs, nodes, outvoted })
+        let others = self.by_nodes.values().map(|signed| signed.root).filter(|root| *root != ours);
+        let disagreements = others.map(|theirs| {
+            let signed_theirs = self.by_nodes.iter().filter(|(_, signed)| signed.root == theirs);
+            let nodes: Vec<NodeId> = signed_theirs.map(|(id, _)| *id).collect();
+            let outvoted = self.in_force.iter().any(|set| set.has_majority(|node, _| nodes.contains(&node)));
+            Disagreement { size, ours, theirs, nodes, outvoted }
+        });
+        disagreements.max_by_key(|found| (found.outvoted, found.nodes.len()))
     }
 
     /// The key of a node whose signature counts here.

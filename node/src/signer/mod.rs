@@ -21,6 +21,7 @@
 //! | When is a checkpoint signed again, and for whom? | `renewal` |
 //! | How do cosignatures reach the other nodes and the disk? | `peer_cosignatures` |
 //! | How does a node that is far behind get them? | `old_cosignatures` |
+//! | How is a change of members certified across restarts? | `epoch_change` |
 //! | What have outside witnesses cosigned? | `witness_cosignatures` |
 //! | How does a request wait for its certificate? | `waiting`, `waiters` |
 //! | Is a received snapshot to be believed? | `snapshot_signers` |
@@ -29,6 +30,7 @@ mod backlog;
 mod batching;
 mod certification;
 mod cosignatures;
+mod epoch_change;
 mod external_key;
 mod old_cosignatures;
 mod peer_cosignatures;

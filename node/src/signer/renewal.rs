@@ -8,6 +8,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use futures::{Stream, stream::FuturesUnordered};
 use quorate_core::{
     name::LedgerName,
     position::{Micros, NodeId, TreeSize},
@@ -23,6 +24,9 @@ use crate::sync::lock;
 
 /// Age from which a checkpoint is signed again when somebody asks, seconds (trust.md, rule 5).
 const STALE_S: u64 = 10;
+
+/// A signature that is at most this many seconds old shows that its node can sign.
+const ACTIVE_S: u64 = 2;
 
 /// Pause before a member is asked again whose signature is still old: its clock may be a little behind.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -112,6 +116,28 @@ impl Signer {
             }
             tokio::time::sleep(ASK_WITNESSES_EVERY).await;
         }
+    }
+
+    /// Yields each member as soon as it has shown that it can sign. Members without a recent signature are asked to sign
+    /// the head of `_system` again.
+    pub(crate) fn active_cosigners(&self) -> impl Stream<Item = NodeId> + '_ {
+        self.members().into_iter().map(|node| self.wait_until_active(node)).collect::<FuturesUnordered<_>>()
+    }
+
+    async fn wait_until_active(&self, node: NodeId) -> NodeId {
+        let system = LedgerName::system();
+        let last_time = || {
+            let signed = lock(&self.0.cosignatures).signed_by(node, &system, TreeSize::ZERO, usize::MAX);
+            signed.last().map_or(0, |(_, signed)| signed.time)
+        };
+        // Any newer signature counts too, so that the node's clock does not have to agree with this one.
+        let recent = self.0.context.clock.now().as_secs().saturating_sub(ACTIVE_S);
+        let since = recent.min(last_time().saturating_add(1));
+        while last_time() < since {
+            self.renew(&system, node, since).await;
+            tokio::time::sleep(PAUSE).await;
+        }
+        node
     }
 
     fn members(&self) -> Vec<NodeId> {

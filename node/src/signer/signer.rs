@@ -240,6 +240,9 @@ impl Signer {
             let origin = cluster.origin.ledger(&ledger);
             let change = lock(&self.0.cosignatures).computed(&ledger, &origin, size, root, in_force);
             self.act_on(&ledger, change);
+            if sets.len() > 1 {
+                self.reload_cosignatures(size).map_err(|fault| health.fail(fault.to_string())).ok()?;
+            }
             if counts {
                 let begins_epoch = self
                     .begins_epoch(&ledger, size, &sets)
@@ -389,6 +392,14 @@ impl Signer {
         lock(&self.0.cosignatures).certified_size(ledger)
     }
 
+    /// The nodes that have not cosigned the newest checkpoint of a ledger. If all have, this node has yet to get to a newer one.
+    pub(crate) fn missing_cosigners(&self, ledger: &LedgerName) -> Vec<NodeId> {
+        let mut cosignatures = lock(&self.0.cosignatures);
+        let size = cosignatures.head_size(ledger);
+        let missing = cosignatures.checkpoint(ledger, size).map(|head| head.missing()).unwrap_or_default();
+        if missing.is_empty() { vec![self.0.context.id] } else { missing.into_iter().collect() }
+    }
+
     /// How many cosignatures are a majority of the newest cosigner set.
     pub fn majority(&self) -> usize {
         lock(&self.0.cosignatures).newest_set().majority()
@@ -433,6 +444,7 @@ impl CheckpointSink for Signer {
     fn certificates(&self, heads: Vec<Arc<LedgerHead>>) -> BoxFuture<'static, Result<Vec<String>, String>> {
         let signer = self.clone();
         async move {
+            signer.wait_for_epoch_change(SNAPSHOT_SIGNED_IN).await.map_err(|error| error.to_string())?;
             let notes = heads.iter().map(|head| async {
                 let (size, root) = (head.frontier.size(), head.frontier.root());
                 let certified = tokio::select! {

@@ -181,6 +181,29 @@ fn a_quorum_over_another_root_outvotes_us() {
 }
 
 #[test]
+fn a_third_root_does_not_hide_the_majority_against_us() {
+    let (m, mut cosigned) = Members::new();
+    m.computed(&mut cosigned, 1, &[m.set(1, &[1, 2, 3, 4, 5])]);
+    let [.., last] = [(2_u8, 9), (3, 2), (4, 2), (5, 2)].map(|(node, signed)| {
+        let signed = m.sign(node.into(), 1, root(signed));
+        cosigned.add(&m.ledger, NodeId::new(node.into()), TreeSize::new(1), signed).unwrap()
+    });
+    let Change::Disagreement(found) = last else { panic!("{last:?}") };
+    assert_eq!((found.outvoted, found.theirs, found.nodes.len()), (true, root(2), 3));
+}
+
+#[test]
+fn a_removed_node_does_not_stand_in_for_a_remaining_one() {
+    let (m, mut cosigned) = Members::new();
+    m.computed(&mut cosigned, 1, &[m.set(1, &[1, 2, 3, 4]), m.set(2, &[1, 2, 3])]);
+    m.add(&mut cosigned, 1, 1).unwrap();
+    m.add(&mut cosigned, 4, 1).unwrap();
+    assert!(cosigned.lacks(&m.ledger, TreeSize::new(1), &Requirement::nodes(2)));
+    m.add(&mut cosigned, 2, 1).unwrap();
+    assert!(!cosigned.lacks(&m.ledger, TreeSize::new(1), &Requirement::nodes(3)));
+}
+
+#[test]
 fn strangers_and_bad_signatures_are_refused() {
     let (m, mut cosigned) = Members::new();
     let size = TreeSize::new(1);

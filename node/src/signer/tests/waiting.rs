@@ -13,13 +13,14 @@ use futures::{
     FutureExt as _,
     future::{self, BoxFuture},
 };
+use prost::Message as _;
 use quorate_core::{
     checkpoint::Checkpoint,
     hash::sha256,
     name::LedgerName,
     position::{Micros, NodeId, TreeSize},
 };
-use quorate_ledger::outcome::NewCheckpoint;
+use quorate_ledger::{outcome::NewCheckpoint, registry::COSIGNERS_KEY};
 use quorate_proto::peer::v1 as pb;
 
 use super::founders::{founded, key};
@@ -33,7 +34,7 @@ use crate::{
         log::{LogConfig, LogStore},
         state::{
             StateStore, StoredCosignature,
-            tests::support::{Rig, START, apply_to, birth, block, options, origin},
+            tests::support::{Rig, START, apply_to, birth, block, options, origin, put, request},
         },
     },
     sync::lock,
@@ -211,4 +212,17 @@ async fn signatures_that_go_only_to_the_store_answer_a_call() {
         node.signer.save_cosignature(&old.ledger, old.size, stored).unwrap();
         assert_eq!(calls.each_mut().map(Call::is_answered), [is_enough; 2]);
     }
+}
+
+#[tokio::test]
+async fn a_snapshot_waits_until_the_change_of_epoch_before_it_is_certified() {
+    let node = Learner::start().await;
+    let state = &node.signer.0.context.state;
+    let set = put(COSIGNERS_KEY, &state.view().cluster().registry.next_set().encode_to_vec());
+    let block = block(START, [request("_system", "next epoch", vec![set])]);
+    let change = apply_to(state, &block, None).unwrap().outcome.checkpoints.remove(0);
+    node.enter(&change).await;
+    let mut snapshot = Call::waiting(node.signer.certificates(Vec::new()).map(|notes| drop(notes.unwrap())));
+    (1..=2).for_each(|signer| node.hear(signer, &change));
+    assert!(snapshot.is_answered());
 }
