@@ -211,7 +211,7 @@ simulation: build-all
 
 # Only short runs are compared: long ones might part (docs/reliability.md).
 simulation-short: build-all
-	$(SIMULATE) --runs 4
+	$(SIMULATE) --runs 4 --seconds 150
 	$(SIMULATE) --runs 4 --seconds 30 --twice
 
 # Compiles a copy of everything the first time.

@@ -75,6 +75,15 @@ pub struct Arguments {
     out: PathBuf,
 }
 
+impl Arguments {
+    fn reads(&self) -> ReadOptions {
+        match self.stale_reads {
+            true => ReadOptions::new().max_staleness(Duration::from_secs(60)),
+            false => ReadOptions::new().linearizable(),
+        }
+    }
+}
+
 /// How long it may take until every client is served again, once all nodes are ready.
 const PATIENCE: Duration = Duration::from_secs(30);
 /// Problems that are printed; the verdict has all.
@@ -102,15 +111,11 @@ async fn one(machines: &Arc<Machines>, arguments: &Arguments, seed: u64, out: &P
     let all = nodes.cluster.client("trust");
     let recorder = Arc::new(Recorder::default());
     let connections = connections(&nodes, &all, arguments.clients);
-    let reads = match arguments.stale_reads {
-        true => ReadOptions::new().max_staleness(Duration::from_secs(60)),
-        false => ReadOptions::new().linearizable(),
-    };
     let watchers = Watchers::start(&nodes, &recorder);
-    let pause = Duration::from_millis(arguments.pause_ms);
+    let (reads, pause) = (arguments.reads(), Duration::from_millis(arguments.pause_ms));
     let mut clients = Clients::start(connections, seed, reads, pause, &recorder).await;
     for id in nodes.ids() {
-        clients.add_reader(&nodes.cluster.identified(nodes.captive(id)).build().expect("a client"));
+        clients.add_reader(nodes.cluster.identified(nodes.captive(id)));
     }
     let followers = [Subscriber::start(&all), Subscriber::start(&nodes.cluster.client("follower"))];
 

@@ -5,10 +5,11 @@ use std::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
-    time::Duration,
+    time::{Duration, Instant},
 };
 
-use quorate_client::{Client, Ledger, ReadOptions};
+use quorate_client::{Client, ClientBuilder, Ledger, ReadOptions};
+use quorate_tests::clock::now;
 use rand::{Rng as _, SeedableRng as _, seq::IndexedRandom as _};
 use rand_chacha::ChaCha8Rng;
 use tokio::{sync::Notify, task::JoinHandle};
@@ -18,6 +19,9 @@ use crate::history::{Answer, Call, Condition, Found, Recorder, Write};
 
 /// Between two calls of a client that only reads.
 const READERS_PAUSE: Duration = Duration::from_millis(100);
+/// A reader that is not served for this long starts again with a new client. It reaches one machine only, so once it has learnt
+/// that the node there was removed, nobody can tell it about the successor.
+const RECONNECT_AFTER: Duration = Duration::from_secs(9);
 
 /// Clients that run until they are stopped.
 #[derive(Debug)]
@@ -60,8 +64,9 @@ impl Clients {
     }
 
     /// Starts another client, which writes nothing.
-    pub fn add_reader(&mut self, connection: &Client) {
-        self.spawn(self.next(connection, READS), READERS_PAUSE);
+    pub fn add_reader(&mut self, builder: ClientBuilder) {
+        let reader = self.next(&builder.clone().build().expect("a client"), READS);
+        self.spawn(One { reconnect: Some(builder), ..reader }, READERS_PAUSE);
     }
 
     pub const fn count(&self) -> usize {
@@ -73,7 +78,18 @@ impl Clients {
         let (number, ledger, recorder) =
             (self.count(), connection.ledger("default"), Arc::clone(&self.recorder));
         let random = ChaCha8Rng::seed_from_u64(self.seed.wrapping_add(number as u64));
-        One { number, ledger, reads, registers, choices, random, calls: 0, recorder }
+        One {
+            number,
+            ledger,
+            reads,
+            registers,
+            choices,
+            random,
+            calls: 0,
+            recorder,
+            reconnect: None,
+            failing_since: None,
+        }
     }
 
     fn spawn(&mut self, mut one: One, pause: Duration) {
@@ -117,6 +133,9 @@ struct One {
     random: ChaCha8Rng,
     calls: u64,
     recorder: Arc<Recorder>,
+    /// Only readers have it: see [`RECONNECT_AFTER`].
+    reconnect: Option<ClientBuilder>,
+    failing_since: Option<Instant>,
 }
 
 impl One {
@@ -144,21 +163,28 @@ impl One {
         format!("{}-{}", self.number, self.calls)
     }
 
-    async fn ask(&self, call: Call) -> Answer {
+    async fn ask(&mut self, call: Call) -> Answer {
+        let since = self.failing_since.unwrap_or_else(now);
         let begun = self.recorder.time();
         let answer = ask(&self.ledger, &call, self.reads).await;
         self.recorder.note(self.number, begun, call, answer.clone());
+        self.failing_since = (!answer.is_done()).then_some(since);
+        if let Some(builder) = &self.reconnect
+            && self.failing_since.take_if(|since| since.elapsed() > RECONNECT_AFTER).is_some()
+        {
+            self.ledger = builder.clone().build().expect("a client").ledger("default");
+        }
         answer
     }
 
-    async fn get(&self, keys: Vec<String>) -> Vec<Found> {
+    async fn get(&mut self, keys: Vec<String>) -> Vec<Found> {
         match self.ask(Call::Get(keys)).await {
             Answer::Read { found, .. } => found,
             _ => Vec::new(),
         }
     }
 
-    async fn commit(&self, writes: Vec<Write>, conditions: Vec<Condition>) -> Answer {
+    async fn commit(&mut self, writes: Vec<Write>, conditions: Vec<Condition>) -> Answer {
         self.ask(Call::Commit { writes, conditions }).await
     }
 
