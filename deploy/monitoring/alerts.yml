@@ -5,24 +5,33 @@ groups:
       - alert: QuorateNoLeader
         expr: |-
           group by (job) (up and on (job) last_over_time(quorate_ready[7d]))
-          unless on (job) (quorate_is_leader == 1 and quorate_ready == 1)
+          unless on (job) (quorate_is_leader == 1 and (quorate_ready == 1 or quorate_stalled == 1))
         for: 1m
         labels:
           severity: critical
         annotations:
           summary: "No leader with a majority is seen: writes fail"
-          description: "quorate_ready: 1 when requests may be sent here. quorate_is_leader: 1 on the leader."
+          description: "quorate_ready: 1 when requests may be sent here. quorate_is_leader: 1 on the leader. quorate_stalled: 1 on a leader whose pending writes are not committed, applied or certified."
           runbook_url: "https://github.com/quorate/quorate/tree/main/docs/operations/runbook/cannot-certify.md"
+      - alert: QuorateLeaderStalled
+        expr: |-
+          sum by (job) (avg_over_time(quorate_stalled[2m])) > 0.5
+        labels:
+          severity: critical
+        annotations:
+          summary: "The leader makes no progress with pending writes; its /readyz says why"
+          description: "quorate_stalled: 1 on a leader whose pending writes are not committed, applied or certified."
+          runbook_url: "https://github.com/quorate/quorate/tree/main/docs/operations/runbook/leader-stalled.md"
       - alert: QuorateNotCertifying
         expr: |-
           quorate_certification_lag_leaves > 0 and changes(quorate_certified_size[2m]) == 0
-          and on (job, instance) (quorate_is_leader == 1 unless quorate_ready == 0)
+          and on (job, instance) (quorate_is_leader == 1 unless (quorate_ready == 0 unless quorate_stalled == 1))
         for: 1m
         labels:
           severity: critical
         annotations:
           summary: "Writes to ledger {{ $labels.ledger }} are not certified"
-          description: "quorate_certification_lag_leaves: Leaves applied here that are not under a certified checkpoint yet. quorate_certified_size: Leaves under the newest certified checkpoint. quorate_is_leader: 1 on the leader. quorate_ready: 1 when requests may be sent here."
+          description: "quorate_certification_lag_leaves: Leaves applied here that are not under a certified checkpoint yet. quorate_certified_size: Leaves under the newest certified checkpoint. quorate_is_leader: 1 on the leader. quorate_ready: 1 when requests may be sent here. quorate_stalled: 1 on a leader whose pending writes are not committed, applied or certified."
           runbook_url: "https://github.com/quorate/quorate/tree/main/docs/operations/runbook/cannot-certify.md"
       - alert: QuorateLeaderReadOnly
         expr: |-

@@ -4,6 +4,7 @@
 use std::{collections::BTreeSet, fs, time::Duration};
 
 use quorate_client::Transaction;
+use quorate_node::{agent::PublicKey, setup::provision::read_seed};
 use quorate_tests::{
     cluster::{Cluster, small_logs},
     drill::Drill,
@@ -47,6 +48,40 @@ async fn a_node_is_down_then_the_majority() {
     cluster.kill(3);
     drill.page("cannot-certify");
     assert_eq!(drill.run("quorate status").code, 3);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_that_commits_but_cannot_certify_reports_a_stall() {
+    let mut cluster = Cluster::start(3);
+    let leader = cluster.leader(&cluster.client("trust")).await;
+    let (unsigning, down) = (leader % 3 + 1, (leader + 1) % 3 + 1);
+    // This node's key moves to a signer that does not run.
+    let keys = cluster.path().join(format!("node-{unsigning}/keys"));
+    let public = PublicKey::of_seed(&read_seed(&keys.join("cosigner.key")).unwrap());
+    fs::write(keys.join("cosigner.pub"), public.to_string()).unwrap();
+    cluster.configure(unsigning, |text| {
+        text.replace("cosigner.key\"", "cosigner.pub\"\ncosigner_agent = \"../signer\"")
+    });
+    cluster.terminate(unsigning);
+    cluster.start_node(unsigning);
+    cluster.wait_ready();
+    cluster.kill(down);
+    let drill = Drill::on(&cluster);
+    assert_ne!(drill.run("quorate put key value --timeout 5s").code, 0);
+
+    let leader = cluster.leader(&cluster.client("trust")).await;
+    let why = cluster.wait_unready(leader, "this leader is stalled: the certified size of ledger");
+    assert!([unsigning, down].iter().all(|id| why.contains(&format!("node {id}"))), "{why}");
+    assert_eq!(cluster.metric(leader, &["quorate_stalled "]), 1);
+    assert!(drill.page("leader-stalled").contains("runbook/leader-stalled.md"));
+    let log = cluster.log(leader);
+    assert!(log.contains("this leader is stalled"), "{log}");
+    assert!(!log.contains("transferring leadership: the certified size"), "no node is healthier: {log}");
+
+    cluster.start_node(down);
+    cluster.wait_ready();
+    assert_eq!(cluster.metric(leader, &["quorate_stalled "]), 0);
+    write(&cluster, 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -18,7 +18,7 @@ use crate::{
 /// What the measurement is asked to do.
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
-    /// How long each node is sick, seconds
+    /// How long each node is sick, seconds; four times as long for packet loss, which takes longer to detect
     #[arg(long, default_value_t = 15)]
     seconds: u64,
 
@@ -90,7 +90,8 @@ pub async fn run(machines: &Arc<Machines>, arguments: &Arguments) -> ExitCode {
             eprintln!("{what}: not on the loopback address");
             continue;
         }
-        let sick = Duration::from_secs(arguments.seconds);
+        let is_loss = matches!(make(1, &[2, 3])[..], [Fault::Lose(..)]);
+        let sick = Duration::from_secs(arguments.seconds) * if is_loss { 4 } else { 1 };
         print(
             measure(machines, what, role, async |nodes, id, others| {
                 let begun: Vec<_> = make(id, others).into_iter().map(|fault| fault.begin(nodes)).collect();

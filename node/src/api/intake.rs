@@ -38,6 +38,7 @@ use super::{
 };
 use crate::{
     config::Limits,
+    health::Health,
     tls::{Connection, ConnectionInfo},
 };
 
@@ -170,6 +171,7 @@ where
                     .filter(|_| stranger.is_some())
                     .map(|api| check_known(api.clone(), Arc::clone(&connection)).boxed()),
                 held: None,
+                health: intake.api.as_ref().map(|api| api.parts().node.health.clone()),
             })
         });
         let answer = tokio::time::timeout(longest, self.inner.call(request));
@@ -276,10 +278,14 @@ struct Arriving {
     known: Option<BoxFuture<'static, Result<(), Status>>>,
     /// Waits for `known`.
     held: Option<Frame<Bytes>>,
+    health: Option<Health>,
 }
 
 impl Arriving {
     fn count(&mut self, data: &[u8]) -> Result<(), Status> {
+        if let Some(health) = &self.health {
+            health.count_request_bytes(data.len());
+        }
         let unfinished = self.message.take(data);
         if unfinished < data.len() {
             // Another message has begun, or none.

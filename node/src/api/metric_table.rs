@@ -127,6 +127,7 @@ pub(super) const METRICS: &[(&str, Kind, &str)] = &[
     ("quorate_is_leader", Gauge, "1 on the leader"),
     ("quorate_ready", Gauge, "1 when requests may be sent here"),
     ("quorate_fault", Gauge, "1 when this node has stopped because of a fault"),
+    ("quorate_stalled", Gauge, "1 on a leader whose pending writes are not committed, applied or certified"),
     ("quorate_read_only", Gauge, "1 when the disk is nearly full, so that this node takes no writes"),
     (
         "quorate_unwell",

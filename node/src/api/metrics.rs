@@ -128,6 +128,7 @@ impl Api {
     fn measure_condition(&self) {
         let ailment = self.parts().node.health.ailment();
         set(gauge!("quorate_unwell"), u64::from(ailment.is_some()));
+        set(gauge!("quorate_stalled"), u64::from(self.parts().node.health.stall().is_some()));
         set(gauge!("quorate_signer_failing"), u64::from(self.parts().node.health.signer_problem().is_some()));
         let error_us = match ailment {
             Some(Ailment::Clock { ahead_us }) => ahead_us.unsigned_abs(),

@@ -102,7 +102,8 @@ impl Api {
             || self.parts().node.health.ailment().map(|ailment| format!("it should not lead: {ailment}"));
         let signer =
             self.parts().node.health.signer_problem().map(|why| format!("it does not cosign: {why}"));
-        let all = self.parts().disk.low().or_else(unwell).into_iter().chain(signer);
+        let stall = self.parts().node.health.stall();
+        let all = self.parts().disk.low().or_else(unwell).into_iter().chain(signer).chain(stall);
         all.reduce(|one, other| format!("{one}; {other}"))
     }
 
@@ -150,6 +151,9 @@ impl Api {
         // Only a leader can say which entries were committed, so this comes before waiting for them.
         if let Some(isolation) = consensus.isolation {
             return Some(isolation.to_string());
+        }
+        if let Some(stall) = self.parts().node.health.stall() {
+            return Some(stall);
         }
         if !consensus.recovered {
             return Some("applying the entries that were committed before the start".to_owned());

@@ -23,37 +23,60 @@ impl LongestDelay {
     }
 }
 
+/// Counts appends to the log. Clones share the counters.
+///
+/// Raft's flushed position cannot replace them: it is reset by every new leader, and stays behind the end of the log
+/// while the node waits for a snapshot, although the disk is idle.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Appends {
+    started: Arc<AtomicU64>,
+    synced: Arc<AtomicU64>,
+}
+
+impl Appends {
+    /// Counts an append as waiting for the disk until the returned completion is called.
+    pub(crate) fn track<F: FnOnce()>(&self, done: F) -> impl FnOnce() + use<F> {
+        self.started.fetch_add(1, Ordering::Relaxed);
+        let synced = Arc::clone(&self.synced);
+        move || {
+            synced.fetch_add(1, Ordering::Relaxed);
+            done();
+        }
+    }
+}
+
 /// Finds delays by looking at regular intervals.
 #[derive(Debug, Default)]
 pub(crate) struct DelayWatch {
     longest: LongestDelay,
     looked: Option<Duration>,
-    /// The end of the log on disk, as of the last look.
-    flushed: Option<u64>,
+    appends: Appends,
+    /// The number of synced appends at the last look.
+    synced: u64,
     /// Since when entries have been waiting for the disk.
     waiting: Option<Duration>,
 }
 
 impl DelayWatch {
-    pub(crate) fn new(longest: LongestDelay) -> Self {
-        Self { longest, ..Self::default() }
+    pub(crate) fn new(longest: LongestDelay, appends: Appends) -> Self {
+        Self { longest, appends, ..Self::default() }
     }
 
-    /// Looks `now` (monotonic), `every` after the last time if this thread got to run: `last` is the end of the log, and
-    /// `flushed` what of it is on disk.
-    pub(crate) fn look(&mut self, now: Duration, every: Duration, last: Option<u64>, flushed: Option<u64>) {
+    /// Looks `now` (monotonic), `every` after the last time if this thread got to run.
+    pub(crate) fn look(&mut self, now: Duration, every: Duration) {
         if let Some(looked) = self.looked.replace(now) {
             self.longest.note(now.saturating_sub(looked).saturating_sub(every));
         }
         if let Some(since) = self.waiting {
             self.longest.note(now.saturating_sub(since));
         }
-        if flushed >= last {
+        let synced = self.appends.synced.load(Ordering::Relaxed);
+        if synced >= self.appends.started.load(Ordering::Relaxed) {
             self.waiting = None;
-        } else if self.waiting.is_none() || self.flushed != flushed {
+        } else if self.waiting.is_none() || self.synced != synced {
             self.waiting = Some(now);
         }
-        self.flushed = flushed;
+        self.synced = synced;
     }
 }
 
@@ -64,8 +87,12 @@ mod tests {
     #[test]
     fn slow_syncs_and_late_threads_are_delays() {
         let (ms, longest) = (Duration::from_millis, LongestDelay::default());
-        let mut watch = DelayWatch::new(longest.clone());
-        let mut look = |now, last, flushed| watch.look(ms(now), ms(100), Some(last), Some(flushed));
+        let mut watch = DelayWatch::new(longest.clone(), Appends::default());
+        let mut look = |now, started, synced| {
+            watch.appends.started.store(started, Ordering::Relaxed);
+            watch.appends.synced.store(synced, Ordering::Relaxed);
+            watch.look(ms(now), ms(100));
+        };
         look(0, 5, 5);
         look(100, 6, 6);
         assert_eq!(longest.take(), ms(0));

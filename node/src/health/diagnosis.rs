@@ -9,13 +9,13 @@ use std::{fmt, time::Duration};
 const CLOCK_LIMIT_US: i64 = 10 * 1_000_000;
 
 /// A node that holds up writes for less than this is not slow.
-const SLOW: Duration = Duration::from_millis(500);
+pub(crate) const SLOW: Duration = Duration::from_millis(500);
 
 /// A slow node is well again below this.
 const WELL: Duration = Duration::from_millis(250);
 
 /// How many times slower than the others a slow node is.
-const TIMES: u32 = 4;
+pub(crate) const TIMES: u32 = 4;
 
 /// What keeps a node from leading.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,6 +46,21 @@ impl fmt::Display for Ailment {
             }
         }
     }
+}
+
+/// The least by which a peer's clock is ahead of this node's, in microseconds; negative if it is behind.
+///
+/// The peer read its clock at some moment between the request and the response. Only a reading outside that period shows a
+/// difference, so latency, a wait for other peers and a pause of this process cannot make a clock look wrong.
+pub(crate) fn clock_offset(
+    theirs_us: u64,
+    now_us: u64,
+    since_sent: Duration,
+    since_received: Duration,
+) -> i64 {
+    let own = |ago: Duration| now_us.saturating_sub(u64::try_from(ago.as_micros()).unwrap_or(u64::MAX));
+    let beyond = |one: u64, other| i64::try_from(one.saturating_sub(other)).unwrap_or(i64::MAX);
+    beyond(theirs_us, own(since_received)) - beyond(own(since_sent), theirs_us)
 }
 
 /// By how much this node's clock is ahead of the others', microseconds; 0 unless a majority of all `voters` says that it
@@ -87,6 +102,23 @@ mod tests {
     use super::*;
 
     const S: i64 = 1_000_000;
+
+    #[test]
+    fn waiting_is_not_mistaken_for_a_clock_offset() {
+        let offset = |theirs_s: u64, sent, received| {
+            clock_offset(
+                theirs_s * 1_000_000,
+                100_000_000,
+                Duration::from_secs(sent),
+                Duration::from_secs(received),
+            )
+        };
+        assert_eq!([70, 85, 100].map(|theirs| offset(theirs, 30, 0)), [0; 3], "latency in either direction");
+        assert_eq!(offset(70, 30, 30), 0, "a long wait for another peer");
+        assert_eq!([50, 91].map(|theirs| offset(theirs, 30, 29)), [-20 * S, 20 * S]);
+        let extreme = |theirs, now| clock_offset(theirs, now, Duration::ZERO, Duration::ZERO);
+        assert_eq!((extreme(u64::MAX, 0), extreme(0, u64::MAX)), (i64::MAX, -i64::MAX));
+    }
 
     #[test]
     fn a_clock_is_wrong_only_if_a_majority_of_all_voters_says_so() {

@@ -6,12 +6,12 @@
 
 use std::sync::{
     Arc, Mutex,
-    atomic::{AtomicBool, Ordering},
+    atomic::{AtomicBool, AtomicU64, Ordering},
 };
 
 use tokio::sync::watch;
 
-use super::diagnosis::Ailment;
+use super::{diagnosis::Ailment, stall::Stall};
 use crate::sync::lock;
 
 /// Shared by all parts of a node. Cheap to clone.
@@ -24,6 +24,8 @@ struct Inner {
     stopping: AtomicBool,
     ailment: Mutex<Option<Ailment>>,
     signer_problem: Mutex<Option<String>>,
+    stall: Mutex<Option<Stall>>,
+    request_bytes: AtomicU64,
 }
 
 impl Health {
@@ -76,6 +78,32 @@ impl Health {
             (Some(_), None) => tracing::info!("this node is well again, and may lead"),
             _ => {}
         }
+    }
+
+    /// Why writes make no progress on this leader.
+    pub(crate) fn stall(&self) -> Option<String> {
+        lock(&self.0.stall).as_ref().map(|stall| format!("this leader is stalled: {stall}"))
+    }
+
+    /// Records the stall, and logs when it begins, moves to another step, or ends.
+    pub(crate) fn set_stall(&self, stall: Option<Stall>) {
+        let before = std::mem::replace(&mut *lock(&self.0.stall), stall.clone());
+        if before.map(|stall| stall.step) != stall.map(|stall| stall.step) {
+            match self.stall() {
+                Some(why) => tracing::error!("{why}"),
+                None => tracing::info!("this node no longer reports a stall"),
+            }
+        }
+    }
+
+    /// Counts bytes from clients, so that an upload that fills the link is not mistaken for a degraded network.
+    pub(crate) fn count_request_bytes(&self, bytes: usize) {
+        self.0.request_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+    }
+
+    /// The bytes that were counted since the previous call.
+    pub(crate) fn take_request_bytes(&self) -> u64 {
+        self.0.request_bytes.swap(0, Ordering::Relaxed)
     }
 
     /// Why the process that holds this node's cosigner key gives no signatures.

@@ -18,6 +18,15 @@ const AMONG: usize = 4;
 /// For how many seconds a delay is remembered.
 const REMEMBERED: usize = 10;
 
+/// What a degraded leader needs to know to tell whether this node would do better.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Fitness {
+    /// The time within which it reaches a majority without the leader; `None` if it does not reach one.
+    pub(crate) quorum_round_trip: Option<Duration>,
+    /// Whether its certified sizes keep up with what it applies.
+    pub(crate) is_certifying: bool,
+}
+
 /// The condition of a node. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Vitals(Arc<Inner>);
@@ -28,12 +37,13 @@ struct Inner {
     clock: Clock,
     /// How long writes were held up in each of the last seconds, the newest last.
     delays: Mutex<VecDeque<Duration>>,
+    fitness: Mutex<Fitness>,
 }
 
 impl Vitals {
     #[must_use]
     pub fn new(disk: DiskGuard, clock: Clock) -> Self {
-        Self(Arc::new(Inner { disk, clock, delays: Mutex::default() }))
+        Self(Arc::new(Inner { disk, clock, delays: Mutex::default(), fitness: Mutex::default() }))
     }
 
     #[must_use]
@@ -44,6 +54,14 @@ impl Vitals {
     #[must_use]
     pub fn clock(&self) -> &Clock {
         &self.0.clock
+    }
+
+    pub(crate) fn fitness(&self) -> Fitness {
+        *lock(&self.0.fitness)
+    }
+
+    pub(crate) fn set_fitness(&self, fitness: Fitness) {
+        *lock(&self.0.fitness) = fitness;
     }
 
     /// Notes the longest time that a write was held up here in the last second: by a sync, by threads that did not

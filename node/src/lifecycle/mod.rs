@@ -9,7 +9,8 @@
 //! | `peer_port` | answers other nodes, before and after this one takes part |
 //! | `node` | the parts of a running node, in the order in which they start |
 //! | `bootstrap` | founds a cluster: its first block and first transaction |
-//! | `handover` | compares this node with the others; transfers leadership when it should not lead, or stops |
+//! | `watchdog` | checks this node's progress, and compares it with the others |
+//! | `handover`, `succession` | transfers leadership when this node is degraded or stops; to whom, and how often |
 //! | `stopped` | a node that does not take part, and says why |
 //! | `equivocation` | after a divergence: whether a leader signed two blocks for one position |
 //!
@@ -38,6 +39,8 @@ mod ports;
 mod run;
 mod servers;
 mod stopped;
+mod succession;
+mod watchdog;
 
 pub use directories::DirectoryRecordError;
 pub use empty_directory::EmptyDirectoryError;

@@ -8,7 +8,7 @@ use std::{
 
 use super::{
     bootstrap::Bootstrap, equivocation, error::RunError, handover, open::NodeKeys, peer_port::PeerPort,
-    ports::Ports, servers::Servers,
+    ports::Ports, servers::Servers, watchdog,
 };
 use crate::{
     api::{Api, ApiParts, NodeBackend},
@@ -88,10 +88,10 @@ impl Node {
         let machine = Arc::new(machine.with_decoded(Arc::clone(chain.decoded())));
         let consensus = start_consensus(config, &node, &log, machine, &peers, &chain).await?;
         signer.start(checkpoints);
-        handover::start(&node, &consensus, &Vitals::new(disk.clone(), node.clock.clone()));
+        watchdog::start(&node, &consensus, &signer, Vitals::new(disk.clone(), node.clock.clone()));
         let strain = strain(&node, &consensus, &signer);
         let sequencer = Sequencer::start(&node, keys.block, &consensus, &chain, peers.versions(), strain);
-        let membership = MembershipService::new(&node, &consensus, &sequencer, &signer);
+        let membership = MembershipService::new(&node, &consensus, &sequencer, &signer, peers.versions());
         let activity = Activity {
             transfers: consensus.transfers(),
             certificates: ports.certificates.clone(),

@@ -148,7 +148,8 @@ fn reported(name: &str, status: &Status, asked: (u64, u64)) -> Vec<Finding> {
         found.push(Finding::fail("fault", name, &status.fault, next));
     }
     if !status.limitation.is_empty() {
-        found.push(Finding::warn("limitation", name, &status.limitation, page_about(status)));
+        let verdict = if status.limitation.contains(STALLED) { Verdict::Fail } else { Verdict::Warn };
+        found.push(Finding::new(verdict, "limitation", name, &status.limitation, page_about(status)));
     }
     for peer in &status.refused_peers {
         let next = "docs/operations/upgrade.md";
@@ -175,10 +176,14 @@ fn reported(name: &str, status: &Status, asked: (u64, u64)) -> Vec<Finding> {
     found
 }
 
+/// Marks the limitation of a leader whose writes make no progress.
+const STALLED: &str = "this leader is stalled: ";
+
 /// The page of the runbook about what limits a node.
 fn page_about(status: &Status) -> &'static str {
     match status.limitation.as_str() {
         _ if status.role == "waiting" => NODE_DOWN,
+        stall if stall.contains(STALLED) => "docs/operations/runbook/leader-stalled.md",
         disk if disk.starts_with("read-only: ") => "docs/operations/runbook/disk-full.md",
         signer if signer.contains("it does not cosign: ") => "docs/operations/signer.md",
         clock if clock.contains("its clock is ") => "docs/operations/runbook/clock-wrong.md",
