@@ -21,9 +21,12 @@ use crate::{
     store::log::{LogEntry, LogFault, LogStore},
 };
 
-use super::openraft_types::{
-    OwnFault, RaftEntryOf, RaftLogId, RaftVoteOf, TypeConfig, from_raft_entry, from_raft_id, from_raft_vote,
-    to_raft_entry, to_raft_id, to_raft_vote,
+use super::{
+    delay::Appends,
+    openraft_types::{
+        OwnFault, RaftEntryOf, RaftLogId, RaftVoteOf, TypeConfig, from_raft_entry, from_raft_id,
+        from_raft_vote, to_raft_entry, to_raft_id, to_raft_vote,
+    },
 };
 
 /// Adapter around the store; clones are its readers.
@@ -32,13 +35,14 @@ pub(crate) struct RaftLog {
     store: LogStore,
     max_read_bytes: usize,
     fault: OwnFault,
+    pub(super) appends: Appends,
 }
 
 impl RaftLog {
     /// `max_read_bytes` bounds one read for replication, except that one entry is always read. Failures are kept in
     /// `fault`.
     pub(crate) fn new(store: LogStore, max_read_bytes: usize, fault: OwnFault) -> Self {
-        Self { store, max_read_bytes, fault }
+        Self { store, max_read_bytes, fault, appends: Appends::default() }
     }
 
     async fn read(&self, start: u64, end: u64, max_bytes: usize) -> io::Result<Vec<LogEntry>> {
@@ -159,7 +163,7 @@ impl RaftLogStorage<TypeConfig> for RaftLog {
         I::IntoIter: OptionalSend,
     {
         let entries = entries.into_iter().map(from_raft_entry).collect();
-        let done = Box::new(move || callback.io_completed(Ok(())));
+        let done = Box::new(self.appends.track(move || callback.io_completed(Ok(()))));
         self.store.append(entries, done).map_err(|e| self.fault.of(e))
     }
 

@@ -390,7 +390,7 @@ async fn a_block_enters_the_log_only_in_the_term_it_was_made_for() {
     let follower = (1..=3).find(|node| *node != leader).unwrap();
     let wrong_term = cluster.node(leader).consensus.propose(term + 1, Bytes::from_static(b"x")).await;
     assert!(matches!(wrong_term, Err(ProposeError::NotLeader { .. })), "{wrong_term:?}");
-    eventually("the first heartbeat", || cluster.node(follower).consensus.status().borrow().leader).await;
+    eventually("the membership", || cluster.node(follower).consensus.status().borrow().applied).await;
     let elsewhere = cluster.node(follower).consensus.propose(term, Bytes::from_static(b"x")).await;
     assert_eq!(elsewhere, Err(ProposeError::NotLeader { leader: Some(leader) }));
     cluster.write("right", 1).await;
