@@ -132,9 +132,7 @@ impl Progress {
     /// Whether a failure may only show that the call's time was nearly over, with `left` of it when the attempt was sent.
     /// Why the same replica failed in the round before says more then.
     pub(super) fn was_hurried(&self, failure: &Failure, left: Duration) -> bool {
-        self.rounds > 0
-            && left < HURRIED
-            && matches!(failure, Failure::TryAgain { .. } | Failure::TimedOut { .. })
+        self.rounds > 0 && left < HURRIED && matches!(failure, Failure::TryAgain { .. })
     }
 
     /// Takes note of a failure. Returns the leader that the replica named. Unless it `is_telling`, the failure is reported
@@ -158,7 +156,6 @@ impl Progress {
                 (error.to_string(), false)
             }
             Failure::Busy { message } => (message, true),
-            Failure::TimedOut { message } => (message, false),
             Failure::TryAgain { message, no_effect } => (message, no_effect),
             Failure::Uncertified { message, no_effect } => {
                 self.uncertified = Some(message.clone());

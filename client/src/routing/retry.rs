@@ -13,8 +13,8 @@
 //! - A *write* that is not answered is sent nowhere else as long as the same replica leads. The others are asked who does, and
 //!   it is repeated when the lead has changed. So there is never more than one attempt whose answer counts.
 //!
-//! A *large* write may take long to replicate, and each copy would queue behind the previous one. So it gets all of the remaining
-//! time, and is not repeated when the leader reports a timeout.
+//! A *large* write may take long to replicate, and uploading it again would not help. So an attempt gets all of the remaining
+//! time.
 //!
 //! An overloaded leader is asked again after a pause, and nobody else is: the others would only name the leader.
 //! Whether an *answer* is trusted is decided later, and never leads to another attempt.
@@ -111,8 +111,7 @@ impl Replicas {
             };
             let position = ended.position;
             let Some(replica) = self.at(position) else { break };
-            if !matches!(ended.answer, None | Some(Err(Failure::TryAgain { .. } | Failure::TimedOut { .. })))
-            {
+            if !matches!(ended.answer, None | Some(Err(Failure::TryAgain { .. }))) {
                 replica.count_answer();
             }
             progress.end(position);
@@ -125,10 +124,6 @@ impl Replicas {
                 Some(Err(Failure::Busy { message })) if R::ROUTE == Route::Leader && self.leads(position) => {
                     next = progress.after_busy_leader(position, message);
                     continue;
-                }
-                Some(Err(failure @ (Failure::TimedOut { .. } | Failure::Uncertified { .. }))) if is_large => {
-                    progress.note(failure, self.len(), true)?;
-                    break;
                 }
                 Some(Err(failure)) => failure,
                 None => {
@@ -173,9 +168,7 @@ impl Replicas {
             match &answer {
                 Ok(_) => self.write_limit.accepted(took),
                 Err(Failure::Busy { .. }) => self.write_limit.refused(),
-                Err(Failure::TryAgain { no_effect: false, .. } | Failure::TimedOut { .. }) => {
-                    self.write_limit.unanswered(took)
-                }
+                Err(Failure::TryAgain { no_effect: false, .. }) => self.write_limit.unanswered(took),
                 Err(_) => {}
             }
         }
@@ -314,18 +307,17 @@ mod tests {
         );
     }
 
-    /// A large write that is still replicating when the leader's own time limit ends.
+    /// A large write whose response is the time that it was given.
     #[derive(Clone)]
     struct LargeWrite;
 
     impl Rpc for LargeWrite {
-        type Response = ();
+        type Response = Duration;
 
         const ROUTE: Route = Route::Leader;
 
-        async fn send(self, _: &Replica, timeout: Duration) -> Result<(), Failure> {
-            assert!(timeout > Duration::from_secs(30), "{timeout:?}");
-            Err(Failure::TimedOut { message: String::new() })
+        async fn send(self, _: &Replica, timeout: Duration) -> Result<Duration, Failure> {
+            Ok(timeout)
         }
 
         fn bytes(&self) -> usize {
@@ -334,16 +326,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_large_write_gets_all_the_time_and_is_sent_once() {
+    async fn a_large_write_gets_all_the_time() {
         let listeners = [(); 2].map(|()| std::net::TcpListener::bind("127.0.0.1:0").unwrap());
         let addresses = listeners.iter().map(|listener| listener.local_addr().unwrap().to_string());
         let addresses = addresses.map(|at| EndpointAddress::parse(&at, true).unwrap()).collect();
         let replicas = Replicas::new(addresses, Dialling { tls: None, connector: None }, None).unwrap();
-        let error = replicas.call(&LargeWrite, Deadline::after(Duration::from_secs(60))).await.unwrap_err();
-        assert!(
-            matches!(error, Error::Unavailable { outcome: Outcome::Unknown, attempts: 1, .. }),
-            "{error:?}"
-        );
+        let sent = replicas.call(&LargeWrite, Deadline::after(Duration::from_secs(60))).await.unwrap();
+        assert!(sent.response > Duration::from_secs(30), "{:?}", sent.response);
     }
 
     #[test]

@@ -13,7 +13,6 @@ use crate::error::{Error, FailedPrecondition, Outcome, Rejection};
 // Reasons that replicas name in the details of a status.
 const NOT_LEADER: &str = "not_leader";
 const NOT_CERTIFIED: &str = "not_certified";
-const TIMEOUT: &str = "timeout";
 const FROZEN: &str = "ledger_frozen";
 /// A message would be larger than a limit allows, so no other attempt gets further.
 const TOO_LARGE: [&str; 3] = ["answer_too_large", "request_too_large", MESSAGE_TOO_LARGE];
@@ -28,8 +27,6 @@ pub(crate) enum Failure {
     NotLeader { leader: Option<NodeId>, message: String },
     /// No answer from here. Another replica may serve the call, or this one later.
     TryAgain { message: String, no_effect: bool },
-    /// The replica stopped waiting for the result, and may still be executing the request.
-    TimedOut { message: String },
     /// The replica is overloaded and did nothing.
     Busy { message: String },
     /// Too few replicas cosigned in time. Worth reporting, whatever other attempts fail with: it names who is missing.
@@ -47,7 +44,6 @@ impl Failure {
         let (last, outcome) = match self {
             Self::Final(error) | Self::Broken(error) => return error,
             Self::NotLeader { message, .. } | Self::Busy { message } => (message, Outcome::NotDone),
-            Self::TimedOut { message } => (message, unanswered),
             Self::TryAgain { message, no_effect } | Self::Uncertified { message, no_effect } => {
                 (message, if no_effect { Outcome::NotDone } else { unanswered })
             }
@@ -75,9 +71,6 @@ pub(super) fn failure(endpoint: &Arc<str>, status: &Status) -> Failure {
         Code::ResourceExhausted if detail.no_effect => Failure::Busy { message: message() },
         _ if detail.reason == NOT_CERTIFIED => {
             Failure::Uncertified { message: message(), no_effect: detail.no_effect }
-        }
-        Code::DeadlineExceeded if detail.reason == TIMEOUT && !detail.no_effect => {
-            Failure::TimedOut { message: message() }
         }
         Code::Unavailable => {
             // Without a connection, no request was sent.
@@ -173,12 +166,6 @@ mod tests {
         assert!(matches!(read(Code::ResourceExhausted, "queue_full", true), Failure::Busy { .. }));
         let of_a_proxy = failure(&"https://a:1".into(), &Status::resource_exhausted("too many requests"));
         assert!(matches!(of_a_proxy, Failure::TryAgain { no_effect: false, .. }), "{of_a_proxy:?}");
-    }
-
-    #[test]
-    fn a_timeout_at_the_replica_is_told_from_a_lost_request() {
-        assert!(matches!(read(Code::DeadlineExceeded, "timeout", false), Failure::TimedOut { .. }));
-        assert!(matches!(read(Code::DeadlineExceeded, "", false), Failure::TryAgain { .. }));
     }
 
     /// Answers the first call as a server does that has just begun to stop.
