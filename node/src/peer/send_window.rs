@@ -11,14 +11,20 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures::{Stream, TryStreamExt as _, future::BoxFuture, stream};
-use tokio::{sync::watch, time::Instant};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep},
+};
 
 const MIN_WINDOW: u64 = 32 << 10;
 const INITIAL_WINDOW: u64 = 128 << 10;
 /// Also the HTTP/2 flow control window of a stream, beyond which nothing would be sent anyway.
 pub(super) const MAX_WINDOW: u32 = 2 << 20;
 /// Several slices are in flight at once, so that the link stays busy while an acknowledgement returns.
-const SLICES: u64 = 4;
+const SLICES: u32 = 4;
+
+/// Shorter pauses between slices are skipped, because timers are too coarse for them.
+const MIN_PAUSE: Duration = Duration::from_millis(5);
 
 /// Sends a ping, and returns whether the peer responded.
 type Ping = dyn Fn() -> BoxFuture<'static, bool> + Send + Sync;
@@ -31,7 +37,7 @@ pub(super) struct SendWindow {
     ping: Arc<Ping>,
 }
 
-/// All fields count bytes.
+/// All numbers count bytes.
 struct State {
     window: u64,
     /// Sent since the last ping.
@@ -39,12 +45,22 @@ struct State {
     /// In slices whose ping is outstanding.
     in_flight: u64,
     delivered: u64,
+    /// Of the last ping.
+    round_trip: Duration,
+    last_ping: Instant,
 }
 
 impl SendWindow {
     /// Keeps the round trip of `ping` near or below `target`.
     pub(super) fn new(target: Duration, ping: Arc<Ping>) -> Self {
-        let state = State { window: INITIAL_WINDOW, open_slice: 0, in_flight: 0, delivered: 0 };
+        let state = State {
+            window: INITIAL_WINDOW,
+            open_slice: 0,
+            in_flight: 0,
+            delivered: 0,
+            round_trip: Duration::ZERO,
+            last_ping: Instant::now(),
+        };
         Self { state: watch::Sender::new(state), target, ping }
     }
 
@@ -72,18 +88,30 @@ impl SendWindow {
     async fn reserve(&self, wanted: usize) -> usize {
         // The channel cannot close, because `self` holds its sender.
         self.state.subscribe().wait_for(|state| state.in_flight < state.window).await.ok();
+        let pause = self.pause();
+        if pause >= MIN_PAUSE {
+            sleep(pause).await;
+        }
         let mut granted = wanted;
         self.state.send_modify(|state| {
-            let room = (state.window / SLICES).saturating_sub(state.open_slice).max(1);
+            let room = (state.window / u64::from(SLICES)).saturating_sub(state.open_slice).max(1);
             granted = wanted.min(usize::try_from(room).unwrap_or(usize::MAX));
             state.open_slice += granted as u64;
             if granted as u64 == room {
                 let slice = std::mem::take(&mut state.open_slice);
                 state.in_flight += slice;
+                state.last_ping = Instant::now();
                 tokio::spawn(self.clone().acknowledge(slice, state.in_flight));
             }
         });
         granted
+    }
+
+    /// Spreads a window over half a round trip. In a single burst, all pings would be written behind the last slice and return
+    /// together, and the link would be idle while they do.
+    fn pause(&self) -> Duration {
+        let state = self.state.borrow();
+        (state.round_trip.min(self.target) / (2 * SLICES)).saturating_sub(state.last_ping.elapsed())
     }
 
     /// Needs no timeout: keepalive closes a silent connection, which fails the ping.
@@ -94,7 +122,8 @@ impl SendWindow {
             state.in_flight -= slice;
             if responded {
                 state.delivered += slice;
-                state.window = resized(state.window, in_flight, sent.elapsed(), self.target);
+                state.round_trip = sent.elapsed();
+                state.window = resized(state.window, in_flight, state.round_trip, self.target);
             } else {
                 state.window = MIN_WINDOW;
             }
@@ -143,7 +172,6 @@ mod tests {
                 let round_trip = until - Instant::now() + latency;
                 let is_initial = window.delivered_bytes() < INITIAL_WINDOW;
                 assert!(is_initial || round_trip < TARGET * 3 / 2, "{round_trip:?} at {latency:?}");
-                tokio::task::yield_now().await;
             }
             assert!(began.elapsed() < time_for(44 << 20), "{:?} at {latency:?}", began.elapsed());
             assert!(window.delivered_bytes() > 37 << 20);
@@ -162,7 +190,7 @@ mod tests {
     #[test]
     fn small_writes_do_not_open_the_window() {
         let after = |in_flight| resized(INITIAL_WINDOW, in_flight, Duration::from_millis(1), TARGET);
-        assert_eq!(after(INITIAL_WINDOW / SLICES), INITIAL_WINDOW);
+        assert_eq!(after(INITIAL_WINDOW / u64::from(SLICES)), INITIAL_WINDOW);
         assert_eq!(after(INITIAL_WINDOW), 2 * INITIAL_WINDOW);
     }
 }
