@@ -182,13 +182,15 @@ impl Ledger {
     /// asked for those that the old one required. What the answer proves is then proven under the same size.
     async fn signed_by_more(
         &self,
-        session: &Session,
+        session: &mut Session,
         size: TreeSize,
         min_cosigners: Option<u32>,
     ) -> Result<Accepted, Error> {
         let wait = session.deadline.remaining().unwrap_or_default();
         let answered = session.call(&session.checkpoint_request(Some(size), min_cosigners, wait)).await?;
-        let accepted = session.accept(&answered.replica, answered.response.checkpoint, min_cosigners)?;
+        // A replacement changes the membership twice. The recursion ends, because each round needs a newer membership.
+        let checkpoint = answered.response.checkpoint;
+        let accepted = Box::pin(self.accept(session, &answered.replica, checkpoint, min_cosigners)).await?;
         if accepted.checkpoint.certified.checkpoint().size != size {
             let other = Err(Distrust::NotAsked { what: "a checkpoint of another size" });
             return session.or_reject(&answered.replica, other);
