@@ -210,10 +210,11 @@ impl Ledger for Api {
         &self,
         request: Request<v1::GetTransactionRequest>,
     ) -> Answer<v1::GetTransactionResponse> {
-        let work = |api: Api, asked, until, caller| async move {
-            api.answer_get_transaction(asked, until, &caller).await
+        let origin = CallOrigin::of(&request);
+        let work = move |api: Api, asked, until| async move {
+            api.answer_get_transaction(asked, until, &origin).await
         };
-        self.call_by("GetTransaction", request, work).await
+        self.call("GetTransaction", request, work).await
     }
 
     async fn list_transactions(&self, request: Request<v1::ListTransactionsRequest>) -> Answer<Entries> {
@@ -267,10 +268,11 @@ impl Ledger for Api {
         &self,
         request: Request<v1::ListLedgersRequest>,
     ) -> Answer<v1::ListLedgersResponse> {
-        let work = |api: Api, v1::ListLedgersRequest {}, _, caller| async move {
-            api.answer_list_ledgers(&caller).await
+        let origin = CallOrigin::of(&request);
+        let work = move |api: Api, v1::ListLedgersRequest {}, _| async move {
+            api.answer_list_ledgers(&origin).await
         };
-        self.call_by("ListLedgers", request, work).await
+        self.call("ListLedgers", request, work).await
     }
 
     async fn list_epochs(&self, request: Request<v1::ListEpochsRequest>) -> Answer<v1::ListEpochsResponse> {

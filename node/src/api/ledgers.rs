@@ -21,6 +21,7 @@ use quorate_proto::v1;
 
 use super::{
     access::Caller,
+    callers::CallOrigin,
     commit::{completed, draw},
     errors::{Problem, Reason, key_reused},
     interface::Api,
@@ -109,9 +110,11 @@ impl Api {
     /// The ledgers that the caller has to do with.
     pub(super) async fn answer_list_ledgers(
         &self,
-        caller: &Caller,
+        origin: &CallOrigin,
     ) -> Result<v1::ListLedgersResponse, Problem> {
         self.backend().read_barrier().await?;
+        // Only now: a node that has just joined did not know the caller's key before it caught up.
+        let caller = self.permit("ListLedgers", origin, &v1::ListLedgersRequest {})?;
         let view = self.view();
         let mut names: Vec<LedgerName> =
             view.ledgers().iter().map(|ledger| ledger.head().name.clone()).collect();

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt};
 use prost::Message;
 use quorate_core::{
+    access::ANONYMOUS,
     answer::TransactionProof,
     position::{LogIndex, TreeSize},
 };
@@ -17,6 +18,7 @@ use tonic::Status;
 
 use super::{
     access::Caller,
+    callers::CallOrigin,
     errors::{Problem, Reason},
     interface::{Api, Deadline, blocking, check_index, check_size},
     proofs::{self, Prover, Shown},
@@ -41,14 +43,16 @@ impl Api {
         &self,
         request: v1::GetTransactionRequest,
         deadline: Deadline,
-        caller: &Caller,
+        origin: &CallOrigin,
     ) -> Result<v1::GetTransactionResponse, Problem> {
         let name = validation::ledger(&request.ledger)?;
-        let which = validation::which(&request, &caller.name)?;
+        validation::which(&request, ANONYMOUS)?;
         // `at` has no meaning here.
         let options = Options { at: None, ..Options::new(request.options.as_ref())? };
         let ledger = self.open(&name, &options, &deadline).await?;
-        let index = match which {
+        // Only now: a node that has just joined did not know the caller's key before it caught up.
+        let caller = self.permit("GetTransaction", origin, &request)?;
+        let index = match validation::which(&request, &caller.name)? {
             Which::Index(index) => {
                 check_index(&ledger, Some(index), "index")?;
                 index

@@ -4,17 +4,18 @@
 use std::{sync::atomic::Ordering, time::Duration};
 
 use futures::StreamExt as _;
-use quorate_core::access::{ANONYMOUS, Grant, Role};
+use quorate_core::access::{ANONYMOUS, CredentialRecord, Grant, Role, credential_key};
 use quorate_proto::v1::{self, ledger_server::Ledger as _};
 use tonic::{Code, Request};
 
 use super::{
-    closed::{Closed, closing, granting},
-    world::{World, proven, put},
+    closed::{Closed, closing, granting, writing},
+    world::{CLUSTER, World, proven, put},
 };
 use crate::{
     api::Backend as _,
     consensus::{Isolation, ReadError},
+    tls::{Authority, ConnectionInfo},
 };
 
 /// A node that has missed that the cluster was closed.
@@ -90,4 +91,36 @@ async fn so_is_each_message_of_a_subscription() {
     world.fake.read_barrier().await.unwrap();
     let refusal = feed.next().await.unwrap().unwrap_err();
     assert_eq!(refusal.code(), Code::Unauthenticated, "{refusal}");
+}
+
+/// A node that has missed that the cluster was closed and that a reader was added, and a request of that reader.
+async fn behind_a_reader<T>(message: T) -> (World, Request<T>) {
+    let world = behind().await;
+    let key = CredentialRecord {
+        cluster_id: CLUSTER.as_bytes().to_vec().into(),
+        principal: "reader".to_owned(),
+        public_key: Authority::self_signed_client().unwrap().public_key.clone().into(),
+        ..CredentialRecord::default()
+    };
+    let grant = granting(&world, "reader", [Grant::new(Role::Reader, "default")]);
+    let registration = writing(&world, credential_key(&key.id()), &key);
+    world.fake.missed.lock().unwrap().extend([grant, registration]);
+    let (mut request, local, credential) =
+        (Request::new(message), ([127, 0, 0, 1], 1).into(), Some(key.id()));
+    let connection =
+        ConnectionInfo { local, remote: local, encrypted: true, peer: None, operator: false, credential };
+    request.extensions_mut().insert(connection);
+    (world, request)
+}
+
+#[tokio::test]
+async fn a_caller_is_identified_by_the_state_that_it_reads() {
+    let which = Some(v1::get_transaction_request::Which::Index(1));
+    let asked = v1::GetTransactionRequest { ledger: "default".to_owned(), which, ..Default::default() };
+    let (world, request) = behind_a_reader(asked).await;
+    world.api.get_transaction(request).await.unwrap();
+
+    let (world, request) = behind_a_reader(v1::ListLedgersRequest {}).await;
+    let listed = world.api.list_ledgers(request).await.unwrap().into_inner();
+    assert!(listed.ledgers.iter().any(|ledger| ledger.name == "default"), "{listed:?}");
 }

@@ -43,7 +43,7 @@ pub(super) fn granting(world: &World, name: &str, grants: impl Into<Vec<Grant>>)
 }
 
 /// Writes a document of `_system`, as the cluster's own nodes do.
-fn writing(world: &World, key: Vec<u8>, document: &impl Message) -> Request {
+pub(super) fn writing(world: &World, key: Vec<u8>, document: &impl Message) -> Request {
     let put = Put { salt: vec![2; 16].into(), value: document.encode_to_vec().into(), ..Put::default() };
     let bare = world.bare(vec![Write { key: key.into(), put: Some(put), erase: None }]);
     Request { ledger: "_system".to_owned(), author: "quorate".to_owned(), ..bare }
