@@ -1,38 +1,21 @@
 //! `quorate import`: copies what another database holds into a ledger.
-//!
-//! Contract: nothing is written that was not checked first, and nothing is written twice. What was imported is known from
-//! the ledger alone, so the same command continues on any machine, at any time, however the last run ended.
-//!
-//! ```text
-//! immudb, qldb, table  the sources: each reads and checks its own format
-//! source               what they have in common: numbered units of entries
-//! batch                entries on their way from the thread that reads to the transactions
-//! history              writes a source whose order matters, behind a cursor in the ledger
-//! rows                 writes a table with a key for each row, in any order
-//! report               the counts and digests
-//! ```
 
-mod batch;
-mod history;
 mod immudb;
 mod qldb;
 mod report;
-mod rows;
-mod source;
 mod table;
 
-use std::sync::Arc;
+use std::sync::{Mutex, PoisonError};
 
-use quorate_client::CheckpointOptions;
-use tokio::task::block_in_place;
+use indicatif::ProgressBar;
+use quorate_import::{Error, ErrorKind, Event, Options, Source};
 
-use self::batch::Job;
-use self::report::{Document, Tally};
-use self::source::{Mode, Source};
+use self::report::Document;
 use crate::args::Global;
 use crate::clock::Stopwatch;
 use crate::error::{CliError, Exit};
-use crate::session::{Session, online};
+use crate::output::{Output, text};
+use crate::session::online;
 
 /// Copy the data of immudb, QLDB, or a table in CSV or JSON lines into a ledger
 #[derive(Debug, clap::Args)]
@@ -80,37 +63,60 @@ fn parse_name(text: &str) -> Result<String, &'static str> {
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     online(global, async |session| {
         let stopwatch = Stopwatch::start();
-        // Checking a source may take minutes: a wrong ledger is reported before that.
-        session.ledger.checkpoint(CheckpointOptions::latest()).await?;
-        let source = block_in_place(|| open(session, args))?;
-        let survey = source.survey();
-        let bar =
-            session.output.progress_bar(survey.units, usize::try_from(survey.last).unwrap_or(usize::MAX));
-        let job = Job { session, source: &source, prefix: &args.prefix, dry_run: args.dry_run, bar: &bar };
-        let mut tally = Tally::default();
-        let (name, ended) = match &survey.mode {
-            Mode::Rows { update } => (None, rows::import(&job, *update, &mut tally).await),
-            Mode::History { name } => {
-                let name = args.name.as_ref().unwrap_or(name);
-                (Some(name.clone()), history::import(&job, name, &mut tally).await)
-            }
+        let source = match &args.kind {
+            Kind::Immudb(args) => Source::Immudb(args.options()?),
+            Kind::Csv(args) => Source::Csv(args.table.options(), args.dialect()),
+            Kind::Jsonl(args) => Source::Jsonl(args.options()),
+            Kind::Qldb(args) => Source::Qldb(args.options()),
         };
-        bar.finish_and_clear();
-        block_in_place(|| source.close());
-        ended.map_err(|error| tally.explain(error))?;
-        tally.warnings().iter().for_each(|warning| session.output.warn(warning));
-        let document =
-            Document::new(&session.ledger_name, name, args.dry_run, survey, &tally, stopwatch.elapsed());
+        let options = Options { prefix: args.prefix.clone(), name: args.name.clone(), dry_run: args.dry_run };
+        let report =
+            quorate_import::import(&session.ledger, source, &options, printer(session.output)).await?;
+        let document = Document::new(&session.ledger_name, args.dry_run, &report, stopwatch.elapsed());
         session.output.result("import", &document, report::table)
     })
 }
 
-fn open(session: &Session, args: &Args) -> Result<Arc<dyn Source>, CliError> {
-    let (output, prefix) = (session.output, args.prefix.as_str());
-    Ok(match &args.kind {
-        Kind::Immudb(args) => Arc::new(immudb::Database::open(args, output)?),
-        Kind::Csv(args) => Arc::new(table::Table::csv(args, prefix, output)?),
-        Kind::Jsonl(args) => Arc::new(table::Table::jsonl(args, prefix, output)?),
-        Kind::Qldb(args) => Arc::new(qldb::Journal::open(args, output)?),
-    })
+fn printer(output: Output) -> impl Fn(Event<'_>) + Send + Sync {
+    let bar = Mutex::new(ProgressBar::hidden());
+    move |event| {
+        let mut bar = bar.lock().unwrap_or_else(PoisonError::into_inner);
+        match event {
+            Event::Started { stage, total } => {
+                *bar = output.progress_bar(stage, usize::try_from(total).unwrap_or(usize::MAX));
+            }
+            Event::Reached(position) => bar.set_position(position),
+            Event::Finished => bar.finish_and_clear(),
+            Event::Warning(message) => output.warn(message),
+            Event::Hint(message) => output.hint(message),
+        }
+    }
+}
+
+impl From<Error> for CliError {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::Source { kind, message, hint } => {
+                let exit = match kind {
+                    ErrorKind::Rejected | ErrorKind::Other => Exit::Error,
+                    ErrorKind::InvalidOptions => Exit::Usage,
+                    ErrorKind::Unavailable => Exit::Unavailable,
+                    ErrorKind::Unverified => Exit::Unverified,
+                };
+                Self::Message { exit, message, next: hint }
+            }
+            Error::Client(error) => Self::Client(error),
+            Error::File(error) => error.into(),
+            Error::Storage(error) => error.into(),
+            Error::Incomplete { written, source } => {
+                let source = Self::from(*source);
+                let next = match source.exit() {
+                    (exit, Some(next)) if exit != Exit::Unavailable => next,
+                    _ => "run the same command again: it continues, and writes nothing twice".to_owned(),
+                };
+                let done = format!("entries imported before that: {}", text::thousands(written));
+                Self::Partly { done, source: Box::new(source), next }
+            }
+        }
+    }
 }

@@ -1,95 +1,12 @@
-//! What an import has found and written: counted on the way, and reported at the end.
+//! The result of `quorate import`, as a document and as a table.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_client::{CertifiedCheckpoint, Committed};
-use serde::{Deserialize, Serialize};
+use quorate_import::Report;
+use serde::Serialize;
 
-use super::source::{Entry, Survey};
-use crate::error::{CliError, Exit};
 use crate::output::{json, text, time};
-
-/// The largest value that a cluster takes unless it was founded with another limit.
-const USUAL_MAX_VALUE: usize = 4 << 20;
-
-/// The entries of a source. It is stored in ledgers: keep the names of its fields.
-#[derive(Clone, Default, Serialize, Deserialize)]
-pub(super) struct Counts {
-    pub(super) values: usize,
-    pub(super) deletes: usize,
-    left_out: BTreeMap<String, usize>,
-}
-
-impl Counts {
-    pub(super) const fn entries(&self) -> usize {
-        self.values + self.deletes
-    }
-
-    pub(super) fn leave_out(&mut self, what: &str, count: usize) {
-        if count > 0 {
-            *self.left_out.entry(what.to_owned()).or_default() += count;
-        }
-    }
-}
-
-#[derive(Default)]
-pub(super) struct Tally {
-    /// With those of earlier runs.
-    pub(super) counts: Counts,
-    /// Entries that this run has written, or would have.
-    pub(super) written: usize,
-    transactions: usize,
-    largest_value: usize,
-    checkpoint: Option<Arc<CertifiedCheckpoint>>,
-}
-
-impl Tally {
-    pub(super) fn count(&mut self, entry: &Entry) {
-        match entry {
-            Entry::Put { value, .. } => {
-                self.counts.values += 1;
-                self.largest_value = self.largest_value.max(value.len());
-            }
-            Entry::Delete { .. } => self.counts.deletes += 1,
-            Entry::LeftOut(what) => self.counts.leave_out(what, 1),
-        }
-    }
-
-    pub(super) fn committed(&mut self, committed: Committed) {
-        self.transactions += 1;
-        self.checkpoint = committed.checkpoint;
-    }
-
-    /// Adds to an error what was written before it.
-    pub(super) fn explain(&self, error: CliError) -> CliError {
-        if self.transactions == 0 {
-            return error;
-        }
-        let next = match error.exit() {
-            (exit, Some(next)) if exit != Exit::Unavailable => next,
-            _ => "run the same command again: it continues, and writes nothing twice".to_owned(),
-        };
-        let done = format!("entries imported before that: {}", text::thousands(self.written));
-        CliError::Partly { done, source: Box::new(error), next }
-    }
-
-    pub(super) fn warnings(&self) -> Vec<String> {
-        let mut warnings = Vec::new();
-        if !self.counts.left_out.is_empty() {
-            warnings.push("some entries of the source are left out; the report says which".to_owned());
-        }
-        if self.transactions == 0 && self.written > 0 && self.largest_value > USUAL_MAX_VALUE {
-            warnings.push(format!(
-                "the largest value has {} bytes: the cluster's settings.max_value_bytes must allow that, and its default \
-                 does not",
-                text::thousands(self.largest_value)
-            ));
-        }
-        warnings
-    }
-}
 
 /// The document `import`.
 #[derive(Serialize)]
@@ -114,19 +31,12 @@ pub(super) struct Document {
 }
 
 impl Document {
-    pub(super) fn new(
-        ledger: &str,
-        name: Option<String>,
-        dry_run: bool,
-        survey: &Survey,
-        tally: &Tally,
-        took: Duration,
-    ) -> Self {
-        let counts = &tally.counts;
+    pub(super) fn new(ledger: &str, dry_run: bool, report: &Report, took: Duration) -> Self {
+        let Report { survey, counts, .. } = report;
         Self {
             ledger: ledger.to_owned(),
             source: survey.kind,
-            name,
+            name: report.name.clone(),
             dry_run,
             units: survey.units,
             first: survey.first.to_string(),
@@ -136,11 +46,11 @@ impl Document {
             values: counts.values.to_string(),
             deletes: counts.deletes.to_string(),
             left_out: counts.left_out.iter().map(|(what, count)| (what.clone(), count.to_string())).collect(),
-            already_there: counts.entries().saturating_sub(tally.written).to_string(),
-            written: tally.written.to_string(),
-            transactions: tally.transactions.to_string(),
+            already_there: counts.entries().saturating_sub(report.written).to_string(),
+            written: report.written.to_string(),
+            transactions: report.transactions.to_string(),
             seconds: time::seconds_exact(took),
-            checkpoint: tally.checkpoint.as_deref().map(json::Checkpoint::of),
+            checkpoint: report.checkpoint.as_deref().map(json::Checkpoint::of),
         }
     }
 }
@@ -179,18 +89,18 @@ pub(super) fn table(document: &Document) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::source::Mode;
+    use quorate_import::{Counts, Survey};
+
     use super::*;
     use crate::output::golden;
 
     #[test]
     fn the_document_is_what_programs_rely_on() {
         let (digests, checked) = (vec![("file_sha256", "ab".to_owned())], vec!["syntax"]);
-        let mode = Mode::Rows { update: false };
-        let survey = Survey { kind: "csv", units: "rows", first: 1, last: 3, digests, checked, mode };
-        let tally =
-            Tally { counts: Counts { values: 3, ..Counts::default() }, written: 1, ..Tally::default() };
-        let document = Document::new("default", None, true, &survey, &tally, Duration::from_secs(1));
+        let survey = Survey { kind: "csv", units: "rows", first: 1, last: 3, digests, checked };
+        let counts = Counts { values: 3, ..Counts::default() };
+        let report = Report { survey, name: None, counts, written: 1, transactions: 0, checkpoint: None };
+        let document = Document::new("default", true, &report, Duration::from_secs(1));
         let expected = concat!(
             r#"{"schema": 1,"kind": "import","ledger": "default","source": "csv","name": null,"dry_run": true,"#,
             r#""units": "rows","first": "1","last": "3","digests": {"file_sha256": "ab"},"checked": ["syntax"],"#,

@@ -1,24 +1,8 @@
-//! A table in CSV or JSON lines as a source: each row becomes a JSON object under a key that is made of its columns.
-//!
-//! Contract: the whole file is read once when it is opened, so a fault in its last line leaves the ledger untouched.
+//! The arguments of `quorate import csv` and `quorate import jsonl`.
 
-mod csv;
-mod input;
-mod jsonl;
-mod records;
-
-use std::collections::HashMap;
 use std::path::PathBuf;
 
-use encoding_rs::Encoding;
-use quorate_client::PutOptions;
-use quorate_core::hash::{Hash, sha256};
-
-use self::csv::{Dialect, Layout};
-use self::input::{Input, Row};
-use super::source::{Entry, Mode, Sink, Source, Survey, Unit, ledger_key};
-use crate::error::CliError;
-use crate::output::Output;
+use quorate_import::table::{self, Encoding, WriteMode};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
@@ -48,8 +32,14 @@ pub(super) struct Args {
 }
 
 impl Args {
-    fn key(&self) -> &[String] {
-        if self.row_numbers { &[] } else { &self.key }
+    pub(super) fn options(&self) -> table::Options {
+        let key = if self.row_numbers { Vec::new() } else { self.key.clone() };
+        let write = match (self.history, self.update) {
+            (true, _) => WriteMode::History,
+            (false, true) => WriteMode::Update,
+            (false, false) => WriteMode::Insert,
+        };
+        table::Options { file: self.file.clone(), key, write, encoding: self.encoding }
     }
 }
 
@@ -57,7 +47,7 @@ impl Args {
 #[derive(Debug, clap::Args)]
 pub(super) struct CsvArgs {
     #[command(flatten)]
-    table: Args,
+    pub(super) table: Args,
 
     #[command(flatten)]
     dialect: Dialect,
@@ -68,146 +58,94 @@ fn parse_encoding(name: &str) -> Result<&'static Encoding, &'static str> {
         .ok_or("give a name such as windows-1252, latin2 or shift_jis")
 }
 
-enum Format {
-    Csv(Layout),
-    Jsonl { key: Vec<String> },
+#[derive(Debug, Clone, clap::Args)]
+struct Dialect {
+    /// What separates the cells [default: whichever of , ; tab | the header has]
+    #[arg(long, value_name = "CHARACTER", value_parser = parse_delimiter)]
+    delimiter: Option<u8>,
+
+    /// The names of the columns, for a file without a header
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    columns: Vec<String>,
+
+    /// Leave out so many lines at the beginning
+    #[arg(long, value_name = "N", default_value = "0")]
+    skip_lines: usize,
+
+    /// How a quote is written within a quoted cell
+    #[arg(long, value_name = "STYLE", default_value = "doubled")]
+    quotes: Quotes,
+
+    /// Read this text as null where it has no quotes: '' for PostgreSQL, '\N' for MySQL
+    #[arg(long, value_name = "TEXT")]
+    null: Option<String>,
+
+    /// Remove the spaces around cells that have no quotes
+    #[arg(long)]
+    trim: bool,
 }
 
-pub(super) struct Table {
-    input: Input,
-    format: Format,
-    survey: Survey,
+fn parse_delimiter(text: &str) -> Result<u8, &'static str> {
+    match text.as_bytes() {
+        b"tab" | b"\\t" => Ok(b'\t'),
+        [byte] if !b"\"\r\n".contains(byte) => Ok(*byte),
+        _ => Err("give one ASCII character, or the word tab"),
+    }
 }
 
-impl Table {
-    pub(super) fn csv(args: &CsvArgs, prefix: &str, output: Output) -> Result<Self, CliError> {
-        let input = Input::open(&args.table.file, args.table.encoding)?;
-        let layout = Layout::find(&input, &args.dialect, args.table.key())?;
-        if layout.header > args.dialect.skip_lines + 1 {
-            output
-                .warn(&format!("the header is on line {}; what is above it is not imported", layout.header));
-        }
-        Self::check(input, Format::Csv(layout), &args.table, prefix, output)
-    }
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+enum Quotes {
+    Doubled,
+    Backslash,
+    None,
+}
 
-    pub(super) fn jsonl(args: &Args, prefix: &str, output: Output) -> Result<Self, CliError> {
-        let format = Format::Jsonl { key: args.key().to_vec() };
-        Self::check(Input::open(&args.file, args.encoding)?, format, args, prefix, output)
-    }
-
-    fn check(
-        input: Input,
-        format: Format,
-        args: &Args,
-        prefix: &str,
-        output: Output,
-    ) -> Result<Self, CliError> {
-        let bar = output.progress_bar("checking", input.lines);
-        let (mut last, mut first_digest, mut digest) = (0, None, Hash::ZERO);
-        // By hash, so that long keys take no more memory.
-        let mut lines = HashMap::new();
-        let mut last_key = String::new();
-        let read = format.read(&input, &mut |number, key, row| {
-            let whole = ledger_key(prefix, key.as_bytes())
-                .map_err(|problem| input.refuse(row.line, &problem, "give another --key or --prefix"))?;
-            if !args.history
-                && let Some(earlier) = lines.insert(sha256(&[&whole]), row.line)
-            {
-                let next =
-                    "name more columns with --key, or give --history if such rows are revisions of one thing";
-                return Err(input.refuse(
-                    row.line,
-                    &format!("the key {key} is also that of line {earlier}"),
-                    next,
-                ));
-            }
-            (last, digest) = (number, chain(&digest, &key, &row.value));
-            first_digest.get_or_insert(digest);
-            last_key = key;
-            bar.set_position(u64::try_from(row.line).unwrap_or(u64::MAX));
-            Ok(())
-        });
-        bar.finish_and_clear();
-        read?;
-        if last == 0 {
-            output.warn(&format!("{} has no rows: check that the export succeeded", input.name));
-        } else if ["total", "totals", "grand total", "sum"].contains(&last_key.to_lowercase().as_str()) {
-            output.warn(&format!("the last row has the key {last_key}; it is imported like any other"));
-        }
-        let kind = if matches!(format, Format::Csv(_)) { "csv" } else { "jsonl" };
-        let (mode, checked) = if args.history {
-            // Named after its first row, which stays when the file is renamed or grows.
-            let name = format!("{kind}/{}", hex::encode(&first_digest.unwrap_or(digest).as_bytes()[..8]));
-            (Mode::History { name }, vec!["syntax"])
-        } else {
-            (Mode::Rows { update: args.update }, vec!["syntax", "unique_keys"])
+impl CsvArgs {
+    pub(super) fn dialect(&self) -> table::Dialect {
+        let Dialect { delimiter, columns, skip_lines, quotes, null, trim } = self.dialect.clone();
+        let quotes = match quotes {
+            Quotes::Doubled => table::Quotes::Doubled,
+            Quotes::Backslash => table::Quotes::Backslash,
+            Quotes::None => table::Quotes::None,
         };
-        let digests = vec![("file_sha256", input.sha256.clone()), ("rows_digest", digest.to_string())];
-        Ok(Self {
-            input,
-            format,
-            survey: Survey { kind, units: "rows", first: 1, last, digests, checked, mode },
-        })
-    }
-}
-
-impl Format {
-    /// Gives each row with its number and its key.
-    fn read(
-        &self,
-        input: &Input,
-        sink: &mut dyn FnMut(u64, String, Row) -> Result<(), CliError>,
-    ) -> Result<(), CliError> {
-        let mut number = 0;
-        let mut keyed = |row: Row| {
-            number += 1;
-            let key = match row.key.as_slice() {
-                [] => format!("{number:012}"),
-                parts if parts.iter().all(String::is_empty) => {
-                    return Err(input.refuse(
-                        row.line,
-                        "the key is empty",
-                        "remove the line, or give another --key",
-                    ));
-                }
-                [only] => only.clone(),
-                // Escaped, so that (a/b, c) and (a, b/c) stay two keys.
-                parts => parts
-                    .iter()
-                    .map(|part| part.replace('%', "%25").replace('/', "%2F"))
-                    .collect::<Vec<_>>()
-                    .join("/"),
-            };
-            sink(number, key, row)
-        };
-        match self {
-            Self::Csv(layout) => layout.read(input, &mut keyed),
-            Self::Jsonl { key } => jsonl::read(input, key, &mut keyed),
-        }
-    }
-}
-
-/// The digest of the rows up to this one. Cursors in ledgers hold it, so it must not change.
-fn chain(previous: &Hash, key: &str, value: &[u8]) -> Hash {
-    sha256(&[previous.as_bytes(), sha256(&[key.as_bytes()]).as_bytes(), value])
-}
-
-impl Source for Table {
-    fn survey(&self) -> &Survey {
-        &self.survey
-    }
-
-    fn read(&self, _from: u64, sink: Sink<'_>) -> Result<(), CliError> {
-        let mut digest = Hash::ZERO;
-        self.format.read(&self.input, &mut |number, key, row| {
-            let previous = digest;
-            digest = chain(&previous, &key, &row.value);
-            let options = PutOptions::new().content_type("application/json");
-            let entries = vec![Entry::Put { key: key.into(), value: row.value.into(), options }];
-            sink(Unit { number, digest, previous, entries })
-        })
+        table::Dialect { delimiter, columns, skip_lines, quotes, null, trim }
     }
 }
 
 #[cfg(test)]
-mod tests;
+mod tests {
+    use clap::{Args as _, Command, FromArgMatches as _};
+
+    use super::*;
+
+    fn parse(flags: &str) -> (table::Options, table::Dialect) {
+        let words = ["csv", "file"].into_iter().chain(flags.split_whitespace());
+        let matches = CsvArgs::augment_args(Command::new("csv")).try_get_matches_from(words).unwrap();
+        let args = CsvArgs::from_arg_matches(&matches).unwrap();
+        (args.table.options(), args.dialect())
+    }
+
+    #[test]
+    fn flags_select_the_key_the_write_mode_and_the_encoding() {
+        for (flags, key, write) in [
+            ("", &["id"][..], WriteMode::Insert),
+            ("--key a,b --history", &["a", "b"], WriteMode::History),
+            ("--row-numbers --update", &[], WriteMode::Update),
+        ] {
+            let (options, _) = parse(flags);
+            assert_eq!(options.key, key);
+            assert_eq!(options.write, write);
+        }
+        assert_eq!(parse("--encoding windows-1252").0.encoding.map(Encoding::name), Some("windows-1252"));
+    }
+
+    #[test]
+    fn flags_select_the_dialect() {
+        let (_, dialect) = parse("--columns id,who --quotes backslash --null= --trim --skip-lines 1");
+        assert_eq!(dialect.columns, ["id", "who"]);
+        assert_eq!((dialect.null.as_deref(), dialect.trim, dialect.skip_lines), (Some(""), true, 1));
+        assert_eq!(dialect.quotes, table::Quotes::Backslash);
+        assert_eq!(parse("--quotes none").1.quotes, table::Quotes::None);
+        assert_eq!(parse("").1.quotes, table::Quotes::Doubled);
+    }
+}

@@ -16,17 +16,15 @@ use quorate_core::proof::inclusion;
 use quorate_core::tree::Frontier;
 use ring::signature::{ECDSA_P256_SHA256_ASN1, ECDSA_P384_SHA256_ASN1, UnparsedPublicKey};
 
+use super::flaw::Flaw;
 use super::wire::{DualProof, State, Tx, TxEntry, TxHeader};
 
-/// What does not hold.
-pub(super) type Flaw = &'static str;
-
 pub(super) fn hash(bytes: &[u8]) -> Result<Hash, Flaw> {
-    bytes.try_into().map(Hash::new).map_err(|_| "a hash does not have 32 bytes")
+    bytes.try_into().map(Hash::new).map_err(|_| Flaw::HashLength)
 }
 
 fn short(number: impl TryInto<u16>) -> Result<[u8; 2], Flaw> {
-    number.try_into().map(u16::to_be_bytes).map_err(|_| "a length is larger than immudb allows")
+    number.try_into().map(u16::to_be_bytes).map_err(|_| Flaw::TooLong)
 }
 
 /// Checks that these are the entries of the transaction, and returns its accumulated hash. Values are not looked at.
@@ -37,7 +35,7 @@ pub(super) fn check_entries(tx: &Tx) -> Result<Hash, Flaw> {
         tree.push(leaf_hash(entry_hash(entry, tx.header.version)?.as_bytes()));
     }
     if tree.size().get() != u64::from(tx.header.entries) || tree.root() != hash(&tx.header.entries_root)? {
-        return Err("its entries do not hash to the root in its header");
+        return Err(Flaw::EntriesRoot);
     }
     Ok(accumulated)
 }
@@ -57,7 +55,7 @@ fn entry_hash(entry: &TxEntry, version: u32) -> Result<Hash, Flaw> {
     let (key, value) = (&entry.key, hash(&entry.value_hash)?);
     match version {
         0 if metadata.is_empty() => Ok(sha256(&[key, value.as_bytes()])),
-        0 => Err("an entry has metadata that its hash does not cover"),
+        0 => Err(Flaw::UnhashedMetadata),
         _ => Ok(sha256(&[&short(metadata.len())?, &metadata, &short(key.len())?, key, value.as_bytes()])),
     }
 }
@@ -76,7 +74,7 @@ fn accumulated_hash(header: &TxHeader) -> Result<Hash, Flaw> {
     let versioned = match header.version {
         0 => short(header.entries)?.to_vec(),
         1 => [&short(metadata.len())?[..], &metadata, &header.entries.to_be_bytes()].concat(),
-        _ => return Err("its header has a version that this release does not know"),
+        _ => return Err(Flaw::UnknownVersion),
     };
     let inner = sha256(&[
         &header.time_s.to_be_bytes(),
@@ -100,33 +98,32 @@ pub(super) fn check_in_state(
     proof: &DualProof,
     state: &State,
 ) -> Result<(), Flaw> {
-    const NOT_IN_STATE: Flaw = "it is not in the history of the server's state";
     let (target, end) = (&proof.target, hash(&state.hash)?);
     if target.id != state.tx || accumulated_hash(target)? != end {
-        return Err("its proof leads to another state than the server's");
+        return Err(Flaw::OtherState);
     }
     if id < target.tree_size {
         let path = proof.inclusion.iter().map(|node| hash(node)).collect::<Result<Vec<_>, _>>()?;
         let (index, size) = (LogIndex::new(id - 1), TreeSize::new(target.tree_size));
         let (leaf, root) = (leaf_hash(accumulated.as_bytes()), hash(&target.tree_root)?);
-        return inclusion::verify(&leaf, index, size, &path, &root).map_err(|_| NOT_IN_STATE);
+        return inclusion::verify(&leaf, index, size, &path, &root).map_err(|_| Flaw::NotInState);
     }
     // The newest transactions are not in the tree yet. The first term repeats the hash that is being proven.
     let mut reached = accumulated;
     for (id, inner) in (id..=state.tx).zip(&proof.linear.terms).skip(1) {
         reached = link(id, &reached, &hash(inner)?);
     }
-    if reached == end { Ok(()) } else { Err(NOT_IN_STATE) }
+    if reached == end { Ok(()) } else { Err(Flaw::NotInState) }
 }
 
 /// Checks the ECDSA signature over `len32(database) database tx64 hash`. The key is an uncompressed point.
 pub(super) fn check_signature(state: &State, database: &str, key: &[u8]) -> Result<(), Flaw> {
-    let signature = state.signature.as_ref().ok_or("the server does not sign its state")?;
+    let signature = state.signature.as_ref().ok_or(Flaw::Unsigned)?;
     let length = short(database.len())?;
     let signed = [&[0, 0], &length[..], database.as_bytes(), &state.tx.to_be_bytes(), &state.hash].concat();
     let curves = [&ECDSA_P256_SHA256_ASN1, &ECDSA_P384_SHA256_ASN1];
     let holds = curves
         .iter()
         .any(|curve| UnparsedPublicKey::new(*curve, key).verify(&signed, &signature.signature).is_ok());
-    if holds { Ok(()) } else { Err("the server's state is not signed with the given key") }
+    if holds { Ok(()) } else { Err(Flaw::WrongSignature) }
 }

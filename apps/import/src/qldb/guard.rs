@@ -1,18 +1,20 @@
 //! What is checked of an Ion file before the parser runs. It recurses without a limit, and panics on text that is not UTF-8, on
 //! escapes that are no character, and on symbols with huge numbers.
 
+use super::flaw::Flaw;
+
 /// Far more than documents have, and far less than a stack holds.
 pub(super) const MAX_DEPTH: usize = 200;
 /// So many fit into 64 bits.
 const SYMBOL_DIGITS: usize = 19;
 
 /// An error says why the file must not be parsed.
-pub(super) fn check(file: &[u8]) -> Result<(), String> {
+pub(super) fn check(file: &[u8]) -> Result<(), Flaw> {
     let is_too_deep = match is_binary(file) {
         true => binary(file),
-        false => text(str::from_utf8(file).map_err(|error| format!("it is not Ion: {error}"))?.as_bytes())?,
+        false => text(str::from_utf8(file).map_err(|error| Flaw::NotIon(error.to_string()))?.as_bytes())?,
     };
-    if is_too_deep { Err(format!("its values are nested more than {MAX_DEPTH} deep")) } else { Ok(()) }
+    if is_too_deep { Err(Flaw::TooDeep(MAX_DEPTH)) } else { Ok(()) }
 }
 
 pub(super) fn is_binary(file: &[u8]) -> bool {
@@ -20,7 +22,7 @@ pub(super) fn is_binary(file: &[u8]) -> bool {
 }
 
 /// Whether it is too deep. Where the parser might take the beginning of a comment for an operator, that cannot be told.
-fn text(mut rest: &[u8]) -> Result<bool, &'static str> {
+fn text(mut rest: &[u8]) -> Result<bool, Flaw> {
     const OPERATORS: &[u8] = b"!#%&*+-./;<=>?@^`|~";
     let (mut depth, mut in_lob) = (0_usize, false);
     while depth <= MAX_DEPTH {
@@ -33,10 +35,10 @@ fn text(mut rest: &[u8]) -> Result<bool, &'static str> {
                 &rest[rest.iter().position(|byte| b"\r\n".contains(byte)).unwrap_or(rest.len())..]
             }
             [b'/', b'*', rest @ ..] => {
-                &rest[rest.windows(2).position(|two| two == b"*/").ok_or("a comment in it has no end")? + 2..]
+                &rest[rest.windows(2).position(|two| two == b"*/").ok_or(Flaw::OpenComment)? + 2..]
             }
             [sign, b'/', b'/' | b'*', ..] if !in_lob && OPERATORS.contains(sign) => {
-                return Err("a comment in it follows a sign without a space, which QLDB never writes");
+                return Err(Flaw::AmbiguousComment);
             }
             [b'$' | b'_' | b'a'..=b'z' | b'A'..=b'Z', ..] if !in_lob => after_name(rest)?,
             [open @ (b'[' | b'(' | b'{'), rest @ ..] => {
@@ -55,7 +57,7 @@ fn text(mut rest: &[u8]) -> Result<bool, &'static str> {
 }
 
 /// What follows the end of a string.
-fn after<'a>(mut rest: &'a [u8], end: &[u8]) -> Result<&'a [u8], &'static str> {
+fn after<'a>(mut rest: &'a [u8], end: &[u8]) -> Result<&'a [u8], Flaw> {
     loop {
         rest = match rest {
             _ if rest.starts_with(end) => return Ok(&rest[end.len()..]),
@@ -64,9 +66,7 @@ fn after<'a>(mut rest: &'a [u8], end: &[u8]) -> Result<&'a [u8], &'static str> {
                 None => behind,
                 // The parser looks at the second half of a surrogate pair itself.
                 Some((0xd800..0xdc00, rest)) => escape(rest).map_or(rest, |(_, rest)| rest),
-                Some((code, rest)) => char::from_u32(code)
-                    .map(|_| rest)
-                    .ok_or("it is not Ion: an escape in it is no character")?,
+                Some((code, rest)) => char::from_u32(code).map(|_| rest).ok_or(Flaw::InvalidEscape)?,
             },
             [_, rest @ ..] => rest,
         };
@@ -84,12 +84,12 @@ fn escape(text: &[u8]) -> Option<(u32, &[u8])> {
 }
 
 /// What follows the name with which a text begins. `$7` is the symbol with that number.
-fn after_name(text: &[u8]) -> Result<&[u8], &'static str> {
+fn after_name(text: &[u8]) -> Result<&[u8], Flaw> {
     let length = text.iter().take_while(|byte| byte.is_ascii_alphanumeric() || b"$_".contains(byte)).count();
     // The parser also ends a symbol's number where another begins.
     let symbols = text[..length].split(|byte| *byte == b'$').skip(1).filter(|_| text.starts_with(b"$"));
     match symbols.map(|rest| rest.iter().take_while(|byte| byte.is_ascii_digit()).count()).max() {
-        Some(digits) if digits > SYMBOL_DIGITS => Err("it is not Ion: no symbol has so high a number"),
+        Some(digits) if digits > SYMBOL_DIGITS => Err(Flaw::HugeSymbol),
         _ => Ok(&text[length..]),
     }
 }
@@ -147,7 +147,7 @@ mod tests {
     use super::*;
 
     fn is_too_deep(file: &[u8]) -> bool {
-        check(file).is_err_and(|why| why.contains("nested more than"))
+        check(file).is_err_and(|why| why.to_string().contains("nested more than"))
     }
 
     #[test]
@@ -168,14 +168,14 @@ mod tests {
     fn what_looks_like_a_comment_and_is_an_operator_hides_no_brackets() {
         let deep = "[".repeat(MAX_DEPTH + 1);
         for file in [format!("(/* {deep}"), format!("(+/* {deep} */)"), format!("(+// {deep}\n)")] {
-            assert!(check(file.as_bytes()).unwrap_err().contains("a comment"), "{file}");
+            assert!(check(file.as_bytes()).unwrap_err().to_string().contains("a comment"), "{file}");
         }
         assert_eq!(check(b"(a + /* b *//* c */ d/ e) // f"), Ok(()));
     }
 
     #[test]
     fn text_that_is_not_utf8_does_not_reach_the_parser() {
-        assert!(check(b"{'\xff':1}").unwrap_err().contains("not Ion"));
+        assert!(check(b"{'\xff':1}").unwrap_err().to_string().contains("not Ion"));
         assert_eq!(check(&[0xe0, 1, 0, 0xea, 0x21, 0xff]), Ok(()));
     }
 
@@ -183,7 +183,7 @@ mod tests {
     fn numbers_at_which_the_parser_panics_do_not_reach_it() {
         let huge = "9".repeat(SYMBOL_DIGITS + 1);
         for file in [&format!("${huge}"), &format!("($1${huge})"), r#""\udc00""#, r"'\U00110000'"] {
-            assert!(check(file.as_bytes()).unwrap_err().contains("not Ion"), "{file}");
+            assert!(check(file.as_bytes()).unwrap_err().to_string().contains("not Ion"), "{file}");
         }
         let good = format!(r#"{{a${huge}:"${huge} \ud83d\ude00 \U0001f600 \\udc00", $4:1}}"#);
         assert_eq!(check(good.as_bytes()), Ok(()));

@@ -12,26 +12,29 @@ use bytes::Bytes;
 use ion_rs::{Element, Sequence};
 use quorate_client::{Hash, PutOptions};
 
-use super::super::source::{Entry, Unit};
+use super::flaw::Flaw;
 use super::hash::{Tree, join};
 use super::json;
+use crate::source::{Entry, Unit};
 
 /// The form in which documents are stored.
-#[derive(Debug, Clone, Copy, clap::ValueEnum)]
-pub(super) enum Values {
+#[derive(Debug, Clone, Copy)]
+pub enum Values {
+    /// Ion text, which is lossless.
     Ion,
+    /// JSON, which drops annotations and the types that JSON lacks.
     Json,
 }
 
 /// Checks a block, and returns it with the id of its strand. An error says what does not hold.
-pub(super) fn check(block: &Element, values: Values) -> Result<(String, Unit), String> {
+pub(super) fn check(block: &Element, values: Values) -> Result<(String, Unit), Flaw> {
     let address = required(block, "blockAddress", Some)?;
     let number = required(address, "sequenceNo", |number| u64::try_from(number.as_i64()?).ok())?;
-    let unit = unit(block, number, values).map_err(|flaw| format!("block {number}: {flaw}"))?;
+    let unit = unit(block, number, values).map_err(|flaw| Flaw::InBlock(number, Box::new(flaw)))?;
     Ok((required(address, "strandId", Element::as_text)?.to_owned(), unit))
 }
 
-fn unit(block: &Element, number: u64, values: Values) -> Result<Unit, String> {
+fn unit(block: &Element, number: u64, values: Values) -> Result<Unit, Flaw> {
     let listed = required(block, "entriesHashList", |list| {
         list.as_sequence()?.elements().map(hash).collect::<Option<Vec<_>>>()
     })?;
@@ -40,13 +43,13 @@ fn unit(block: &Element, number: u64, values: Values) -> Result<Unit, String> {
     let previous = field(block, "previousBlockHash").and_then(hash).flatten();
     let digest = required(block, "blockHash", |value| hash(value)?)?;
     if tree.root() != required(block, "entriesHash", hash)? || join(tree.root(), previous) != Some(digest) {
-        return Err("its entries and the block before it do not hash to its blockHash".to_owned());
+        return Err(Flaw::BlockHash);
     }
     for name in ["transactionInfo", "redactionInfo"] {
         if let Some(info) = field(block, name)
             && !listed.contains(&Some(ion_hash(info)?))
         {
-            return Err(format!("the hash of its {name} is not among its entries"));
+            return Err(Flaw::FieldHash(name));
         }
     }
     let info = field(block, "transactionInfo");
@@ -64,11 +67,11 @@ fn unit(block: &Element, number: u64, values: Values) -> Result<Unit, String> {
             let id = required(required(revision, "metadata", Some)?, "id", Element::as_text)?;
             required(block, "transactionInfo", Some)?;
             let entry = entry(revision, stated, tables.remove(id), number, values);
-            entries.push(entry.map_err(|flaw| format!("document {id}: {flaw}"))?);
+            entries.push(entry.map_err(|flaw| Flaw::InDocument(id.to_owned(), Box::new(flaw)))?);
         }
     }
     if tree.root().is_some() && !listed.contains(&tree.root()) {
-        return Err("the hash of its revisions is not among its entries".to_owned());
+        return Err(Flaw::RevisionsHash);
     }
     entries.extend(tables.keys().map(|_| Entry::LeftOut("not_in_export")));
     Ok(Unit { number, digest, previous: previous.unwrap_or(Hash::ZERO), entries })
@@ -80,7 +83,7 @@ fn entry(
     table: Option<&Element>,
     block: u64,
     values: Values,
-) -> Result<Entry, String> {
+) -> Result<Entry, Flaw> {
     let (metadata, data) = (required(revision, "metadata", Some)?, field(revision, "data"));
     let data_hash = data.map(ion_hash).transpose()?.or_else(|| hash(field(revision, "dataHash")?)?);
     let metadata_hash = Some(ion_hash(metadata)?);
@@ -90,7 +93,7 @@ fn entry(
         [None, Some(quorate_core::hash::sha256(&[])), ion_hash(&Element::null(ion_rs::IonType::Null)).ok()]
     };
     if !data_hash.map_or_else(|| nothing().into_iter().any(fits), |hash| fits(Some(hash))) {
-        return Err("its data and metadata do not have the hash of the revision".to_owned());
+        return Err(Flaw::RevisionHash);
     }
     let text = |of, name| required(of, name, Element::as_text);
     let of_table = |name| table.map_or(Ok("_unknown"), |table| text(table, name));
@@ -121,10 +124,10 @@ pub(super) fn field<'a>(of: &'a Element, name: &str) -> Option<&'a Element> {
 
 fn required<'a, T>(
     of: &'a Element,
-    name: &str,
+    name: &'static str,
     read: impl FnOnce(&'a Element) -> Option<T>,
-) -> Result<T, String> {
-    field(of, name).and_then(read).ok_or_else(|| format!("{name} is missing or malformed"))
+) -> Result<T, Flaw> {
+    field(of, name).and_then(read).ok_or(Flaw::MalformedField(name))
 }
 
 /// A hash, which may be empty.
@@ -135,6 +138,8 @@ fn hash(value: &Element) -> Option<Option<Hash>> {
     }
 }
 
-fn ion_hash(value: &Element) -> Result<Hash, String> {
-    ion_rs::ion_hash::sha256(value).map(|hash| Hash::new(hash.into())).map_err(|error| error.to_string())
+fn ion_hash(value: &Element) -> Result<Hash, Flaw> {
+    ion_rs::ion_hash::sha256(value)
+        .map(|hash| Hash::new(hash.into()))
+        .map_err(|error| Flaw::Unhashable(error.to_string()))
 }

@@ -7,18 +7,17 @@ use std::mem;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use indicatif::ProgressBar;
-use quorate_client::{Error, KeyState, ReadOptions, Revision};
+use quorate_client::{Error as ClientError, KeyState, Ledger, ReadOptions, Revision};
+use quorate_core::display;
 use quorate_core::entry::MAX_OPS;
 use quorate_core::hash::{Hash, sha256};
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-use super::source::{Entry, Source, Survey, Unit, ledger_key, refused};
-use crate::error::CliError;
-use crate::output::text;
-use crate::session::Session;
+use crate::error::Error;
+use crate::event::Observer;
+use crate::source::{Entry, Reader, Survey, Unit, ledger_key};
 
 const AHEAD: usize = 3;
 /// Most writes in a batch: one more is the cursor's.
@@ -29,22 +28,22 @@ const BYTES: usize = 3 << 20;
 const KEYS_PER_READ: usize = 1_000;
 
 /// What to do about a source that does not continue what was imported.
-pub(super) const OTHER_SOURCE: &str = "if this is another source, give it its own --name and --prefix; if it is the same, \
+pub(crate) const OTHER_SOURCE: &str = "if this is another source, give it its own --name and --prefix; if it is the same, \
                                        find out who changed its history";
 
 /// An import that is under way.
-pub(super) struct Job<'a> {
-    pub(super) session: &'a Session,
-    pub(super) source: &'a Arc<dyn Source>,
-    pub(super) prefix: &'a str,
-    pub(super) dry_run: bool,
-    pub(super) bar: &'a ProgressBar,
+pub(crate) struct Job<'a> {
+    pub(crate) ledger: &'a Ledger,
+    pub(crate) source: &'a Arc<dyn Reader>,
+    pub(crate) prefix: &'a str,
+    pub(crate) dry_run: bool,
+    pub(crate) observer: Observer<'a>,
 }
 
 /// A place in a source. It is stored in ledgers: keep the names of its fields.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(super) struct Position {
-    pub(super) unit: u64,
+pub(crate) struct Position {
+    pub(crate) unit: u64,
     /// [`Unit::digest`], in hex.
     digest: String,
     /// How many entries of the unit are still to come.
@@ -52,28 +51,28 @@ pub(super) struct Position {
 }
 
 #[derive(Default)]
-pub(super) struct Batch {
+pub(crate) struct Batch {
     /// Each with the number of its unit, and with its key as the ledger has it.
-    pub(super) entries: Vec<(u64, Entry)>,
-    pub(super) end: Position,
+    pub(crate) entries: Vec<(u64, Entry)>,
+    pub(crate) end: Position,
 }
 
 /// What the ledger holds under a key.
-pub(super) struct Held {
-    pub(super) state: KeyState,
+pub(crate) struct Held {
+    pub(crate) state: KeyState,
     /// With its SHA-256 in the place of the value, which may be large.
-    pub(super) value: Option<(Revision, Hash)>,
+    pub(crate) value: Option<(Revision, Hash)>,
 }
 
 /// The batches of a source.
-pub(super) struct Batches {
+pub(crate) struct Batches {
     receiver: mpsc::Receiver<Batch>,
-    reader: JoinHandle<Result<(), CliError>>,
+    reader: JoinHandle<Result<(), Error>>,
 }
 
 impl Job<'_> {
     /// Begins to read what comes after this position.
-    pub(super) fn batches(&self, after: Option<Position>) -> Batches {
+    pub(crate) fn batches(&self, after: Option<Position>) -> Batches {
         let (sender, receiver) = mpsc::channel(AHEAD);
         let (source, prefix) = (Arc::clone(self.source), self.prefix.to_owned());
         let reader = tokio::task::spawn_blocking(move || {
@@ -87,21 +86,23 @@ impl Job<'_> {
     }
 
     /// What the ledger holds under these keys, proven.
-    pub(super) async fn look_up(&self, keys: &[&Bytes]) -> Result<Vec<Held>, CliError> {
+    pub(crate) async fn look_up(&self, keys: &[&Bytes]) -> Result<Vec<Held>, Error> {
         let reads = keys.chunks(KEYS_PER_READ).map(|keys| self.look_up_some(keys));
         Ok(futures::future::try_join_all(reads).await?.into_iter().flatten().collect())
     }
 
     /// Asks for fewer keys at once if their values are too large for one answer.
-    async fn look_up_some(&self, keys: &[&Bytes]) -> Result<Vec<Held>, Error> {
+    async fn look_up_some(&self, keys: &[&Bytes]) -> Result<Vec<Held>, ClientError> {
         let (mut held, mut at_once) = (Vec::new(), keys.len());
         while let Some(some) = keys.get(held.len()..).and_then(|rest| rest.chunks(at_once).next()) {
-            match self.session.ledger.get_many(some, ReadOptions::new()).await {
+            match self.ledger.get_many(some, ReadOptions::new()).await {
                 Ok(reads) => held.extend(reads.into_iter().map(|read| Held {
                     state: read.state,
                     value: read.value.map(|value| (value.revision, sha256(&[&value.value]))),
                 })),
-                Err(Error::Rejected(why)) if why.reason == "answer_too_large" && at_once > 1 => at_once /= 2,
+                Err(ClientError::Rejected(why)) if why.reason == "answer_too_large" && at_once > 1 => {
+                    at_once /= 2
+                }
                 Err(error) => return Err(error),
             }
         }
@@ -109,17 +110,17 @@ impl Job<'_> {
     }
 
     /// Says which entry a node has refused for its size: the node knows only its place in the transaction.
-    pub(super) fn explain(&self, batch: &Batch, error: Error) -> CliError {
+    pub(crate) fn explain(&self, batch: &Batch, error: ClientError) -> Error {
         let values = batch.entries.iter().filter_map(|(unit, entry)| match entry {
             Entry::Put { key, value, .. } => Some((value.len(), key, *unit)),
             _ => None,
         });
         match (&error, values.max()) {
-            (Error::InvalidArgument { field, message }, Some((_, key, unit)))
+            (ClientError::InvalidArgument { field, message }, Some((_, key, unit)))
                 if field.ends_with(".value") =>
             {
-                refused(
-                    format!("{}, key {}: {message}", self.source.survey().unit(unit), text::key(key)),
+                Error::rejected(
+                    format!("{}, key {}: {message}", self.source.survey().unit(unit), display::key(key)),
                     "import into a cluster that was founded with a larger settings.max_value_bytes",
                 )
             }
@@ -130,20 +131,20 @@ impl Job<'_> {
 
 impl Batches {
     /// `None` when the reading has ended, well or not.
-    pub(super) async fn next(&mut self) -> Option<Batch> {
+    pub(crate) async fn next(&mut self) -> Option<Batch> {
         self.receiver.recv().await
     }
 
     /// Stops the reading, and says whether it had reached the end of the source.
-    pub(super) async fn finish(self) -> Result<(), CliError> {
+    pub(crate) async fn finish(self) -> Result<(), Error> {
         drop(self.receiver);
-        self.reader.await.map_err(|error| CliError::other(format!("reading the source failed: {error}")))?
+        self.reader.await.map_err(|error| Error::other(format!("reading the source failed: {error}")))?
     }
 }
 
 /// Whether a transaction was rejected because the ledger does not hold what was expected.
-pub(super) fn is_conflict(error: &Error) -> bool {
-    matches!(error, Error::Rejected(rejection) if rejection.precondition.is_some())
+pub(crate) fn is_conflict(error: &ClientError) -> bool {
+    matches!(error, ClientError::Rejected(rejection) if rejection.precondition.is_some())
 }
 
 struct Cutter<'a> {
@@ -167,7 +168,7 @@ struct Open {
 }
 
 impl Cutter<'_> {
-    fn take(&mut self, unit: Unit) -> Result<(), CliError> {
+    fn take(&mut self, unit: Unit) -> Result<(), Error> {
         let Some(done) = self.imported_of(&unit)? else { return Ok(()) };
         let mut here = Position {
             unit: unit.number,
@@ -194,7 +195,7 @@ impl Cutter<'_> {
     }
 
     /// Gives an entry its key in the ledger. Returns that, and how many writes and bytes the entry takes.
-    fn measure(&self, unit: u64, entry: &mut Entry) -> Result<(Option<Bytes>, usize, usize), CliError> {
+    fn measure(&self, unit: u64, entry: &mut Entry) -> Result<(Option<Bytes>, usize, usize), Error> {
         let (key, writes, bytes) = match entry {
             Entry::Put { key, value, .. } => (key, 1, value.len()),
             // With the record of its attributes.
@@ -203,13 +204,13 @@ impl Cutter<'_> {
             Entry::LeftOut(_) => return Ok((None, 0, size_of::<Entry>())),
         };
         *key = ledger_key(&self.prefix, key).map_err(|problem| {
-            refused(format!("{}: {problem}", self.survey.unit(unit)), "give another --prefix")
+            Error::rejected(format!("{}: {problem}", self.survey.unit(unit)), "give another --prefix")
         })?;
         Ok((Some(key.clone()), writes, bytes + key.len() * writes))
     }
 
     /// How many entries of a unit earlier runs have imported; `None` if they have imported the whole unit.
-    fn imported_of(&mut self, unit: &Unit) -> Result<Option<usize>, CliError> {
+    fn imported_of(&mut self, unit: &Unit) -> Result<Option<usize>, Error> {
         let Some(after) = self.after.take_if(|after| unit.number >= after.unit) else {
             return Ok(self.after.is_none().then_some(0));
         };
@@ -221,22 +222,22 @@ impl Cutter<'_> {
         } else {
             let begins = self.survey.unit(unit.number);
             let message = format!("the import has come to {place}, and this source begins with {begins}");
-            return Err(refused(message, "import what lies between them first"));
+            return Err(Error::rejected(message, "import what lies between them first"));
         };
         if digest.to_string() != after.digest {
             let message = format!(
                 "the source is not the one that was imported up to {place}: its digest there was {}, and is {digest}",
                 after.digest
             );
-            return Err(CliError::unverified(message, OTHER_SOURCE));
+            return Err(Error::unverified(message, OTHER_SOURCE));
         }
         Ok(done)
     }
 
-    fn send(&mut self) -> Result<(), CliError> {
+    fn send(&mut self) -> Result<(), Error> {
         let open = mem::take(&mut self.open);
         if open.is_news {
-            self.sender.blocking_send(open.batch).map_err(|_| CliError::other("the import has stopped"))?;
+            self.sender.blocking_send(open.batch).map_err(|_| Error::other("the import has stopped"))?;
         }
         Ok(())
     }

@@ -4,17 +4,17 @@
 
 use std::io::BufRead;
 
+use quorate_core::display;
 use serde_json::Value;
 
-use super::super::source::MAX_VALUE;
 use super::input::{Input, Row, RowSink, copy_failed, line_feeds};
-use crate::error::CliError;
-use crate::output::text;
+use crate::error::Error;
+use crate::source::MAX_VALUE;
 
 const REPAIR: &str = "each row must be a JSON object: repair the line, or export the table again";
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
-pub(super) fn read(input: &Input, key: &[String], sink: RowSink<'_>) -> Result<(), CliError> {
+pub(super) fn read(input: &Input, key: &[String], sink: RowSink<'_>) -> Result<(), Error> {
     let mut text = input.reader()?;
     let (mut line, mut in_array) = (1, false);
     while let Some(&byte) = text.fill_buf().map_err(copy_failed)?.first() {
@@ -48,7 +48,7 @@ pub(super) fn read(input: &Input, key: &[String], sink: RowSink<'_>) -> Result<(
 }
 
 /// The bytes up to the brace that closes the first one. If there is none, enough of them for the parser to say why.
-fn object(text: &mut impl BufRead) -> Result<Vec<u8>, CliError> {
+fn object(text: &mut impl BufRead) -> Result<Vec<u8>, Error> {
     let (mut object, mut depth, mut in_string, mut escaped) = (Vec::new(), 0_usize, false, false);
     loop {
         let bytes = text.fill_buf().map_err(copy_failed)?;
@@ -72,7 +72,7 @@ fn object(text: &mut impl BufRead) -> Result<Vec<u8>, CliError> {
     }
 }
 
-fn row(input: &Input, line: usize, key: &[String], value: Vec<u8>) -> Result<Row, CliError> {
+fn row(input: &Input, line: usize, key: &[String], value: Vec<u8>) -> Result<Row, Error> {
     let object: Value = serde_json::from_slice(&value).map_err(|error| {
         if error.is_eof() && value.len() > MAX_VALUE {
             let problem = format!("the object has more than {MAX_VALUE} bytes");
@@ -93,23 +93,31 @@ fn row(input: &Input, line: usize, key: &[String], value: Vec<u8>) -> Result<Row
         )
     })?;
     let next = "name the field that identifies a row with --key (a.b for b within a), or give --row-numbers";
-    let key =
-        key.iter().map(|name| key_part(&object, name).map_err(|problem| input.refuse(line, &problem, next)));
+    let key = key.iter().map(|name| {
+        key_part(&object, name).map_err(|problem| input.refuse(line, &problem.to_string(), next))
+    });
     Ok(Row { line, key: key.collect::<Result<_, _>>()?, value })
 }
 
-fn key_part(object: &Value, name: &str) -> Result<String, String> {
+#[derive(Debug, thiserror::Error)]
+enum KeyFieldError<'a> {
+    #[error("{name} is {value}, and a key must be a string or an integer of 64 bits")]
+    WrongType { name: &'a str, value: String },
+    #[error("the object has no field {name}; it has: {fields}")]
+    Missing { name: &'a str, fields: String },
+}
+
+fn key_part<'a>(object: &Value, name: &'a str) -> Result<String, KeyFieldError<'a>> {
     match object.get(name).or_else(|| name.split('.').try_fold(object, |within, name| within.get(name))) {
         Some(Value::String(text)) => Ok(text.clone()),
         Some(Value::Number(number)) if !number.is_f64() => Ok(number.to_string()),
-        Some(other) => Err(format!(
-            "{name} is {}, and a key must be a string or an integer of 64 bits",
-            text::shorten(&other.to_string(), 80)
-        )),
+        Some(other) => {
+            Err(KeyFieldError::WrongType { name, value: display::shorten(&other.to_string(), 80) })
+        }
         None => {
             let names: Vec<&str> =
                 object.as_object().into_iter().flatten().map(|(name, _)| name.as_str()).collect();
-            Err(format!("the object has no field {name}; it has: {}", text::shorten(&names.join(", "), 300)))
+            Err(KeyFieldError::Missing { name, fields: display::shorten(&names.join(", "), 300) })
         }
     }
 }

@@ -1,64 +1,39 @@
 //! A session with an immudb server: unary gRPC calls over HTTP/2. They block, and their answers are not checked.
 
-use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};
 use prost::Message;
+use quorate_client::files::read_text;
 use reqwest::{Certificate, Client, Identity, Url};
 use tokio::runtime::Handle;
+use zeroize::Zeroizing;
 
-use super::super::source::refused;
 use super::wire::{OpenSessionRequest, OpenSessionResponse};
-use crate::error::{CliError, Exit};
-use crate::files::read_text;
+use crate::error::{Error, ErrorKind};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the server may be silent in a call.
 const READ_TIMEOUT: Duration = Duration::from_secs(120);
 const MAX_ANSWER: usize = 256 << 20;
-/// Not `IMMUDB_PASSWORD`: on machines that have switched to `quorate.notary`, that holds an API key of Quorate.
-const PASSWORD_VARIABLE: &str = "IMMUCLIENT_PASSWORD";
 
-#[derive(Debug, clap::Args)]
-pub(super) struct Server {
-    /// The server: HOST:PORT, or https://HOST:PORT if it uses TLS
-    #[arg(value_name = "ADDRESS", value_parser = parse_address)]
-    address: Url,
-
-    /// The database to import
-    #[arg(long, value_name = "NAME", default_value = "defaultdb")]
-    pub(super) database: String,
-
-    /// A user of immudb who may read it
-    #[arg(long, value_name = "NAME", default_value = "immudb")]
-    username: String,
-
-    /// File with the user's password, or - for stdin [default: the variable IMMUCLIENT_PASSWORD, or immudb]
-    #[arg(long, value_name = "FILE")]
-    password_file: Option<PathBuf>,
-
-    /// CA certificate of the server [default: those of this system]
-    #[arg(long, value_name = "FILE")]
-    source_cacert: Option<PathBuf>,
-
-    /// PEM file with a client certificate and its key, if the server asks for one
-    #[arg(long, value_name = "FILE")]
-    source_cert: Option<PathBuf>,
-}
-
-fn parse_address(text: &str) -> Result<Url, &'static str> {
-    let url = match (text.contains("://"), text.contains(':')) {
-        (true, _) => text.to_owned(),
-        (false, true) => format!("http://{text}"),
-        (false, false) => format!("http://{text}:3322"),
-    };
-    let is_plain = |url: &Url| {
-        ["http", "https"].contains(&url.scheme()) && url.path() == "/" && !text.contains(['@', '?', '#'])
-    };
-    Url::parse(&url).ok().filter(is_plain).ok_or("give HOST:PORT, or https://HOST:PORT")
+/// How to connect to an immudb database.
+#[derive(Clone)]
+pub struct Server {
+    /// The gRPC endpoint: `http://HOST:PORT` or `https://HOST:PORT`.
+    pub address: Url,
+    /// The name of the database.
+    pub database: String,
+    /// A user with read permission.
+    pub username: String,
+    /// The password of that user.
+    pub password: Zeroizing<String>,
+    /// A PEM file with the CA certificates to trust instead of the system's.
+    pub ca_certificate: Option<PathBuf>,
+    /// A PEM file with a client certificate and its key.
+    pub client_certificate: Option<PathBuf>,
 }
 
 /// Why a call has no result.
@@ -70,25 +45,25 @@ pub(super) enum Failure {
 }
 
 impl Failure {
-    fn unreachable(error: &(dyn Error + 'static)) -> Self {
+    fn unreachable(error: &(dyn std::error::Error + 'static)) -> Self {
         let cause = std::iter::successors(Some(error), |error| (*error).source()).last();
         Self::Unreachable(cause.unwrap_or(error).to_string())
     }
 
     /// `next` is what to try if the server has refused.
-    pub(super) fn into_error(self, action: &str, next: &str) -> CliError {
+    pub(super) fn into_error(self, action: &str, next: &str) -> Error {
         match self {
-            Self::Unreachable(cause) => CliError::Message {
-                exit: Exit::Unavailable,
+            Self::Unreachable(cause) => Error::Source {
+                kind: ErrorKind::Unavailable,
                 message: format!("cannot {action}: no answer from immudb: {cause}"),
-                next: Some(
+                hint: Some(
                     "check that it runs and that this is its gRPC port, usually 3322; with TLS give https://HOST:PORT and \
                      --source-cacert"
                         .to_owned(),
                 ),
             },
-            Self::Refused(message) => refused(format!("cannot {action}: immudb says: {message}"), next),
-            Self::TooLarge => CliError::other(format!("cannot {action}: the answer has more than {MAX_ANSWER} bytes")),
+            Self::Refused(message) => Error::rejected(format!("cannot {action}: immudb says: {message}"), next),
+            Self::TooLarge => Error::other(format!("cannot {action}: the answer has more than {MAX_ANSWER} bytes")),
         }
     }
 }
@@ -100,16 +75,12 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    pub(super) fn open(server: &Server) -> Result<Self, CliError> {
-        let password = match &server.password_file {
-            Some(path) => read_text(path)?.trim_end_matches('\n').to_owned(),
-            None => std::env::var(PASSWORD_VARIABLE).unwrap_or_else(|_| "immudb".to_owned()),
-        };
-        let Server { address, database, username, .. } = server;
+    pub(super) fn open(server: &Server) -> Result<Self, Error> {
+        let Server { address, database, username, password, .. } = server;
         let connection = Self { client: client(server)?, address: address.clone(), session: None };
         let request = OpenSessionRequest {
             username: username.clone().into(),
-            password: password.into(),
+            password: Bytes::copy_from_slice(password.as_bytes()),
             database: database.clone(),
         };
         let opened: OpenSessionResponse = connection.call("OpenSession", &request).map_err(|failure| {
@@ -163,9 +134,11 @@ impl Connection {
     }
 }
 
-fn client(server: &Server) -> Result<Client, CliError> {
-    if server.address.scheme() == "http" && (server.source_cacert.is_some() || server.source_cert.is_some()) {
-        return Err(CliError::usage(
+fn client(server: &Server) -> Result<Client, Error> {
+    if server.address.scheme() == "http"
+        && (server.ca_certificate.is_some() || server.client_certificate.is_some())
+    {
+        return Err(Error::invalid_options(
             "a certificate is given, and the address has no TLS",
             "give https://HOST:PORT",
         ));
@@ -173,7 +146,7 @@ fn client(server: &Server) -> Result<Client, CliError> {
     // One provider for the whole process. If another part installed it first, it is the same.
     rustls::crypto::ring::default_provider().install_default().ok();
     let not_pem = |path: &Path, what: &str| {
-        CliError::usage(format!("{} is not {what}", path.display()), "give a PEM file")
+        Error::invalid_options(format!("{} is not {what}", path.display()), "give a PEM file")
     };
     let mut builder = Client::builder()
         .http2_prior_knowledge()
@@ -181,7 +154,7 @@ fn client(server: &Server) -> Result<Client, CliError> {
         .redirect(reqwest::redirect::Policy::none())
         .connect_timeout(CONNECT_TIMEOUT)
         .read_timeout(READ_TIMEOUT);
-    if let Some(path) = &server.source_cacert {
+    if let Some(path) = &server.ca_certificate {
         let roots =
             Certificate::from_pem_bundle(read_text(path)?.as_bytes()).ok().filter(|roots| !roots.is_empty());
         builder = builder.tls_certs_only(roots.ok_or_else(|| not_pem(path, "a certificate"))?);
@@ -189,7 +162,7 @@ fn client(server: &Server) -> Result<Client, CliError> {
         // Otherwise the system's are loaded, and a container may have none.
         builder = builder.tls_certs_only([]);
     }
-    if let Some(path) = &server.source_cert {
+    if let Some(path) = &server.client_certificate {
         let identity = Identity::from_pem(read_text(path)?.as_bytes());
         builder = builder.identity(identity.map_err(|_| not_pem(path, "a certificate with its key"))?);
     }

@@ -5,18 +5,19 @@
 
 use bytes::Bytes;
 use quorate_client::{KeyState, Precondition, Transaction};
+use quorate_core::display;
 use quorate_core::hash::sha256;
 
-use super::batch::{Batch, Job, is_conflict};
-use super::report::Tally;
-use super::source::{Entry, refused};
-use crate::error::CliError;
-use crate::output::text;
+use crate::batch::{Batch, Job, is_conflict};
+use crate::error::Error;
+use crate::event::Event;
+use crate::report::Tally;
+use crate::source::Entry;
 
 /// How often a batch is tried while others write its keys.
 const ATTEMPTS: usize = 5;
 
-pub(super) async fn import(job: &Job<'_>, update: bool, tally: &mut Tally) -> Result<(), CliError> {
+pub(crate) async fn import(job: &Job<'_>, update: bool, tally: &mut Tally) -> Result<(), Error> {
     let mut batches = job.batches(None);
     let mut all_new = false;
     while let Some(batch) = batches.next().await {
@@ -25,7 +26,7 @@ pub(super) async fn import(job: &Job<'_>, update: bool, tally: &mut Tally) -> Re
         let written = write(job, &batch, update, all_new && !job.dry_run, tally).await?;
         all_new = written == batch.entries.len();
         tally.written += written;
-        job.bar.set_position(batch.end.unit);
+        (job.observer)(Event::Reached(batch.end.unit));
     }
     batches.finish().await
 }
@@ -37,12 +38,12 @@ async fn write(
     update: bool,
     assume_new: bool,
     tally: &mut Tally,
-) -> Result<usize, CliError> {
+) -> Result<usize, Error> {
     for attempt in 0..ATTEMPTS {
         let (transaction, removed) = missing(job, batch, update, assume_new && attempt == 0).await?;
         let rows = transaction.len();
         if rows > 0 && !job.dry_run {
-            match job.session.ledger.commit(transaction).await {
+            match job.ledger.commit(transaction).await {
                 Ok(committed) => tally.committed(committed),
                 Err(error) if is_conflict(&error) => continue,
                 Err(error) => return Err(job.explain(batch, error)),
@@ -52,7 +53,7 @@ async fn write(
         tally.counts.leave_out("removed_from_ledger", removed);
         return Ok(rows);
     }
-    Err(refused(
+    Err(Error::rejected(
         "another process keeps writing the keys of these rows",
         "run the import again when it has ended",
     ))
@@ -64,7 +65,7 @@ async fn missing(
     batch: &Batch,
     update: bool,
     assume_new: bool,
-) -> Result<(Transaction, usize), CliError> {
+) -> Result<(Transaction, usize), Error> {
     let rows = batch.entries.iter().filter_map(|(row, entry)| match entry {
         Entry::Put { key, value, options } => Some((row, key, value, options)),
         _ => None,
@@ -87,8 +88,8 @@ async fn missing(
             Some(Some((_, hash))) if hash == sha256(&[value]) => continue,
             Some(Some((revision, _))) if update => Some(revision),
             Some(Some(_)) => {
-                return Err(refused(
-                    format!("row {row}: the ledger has another value under the key {}", text::key(key)),
+                return Err(Error::rejected(
+                    format!("row {row}: the ledger has another value under the key {}", display::key(key)),
                     "--update writes a changed row as the next revision; another table needs its own --prefix",
                 ));
             }

@@ -1,33 +1,31 @@
 //! QLDB's journal. The depth that is measured before the parser runs is not less than the parser's, values become JSON, and a block
 //! with the true hash has the true documents.
-
-#[path = "../../../../cli/src/commands/import/qldb/block.rs"]
-mod block;
-#[path = "../../../../cli/src/commands/import/qldb/guard.rs"]
-mod guard;
-#[path = "../../../../cli/src/commands/import/qldb/hash.rs"]
-mod hash;
-#[path = "../../../../cli/src/commands/import/qldb/json.rs"]
-mod json;
+#![expect(clippy::unwrap_used, reason = "a panic is a finding")]
 
 use ion_rs::{Element, v1_0::Binary};
 use quorate_core::hash::Hash;
 use serde::de::IgnoredAny;
 
-use self::{block::Values, guard::MAX_DEPTH, hash::join};
-use super::source::{Entry, Unit};
-use crate::target::Target;
+use super::{
+    block::{self, Values},
+    flaw::Flaw,
+    guard::{self, MAX_DEPTH},
+    hash::join,
+    json,
+};
+use crate::source::{Entry, Unit};
 
 const VALUES: &str = "a::{b:-5d-3,'c':[1.5e0,2017-08-21T,null.int],d:(+ '''e''' \"\\\"\")} // f\n{{//8=}} {{\"g\"}} /* h */ $4 '\\ud83d\\ude00\\U0001f600'";
 
-pub(crate) fn target() -> Target {
+/// Returns the seed inputs, and a function that reports whether an input is accepted and panics if an invariant is violated.
+pub fn target() -> (Vec<Vec<u8>>, impl Fn(&[u8]) -> bool + Send + Sync) {
     let block = true_block();
     let (_, truth) = block::check(&Element::read_one(&block).unwrap(), Values::Json).unwrap();
     let as_binary = |text: &str| Element::read_all(text).unwrap().encode_as(Binary).unwrap();
     let too_deep = "[".repeat(MAX_DEPTH + 1) + &"]".repeat(MAX_DEPTH + 1);
-    let seeds = [as_binary(VALUES), as_binary(&block), VALUES.into(), block.into()];
+    let seeds: [Vec<u8>; 4] = [as_binary(VALUES), as_binary(&block), VALUES.into(), block.into()];
     let (deep_binary, deep_text) = (as_binary(&too_deep), format!("\r{too_deep}"));
-    Target::new("qldb", seeds, move |input| {
+    (seeds.into(), move |input: &[u8]| {
         if guard::check(input).is_err() {
             return false;
         }
@@ -56,7 +54,7 @@ pub(crate) fn target() -> Target {
 }
 
 fn is_too_deep(file: &[u8]) -> bool {
-    guard::check(file).is_err_and(|why| why.contains("nested more than"))
+    guard::check(file) == Err(Flaw::TooDeep(MAX_DEPTH))
 }
 
 fn depth_of(value: &Element) -> usize {

@@ -1,8 +1,8 @@
 //! Ion as JSON. Numbers keep all their digits. Times and symbols become strings, bytes base64; annotations are dropped.
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use ion_rs::{Decimal, Element, Value};
-
-use crate::output::text::base64;
 
 /// A decimal with more places than this is written with an exponent.
 const MAX_PLACES: usize = 100;
@@ -17,7 +17,7 @@ pub(super) fn convert(element: &Element) -> String {
         Value::Decimal(value) => decimal(value),
         Value::Timestamp(value) => string(&value.to_string()),
         Value::Symbol(_) | Value::String(_) => string(element.as_text().unwrap_or_default()),
-        Value::Clob(bytes) | Value::Blob(bytes) => string(&base64(bytes.as_ref())),
+        Value::Clob(bytes) | Value::Blob(bytes) => string(&STANDARD.encode(bytes)),
         Value::List(items) | Value::SExp(items) => {
             format!("[{}]", items.elements().map(convert).collect::<Vec<_>>().join(","))
         }

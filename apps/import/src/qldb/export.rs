@@ -10,12 +10,13 @@ use std::thread;
 use ion_rs::{Element, IonError};
 use quorate_archive::Storage;
 use quorate_archive_s3::Location;
+use quorate_core::display;
 
-use super::super::source::refused;
 use super::block::field;
+use super::flaw::Flaw;
 use super::guard;
-use crate::error::CliError;
-use crate::output::{Output, text};
+use crate::error::Error;
+use crate::event::{Event, Observer};
 
 /// Files that are fetched at once: most are small, and a store takes long to begin an answer.
 const AT_ONCE: usize = 8;
@@ -43,42 +44,48 @@ impl DataFile {
 }
 
 impl Export {
-    pub(super) fn open(location: &Location, output: Output) -> Result<Self, CliError> {
-        let storage = location.open().map_err(|error| CliError::usage(error, "set these variables"))?;
+    pub(super) fn open(location: &Location, observer: Observer<'_>) -> Result<Self, Error> {
+        let storage =
+            location.open().map_err(|error| Error::invalid_options(error, "set these variables"))?;
         let names = list(&*storage)?;
         let mut files: Vec<DataFile> =
             names.iter().filter_map(|name| DataFile::parse(name, ".ion")).collect();
         files.sort();
         if files.is_empty() && names.iter().any(|name| DataFile::parse(name, ".json").is_some()) {
-            return Err(refused(
+            return Err(Error::rejected(
                 format!("{location} was exported as JSON, which lacks the types that QLDB's hashes cover"),
                 "use an export in Ion; `quorate import jsonl --key blockAddress.sequenceNo` keeps these blocks unchecked",
             ));
         }
         if files.is_empty() {
             let message = format!("there is no file named STRAND.FIRST-LAST.ion in or below {location}");
-            return Err(refused(message, "give the folder or prefix that the journal was exported to"));
+            return Err(Error::rejected(
+                message,
+                "give the folder or prefix that the journal was exported to",
+            ));
         }
         let export = Self { storage, files };
         let manifests: Vec<&String> =
             names.iter().filter(|name| name.ends_with(".completed.manifest")).collect();
         if manifests.is_empty() {
-            output.warn("the export has no completed manifest, so files may be missing at its end");
+            observer(Event::Warning(
+                "the export has no completed manifest, so files may be missing at its end",
+            ));
         }
         let present = names.iter().map(|name| last_name(name)).collect();
         manifests.into_iter().try_for_each(|manifest| export.check_manifest(manifest, &present))?;
         Ok(export)
     }
 
-    fn check_manifest(&self, manifest: &str, present: &BTreeSet<&str>) -> Result<(), CliError> {
+    fn check_manifest(&self, manifest: &str, present: &BTreeSet<&str>) -> Result<(), Error> {
         self.parse(manifest, self.fetch(manifest)?, &mut |content| {
             let keys = field(content, "keys").and_then(Element::as_sequence);
             let mut keys = keys
-                .ok_or_else(|| self.flawed(manifest, "it lists no files"))?
+                .ok_or_else(|| self.flawed(manifest, Flaw::EmptyManifest))?
                 .elements()
                 .filter_map(Element::as_text);
             match keys.find(|key| !present.contains(last_name(key))) {
-                Some(key) => Err(self.flawed(manifest, &format!("it lists {key}, which is missing"))),
+                Some(key) => Err(self.flawed(manifest, Flaw::MissingFile(key.to_owned()))),
                 None => Ok(()),
             }
         })
@@ -88,8 +95,8 @@ impl Export {
     pub(super) fn read(
         &self,
         from: u64,
-        mut sink: impl FnMut(&DataFile, Vec<u8>) -> Result<(), CliError>,
-    ) -> Result<(), CliError> {
+        mut sink: impl FnMut(&DataFile, Vec<u8>) -> Result<(), Error>,
+    ) -> Result<(), Error> {
         let files: Vec<&DataFile> = self.files.iter().filter(|file| file.last >= from).collect();
         files.chunks(AT_ONCE).try_for_each(|files| {
             thread::scope(|scope| {
@@ -102,8 +109,8 @@ impl Export {
         })
     }
 
-    fn fetch(&self, name: &str) -> Result<Vec<u8>, CliError> {
-        self.storage.read(name)?.ok_or_else(|| self.flawed(name, "it has disappeared"))
+    fn fetch(&self, name: &str) -> Result<Vec<u8>, Error> {
+        self.storage.read(name)?.ok_or_else(|| self.flawed(name, Flaw::Disappeared))
     }
 
     /// Gives the values of a file of Ion, text or binary.
@@ -111,27 +118,24 @@ impl Export {
         &self,
         name: &str,
         bytes: Vec<u8>,
-        sink: &mut dyn FnMut(&Element) -> Result<(), CliError>,
-    ) -> Result<(), CliError> {
+        sink: &mut dyn FnMut(&Element) -> Result<(), Error>,
+    ) -> Result<(), Error> {
         let not_ion = |error: IonError| {
             let said = error.to_string();
-            self.flawed(
-                name,
-                &format!("it is not Ion: {}", text::shorten(said.lines().next().unwrap_or_default(), 200)),
-            )
+            self.flawed(name, Flaw::NotIon(display::shorten(said.lines().next().unwrap_or_default(), 200)))
         };
         let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
-        guard::check(bytes).map_err(|flaw| self.flawed(name, &flaw))?;
+        guard::check(bytes).map_err(|flaw| self.flawed(name, flaw))?;
         Element::iter(bytes).map_err(not_ion)?.try_for_each(|value| sink(&value.map_err(not_ion)?))
     }
 
-    pub(super) fn flawed(&self, name: &str, flaw: &str) -> CliError {
-        CliError::unverified(format!("{}: {flaw}", self.storage.path(name).display()), COPY_AGAIN)
+    pub(super) fn flawed(&self, name: &str, flaw: Flaw) -> Error {
+        Error::unverified(format!("{}: {flaw}", self.storage.path(name).display()), COPY_AGAIN)
     }
 }
 
 /// The names of all files. Hidden ones are left out: macOS puts one beside each file that it copies.
-fn list(storage: &dyn Storage) -> Result<Vec<String>, CliError> {
+fn list(storage: &dyn Storage) -> Result<Vec<String>, Error> {
     let (mut folders, mut names) = (vec![String::new()], Vec::new());
     while let Some(folder) = folders.pop() {
         for item in storage.list(&folder)?.into_iter().filter(|item| !item.name.starts_with('.')) {

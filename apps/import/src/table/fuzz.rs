@@ -1,39 +1,30 @@
 //! CSV and JSON lines. The first byte of an input says how the rest is read.
-
-#[path = "../../../../cli/src/commands/import/table/csv.rs"]
-mod csv;
-#[path = "../../../../cli/src/commands/import/table/input.rs"]
-mod input;
-#[path = "../../../../cli/src/commands/import/table/jsonl.rs"]
-mod jsonl;
-#[path = "../../../../cli/src/commands/import/table/records.rs"]
-mod records;
+#![expect(clippy::unwrap_used, reason = "a panic is a finding")]
 
 use std::{io::Read as _, os::unix::fs::FileExt as _};
 
-use clap::{Args as _, Command, FromArgMatches as _};
 use serde_json::{Map, Value};
 
-use self::{
+use super::{
     csv::{Dialect, Layout},
     input::{Input, Row},
+    jsonl,
+    records::Quotes,
 };
-use crate::target::Target;
 
-const DIALECTS: [&str; 4] = [
-    "csv",
-    "csv --delimiter ; --quotes backslash --null NULL",
-    "csv --delimiter | --quotes none --trim --skip-lines 1",
-    "csv --delimiter , --columns id,a",
-];
+fn dialects() -> [Dialect; 4] {
+    let with = |delimiter| Dialect { delimiter: Some(delimiter), ..Dialect::default() };
+    [
+        Dialect::default(),
+        Dialect { quotes: Quotes::Backslash, null: Some("NULL".to_owned()), ..with(b';') },
+        Dialect { quotes: Quotes::None, trim: true, skip_lines: 1, ..with(b'|') },
+        Dialect { columns: vec!["id".to_owned(), "a".to_owned()], ..with(b',') },
+    ]
+}
 
-pub(crate) fn target() -> Target {
-    let dialects = DIALECTS.map(|words| {
-        Dialect::from_arg_matches(
-            &Dialect::augment_args(Command::new("csv")).get_matches_from(words.split(' ')),
-        )
-        .unwrap()
-    });
+/// Returns the seed inputs, and a function that reports whether an input is accepted and panics if an invariant is violated.
+pub fn target() -> (Vec<Vec<u8>>, impl Fn(&[u8]) -> bool + Send + Sync) {
+    let dialects = dialects();
     let seeds = [
         "\0title\nid,a,\r\n1,\"x, \"\"y\"\"\n\" ,\n2,\n",
         "\x01id;a\n1;\"x\\\"\"\n2;NULL",
@@ -42,7 +33,7 @@ pub(crate) fn target() -> Target {
         "\x04{\"id\":1,\"a\":{\"b\":\"}\\\"\"}}\n[{\"id\":\"2\"},{\"id\":3}]",
     ];
     let (file, key) = (tempfile::NamedTempFile::new().unwrap(), ["id".to_owned()]);
-    Target::new("table", seeds, move |input| {
+    (seeds.map(Vec::from).into(), move |input: &[u8]| {
         let Some((how, bytes)) = input.split_first() else { return false };
         file.as_file().write_all_at(bytes, 0).unwrap();
         file.as_file().set_len(bytes.len() as u64).unwrap();
@@ -52,7 +43,7 @@ pub(crate) fn target() -> Target {
             rows.push(row);
             Ok(())
         };
-        let dialect = dialects.get(usize::from(*how) % (DIALECTS.len() + 1));
+        let dialect = dialects.get(usize::from(*how) % (dialects.len() + 1));
         let read = match dialect {
             Some(dialect) => {
                 Layout::find(&input, dialect, &key).and_then(|layout| layout.read(&input, &mut keep))

@@ -1,21 +1,18 @@
 //! immudb's transactions and proofs. A transaction with a true hash has the true entries, and no proof puts another hash into the
 //! server's history.
-
-#[path = "../../../../cli/src/commands/import/immudb/proof.rs"]
-mod proof;
-#[path = "../../../../cli/src/commands/import/immudb/wire.rs"]
-mod wire;
+#![expect(clippy::unwrap_used, reason = "a panic is a finding")]
 
 use prost::Message as _;
 use quorate_core::hash::Hash;
 
-use self::wire::{DualProof, State, Tx, TxEntry, TxList, VerifiableTx};
-use crate::target::Target;
+use super::proof;
+use super::wire::{DualProof, State, Tx, TxEntry, TxList, VerifiableTx};
 
 /// Of a real server: its state, six transactions, and the proofs of the sixth and the seventh.
-const ANSWERS: &str = include_str!("../../../../cli/src/commands/import/immudb/answers.hex");
+const ANSWERS: &str = include_str!("answers.hex");
 
-pub(crate) fn target() -> Target {
+/// Returns the seed inputs, and a function that reports whether an input is accepted and panics if an invariant is violated.
+pub fn target() -> (Vec<Vec<u8>>, impl Fn(&[u8]) -> bool + Send + Sync) {
     let answers: Vec<_> = ANSWERS.lines().map(|line| hex::decode(line).unwrap()).collect();
     let (state, all) =
         (State::decode(&answers[0][..]).unwrap(), TxList::decode(&answers[1][..]).unwrap().txs);
@@ -24,7 +21,7 @@ pub(crate) fn target() -> Target {
         all.iter().map(Tx::encode_to_vec).chain(proofs.iter().map(DualProof::encode_to_vec)).collect();
     let truth: Vec<_> = all.iter().map(|tx| (proof::check_entries(tx).unwrap(), covered(tx))).collect();
     let proven = [(6, truth[5].0), (7, proof::hash(&proofs[1].target.previous_hash).unwrap())];
-    Target::new("immudb", seeds, move |input| {
+    (seeds, move |input: &[u8]| {
         let transaction = Tx::decode(input).ok().and_then(|tx| {
             let hash = proof::check_entries(&tx).ok()?;
             truth

@@ -8,10 +8,11 @@ use bytes::Bytes;
 use quorate_client::{KeyState, Precondition, PutOptions, ReadOptions, Revision, Transaction};
 use serde::{Deserialize, Serialize};
 
-use super::batch::{Batch, Job, OTHER_SOURCE, Position, is_conflict};
-use super::report::{Counts, Tally};
-use super::source::{Entry, RESERVED, refused};
-use crate::error::CliError;
+use crate::batch::{Batch, Job, OTHER_SOURCE, Position, is_conflict};
+use crate::error::Error;
+use crate::event::Event;
+use crate::report::{Counts, Tally};
+use crate::source::{Entry, RESERVED};
 
 /// The last transaction of a killed run may be committed after the next run has begun. That is no reason to give up.
 const ATTEMPTS: usize = 3;
@@ -24,21 +25,21 @@ struct Cursor {
     counts: Counts,
 }
 
-pub(super) async fn import(job: &Job<'_>, name: &str, tally: &mut Tally) -> Result<(), CliError> {
+pub(crate) async fn import(job: &Job<'_>, name: &str, tally: &mut Tally) -> Result<(), Error> {
     let key = format!("{RESERVED}{name}");
     for _ in 0..ATTEMPTS {
         if attempt(job, &key, tally).await? {
             return Ok(());
         }
     }
-    Err(refused(
+    Err(Error::rejected(
         format!("another process is importing {name} too"),
         "let it finish: nothing is written twice",
     ))
 }
 
 /// Imports from the cursor to the end. False if somebody else moves the cursor meanwhile.
-async fn attempt(job: &Job<'_>, key: &str, tally: &mut Tally) -> Result<bool, CliError> {
+async fn attempt(job: &Job<'_>, key: &str, tally: &mut Tally) -> Result<bool, Error> {
     let (cursor, mut revision) = read_cursor(job, key).await?.unzip();
     let (position, counts) = cursor.map(|cursor| (cursor.position, cursor.counts)).unzip();
     tally.counts = counts.unwrap_or_default();
@@ -52,12 +53,12 @@ async fn attempt(job: &Job<'_>, key: &str, tally: &mut Tally) -> Result<bool, Cl
                 position: batch.end.clone(),
                 counts: tally.counts.clone(),
             };
-            let value = serde_json::to_vec(&cursor).map_err(CliError::other)?;
+            let value = serde_json::to_vec(&cursor).map_err(Error::other)?;
             let transaction = writes(job, &batch, key, before.deletes)
                 .await?
                 .put_with(key.to_owned(), value, PutOptions::new().content_type("application/json"))
                 .precondition(Precondition::RevisionEquals(key.to_owned().into(), revision));
-            match job.session.ledger.commit(transaction).await {
+            match job.ledger.commit(transaction).await {
                 Ok(committed) => {
                     revision = committed.revisions.last().copied();
                     tally.committed(committed);
@@ -71,13 +72,13 @@ async fn attempt(job: &Job<'_>, key: &str, tally: &mut Tally) -> Result<bool, Cl
             }
         }
         tally.written += tally.counts.entries() - before.entries();
-        job.bar.set_position(batch.end.unit);
+        (job.observer)(Event::Reached(batch.end.unit));
     }
     batches.finish().await.map(|()| true)
 }
 
-async fn read_cursor(job: &Job<'_>, key: &str) -> Result<Option<(Cursor, Revision)>, CliError> {
-    let read = job.session.ledger.get(key, ReadOptions::new()).await?;
+async fn read_cursor(job: &Job<'_>, key: &str) -> Result<Option<(Cursor, Revision)>, Error> {
+    let read = job.ledger.get(key, ReadOptions::new()).await?;
     if read.state == KeyState::NeverWritten {
         return Ok(None);
     }
@@ -85,13 +86,13 @@ async fn read_cursor(job: &Job<'_>, key: &str) -> Result<Option<(Cursor, Revisio
         .value
         .and_then(|value| Some((serde_json::from_slice::<Cursor>(&value.value).ok()?, value.revision)));
     let Some((cursor, revision)) = found else {
-        return Err(refused(
+        return Err(Error::rejected(
             format!("the key {key} was deleted or overwritten, so it is not known how much is imported"),
             "put back its last value, which `quorate history` shows",
         ));
     };
     if cursor.prefix != job.prefix {
-        return Err(refused(
+        return Err(Error::rejected(
             format!("this source was imported with --prefix {:?}, not {:?}", cursor.prefix, job.prefix),
             "give the same prefix to continue, or a --name to import it a second time",
         ));
@@ -100,7 +101,7 @@ async fn read_cursor(job: &Job<'_>, key: &str) -> Result<Option<(Cursor, Revisio
     if survey.last < cursor.position.unit {
         let (last, imported) = (survey.unit(survey.last), survey.unit(cursor.position.unit));
         let message = format!("the source ends with {last}, and is already imported up to {imported}");
-        return Err(refused(message, format!("an older copy has nothing to add; {OTHER_SOURCE}")));
+        return Err(Error::rejected(message, format!("an older copy has nothing to add; {OTHER_SOURCE}")));
     }
     Ok(Some((cursor, revision)))
 }
@@ -111,7 +112,7 @@ async fn writes(
     batch: &Batch,
     cursor: &str,
     mut deletes: usize,
-) -> Result<Transaction, CliError> {
+) -> Result<Transaction, Error> {
     let deleted = batch.entries.iter().filter_map(|(_, entry)| match entry {
         Entry::Delete { key, .. } => Some(key),
         _ => None,

@@ -8,19 +8,24 @@ use std::io::{BufRead as _, BufReader};
 
 use csv_core::{ReadFieldResult, Reader, ReaderBuilder};
 
-use super::super::source::MAX_VALUE;
 use super::input::{Input, copy_failed};
-use crate::error::CliError;
+use crate::error::Error;
+use crate::source::MAX_VALUE;
 
 /// Twice what a spreadsheet can have.
 const MAX_CELLS: usize = 32_768;
 const QUOTING: &str = "a quote within a quoted cell is written twice; if this file writes \\\" instead, give --quotes \
                        backslash, and if quotes mean nothing in it, --quotes none";
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-pub(super) enum Quotes {
+/// How a quote is escaped in a quoted cell.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Quotes {
+    /// `""`, as in RFC 4180.
+    #[default]
     Doubled,
+    /// `\"`.
     Backslash,
+    /// Quotes are ordinary characters.
     None,
 }
 
@@ -53,7 +58,7 @@ impl<'a> Records<'a> {
         delimiter: u8,
         quotes: Quotes,
         skip_lines: usize,
-    ) -> Result<Self, CliError> {
+    ) -> Result<Self, Error> {
         let escape = (quotes == Quotes::Backslash).then_some(b'\\');
         let parser =
             ReaderBuilder::new().delimiter(delimiter).quoting(quotes != Quotes::None).escape(escape).build();
@@ -64,7 +69,7 @@ impl<'a> Records<'a> {
         Ok(Self { input, text, parser, quotes, line, last: 0, raw: Vec::new() })
     }
 
-    pub(super) fn next(&mut self) -> Result<Option<Record>, CliError> {
+    pub(super) fn next(&mut self) -> Result<Option<Record>, Error> {
         let mut record = Record { line: self.line, cells: Vec::new() };
         let (mut cell, mut piece, mut length) = (Vec::new(), [0; 512], 0);
         loop {

@@ -5,48 +5,30 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::super::source::refused;
+use quorate_core::display;
+
 use super::input::{Input, Row, RowSink};
 use super::records::{Cell, Quotes, Record, Records};
-use crate::error::CliError;
-use crate::output::text;
+use crate::error::Error;
 
 /// The header is looked for in so many records: reports have a title above it.
 const SEARCHED: usize = 30;
 
-#[derive(Debug, Clone, clap::Args)]
-pub(super) struct Dialect {
-    /// What separates the cells [default: whichever of , ; tab | the header has]
-    #[arg(long, value_name = "CHARACTER", value_parser = parse_delimiter)]
-    delimiter: Option<u8>,
-
-    /// The names of the columns, for a file without a header
-    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
-    columns: Vec<String>,
-
-    /// Leave out so many lines at the beginning
-    #[arg(long, value_name = "N", default_value = "0")]
-    pub(super) skip_lines: usize,
-
-    /// How a quote is written within a quoted cell
-    #[arg(long, value_name = "STYLE", default_value = "doubled")]
-    quotes: Quotes,
-
-    /// Read this text as null where it has no quotes: '' for PostgreSQL, '\N' for MySQL
-    #[arg(long, value_name = "TEXT")]
-    null: Option<String>,
-
-    /// Remove the spaces around cells that have no quotes
-    #[arg(long)]
-    trim: bool,
-}
-
-fn parse_delimiter(text: &str) -> Result<u8, &'static str> {
-    match text.as_bytes() {
-        b"tab" | b"\\t" => Ok(b'\t'),
-        [byte] if !b"\"\r\n".contains(byte) => Ok(*byte),
-        _ => Err("give one ASCII character, or the word tab"),
-    }
+/// How a CSV file is written. The default reads RFC 4180, and detects the header and the delimiter.
+#[derive(Debug, Clone, Default)]
+pub struct Dialect {
+    /// The byte that separates cells. By default, whichever of `,`, `;`, tab and `|` the header uses.
+    pub delimiter: Option<u8>,
+    /// The column names, for a file without a header.
+    pub columns: Vec<String>,
+    /// The number of lines to skip at the beginning.
+    pub skip_lines: usize,
+    /// How a quote is escaped.
+    pub quotes: Quotes,
+    /// An unquoted cell with this text is null.
+    pub null: Option<String>,
+    /// Whether spaces around unquoted cells are removed.
+    pub trim: bool,
 }
 
 /// How a file is laid out.
@@ -63,7 +45,7 @@ pub(super) struct Layout {
 
 impl Layout {
     /// The header is the first record that names the columns of the key, with the delimiter that gives it most cells.
-    pub(super) fn find(input: &Input, dialect: &Dialect, key: &[String]) -> Result<Self, CliError> {
+    pub(super) fn find(input: &Input, dialect: &Dialect, key: &[String]) -> Result<Self, Error> {
         let mut candidates = candidates(input, dialect)?;
         if key.is_empty() || !dialect.columns.is_empty() {
             // There is no name to look for, so a title cannot be told from a header.
@@ -81,10 +63,10 @@ impl Layout {
             }
         }
         let Some((_, likely)) = candidates.iter().min_by_key(|(_, record)| filled(record) < 2) else {
-            return Err(refused(format!("{} is empty", input.name), "export the table again"));
+            return Err(Error::rejected(format!("{} is empty", input.name), "export the table again"));
         };
-        let found = text::shorten(&names(likely).1.join(", "), 300);
-        Err(refused(
+        let found = display::shorten(&names(likely).1.join(", "), 300);
+        Err(Error::rejected(
             format!(
                 "{} has no header with {}; its columns seem to be: {found}",
                 input.name,
@@ -95,12 +77,13 @@ impl Layout {
         ))
     }
 
-    fn checked(self, input: &Input) -> Result<Self, CliError> {
+    fn checked(self, input: &Input) -> Result<Self, Error> {
         let mut seen = BTreeSet::new();
         match self.fields().into_iter().find(|name| !seen.insert(name.clone())) {
-            Some(name) => {
-                Err(refused(format!("{} has two columns named {name}", input.name), "rename one of them"))
-            }
+            Some(name) => Err(Error::rejected(
+                format!("{} has two columns named {name}", input.name),
+                "rename one of them",
+            )),
             None => Ok(self),
         }
     }
@@ -113,7 +96,7 @@ impl Layout {
         self.names.iter().zip(1..).map(field).collect()
     }
 
-    pub(super) fn read(&self, input: &Input, sink: RowSink<'_>) -> Result<(), CliError> {
+    pub(super) fn read(&self, input: &Input, sink: RowSink<'_>) -> Result<(), Error> {
         let fields = self.fields();
         // Spreadsheets add empty columns at the end, to some rows or to all.
         let named = self.names.iter().rposition(|name| !name.is_empty()).map_or(0, |last| last + 1);
@@ -127,8 +110,8 @@ impl Layout {
             {
                 let problem = format!(
                     "the row has {}, and the table {}",
-                    text::count(cells.len(), "cell"),
-                    text::count(named, "column")
+                    display::count(cells.len(), "cell"),
+                    display::count(named, "column")
                 );
                 let next = "put quotes around cells with a delimiter or a line break in them, and remove lines that are not rows; \
                             --skip-lines leaves out a title";
@@ -140,7 +123,7 @@ impl Layout {
             let part =
                 |column: &usize| cells.get(*column).and_then(|cell| self.content(cell)).unwrap_or_default();
             let key = self.key.iter().map(|column| part(column).trim().to_owned()).collect();
-            sink(Row { line, key, value: serde_json::to_vec(&object).map_err(CliError::other)? })?;
+            sink(Row { line, key, value: serde_json::to_vec(&object).map_err(Error::other)? })?;
         }
         Ok(())
     }
@@ -169,7 +152,7 @@ impl Layout {
 
 /// The records that may be the header, each with its delimiter, the most likely first. Only narrower ones may stand above a
 /// header: in an audit table, a row may well hold the name of a column.
-fn candidates(input: &Input, dialect: &Dialect) -> Result<Vec<(u8, Record)>, CliError> {
+fn candidates(input: &Input, dialect: &Dialect) -> Result<Vec<(u8, Record)>, Error> {
     let (mut candidates, mut fault) = (Vec::new(), None);
     for delimiter in dialect.delimiter.map_or_else(|| b",;\t|".to_vec(), |given| vec![given]) {
         let (mut records, mut widest) =

@@ -1,0 +1,113 @@
+//! What an import has found and written: counted on the way, and reported at the end.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use quorate_client::{CertifiedCheckpoint, Committed};
+use quorate_core::display;
+use serde::{Deserialize, Serialize};
+
+use crate::error::Error;
+use crate::source::{Entry, Survey};
+
+/// The largest value that a cluster takes unless it was founded with another limit.
+const USUAL_MAX_VALUE: usize = 4 << 20;
+
+/// The result of a complete import.
+#[derive(Debug, Clone)]
+pub struct Report {
+    /// What the source contains, and how it was checked.
+    pub survey: Survey,
+    /// The name of the cursor in the ledger. A table with unique keys has none.
+    pub name: Option<String>,
+    /// The entries of the source, including those that earlier runs imported.
+    pub counts: Counts,
+    /// The number of entries that this run wrote, or would have written in a dry run.
+    pub written: usize,
+    /// The number of transactions that this run committed.
+    pub transactions: usize,
+    /// The checkpoint that covers the last of these transactions.
+    pub checkpoint: Option<Arc<CertifiedCheckpoint>>,
+}
+
+/// The entries of a source, by type.
+// Cursors in ledgers contain this as JSON, so the field names must not change.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Counts {
+    /// Entries that write a value.
+    pub values: usize,
+    /// Entries that delete a key.
+    pub deletes: usize,
+    /// Entries that are not imported, by reason.
+    pub left_out: BTreeMap<String, usize>,
+}
+
+impl Counts {
+    /// The number of entries that are imported.
+    pub const fn entries(&self) -> usize {
+        self.values + self.deletes
+    }
+
+    pub(crate) fn leave_out(&mut self, what: &str, count: usize) {
+        if count > 0 {
+            *self.left_out.entry(what.to_owned()).or_default() += count;
+        }
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct Tally {
+    /// With those of earlier runs.
+    pub(crate) counts: Counts,
+    /// Entries that this run has written, or would have.
+    pub(crate) written: usize,
+    transactions: usize,
+    largest_value: usize,
+    checkpoint: Option<Arc<CertifiedCheckpoint>>,
+}
+
+impl Tally {
+    pub(crate) fn count(&mut self, entry: &Entry) {
+        match entry {
+            Entry::Put { value, .. } => {
+                self.counts.values += 1;
+                self.largest_value = self.largest_value.max(value.len());
+            }
+            Entry::Delete { .. } => self.counts.deletes += 1,
+            Entry::LeftOut(what) => self.counts.leave_out(what, 1),
+        }
+    }
+
+    pub(crate) fn committed(&mut self, committed: Committed) {
+        self.transactions += 1;
+        self.checkpoint = committed.checkpoint;
+    }
+
+    /// Adds to an error what was written before it.
+    pub(crate) fn explain(&self, error: Error) -> Error {
+        if self.transactions == 0 {
+            return error;
+        }
+        Error::Incomplete { written: self.written, source: Box::new(error) }
+    }
+
+    pub(crate) fn into_report(self, survey: Survey, name: Option<String>) -> Report {
+        let Self { counts, written, transactions, checkpoint, .. } = self;
+        Report { survey, name, counts, written, transactions, checkpoint }
+    }
+
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
+        if !self.counts.left_out.is_empty() {
+            warnings.push("some entries of the source are left out; the report says which".to_owned());
+        }
+        if self.transactions == 0 && self.written > 0 && self.largest_value > USUAL_MAX_VALUE {
+            warnings.push(format!(
+                "the largest value has {} bytes: the cluster's settings.max_value_bytes must allow that, and its default \
+                 does not",
+                display::thousands(self.largest_value)
+            ));
+        }
+        warnings
+    }
+}

@@ -1,0 +1,90 @@
+//! Runs an import: opens the source, writes it, and closes it.
+
+use std::sync::Arc;
+
+use quorate_client::{CheckpointOptions, Ledger};
+use tokio::task::spawn_blocking;
+
+use crate::batch::Job;
+use crate::error::Error;
+use crate::event::{Event, Observer};
+use crate::report::{Report, Tally};
+use crate::source::{Mode, Reader};
+use crate::{history, immudb, qldb, rows, table};
+
+/// What to import.
+#[derive(Clone)]
+pub enum Source {
+    /// Every key of an immudb database, with its history.
+    Immudb(immudb::Options),
+    /// Every document revision in an exported Amazon QLDB journal.
+    Qldb(qldb::Options),
+    /// The rows of a CSV file, each as a JSON object.
+    Csv(table::Options, table::Dialect),
+    /// JSON objects, one per line or in an array.
+    Jsonl(table::Options),
+}
+
+/// The options that apply to every source.
+#[derive(Debug, Clone, Default)]
+pub struct Options {
+    /// A prefix for every key, such as `audit/`.
+    pub prefix: String,
+    /// The name of the cursor that records how much of a history is imported. By default, it is derived from the source.
+    pub name: Option<String>,
+    /// Verify the source and compare it with the ledger, but write nothing.
+    pub dry_run: bool,
+}
+
+/// Verifies `source`, and writes the entries that `ledger` does not have yet.
+///
+/// `observer` may be called for every row, on any thread, so it should return quickly.
+///
+/// # Errors
+/// See [`Error`]. After an error or a cancellation, the same call resumes the import.
+pub async fn import(
+    ledger: &Ledger,
+    source: Source,
+    options: &Options,
+    observer: impl Fn(Event<'_>) + Send + Sync + 'static,
+) -> Result<Report, Error> {
+    let observer = Arc::new(observer);
+    // Checking a source may take minutes, so a wrong ledger is reported first.
+    ledger.checkpoint(CheckpointOptions::latest()).await?;
+    let opening = spawn_blocking({
+        let (prefix, observer) = (options.prefix.clone(), Arc::clone(&observer));
+        move || open(&source, &prefix, &*observer)
+    });
+    let source = opening.await.map_err(Error::other)??;
+    let survey = source.survey().clone();
+    observer(Event::Started { stage: survey.units, total: survey.last });
+    let job = Job {
+        ledger,
+        source: &source,
+        prefix: &options.prefix,
+        dry_run: options.dry_run,
+        observer: &*observer,
+    };
+    let mut tally = Tally::default();
+    let (name, result) = match source.mode() {
+        Mode::Rows { update } => (None, rows::import(&job, *update, &mut tally).await),
+        Mode::History { name } => {
+            let name = options.name.as_ref().unwrap_or(name);
+            (Some(name.clone()), history::import(&job, name, &mut tally).await)
+        }
+    };
+    observer(Event::Finished);
+    let closed = spawn_blocking(move || source.close()).await.map_err(Error::other);
+    result.and(closed).map_err(|error| tally.explain(error))?;
+    tally.warnings().iter().for_each(|warning| observer(Event::Warning(warning)));
+    Ok(tally.into_report(survey, name))
+}
+
+fn open(source: &Source, prefix: &str, observer: Observer<'_>) -> Result<Arc<dyn Reader>, Error> {
+    Ok(match source {
+        Source::Immudb(options) => Arc::new(immudb::Database::open(options, observer)?),
+        Source::Qldb(options) => Arc::new(qldb::Journal::open(options, observer)?),
+        Source::Csv(options, dialect) => Arc::new(table::Table::csv(options, dialect, prefix, observer)?),
+        Source::Jsonl(options) => Arc::new(table::Table::jsonl(options, prefix, observer)?),
+    })
+}
