@@ -4,9 +4,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Subcommand;
+use quorate_bench::{Call, Config, Distribution, Keys};
+use quorate_client::{ReadOptions, Wait};
 
-use super::choice::Distribution;
-use super::keys::Order;
 use crate::args::{WaitFor, parse_duration, parse_nonzero_duration};
 use crate::error::CliError;
 
@@ -92,7 +92,7 @@ pub(super) struct Load {
     pub(super) order: Order,
 
     /// How to choose among --keys: sequential, uniform, zipf or zipf:THETA [default: uniform; for put sequential]
-    #[arg(long, value_name = "HOW", value_parser = Distribution::parse)]
+    #[arg(long, value_name = "HOW")]
     distribution: Option<Distribution>,
 
     /// Prefix of every key
@@ -190,6 +190,24 @@ pub(super) struct ScanArgs {
     page: u32,
 }
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub(super) enum Order {
+    // Anywhere in the key space.
+    Random,
+    // Each after the one before.
+    Ascending,
+}
+
+impl Order {
+    /// Its name on the command line.
+    pub(super) const fn word(self) -> &'static str {
+        match self {
+            Self::Random => "random",
+            Self::Ascending => "ascending",
+        }
+    }
+}
+
 impl Load {
     /// Concurrent calls; in an open loop, the maximum.
     pub(super) fn clients(&self) -> u32 {
@@ -267,14 +285,6 @@ impl WorkloadArgs {
         }
     }
 
-    /// How many operations a call counts as in an open loop: its writes, or the keys of a page.
-    pub(super) const fn operations(&self) -> u32 {
-        match self.page() {
-            Some(page) => page,
-            None => self.batch(),
-        }
-    }
-
     /// Keys of a page, for scans.
     pub(super) const fn page(&self) -> Option<u32> {
         match self {
@@ -336,15 +346,6 @@ impl WorkloadArgs {
 
     /// Checks what clap cannot.
     pub(super) fn check(&self, verify: bool) -> Result<(), CliError> {
-        if let Some(keys) = self.keys().filter(|keys| *keys < u64::from(self.batch())) {
-            return Err(CliError::usage(
-                format!(
-                    "--keys {keys} is less than --batch {}, and a transaction writes each key once",
-                    self.batch()
-                ),
-                "give at least as many --keys as --batch, or leave out --keys",
-            ));
-        }
         if self.load().distribution.is_some() && self.keys().is_none() {
             return Err(CliError::usage(
                 "--distribution needs --keys: without it every key is new",
@@ -357,7 +358,36 @@ impl WorkloadArgs {
                 "leave it out; to measure without proofs: `quorate bench get`, `quorate bench put --wait committed`",
             ));
         }
-        Ok(())
+        Ok(self.config(verify).validate()?)
+    }
+
+    pub(super) fn config(&self, verify: bool) -> Config {
+        let load = self.load();
+        Config {
+            call: match self {
+                Self::Put(args) => Call::Put(args.batch),
+                Self::Get(_) | Self::VerifiedGet(_) => Call::Get,
+                Self::Mixed(args) => Call::Mixed(args.reads),
+                Self::Scan(args) => Call::Scan(args.page),
+            },
+            clients: load.clients(),
+            rate: load.rate,
+            keys: self
+                .keys()
+                .zip(self.distribution())
+                .map(|(count, distribution)| Keys { count, distribution }),
+            prefix: load.prefix.clone(),
+            key_bytes: load.key_bytes,
+            order: match load.order {
+                Order::Random => quorate_bench::Order::Random,
+                Order::Ascending => quorate_bench::Order::Ascending,
+            },
+            value_bytes: load.value_bytes,
+            read: if self.verifies(verify) { ReadOptions::new() } else { ReadOptions::new().unverified() },
+            wait: self.wait().map_or(Wait::Certified, Wait::from),
+            warm_up: load.warm_up,
+            duration: load.duration,
+        }
     }
 }
 

@@ -1,72 +1,17 @@
-//! From counts to a document and a table: rates and quantiles, in whole numbers.
+//! A measurement as a document and as a table.
 
-use std::time::Duration;
-
-use hdrhistogram::Histogram;
-use quorate_client::{Error, Status};
+use quorate_bench::{Failures, Measurement, NodeUsage, Quantiles, Summary};
 
 use super::args::WorkloadArgs;
 use super::document::{Bench, BenchFailures, BenchLatency, BenchNode, BenchPart};
-use super::recording::{Failures, Recording, Tally};
 use crate::args::WaitFor;
-use crate::error::CliError;
-
 use crate::output::{Table, text, time};
 
-/// The resources that a node uses, as it reports them.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Usage {
-    pub(super) node: u64,
-    /// Resident memory.
-    pub(super) memory_bytes: u64,
-    /// Written to disks since its process started.
-    pub(super) written_bytes: u64,
-}
-
-/// The usage of each node that answered, by endpoint.
-pub(super) fn usages(statuses: &[(String, Result<Status, Error>)]) -> Vec<(String, Option<Usage>)> {
-    let usage = |status: &Status| Usage {
-        node: status.node_id,
-        memory_bytes: status.memory_bytes,
-        written_bytes: status.written_bytes,
-    };
-    statuses.iter().map(|(endpoint, answer)| (endpoint.clone(), answer.as_ref().ok().map(usage))).collect()
-}
-
-/// Rounded down; 0 if no time passed.
-pub(super) fn per_second(count: u64, elapsed: Duration) -> u64 {
-    let rate = (u128::from(count) * 1_000_000).checked_div(elapsed.as_micros());
-    rate.map_or(0, |rate| u64::try_from(rate).unwrap_or(u64::MAX))
-}
-
-/// A run, without what the nodes report.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Measured<'a> {
-    pub(super) ledger: &'a str,
-    pub(super) args: &'a WorkloadArgs,
-    /// Whether the session verifies answers.
-    pub(super) verify: bool,
-    pub(super) recording: &'a Recording,
-}
-
-/// The document of a run, from the usage of the nodes before and after it.
-///
-/// # Errors
-/// If the latencies of reads and writes cannot be merged.
-pub(super) fn document(
-    measured: Measured<'_>,
-    before: &[(String, Option<Usage>)],
-    after: &[(String, Option<Usage>)],
-) -> Result<Bench, CliError> {
-    let Measured { ledger, args, verify, recording } = measured;
-    let load = args.load();
-    let (transactions, operations) = recording.done();
-    let node = |(endpoint, before): &(String, Option<Usage>)| {
-        let after = after.iter().find(|(other, _)| other == endpoint).and_then(|(_, usage)| *usage);
-        node(endpoint, *before, after, operations)
-    };
-    let part = |tally| args.reads().map(|_| part(tally, load.duration));
-    Ok(Bench {
+/// `verify` is whether the session verifies responses.
+pub(super) fn document(ledger: &str, args: &WorkloadArgs, verify: bool, measurement: &Measurement) -> Bench {
+    let (load, total) = (args.load(), &measurement.total);
+    let part = |summary| args.reads().map(|_| part(summary));
+    Bench {
         ledger: ledger.to_owned(),
         ledgers: args.ledgers().map(|ledgers| ledgers.to_string()),
         workload: args.name(),
@@ -87,19 +32,19 @@ pub(super) fn document(
         distribution: args.distribution().map(|distribution| distribution.to_string()),
         warm_up_seconds: time::seconds_exact(load.warm_up),
         seconds: time::seconds_exact(load.duration),
-        transactions: transactions.to_string(),
-        operations: operations.to_string(),
-        errors: recording.failures.total().to_string(),
-        failures: failures(recording.failures),
-        first_error: recording.first_error.as_ref().map(ToString::to_string),
-        not_sent: load.rate.map(|_| recording.not_sent.to_string()),
-        transactions_per_second: per_second(transactions, load.duration).to_string(),
-        operations_per_second: per_second(operations, load.duration).to_string(),
-        latency_us: latency(&recording.latencies_us()?),
-        reads: part(&recording.reads),
-        writes: part(&recording.writes),
-        nodes: before.iter().map(node).collect(),
-    })
+        transactions: total.calls.to_string(),
+        operations: total.operations.to_string(),
+        errors: measurement.failures.total().to_string(),
+        failures: failures(measurement.failures),
+        first_error: measurement.first_error.as_ref().map(ToString::to_string),
+        not_sent: load.rate.map(|_| measurement.not_sent.to_string()),
+        transactions_per_second: total.calls_per_second.to_string(),
+        operations_per_second: total.operations_per_second.to_string(),
+        latency_us: total.latency_us.map(latency),
+        reads: part(&measurement.reads),
+        writes: part(&measurement.writes),
+        nodes: measurement.nodes.iter().map(node).collect(),
+    }
 }
 
 const fn wait(wait: WaitFor) -> &'static str {
@@ -109,11 +54,11 @@ const fn wait(wait: WaitFor) -> &'static str {
     }
 }
 
-fn part(tally: &Tally, elapsed: Duration) -> BenchPart {
+fn part(summary: &Summary) -> BenchPart {
     BenchPart {
-        operations: tally.operations.to_string(),
-        operations_per_second: per_second(tally.operations, elapsed).to_string(),
-        latency_us: latency(&tally.latencies_us),
+        operations: summary.operations.to_string(),
+        operations_per_second: summary.operations_per_second.to_string(),
+        latency_us: summary.latency_us.map(latency),
     }
 }
 
@@ -143,33 +88,21 @@ pub(super) fn failure_kinds(failures: Failures) -> Vec<(u64, &'static str)> {
     kinds.into_iter().filter(|(count, _)| *count > 0).collect()
 }
 
-/// `None` if nothing succeeded.
-pub(super) fn latency(histogram: &Histogram<u64>) -> Option<BenchLatency> {
-    let at = |quantile| histogram.value_at_quantile(quantile).to_string();
-    (!histogram.is_empty()).then(|| BenchLatency {
-        p50: at(0.5),
-        p90: at(0.9),
-        p99: at(0.99),
-        p99_9: at(0.999),
-        max: histogram.max().to_string(),
-    })
+fn latency(quantiles: Quantiles) -> BenchLatency {
+    let Quantiles { p50, p90, p99, p99_9, max } = quantiles;
+    let [p50, p90, p99, p99_9, max] = [p50, p90, p99, p99_9, max].map(|micros| micros.to_string());
+    BenchLatency { p50, p90, p99, p99_9, max }
 }
 
-/// What a node wrote is unknown if it did not answer twice, or restarted in between.
-fn node(endpoint: &str, before: Option<Usage>, after: Option<Usage>, operations: u64) -> BenchNode {
-    let written = before
-        .zip(after)
-        .filter(|(before, after)| before.node == after.node)
-        .and_then(|(before, after)| after.written_bytes.checked_sub(before.written_bytes));
+fn node(usage: &NodeUsage) -> BenchNode {
+    let text = |number: Option<u64>| number.map(|number| number.to_string());
     BenchNode {
-        endpoint: endpoint.to_owned(),
-        node: after.or(before).map(|usage| usage.node.to_string()),
-        memory_bytes_before: before.map(|usage| usage.memory_bytes.to_string()),
-        memory_bytes_after: after.map(|usage| usage.memory_bytes.to_string()),
-        written_bytes: written.map(|bytes| bytes.to_string()),
-        written_bytes_per_operation: written
-            .and_then(|bytes| bytes.checked_div(operations))
-            .map(|bytes| bytes.to_string()),
+        endpoint: usage.endpoint.clone(),
+        node: text(usage.node),
+        memory_bytes_before: text(usage.memory_bytes_before),
+        memory_bytes_after: text(usage.memory_bytes_after),
+        written_bytes: text(usage.written_bytes),
+        written_bytes_per_operation: text(usage.written_bytes_per_operation),
     }
 }
 

@@ -4,7 +4,9 @@ use std::fs::File;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
-use super::chart::{Chart, Point, Series};
+use quorate_bench::Measurement;
+use quorate_bench::chart::{Chart, Point};
+
 use super::document::{Bench, BenchLatency, BenchSweep};
 use super::report::{self, grouped};
 use crate::error::CliError;
@@ -22,8 +24,8 @@ impl ChartFile {
         Ok(Self { path: path.to_owned(), file })
     }
 
-    pub(super) fn write(mut self, sweep: &BenchSweep) -> Result<(), CliError> {
-        let written = self.file.write_all(chart(sweep).svg().as_bytes());
+    pub(super) fn write(mut self, sweep: &BenchSweep, measurements: &[Measurement]) -> Result<(), CliError> {
+        let written = self.file.write_all(chart(sweep, measurements).svg().as_bytes());
         written.map_err(CliError::io("write the chart", &self.path))
     }
 }
@@ -36,25 +38,13 @@ fn number<'a>(sweep: &BenchSweep, run: &'a Bench) -> &'a str {
     }
 }
 
-fn chart(sweep: &BenchSweep) -> Chart {
-    let series = |name: &str, of: fn(&BenchLatency) -> &String, labelled: bool| {
-        let point = |run: &Bench| {
-            let label = labelled.then(|| grouped(number(sweep, run)));
-            let y_us = run.latency_us.as_ref().and_then(|latency| of(latency).parse().ok())?;
-            Some(Point { x: run.operations_per_second.parse().ok()?, y_us, label })
-        };
-        Series { name: name.to_owned(), points: sweep.runs.iter().filter_map(point).collect() }
-    };
+fn chart(sweep: &BenchSweep, measurements: &[Measurement]) -> Chart {
+    let point = |(run, measurement)| Point::new(grouped(number(sweep, run)), measurement);
     let what = sweep.runs.first().map(setting).unwrap_or_default();
     Chart {
         title: format!("Throughput and latency: {}", what.0),
         subtitle: format!("{}; the numbers at the points: {}", what.1, over(sweep)),
-        x_label: "operations per second".to_owned(),
-        y_label: "latency (log scale)".to_owned(),
-        series: vec![
-            series("p50", |latency| &latency.p50, true),
-            series("p99", |latency| &latency.p99, false),
-        ],
+        points: sweep.runs.iter().zip(measurements).filter_map(point).collect(),
     }
 }
 

@@ -1,23 +1,14 @@
-//! The arithmetic of the report, what counts, and the documents.
+//! The arguments, the documents, the tables and the exit code.
 
-use std::time::Duration;
-
-use quorate_client::{Distrust, Error, Outcome};
+use quorate_bench::{Failed, Failures, Measurement, NodeUsage, Quantiles, Summary};
 
 use super::args::{SweepArgs, WorkloadArgs};
 use super::document::{Bench, BenchFailures, BenchLatency, BenchNode, BenchPart, BenchSweep};
-use super::recording::{Ended, Failed, Kind, Recorder, Recording, Window};
-use super::report::{Measured, Usage, document, latency, per_second, table};
-use super::{Command, exit, ledger_names, summary, sweep};
+use super::report::{document, table};
+use super::{Command, exit, summary, sweep};
 use crate::error::Exit;
 use crate::output::golden::{compact, some};
 use crate::output::json;
-
-const fn at(millis: u64) -> Duration {
-    Duration::from_millis(millis)
-}
-
-const WINDOW: Window = Window { from: at(2_000), to: at(12_000) };
 
 fn command(line: &str) -> Command {
     use clap::Parser as _;
@@ -43,137 +34,65 @@ fn sweep_args(line: &str) -> SweepArgs {
     }
 }
 
-fn recorder() -> Recorder {
-    Recorder::new(WINDOW).unwrap()
-}
-
-fn note(recorder: &Recorder, began: u64, ended: u64, outcome: Result<u64, Failed>) {
-    recorder.note(Ended { kind: Kind::Write, began: at(began), ended: at(ended), outcome });
-}
-
-fn usage(node: u64, memory_bytes: u64, written_bytes: u64) -> Option<Usage> {
-    Some(Usage { node, memory_bytes, written_bytes })
-}
-
-fn report(line: &str, recording: &Recording, before: &[(String, Option<Usage>)]) -> Bench {
-    let args = workload(line);
-    let measured = Measured { ledger: "default", args: &args, verify: true, recording };
-    document(measured, before, before).unwrap()
+fn report(line: &str, measurement: &Measurement) -> Bench {
+    document("default", &workload(line), true, measurement)
 }
 
 #[test]
-fn rates_are_rounded_down_and_no_time_is_no_rate() {
-    assert_eq!(per_second(0, at(10_000)), 0);
-    assert_eq!(per_second(80_000, at(10_000)), 8_000);
-    assert_eq!(per_second(1, at(3_000)), 0);
-    assert_eq!(per_second(5, at(500)), 10);
-    assert_eq!(per_second(5, Duration::ZERO), 0);
-    assert_eq!(per_second(u64::MAX, Duration::from_micros(1)), u64::MAX);
-}
-
-#[test]
-fn the_rate_counts_what_ends_within_and_the_latency_what_begins_within() {
-    let recorder = recorder();
-    note(&recorder, 100, 1_999, Ok(1)); // in the warm-up
-    note(&recorder, 1_990, 2_000, Ok(1)); // ends within: rate
-    note(&recorder, 3_000, 3_010, Ok(10)); // both
-    note(&recorder, 11_000, 15_000, Ok(1)); // begins within: latency
-    let recording = recorder.recording();
-    assert_eq!(recording.done(), (2, 11));
-    let latencies = recording.latencies_us().unwrap();
-    assert_eq!(latencies.len(), 2);
-    assert!(latencies.max() >= 4_000_000, "what hangs at the end is not hidden");
-}
-
-#[test]
-fn errors_of_the_warm_up_are_not_counted_and_the_first_is_kept() {
-    let recorder = recorder();
-    note(&recorder, 100, 200, Err(Failed::Absent));
-    let recording = recorder.recording();
-    assert_eq!((recording.failures.total(), recording.first_error.is_some()), (0, true));
-    note(&recorder, 11_000, 21_000, Err(Failed::Absent));
-    assert_eq!(recorder.recording().failures.total(), 1);
-}
-
-#[test]
-fn failures_are_told_apart() {
-    let recorder = recorder();
-    for outcome in [Outcome::NotDone, Outcome::NotDone, Outcome::Unknown] {
-        let error = Error::Unavailable { outcome, attempts: 1, last: String::new() };
-        note(&recorder, 3_000, 3_001, Err(error.into()));
-    }
-    note(&recorder, 3_000, 3_001, Err(Failed::Absent));
-    note(&recorder, 3_000, 3_001, Err(Error::Denied { message: String::new() }.into()));
-    let recording = recorder.recording();
-    let bench = report("put", &recording, &[]);
+fn failures_are_reported_by_kind() {
+    let failures = Failures { refused: 2, unknown: 1, absent: 1, other: 1, ..Failures::default() };
+    let bench = report("put", &Measurement { failures, ..Measurement::default() });
     let kinds = bench.failures;
     assert_eq!([kinds.refused, kinds.unknown_outcome, kinds.absent, kinds.other], ["2", "1", "1", "1"]);
     assert_eq!((bench.errors.as_str(), kinds.untrusted.as_str()), ("5", "0"));
 }
 
 #[test]
-fn what_was_due_in_the_measured_time_and_not_sent_has_waited_until_its_end() {
-    let recorder = recorder();
-    recorder.note_not_sent(Kind::Write, at(1_000));
-    recorder.note_not_sent(Kind::Write, at(4_000));
-    let recording = recorder.recording();
-    assert_eq!(recording.not_sent, 1);
-    assert!(recording.latencies_us().unwrap().max() >= 8_000_000);
-    let bench = report("put --rate 100", &recording, &[]);
+fn only_an_open_loop_reports_unsent_calls() {
+    let measurement = Measurement { not_sent: 1, ..Measurement::default() };
+    let bench = report("put --rate 100", &measurement);
     assert_eq!((bench.not_sent.as_deref(), bench.rate.as_deref()), (Some("1"), Some("100")));
     assert!(table(&bench).contains("1 calls not sent\n"), "{}", table(&bench));
-    assert_eq!(report("put", &recording, &[]).not_sent, None);
+    assert_eq!(report("put", &measurement).not_sent, None);
 }
 
 #[test]
-fn quantiles_are_those_of_all_latencies() {
-    let recorder = recorder();
-    for number in 0..1_000 {
-        let kind = if number % 2 == 0 { Kind::Read } else { Kind::Write };
-        recorder.note(Ended { kind, began: at(3_000), ended: at(3_001 + number), outcome: Ok(1) });
-    }
-    let recording = recorder.recording();
-    let shown = latency(&recording.latencies_us().unwrap()).unwrap();
-    let near = |text: &str, millis: u64| text.parse::<u64>().unwrap().abs_diff(millis * 1_000) <= 1_000;
-    assert!(near(&shown.p50, 500) && near(&shown.p90, 900) && near(&shown.p99, 990), "{shown:?}");
-    assert!(near(&shown.p99_9, 999) && near(&shown.max, 1_000), "{shown:?}");
-    assert!(latency(&self::recorder().recording().latencies_us().unwrap()).is_none());
-    let mixed = report("mixed", &recording, &[]);
+fn only_a_mixed_workload_reports_reads_and_writes_separately() {
+    let mut measurement = Measurement::default();
+    (measurement.reads.operations, measurement.writes.operations_per_second) = (500, 50);
+    let mixed = report("mixed", &measurement);
     assert_eq!(mixed.reads.unwrap().operations, "500");
     assert_eq!(mixed.writes.unwrap().operations_per_second, "50");
-    assert!(report("put", &recording, &[]).writes.is_none());
+    assert!(report("put", &measurement).writes.is_none());
 }
 
 #[test]
-fn bytes_are_per_operation_and_unknown_after_a_restart() {
-    let args = workload("put --batch 10 --clients 2");
-    let recorder = recorder();
-    for _ in 0..100 {
-        note(&recorder, 3_000, 3_001, Ok(10));
-    }
-    let node = |name: &str, usage| (format!("https://{name}:1"), usage);
-    let before = [node("a", usage(1, 1 << 20, 500)), node("b", usage(2, 0, 9_000)), node("c", None)];
-    let after =
-        [node("c", usage(3, 5, 5)), node("b", usage(2, 7, 10)), node("a", usage(1, 3 << 19, 600_500))];
-    let recording = recorder.recording();
-    let measured = Measured { ledger: "default", args: &args, verify: true, recording: &recording };
-    let bench = document(measured, &before, &after).unwrap();
-    assert_eq!((bench.operations.as_str(), bench.operations_per_second.as_str()), ("1000", "100"));
-    assert_eq!(bench.transactions_per_second, "10");
-    let written: Vec<_> =
-        bench.nodes.iter().map(|node| node.written_bytes_per_operation.as_deref()).collect();
-    assert_eq!(written, [Some("600"), None, None]);
-    assert_eq!(bench.nodes[2].memory_bytes_after.as_deref(), Some("5"));
-    let text = table(&bench);
+fn the_table_shows_throughput_latency_and_nodes() {
+    let latency_us = Some(Quantiles { p50: 1, p90: 2, p99: 3, p99_9: 4, max: 5 });
+    let total = Summary {
+        calls: 100,
+        operations: 1_000,
+        calls_per_second: 10,
+        operations_per_second: 100,
+        latency_us,
+    };
+    let nodes = vec![NodeUsage {
+        endpoint: "https://a:1".into(),
+        node: Some(1),
+        memory_bytes_before: Some(1 << 20),
+        memory_bytes_after: Some(3 << 19),
+        written_bytes: Some(600_000),
+        written_bytes_per_operation: Some(600),
+    }];
+    let text = table(&report("put --batch 10", &Measurement { total, nodes, ..Measurement::default() }));
     assert!(text.contains("100 operations/s, 10 transactions/s; 1,000 operations, 0 errors\n"), "{text}");
+    assert!(text.contains("p50 1 µs, p90 2 µs, p99 3 µs, p99.9 4 µs, max 5 µs\n"), "{text}");
     assert!(text.contains("1     1.0 MiB        1.5 MiB       0.5 MiB  600 B\n"), "{text}");
 }
 
 #[test]
-fn nothing_done_is_no_division() {
-    let nodes = [("https://a:1".to_owned(), usage(1, 2, 3))];
-    let bench = report("verified-get", &recorder().recording(), &nodes);
-    assert_eq!(bench.nodes[0].written_bytes_per_operation, None);
+fn a_run_without_calls_has_no_latency() {
+    let bench = report("verified-get", &Measurement::default());
     assert!(bench.latency_us.is_none() && bench.wait.is_none() && bench.verified);
     assert!(json::document("bench", &bench).unwrap().contains("\"latency_us\": null"));
 }
@@ -181,7 +100,7 @@ fn nothing_done_is_no_division() {
 #[test]
 fn the_settings_are_told_as_they_are() {
     let told = |line| {
-        let bench = report(line, &recorder().recording(), &[]);
+        let bench = report(line, &Measurement::default());
         let text = table(&bench);
         (bench, text.lines().next().unwrap().to_owned())
     };
@@ -231,54 +150,38 @@ fn a_sweep_differs_in_one_number() {
 
 #[test]
 fn a_sweep_is_told_by_run() {
-    let recorder = recorder();
-    (0..50).for_each(|number| note(&recorder, 3_000, 3_001 + number, Ok(1)));
-    let recording = recorder.recording();
+    let latency_us = Some(Quantiles { p50: 25_007, ..Quantiles::default() });
+    let total = Summary { operations_per_second: 5, latency_us, ..Summary::default() };
+    let measurement = Measurement { total, ..Measurement::default() };
     let runs = sweep_args("sweep --over-rates 1000,2000 put").runs().unwrap();
-    let document = |args: &WorkloadArgs| {
-        let measured = Measured { ledger: "default", args, verify: true, recording: &recording };
-        document(measured, &[], &[]).unwrap()
-    };
-    let runs = runs.iter().map(document).collect();
+    let runs = runs.iter().map(|args| document("default", args, true, &measurement)).collect();
     let sweep = BenchSweep { ledger: "default".into(), over: "rate", chart: None, runs };
     let text = sweep::table(&sweep);
     assert!(text.contains("\n2,000  5             25,007 µs"), "{text}");
     assert!(json::document("bench_sweep", &sweep).unwrap().contains("\"over\": \"rate\""));
 }
 
-#[test]
-fn ledgers_are_numbered_from_one_or_only_the_named_one_is_used() {
-    assert_eq!(ledger_names("bench", None), ["bench"]);
-    assert_eq!(ledger_names("bench", Some(1)), ["bench-1"]);
-    assert_eq!(ledger_names("bench", Some(3)), ["bench-1", "bench-2", "bench-3"]);
-}
-
-fn recorded(outcomes: Vec<Result<u64, Failed>>) -> Recording {
-    let (began, ended) = (Duration::from_secs(1), Duration::from_secs(2));
-    let recorder = Recorder::new(Window { from: Duration::ZERO, to: ended * 2 }).unwrap();
-    for outcome in outcomes {
-        recorder.note(Ended { kind: Kind::Read, began, ended, outcome });
+fn measured(calls: u64, absent: u64, untrusted: u64) -> Measurement {
+    Measurement {
+        total: Summary { calls, ..Summary::default() },
+        failures: Failures { absent, untrusted, ..Failures::default() },
+        first_error: (absent > 0).then_some(Failed::Absent),
+        ..Measurement::default()
     }
-    recorder.recording()
-}
-
-fn untrusted() -> Result<u64, Failed> {
-    let what = Box::new(Distrust::Missing { part: "the checkpoint" });
-    Err(Failed::Client(Error::Untrusted { endpoint: "https://a:1".into(), what, evidence: None }))
 }
 
 #[test]
 fn one_answer_that_is_not_believed_decides_the_exit_wherever_it_comes() {
-    assert_eq!(exit(&recorded(vec![Ok(1)])), Exit::Done);
-    assert_eq!(exit(&recorded(vec![Err(Failed::Absent), Ok(1)])), Exit::Done);
-    assert_eq!(exit(&recorded(vec![Err(Failed::Absent)])), Exit::Error);
-    assert_eq!(exit(&recorded(vec![Err(Failed::Absent), Ok(1), untrusted()])), Exit::Unverified);
+    assert_eq!(exit(&measured(1, 0, 0)), Exit::Done);
+    assert_eq!(exit(&measured(1, 1, 0)), Exit::Done);
+    assert_eq!(exit(&measured(0, 1, 0)), Exit::Error);
+    assert_eq!(exit(&measured(1, 1, 1)), Exit::Unverified);
 }
 
 #[test]
 fn the_summary_counts_each_kind_of_failure() {
-    let recording = recorded(vec![Err(Failed::Absent), Err(Failed::Absent), untrusted()]);
-    let text = summary(recording.failures, &Failed::Absent);
+    let measurement = measured(0, 2, 1);
+    let text = summary(measurement.failures, &Failed::Absent);
     assert!(text.starts_with("3 calls failed in the measured time (1 not believed, 2 absent);"), "{text}");
 }
 

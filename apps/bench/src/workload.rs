@@ -5,12 +5,14 @@ use std::sync::Arc;
 use futures::StreamExt as _;
 use futures::stream::{self, TryStreamExt as _};
 use quorate_client::{Ledger, Query, ReadOptions, Transaction, Wait};
+use rand::RngCore as _;
 
-use super::choice::Choice;
-use super::keys::{KeySpace, Rng};
-use super::loops::Client;
-use super::recording::{Failed, Kind};
-use crate::error::CliError;
+use crate::choice::Choice;
+use crate::config::{Call, Config};
+use crate::error::Error;
+use crate::keys::{KeySpace, Rng, new_rng, random_value};
+use crate::loops::Client;
+use crate::recording::{Failed, Kind};
 
 /// Most operations in a transaction that loads keys...
 const LOAD_BATCH: usize = 1_000;
@@ -21,31 +23,30 @@ const LOADS: usize = 8;
 
 /// What each client does, again and again.
 #[derive(Debug, Clone)]
-pub(super) struct Workload {
-    pub(super) call: Call,
-    pub(super) keys: Arc<KeySpace>,
+pub(crate) struct Workload {
+    call: Call,
+    keys: Arc<KeySpace>,
     /// Which key comes next.
-    pub(super) choice: Choice,
-    pub(super) value_bytes: usize,
-    pub(super) read: ReadOptions,
-    pub(super) wait: Wait,
-}
-
-#[derive(Debug, Clone, Copy)]
-pub(super) enum Call {
-    /// A transaction that writes this many values.
-    Put(u32),
-    /// A read of one key.
-    Get,
-    /// A page of this many keys.
-    Scan(u32),
-    /// This percentage of reads of one key, and otherwise writes of one.
-    Mixed(u8),
+    choice: Choice,
+    value_bytes: usize,
+    read: ReadOptions,
+    wait: Wait,
 }
 
 impl Workload {
+    pub(crate) fn new(config: &Config) -> Result<Self, Error> {
+        config.validate()?;
+        let choice = match config.keys {
+            Some(keys) => Choice::of(keys.count, keys.distribution)?,
+            // Without a number of keys, every run writes keys that no other run has written.
+            None => Choice::new_from(new_rng()?.next_u64()),
+        };
+        let Config { call, value_bytes, read, wait, .. } = *config;
+        Ok(Self { call, keys: Arc::new(config.key_space()?), choice, value_bytes, read, wait })
+    }
+
     /// The kind of most calls, as which those count that were never sent.
-    pub(super) const fn kind(&self) -> Kind {
+    pub(crate) const fn kind(&self) -> Kind {
         match self.call {
             Call::Put(_) | Call::Mixed(0..50) => Kind::Write,
             Call::Get | Call::Scan(_) | Call::Mixed(_) => Kind::Read,
@@ -56,17 +57,17 @@ impl Workload {
     ///
     /// # Errors
     /// If the operating system gives no random numbers.
-    pub(super) fn clients(
+    pub(crate) fn clients(
         &self,
         count: u32,
         connections: &[Arc<[Ledger]>],
-    ) -> Result<Vec<LedgerClient>, CliError> {
+    ) -> Result<Vec<LedgerClient>, Error> {
         let client = |(_, ledgers): (u32, &Arc<[Ledger]>)| {
             Ok(LedgerClient {
                 workload: self.clone(),
                 ledgers: Arc::clone(ledgers),
                 turn: 0,
-                rng: Rng::new()?,
+                rng: new_rng()?,
             })
         };
         (0..count).zip(connections.iter().cycle()).map(client).collect()
@@ -74,7 +75,7 @@ impl Workload {
 
     fn transaction(&self, numbers: impl IntoIterator<Item = u64>, rng: &mut Rng) -> Transaction {
         numbers.into_iter().fold(Transaction::new(), |transaction, number| {
-            transaction.put(self.keys.key(number), rng.bytes(self.value_bytes))
+            transaction.put(self.keys.key(number), random_value(rng, self.value_bytes))
         })
     }
 
@@ -82,20 +83,20 @@ impl Workload {
     ///
     /// # Errors
     /// The first error: a missing key would distort the measurement.
-    pub(super) async fn load(&self, ledger: &Ledger, keys: u64) -> Result<(), CliError> {
+    pub(crate) async fn load(&self, ledger: &Ledger, keys: u64) -> Result<(), Error> {
         let fitting = LOAD_BYTES.checked_div(self.value_bytes).unwrap_or(LOAD_BATCH);
         let batch = u64::try_from(fitting.clamp(1, LOAD_BATCH)).unwrap_or(1);
         let firsts = (0..keys.div_ceil(batch)).map(|number| number * batch);
         let load = async |first: u64| {
             let numbers = first..keys.min(first + batch);
-            let transaction = self.transaction(numbers, &mut Rng::new()?);
-            ledger.commit(transaction).await.map_err(CliError::from)
+            let transaction = self.transaction(numbers, &mut new_rng()?);
+            ledger.commit(transaction).await.map_err(Error::from)
         };
         stream::iter(firsts).map(load).buffer_unordered(LOADS).try_for_each(async |_| Ok(())).await
     }
 }
 
-pub(super) struct LedgerClient {
+pub(crate) struct LedgerClient {
     workload: Workload,
     /// At least one.
     ledgers: Arc<[Ledger]>,
@@ -105,7 +106,7 @@ pub(super) struct LedgerClient {
 }
 
 /// A prepared call.
-pub(super) enum Ready {
+pub(crate) enum Ready {
     /// With the number of operations.
     Put(Transaction, u64),
     Get(Vec<u8>),
@@ -127,7 +128,7 @@ impl LedgerClient {
     /// The ledger for the next call, at random, so that clients do not visit them in step.
     fn turn(&mut self) -> usize {
         match u64::try_from(self.ledgers.len()) {
-            Ok(count @ 2..) => usize::try_from(self.rng.next() % count).unwrap_or_default(),
+            Ok(count @ 2..) => usize::try_from(self.rng.next_u64() % count).unwrap_or_default(),
             _ => 0,
         }
     }
@@ -156,7 +157,7 @@ impl Client for LedgerClient {
         self.turn = self.turn();
         match self.workload.call {
             Call::Put(batch) => self.put(batch),
-            Call::Mixed(reads) if self.rng.next() % 100 >= u64::from(reads) => self.put(1),
+            Call::Mixed(reads) if self.rng.next_u64() % 100 >= u64::from(reads) => self.put(1),
             Call::Get | Call::Mixed(_) => Ready::Get(self.key()),
             Call::Scan(page) => Ready::Scan(self.key(), page),
         }

@@ -6,7 +6,7 @@ const SECOND: u128 = 1_000_000_000;
 
 /// Calls at even intervals, at a rate in operations. The first is due at the start.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Schedule {
+pub(crate) struct Schedule {
     /// Operations per second.
     rate: u64,
     /// Operations per call.
@@ -15,19 +15,19 @@ pub(super) struct Schedule {
 
 impl Schedule {
     /// `rate` operations per second, `batch` of them in each call; neither is 0.
-    pub(super) const fn new(rate: u64, batch: u32) -> Self {
+    pub(crate) const fn new(rate: u64, batch: u32) -> Self {
         Self { rate, batch }
     }
 
     /// When a call is due, counted from the start; calls are numbered from 0.
-    pub(super) fn due(&self, number: u64) -> Duration {
+    pub(crate) fn due(&self, number: u64) -> Duration {
         let operations = u128::from(number) * u128::from(self.batch);
         let nanos = operations.saturating_mul(SECOND) / u128::from(self.rate);
         Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
     }
 
     /// How many calls are due before this time.
-    pub(super) fn due_before(&self, time: Duration) -> u64 {
+    pub(crate) fn due_before(&self, time: Duration) -> u64 {
         let operations = time.as_nanos().saturating_mul(u128::from(self.rate));
         let calls = operations.div_ceil(SECOND * u128::from(self.batch));
         u64::try_from(calls).unwrap_or(u64::MAX)

@@ -15,10 +15,10 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
-use super::recording::{Ended, Failed, Kind, Recorder};
-use super::schedule::Schedule;
 use crate::clock::Stopwatch;
-use crate::error::CliError;
+use crate::error::Error;
+use crate::recording::{Ended, Failed, Kind, Recorder};
+use crate::schedule::Schedule;
 
 /// The pause of a closed loop after a failure, so that a cluster that refuses everything is not flooded.
 const AFTER_FAILURE: Duration = Duration::from_millis(10);
@@ -28,7 +28,7 @@ const LOOK: Duration = Duration::from_millis(50);
 const LATE: Duration = Duration::from_millis(100);
 
 /// Makes calls, one after the other.
-pub(super) trait Client: Send + 'static {
+pub(crate) trait Client: Send + 'static {
     /// A prepared call.
     type Ready: Send;
 
@@ -40,11 +40,11 @@ pub(super) trait Client: Send + 'static {
 }
 
 /// Each client sends its next call when the one before is answered.
-pub(super) async fn closed<C: Client>(
+pub(crate) async fn closed<C: Client>(
     clients: Vec<C>,
     watch: Stopwatch,
     recorder: &Arc<Recorder>,
-) -> Result<(), CliError> {
+) -> Result<(), Error> {
     let mut tasks = JoinSet::new();
     for mut client in clients {
         let recorder = Arc::clone(recorder);
@@ -68,13 +68,13 @@ pub(super) async fn closed<C: Client>(
 }
 
 /// Any free client sends the next call when it is due. `unsent` is the kind as which calls count that were never sent.
-pub(super) async fn open<C: Client>(
+pub(crate) async fn open<C: Client>(
     clients: Vec<C>,
     schedule: Schedule,
     unsent: Kind,
     watch: Stopwatch,
     recorder: &Arc<Recorder>,
-) -> Result<(), CliError> {
+) -> Result<(), Error> {
     let until = recorder.window().to;
     let gate = Closing(Arc::new(Gate { due: Semaphore::new(0), taken: AtomicU64::new(0) }));
     // Closes the gate however it ends: no client waits for a pacer that is gone.
@@ -94,16 +94,16 @@ pub(super) async fn open<C: Client>(
         });
     }
     all(tasks).await?;
-    pacing.await.map_err(|error| CliError::other(format!("the pacer stopped: {error}")))?;
+    pacing.await.map_err(Error::PacerStopped)?;
     let sent = gate.0.taken.load(Ordering::Relaxed);
     (sent..schedule.due_before(until))
         .for_each(|number| recorder.note_not_sent(unsent, schedule.due(number)));
     Ok(())
 }
 
-async fn all(mut tasks: JoinSet<()>) -> Result<(), CliError> {
+async fn all(mut tasks: JoinSet<()>) -> Result<(), Error> {
     while let Some(ended) = tasks.join_next().await {
-        ended.map_err(|error| CliError::other(format!("a client stopped: {error}")))?;
+        ended.map_err(Error::ClientStopped)?;
     }
     Ok(())
 }
@@ -158,8 +158,8 @@ impl Drop for Closing {
 mod tests {
     use std::sync::atomic::AtomicBool;
 
-    use super::super::recording::{Recording, Window};
     use super::*;
+    use crate::recording::{Recording, Window};
 
     const CLIENTS: usize = 4;
     const RATE: u64 = 1_000;
@@ -207,7 +207,7 @@ mod tests {
     }
 
     fn recorder(to: Duration) -> Arc<Recorder> {
-        Arc::new(Recorder::new(Window { from: Duration::from_millis(100), to }).unwrap())
+        Arc::new(Recorder::new(Window { from: Duration::from_millis(100), to }))
     }
 
     async fn opened(target: &Target, to: Duration) -> Recording {
@@ -224,7 +224,7 @@ mod tests {
         let (stall, to) = (Duration::from_millis(300), Duration::from_secs(1));
         let target = target(stall, stall + STALL);
         let recording = opened(&target, to).await;
-        let latencies = recording.latencies_us().unwrap();
+        let latencies = recording.latencies_us();
         assert_eq!(latencies.len(), 900, "every call that was due is in the percentiles");
         assert!(latencies.value_at_quantile(0.9) > 250_000, "{}", latencies.value_at_quantile(0.9));
         assert_eq!(target.calls.load(Ordering::SeqCst) + recording.not_sent, 1_000);
@@ -232,7 +232,7 @@ mod tests {
         let target = self::target(stall, stall + STALL);
         let recorder = recorder(to);
         closed(vec![target.clone(); CLIENTS], target.watch, &recorder).await.unwrap();
-        let latencies = recorder.recording().latencies_us().unwrap();
+        let latencies = recorder.recording().latencies_us();
         let long = latencies.count_between(300_000, 3_600_000_000);
         assert!(long <= CLIENTS as u64, "a closed loop asks for less while it waits: {long}");
     }
@@ -245,7 +245,7 @@ mod tests {
         let recording = opened(&target, to).await;
         assert!((250..=500).contains(&recording.not_sent), "{}", recording.not_sent);
         assert_eq!(target.calls.load(Ordering::SeqCst) + recording.not_sent, 600);
-        let latencies = recording.latencies_us().unwrap();
+        let latencies = recording.latencies_us();
         assert_eq!(latencies.len(), 500);
         assert!(latencies.value_at_quantile(0.7) > 90_000, "{}", latencies.value_at_quantile(0.7));
         assert_eq!(recording.failures.total(), 0);

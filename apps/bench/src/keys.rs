@@ -1,7 +1,8 @@
 //! The keys of a benchmark: a prefix and a number, spread over the key space; and random bytes.
 
-use crate::error::CliError;
-use crate::process::fill_random;
+use rand::{RngCore as _, SeedableRng as _};
+
+use crate::error::Error;
 
 /// Digits that a 64-bit number takes.
 const MAX_DIGITS: usize = 16;
@@ -9,11 +10,11 @@ const MAX_DIGITS: usize = 16;
 const MIX: [u64; 3] = [0x9e37_79b9_7f4a_7c15, 0xbf58_476d_1ce4_e5b9, 0x94d0_49bb_1331_11eb];
 
 /// How the keys of consecutive numbers are ordered.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-pub(super) enum Order {
-    // Anywhere in the key space.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Order {
+    /// Anywhere in the key space.
     Random,
-    // Each after the one before.
+    /// Each after the previous one.
     Ascending,
 }
 
@@ -21,7 +22,7 @@ pub(super) enum Order {
 ///
 /// Invariant: numbers below `capacity` have different keys, all of one length.
 #[derive(Debug, Clone)]
-pub(super) struct KeySpace {
+pub(crate) struct KeySpace {
     prefix: String,
     digits: usize,
     padding: usize,
@@ -31,27 +32,17 @@ pub(super) struct KeySpace {
     order: Order,
 }
 
-impl Order {
-    /// Its name on the command line.
-    pub(super) const fn word(self) -> &'static str {
-        match self {
-            Self::Random => "random",
-            Self::Ascending => "ascending",
-        }
-    }
-}
-
 impl KeySpace {
     /// Keys of `key_bytes` bytes, prefix included: `keys` of them, or as many as there are numbers.
     ///
     /// # Errors
     /// If that many keys do not fit.
-    pub(super) fn new(
+    pub(crate) fn new(
         prefix: &str,
         key_bytes: usize,
         keys: Option<u64>,
         order: Order,
-    ) -> Result<Self, CliError> {
+    ) -> Result<Self, Error> {
         let room = key_bytes.saturating_sub(prefix.len());
         let digits = room.min(MAX_DIGITS);
         let mask = match u32::try_from(digits * 4) {
@@ -61,18 +52,13 @@ impl KeySpace {
         };
         let needed = keys.map_or(u64::from(u32::MAX), |keys| keys - 1);
         if mask == 0 || mask < needed {
-            return Err(CliError::usage(
-                format!(
-                    "--key-bytes {key_bytes} leaves {room} bytes after the prefix {prefix:?}, too few for that many keys"
-                ),
-                "give a larger --key-bytes, a shorter --prefix, or fewer --keys",
-            ));
+            return Err(Error::KeyTooShort { key_bytes, prefix: prefix.to_owned() });
         }
         Ok(Self { prefix: prefix.to_owned(), digits, padding: room - digits, mask, keys, order })
     }
 
     /// The key of this number: the prefix, padding, and hex digits.
-    pub(super) fn key(&self, number: u64) -> Vec<u8> {
+    pub(crate) fn key(&self, number: u64) -> Vec<u8> {
         let number = self.keys.map_or(number, |keys| number % keys);
         let spread = match self.order {
             Order::Random => self.shuffled(number),
@@ -102,38 +88,18 @@ const fn mixed(number: u64) -> u64 {
     number ^ (number >> 31)
 }
 
-/// Random numbers that need not be good, only different: SplitMix64.
-#[derive(Debug, Clone)]
-pub(super) struct Rng(u64);
+/// Fast rather than secure, so that generating values takes little CPU time from the clients.
+pub(crate) type Rng = rand::rngs::SmallRng;
 
-impl Rng {
-    /// Seeded by the operating system.
-    pub(super) fn new() -> Result<Self, CliError> {
-        let mut seed = [0; 8];
-        fill_random(&mut seed)?;
-        Ok(Self(u64::from_le_bytes(seed)))
-    }
+pub(crate) fn new_rng() -> Result<Rng, Error> {
+    getrandom::u64().map(Rng::seed_from_u64).map_err(Error::Random)
+}
 
-    /// The same numbers in every run.
-    #[cfg(test)]
-    pub(super) const fn seeded(seed: u64) -> Self {
-        Self(seed)
-    }
-
-    pub(super) const fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(MIX[0]);
-        mixed(self.0)
-    }
-
-    /// Bytes that cannot be compressed.
-    pub(super) fn bytes(&mut self, length: usize) -> Vec<u8> {
-        let mut bytes = Vec::with_capacity(length.next_multiple_of(8));
-        while bytes.len() < length {
-            bytes.extend_from_slice(&self.next().to_le_bytes());
-        }
-        bytes.truncate(length);
-        bytes
-    }
+/// Bytes that cannot be compressed.
+pub(crate) fn random_value(rng: &mut Rng, length: usize) -> Vec<u8> {
+    let mut bytes = vec![0; length];
+    rng.fill_bytes(&mut bytes);
+    bytes
 }
 
 #[cfg(test)]
@@ -182,10 +148,10 @@ mod tests {
 
     #[test]
     fn values_have_the_length_asked_for_and_differ() {
-        let mut rng = Rng::new().unwrap();
+        let mut rng = new_rng().unwrap();
         for length in [0, 1, 8, 255, 256] {
-            assert_eq!(rng.bytes(length).len(), length);
+            assert_eq!(random_value(&mut rng, length).len(), length);
         }
-        assert_ne!(rng.bytes(64), rng.bytes(64));
+        assert_ne!(random_value(&mut rng, 64), random_value(&mut rng, 64));
     }
 }

@@ -6,8 +6,6 @@ use std::time::Duration;
 use hdrhistogram::Histogram;
 use quorate_client::{Error, Outcome};
 
-use crate::error::CliError;
-
 /// Significant digits of latencies.
 const DIGITS: u8 = 3;
 /// The longest latency that is distinguished from longer ones: an hour, in microseconds. The histogram has room for it from
@@ -16,10 +14,10 @@ const LONGEST_US: u64 = 3_600_000_000;
 
 /// The measured time, counted from the start of the run.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Window {
+pub(crate) struct Window {
     /// The end of the warm-up.
-    pub(super) from: Duration,
-    pub(super) to: Duration,
+    pub(crate) from: Duration,
+    pub(crate) to: Duration,
 }
 
 impl Window {
@@ -29,84 +27,88 @@ impl Window {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     Read,
     Write,
 }
 
 /// A call that has ended. Times are counted from the start of the run.
 #[derive(Debug)]
-pub(super) struct Ended {
-    pub(super) kind: Kind,
+pub(crate) struct Ended {
+    pub(crate) kind: Kind,
     /// When it was sent, or, in an open loop, when it was due.
-    pub(super) began: Duration,
+    pub(crate) began: Duration,
     /// When its answer was verified.
-    pub(super) ended: Duration,
+    pub(crate) ended: Duration,
     /// How many operations it did, or why it failed.
-    pub(super) outcome: Result<u64, Failed>,
+    pub(crate) outcome: Result<u64, Failed>,
 }
 
 /// The reads, or the writes.
 #[derive(Debug, Clone)]
-pub(super) struct Tally {
-    pub(super) latencies_us: Histogram<u64>,
+pub(crate) struct Tally {
+    pub(crate) latencies_us: Histogram<u64>,
     /// Calls that succeeded within the measured time.
-    pub(super) calls: u64,
-    pub(super) operations: u64,
+    pub(crate) calls: u64,
+    pub(crate) operations: u64,
 }
 
 /// Calls that failed, by what that means.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Failures {
+pub struct Failures {
     /// Nothing was done: the cluster was busy or unreachable until the call timed out.
-    pub(super) refused: u64,
+    pub refused: u64,
     /// No answer in time: it may have been done.
-    pub(super) unknown: u64,
+    pub unknown: u64,
     /// The answer failed verification.
-    pub(super) untrusted: u64,
+    pub untrusted: u64,
     /// The cluster refused it.
-    pub(super) rejected: u64,
+    pub rejected: u64,
     /// There was nothing to read.
-    pub(super) absent: u64,
-    pub(super) other: u64,
+    pub absent: u64,
+    /// Any other error.
+    pub other: u64,
 }
 
 #[derive(Debug, Clone)]
-pub(super) struct Recording {
-    pub(super) reads: Tally,
-    pub(super) writes: Tally,
+pub(crate) struct Recording {
+    pub(crate) reads: Tally,
+    pub(crate) writes: Tally,
     /// Within the measured time.
-    pub(super) failures: Failures,
+    pub(crate) failures: Failures,
     /// Calls of an open loop that were due within the measured time and not sent by its end.
-    pub(super) not_sent: u64,
-    pub(super) first_error: Option<Failed>,
+    pub(crate) not_sent: u64,
+    pub(crate) first_error: Option<Failed>,
 }
 
 /// What happened since the last look, warm-up included, for the line that is shown during the run.
 #[derive(Debug, Clone)]
-pub(super) struct Recent {
-    pub(super) latencies_us: Histogram<u64>,
-    pub(super) operations: u64,
-    pub(super) errors: u64,
+pub(crate) struct Recent {
+    pub(crate) latencies_us: Histogram<u64>,
+    pub(crate) operations: u64,
+    pub(crate) errors: u64,
 }
 
 /// Why a call failed.
 #[derive(Debug, Clone, thiserror::Error)]
-pub(super) enum Failed {
+pub enum Failed {
+    /// The client returned an error.
     #[error(transparent)]
     Client(#[from] Error),
+    /// A read found no value.
     #[error("a key has no value: it was not loaded, or not with these options")]
     Absent,
 }
 
 impl Tally {
-    fn new() -> Result<Self, CliError> {
-        Ok(Self { latencies_us: histogram()?, calls: 0, operations: 0 })
+    fn new() -> Self {
+        Self { latencies_us: histogram(), calls: 0, operations: 0 }
     }
 }
 
 impl Failures {
-    pub(super) const fn total(&self) -> u64 {
+    /// The number of failed calls of all kinds.
+    pub const fn total(&self) -> u64 {
         let Self { refused, unknown, untrusted, rejected, absent, other } = *self;
         refused + unknown + untrusted + rejected + absent + other
     }
@@ -127,61 +129,54 @@ impl Failures {
 }
 
 impl Recording {
-    fn new() -> Result<Self, CliError> {
-        Ok(Self {
-            reads: Tally::new()?,
-            writes: Tally::new()?,
+    fn new() -> Self {
+        Self {
+            reads: Tally::new(),
+            writes: Tally::new(),
             failures: Failures::default(),
             not_sent: 0,
             first_error: None,
-        })
+        }
     }
 
     /// Calls and operations that succeeded within the measured time.
-    pub(super) const fn done(&self) -> (u64, u64) {
+    pub(crate) const fn done(&self) -> (u64, u64) {
         (self.reads.calls + self.writes.calls, self.reads.operations + self.writes.operations)
     }
 
     /// The latencies of all calls.
-    ///
-    /// # Errors
-    /// If they cannot be merged.
-    pub(super) fn latencies_us(&self) -> Result<Histogram<u64>, CliError> {
+    pub(crate) fn latencies_us(&self) -> Histogram<u64> {
         let mut all = self.reads.latencies_us.clone();
-        all.add(&self.writes.latencies_us)
-            .map_err(|error| CliError::other(format!("latencies cannot be merged: {error}")))?;
-        Ok(all)
+        all.add(&self.writes.latencies_us).expect("all histograms have the same bounds");
+        all
     }
 }
 
 impl Recent {
-    fn new() -> Result<Self, CliError> {
-        Ok(Self { latencies_us: histogram()?, operations: 0, errors: 0 })
+    fn new() -> Self {
+        Self { latencies_us: histogram(), operations: 0, errors: 0 }
     }
 }
 
 /// Shared by all clients.
 #[derive(Debug)]
-pub(super) struct Recorder {
+pub(crate) struct Recorder {
     window: Window,
     /// Locked for a few dozen nanoseconds at a time.
     notes: Mutex<(Recording, Recent)>,
 }
 
 impl Recorder {
-    ///
-    /// # Errors
-    /// If the histograms cannot be set up.
-    pub(super) fn new(window: Window) -> Result<Self, CliError> {
-        Ok(Self { window, notes: Mutex::new((Recording::new()?, Recent::new()?)) })
+    pub(crate) fn new(window: Window) -> Self {
+        Self { window, notes: Mutex::new((Recording::new(), Recent::new())) }
     }
 
-    pub(super) const fn window(&self) -> Window {
+    pub(crate) const fn window(&self) -> Window {
         self.window
     }
 
     /// Records a call. It counts for the rate if it ended within the measured time, for the latency if it began within it.
-    pub(super) fn note(&self, call: Ended) {
+    pub(crate) fn note(&self, call: Ended) {
         let Ended { kind, began, ended, outcome } = call;
         let mut notes = self.lock();
         let (recording, recent) = &mut *notes;
@@ -211,7 +206,7 @@ impl Recorder {
 
     /// Records a call of an open loop that was due and not sent by the end. If it was due within the measured time, it is
     /// counted, with the time that it has waited as its latency, so that percentiles include it.
-    pub(super) fn note_not_sent(&self, kind: Kind, due: Duration) {
+    pub(crate) fn note_not_sent(&self, kind: Kind, due: Duration) {
         if self.window.contains(due) {
             let mut notes = self.lock();
             notes.0.not_sent += 1;
@@ -221,7 +216,7 @@ impl Recorder {
     }
 
     /// Gives and resets what happened since the last call.
-    pub(super) fn take_recent(&self) -> Recent {
+    pub(crate) fn take_recent(&self) -> Recent {
         let mut notes = self.lock();
         let recent = notes.1.clone();
         notes.1.latencies_us.reset();
@@ -229,7 +224,7 @@ impl Recorder {
         recent
     }
 
-    pub(super) fn recording(&self) -> Recording {
+    pub(crate) fn recording(&self) -> Recording {
         self.lock().0.clone()
     }
 
@@ -252,7 +247,6 @@ fn micros(duration: Duration) -> u64 {
     u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
 }
 
-fn histogram() -> Result<Histogram<u64>, CliError> {
-    Histogram::new_with_bounds(1, LONGEST_US, DIGITS)
-        .map_err(|error| CliError::other(format!("no histogram can be made: {error}")))
+fn histogram() -> Histogram<u64> {
+    Histogram::new_with_bounds(1, LONGEST_US, DIGITS).expect("the bounds are valid")
 }

@@ -2,30 +2,48 @@
 
 use std::collections::HashSet;
 use std::fmt;
+use std::str::FromStr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::keys::Rng;
-use super::zipf::Zipf;
+use rand::RngCore as _;
+
+use crate::error::Error;
+use crate::keys::Rng;
+use crate::zipf::Zipf;
 
 /// The exponent of `zipf` where none is given: that of the YCSB benchmark.
 const THETA: f64 = 0.99;
 /// The largest exponent: with it, one key takes 999 of 1,000 draws.
 const MAX_THETA: f64 = 10.0;
 
+/// How the next key is chosen from a fixed set.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(super) enum Distribution {
+pub enum Distribution {
     /// In turn, again and again.
     Sequential,
+    /// Every key with the same probability.
     Uniform,
     /// The n-th most popular key with a probability proportional to `n^-theta`.
     Zipf(f64),
 }
 
-impl Distribution {
-    /// Reads `sequential`, `uniform`, `zipf` or `zipf:THETA`.
-    pub(super) fn parse(text: &str) -> Result<Self, String> {
-        let wrong = || format!("{text:?} is not a distribution: write sequential, uniform, zipf or zipf:1.2");
+/// Why text is not a [`Distribution`].
+#[derive(Debug, thiserror::Error)]
+pub enum ParseDistributionError {
+    /// The text is not `sequential`, `uniform`, `zipf` or `zipf:THETA`.
+    #[error("{0:?} is not a distribution: write sequential, uniform, zipf or zipf:1.2")]
+    Unknown(String),
+    /// The exponent is out of range.
+    #[error("the exponent of zipf is above 0 and at most {MAX_THETA}")]
+    Exponent,
+}
+
+impl FromStr for Distribution {
+    type Err = ParseDistributionError;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let wrong = || ParseDistributionError::Unknown(text.to_owned());
         match text.split_once(':') {
             None if text == "sequential" => Ok(Self::Sequential),
             None if text == "uniform" => Ok(Self::Uniform),
@@ -34,7 +52,7 @@ impl Distribution {
                 let theta: f64 = theta.parse().map_err(|_| wrong())?;
                 match theta > 0.0 && theta <= MAX_THETA {
                     true => Ok(Self::Zipf(theta)),
-                    false => Err(format!("the exponent of zipf is above 0 and at most {MAX_THETA}")),
+                    false => Err(ParseDistributionError::Exponent),
                 }
             }
             _ => Err(wrong()),
@@ -54,7 +72,7 @@ impl fmt::Display for Distribution {
 
 /// Chooses the numbers of keys. Clones share their state.
 #[derive(Debug, Clone)]
-pub(super) enum Choice {
+pub(crate) enum Choice {
     /// The next number; all clients share the counter.
     Next(Arc<AtomicU64>),
     /// Any number below this one.
@@ -65,28 +83,28 @@ pub(super) enum Choice {
 
 impl Choice {
     /// New numbers from `first` on.
-    pub(super) fn new_from(first: u64) -> Self {
+    pub(crate) fn new_from(first: u64) -> Self {
         Self::Next(Arc::new(AtomicU64::new(first)))
     }
 
     /// Numbers below `keys`, or numbers that [`super::keys::KeySpace`] takes modulo `keys`.
-    pub(super) fn of(keys: u64, distribution: Distribution) -> Self {
-        match distribution {
+    pub(crate) fn of(keys: u64, distribution: Distribution) -> Result<Self, Error> {
+        Ok(match distribution {
             Distribution::Sequential => Self::new_from(0),
             Distribution::Uniform => Self::Uniform(keys),
-            Distribution::Zipf(theta) => Self::Zipf(Zipf::new(keys, theta), keys),
-        }
+            Distribution::Zipf(theta) => Self::Zipf(Zipf::new(keys, theta)?, keys),
+        })
     }
 
     /// `count` different numbers; there must be that many. A number that was drawn before is replaced by the next higher one
     /// that was not.
-    pub(super) fn numbers(&self, count: u32, rng: &mut Rng) -> Vec<u64> {
+    pub(crate) fn numbers(&self, count: u32, rng: &mut Rng) -> Vec<u64> {
         match self {
             Self::Next(next) => {
                 let first = next.fetch_add(u64::from(count), Ordering::Relaxed);
                 (0..u64::from(count)).map(|step| first.wrapping_add(step)).collect()
             }
-            Self::Uniform(keys) => distinct(count, *keys, || rng.next() % keys),
+            Self::Uniform(keys) => distinct(count, *keys, || rng.next_u64() % keys),
             Self::Zipf(law, keys) => distinct(count, *keys, || law.draw(rng)),
         }
     }
@@ -108,6 +126,8 @@ fn distinct(count: u32, keys: u64, mut draw: impl FnMut() -> u64) -> Vec<u64> {
 mod tests {
     use std::collections::BTreeSet;
 
+    use rand::SeedableRng as _;
+
     use super::*;
 
     #[test]
@@ -118,18 +138,18 @@ mod tests {
             ("zipf", "zipf:0.99"),
             ("zipf:1.2", "zipf:1.2"),
         ] {
-            assert_eq!(Distribution::parse(text).unwrap().to_string(), shown);
+            assert_eq!(Distribution::from_str(text).unwrap().to_string(), shown);
         }
         for text in ["", "zip", "zipf:", "zipf:x", "zipf:0", "zipf:-1", "zipf:NaN", "zipf:inf", "uniform:1"] {
-            assert!(Distribution::parse(text).is_err(), "{text}");
+            assert!(Distribution::from_str(text).is_err(), "{text}");
         }
     }
 
     #[test]
     fn a_transaction_never_has_a_key_twice() {
-        let mut rng = Rng::seeded(3);
+        let mut rng = Rng::seed_from_u64(3);
         for text in ["sequential", "uniform", "zipf:0.5", "zipf:5"] {
-            let choice = Choice::of(100, Distribution::parse(text).unwrap());
+            let choice = Choice::of(100, Distribution::from_str(text).unwrap()).unwrap();
             for count in [1, 7, 100] {
                 let numbers: BTreeSet<u64> = choice.numbers(count, &mut rng).into_iter().collect();
                 assert_eq!(numbers.len(), count as usize, "{text}");
@@ -139,11 +159,11 @@ mod tests {
 
     #[test]
     fn clones_share_an_order_and_uniform_reaches_every_number() {
-        let mut rng = Rng::seeded(5);
+        let mut rng = Rng::seed_from_u64(5);
         let choice = Choice::new_from(u64::MAX);
         assert_eq!(choice.clone().numbers(2, &mut rng), [u64::MAX, 0]);
         assert_eq!(choice.numbers(1, &mut rng), [1]);
-        let uniform = Choice::of(10, Distribution::Uniform);
+        let uniform = Choice::of(10, Distribution::Uniform).unwrap();
         let seen: BTreeSet<u64> = (0..200).flat_map(|_| uniform.numbers(1, &mut rng)).collect();
         assert_eq!(seen, (0..10).collect());
     }

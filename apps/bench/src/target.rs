@@ -1,0 +1,157 @@
+//! Runs a workload against a cluster.
+
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_client::{Client, Ledger, Status};
+
+use crate::clock::Stopwatch;
+use crate::config::Config;
+use crate::error::Error;
+use crate::loops;
+use crate::measurement::{Measurement, Progress, Usage};
+use crate::recording::{Recorder, Window};
+use crate::schedule::Schedule;
+use crate::workload::Workload;
+
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The cluster under load.
+pub struct Target<'a> {
+    control: &'a Client,
+    connections: Vec<Client>,
+    /// For each connection, a handle for each ledger. There is at least one of both.
+    ledgers: Vec<Arc<[Ledger]>>,
+}
+
+impl<'a> Target<'a> {
+    /// Prepares to send load through `connections`. Status requests use `control`, so that they do not queue behind the load.
+    ///
+    /// With a number of `ledgers`, the load is spread over `LEDGER-1`, `LEDGER-2` and so on, which are created if necessary.
+    ///
+    /// # Errors
+    /// If there is no connection or no ledger, or a ledger cannot be created.
+    pub async fn new(
+        control: &'a Client,
+        connections: Vec<Client>,
+        ledger: &str,
+        ledgers: Option<u32>,
+    ) -> Result<Self, Error> {
+        let names = ledger_names(ledger, ledgers);
+        if connections.is_empty() {
+            return Err(Error::OutOfRange("connections"));
+        }
+        match ledgers {
+            Some(0) => return Err(Error::OutOfRange("ledgers")),
+            Some(_) => create_missing(control, &names).await?,
+            None => {}
+        }
+        let handles = |client: &Client| names.iter().map(|name| client.ledger(name.as_str())).collect();
+        let ledgers = connections.iter().map(handles).collect();
+        Ok(Self { control, connections, ledgers })
+    }
+
+    /// Writes each of [`Config::keys`] to every ledger, so that reads find them.
+    ///
+    /// # Errors
+    /// If the configuration is invalid, or a write fails.
+    pub async fn load(&self, config: &Config) -> Result<(), Error> {
+        let workload = Workload::new(config)?;
+        for ledger in self.ledgers[0].iter() {
+            workload.load(ledger, config.keys.map_or(0, |keys| keys.count)).await?;
+        }
+        Ok(())
+    }
+
+    /// Runs the warm-up and the measurement, and calls `progress` once per second.
+    ///
+    /// # Errors
+    /// If the configuration is invalid, or the load generator itself fails.
+    pub async fn run(&self, config: &Config, progress: impl FnMut(Progress)) -> Result<Measurement, Error> {
+        let window = Window { from: config.warm_up, to: config.warm_up.saturating_add(config.duration) };
+        let recorder = Arc::new(Recorder::new(window));
+        let workload = Workload::new(config)?;
+        let clients = workload.clients(config.clients, &self.ledgers)?;
+        let watch = Stopwatch::start();
+        let running = async {
+            match config.rate {
+                None => loops::closed(clients, watch, &recorder).await,
+                Some(rate) => {
+                    let schedule = Schedule::new(rate, config.call.operations());
+                    loops::open(clients, schedule, workload.kind(), watch, &recorder).await
+                }
+            }
+        };
+        let asking = async {
+            tokio::time::sleep(window.from.saturating_sub(watch.elapsed())).await;
+            let before = usages(self.control).await;
+            tokio::time::sleep(window.to.saturating_sub(watch.elapsed())).await;
+            (before, usages(self.control).await)
+        };
+        let (ran, (before, after)) = tokio::select! {
+            both = async { tokio::join!(running, asking) } => both,
+            never = report_progress(progress, &recorder, watch) => match never {},
+        };
+        ran?;
+        for client in &self.connections {
+            client.flush().await?;
+        }
+        Ok(Measurement::new(recorder.recording(), config.duration, &before, &after))
+    }
+}
+
+async fn report_progress(
+    mut progress: impl FnMut(Progress),
+    recorder: &Recorder,
+    watch: Stopwatch,
+) -> Infallible {
+    let mut last = watch.elapsed();
+    loop {
+        tokio::time::sleep(PROGRESS_INTERVAL).await;
+        let now = watch.elapsed();
+        progress(Progress::new(&recorder.take_recent(), now, now.saturating_sub(last)));
+        last = now;
+    }
+}
+
+/// The counters of each node, by endpoint.
+async fn usages(client: &Client) -> Vec<(String, Option<Usage>)> {
+    let usage = |status: Status| Usage {
+        node: status.node_id,
+        memory_bytes: status.memory_bytes,
+        written_bytes: status.written_bytes,
+    };
+    client.status().await.into_iter().map(|(endpoint, status)| (endpoint, status.ok().map(usage))).collect()
+}
+
+/// The ledger alone, or this many that are named after it: `NAME-1` and so on.
+fn ledger_names(ledger: &str, count: Option<u32>) -> Vec<String> {
+    match count {
+        None => vec![ledger.to_owned()],
+        Some(count) => (1..=count).map(|number| format!("{ledger}-{number}")).collect(),
+    }
+}
+
+/// Creates the ledgers that do not exist. If two runs do this at once, one may fail, and works when it is repeated.
+async fn create_missing(client: &Client, names: &[String]) -> Result<(), Error> {
+    let known: BTreeSet<String> =
+        client.list_ledgers().await?.into_iter().map(|ledger| ledger.name).collect();
+    for name in names.iter().filter(|name| !known.contains(*name)) {
+        client.create_ledger(name).await?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ledgers_are_numbered_from_one_or_only_the_named_one_is_used() {
+        assert_eq!(ledger_names("bench", None), ["bench"]);
+        assert_eq!(ledger_names("bench", Some(1)), ["bench-1"]);
+        assert_eq!(ledger_names("bench", Some(3)), ["bench-1", "bench-2", "bench-3"]);
+    }
+}
