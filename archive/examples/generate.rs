@@ -4,15 +4,12 @@
 //! 100 bytes.
 #![expect(clippy::unwrap_used, reason = "a tool for measurements")]
 
-#[path = "../tests/support/mod.rs"]
-mod support;
-
 use std::path::Path;
 
 use quorate_archive::Writer;
 use quorate_core::hash::sha256;
+use quorate_fixtures::archive::{Cluster, entries, name, write};
 use quorate_model::{Op, put};
-use support::{Cluster, entries, name, write};
 
 /// Blocks between two visits to the archive: bounds memory.
 const BLOCKS: u64 = 1_000;

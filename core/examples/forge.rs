@@ -4,7 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "it shares the tests' model ledger")]
 #![allow(clippy::cast_possible_truncation, reason = "small numbers")]
 
-#[path = "../tests/forge/machine/mod.rs"]
+#[path = "../tests/integration/forge/machine/mod.rs"]
 mod machine;
 
 use std::process::ExitCode;

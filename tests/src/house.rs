@@ -3,7 +3,7 @@
 //! Each rule is a function that takes the text of a file and gives what is wrong with it. So the tests can show it a planted
 //! violation, which it has to find.
 
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
 /// Most lines a source file may have.
 pub const MAX_LINES: usize = 600;
@@ -16,7 +16,7 @@ struct Fence {
 
 /// Libraries that are used in a few places only (ARCHITECTURE.md, "Direction").
 const FENCES: &[Fence] = &[
-    Fence { library: "rocksdb", allowed: &["node/src/store/", "node/tests/", "node/benches/"] },
+    Fence { library: "rocksdb", allowed: &["node/store/"] },
     Fence { library: "openraft", allowed: &["node/src/consensus/"] },
     Fence {
         library: "tonic",
@@ -24,6 +24,7 @@ const FENCES: &[Fence] = &[
             "proto/",
             "node/src/api/",
             "node/src/peer/",
+            "node/net/src/tls/connection.rs",
             "client/src/transport",
             "client/tests/",
             "node/tests/",
@@ -39,11 +40,50 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     ("proto/Cargo.toml", &["quorate-core"]),
     ("archive/Cargo.toml", &["quorate-core", "quorate-proto"]),
     ("archive/s3/Cargo.toml", &["quorate-core", "quorate-proto", "quorate-archive"]),
+    ("archive/verify-export/Cargo.toml", &["quorate-core"]),
+    ("apps/notary/Cargo.toml", &["quorate-core", "quorate-client"]),
+    ("apps/bench/Cargo.toml", &["quorate-core", "quorate-client"]),
+    ("apps/import/Cargo.toml", &["quorate-core", "quorate-archive", "quorate-archive-s3", "quorate-client"]),
+    ("tests/model/Cargo.toml", &["quorate-core"]),
+    ("node/runtime/Cargo.toml", &["quorate-core"]),
+    ("node/net/Cargo.toml", &["quorate-core", "quorate-runtime"]),
+    ("node/config/Cargo.toml", &["quorate-core", "quorate-ledger", "quorate-net"]),
+    ("node/store/Cargo.toml", &["quorate-core", "quorate-proto", "quorate-ledger", "quorate-runtime"]),
+    (
+        "apps/cluster/Cargo.toml",
+        &["quorate-core", "quorate-client", "quorate-config", "quorate-net", "quorate-runtime"],
+    ),
+    (
+        "apps/console/Cargo.toml",
+        &[
+            "quorate-core",
+            "quorate-proto",
+            "quorate-client",
+            "quorate-cluster",
+            "quorate-config",
+            "quorate-context",
+            "quorate-net",
+        ],
+    ),
+    ("apps/signer/Cargo.toml", &["quorate-net"]),
     ("node/ledger/Cargo.toml", &["quorate-core"]),
-    ("node/Cargo.toml", &["quorate-core", "quorate-proto", "quorate-archive", "quorate-ledger"]),
-    ("client/Cargo.toml", &["quorate-core", "quorate-proto"]),
-    ("client/web/wasm/Cargo.toml", &["quorate-core", "quorate-proto"]),
-    ("client/python/Cargo.toml", &["quorate-client"]),
+    (
+        "node/Cargo.toml",
+        &[
+            "quorate-config",
+            "quorate-net",
+            "quorate-runtime",
+            "quorate-core",
+            "quorate-proto",
+            "quorate-archive",
+            "quorate-ledger",
+            "quorate-store",
+        ],
+    ),
+    ("client/verifier/Cargo.toml", &["quorate-core", "quorate-proto"]),
+    ("client/Cargo.toml", &["quorate-core", "quorate-proto", "quorate-verifier"]),
+    ("client/web/wasm/Cargo.toml", &["quorate-core", "quorate-proto", "quorate-verifier", "quorate-notary"]),
+    ("client/python/Cargo.toml", &["quorate-client", "quorate-context", "quorate-notary"]),
     (
         "cli/Cargo.toml",
         &[
@@ -52,17 +92,30 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "quorate-archive",
             "quorate-archive-s3",
             "quorate-client",
+            "quorate-cluster",
+            "quorate-config",
+            "quorate-console",
+            "quorate-net",
+            "quorate-pkcs11",
+            "quorate-runtime",
             "quorate-node",
             "quorate-audit",
+            "quorate-admin",
+            "quorate-context",
+            "quorate-bench",
+            "quorate-import",
+            "quorate-notary",
         ],
     ),
     ("deploy/operator/Cargo.toml", &["quorate-client"]),
-    ("audit/Cargo.toml", &["quorate-core", "quorate-ledger", "quorate-client"]),
+    ("client/context/Cargo.toml", &["quorate-core", "quorate-client"]),
+    ("apps/admin/Cargo.toml", &["quorate-core", "quorate-archive", "quorate-client", "quorate-context"]),
+    ("apps/audit/Cargo.toml", &["quorate-core", "quorate-ledger", "quorate-client", "quorate-net"]),
     ("jepsen/Cargo.toml", &["quorate-core", "quorate-client", "quorate-tests"]),
 ];
 
 /// Packages without runtime, input, output, clock and randomness.
-const PURE: &[&str] = &["core/", "node/ledger/"];
+const PURE: &[&str] = &["core/", "node/ledger/", "client/verifier/"];
 
 /// Licences that a dependency may have, or offer as a choice.
 pub const LICENCES: &[&str] = &[
@@ -124,6 +177,34 @@ fn names(text: &str, library: &str) -> bool {
     })
 }
 
+/// The `#[path]` attributes of a source file that point outside its crate. `manifests` lists every `Cargo.toml`.
+///
+/// Code that two crates need belongs in a crate of its own, where it is compiled once and the dependency rules apply to it.
+pub fn path_attribute_problems(path: &str, text: &str, manifests: &[String]) -> Vec<String> {
+    // Crates nest, so a file belongs to the innermost one.
+    let crate_of = |file: &Path| {
+        let mut candidates = file.ancestors().map(|directory| directory.join("Cargo.toml"));
+        candidates.find(|candidate| manifests.iter().any(|manifest| Path::new(manifest) == candidate))
+    };
+    let resolve = |target: &str| {
+        let mut resolved = Path::new(path).parent()?.to_path_buf();
+        for component in Path::new(target).components() {
+            match component {
+                Component::ParentDir => resolved = resolved.parent()?.to_path_buf(),
+                component => resolved.push(component),
+            }
+        }
+        Some(resolved)
+    };
+    text.lines()
+        .map(str::trim_start)
+        .filter(|line| line.starts_with("#[path") || line.starts_with("#[cfg_attr("))
+        .filter_map(|line| line.split_once("path = \"")?.1.split('"').next())
+        .filter(|target| resolve(target).and_then(|file| crate_of(&file)) != crate_of(Path::new(path)))
+        .map(|target| format!("{path} includes {target} from outside its crate; depend on a crate instead"))
+        .collect()
+}
+
 /// What is wrong with the dependencies that a manifest names.
 pub fn manifest_problems(path: &str, text: &str) -> Vec<String> {
     let Some((_, allowed)) = DEPENDENCIES.iter().find(|(manifest, _)| *manifest == path) else {
@@ -142,10 +223,10 @@ pub fn manifest_problems(path: &str, text: &str) -> Vec<String> {
     problems
 }
 
-/// The files in `tests/tests` that are not modules of the test program.
-pub fn undeclared<'a>(program: &str, paths: &'a [String]) -> Vec<&'a str> {
+/// The files in `directory`, which ends with a slash, that are not modules of the test program there.
+pub fn undeclared<'a>(directory: &str, program: &str, paths: &'a [String]) -> Vec<&'a str> {
     let modules =
-        paths.iter().filter_map(|path| Some((path, path.strip_prefix("tests/tests/")?.strip_suffix(".rs")?)));
+        paths.iter().filter_map(|path| Some((path, path.strip_prefix(directory)?.split(['/', '.']).next()?)));
     let missing = modules.filter(|(_, name)| *name != "main" && !program.contains(&format!("mod {name};")));
     missing.map(|(path, _)| path.as_str()).collect()
 }

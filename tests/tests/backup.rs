@@ -1,9 +1,6 @@
 //! Backups of real clusters: full ones, and incremental ones under writes. Altered, interrupted and misplaced backups are
 //! refused. A restored cluster continues the same history, and old receipts are still valid in it.
 
-#[path = "../../archive/s3/tests/store/mod.rs"]
-pub(crate) mod store;
-
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -12,12 +9,12 @@ use std::{
 };
 
 use quorate_client::{Client, Error, Micros, PutOptions, Receipt, Transaction};
+use quorate_s3_server::{ACCESS_KEY, BUCKET, SECRET_KEY, Store};
 use quorate_tests::{
     audit, clock,
     cluster::{Cluster, binary},
     process,
 };
-use store::{ACCESS_KEY, BUCKET, SECRET_KEY, Store};
 
 /// How long one command may take.
 const LIMIT: Duration = Duration::from_secs(30);

@@ -1,10 +1,6 @@
 //! Frozen ledgers in real clusters. A ledger is frozen under writes while the leader is killed, and stays frozen on every node,
 //! after restarts, in a snapshot and in a restored cluster. It can be archived, verified offline, and thawed.
 
-#[path = "../../core/examples/verify_export.rs"]
-#[expect(dead_code, reason = "its main is for the command line")]
-mod verify_export;
-
 use std::{
     collections::BTreeMap,
     fs,
@@ -21,6 +17,7 @@ use quorate_tests::{
     shell::{Ran, Shell, operate},
     writer,
 };
+use quorate_verify_export::verify_export;
 
 /// How long one command may take.
 const LIMIT: Duration = Duration::from_secs(40);
@@ -313,7 +310,7 @@ fn check_archive(cluster: &Cluster, made: &serde_json::Value) {
     ends(&verify(&["--receipt", "other.tlog-proof"]), 10, "not of the history");
     // By the independent verifier too.
     let dir = cluster.path().join("archive");
-    verify_export::export(&dir, &cluster.path().join("client/default.policy")).unwrap();
+    verify_export(&dir, &cluster.path().join("client/default.policy"), |_, _| ()).unwrap();
     for file in [
         "statement.json",
         "kept/checkpoint",

@@ -3,7 +3,10 @@
 use std::process::Command;
 
 use quorate_tests::{
-    house::{files, licence_allowed, manifest_problems, platform, root, source_problems, undeclared},
+    house::{
+        files, licence_allowed, manifest_problems, path_attribute_problems, platform, root, source_problems,
+        undeclared,
+    },
     import_cycles::import_cycles,
 };
 
@@ -44,9 +47,38 @@ fn a_planted_import_cycle_is_found() {
 #[test]
 fn every_file_of_tests_is_in_the_program() {
     let paths = files(&[".rs"]);
-    let missing = undeclared(&read("tests/tests/main.rs"), &paths);
-    assert!(missing.is_empty(), "no `mod` in tests/tests/main.rs, so nobody compiles them: {missing:?}");
-    assert!(undeclared("mod other;", &paths).contains(&"tests/tests/house.rs"));
+    let directories = paths.iter().filter_map(|path| path.strip_suffix("main.rs"));
+    for directory in directories.filter(|path| path.ends_with("/tests/integration/")).chain(["tests/tests/"])
+    {
+        let missing = undeclared(directory, &read(&format!("{directory}main.rs")), &paths);
+        assert!(missing.is_empty(), "no `mod` in {directory}main.rs, so nobody compiles them: {missing:?}");
+    }
+    assert!(undeclared("tests/tests/", "mod other;", &paths).contains(&"tests/tests/house.rs"));
+}
+
+#[test]
+fn no_path_attribute_leaves_its_crate() {
+    let manifests = files(&["Cargo.toml"]);
+    let check = |path: &String| path_attribute_problems(path, &read(path), &manifests);
+    let problems: Vec<String> = files(&[".rs"]).iter().flat_map(check).collect();
+    assert!(problems.is_empty(), "{}", problems.join("\n"));
+}
+
+#[test]
+fn a_planted_path_attribute_is_found() {
+    let manifests = ["", "a/", "a/inner/", "b/"].map(|directory| format!("{directory}Cargo.toml"));
+    for (path, target, expected) in [
+        ("a/src/lib.rs", "../../b/src/x.rs", 1),
+        ("a/src/lib.rs", "../inner/src/x.rs", 1),
+        ("a/inner/src/lib.rs", "../../src/x.rs", 1),
+        ("a/src/lib.rs", "../../../a/x.rs", 1),
+        ("a/src/lib.rs", "/a/x.rs", 1),
+        ("a/examples/x.rs", "../tests/x.rs", 0),
+    ] {
+        for text in [format!("#[path = {target:?}]"), format!("    #[cfg_attr(unix, path = {target:?})]")] {
+            assert_eq!(path_attribute_problems(path, &text, &manifests).len(), expected, "{path}: {text}");
+        }
+    }
 }
 
 #[test]
@@ -82,7 +114,7 @@ fn a_planted_violation_of_each_rule_is_found() {
 #[test]
 fn comments_do_not_count_and_allowed_places_may() {
     assert!(source_problems("cli/src/x.rs", "//! x\n// openraft::Vote is not known here\n").is_empty());
-    assert!(source_problems("node/src/store/log/x.rs", "//! x\nuse rocksdb::DB;\n").is_empty());
+    assert!(source_problems("node/store/src/log/x.rs", "//! x\nuse rocksdb::DB;\n").is_empty());
 }
 
 #[test]
@@ -97,6 +129,32 @@ fn every_workspace_has_the_same_lints() {
     }
     // To export a function by its name counts as unsafe.
     assert_eq!(lints("client/web/wasm/Cargo.toml"), lints("Cargo.toml").replace("forbid", "deny"));
+}
+
+#[test]
+fn the_client_only_build_has_no_server_dependencies() {
+    const SERVER_ONLY: [&str; 7] = [
+        "quorate-node",
+        "quorate-store",
+        "quorate-allocator",
+        "librocksdb-sys",
+        "bindgen",
+        "openraft",
+        "tikv-jemalloc-sys",
+    ];
+    let found = |features: &[&str]| {
+        let output = Command::new(env!("CARGO"))
+            .args(["tree", "--locked", "-p", "quorate-cli", "--edges", "normal,build", "--prefix", "none"])
+            .args(features)
+            .current_dir(root())
+            .output()
+            .unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        let tree = String::from_utf8(output.stdout).unwrap();
+        SERVER_ONLY.into_iter().filter(|name| tree.contains(&format!("\n{name} v"))).collect::<Vec<_>>()
+    };
+    assert_eq!(found(&[]), SERVER_ONLY, "the check must find them in the full build");
+    assert_eq!(found(&["--no-default-features"]), [""; 0]);
 }
 
 #[test]

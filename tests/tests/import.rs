@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use quorate_s3_server::{ACCESS_KEY, BUCKET, SECRET_KEY, Store};
 use quorate_tests::{
     cluster::{Cluster, binary},
     house, process,
@@ -15,8 +16,6 @@ use quorate_tests::{
     turn,
 };
 use serde_json::{Value, json};
-
-use crate::backup::store::{ACCESS_KEY, BUCKET, SECRET_KEY, Store};
 
 const LIMIT: Duration = Duration::from_secs(300);
 

@@ -1,10 +1,6 @@
 //! An archive in a bucket keeps the promises of one in a directory. The store is another project's server over HTTP.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
-mod store;
-#[path = "../../tests/support/mod.rs"]
-mod support;
-
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -13,9 +9,9 @@ use std::{
 
 use quorate_archive::{Archive, ArchiveError, Storage as _, Writer};
 use quorate_archive_s3::Bucket;
+use quorate_fixtures::archive::{Cluster, write};
 use quorate_model::{Op, put};
-use store::{ACCESS_KEY, BUCKET, SECRET_KEY, Store};
-use support::{Cluster, write};
+use quorate_s3_server::{ACCESS_KEY, BUCKET, SECRET_KEY, Store};
 
 /// A prefix of the store's bucket.
 fn prefix(store: &Store, prefix: &str) -> Arc<Bucket> {

@@ -10,20 +10,11 @@ use std::{cell::RefCell, hint::black_box};
 
 use criterion::{BatchSize, BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
 use quorate_core::{hash::sha256, position::Micros};
+use quorate_fixtures::ledger::{
+    replica::{Replica, START, block, hash_of},
+    requests::{put, request},
+};
 use quorate_ledger::{apply::apply, block::Block, effects::Effects};
-
-#[path = "../tests/ledger/support/replica.rs"]
-#[allow(dead_code, reason = "which of it is used here may change with the tests")]
-mod replica;
-#[path = "../tests/ledger/support/requests.rs"]
-#[allow(dead_code, reason = "which of it is used here may change with the tests")]
-mod requests;
-#[path = "../tests/ledger/support/store.rs"]
-#[allow(dead_code, reason = "which of it is used here may change with the tests")]
-mod store;
-
-use replica::{Replica, START, block, hash_of};
-use requests::{put, request};
 
 const LEDGER: &str = "default";
 

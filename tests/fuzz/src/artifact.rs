@@ -1,28 +1,10 @@
 //! What `notarize` reads: SBOMs and lists of hashes.
 
-#[path = "../../../cli/src/artifact/digest.rs"]
-mod digest;
-#[path = "../../../cli/src/artifact/hash_list.rs"]
-mod hash_list;
-#[path = "../../../cli/src/artifact/package.rs"]
-mod package;
-#[path = "../../../cli/src/artifact/sbom"]
-mod sbom {
-    mod component;
-    pub(super) mod document;
-    mod json;
-    mod tag_value;
-    mod xml;
-}
-
-use std::{collections::BTreeSet, os::unix::fs::FileExt as _};
+use std::collections::BTreeSet;
 
 use quorate_core::{hash::sha256, text::restore};
+use quorate_notary::{Sbom, hash_list};
 
-use self::{
-    digest::{Artifact, Kind},
-    sbom::document::Sbom,
-};
 use crate::target::Target;
 
 pub(crate) fn targets() -> [Target; 2] {
@@ -41,7 +23,7 @@ fn sboms() -> Target {
          FileChecksum: SHA256: HEX\nRelationship: SPDXRef-DOCUMENT DESCRIBES a",
     ];
     Target::new("sbom", seeds.map(|seed| seed.replace("HEX", &sha256(&[]).to_string())), |input| {
-        let Ok(Sbom { components, .. }) = Sbom::parse("sbom", input) else { return false };
+        let Ok(Sbom { components, .. }) = Sbom::parse(input) else { return false };
         let text = String::from_utf8_lossy(&restore(input)).to_lowercase();
         let mut seen = BTreeSet::new();
         for component in &components {
@@ -60,11 +42,8 @@ fn sboms() -> Target {
 fn hash_lists() -> Target {
     let hex = sha256(&[]);
     let seed = format!("# sums\n{hex}  a\r\n\\{hex} *b\\n\nSHA256 (c) = {hex}\n\n{hex}");
-    let file = tempfile::NamedTempFile::new().unwrap();
-    Target::new("hash-list", [seed], move |input| {
-        file.as_file().write_all_at(input, 0).unwrap();
-        file.as_file().set_len(input.len() as u64).unwrap();
-        let Ok(artifacts) = hash_list::read(file.path()) else { return false };
+    Target::new("hash-list", [seed], |input| {
+        let Ok(artifacts) = hash_list::parse(input) else { return false };
         let text = String::from_utf8_lossy(&restore(input)).to_lowercase();
         let lines: Vec<_> =
             text.lines().filter(|line| !line.trim().is_empty() && !line.starts_with('#')).collect();

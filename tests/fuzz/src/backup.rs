@@ -3,9 +3,6 @@
 //! The first byte of an input says which file the rest is. The digests in the manifest are made to fit, as a forger would. The verifier
 //! has the policy of the founders, and one of them was replaced, so the proofs of that are read too.
 
-#[path = "../../../archive/tests/support/mod.rs"]
-mod support;
-
 use std::{fs, path::Path, sync::Arc};
 
 use prost::Message as _;
@@ -16,10 +13,10 @@ use quorate_core::{
     policy::Policy,
     position::LogIndex,
 };
+use quorate_fixtures::archive::{Cluster, change, entries, name, write};
 use quorate_model::{ClusterKeys, Ledger};
 use quorate_proto::v1::{ListEpochsResponse, LogEntry};
 
-use self::support::{Cluster, change, entries, name, write};
 use crate::target::Target;
 
 const SYSTEM: &str = "archive/ledgers/_system/00000000000000000000.segment";

@@ -3,6 +3,12 @@
 
 use prost::Message;
 use quorate_core::access::{Grant, Role};
+use quorate_fixtures::ledger::{
+    nodes::{founders, invitation, joining, put_invitation, put_node},
+    replica::{Replica, START, birth, block, origin},
+    requests::{delete, erase, provided, put, put_until},
+    store::Store,
+};
 use quorate_ledger::{
     block::{Block, Condition},
     error::ApplyError,
@@ -12,12 +18,6 @@ use quorate_ledger::{
 };
 
 use crate::history::{LATER, documents, writes};
-use crate::ledger::{
-    nodes::{founders, invitation, joining, put_invitation, put_node},
-    replica::{Replica, START, birth, block, origin},
-    requests::{delete, erase, provided, put, put_until},
-    store::Store,
-};
 use crate::target::Target;
 
 const CACHE_BYTES: usize = 4_096;

@@ -8,15 +8,12 @@ use std::{
     time::Duration,
 };
 
-use futures::{
-    FutureExt as _,
-    future::{self, BoxFuture},
-    stream::BoxStream,
-};
+use futures::{FutureExt as _, future, stream::BoxStream};
 use quorate_core::{
     name::LedgerName,
     position::{Micros, NodeId, TreeSize},
 };
+use quorate_fixtures::ledger::replica::{CLUSTER_ID, START};
 use quorate_ledger::outcome::NewCheckpoint;
 use quorate_node::{
     blocks::Chain,
@@ -43,10 +40,7 @@ use quorate_proto::peer::v1 as pb;
 use tempfile::TempDir;
 use tokio::sync::mpsc::UnboundedReceiver;
 
-use crate::{
-    history::{self, LOG_SECRET, SIGNED_AT},
-    ledger::replica::{CLUSTER_ID, START},
-};
+use crate::history::{self, LOG_SECRET, SIGNED_AT};
 
 pub(crate) const IDENTITY: Identity = Identity { cluster_id: *CLUSTER_ID.as_bytes(), node_id: 2 };
 const HOUR_MS: u64 = 3_600_000;
@@ -233,13 +227,7 @@ impl Outbox for Nobody {
 
     fn pause_batching(&self) {}
 
-    fn ask(
-        &self,
-        node: NodeId,
-        _: LedgerName,
-        _: TreeSize,
-        _: bool,
-    ) -> BoxFuture<'static, Result<Vec<pb::Cosignature>, String>> {
-        unreachable(node.get()).map(|answer| answer.map_err(|error| error.to_string())).boxed()
+    fn ask(&self, node: NodeId, _: LedgerName, _: TreeSize, _: bool) -> PeerAnswer<Vec<pb::Cosignature>> {
+        unreachable(node.get())
     }
 }

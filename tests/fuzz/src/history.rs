@@ -14,6 +14,11 @@ use quorate_core::{
     position::{Micros, NodeId, Term},
     possession::Possession,
 };
+use quorate_fixtures::ledger::{
+    nodes::{founders, record_of},
+    replica::{CLUSTER_ID, CLUSTER_NAME, START, birth, block, genesis, origin},
+    requests::{delete, erase, put, put_until, request},
+};
 use quorate_ledger::{
     block::{Block, Request, Write},
     system::{SETTINGS_KEY, SettingsRecord},
@@ -23,12 +28,6 @@ use quorate_node::{
     blocks::{Link, seal},
     config::cluster::{Cluster, Member},
     consensus::{self, LogEntry, LogId, Membership, Payload, encode_membership},
-};
-
-use crate::ledger::{
-    nodes::{founders, record_of},
-    replica::{CLUSTER_ID, CLUSTER_NAME, START, birth, block, genesis, origin},
-    requests::{delete, erase, put, put_until, request},
 };
 
 pub(crate) const LATER: u64 = START + 60_000_000;

@@ -6,39 +6,19 @@
 #![no_main]
 #![expect(clippy::unwrap_used, reason = "a panic is a finding")]
 
+mod artifact;
 mod backup;
 mod blocks;
 mod choices;
 mod decoders;
 mod follower;
 mod history;
-mod ledger;
+mod import;
 mod node;
 mod peer;
 mod snapshot;
 mod target;
 mod verifiers;
-
-// The command line is a program and no library, so its decoders are compiled here once more, in the places where they look for each other.
-#[expect(dead_code, reason = "only the decoders are used")]
-mod artifact;
-#[expect(dead_code, reason = "as above")]
-#[path = "../../../cli/src/clock.rs"]
-mod clock;
-#[expect(dead_code, reason = "as above")]
-#[path = "../../../cli/src/error.rs"]
-mod error;
-#[expect(dead_code, reason = "as above")]
-#[path = "../../../cli/src/files.rs"]
-mod files;
-#[expect(dead_code, reason = "as above")]
-mod import;
-#[expect(dead_code, reason = "as above")]
-#[path = "../../../cli/src/output"]
-mod output {
-    pub(crate) mod text;
-    pub(crate) mod time;
-}
 
 use std::{fs, sync::LazyLock};
 
@@ -46,11 +26,7 @@ use target::Target;
 
 static TARGET: LazyLock<Target> = LazyLock::new(|| {
     let pure = decoders::targets().into_iter().chain(verifiers::targets()).chain(node::targets());
-    let pure = pure.chain(artifact::targets()).chain([
-        import::table::target(),
-        import::qldb::target(),
-        import::immudb::target(),
-    ]);
+    let pure = pure.chain(artifact::targets()).chain(import::targets());
     let mut all = pure.chain([blocks::target(), backup::target(), snapshot::target(), peer::target()]);
     let name = std::env::var("FUZZ_TARGET").unwrap_or_default();
     if name.is_empty() {

@@ -1,7 +1,8 @@
-//! The node's decoders that need no store. Those that are private have their targets beside them (`node/src/fuzz.rs`).
+//! The node's decoders that need no store. Those that are private have their targets beside them (`node/runtime/src/fuzz.rs`).
 
 use bytes::Bytes;
 use quorate_core::position::Micros;
+use quorate_fixtures::ledger::replica::CLUSTER_ID;
 use quorate_node::{
     agent, api,
     blocks::CarriedBlock,
@@ -15,7 +16,6 @@ use quorate_node::{
 use crate::{
     follower::TRUTH,
     history::{self, LATER},
-    ledger::replica::CLUSTER_ID,
     target::Target,
 };
 

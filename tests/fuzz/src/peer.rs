@@ -14,6 +14,7 @@ use quorate_core::{
     name::LedgerName,
     position::TreeSize,
 };
+use quorate_fixtures::ledger::replica::{CLUSTER_ID, origin};
 use quorate_node::{
     blocks::{CarriedBlock, Link},
     consensus::{Consensus, LogEntry, LogId, Payload, Position, Refusal, Vote},
@@ -26,7 +27,6 @@ use crate::{
     choices::Choices,
     follower::{self, EMPTY, Follower, IDENTITY, TRUTH},
     history::{self, SIGNED_AT},
-    ledger::replica::{CLUSTER_ID, origin},
     target::Target,
 };
 

@@ -2,7 +2,5 @@
 
 pub(crate) mod model;
 pub(crate) mod naive;
-pub(crate) mod nodes;
-pub(crate) mod replica;
-pub(crate) mod requests;
-pub(crate) mod store;
+
+pub(crate) use quorate_fixtures::ledger::{nodes, replica, requests, store};
