@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::policy::Policy;
+use quorate_verifier::{ClusterPolicyError, cluster_of, one_policy};
 use tokio::io::{AsyncRead, AsyncWrite};
 use zeroize::Zeroizing;
 
@@ -16,7 +17,6 @@ use crate::error::{ConfigError, Error};
 use crate::evidence_dir::EvidenceDir;
 use crate::membership::MembershipTracker;
 use crate::options::{Agreement, Consistency, Settings};
-use crate::policies::{cluster_of, one_policy};
 use crate::routing::Replicas;
 use crate::session::Shared;
 use crate::transport::{Connector, Dialling, EndpointAddress, Identity, TlsFiles, client_tls};
@@ -208,8 +208,9 @@ impl ClientBuilder {
             return Err(missing("endpoints", "list the replicas with ClientBuilder::endpoints").into());
         }
         let help = "pass the cluster's trust policy to ClientBuilder::policy";
-        let policy = one_policy(&self.policies)?.ok_or_else(|| missing("policy", help))?;
-        let cluster = cluster_of(&policy)?;
+        let unusable = |error: ClusterPolicyError| ConfigError::Policy { problem: error.to_string() };
+        let policy = one_policy(&self.policies).map_err(unusable)?.ok_or_else(|| missing("policy", help))?;
+        let cluster = cluster_of(&policy).map_err(unusable)?;
         let parse = |endpoint: &String| EndpointAddress::parse(endpoint, self.plaintext);
         let addresses = self.endpoints.iter().map(parse).collect::<Result<Vec<_>, _>>()?;
         let trust = self.trust.unwrap_or_else(|| Arc::new(MemoryTrust::new()));

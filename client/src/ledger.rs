@@ -14,11 +14,11 @@ use quorate_core::policy::Policy;
 use quorate_core::position::TreeSize;
 use quorate_proto::convert::CheckpointParts;
 use quorate_proto::v1;
+use quorate_verifier::registry::{self, LedgerRecord};
 
 use crate::client::Client;
 use crate::error::{ConfigError, Distrust, Error};
 use crate::options::ReadOptions;
-use crate::registry::{self, LedgerRecord};
 use crate::session::{Accepted, LedgerState, Session};
 use crate::transport::Replica;
 
@@ -73,8 +73,8 @@ impl Client {
             });
         };
         let origin = self.cluster().ledger(name).to_string();
-        registry::parse(&value.value, name, &origin).map_err(|what| {
-            let what = Distrust::Registry { ledger: name.to_string(), what };
+        registry::parse(&value.value, name, &origin).map_err(|error| {
+            let what = Distrust::Registry { ledger: name.to_string(), what: error.as_str() };
             Error::untrusted(&"the cluster".into(), what)
         })
     }

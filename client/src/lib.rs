@@ -78,9 +78,9 @@
 //! nothing newer than what a replica returns; see [`Consistency`].
 #![deny(missing_docs)]
 
-// From the bottom up: `transport` is the network, `trust` the memory, `verify` the proofs; none of them knows the
-// others. `routing` finds a replica that answers and `membership` follows them as they are replaced. A `session` puts
-// these together for one call, and `calls` has the calls themselves.
+// From the bottom up: `transport` is the network, `trust` the memory, `quorate_verifier` the proofs; none of them knows
+// the others. `routing` finds a replica that answers and `membership` follows them as they are replaced. A `session`
+// puts these together for one call, and `calls` has the calls themselves.
 mod api_key;
 mod builder;
 mod calls;
@@ -88,12 +88,11 @@ mod client;
 mod clock;
 mod error;
 mod evidence_dir;
+pub mod files;
 mod ledger;
 mod membership;
 mod options;
-mod policies;
 mod random;
-mod registry;
 mod routing;
 mod session;
 mod shared_gets;
@@ -102,7 +101,6 @@ mod transaction;
 mod transport;
 mod trust;
 mod values;
-mod verify;
 
 pub use api_key::{ApiKey, ApiKeyError};
 pub use builder::ClientBuilder;
@@ -122,8 +120,9 @@ pub use error::{ConfigError, Distrust, Error, FailedPrecondition, Outcome, Rejec
 pub use evidence_dir::EvidenceDir;
 pub use ledger::Ledger;
 pub use options::{Agreement, CheckpointOptions, Consistency, ReadOptions};
+pub use quorate_core::precondition::Precondition;
 pub use time::{to_micros, to_system_time};
-pub use transaction::{Precondition, PutOptions, Transaction, Wait};
+pub use transaction::{PutOptions, Transaction, Wait};
 pub use trust::{FileTrust, MemoryTrust, Swap, TrustStore};
 pub use values::{
     CommitRecord, Committed, Comparison, Delivery, Entry, HistoryEntry, KeyState, LogLeaf, LogRecord,

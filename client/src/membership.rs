@@ -20,12 +20,12 @@ use quorate_core::name::{ClusterOrigin, LedgerName};
 use quorate_core::policy::Policy;
 use quorate_core::position::{Epoch, NodeId};
 use quorate_proto::v1;
+use quorate_verifier as verify;
 
 use crate::clock::{Deadline, Stopwatch};
 use crate::error::{Distrust, Error, TrustError};
 use crate::routing::Replicas;
 use crate::trust::TrustStore;
-use crate::verify;
 
 /// How often the cluster is asked for changes.
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);

@@ -13,6 +13,7 @@ use quorate_core::policy::{CertifiedCheckpoint, Policy, PolicyError, Witness};
 use quorate_core::position::{LogIndex, TreeSize};
 use quorate_proto::convert::{CheckpointParts, LeafAt, path_from_wire};
 use quorate_proto::v1;
+use quorate_verifier::{AnswerCheckpoint, AsOfIndex, NoteCache};
 use tokio::sync::Mutex;
 
 use crate::clock::{self, Deadline};
@@ -24,7 +25,6 @@ use crate::shared_gets::SharedGets;
 use crate::transport::{Replica, Route, Rpc};
 use crate::trust::{ChainPosition, Prover, TrustState, TrustStore};
 use crate::values::Comparison;
-use crate::verify::{AnswerCheckpoint, AsOfIndex, NoteCache};
 
 /// The longest time that a server waits for a checkpoint.
 const MAX_CHECKPOINT_WAIT: Duration = Duration::from_secs(60);

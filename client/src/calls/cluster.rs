@@ -10,13 +10,13 @@ use quorate_core::name::LedgerName;
 use quorate_core::position::{NodeId, Revision, TreeSize};
 use quorate_core::state_tree::Query;
 use quorate_proto::v1;
+use quorate_verifier::registry::{self, LedgerRecord};
 
 use crate::client::Client;
 use crate::clock::{self, Deadline};
 use crate::error::{Distrust, Error, Outcome};
 use crate::options::ReadOptions;
 use crate::random;
-use crate::registry::{self, LedgerRecord};
 use crate::transport::{Replica, Rpc as _};
 
 pub use quorate_proto::v1::{

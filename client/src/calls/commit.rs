@@ -9,6 +9,7 @@ use quorate_core::authorship::{Statement, preconditions_digest};
 use quorate_core::entry::{Salt, request_id};
 use quorate_core::position::{LogIndex, Micros, TreeSize};
 use quorate_proto::v1;
+use quorate_verifier::{self as verify, RebuiltCommit};
 
 use crate::clock;
 use crate::error::{Distrust, Error, Outcome};
@@ -16,10 +17,9 @@ use crate::ledger::Ledger;
 use crate::options::CheckpointOptions;
 use crate::routing::Answered;
 use crate::session::{Accepted, Session};
-use crate::transaction::{Precondition, Transaction, Wait, Write, encoded_attributes, sent_operations};
+use crate::transaction::{Transaction, Wait, Write, encoded_attributes, sent_operations};
 use crate::transport::StreamableCommit;
-use crate::values::{Committed, RebuiltCommit, TransactionId};
-use crate::verify;
+use crate::values::{Committed, TransactionId};
 
 /// The cluster recognises a repeated request for at least this long, unless the caller sets another time: enough for a
 /// person to repeat it by hand.
@@ -159,9 +159,7 @@ impl Sent<'_> {
             author,
             request_id: request_id.map_err(|error| Error::invalid("idempotency_key", error.to_string()))?,
             not_after: self.not_after,
-            preconditions: preconditions_digest(
-                self.transaction.preconditions.iter().map(Precondition::signed),
-            ),
+            preconditions: preconditions_digest(&self.transaction.preconditions),
             writes: self.transaction.writes.iter().map(Write::signed).collect(),
         };
         Ok(Bytes::copy_from_slice(&key.sign(&statement)))
@@ -217,7 +215,7 @@ fn committed(
     accepted: Option<&Accepted>,
     known: bool,
 ) -> Result<Committed, AnswerError> {
-    let transaction = &rebuilt.transaction;
+    let transaction = rebuilt.transaction();
     let index = transaction.index();
     let least = index.size_through().unwrap_or_default();
     let mut committed = Committed {

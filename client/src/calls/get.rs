@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use quorate_core::answer::Reading;
 use quorate_proto::v1;
+use quorate_verifier::{self as verify, AsOfIndex};
 
 use crate::error::Error;
 use crate::ledger::Ledger;
@@ -14,7 +15,6 @@ use crate::shared_gets::Group;
 use crate::transaction::check_key;
 use crate::transport::Replica;
 use crate::values::{Read, Value};
-use crate::verify::{self, AsOfIndex};
 
 /// A verified read with everything that a receipt needs.
 pub(super) struct ProvenGet {

@@ -9,13 +9,13 @@ use quorate_core::answer::Direction;
 use quorate_core::policy::CertifiedCheckpoint;
 use quorate_core::position::TreeSize;
 use quorate_proto::v1;
+use quorate_verifier::{self as verify, HistoryPosition};
 
 use crate::error::Error;
 use crate::ledger::Ledger;
 use crate::options::ReadOptions;
 use crate::transaction::check_key;
 use crate::values::HistoryEntry;
-use crate::verify::{self, HistoryPosition};
 
 /// The history of a key. Made by [`Ledger::history`].
 ///

@@ -8,6 +8,7 @@ use futures::stream::{BoxStream, try_unfold};
 use quorate_core::position::{LogIndex, TreeSize};
 use quorate_proto::convert::EntryParts;
 use quorate_proto::v1;
+use quorate_verifier::{LeafCheck, ProvenLeaf};
 
 use crate::clock::Deadline;
 use crate::error::{Distrust, Error, OrUntrusted as _, Outcome};
@@ -17,7 +18,6 @@ use crate::session::Session;
 use crate::transport::{EntryStream, Failure, Replica};
 use crate::trust::Prover as _;
 use crate::values::LogRecord;
-use crate::verify::{LeafCheck, record};
 
 /// Leaves are held back until this many can be proven together...
 const BATCH_LEAVES: usize = 2_048;
@@ -27,7 +27,7 @@ const BATCH_BYTES: usize = 4 << 20;
 const MAX_BREAKS: u32 = 5;
 
 /// Converts a proven leaf for the caller.
-type Convert<T> = fn(EntryParts) -> Result<T, Distrust>;
+type Convert<T> = fn(ProvenLeaf) -> Result<T, Distrust>;
 
 /// Reads leaves, and proves them against a certified checkpoint.
 struct LogReader<T> {
@@ -54,7 +54,7 @@ impl Ledger {
         to: Option<LogIndex>,
         contents: bool,
     ) -> BoxStream<'static, Result<LogRecord, Error>> {
-        self.leaves(from, to, contents, record)
+        self.leaves(from, to, contents, ProvenLeaf::into_record)
     }
 
     /// Reads the same leaves in their wire format, with values. Use it for copies of the log that are verified again
@@ -64,7 +64,7 @@ impl Ledger {
         from: LogIndex,
         to: Option<LogIndex>,
     ) -> BoxStream<'static, Result<v1::LogEntry, Error>> {
-        self.leaves(from, to, true, |parts| record(parts.clone()).map(|_| parts.into()))
+        self.leaves(from, to, true, |leaf| leaf.clone().into_record().map(|_| leaf.into_parts().into()))
     }
 
     fn leaves<T: Send + 'static>(
@@ -135,15 +135,14 @@ impl<T> LogReader<T> {
 
     /// Reads some leaves, and proves them together.
     async fn read_batch(&mut self) -> Result<(), Error> {
-        let mut batch = Vec::new();
-        let mut bytes = 0_usize;
-        while self.position() < self.to && batch.len() < BATCH_LEAVES && bytes < BATCH_BYTES {
-            for entry in self.read_message().await? {
-                bytes = bytes.saturating_add(size_in_memory(&entry));
-                batch.push(entry);
+        let (mut leaves, mut bytes) = (0_usize, 0_usize);
+        while self.position() < self.to && leaves < BATCH_LEAVES && bytes < BATCH_BYTES {
+            for size in self.read_message().await? {
+                bytes = bytes.saturating_add(size);
+                leaves += 1;
             }
         }
-        self.prove().await?;
+        let batch = self.prove().await?;
         let endpoint =
             self.source.as_ref().map_or_else(|| "the stream".into(), |(_, at)| at.endpoint().clone());
         let records = batch.into_iter().map(self.convert).collect::<Result<Vec<_>, _>>();
@@ -151,8 +150,9 @@ impl<T> LogReader<T> {
         Ok(())
     }
 
-    /// Reads the leaves of one message. If the stream breaks, the next call continues where it broke.
-    async fn read_message(&mut self) -> Result<Vec<EntryParts>, Error> {
+    /// Reads the leaves of one message, and returns the size of each in memory. If the stream breaks, the next call
+    /// continues where it broke.
+    async fn read_message(&mut self) -> Result<Vec<usize>, Error> {
         let (mut stream, replica) = match self.source.take() {
             Some(source) => source,
             None => self.connect().await?,
@@ -160,9 +160,9 @@ impl<T> LogReader<T> {
         let message = tokio::time::timeout(self.session.state.shared.settings.timeout, stream.next()).await;
         match message {
             Ok(Some(Ok(message))) => {
-                let entries = self.push_all(message).or_untrusted(replica.endpoint())?;
+                let sizes = self.push_all(message).or_untrusted(replica.endpoint())?;
                 self.source = Some((stream, replica));
-                Ok(entries)
+                Ok(sizes)
             }
             Ok(Some(Err(failure))) => self.broke(failure).map(|()| Vec::new()),
             Ok(None) | Err(_) => {
@@ -185,21 +185,21 @@ impl<T> LogReader<T> {
         Ok((answered.response, answered.replica))
     }
 
-    fn push_all(&mut self, message: v1::ListTransactionsResponse) -> Result<Vec<EntryParts>, Distrust> {
-        let mut entries = Vec::with_capacity(message.entries.len());
+    fn push_all(&mut self, message: v1::ListTransactionsResponse) -> Result<Vec<usize>, Distrust> {
+        let mut sizes = Vec::with_capacity(message.entries.len());
         for (number, entry) in message.entries.into_iter().enumerate() {
             let entry = EntryParts::try_from(entry)
                 .map_err(|error| error.within(format_args!("entries[{number}]")))?;
             if entry.index >= self.to {
                 return Err(Distrust::NotAsked { what: "more leaves than the request names" });
             }
-            self.check.push(&entry)?;
-            entries.push(entry);
+            sizes.push(size_in_memory(&entry));
+            self.check.push(entry)?;
         }
-        if !entries.is_empty() {
+        if !sizes.is_empty() {
             self.breaks = 0;
         }
-        Ok(entries)
+        Ok(sizes)
     }
 
     fn broke(&mut self, failure: Failure) -> Result<(), Error> {
@@ -212,9 +212,9 @@ impl<T> LogReader<T> {
     }
 
     /// Proves that all leaves so far are in the log.
-    async fn prove(&mut self) -> Result<(), Error> {
+    async fn prove(&mut self) -> Result<Vec<ProvenLeaf>, Error> {
         if self.check.size() == TreeSize::ZERO {
-            return Ok(());
+            return Ok(Vec::new());
         }
         let (endpoint, path) = match self.check.is_at_goal() {
             true => ("the stream".into(), Vec::new()),

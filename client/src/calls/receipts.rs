@@ -7,13 +7,13 @@ use quorate_core::authorship::Signer;
 use quorate_core::position::LogIndex;
 use quorate_core::receipt::Receipt;
 use quorate_proto::v1;
+use quorate_verifier as verify;
 
 use crate::error::{Distrust, Error};
 use crate::ledger::Ledger;
 use crate::options::ReadOptions;
 use crate::session::Accepted;
 use crate::values::{TransactionId, TransactionRecord};
-use crate::verify;
 
 impl Ledger {
     /// Reads a transaction with its values, by log index or by the request that it was committed with.
@@ -24,8 +24,7 @@ impl Ledger {
     pub async fn transaction(&self, id: impl Into<TransactionId>) -> Result<TransactionRecord, Error> {
         let id = id.into();
         let (_, proven, proof) = self.proven_transaction(&id, true, None).await?;
-        let included = proven.transaction(proof.index);
-        included.map(|included| TransactionRecord::of(&proven, included)).map_err(|error| {
+        verify::transaction_record(&proven, proof.index).map_err(|error| {
             // Cannot happen: verification has just found this index.
             Error::untrusted(&"the answer".into(), error)
         })

@@ -10,6 +10,7 @@ use quorate_core::policy::CertifiedCheckpoint;
 use quorate_core::position::TreeSize;
 use quorate_core::state_tree::Query;
 use quorate_proto::v1;
+use quorate_verifier::{self as verify, ScanPosition};
 
 use crate::error::Error;
 use crate::ledger::Ledger;
@@ -17,7 +18,6 @@ use crate::options::ReadOptions;
 use crate::routing::Answered;
 use crate::session::Session;
 use crate::values::{Entry, KeyState};
-use crate::verify::{self, ScanPosition};
 
 /// A list of keys with their values. Made by [`Ledger::scan`].
 ///
@@ -172,7 +172,7 @@ impl Scan {
         self.is_done = position.is_done();
         let readings = session.or_reject(&replica, readings)?;
         session.finish(&accepted).await?;
-        let entries = readings.into_iter().map(Entry::proven);
+        let entries = readings.into_iter().map(Entry::from);
         Ok(ScanPage {
             entries: self.shown(entries),
             size: certified.checkpoint().size,
@@ -187,7 +187,7 @@ impl Scan {
         token: &Bytes,
     ) -> Result<ScanPage, Error> {
         let Answered { response, replica } = answered;
-        let entries = response.items.into_iter().map(Entry::claimed).collect::<Result<Vec<_>, _>>();
+        let entries = response.items.into_iter().map(verify::unverified_entry).collect::<Result<Vec<_>, _>>();
         let entries = session.or_reject(&replica, entries)?;
         self.is_done = token.is_empty();
         Ok(ScanPage {

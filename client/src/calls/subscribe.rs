@@ -24,6 +24,7 @@ use quorate_core::policy::CertifiedCheckpoint;
 use quorate_core::position::{LogIndex, TreeSize};
 use quorate_proto::convert::{EntryParts, path_from_wire};
 use quorate_proto::v1;
+use quorate_verifier::{LeafCheck, ProvenLeaf};
 
 use crate::clock::Deadline;
 use crate::error::{Distrust, Error, OrUntrusted as _, Outcome};
@@ -32,7 +33,6 @@ use crate::options::ReadOptions;
 use crate::session::{Session, check_fresh};
 use crate::transport::{Failure, FeedStream, Replica};
 use crate::values::{Delivery, LogLeaf, LogRecord, Segment, TransactionRecord};
-use crate::verify::{LeafCheck, record};
 
 /// The client leaves a replica that is silent for this long, or has no newer signatures for twice as long. Replicas
 /// send a message every five seconds at least, and renew signatures that are ten seconds old.
@@ -189,7 +189,7 @@ impl Subscription {
             let leaf = |EntryParts { index, leaf, operations, meta, .. }| {
                 (LogLeaf { index, leaf, operations }, meta)
             };
-            let (leaves, metas) = entries.into_iter().map(leaf).unzip();
+            let (leaves, metas) = entries.into_iter().map(ProvenLeaf::into_parts).map(leaf).unzip();
             Ok(Some(((Segment { leaves, next, checkpoint }, metas), reader)))
         });
         segments.boxed()
@@ -198,7 +198,7 @@ impl Subscription {
 
 /// The proven leaves of one message.
 struct Proven {
-    entries: Vec<EntryParts>,
+    entries: Vec<ProvenLeaf>,
     next: LogIndex,
     checkpoint: Arc<CertifiedCheckpoint>,
     endpoint: Arc<str>,
@@ -358,7 +358,7 @@ impl FeedReader {
         entries: Vec<v1::LogEntry>,
         edge: &[bytes::Bytes],
         path: &[bytes::Bytes],
-    ) -> Result<Vec<EntryParts>, Distrust> {
+    ) -> Result<Vec<ProvenLeaf>, Distrust> {
         let path = path_from_wire("path", path)?;
         let check = match &mut self.check {
             Some(check) => {
@@ -371,20 +371,15 @@ impl FeedReader {
                 none.insert(LeafCheck::from_edge(Arc::clone(checkpoint), self.asked.from, edge)?)
             }
         };
-        let mut proven = Vec::with_capacity(entries.len());
         for (number, entry) in entries.into_iter().enumerate() {
             let entry = EntryParts::try_from(entry)
                 .map_err(|error| error.within(format_args!("entries[{number}]")))?;
-            check.push(&entry)?;
-            proven.push(entry);
+            check.push(entry)?;
         }
         if check.size() > check.goal() {
             return Err(Distrust::NotAsked { what: "a checkpoint that does not cover what was read" });
         }
-        if check.size() > TreeSize::ZERO {
-            check.prove(&path)?;
-        }
-        Ok(proven)
+        if check.size() > TreeSize::ZERO { check.prove(&path) } else { Ok(Vec::new()) }
     }
 
     /// Checks that the replica still has something new, and that its checkpoint is as fresh as the settings require.
@@ -412,7 +407,7 @@ impl FeedReader {
     fn deliveries(&self, proven: Proven) -> Result<VecDeque<Delivery>, Error> {
         let mut ready = VecDeque::new();
         for entry in proven.entries {
-            if let LogRecord::Transaction(transaction) = record(entry).or_untrusted(&proven.endpoint)?
+            if let LogRecord::Transaction(transaction) = entry.into_record().or_untrusted(&proven.endpoint)?
                 && self.matches(&transaction)
             {
                 ready.push_back(Delivery::Transaction(transaction));

@@ -9,9 +9,9 @@ mod log;
 mod read;
 
 pub use comparison::{Comparison, ReplicaCheckpoint, Standing};
-pub use log::{
-    CommitRecord, Committed, Delivery, LogLeaf, LogRecord, OperationRecord, ProvenInclusion, Segment,
-    TransactionId, TransactionRecord,
+pub use log::{Committed, Delivery, LogLeaf, ProvenInclusion, Segment};
+pub use quorate_verifier::{
+    CommitRecord, Entry, HistoryEntry, KeyState, LogRecord, OperationRecord, TransactionId,
+    TransactionRecord, Value, Written,
 };
-pub(crate) use log::{RebuiltCommit, author_from_meta, author_of};
-pub use read::{Entry, HistoryEntry, KeyState, Read, Value, Written};
+pub use read::Read;

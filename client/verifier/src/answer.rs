@@ -13,18 +13,20 @@ use crate::error::Distrust;
 
 /// The checkpoint that an answer is verified under.
 #[derive(Debug, Clone)]
-pub(crate) struct AnswerCheckpoint {
-    pub(crate) certified: Arc<CertifiedCheckpoint>,
+pub struct AnswerCheckpoint {
+    /// The checkpoint, which satisfies the policy.
+    pub certified: Arc<CertifiedCheckpoint>,
     /// The commit leaf at size − 1. It is verified with the rest of the answer.
-    pub(crate) commit: LeafProof,
+    pub commit: LeafProof,
 }
 
 /// The log index that a read is as of, with the leaf there.
 #[derive(Debug, Clone)]
-pub(crate) struct AsOfIndex {
-    pub(crate) index: LogIndex,
+pub struct AsOfIndex {
+    /// The requested log index.
+    pub index: LogIndex,
     /// `None` if it is the last leaf under the checkpoint.
-    pub(crate) leaf: Option<LeafProof>,
+    pub leaf: Option<LeafProof>,
 }
 
 impl AnswerCheckpoint {

@@ -4,12 +4,12 @@ use quorate_core::answer::{AnswerError, Proven, Reading, TransactionProof};
 use quorate_core::entry::request_id;
 use quorate_proto::v1;
 
-use super::{AnswerCheckpoint, AnswerParts, AsOfIndex};
+use crate::answer::{AnswerCheckpoint, AnswerParts, AsOfIndex};
 use crate::error::Distrust;
 use crate::values::{TransactionId, author_of};
 
 /// Verifies what one key holds.
-pub(crate) fn get(
+pub fn get(
     checkpoint: &AnswerCheckpoint,
     as_of: Option<&AsOfIndex>,
     key: &[u8],
@@ -29,7 +29,7 @@ pub(crate) fn get(
 }
 
 /// Verifies what several keys hold.
-pub(crate) fn get_many<K: AsRef<[u8]>>(
+pub fn get_many<K: AsRef<[u8]>>(
     checkpoint: &AnswerCheckpoint,
     as_of: Option<&AsOfIndex>,
     keys: &[K],
@@ -56,7 +56,7 @@ pub(crate) fn get_many<K: AsRef<[u8]>>(
 }
 
 /// Verifies a transaction with all its operations. Also returns the proof, which receipts are made of.
-pub(crate) fn get_transaction(
+pub fn get_transaction(
     checkpoint: &AnswerCheckpoint,
     asked: &TransactionId,
     caller: Option<&str>,

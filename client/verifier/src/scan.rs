@@ -4,39 +4,41 @@ use quorate_core::answer::{Direction, KeyRange, Reading};
 use quorate_core::position::LogIndex;
 use quorate_proto::v1;
 
-use super::{AnswerCheckpoint, AnswerParts, AsOfIndex};
+use crate::answer::{AnswerCheckpoint, AnswerParts, AsOfIndex};
 use crate::error::Distrust;
 
 /// Where a scan is: the range that is left, and the log index that all its pages are as of.
 #[derive(Debug, Clone)]
-pub(crate) struct ScanPosition {
+pub struct ScanPosition {
     rest: Option<KeyRange>,
     direction: Direction,
     at: Option<LogIndex>,
 }
 
 impl ScanPosition {
-    pub(crate) const fn new(range: KeyRange, direction: Direction, at: Option<LogIndex>) -> Self {
+    /// Starts before the first page. Without `at`, the first page determines the log index.
+    pub const fn new(range: KeyRange, direction: Direction, at: Option<LogIndex>) -> Self {
         Self { rest: Some(range), direction, at }
     }
 
     /// Whether everything was read.
-    pub(crate) const fn is_done(&self) -> bool {
+    pub const fn is_done(&self) -> bool {
         self.rest.is_none()
     }
 
     /// The log index that the pages are as of. Known after the first page at the latest.
-    pub(crate) const fn at(&self) -> Option<LogIndex> {
+    pub const fn at(&self) -> Option<LogIndex> {
         self.at
     }
 
-    pub(crate) const fn direction(&self) -> Direction {
+    /// The order of the keys.
+    pub const fn direction(&self) -> Direction {
         self.direction
     }
 }
 
 /// Verifies the next page, and moves on. An error leaves the position as it was.
-pub(crate) fn scan(
+pub fn scan(
     checkpoint: &AnswerCheckpoint,
     as_of: Option<&AsOfIndex>,
     position: &mut ScanPosition,

@@ -13,7 +13,7 @@ type Verdict = Result<Arc<CertifiedCheckpoint>, PolicyError>;
 
 /// A policy, and what it has said of notes lately.
 #[derive(Debug)]
-pub(crate) struct NoteCache {
+pub struct NoteCache {
     policy: Arc<Policy>,
     opened: Mutex<Opened>,
 }
@@ -29,7 +29,8 @@ struct Opened {
 }
 
 impl NoteCache {
-    pub(crate) fn new(policy: Arc<Policy>) -> Self {
+    /// Creates an empty cache that verifies notes against `policy`.
+    pub fn new(policy: Arc<Policy>) -> Self {
         Self { policy, opened: Mutex::default() }
     }
 
@@ -37,7 +38,7 @@ impl NoteCache {
     ///
     /// # Errors
     /// [`PolicyError`].
-    pub(crate) fn open(&self, note: &str) -> Verdict {
+    pub fn open(&self, note: &str) -> Verdict {
         if let Some((_, certified)) = self.lock().last.as_ref().filter(|(last, _)| **last == *note) {
             return Ok(Arc::clone(certified));
         }

@@ -1,22 +1,39 @@
 //! The policies that a client is given, as one policy of one cluster.
 
-use quorate_core::name::{ClusterOrigin, Origin};
-use quorate_core::policy::Policy;
+use quorate_core::name::{ClusterOrigin, NameError, Origin};
+use quorate_core::policy::{Policy, PolicyFileError};
 
-use crate::error::ConfigError;
+/// Why policies cannot be used as the policy of one cluster.
+#[derive(Debug, thiserror::Error)]
+pub enum ClusterPolicyError {
+    /// The policies differ in more than their logs.
+    #[error("the policies do not have the same cosigners and quorum")]
+    DifferentQuorums,
+    /// The combined policy is invalid.
+    #[error(transparent)]
+    Invalid(#[from] PolicyFileError),
+    /// The name of a log is not the origin of a ledger.
+    #[error(transparent)]
+    Origin(#[from] NameError),
+    /// The policy lists no log.
+    #[error("it lists no log")]
+    NoLog,
+    /// The logs belong to different clusters.
+    #[error("its logs belong to two clusters, {0} and {1}")]
+    TwoClusters(ClusterOrigin, ClusterOrigin),
+}
 
 /// One policy for the logs of all of these.
-pub(crate) fn one_policy(policies: &[Policy]) -> Result<Option<Policy>, ConfigError> {
+pub fn one_policy(policies: &[Policy]) -> Result<Option<Policy>, ClusterPolicyError> {
     let Some((first, others)) = policies.split_first() else { return Ok(None) };
     if others.is_empty() {
         return Ok(Some(first.clone()));
     }
-    let problem = |problem: String| ConfigError::Policy { problem };
     let (mut logs, rules) = split(first);
     for other in others {
         let (more, others_rules) = split(other);
         if others_rules != rules {
-            return Err(problem("the policies do not have the same cosigners and quorum".to_owned()));
+            return Err(ClusterPolicyError::DifferentQuorums);
         }
         more.into_iter().for_each(|log| {
             if !logs.contains(&log) {
@@ -25,7 +42,7 @@ pub(crate) fn one_policy(policies: &[Policy]) -> Result<Option<Policy>, ConfigEr
         });
     }
     let file: Vec<u8> = logs.into_iter().chain(rules).flatten().collect();
-    Policy::parse(file).map(Some).map_err(|error| problem(error.to_string()))
+    Ok(Some(Policy::parse(file)?))
 }
 
 /// The lines of a policy that name logs, and the others in their order.
@@ -36,17 +53,16 @@ fn split(policy: &Policy) -> (Vec<Vec<u8>>, Vec<Vec<u8>>) {
 }
 
 /// The cluster that the logs of a policy belong to. All of them must belong to the same one.
-pub(crate) fn cluster_of(policy: &Policy) -> Result<ClusterOrigin, ConfigError> {
-    let problem = |problem: String| ConfigError::Policy { problem };
+pub fn cluster_of(policy: &Policy) -> Result<ClusterOrigin, ClusterPolicyError> {
     let mut clusters = policy.logs().iter().map(|log| {
         let origin = Origin::parse(log.key().name());
-        origin.map(|origin| origin.cluster().clone()).map_err(|error| problem(error.to_string()))
+        origin.map(|origin| origin.cluster().clone())
     });
-    let first = clusters.next().ok_or_else(|| problem("it lists no log".to_owned()))??;
+    let first = clusters.next().ok_or(ClusterPolicyError::NoLog)??;
     for cluster in clusters {
         let cluster = cluster?;
         if cluster != first {
-            return Err(problem(format!("its logs belong to two clusters, {first} and {cluster}")));
+            return Err(ClusterPolicyError::TwoClusters(first, cluster));
         }
     }
     Ok(first)

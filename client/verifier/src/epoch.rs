@@ -9,7 +9,7 @@ use quorate_proto::v1;
 use crate::error::Distrust;
 
 /// Moves the chain on, and returns whether it did: changes before the set that the policy names are skipped.
-pub(crate) fn follow_epoch(chain: &mut EpochChain, proof: &v1::EpochProof) -> Result<bool, Distrust> {
+pub fn follow_epoch(chain: &mut EpochChain, proof: &v1::EpochProof) -> Result<bool, Distrust> {
     let has_begun = chain.epoch().is_some();
     match chain.follow(link(proof)?) {
         Ok(_) => Ok(true),

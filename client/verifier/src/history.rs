@@ -6,13 +6,13 @@ use quorate_core::answer::{
 use quorate_core::position::{LogIndex, Revision};
 use quorate_proto::v1;
 
-use super::{AnswerCheckpoint, AnswerParts, AsOfIndex};
+use crate::answer::{AnswerCheckpoint, AnswerParts, AsOfIndex};
 use crate::error::Distrust;
 use crate::values::HistoryEntry;
 
 /// Where the next page of a history begins.
 #[derive(Debug, Clone)]
-pub(crate) struct HistoryPosition {
+pub struct HistoryPosition {
     key: Vec<u8>,
     direction: Direction,
     /// `None` if everything was read.
@@ -21,20 +21,21 @@ pub(crate) struct HistoryPosition {
 }
 
 impl HistoryPosition {
-    pub(crate) fn new(key: &[u8], direction: Direction) -> Self {
+    /// Starts before the first page.
+    pub fn new(key: &[u8], direction: Direction) -> Self {
         let cursor = Some(HistoryCursor::new(key, direction));
         Self { key: key.to_vec(), direction, cursor, has_begun: false }
     }
 
     /// Whether everything was read.
-    pub(crate) const fn is_done(&self) -> bool {
+    pub const fn is_done(&self) -> bool {
         self.cursor.is_none()
     }
 }
 
 /// Verifies the next page, and moves on. As of an index, only writes up to it count. An error leaves the position as it
 /// was.
-pub(crate) fn history(
+pub fn history(
     checkpoint: &AnswerCheckpoint,
     as_of: Option<&AsOfIndex>,
     position: &mut HistoryPosition,

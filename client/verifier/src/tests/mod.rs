@@ -11,6 +11,7 @@ use quorate_proto::convert::{CheckpointParts, ItemParts};
 use quorate_proto::v1;
 
 use super::*;
+use crate::answer::AnswerParts;
 
 fn checkpoint(ledger: &Ledger, notes: &NoteCache) -> AnswerCheckpoint {
     let parts = CheckpointParts {

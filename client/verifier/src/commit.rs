@@ -2,25 +2,52 @@
 
 use prost::Message as _;
 use quorate_core::answer::{
-    AddedToOperation, AnswerError, CommitAnswer, Contents, IncludedTransaction, Meta, SentOperation,
-    SentRequest, TransactionProof,
+    AddedToOperation, AnswerError, CommitAnswer, Contents, IncludedTransaction, Meta, RebuiltTransaction,
+    SentOperation, SentRequest, TransactionProof,
 };
 use quorate_core::entry::{OpKind, Operation};
-use quorate_core::hash::leaf_hash;
+use quorate_core::hash::{Hash, leaf_hash};
 use quorate_core::policy::CertifiedCheckpoint;
 use quorate_core::proof::inclusion;
 use quorate_core::receipt::TransactionMeta;
 use quorate_proto::convert::{WireError, WireProblem};
 
 use crate::error::Distrust;
-use crate::values::RebuiltCommit;
+
+/// A transaction that was rebuilt from the request, and so says exactly what was sent.
+#[derive(Debug, Clone)]
+pub struct RebuiltCommit {
+    transaction: RebuiltTransaction,
+    /// Its inclusion path, which [`RebuiltCommit::prove`] verifies.
+    path: Vec<Hash>,
+}
+
+impl RebuiltCommit {
+    /// The transaction. Only [`RebuiltCommit::prove`] shows that it is in the log.
+    pub const fn transaction(&self) -> &RebuiltTransaction {
+        &self.transaction
+    }
+
+    /// Proves that the transaction is in the log under this checkpoint.
+    ///
+    /// # Errors
+    /// [`AnswerError::NotIncluded`], [`AnswerError::NotInTree`].
+    pub fn prove(&self, checkpoint: &CertifiedCheckpoint) -> Result<(), AnswerError> {
+        self.transaction.prove(checkpoint, &self.path)
+    }
+
+    /// Returns the transaction with its inclusion path, as a receipt contains it.
+    pub fn to_proof(&self) -> TransactionProof {
+        self.transaction.clone().into_proof(self.path.clone())
+    }
+}
 
 /// Rebuilds the transaction from what was sent and what the server added to it.
 ///
 /// # Errors
 /// [`Distrust::Answer`] with [`AnswerError::KeyReused`] if the idempotency key was used for a different request. That
 /// is not proven yet, see [`prove_leaf`].
-pub(crate) fn rebuild(sent: &SentRequest<'_>, proof: &TransactionProof) -> Result<RebuiltCommit, Distrust> {
+pub fn rebuild(sent: &SentRequest<'_>, proof: &TransactionProof) -> Result<RebuiltCommit, Distrust> {
     let meta = proof.meta.clone().ok_or_else(|| WireError::new("transaction.meta", WireProblem::Missing))?;
     let operations = proof.operations.iter().map(|revealed| {
         let operation = Operation::decode(&revealed.operation).map_err(AnswerError::from)?;
@@ -44,7 +71,7 @@ pub(crate) fn rebuild(sent: &SentRequest<'_>, proof: &TransactionProof) -> Resul
 ///
 /// # Errors
 /// [`Distrust::Proof`].
-pub(crate) fn prove_leaf(proof: &TransactionProof, checkpoint: &CertifiedCheckpoint) -> Result<(), Distrust> {
+pub fn prove_leaf(proof: &TransactionProof, checkpoint: &CertifiedCheckpoint) -> Result<(), Distrust> {
     let tree = checkpoint.checkpoint();
     Ok(inclusion::verify(&leaf_hash(&proof.leaf), proof.index, tree.size, &proof.path, &tree.root)?)
 }
@@ -53,7 +80,7 @@ pub(crate) fn prove_leaf(proof: &TransactionProof, checkpoint: &CertifiedCheckpo
 ///
 /// Returns what the transaction in the log wrote, with the salts, one per operation. `None` if that is not what was
 /// sent.
-pub(crate) fn same_request_as(
+pub fn same_request_as(
     sent: &[SentOperation<'_>],
     transaction: &IncludedTransaction,
 ) -> Option<Vec<Option<Contents>>> {

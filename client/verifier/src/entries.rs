@@ -16,24 +16,25 @@ use crate::values::{CommitRecord, LogRecord, OperationRecord, TransactionRecord,
 
 /// Verifies consecutive leaves by rebuilding the tree of the log.
 ///
-/// Callers hold leaves back until [`LeafCheck::prove`] has shown that the rebuilt tree is a prefix of the certified
+/// It holds leaves back until [`LeafCheck::prove`] has shown that the rebuilt tree is a prefix of the certified
 /// one. So nothing unproven is ever returned.
 #[derive(Debug)]
-pub(crate) struct LeafCheck {
+pub struct LeafCheck {
     certified: Arc<CertifiedCheckpoint>,
     tree: Frontier,
     first: LogIndex,
+    unproven: Vec<EntryParts>,
 }
 
 impl LeafCheck {
     /// Starts at the first leaf of the log.
-    pub(crate) fn from_start(certified: Arc<CertifiedCheckpoint>) -> Self {
-        Self { certified, tree: Frontier::new(), first: LogIndex::default() }
+    pub fn from_start(certified: Arc<CertifiedCheckpoint>) -> Self {
+        Self { certified, tree: Frontier::new(), first: LogIndex::default(), unproven: Vec::new() }
     }
 
     /// Starts at a later leaf. `first` is that leaf as the last one of a tree: then its inclusion path is the right
     /// edge of the tree before it. `path` proves that the tree that ends with it is a prefix of the certified one.
-    pub(crate) fn from_leaf(
+    pub fn from_leaf(
         certified: Arc<CertifiedCheckpoint>,
         first: &LeafAt,
         path: &[Hash],
@@ -50,55 +51,57 @@ impl LeafCheck {
         let before = TreeSize::new(index.get());
         let tree = Frontier::from_parts(before, peaks)
             .map_err(|_| Distrust::Missing { part: "hashes of the right edge of the tree" })?;
-        Ok(Self { certified, tree, first: index })
+        Ok(Self { certified, tree, first: index, unproven: Vec::new() })
     }
 
     /// Starts at a later leaf with the peaks of the tree before it. [`LeafCheck::prove`] verifies them, even without
     /// any leaves.
-    pub(crate) fn from_edge(
+    pub fn from_edge(
         certified: Arc<CertifiedCheckpoint>,
         first: LogIndex,
         peaks: Vec<Hash>,
     ) -> Result<Self, Distrust> {
         let tree = Frontier::from_parts(TreeSize::new(first.get()), peaks)
             .map_err(|_| Distrust::Missing { part: "hashes of the right edge of the tree" })?;
-        Ok(Self { certified, tree, first })
+        Ok(Self { certified, tree, first, unproven: Vec::new() })
     }
 
     /// Continues under another certified checkpoint. Nothing is proven under it yet.
-    pub(crate) fn continue_under(&mut self, certified: Arc<CertifiedCheckpoint>) {
+    pub fn continue_under(&mut self, certified: Arc<CertifiedCheckpoint>) {
         self.certified = certified;
     }
 
     /// The size of the rebuilt tree.
-    pub(crate) const fn size(&self) -> TreeSize {
+    pub const fn size(&self) -> TreeSize {
         self.tree.size()
     }
 
     /// The size of the certified tree.
-    pub(crate) fn goal(&self) -> TreeSize {
+    pub fn goal(&self) -> TreeSize {
         self.certified.checkpoint().size
     }
 
     /// Adds the next leaf.
-    pub(crate) fn push(&mut self, entry: &EntryParts) -> Result<(), Distrust> {
+    pub fn push(&mut self, entry: EntryParts) -> Result<(), Distrust> {
         if entry.index != self.tree.size().next_index() {
             return Err(Distrust::NotAsked { what: "a leaf that is out of order" });
         }
         self.tree.push(leaf_hash(&entry.leaf));
+        self.unproven.push(entry);
         Ok(())
     }
 
     /// Whether the rebuilt tree is as large as the certified one, so that no path is needed.
-    pub(crate) fn is_at_goal(&self) -> bool {
+    pub fn is_at_goal(&self) -> bool {
         self.size() == self.goal()
     }
 
     /// Proves that all leaves so far are in the log. The path is from [`LeafCheck::size`] to [`LeafCheck::goal`].
-    pub(crate) fn prove(&self, path: &[Hash]) -> Result<(), Distrust> {
+    /// Returns the leaves that were added since the last proof.
+    pub fn prove(&mut self, path: &[Hash]) -> Result<Vec<ProvenLeaf>, Distrust> {
         let (tree, root) = (self.certified.checkpoint(), self.tree.root());
         match consistency::verify(self.size(), &root, tree.size, &tree.root, path) {
-            Ok(()) => Ok(()),
+            Ok(()) => Ok(std::mem::take(&mut self.unproven).into_iter().map(ProvenLeaf).collect()),
             Err(ProofError::WrongRoot { expected, computed, .. }) => {
                 Err(Distrust::WrongLeaves { first: self.first, expected, computed })
             }
@@ -107,13 +110,25 @@ impl LeafCheck {
     }
 }
 
-/// Decodes a proven leaf, and verifies everything that was sent with it.
-pub(crate) fn record(entry: EntryParts) -> Result<LogRecord, Distrust> {
-    let index = entry.index;
-    match Leaf::decode(&entry.leaf).map_err(AnswerError::from)? {
-        Leaf::Transaction(leaf) => transaction(&leaf, entry).map(LogRecord::Transaction),
-        Leaf::Commit(leaf) => Ok(LogRecord::Commit(CommitRecord { index, leaf })),
-        Leaf::Opaque(_) => Ok(LogRecord::Opaque { index, leaf: entry.leaf.into() }),
+/// A leaf that [`LeafCheck::prove`] has proven to be in the log.
+#[derive(Debug, Clone)]
+pub struct ProvenLeaf(EntryParts);
+
+impl ProvenLeaf {
+    /// Returns the leaf as it was received. Its operations, contents and metadata are not verified.
+    pub fn into_parts(self) -> EntryParts {
+        self.0
+    }
+
+    /// Decodes the leaf, and verifies everything that was sent with it.
+    pub fn into_record(self) -> Result<LogRecord, Distrust> {
+        let Self(entry) = self;
+        let index = entry.index;
+        match Leaf::decode(&entry.leaf).map_err(AnswerError::from)? {
+            Leaf::Transaction(leaf) => transaction(&leaf, entry).map(LogRecord::Transaction),
+            Leaf::Commit(leaf) => Ok(LogRecord::Commit(CommitRecord { index, leaf })),
+            Leaf::Opaque(_) => Ok(LogRecord::Opaque { index, leaf: entry.leaf.into() }),
+        }
     }
 }
 

@@ -1,0 +1,10 @@
+//! The contents of a ledger as plain data.
+
+mod log;
+mod read;
+
+pub use log::{
+    CommitRecord, LogRecord, OperationRecord, TransactionId, TransactionRecord, author_from_meta, author_of,
+    transaction_record,
+};
+pub use read::{Entry, HistoryEntry, KeyState, Value, Written, unverified_entry};
