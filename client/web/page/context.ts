@@ -4,7 +4,7 @@ import type { Client, Ledger } from '../src/index.js'
 import type { Relay } from '../src/relay.js'
 import { type Child, h } from './dom.js'
 
-/** From whoever serves the page (`cli/src/web`). */
+/** From whoever serves the page (`apps/console`). */
 export interface Config {
   source: 'node' | 'user' | 'file'
   policy: string

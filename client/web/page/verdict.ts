@@ -2,6 +2,7 @@
 
 import { toText } from '../src/bytes.js'
 import { type ArtifactRecord, type Receipt, recordOf, type Verdict } from '../src/index.js'
+import { assess } from '../src/record.js'
 import { link } from './context.js'
 import { type Child, code, facts, h, muted, name, p, table } from './dom.js'
 import {
@@ -110,7 +111,7 @@ export function matchCard(receipts: Receipt[], sha256: string, subject: Child): 
   }
   const { ledger, transaction, checkpoint } = receipt
   const record = recordOf(shown)
-  const status = record?.status ?? (shown.value ? 'invalid' : 'unknown')
+  const { status } = assess(shown)
   return card(
     TONES[status],
     `${capital(status)}, by its receipt`,

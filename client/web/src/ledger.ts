@@ -3,7 +3,7 @@
 import { type Bytes, toBase64 } from './bytes.js'
 import { type Comparison, compare } from './compare.js'
 import { QuorateError } from './error.js'
-import { type ArtifactRecord, linkOf, overrules, recordOf, type Status, statusOf } from './record.js'
+import { type ArtifactRecord, assess, recordOf, type Status } from './record.js'
 import { type Hits, type Query, Search } from './search.js'
 import type { Session } from './session.js'
 import type { Entry, Page, Proof, Revision, Transaction } from './types.js'
@@ -37,12 +37,12 @@ export class Ledger {
     const hash = typeof artifact === 'string' ? parseHash(artifact) : await sha256(artifact)
     if (!hash) throw new QuorateError('input', 'this is not a SHA-256: expected 64 hex digits')
     const own = await this.get(hash)
-    const link = linkOf(own.entry)
+    const { link } = assess(own.entry)
     const linked = link && (await this.get(link))
-    const read = linked && overrules(linked.entry) ? linked : own
+    const read = linked && assess(linked.entry).overrules ? linked : own
     const { entry } = read
     const transaction = entry.index === null ? null : (await this.transaction(entry.index, { values: false })).transaction
-    return { ...read, sha256: hash, status: statusOf(entry), record: recordOf(entry), transaction }
+    return { ...read, sha256: hash, status: assess(entry).status, record: recordOf(entry), transaction }
   }
 
   /** What a key holds now, or the proof that it holds nothing. */

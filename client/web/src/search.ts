@@ -2,7 +2,7 @@
 
 import { toBase64 } from './bytes.js'
 import { QuorateError } from './error.js'
-import { type ArtifactRecord, linkOf, overrules, recordOf, type Status, statusOf } from './record.js'
+import { type ArtifactRecord, assess, recordOf, type Status } from './record.js'
 import type { Session } from './session.js'
 import type { Entry, Page, Transaction } from './types.js'
 
@@ -41,12 +41,9 @@ const HITS_AT_ONCE = 50
 function matches(leaf: Leaf, { name, author, commit, since, until }: Query): ArtifactRecord[] {
   if ((author && leaf.author !== author) || (since && leaf.time < since) || (until && leaf.time >= until)) return []
   return leaf.operations
+    .filter((operation) => !commit || assess(operation).commit?.startsWith(commit.toLowerCase()))
     .flatMap((operation) => recordOf(operation) ?? [])
-    .filter((record) => {
-      const id = record.metadata['git.commit'] ?? (record.metadata.git as { Commit?: unknown } | undefined)?.Commit
-      const isCommit = !commit || (record.kind === 'git' && typeof id === 'string' && id.startsWith(commit.toLowerCase()))
-      return isCommit && record.name.toLowerCase().includes(name?.toLowerCase() ?? '')
-    })
+    .filter((record) => record.name.toLowerCase().includes(name?.toLowerCase() ?? ''))
 }
 
 export class Search {
@@ -112,11 +109,11 @@ export class Search {
     for (let at = 0; at < records.length; at += HITS_AT_ONCE) {
       const some = records.slice(at, at + HITS_AT_ONCE)
       const own = await this.entries(some.map((record) => record.sha256))
-      const linked = await this.entries([...own.values()].flatMap((entry) => linkOf(entry) ?? []))
+      const linked = await this.entries([...own.values()].flatMap((entry) => assess(entry).link ?? []))
       yield some.map((record) => {
         const entry = own.get(record.sha256) as Entry
-        const other = linked.get(linkOf(entry) ?? '')
-        return { record, transaction, status: statusOf(other && overrules(other) ? other : entry) }
+        const other = linked.get(assess(entry).link ?? '')
+        return { record, transaction, status: assess(other && assess(other).overrules ? other : entry).status }
       })
     }
   }

@@ -15,6 +15,7 @@ export interface Question {
   index?: number
   limit?: number
   values?: boolean
+  written?: boolean
 }
 
 /** Makes a call at one replica. */
@@ -34,9 +35,12 @@ interface Exports {
 const CHUNK = 4 << 20
 
 let compiled: Promise<WebAssembly.Module> | undefined
+let supplied: BufferSource | undefined
+let shared: Verifier | undefined
 
 /** Takes quorate.wasm from these bytes. Without it, the file beside this script is loaded at the first use. */
 export function useWasm(bytes: BufferSource): void {
+  supplied = bytes
   compiled = WebAssembly.compile(bytes)
 }
 
@@ -57,6 +61,28 @@ async function load(): Promise<WebAssembly.Module> {
   }
 }
 
+/** Blocks while it loads. Only an application that calls `recordOf` before it creates a client needs this. */
+function loadSync(): WebAssembly.Module {
+  if (supplied) return new WebAssembly.Module(supplied)
+  const url = new URL('./quorate.wasm', import.meta.url)
+  try {
+    if (url.protocol === 'file:') {
+      return new WebAssembly.Module(Reflect.get(globalThis, 'process').getBuiltinModule('node:fs').readFileSync(url))
+    }
+    const request = new XMLHttpRequest()
+    request.open('GET', url, false)
+    // A synchronous request can only return text. In this encoding, the low byte of each character is the original byte.
+    request.overrideMimeType('text/plain; charset=x-user-defined')
+    request.send()
+    return new WebAssembly.Module(Uint8Array.from(request.responseText, (character) => character.charCodeAt(0)))
+  } catch (error) {
+    throw new QuorateError(
+      'unavailable',
+      `the verifier cannot be loaded from ${url}: ${error}; call Client.create or useWasm first`,
+    )
+  }
+}
+
 function revive(name: string, value: unknown): unknown {
   if ((name === 'key' || name === 'value') && typeof value === 'string') return fromBase64(value)
   return name === 'time' && typeof value === 'number' ? new Date(value) : value
@@ -64,11 +90,23 @@ function revive(name: string, value: unknown): unknown {
 
 /** An instance of the module. It remembers one listing and one hash, and nothing else. */
 export class Verifier {
-  private constructor(private readonly wasm: Exports) {}
+  private readonly wasm: Exports
+
+  private constructor(instance: WebAssembly.Instance) {
+    this.wasm = instance.exports as unknown as Exports
+  }
 
   static async create(): Promise<Verifier> {
     compiled ??= load()
-    return new Verifier((await WebAssembly.instantiate(await compiled)).exports as unknown as Exports)
+    const module = await compiled
+    shared ??= new Verifier(await WebAssembly.instantiate(module))
+    return new Verifier(await WebAssembly.instantiate(module))
+  }
+
+  /** The instance for synchronous callers, whose questions leave no state behind. */
+  static shared(): Verifier {
+    shared ??= new Verifier(new WebAssembly.Instance(loadSync()))
+    return shared
   }
 
   /** Answers a question about files. */

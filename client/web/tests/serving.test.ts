@@ -200,6 +200,18 @@ test('the npm package has types, and the manual’s example works in Node.js', (
   assert.equal(sh('node example.js'), 'trusted ci\ntrusted\n')
 })
 
+test('recordOf works in a browser before a client is created', () => {
+  sh(`cp -r '${process.cwd()}/dist' site/package`)
+  write('site/empty.html', '<h1>Empty</h1>')
+  return visit(`${site}/empty.html`, async (page) => {
+    const name = await page.evaluate(async (script) => {
+      const [key, value] = ['k', '{"Name":"app","Kind":"file","Size":3,"Hash":"k"}'].map((text) => new TextEncoder().encode(text))
+      return (await import(script)).recordOf({ key, value }).name
+    }, `${site}/package/index.js`)
+    assert.equal(name, 'app')
+  })
+})
+
 test('the manual’s badge says "verified" only of what is', () => {
   sh(`cp -r '${process.cwd()}/dist' site/quorate`)
   const badge = examples('web.md', 'html')

@@ -8,11 +8,9 @@ use quorate_core::note::SignedNote;
 use quorate_core::policy::{CertifiedCheckpoint, Policy, PolicyError, Witness};
 use quorate_proto::convert::CheckpointParts;
 use quorate_proto::v1;
+use quorate_verifier::{AnswerCheckpoint, Distrust, cluster_of};
 
-use crate::error::Distrust;
 use crate::exchange::{Outcome, Question, Stop};
-use crate::policies::cluster_of;
-use crate::verify::AnswerCheckpoint;
 
 /// What the checkpoint of an answer has to meet.
 pub(crate) struct Requirement<'a> {
@@ -26,7 +24,7 @@ impl<'a> Requirement<'a> {
     pub(crate) fn of(question: &'a Question) -> Outcome<Self> {
         let policy = question.policy()?;
         let ledger = LedgerName::new(&question.ledger).map_err(Stop::input)?;
-        let origin = cluster_of(&policy).map_err(Stop::policy)?.ledger(&ledger);
+        let origin = cluster_of(&policy).map_err(Stop::cluster_policy)?.ledger(&ledger);
         let trusted = Some(question.trusted.as_str()).filter(|note| !note.is_empty()).map(SignedNote::parse);
         let damaged = |error| {
             Stop::input(format!("the stored checkpoint is damaged ({error}): clear this site's data"))

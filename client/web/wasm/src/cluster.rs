@@ -4,15 +4,13 @@ use quorate_core::epochs::EpochChain;
 use quorate_core::policy::PolicyError;
 use quorate_core::position::Micros;
 use quorate_proto::v1;
+use quorate_verifier::{Distrust, author_from_meta, follow_epoch};
 use serde_json::Value;
 
 use crate::checkpoint::Requirement;
-use crate::error::Distrust;
 use crate::exchange::{Exchange, Outcome, Stop};
 use crate::offline::describe;
 use crate::shapes::{base64, millis, object};
-use crate::values::author_from_meta;
-use crate::verify::follow_epoch;
 
 /// Most pages of changes that are read.
 const MAX_PAGES: usize = 100;

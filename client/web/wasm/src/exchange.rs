@@ -11,9 +11,8 @@ use bytes::Bytes;
 use prost::Message;
 use quorate_core::agreement::AgreementError;
 use quorate_core::policy::Policy;
+use quorate_verifier::{ClusterPolicyError, Distrust};
 use serde::Deserialize;
-
-use crate::error::Distrust;
 
 /// Each kind of question uses some of the fields.
 #[derive(Default, Deserialize)]
@@ -34,6 +33,8 @@ pub(crate) struct Question {
     pub(crate) index: u64,
     pub(crate) limit: u32,
     pub(crate) values: bool,
+    /// Whether the key of a record was ever written.
+    pub(crate) written: bool,
 }
 
 impl Question {
@@ -106,6 +107,10 @@ impl Stop {
 
     pub(crate) fn policy(why: impl ToString) -> Self {
         Self::Failed { kind: "policy", message: why.to_string(), evidence: None }
+    }
+
+    pub(crate) fn cluster_policy(error: ClusterPolicyError) -> Self {
+        Self::policy(format!("policy: {error}"))
     }
 
     pub(crate) fn unverified(why: impl ToString) -> Self {

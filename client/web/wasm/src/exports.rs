@@ -10,7 +10,7 @@ use sha2::{Digest as _, Sha256};
 use crate::exchange::{Exchange, Outcome, Stop};
 use crate::reads::Cursor;
 use crate::shapes::{base64, object};
-use crate::{cluster, offline, reads};
+use crate::{cluster, offline, reads, records};
 
 /// A listing, and a file that is hashed, each have an instance of the module to themselves.
 #[derive(Default)]
@@ -65,6 +65,7 @@ impl Instance {
             "origin" => offline::origin(exchange),
             "evidence" => offline::evidence(exchange),
             "ledgerPolicy" => offline::ledger_policy(exchange),
+            "record" => Ok(records::assess(exchange)),
             "get" => reads::get(exchange),
             "getMany" => reads::get_many(exchange),
             "scan" => reads::scan(exchange, &mut self.cursor),

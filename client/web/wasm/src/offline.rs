@@ -6,23 +6,23 @@ use quorate_core::note::SignedNote;
 use quorate_core::policy::Policy;
 use quorate_core::receipt::{Receipt, VerifiedReceipt};
 use quorate_core::text;
+use quorate_verifier::registry;
+use quorate_verifier::{cluster_of, one_policy};
 use serde_json::Value;
 
 use crate::checkpoint::Requirement;
 use crate::exchange::{Exchange, Outcome, Stop};
-use crate::policies::{cluster_of, one_policy};
-use crate::registry;
 use crate::shapes::{self, object};
 
 /// The policies of one cluster as one.
 pub(crate) fn policy(exchange: &Exchange) -> Outcome<Value> {
     let files = exchange.rest().into_iter().map(Policy::parse).collect::<Result<Vec<_>, _>>();
-    let policy = one_policy(&files.map_err(Stop::policy)?).map_err(Stop::policy)?;
+    let policy = one_policy(&files.map_err(Stop::policy)?).map_err(Stop::cluster_policy)?;
     describe(&policy.ok_or_else(|| Stop::policy("no policy is given, so nothing can be verified"))?)
 }
 
 pub(crate) fn describe(policy: &Policy) -> Outcome<Value> {
-    let cluster = cluster_of(policy).map_err(Stop::policy)?;
+    let cluster = cluster_of(policy).map_err(Stop::cluster_policy)?;
     let nodes = policy.replicas(&cluster).filter_map(|replica| cluster.node_of(replica.key().name()));
     let ledgers = policy.logs().iter().filter_map(|log| Origin::parse(log.key().name()).ok());
     Ok(object! {

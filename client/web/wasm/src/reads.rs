@@ -6,13 +6,14 @@ use quorate_core::position::LogIndex;
 use quorate_core::receipt::Receipt;
 use quorate_proto::convert::LeafAt;
 use quorate_proto::v1;
+use quorate_verifier::{
+    self as verify, AnswerCheckpoint, AsOfIndex, Distrust, HistoryPosition, ScanPosition,
+};
 use serde_json::Value;
 
 use crate::checkpoint::Requirement;
-use crate::error::Distrust;
 use crate::exchange::{Exchange, Outcome};
 use crate::shapes::{self, object};
-use crate::verify::{self, AnswerCheckpoint, AsOfIndex, HistoryPosition, ScanPosition};
 
 /// Where a listing goes on. It moves only when a page was verified.
 #[derive(Default)]

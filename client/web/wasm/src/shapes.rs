@@ -7,10 +7,10 @@ use quorate_core::authorship::Signer;
 use quorate_core::name::LedgerName;
 use quorate_core::policy::CertifiedCheckpoint;
 use quorate_core::position::{LogIndex, Micros};
+use quorate_verifier::{Entry, HistoryEntry, KeyState, author_of};
 use serde_json::Value;
 
 use crate::exchange::{Outcome, Stop};
-use crate::values::{Entry, HistoryEntry, KeyState, author_of};
 
 /// Like `json!`, which would copy every value and take much more code.
 macro_rules! object {
@@ -46,7 +46,7 @@ pub(crate) fn checkpoint(certified: &CertifiedCheckpoint) -> Value {
 }
 
 pub(crate) fn entry(reading: Reading) -> Value {
-    let entry = Entry::proven(reading);
+    let entry = Entry::from(reading);
     let state = match entry.state {
         KeyState::Present => "present",
         KeyState::NeverWritten => "never written",

@@ -1,0 +1,62 @@
+/** The package reads records by the rules of the command line. These tests need no cluster. */
+
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { test } from 'node:test'
+import { pathToFileURL } from 'node:url'
+import { toBytes } from '../src/bytes.js'
+import { assess, recordOf } from '../src/record.js'
+import { useWasm } from '../src/verifier.js'
+
+useWasm(readFileSync('dist/quorate.wasm'))
+
+const KEY = 'a'.repeat(64)
+const stored = (value: string) => ({ key: toBytes(KEY), value: toBytes(value) })
+const record = (fields: string) => stored(`{"Name":"app","Kind":"git","Hash":"${KEY}",${fields}}`)
+
+test('recordOf works before anything has loaded the verifier', async () => {
+  const fresh = await import(pathToFileURL('dist/index.js').href)
+  assert.deepEqual(fresh.recordOf(record('"Size":3')), {
+    sha256: KEY,
+    name: 'app',
+    kind: 'git',
+    size: 3,
+    status: 'trusted',
+    claimedSigner: '',
+    metadata: {},
+  })
+})
+
+test('metadata keeps its order and its values', () => {
+  const metadata = '{"value":"a b","time":1.1,"key":{"a":[null]}}'
+  assert.equal(JSON.stringify(recordOf(record(`"Size":3,"Metadata":${metadata}`))?.metadata), metadata)
+})
+
+test('duplicate fields and sizes that are not 64-bit integers are invalid', () => {
+  for (const fields of ['"Size":3,"Status":"untrusted","Status":"trusted"', '"Size":3.0', '"Size":1e30']) {
+    assert.equal(assess(record(fields)).status, 'invalid', fields)
+  }
+})
+
+test('the alternative encodings that the command line accepts keep their status', () => {
+  assert.equal(recordOf(stored(`["app","file",3,"${KEY}","",{},"untrusted"]`))?.status, 'untrusted')
+  assert.equal(recordOf(record('"Size":3,"Status":{"untrusted":null}'))?.status, 'untrusted')
+})
+
+test('a link in uppercase is followed', () => {
+  assert.equal(assess(record(`"Size":3,"Metadata":{"git.record":"${'B'.repeat(64)}"}`)).link, 'b'.repeat(64))
+})
+
+test('a deleted record overrules, and a key that was never written does not', () => {
+  const absent = { key: toBytes(KEY), value: null }
+  assert.deepEqual([assess(absent).status, assess(stored('')).status], ['unknown', 'invalid'])
+  assert.deepEqual(
+    [0, null].map((index) => assess({ ...absent, index }).overrules),
+    [true, false],
+  )
+})
+
+test('a record with an unpaired surrogate is readable', () => {
+  const signer = String.raw`\udcff \ud83d\ude00 \\udcff`
+  assert.equal(recordOf(record(`"Size":3,"Signer":"${signer}"`))?.claimedSigner, '\ufffd 😀 \\udcff')
+})
