@@ -8,8 +8,10 @@ mod answers;
 mod calls;
 mod client;
 mod connection;
+mod contexts;
 mod errors;
 mod ledger;
+mod notary;
 mod receipts;
 mod streams;
 mod transaction;
@@ -21,7 +23,13 @@ use pyo3::prelude::*;
 mod _native {
     #[pymodule_export]
     use crate::{
-        calls::Call, client::Client, ledger::Ledger, receipts::verify_receipt, streams::Stream,
+        calls::Call,
+        client::Client,
+        contexts::{endpoint_list, load_contexts},
+        ledger::Ledger,
+        notary::{Commit, check_record, file_record},
+        receipts::verify_receipt,
+        streams::Stream,
         transaction::Transaction,
     };
 }

@@ -2,7 +2,7 @@
 
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
-use quorate_client::quorate_core::answer::{IncludedTransaction, Reading};
+use quorate_client::quorate_core::answer::{AnswerError, IncludedTransaction, Reading};
 use quorate_client::quorate_core::receipt::StateReceipt;
 use quorate_client::{LogIndex, Receipt, VerifiedReceipt};
 
@@ -11,6 +11,15 @@ use crate::errors::untrusted;
 
 /// Keys and values; `None` for a key that is proven to have none.
 type Values = Vec<(Vec<u8>, Option<Vec<u8>>)>;
+
+/// Why a valid receipt proves nothing about the requested key.
+#[derive(Debug, thiserror::Error)]
+enum KeyError {
+    #[error("the receipt shows no write of this key")]
+    NotWritten,
+    #[error("the receipt is not about this key: {0}")]
+    NotCovered(#[from] AnswerError),
+}
 
 /// Verifies a receipt by the policy among these that knows its log. Returns log index, time, author, and what it proves:
 /// about `key`, or about all keys that it shows a value of.
@@ -38,22 +47,22 @@ pub(crate) fn verify_receipt(
             (last.unwrap_or_default(), proven.state().time(), None, of_state(proven, key))
         }
     };
-    let values = values.map_err(|problem| untrusted(py, &problem))?;
+    let values = values.map_err(|problem| untrusted(py, &problem.to_string()))?;
     Ok((LogIndex::get(index), time.get(), author, values))
 }
 
-fn of_transaction(transaction: &IncludedTransaction, key: Option<&[u8]>) -> Result<Values, String> {
+fn of_transaction(transaction: &IncludedTransaction, key: Option<&[u8]>) -> Result<Values, KeyError> {
     let values = transaction.operations().iter().map(|shown| {
         (shown.operation().key.clone(), shown.contents().map(|contents| contents.value.clone()))
     });
     let values: Values = values.filter(|(shown, _)| key.is_none_or(|key| key == shown)).collect();
     if values.is_empty() && key.is_some() {
-        return Err("the receipt shows no write of this key".to_owned());
+        return Err(KeyError::NotWritten);
     }
     Ok(values)
 }
 
-fn of_state(proven: &StateReceipt, key: Option<Vec<u8>>) -> Result<Values, String> {
+fn of_state(proven: &StateReceipt, key: Option<Vec<u8>>) -> Result<Values, KeyError> {
     let value = |reading: &Reading| match reading {
         Reading::Value(value) => Some(value.contents().value.clone()),
         Reading::Absent(_) | Reading::Erased(_) => None,
@@ -65,6 +74,6 @@ fn of_state(proven: &StateReceipt, key: Option<Vec<u8>>) -> Result<Values, Strin
             .map(|reading| (reading.key().to_vec(), value(reading)))
             .collect());
     };
-    let reading = proven.get(&key).map_err(|error| format!("the receipt is not about this key: {error}"))?;
+    let reading = proven.get(&key)?;
     Ok(vec![(key, value(&reading))])
 }

@@ -28,6 +28,8 @@ COMMITS = {
     "merged tag": (ADA, b"mergetag object 1\n type commit\n \n author x\n" + SIGNATURE, b"merge\n\n\n"),
     "escapes": ("Åda 😀 <a@b> 1766076600 -0330".encode(), b"", b'"\\/\t\r\n\x01\x7f\x08 \xff\n'),
     "latin-1": (b"\xc5da <a@b> 1 +1400", b"encoding ISO-8859-1\n", b"gr\xfc\xdf\n"),
+    "two authors": (ADA, b"author Bob <b@c> 1 +0000\n", b"one\n"),
+    "invalid signature": (ADA, SIGNATURE.replace(b"iQEz", b"iQ\xffEz"), b"one\n"),
     "nobody": (b" <> 1766076600 -0000", b"", b""),
     "impossible zone": (b"Ada  <a@b> 1766076600 +051800", b"", b"one\n"),
 }

@@ -144,3 +144,54 @@ def test_settings_answer_for_the_public_ledger(monkeypatch: pytest.MonkeyPatch) 
     assert ImmudbWrapper.almalinux_database_address() == "ledger.example:7400"
     assert (ImmudbWrapper.read_only_username(), ImmudbWrapper.read_only_password()) == ("reader", "")
     assert ImmudbWrapper.get_version()
+
+
+def test_the_command_line_reads_a_name_that_is_not_utf8(ledger_name: str, tmp_path: Path, cluster: Cluster) -> None:
+    file = tmp_path / "app-\udcff.rpm"
+    file.write_bytes(b"x")
+    written = ImmudbWrapper().notarize_file(file)
+    assert written["value"]["Name"] == "app-\ufffd.rpm"
+    cluster.run("authenticate", f"hash:{written['key']}", "--ledger", ledger_name)
+
+
+def test_any_value_is_trusted_unless_it_says_otherwise(ledger_name: str, cluster: Cluster) -> None:
+    wrapper, key = ImmudbWrapper(), "ab" * 32
+    for value in ("text", {"build": 1}, {"Name": "\udcff", "ratio": float("inf")}):
+        assert wrapper.notarize(key, value) == wrapper.authenticate(key)
+        assert cluster.run("authenticate", f"hash:{key}", "--ledger", ledger_name, check=False).returncode == 4
+    for rejected, error in (
+        ({"Status": "untrusted", "ratio": float("nan")}, "it is recorded as untrusted by nobody"),
+        ({"Status": None, "Signer": "\udcff"}, "it is recorded as None by \ufffd"),
+        ({"Hash": None}, "its record is about something else"),
+    ):
+        wrapper.notarize(key, rejected)
+        assert wrapper.authenticate(key) == {"error": error}
+
+
+def test_the_second_record_of_a_commit_is_read_as_by_the_command_line(ledger: quorate.Ledger, repository: Path) -> None:
+    wrapper = ImmudbWrapper()
+    first = wrapper.notarize_git_repo(repository)["key"].encode()
+    (key,) = (entry.key for entry in ledger.scan() if entry.key != first)
+    wrapper.notarize("ab" * 32, {"Status": "untrusted"})
+    wrapper.verified_set(key, wrapper.verified_get(key)["value"] | {"Metadata": {"git.record": "AB" * 32}})
+    assert wrapper.authenticate_git_repo(repository) == {"error": "it is recorded as untrusted by nobody"}
+    ledger.put(key, "{}")
+    assert wrapper.authenticate_git_repo(repository) == {"error": "its record is invalid"}
+
+
+def test_an_untrusted_record_of_a_commit_counts_without_a_link(
+    ledger_name: str, repository: Path, cluster: Cluster
+) -> None:
+    wrapper = ImmudbWrapper()
+    written = wrapper.notarize_git_repo(repository)
+    cluster.run("notarize", f"git://{repository}", "--ledger", ledger_name)
+    cluster.run("untrust", f"hash:{written['key']}", "--ledger", ledger_name)
+    assert wrapper.authenticate_git_repo(repository) == {"error": "it is recorded as untrusted by nobody"}
+
+
+def test_the_subject_of_a_commit_has_no_carriage_return(ledger: quorate.Ledger, repository: Path) -> None:
+    git(repository, "commit", "-q", "--allow-empty", "--cleanup=verbatim", "-m", "four\r\n\r\nand more")
+    wrapper = ImmudbWrapper()
+    first = wrapper.notarize_git_repo(repository)["key"].encode()
+    (key,) = (entry.key for entry in ledger.scan() if entry.key != first)
+    assert wrapper.verified_get(key)["value"]["Metadata"]["git.subject"] == "four"

@@ -1,5 +1,6 @@
 from collections.abc import Sequence
-from typing import Generic, TypeVar, final
+from pathlib import Path
+from typing import Any, Generic, TypeVar, final
 
 from quorate._shapes import (
     CommittedAnswer,
@@ -10,7 +11,19 @@ from quorate._shapes import (
     TransactionAnswer,
 )
 
-__all__ = ["Call", "Client", "Ledger", "Stream", "Transaction", "verify_receipt"]
+__all__ = [
+    "Call",
+    "Client",
+    "Commit",
+    "Ledger",
+    "Stream",
+    "Transaction",
+    "check_record",
+    "endpoint_list",
+    "file_record",
+    "load_contexts",
+    "verify_receipt",
+]
 
 _T = TypeVar("_T")
 
@@ -73,6 +86,25 @@ class Ledger:
     def receipt(self, index: int) -> Call[str]: ...
     def state_receipt(self, key: bytes) -> Call[str]: ...
 
+@final
+class Commit:
+    def __new__(cls, id: str, content: bytes, ancestors: str) -> Commit: ...
+    @property
+    def id(self) -> str: ...
+    @property
+    def description(self) -> str: ...
+    @property
+    def key(self) -> str: ...
+    @property
+    def object_key(self) -> str: ...
+    def record(self, name: str, size: str, signer: str) -> str: ...
+    def linking_record(self, signer: str) -> bytes: ...
+    def link(self, value: bytes) -> str | None: ...
+
+def file_record(name: str, size: str, key: str, signer: str) -> str: ...
+def check_record(key: str, hash: str | None, status: str | None, signer: str) -> str | None: ...
+def load_contexts(path: Path) -> tuple[str | None, dict[str, dict[str, Any]]]: ...
+def endpoint_list(written: Sequence[str]) -> list[str]: ...
 def verify_receipt(
     receipt: str, policies: list[bytes], key: bytes | None
 ) -> tuple[int, int, str | None, list[tuple[bytes, bytes | None]]]: ...

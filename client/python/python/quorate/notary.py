@@ -30,6 +30,7 @@ import hashlib
 import json
 import logging
 import os
+import re
 import time
 import uuid
 from datetime import datetime
@@ -37,7 +38,7 @@ from importlib.metadata import version
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any, Callable, Union
 
-from quorate import _git
+from quorate import _git, _native
 from quorate._client import Client
 from quorate._errors import QuorateError, UnavailableError
 from quorate._settings import DEFAULT_TIMEOUT
@@ -56,10 +57,6 @@ PathLike = Union[str, "os.PathLike[str]"]
 
 _PIECE = 1 << 16
 _JSON = "application/json"
-# AlmaLinux's SBOM tool chooses by this how to read the rest of the metadata.
-_METADATA = {"sbom_api_ver": "0.2"}
-# In the command line's record of a commit: the key of this module's record of it.
-_LINK = "git.record"
 
 
 class ImmudbWrapper:
@@ -150,7 +147,8 @@ class ImmudbWrapper:
     def notarize_file(self, file: PathLike, user_metadata: dict[str, Any] | None = None) -> Answer:
         """Record a file as trusted, by its SHA-256."""
         digest, size = _hash_file(file)
-        return self.notarize(digest, self._record(Path(file).name, "file", size, digest, user_metadata or {}))
+        record = _native.file_record(_text(Path(file).name), self.get_size_format(size), digest, _text(self.username))
+        return self.notarize(digest, _with_metadata(record, user_metadata or {}))
 
     def authenticate_file(self, file: PathLike | IO[bytes]) -> Answer:
         """Return the record of a file, named or open, or an ``error`` if it is not trusted."""
@@ -162,17 +160,10 @@ class ImmudbWrapper:
         A second record is for ``quorate authenticate git://``, which names commits by another hash.
         """
         commit = _git.head(repo_path)
-        metadata = {"git": json.loads(commit.text), **(user_metadata or {})}
-        record = self._record(commit.name, "git", _folder_size(repo_path), commit.key, metadata)
-        second = {
-            "Name": f"git:{commit.id}",
-            "Kind": "git",
-            "Size": len(commit.git_object),
-            "Hash": commit.object_key,
-            "Signer": self.username,
-            "Metadata": {"git.commit": commit.id, "git.subject": commit.subject, _LINK: commit.key},
-            "Status": "trusted",
-        }
+        name, signer = _text(f"{_git.place(repo_path)}@{commit.id[:7]}"), _text(self.username)
+        metadata = {"git": json.loads(commit.description), **(user_metadata or {})}
+        record = _with_metadata(commit.record(name, self.get_size_format(_folder_size(repo_path)), signer), metadata)
+        second = json.loads(commit.linking_record(signer))
         return self._write({commit.key: record, commit.object_key: second})
 
     def authenticate_git_repo(self, repo_path: PathLike) -> Answer:
@@ -181,8 +172,12 @@ class ImmudbWrapper:
 
         def read() -> Answer:
             entries = self._ledger.get_many([commit.key, commit.object_key])
+            own = entries[1]
+            try:
+                linked = None if own.value is None else commit.link(own.value)
+            except ValueError as invalid:
+                return {"error": _judge(own) or str(invalid)}
             # A clone of another depth has other ancestors, and so another key, than the one that was notarized.
-            linked = _linked(entries[1])
             if linked and linked != commit.key:
                 entries.insert(1, self._ledger.get(linked))
             return self._first(_judge, entries)
@@ -215,16 +210,6 @@ class ImmudbWrapper:
             return self._first(_missing, [entry])
 
         return self._attempt(read)
-
-    def _record(self, name: str, kind: str, size: int, digest: str, metadata: dict[str, Any]) -> Answer:
-        return {
-            "Name": name,
-            "Kind": kind,
-            "Size": self.get_size_format(size),
-            "Hash": digest,
-            "Signer": self.username,
-            "Metadata": _METADATA | metadata,
-        }
 
     def _write(self, values: dict[Any, Any]) -> Answer:
         transaction = Transaction()
@@ -308,11 +293,8 @@ def _judge(entry: Entry) -> str | None:
     record = _parse(entry.value)
     if entry.value is None or not isinstance(record, dict):
         return _missing(entry)
-    key = entry.key.decode(errors="replace")
-    if record.get("Hash", key) != key:
-        return "its record is about something else"
-    status = record.get("Status", "trusted")
-    return None if status == "trusted" else f"it is recorded as {status} by {record.get('Signer') or 'nobody'}"
+    digest, status = (_text(record[field]) if field in record else None for field in ("Hash", "Status"))
+    return _native.check_record(entry.key.decode(errors="replace"), digest, status, _text(record.get("Signer") or ""))
 
 
 def _time_in_immudb(entry: Entry) -> datetime | None:
@@ -323,11 +305,15 @@ def _time_in_immudb(entry: Entry) -> datetime | None:
         return None
 
 
-def _linked(entry: Entry) -> str | None:
-    try:
-        return str(_parse(entry.value)["Metadata"][_LINK])
-    except (KeyError, TypeError):
-        return None
+def _text(value: object) -> str:
+    """Convert to valid Unicode. Python represents the undecodable bytes of a file name as unpaired surrogates."""
+    return re.sub(r"[\ud800-\udfff]", "\ufffd", str(value))
+
+
+def _with_metadata(encoded: str, metadata: dict[str, Any]) -> dict[str, Any]:
+    record: dict[str, Any] = json.loads(encoded)
+    record["Metadata"] |= metadata
+    return record
 
 
 def _folder_size(folder: PathLike) -> int:
