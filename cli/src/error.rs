@@ -19,6 +19,7 @@ use std::path::{Path, PathBuf};
 use quorate_archive::ArchiveError;
 use quorate_archive_s3::BucketError;
 use quorate_client::{Error as ClientError, Outcome};
+use quorate_cluster::node_client::NodeClientError;
 use quorate_core::evidence::Evidence;
 use quorate_core::policy::PolicyFileError;
 use quorate_core::position::Micros;
@@ -26,6 +27,9 @@ use quorate_core::receipt::ReceiptError;
 
 use crate::clock;
 use crate::output::text;
+
+mod notary;
+mod settings;
 
 /// How the program ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -106,6 +110,16 @@ impl From<ClientError> for CliError {
     }
 }
 
+impl From<NodeClientError> for CliError {
+    fn from(error: NodeClientError) -> Self {
+        match error {
+            NodeClientError::Client(error) => error.into(),
+            NodeClientError::UnreadableAuthority(error) => error.into(),
+            error => Self::other(error),
+        }
+    }
+}
+
 impl From<BucketError> for CliError {
     fn from(error: BucketError) -> Self {
         Self::usage(error, "`quorate backup create --help` shows an example")
@@ -129,15 +143,6 @@ impl CliError {
 
     pub(crate) fn not_found(message: impl ToString, next: impl Into<String>) -> Self {
         Self::message(Exit::NotFound, message, next)
-    }
-
-    pub(crate) fn git(repository: &Path, message: &str) -> Self {
-        let message = format!("git in {}: {message}", repository.display());
-        Self::message(
-            Exit::Error,
-            message,
-            "`git -C PATH rev-parse REV` shows whether git knows the revision",
-        )
     }
 
     /// An error without advice.

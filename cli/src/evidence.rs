@@ -5,12 +5,12 @@
 //! (`evidence-LEDGER-SIZE-HASH.json`), so the same evidence is one file, and no file is ever replaced by another. Its format is that
 //! of `docs/formats.md`, 4.2; `quorate evidence verify` checks it with public keys alone.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use quorate_client::{Evidence, EvidenceDir};
+use quorate_context::Context;
 
 use crate::args::Global;
-use crate::context::{Context, default_trust_dir};
 use crate::error::CliError;
 
 /// Keeps the evidence that an error carries, and adds its file to the error.
@@ -42,6 +42,5 @@ pub(crate) fn directory(global: &Global, settings: &Context) -> Result<EvidenceD
     if let Some(directory) = &global.evidence_dir {
         return Ok(EvidenceDir::new(directory));
     }
-    let trust = settings.trust_dir.clone().map_or_else(default_trust_dir, Ok)?;
-    Ok(EvidenceDir::new(trust.parent().unwrap_or(Path::new(".")).join("evidence")))
+    Ok(settings.evidence_dir()?)
 }

@@ -1,27 +1,17 @@
 //! A connected client, set up from flags, variables and the context.
 
-use std::fs;
 use std::sync::Arc;
-use std::time::Duration;
 
-use quorate_client::{
-    ApiKey, Client, ClientBuilder, Error, FileTrust, Ledger, LedgerInfo, LogIndex, ReadOptions,
-};
-use quorate_core::key::{LogKey, VerifierKey};
-use quorate_core::name::LedgerName;
-use quorate_core::text::restore;
-use quorate_node::config::cluster::Cluster;
-use quorate_node::config::{NodeConfig, Tls};
-use quorate_node::doctor;
-use quorate_node::tls::files;
-use zeroize::Zeroizing;
+use quorate_client::{ApiKey, Client, ClientBuilder, Error, Ledger, LogIndex, ReadOptions};
+use quorate_context::Context;
+use quorate_context::identity::identify;
+use quorate_notary::Notary;
 
 use crate::args::Global;
-use crate::context::{Context, default_trust_dir};
 use crate::error::CliError;
-use crate::identity::identify;
 use crate::output::Output;
-use crate::{evidence, policy_files, process};
+use crate::output::notary::Reporter;
+use crate::{evidence, process};
 
 /// What a command that talks to the cluster works with.
 pub(crate) struct Session {
@@ -98,6 +88,13 @@ fn refused_certificate(last: &str, settings: &Context) -> Option<String> {
 }
 
 impl Session {
+    /// A notary for the selected ledger that reports to the terminal.
+    pub(crate) fn notary(&self) -> Notary {
+        Notary::new(self.ledger.clone())
+            .with_read_options(self.read_options(None))
+            .with_observer(Reporter::new(self.output))
+    }
+
     /// Sets up a client. It connects with its first call.
     pub(crate) fn open(global: &Global) -> Result<Self, CliError> {
         Self::open_as(global, None)
@@ -109,9 +106,7 @@ impl Session {
         let builder = client_builder(global, &settings)?;
         let builder = key.into_iter().fold(builder, ClientBuilder::api_key);
         let builder = if global.known_only { builder.known_only() } else { builder };
-        let trust_dir = settings.trust_dir.map_or_else(default_trust_dir, Ok)?;
-        let trust = FileTrust::open(trust_dir).map_err(Error::from)?;
-        let client = builder.trust(Arc::new(trust)).build()?;
+        let client = builder.trust(Arc::new(settings.trust_store()?)).build()?;
         if global.no_verify {
             output
                 .warn("--no-verify: answers are shown as one node gives them, without checking their proofs");
@@ -131,14 +126,6 @@ impl Session {
             Some(index) => options.at(LogIndex::new(index)),
             None => options,
         }
-    }
-
-    pub(crate) async fn ledger_info(&self, name: &str) -> Result<LedgerInfo, CliError> {
-        let found = self.client.list_ledgers().await?.into_iter().find(|ledger| ledger.name == name);
-        Ok(found.ok_or_else(|| Error::NotFound {
-            reason: "unknown_ledger".to_owned(),
-            message: format!("the cluster has no ledger {name}"),
-        })?)
     }
 
     /// Waits until every answer is proven consistent with what was trusted before.
@@ -163,110 +150,13 @@ pub(crate) fn client_builder(global: &Global, settings: &Context) -> Result<Clie
             "name the nodes as https://HOST:PORT, or leave it out to use the context's",
         ));
     }
-    check_endpoints(settings)?;
-    let policy = policy_files::load(&settings.policy)?;
-    let encrypted = |endpoint: &String| endpoint.starts_with("https://") || !settings.plaintext;
-    if settings.cacert.is_none() && settings.endpoints.iter().any(encrypted) {
-        return Err(CliError::usage(
-            "no CA certificate is set, so the nodes' certificates cannot be checked",
-            "give --cacert FILE (or QUORATE_CACERT): `quorate init` and `quorate dev` write it to client/authority.crt",
-        ));
-    }
-    let mut builder = Client::builder()
-        .endpoints(settings.endpoints.iter().cloned())
-        .policy(policy)
+    let builder = settings
+        .anonymous_builder()?
         .evidence_dir(evidence::directory(global, settings)?.path())
         .timeout(global.timeout);
-    if let Some(path) = &settings.cacert {
-        let read = fs::read(path).map_err(CliError::io("read certificate", path))?;
-        builder = builder.ca_pem(restore(&read));
-    }
-    if settings.plaintext {
-        builder = builder.plaintext();
-    }
-    identify(builder, global, settings)
-}
-
-/// A client of a node's own cluster, set up from the files of the node instead of settings.
-pub(crate) fn client_of_node(
-    config: &NodeConfig,
-    cluster: &Cluster,
-    ledger: &LedgerName,
-    log_key: &VerifierKey,
-    timeout: Duration,
-) -> Result<Client, CliError> {
-    Ok(builder_of_node(config, cluster, ledger, log_key)?.timeout(timeout).build()?)
-}
-
-/// The public key of a ledger's log, from the secret that every node has.
-pub(crate) fn log_key_of_node(
-    config: &NodeConfig,
-    cluster: &Cluster,
-    ledger: &LedgerName,
-) -> Result<VerifierKey, CliError> {
-    let text = files::read_secret(&config.keys.log_secret).map_err(CliError::other)?;
-    let mut secret = Zeroizing::new([0; 32]);
-    hex::decode_to_slice(text.trim_ascii(), secret.as_mut()).map_err(CliError::other)?;
-    Ok(LogKey::derive(&secret, &cluster.origin.ledger(ledger)).verifier().clone())
-}
-
-/// What [`client_of_node`] is built from. It shows the node's certificate.
-pub(crate) fn builder_of_node(
-    config: &NodeConfig,
-    cluster: &Cluster,
-    ledger: &LedgerName,
-    log_key: &VerifierKey,
-) -> Result<ClientBuilder, CliError> {
-    let tls = config.tls.as_ref().filter(|_| !config.listen.insecure_plaintext);
-    let scheme = if tls.is_some() { "https" } else { "http" };
-    let others = cluster.members.values().filter(|member| member.id.get() != config.node.id);
-    let others = others.map(|member| member.client.clone());
-    // This node knows the others, who may have taken the founders' places, or moved.
-    let own = std::iter::once(doctor::client_address(config));
-    let builder = Client::builder()
-        .endpoints(own.chain(others).map(|address| format!("{scheme}://{address}")))
-        .policy(cluster.policy(ledger, log_key).map_err(CliError::other)?);
-    Ok(match tls {
-        Some(tls) => {
-            let read = fs::read(&tls.authority);
-            let builder =
-                builder.ca_pem(restore(&read.map_err(CliError::io("read certificate", &tls.authority))?));
-            // Without it, a closed cluster says nothing; what is wrong with the files is told by others.
-            match own_certificate(tls) {
-                Some((certificate, key)) => builder.identity_pem(certificate, key),
-                None => builder,
-            }
-        }
-        None => builder.plaintext(),
-    })
-}
-
-/// The certificate by which other nodes know this one, unless it cannot be read or has expired: nodes end the connection then.
-fn own_certificate(tls: &Tls) -> Option<(Vec<u8>, Vec<u8>)> {
-    let read = |path| fs::read(path).ok().map(|file| restore(&file));
-    let (certificate, key) = (read(&tls.peer_certificate)?, read(&tls.peer_key)?);
-    let (_, pem) = x509_parser::pem::parse_x509_pem(&certificate).ok()?;
-    let is_valid = pem.parse_x509().ok()?.validity().is_valid();
-    is_valid.then_some((certificate, key))
-}
-
-/// Refuses to start without endpoints, and to give up encryption without --plaintext.
-fn check_endpoints(settings: &Context) -> Result<(), CliError> {
-    if settings.endpoints.is_empty() {
-        return Err(CliError::usage(
-            "no cluster is set: there are no endpoints, and no context that has them",
-            "`quorate dev` starts a cluster on this machine; for another one, give --endpoints (QUORATE_ENDPOINTS), \
-             --policy and --cacert",
-        ));
-    }
-    let unencrypted = settings.endpoints.iter().find(|endpoint| endpoint.starts_with("http://"));
-    match unencrypted.filter(|_| !settings.plaintext) {
-        Some(endpoint) => Err(CliError::usage(
-            format!("{endpoint} is not encrypted, and --plaintext was not given"),
-            "write https://HOST:PORT; or give --plaintext on a network that you trust",
-        )),
-        None => Ok(()),
-    }
+    Ok(identify(builder, settings, |key, error| {
+        global.output().hint(&format!("{} is not used: {error}", key.display()));
+    })?)
 }
 
 #[cfg(test)]
@@ -274,25 +164,6 @@ mod tests {
     use quorate_client::Outcome;
 
     use super::*;
-
-    fn to(endpoint: &str, plaintext: bool) -> Context {
-        Context { endpoints: vec![endpoint.to_owned()], plaintext, ..Context::default() }
-    }
-
-    #[test]
-    fn encryption_is_given_up_by_an_explicit_flag_only() {
-        assert!(check_endpoints(&to("https://a:1", false)).is_ok());
-        assert!(check_endpoints(&to("http://a:1", true)).is_ok());
-        let error = check_endpoints(&to("http://a:1", false)).unwrap_err();
-        assert!(error.to_string().contains("--plaintext"), "{error}");
-    }
-
-    #[test]
-    fn without_endpoints_the_error_says_how_to_get_a_cluster() {
-        let (exit, next) = check_endpoints(&Context::default()).unwrap_err().exit();
-        assert_eq!(exit.code(), 2);
-        assert!(next.unwrap().contains("quorate dev"));
-    }
 
     #[test]
     fn a_write_of_unknown_outcome_has_a_last_failure_too() {

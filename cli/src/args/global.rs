@@ -4,16 +4,15 @@
 //! names all three, except where `--help` shows a default. Endpoints that are given together with the policy or the authority of
 //! another cluster take no identity and no policy from the context.
 
-use std::ffi::OsString;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::builder::{OsStringValueParser, TypedValueParser as _};
-use quorate_core::name::LedgerName;
-use zeroize::Zeroizing;
+use quorate_context::{Context, Overrides, path_in_list, policy_files};
+use quorate_core::name::{LedgerName, NameError};
+use quorate_core::policy::{Policy, PolicyFileError};
 
 use super::duration::parse_nonzero_duration;
-use crate::context::{Context, Contexts, contexts_file, endpoint_list};
 use crate::error::CliError;
 use crate::output::{Format, Output};
 
@@ -35,7 +34,7 @@ pub(crate) struct Global {
         env = "QUORATE_POLICY",
         value_name = "FILE",
         value_delimiter = ',',
-        value_parser = OsStringValueParser::new().map(file_in_list)
+        value_parser = OsStringValueParser::new().map(path_in_list)
     )]
     pub(crate) policy: Vec<PathBuf>,
 
@@ -118,20 +117,12 @@ pub(crate) struct Global {
 const DEFAULT_LEDGER: &str = "default";
 
 /// A name; or the beginning of names and `*`, where a command is about several ledgers.
-fn parse_ledger(text: &str) -> Result<String, String> {
+fn parse_ledger(text: &str) -> Result<String, NameError> {
     let name = text.strip_suffix('*').unwrap_or(text);
     if name.is_empty() && !text.is_empty() {
         return Ok(text.to_owned());
     }
-    LedgerName::new(name).map(|_| text.to_owned()).map_err(|error| error.to_string())
-}
-
-/// A file of a list that may have spaces after its commas, or a line feed at its end.
-fn file_in_list(text: OsString) -> PathBuf {
-    match text.to_str() {
-        Some(text) if !Path::new(text).exists() => text.trim().into(),
-        _ => text.into(),
-    }
+    LedgerName::new(name).map(|_| text.to_owned())
 }
 
 impl Global {
@@ -148,12 +139,6 @@ impl Global {
         })
     }
 
-    /// The API key in `QUORATE_API_KEY`. An empty variable counts as unset: so CI systems give a secret that does not exist.
-    pub(crate) fn api_key_variable() -> Option<Zeroizing<String>> {
-        let key = std::env::var("QUORATE_API_KEY").map(Zeroizing::new).ok()?;
-        Some(key).filter(|key| !key.trim().is_empty())
-    }
-
     /// The settings in use: flags and variables over the selected context.
     pub(crate) fn settings(&self) -> Result<Context, CliError> {
         Ok(self.settings_and_context()?.0)
@@ -161,65 +146,48 @@ impl Global {
 
     /// The settings in use, and the name of the context that they are based on.
     pub(crate) fn settings_and_context(&self) -> Result<(Context, Option<String>), CliError> {
-        let contexts = match contexts_file() {
-            Ok(path) => Contexts::load(&path)?,
-            Err(error) if self.context.is_some() => return Err(error),
-            // Without a home there are no contexts, but everything can be given.
-            Err(_) => Contexts::default(),
-        };
-        let Some((name, context)) = contexts.select(self.context.as_deref())? else {
-            return Ok((self.given(), None));
-        };
-        if !self.endpoints.is_empty() && context.is_of_another_cluster(&self.policy, self.cacert.as_deref()) {
-            // A trust store holds any number of clusters, and clusters may share an authority. Neither says who the caller is.
-            let Context { trust_dir, cacert, .. } = context.clone();
-            return Ok((self.over(Context { trust_dir, cacert, ..Context::default() }), None));
-        }
-        Ok((self.over(context.clone()), Some(name.to_owned())))
+        Ok(self.overrides().resolve()?)
     }
 
     /// What flags and variables set.
     pub(crate) fn given(&self) -> Context {
-        self.over(Context::default())
+        self.overrides().over(Context::default())
     }
 
-    fn over(&self, base: Context) -> Context {
-        // An empty name is what follows the last comma. Alone it is a mistake and stays, so that the context's policy is not
-        // taken instead.
-        let named: Vec<PathBuf> =
-            self.policy.iter().filter(|path| !path.as_os_str().is_empty()).cloned().collect();
-        let given = if named.is_empty() { self.policy.clone() } else { named };
-        let base = self.without_other_identity(base);
-        Context {
-            endpoints: if self.endpoints.is_empty() {
-                base.endpoints
-            } else {
-                endpoint_list(&self.endpoints)
-            },
-            policy: if given.is_empty() { base.policy } else { given },
-            cacert: self.cacert.clone().or(base.cacert),
-            cert: self.cert.clone().or(base.cert),
-            cert_key: self.cert_key.clone().or(base.cert_key),
-            api_key_file: self.api_key_file.clone().filter(|_| !self.has_certificate()).or(base.api_key_file),
-            trust_dir: self.trust_dir.clone().or(base.trust_dir),
-            plaintext: self.plaintext || base.plaintext,
-        }
+    /// The policy by which an archive is verified, and its origin: `given`, extended to the ledgers of the archive; or `inside`
+    /// the archive.
+    pub(crate) fn archive_policy(
+        &self,
+        inside: &Policy,
+        extend: impl FnOnce(&Policy) -> Result<Policy, PolicyFileError>,
+    ) -> Result<(Policy, &'static str), CliError> {
+        let paths = self.settings()?.policy;
+        let Some(path) = paths.first() else {
+            self.output().warn(
+            "no policy is given, so the one inside is used: it shows that nothing was changed, but not who signed; give \
+             --policy to check that too",
+        );
+            return Ok((inside.clone(), "inside"));
+        };
+        let policy = extend(&policy_files::load(&paths)?)
+            .map_err(|source| CliError::Policy { path: path.clone(), source })?;
+        Ok((policy, "given"))
     }
 
-    const fn has_certificate(&self) -> bool {
-        self.cert.is_some() || self.cert_key.is_some()
-    }
-
-    /// The context, without what it says about who is calling if flags or variables say it. A certificate goes before an API
-    /// key, so that one command can be an operator's where a variable holds the key of a build machine.
-    fn without_other_identity(&self, base: Context) -> Context {
-        if self.has_certificate() {
-            return Context { api_key_file: None, ..base };
-        }
-        if self.api_key_file.is_some() || Self::api_key_variable().is_some() {
-            return Context { api_key_file: None, cert: None, cert_key: None, ..base };
-        }
-        base
+    fn overrides(&self) -> Overrides {
+        let Self {
+            context,
+            endpoints,
+            policy,
+            cacert,
+            api_key_file,
+            cert,
+            cert_key,
+            trust_dir,
+            plaintext,
+            ..
+        } = self.clone();
+        Overrides { context, endpoints, policy, cacert, api_key_file, cert, cert_key, trust_dir, plaintext }
     }
 }
 
@@ -248,8 +216,9 @@ mod tests {
             cacert: Some("a.crt".into()),
             ..Context::default()
         };
-        assert_eq!(parse(&[]).over(base.clone()), base);
+        assert_eq!(parse(&[]).overrides().over(base.clone()), base);
         let given = parse(&["--endpoints", "https://b:1,https://c:1", "--policy", "b.policy", "--plaintext"])
+            .overrides()
             .over(base);
         assert_eq!(given.endpoints, ["https://b:1", "https://c:1"]);
         assert_eq!(given.policy, [PathBuf::from("b.policy")]);
@@ -266,7 +235,8 @@ mod tests {
             ..Context::default()
         };
         let identity = |arguments: &[&str]| {
-            let Context { cert, cert_key, api_key_file, .. } = parse(arguments).over(of_context.clone());
+            let Context { cert, cert_key, api_key_file, .. } =
+                parse(arguments).overrides().over(of_context.clone());
             [cert, cert_key, api_key_file].map(|path| path.map(|path| path.display().to_string()))
         };
         let some = |path: &str| Some(path.to_owned());
@@ -304,7 +274,7 @@ mod tests {
             policy: vec!["a.policy".into()],
             ..Context::default()
         };
-        let given = parse(&["--endpoints", "", "--policy", ""]).over(base);
+        let given = parse(&["--endpoints", "", "--policy", ""]).overrides().over(base);
         assert!(given.endpoints.is_empty());
         assert_eq!(given.policy, [PathBuf::new()]);
     }

@@ -2,11 +2,11 @@
 
 use std::path::PathBuf;
 
+use quorate_client::files::write_atomically;
 use quorate_client::{Committed, LogIndex, Precondition, Revision, Transaction, Wait};
 use serde::Serialize;
 
 use crate::error::{CliError, Exit};
-use crate::files::write_atomically;
 use crate::output::json::{Bytes, Checkpoint};
 use crate::output::text;
 use crate::process::fill_random;
@@ -145,7 +145,7 @@ impl WriteArgs {
             saved.map_err(|source| CliError::Partly {
                 done: format!("the write itself is done, at index {}", committed.index),
                 next: format!("`quorate tx {} --receipt FILE` saves the receipt", committed.index),
-                source: Box::new(source),
+                source: Box::new(source.into()),
             })?;
         }
         self.report(session, key, &name, &committed, done)

@@ -2,12 +2,12 @@
 
 use std::path::PathBuf;
 
+use quorate_client::files::write_atomically;
 use quorate_client::{CheckpointOptions, TreeSize};
 use serde::Serialize;
 
 use crate::args::Global;
 use crate::error::{CliError, Exit};
-use crate::files::write_atomically;
 use crate::output::json::Checkpoint;
 use crate::output::text;
 use crate::session::online;

@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 
 use clap::Subcommand;
+use quorate_context::{Context, Contexts, contexts_file};
 use serde::Serialize;
 
 use crate::args::Global;
-use crate::context::{Context, Contexts, contexts_file};
 use crate::error::{CliError, Exit};
 use crate::output::{Output, Table};
 use crate::process::block_on;
@@ -107,7 +107,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     match &args.command {
         Command::List | Command::Show { .. } => {}
         Command::Add { name } => {
-            add(&mut contexts, name, checked(global)?)?;
+            contexts.add(name, checked(global)?)?;
             contexts.save(&path)?;
             say_default(output, &contexts, name);
         }
@@ -147,7 +147,7 @@ fn say_default(output: Output, contexts: &Contexts, name: &str) {
 fn show(global: &Global, name: Option<&str>) -> Result<Exit, CliError> {
     let path = match contexts_file() {
         Ok(path) => path,
-        Err(error) if name.is_some() => return Err(error),
+        Err(error) if name.is_some() => return Err(error.into()),
         Err(_) => PathBuf::new(),
     };
     let contexts = Contexts::load(&path)?;
@@ -163,37 +163,10 @@ fn show(global: &Global, name: Option<&str>) -> Result<Exit, CliError> {
 
 /// The settings that flags and variables give, with absolute paths. They are good for a client, or refused.
 pub(super) fn checked(global: &Global) -> Result<Context, CliError> {
-    let mut given = global.given();
-    let files = given.policy.iter_mut().chain(&mut given.cacert).chain(&mut given.cert);
-    let files = files.chain(&mut given.cert_key).chain(&mut given.api_key_file);
-    for path in files.chain(&mut given.trust_dir) {
-        *path = std::path::absolute(&*path).map_err(CliError::io("find", path.as_path()))?;
-    }
+    let given = global.given().with_absolute_paths()?;
     // A client connects with its first call, so this only reads the files.
     block_on(async { Ok(client_builder(global, &given)?.build()?) })?;
     Ok(given)
-}
-
-/// The first context becomes the default.
-pub(super) fn add(contexts: &mut Contexts, name: &str, context: Context) -> Result<(), CliError> {
-    if name.is_empty() || name.contains(char::is_whitespace) {
-        return Err(CliError::usage(
-            format!("{name:?} is no name for a context: it must be one word"),
-            "choose a name such as prod",
-        ));
-    }
-    // What `quorate login` keeps there is no other setting.
-    let kept = contexts.contexts.get(name).and_then(|known| known.api_key_file.clone());
-    let context = Context { api_key_file: context.api_key_file.or(kept), ..context };
-    if contexts.contexts.get(name).is_some_and(|known| *known != context) {
-        return Err(CliError::usage(
-            format!("there is already a context {name}, with other settings"),
-            format!("choose another name, or remove it first: `quorate context remove {name}`"),
-        ));
-    }
-    contexts.contexts.insert(name.to_owned(), context);
-    contexts.default.get_or_insert_with(|| name.to_owned());
-    Ok(())
 }
 
 fn table(document: &Document) -> String {
@@ -246,24 +219,5 @@ mod tests {
             r#""endpoints": ["https://a:1"],"policy": ["p"],"cacert": null,"cert": null,"cert_key": null,"api_key_file": null,"trust_dir": null,"plaintext": false}]}"#
         );
         assert_eq!(compact("contexts", &Document { file: "f".into(), contexts: vec![shown] }), expected);
-    }
-
-    #[test]
-    fn a_context_is_added_once_and_the_first_is_the_default() {
-        let to = |endpoint: &str| Context { endpoints: vec![endpoint.to_owned()], ..Context::default() };
-        let mut contexts = Contexts::default();
-        add(&mut contexts, "prod", to("https://a:1")).unwrap();
-        add(&mut contexts, "test", to("https://b:1")).unwrap();
-        add(&mut contexts, "test", to("https://b:1")).unwrap();
-        assert_eq!(contexts.default.as_deref(), Some("prod"));
-        let before = contexts.clone();
-        for (name, word) in [("test", "already"), ("", "one word"), ("my cluster", "one word")] {
-            let error = add(&mut contexts, name, to("https://c:1")).unwrap_err().to_string();
-            assert!(error.contains(word), "{name}: {error}");
-        }
-        assert_eq!(contexts, before);
-        contexts.remove("prod").unwrap();
-        assert_eq!(contexts.default, None);
-        assert!(contexts.remove("prod").unwrap_err().to_string().contains("known: test"));
     }
 }

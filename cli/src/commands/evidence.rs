@@ -4,15 +4,15 @@ use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use quorate_client::Evidence;
+use quorate_client::files::read_receipt;
+use quorate_config::cluster::Cluster;
+use quorate_context::policy_files;
 use quorate_core::evidence::{Culprit, EvidenceError, Keys, Verdict};
-use quorate_node::config::cluster::Cluster;
 use serde::Serialize;
 
 use crate::args::Global;
 use crate::error::{CliError, Exit};
-use crate::files::read_receipt;
 use crate::output::{Table, text};
-use crate::policy_files;
 
 /// Check evidence that a node lied
 #[derive(Debug, clap::Args)]

@@ -4,13 +4,13 @@ use std::io::IsTerminal as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use quorate_client::files::write_atomically;
 use quorate_client::{Micros, Read, Value};
 use serde::Serialize;
 
 use crate::args::{Global, KeyArgs, parse_nonzero_duration};
 use crate::clock;
 use crate::error::{CliError, Exit};
-use crate::files::write_atomically;
 use crate::output::json::{Checkpoint, Item};
 use crate::output::{text, time};
 use crate::session::{Session, online};

@@ -1,28 +1,24 @@
 //! `quorate login` and `quorate logout`: the API key that a context keeps. In a job of a build server, a token brings it.
 
-use std::fs;
 use std::io::{self, IsTerminal as _};
 use std::path::{Path, PathBuf};
 
 use console::Term;
-use quorate_client::{ApiKey, Client, Hash, Micros, ReadOptions};
-use quorate_core::access::{CredentialRecord, PrincipalRecord, credential_key, principal_key};
-use quorate_core::name::LedgerName;
+use quorate_client::files::read_text;
+use quorate_client::{ApiKey, Hash};
+use quorate_context::identity::{keep, key_in_use, parse};
+use quorate_context::job::{JobLogin, LoginError};
+use quorate_context::{Account, AccountError, Context, Contexts, contexts_file};
 use serde::Serialize;
 use zeroize::Zeroizing;
 
 use super::access::shown_grant;
-use super::context::{add, checked};
+use super::context::checked;
 use crate::args::Global;
 use crate::clock;
-use crate::context::{Contexts, contexts_file};
 use crate::error::{CliError, Exit};
-use crate::files::read_text;
-use crate::identity::{is_kept, keep, key_in_use, parse};
 use crate::output::{text, time};
-use crate::session::{Session, online_as};
-
-mod token;
+use crate::session::online_as;
 
 /// Keep an API key in the context, so that the cluster knows you
 #[derive(Debug, clap::Args)]
@@ -70,42 +66,38 @@ struct Forgotten {
     api_key_file: Option<String>,
 }
 
-/// Whose a key is, as `_system` proves it.
-struct Owner {
-    credential: CredentialRecord,
-    principal: PrincipalRecord,
-}
-
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let path = contexts()?;
     let given = if args.token_file.is_none() { given(global)? } else { None };
-    let job = match given {
-        Some(_) => None,
-        None => token::Source::find(args.token_file.as_deref())?,
+    let job = match (&args.token_file, &given) {
+        (Some(file), _) => Some(JobLogin::with_token(&read_text(file)?, &path)?),
+        (None, None) => JobLogin::from_env(&path)?,
+        (None, Some(_)) => None,
     };
     let (id, file, (owner, cluster)) = match job {
-        Some(source) => source.log_in(global, &path, async |session, login| {
-            let principal = document_of(&session.client, principal_key(&login.principal)).await?;
-            let (principal, expires_at) = (principal.unwrap_or_default(), login.expires_at.get());
-            let credential =
-                CredentialRecord { principal: login.principal, expires_at, ..CredentialRecord::default() };
-            Ok((Owner { credential, principal }, session.client.cluster().to_string()))
-        })?,
+        Some(job) => {
+            let known = online_as(global, Some(job.key().clone()), async |session| {
+                let login = job.log_in(&session.client).await?;
+                Ok((Account::of_login(&session.client, login).await?, session.client.cluster().to_string()))
+            })?;
+            (job.key().id()?, job.key_file().to_owned(), known)
+        }
         None => {
-            let key = given.map_or_else(|| parse(&read_key()?, "the key"), Ok)?;
+            let key = match given {
+                Some(key) => key,
+                None => parse(&read_key()?, "the key")?,
+            };
             let id = key.id()?;
             let known = online_as(global, Some(key.clone()), async |session| {
-                Ok((owner(session, id).await?, session.client.cluster().to_string()))
+                let account = Account::of_key(&session.client, id, clock::now()).await?;
+                Ok((account, session.client.cluster().to_string()))
             })?;
             (id, keep(&key, &path)?, known)
         }
     };
     let mut contexts = Contexts::load(&path)?;
     let name = context_for(global, &mut contexts, &cluster)?;
-    let context = contexts.contexts.get_mut(&name);
-    let old = context.and_then(|context| context.api_key_file.replace(file.clone()));
-    contexts.save(&path)?;
-    forget(old.filter(|old| *old != file), &contexts, &path)?;
+    contexts.save_api_key(&name, Some(file.clone()), &path)?;
     let document = document(&owner, (id, cluster), name, &file);
     global.output().result("login", &document, |document| {
         let Document { cluster, principal, may, .. } = document;
@@ -124,9 +116,7 @@ pub(crate) fn logout(global: &Global, _: &LogoutArgs) -> Result<Exit, CliError> 
         ));
     };
     let name = name.to_owned();
-    let file = contexts.contexts.get_mut(&name).and_then(|context| context.api_key_file.take());
-    contexts.save(&path)?;
-    forget(file.clone(), &contexts, &path)?;
+    let file = contexts.save_api_key(&name, None, &path)?;
     let document = Forgotten { context: name, api_key_file: file.map(|file| file.display().to_string()) };
     global.output().result("logout", &document, |document| match &document.api_key_file {
         Some(_) => format!("context {} keeps no API key any more\n", document.context),
@@ -142,46 +132,45 @@ fn contexts() -> Result<PathBuf, CliError> {
 
 /// The key that flags or variables give, whatever the context keeps.
 fn given(global: &Global) -> Result<Option<ApiKey>, CliError> {
-    key_in_use(&global.given())
+    Ok(key_in_use(&global.given())?)
 }
 
 /// Asks for the key on a terminal, without showing it; otherwise reads stdin.
 fn read_key() -> Result<Zeroizing<String>, CliError> {
     if !io::stdin().is_terminal() {
-        return read_text(Path::new("-"));
+        return Ok(read_text(Path::new("-"))?);
     }
     let terminal = Term::stderr();
     let typed = terminal.write_str("API key: ").and_then(|()| terminal.read_secure_line());
     typed.map(Zeroizing::new).map_err(CliError::io("read from", "the terminal"))
 }
 
-/// Asks the cluster whose key this is. A closed cluster refuses a key that it does not know by itself.
-async fn owner(session: &Session, id: Hash) -> Result<Owner, CliError> {
-    let unknown = |why: &str| {
-        let next = "an administrator makes a new one: `quorate access key NAME`";
-        Err(CliError::usage(format!("{why} ({id})"), next))
-    };
-    let Some(credential) = document_of::<CredentialRecord>(&session.client, credential_key(&id)).await?
-    else {
-        return unknown("this cluster does not know the key");
-    };
-    if credential.revoked {
-        return unknown("the key was revoked");
+impl From<AccountError> for CliError {
+    fn from(error: AccountError) -> Self {
+        match error {
+            AccountError::Client(error) => error.into(),
+            AccountError::Record(error) => Self::other(error),
+            AccountError::UnknownKey(_) | AccountError::Revoked(_) | AccountError::Expired(_) => {
+                Self::usage(error, "an administrator makes a new one: `quorate access key NAME`")
+            }
+        }
     }
-    if credential.expires_at != 0 && credential.expires_at <= clock::now().get() {
-        return unknown("the key has expired");
-    }
-    let principal = document_of(&session.client, principal_key(&credential.principal)).await?;
-    Ok(Owner { credential, principal: principal.unwrap_or_default() })
 }
 
-/// A document of `_system`, with its proof checked.
-async fn document_of<T: prost::Message + Default>(
-    client: &Client,
-    key: Vec<u8>,
-) -> Result<Option<T>, CliError> {
-    let read = client.ledger(LedgerName::SYSTEM).get(key, ReadOptions::new()).await?;
-    read.value.map(|value| T::decode(value.value).map_err(CliError::other)).transpose()
+impl From<LoginError> for CliError {
+    fn from(error: LoginError) -> Self {
+        let next = match error {
+            LoginError::Context(error) => return error.into(),
+            LoginError::Client(error) => return error.into(),
+            LoginError::Malformed(_) => "give the file, or the variable, that the build server makes",
+            LoginError::GitHub(_) => "the job needs `permissions: { id-token: write }`",
+            LoginError::TokenUsed => "have the build server make a new token: start the job again",
+            LoginError::NotAccepted => {
+                "an administrator sees which (`quorate access issuer list`); docs/operations/jobs.md explains it"
+            }
+        };
+        Self::usage(error, next)
+    }
 }
 
 /// The name of the context in use. Without one, a context is made of the given settings, named after the cluster.
@@ -191,30 +180,18 @@ fn context_for(global: &Global, contexts: &mut Contexts, cluster: &str) -> Resul
     }
     // `ledger.example/prod/0a1b2c3d` is called prod.
     let name = cluster.rsplit('/').nth(1).unwrap_or(cluster).to_owned();
-    let context = crate::context::Context { api_key_file: None, ..checked(global)? };
-    add(contexts, &name, context)?;
+    let context = Context { api_key_file: None, ..checked(global)? };
+    contexts.add(&name, context)?;
     Ok(name)
 }
 
-/// Removes the file of a key that a context kept, unless another one keeps the same key.
-fn forget(file: Option<PathBuf>, contexts: &Contexts, path: &Path) -> Result<(), CliError> {
-    let in_use = |file: &PathBuf| {
-        contexts.contexts.values().any(|context| context.api_key_file.as_ref() == Some(file))
-    };
-    match file.filter(|file| is_kept(file, path) && !in_use(file)) {
-        Some(file) if file.exists() => fs::remove_file(&file).map_err(CliError::io("remove", file)),
-        _ => Ok(()),
-    }
-}
-
-fn document(owner: &Owner, (id, cluster): (Hash, String), context: String, file: &Path) -> Document {
-    let Owner { credential, principal } = owner;
+fn document(owner: &Account, (id, cluster): (Hash, String), context: String, file: &Path) -> Document {
     Document {
         cluster,
-        principal: credential.principal.clone(),
+        principal: owner.principal.clone(),
         key_id: id.to_string(),
-        expires_at: (credential.expires_at != 0).then(|| time::rfc3339(Micros::new(credential.expires_at))),
-        may: principal.grants.iter().map(shown_grant).collect(),
+        expires_at: owner.expires_at.map(time::rfc3339),
+        may: owner.grants.iter().map(shown_grant).collect(),
         context,
         api_key_file: file.display().to_string(),
     }
@@ -223,14 +200,12 @@ fn document(owner: &Owner, (id, cluster): (Hash, String), context: String, file:
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::context::Context;
     use crate::output::golden::compact;
 
     #[test]
     fn the_documents_keep_their_form() {
-        let credential = CredentialRecord { principal: "ci".into(), ..CredentialRecord::default() };
         let grants = vec![quorate_core::access::Grant::new(quorate_core::access::Role::Writer, "builds")];
-        let owner = Owner { credential, principal: PrincipalRecord { name: "ci".into(), grants } };
+        let owner = Account { principal: "ci".into(), expires_at: None, grants };
         let id = Hash::from([0xab; 32]);
         let document = document(&owner, (id, "a/0a1b2c3d".into()), "prod".into(), Path::new("f"));
         let expected = format!(
@@ -239,24 +214,5 @@ mod tests {
         assert_eq!(compact("login", &document), expected);
         let expected = r#"{"schema": 1,"kind": "logout","context": "prod","api_key_file": null}"#;
         assert_eq!(compact("logout", &Forgotten { context: "prod".into(), api_key_file: None }), expected);
-    }
-
-    #[test]
-    fn a_key_is_forgotten_when_no_context_keeps_it() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("contexts.toml");
-        let file = keep(&ApiKey::generate().unwrap(), &path).unwrap();
-        let mut contexts = Contexts::default();
-        let context = Context { api_key_file: Some(file.clone()), ..Context::default() };
-        contexts.contexts.insert("a".into(), context);
-        forget(Some(file.clone()), &contexts, &path).unwrap();
-        assert!(file.exists(), "context a keeps it");
-        contexts.contexts.clear();
-        forget(Some(file.clone()), &contexts, &path).unwrap();
-        assert!(!file.exists());
-        let own = dir.path().join("own.key");
-        fs::write(&own, "k").unwrap();
-        forget(Some(own.clone()), &contexts, &path).unwrap();
-        assert!(own.exists(), "login did not make it");
     }
 }

@@ -2,8 +2,9 @@
 
 use std::path::PathBuf;
 
+use quorate_client::files::create_directory;
+
 use crate::error::{CliError, Exit};
-use crate::files::create_directory;
 
 /// Write manual pages, one for each command
 #[derive(Debug, clap::Args)]

@@ -4,16 +4,15 @@ use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
+use quorate_client::files::write_atomically;
 use quorate_client::{Hash, Policy};
-use quorate_core::name::Origin;
+use quorate_context::policy_files;
 use quorate_core::policy::PolicyFileError;
 use serde::Serialize;
 
 use crate::args::Global;
 use crate::error::{CliError, Exit};
-use crate::files::write_atomically;
 use crate::output::{Table, text};
-use crate::policy_files;
 use crate::session::online;
 
 /// Show or export the trust policy
@@ -84,23 +83,16 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let ledger = ledger.as_str();
     match &args.command {
         Command::Show => show(global, &files, &policy),
-        Command::Export { out, follow } => match one_log(&policy, ledger) {
+        Command::Export { out, follow } => match policy_files::for_ledger(&policy, ledger) {
             Some(policy) if !follow => export(global, policy, out.as_deref()),
             _ => online(global, async |session| {
                 let policy = session.ledger.policy().await?;
-                let policy = one_log(&policy, ledger)
+                let policy = policy_files::for_ledger(&policy, ledger)
                     .ok_or_else(|| CliError::other("the policy of the ledger does not list its log"))?;
                 export(global, policy, out.as_deref())
             }),
         },
     }
-}
-
-/// The policy with only the log of this ledger, if it lists it.
-fn one_log(policy: &Policy, ledger: &str) -> Option<Result<Policy, PolicyFileError>> {
-    let is_it = |name: &str| Origin::parse(name).is_ok_and(|origin| origin.ledger().as_str() == ledger);
-    let log = policy.logs().iter().find(|log| is_it(log.key().name()))?;
-    Some(policy_files::with_logs(&[log.key()], policy))
 }
 
 fn export(
@@ -181,10 +173,6 @@ fn spoken(hash: &Hash) -> String {
 
 #[cfg(test)]
 mod tests {
-    use quorate_core::key::{CosignerKey, LogKey};
-    use quorate_core::name::{ClusterId, ClusterOrigin, LedgerName};
-    use quorate_core::position::NodeId;
-
     use super::*;
     use crate::output::golden::{compact, some};
 
@@ -212,21 +200,6 @@ mod tests {
             Exported { ledger: "l".into(), fingerprint: "00".into(), file: None, policy: "log\n".into() };
         let expected = r#"{"schema": 1,"kind": "policy_export","ledger": "l","fingerprint": "00","file": null,"policy": "log\n"}"#;
         assert_eq!(compact("policy_export", &document), expected);
-    }
-
-    #[test]
-    fn an_exported_policy_lists_one_log_and_the_same_rules() {
-        let cluster = ClusterOrigin::new("test", &ClusterId::new([7; 16])).unwrap();
-        let log = |ledger: &str| LogKey::derive(&[9; 32], &cluster.ledger(&LedgerName::new(ledger).unwrap()));
-        let node = |id: u8| {
-            let name = cluster.node(NodeId::new(u64::from(id)));
-            CosignerKey::from_seed(&name, &[id; 32]).unwrap().verifier().clone()
-        };
-        let of_default = Policy::majority(log("default").verifier(), &[node(1), node(2), node(3)]).unwrap();
-        let both = format!("log {}\n{of_default}", log("_system").verifier());
-        let both = Policy::parse(both).unwrap();
-        assert_eq!(one_log(&both, "default").unwrap().unwrap(), of_default);
-        assert!(one_log(&both, "other").is_none());
     }
 
     #[test]

@@ -3,13 +3,12 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use quorate_client::files::read_value;
 use quorate_client::{PutOptions, Transaction};
 
-use crate::args::{Global, KeyArgs, WriteArgs, parse_nonzero_duration};
-use crate::artifact::parse_attribute;
+use crate::args::{Global, KeyArgs, WriteArgs, parse_attribute, parse_nonzero_duration};
 use crate::clock;
 use crate::error::{CliError, Exit};
-use crate::files::read_value;
 use crate::session::online;
 
 /// Write a value

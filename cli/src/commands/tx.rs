@@ -2,15 +2,15 @@
 
 use std::path::PathBuf;
 
+use quorate_client::files::write_atomically;
 use quorate_client::{LogIndex, TransactionId, TransactionRecord};
+use quorate_notary::authorship::signer_of;
 use serde::Serialize;
 
 use crate::args::Global;
-use crate::authorship::{self, receipt_of, signer_of};
 use crate::error::{CliError, Exit};
-use crate::files::write_atomically;
 use crate::output::json::{Checkpoint, Operation, operation_word};
-use crate::output::{Table, text, time};
+use crate::output::{Table, notary, text, time};
 use crate::session::online;
 
 /// Show a transaction
@@ -65,7 +65,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         };
         let record = session.ledger.transaction(id).await?;
         // The receipt carries the checkpoint, which the record does not.
-        let (receipt, verified) = receipt_of(session, record.index).await?;
+        let (receipt, verified) = session.notary().receipt(record.index).await?;
         if let Some(path) = &args.receipt {
             write_atomically(path, receipt.to_string().as_bytes())?;
         }
@@ -92,7 +92,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
 }
 
 fn table(record: &TransactionRecord, signed_by: Option<&str>) -> String {
-    let author = authorship::shown(record.author.as_deref(), signed_by);
+    let author = notary::author(record.author.as_deref(), signed_by);
     let mut table = Table::new(["OPERATION", "KEY", "REVISION", "VALUE"]);
     for operation in &record.operations {
         table.row([

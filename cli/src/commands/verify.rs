@@ -3,19 +3,18 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
+use quorate_client::files::read_receipt;
 use quorate_client::{Checkpoint as OldCheckpoint, Hash, Receipt, VerifiedReceipt};
+use quorate_context::policy_files;
 use quorate_core::name::Origin;
-use quorate_core::receipt::NamedBy;
+use quorate_notary::authorship::{not_signed_by, signer_of};
+use quorate_notary::{Record, Status};
 use serde::Serialize;
 
-use crate::args::{Global, KeyAs};
-use crate::artifact::{Record, Source, Status, collect_one, sha256_of_file};
-use crate::authorship::{self, not_signed_by, parse_key_id, signer_of};
+use crate::args::{Global, KeyAs, parse_key_id};
 use crate::error::{CliError, Exit};
-use crate::files::read_receipt;
 use crate::output::json::{Artifact, Bytes, Checkpoint, Item};
-use crate::output::{Table, text, time};
-use crate::policy_files;
+use crate::output::{Table, notary, text, time};
 use crate::session::{Session, online};
 
 /// Verify a receipt, offline
@@ -192,7 +191,8 @@ fn item_of_key(args: &Args, verified: &VerifiedReceipt, key: &[u8]) -> Result<It
 
 /// Checks that the receipt is about this artifact, and gives what it says.
 fn about(args: &Args, verified: &VerifiedReceipt, argument: &OsString) -> Result<Artifact, CliError> {
-    let (name, kind, digest) = hash(argument)?;
+    let quorate_notary::Artifact { name, kind, sha256: digest, .. } =
+        quorate_notary::Artifact::identify(argument)?;
     let Some(found) = verified.artifact(&digest) else {
         return Err(CliError::unverified(
             format!("{} is not about {name} (SHA-256 {digest})", args.receipt.display()),
@@ -200,12 +200,11 @@ fn about(args: &Args, verified: &VerifiedReceipt, argument: &OsString) -> Result
              asks the ledger",
         ));
     };
-    let record =
-        Record::read(found.write.key(), &found.contents.value).filter(|_| found.named_by == NamedBy::Key);
-    let signer = record.as_ref().map(|record| record.signer.clone()).filter(|signer| !signer.is_empty());
+    let record = Record::in_receipt(&found);
+    let signer = record.as_ref().and_then(Record::claimed_signer).map(str::to_owned);
     Ok(Artifact {
         name,
-        artifact: kind,
+        artifact: kind.word(),
         sha256: digest.to_string(),
         status: record.map_or(RECORDED, |record| record.status.word()),
         claimed_signer: signer,
@@ -215,22 +214,11 @@ fn about(args: &Args, verified: &VerifiedReceipt, argument: &OsString) -> Result
     })
 }
 
-/// Name, kind and digest of an artifact.
-fn hash(argument: &OsString) -> Result<(String, &'static str, Hash), CliError> {
-    match Source::parse(argument)? {
-        Source::Path(path) => Ok((path.display().to_string(), "file", sha256_of_file(&path)?.0)),
-        source => {
-            let artifact = collect_one(source, argument)?;
-            Ok((artifact.name, artifact.kind.word(), artifact.sha256))
-        }
-    }
-}
-
 fn table(document: &Document, verified: &VerifiedReceipt) -> String {
     let origin = text::line(&document.checkpoint.origin);
     let what = match verified {
         VerifiedReceipt::Transaction(_) => {
-            let author = authorship::shown(document.author.as_deref(), document.signed_by.as_deref());
+            let author = notary::author(document.author.as_deref(), document.signed_by.as_deref());
             format!("transaction {} of {origin}, {}, author {author}", document.index, document.time)
         }
         VerifiedReceipt::State(_) => {

@@ -8,6 +8,7 @@ mod compare;
 mod get;
 mod health;
 mod history;
+mod ledger_info;
 mod lineage;
 mod log;
 mod login;

@@ -1,97 +1,125 @@
-//! Files that commands read and write.
+//! Reads and writes the files that users name: values, receipts, keys and other text.
+//!
+//! Reads have a size limit, and text may have a byte order mark, CRLF line endings or UTF-16 encoding. Writes replace a
+//! regular file atomically, and also accept pipes and devices.
 
 use std::ffi::OsStr;
 use std::fs::{self, File, OpenOptions, Permissions};
 use std::io::{self, Read as _, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
-use quorate_core::text;
+use quorate_core::text::{self, NotUtf8};
 use zeroize::Zeroizing;
-
-use crate::error::CliError;
 
 /// The longest value that any cluster accepts, bytes.
 const MAX_VALUE: u64 = 32 << 20;
 /// The longest receipt or other text that is read, bytes: values in base64, and their proofs.
 const MAX_RECEIPT: u64 = 256 << 20;
 
+/// A file cannot be read or written.
+#[derive(Debug, thiserror::Error)]
+pub enum FileError {
+    /// The operating system reported an error.
+    #[error("cannot {action} {}: {source}", path.display())]
+    Io {
+        /// The operation that failed, such as `read`.
+        action: &'static str,
+        /// The file or directory.
+        path: PathBuf,
+        /// The error of the operating system.
+        source: io::Error,
+    },
+    /// No cluster accepts a value of this size.
+    #[error("{} is longer than {MAX_VALUE} bytes, the most that a value may have", .0.display())]
+    ValueTooLong(PathBuf),
+    /// A text file exceeds the size limit.
+    #[error("{} is longer than {MAX_RECEIPT} bytes", .0.display())]
+    TextTooLong(PathBuf),
+    /// A text file has an unsupported encoding.
+    #[error("{}: {}", .0.display(), .1)]
+    TextEncoding(PathBuf, NotUtf8),
+    /// The file is too long to be a receipt.
+    #[error("{}: it is longer than {MAX_RECEIPT} bytes", .0.display())]
+    ReceiptTooLong(PathBuf),
+    /// The file is not text, so it is not a receipt.
+    #[error("{}: {}", .0.display(), .1)]
+    ReceiptEncoding(PathBuf, NotUtf8),
+    /// A secret would overwrite an existing file.
+    #[error("{} exists already", .0.display())]
+    Exists(PathBuf),
+}
+
+impl FileError {
+    /// Returns a function for `map_err` that adds the operation and the path to an I/O error.
+    pub fn io(action: &'static str, path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Self {
+        let path = path.into();
+        move |source| Self::Io { action, path, source }
+    }
+}
+
 /// A value from a file, or from stdin for `-`.
-pub(crate) fn read_value(path: &Path) -> Result<Vec<u8>, CliError> {
+pub fn read_value(path: &Path) -> Result<Vec<u8>, FileError> {
     let bytes = if path == Path::new("-") {
         read_up_to(io::stdin().lock(), "stdin".as_ref(), MAX_VALUE)?
     } else {
         read_up_to(open(path)?, path, MAX_VALUE)?
     };
-    bytes.ok_or_else(|| {
-        CliError::usage(
-            format!("{} is longer than {MAX_VALUE} bytes, the most that a value may have", path.display()),
-            "`quorate notarize` records a file of any length by its hash",
-        )
-    })
+    bytes.ok_or_else(|| FileError::ValueTooLong(path.to_owned()))
 }
 
 /// A receipt, or another file of signed text.
-pub(crate) fn read_receipt(path: &Path) -> Result<String, CliError> {
-    let wrong = |problem: String| {
-        CliError::unverified(
-            format!("{}: {problem}", path.display()),
-            "a receipt is a file that --receipt or --receipt-dir wrote; its name usually ends in .tlog-proof",
-        )
-    };
+pub fn read_receipt(path: &Path) -> Result<String, FileError> {
     let bytes = read_up_to(open(path)?, path, MAX_RECEIPT)?;
-    let bytes = bytes.ok_or_else(|| wrong(format!("it is longer than {MAX_RECEIPT} bytes")))?;
-    text::read(&bytes).map_err(|error| wrong(error.to_string()))
+    let bytes = bytes.ok_or_else(|| FileError::ReceiptTooLong(path.to_owned()))?;
+    text::read(&bytes).map_err(|error| FileError::ReceiptEncoding(path.to_owned(), error))
 }
 
 /// A text that people hand on, such as an invitation: from a file, or from stdin for `-`. It may be a secret.
-pub(crate) fn read_text(path: &Path) -> Result<Zeroizing<String>, CliError> {
+pub fn read_text(path: &Path) -> Result<Zeroizing<String>, FileError> {
     let text = text::read(&Zeroizing::new(read_list(path)?)).map(Zeroizing::new);
-    text.map_err(|error| CliError::usage(format!("{}: {error}", path.display()), "check the path"))
+    text.map_err(|error| FileError::TextEncoding(path.to_owned(), error))
 }
 
 /// The bytes of such a text, as they were saved.
-pub(crate) fn read_list(path: &Path) -> Result<Vec<u8>, CliError> {
+pub fn read_list(path: &Path) -> Result<Vec<u8>, FileError> {
     let bytes = match path == Path::new("-") {
         true => read_up_to(io::stdin().lock(), "stdin".as_ref(), MAX_RECEIPT)?,
         false => read_up_to(open(path)?, path, MAX_RECEIPT)?,
     };
-    bytes.ok_or_else(|| {
-        let message = format!("{} is longer than {MAX_RECEIPT} bytes", path.display());
-        CliError::usage(message, "check the path")
-    })
+    bytes.ok_or_else(|| FileError::TextTooLong(path.to_owned()))
 }
 
 /// `None` if there is more than that.
-fn read_up_to(from: impl io::Read, path: &Path, limit: u64) -> Result<Option<Vec<u8>>, CliError> {
+fn read_up_to(from: impl io::Read, path: &Path, limit: u64) -> Result<Option<Vec<u8>>, FileError> {
     let mut bytes = Vec::new();
-    from.take(limit + 1).read_to_end(&mut bytes).map_err(CliError::io("read", path))?;
+    from.take(limit + 1).read_to_end(&mut bytes).map_err(FileError::io("read", path))?;
     Ok(Some(bytes).filter(|bytes| u64::try_from(bytes.len()).is_ok_and(|len| len <= limit)))
 }
 
-fn open(path: &Path) -> Result<File, CliError> {
-    File::open(path).map_err(CliError::io("open", path))
+fn open(path: &Path) -> Result<File, FileError> {
+    File::open(path).map_err(FileError::io("open", path))
 }
 
-pub(crate) fn create_directory(path: &Path) -> Result<(), CliError> {
-    fs::create_dir_all(path).map_err(CliError::io("create directory", path))
+/// Creates a directory and its parents, unless they exist.
+pub fn create_directory(path: &Path) -> Result<(), FileError> {
+    fs::create_dir_all(path).map_err(FileError::io("create directory", path))
 }
 
 /// Writes an output to what the user named. A plain file is replaced as a whole or not at all; links are followed, and stay.
 /// A pipe, a device or a descriptor such as /dev/stdout is written to.
-pub(crate) fn write_atomically(path: &Path, bytes: &[u8]) -> Result<(), CliError> {
-    let target = follow_links(path).map_err(CliError::io("write", path))?;
+pub fn write_atomically(path: &Path, bytes: &[u8]) -> Result<(), FileError> {
+    let target = follow_links(path).map_err(FileError::io("write", path))?;
     let written = match fs::metadata(&target) {
         Ok(there) if !there.is_file() || is_descriptor(&target) => write_through(&target, bytes),
         Ok(there) => return replace(&target, bytes, Some(there.permissions())),
         Err(error) if error.kind() == io::ErrorKind::NotFound => return replace(&target, bytes, None),
         Err(error) => Err(error),
     };
-    written.map_err(CliError::io("write", path))
+    written.map_err(FileError::io("write", path))
 }
 
 /// Writes under another name beside the file, syncs, then renames.
-fn replace(path: &Path, bytes: &[u8], permissions: Option<Permissions>) -> Result<(), CliError> {
+fn replace(path: &Path, bytes: &[u8], permissions: Option<Permissions>) -> Result<(), FileError> {
     let mut name = path.file_name().unwrap_or_default().to_owned();
     name.push(format!(".{}.new", std::process::id()));
     let new = path.with_file_name(name);
@@ -100,8 +128,8 @@ fn replace(path: &Path, bytes: &[u8], permissions: Option<Permissions>) -> Resul
         permissions.map_or(Ok(()), |permissions| file.set_permissions(permissions))?;
         Ok(file)
     });
-    write_synced(file, bytes).map_err(CliError::io("write", &new))?;
-    fs::rename(&new, path).map_err(CliError::io("replace", path))
+    write_synced(file, bytes).map_err(FileError::io("write", &new))?;
+    fs::rename(&new, path).map_err(FileError::io("replace", path))
 }
 
 /// Writes to what is there and is no plain file. Syncing means nothing to it.
@@ -134,28 +162,31 @@ fn follow_links(path: &Path) -> io::Result<PathBuf> {
     Err(io::Error::other(format!("more than {MOST} links follow each other")))
 }
 
-/// Writes a secret to a new file that only its owner can read, or to a pipe, a device or a descriptor.
-pub(crate) fn write_secret(path: &Path, bytes: &[u8]) -> Result<(), CliError> {
-    let target = follow_links(path).map_err(CliError::io("write", path))?;
+/// Writes a secret to a new file that only its owner can read (on Unix), or to a pipe, a device or a descriptor.
+pub fn write_secret(path: &Path, bytes: &[u8]) -> Result<(), FileError> {
+    let target = follow_links(path).map_err(FileError::io("write", path))?;
     let written = if is_stream(&target) {
         write_through(&target, bytes)
     } else {
-        write_synced(OpenOptions::new().write(true).create_new(true).mode(0o600).open(&target), bytes)
+        let mut options = OpenOptions::new();
+        #[cfg(unix)]
+        std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+        write_synced(options.write(true).create_new(true).open(&target), bytes)
     };
-    written.map_err(CliError::io("write", path))
+    written.map_err(FileError::io("write", path))
 }
 
 /// Refuses a place for a secret before the secret is made: a file that exists, or a folder that does not.
-pub(crate) fn check_place_of_secret(path: &Path) -> Result<(), CliError> {
-    let target = follow_links(path).map_err(CliError::io("write", path))?;
+pub fn check_place_of_secret(path: &Path) -> Result<(), FileError> {
+    let target = follow_links(path).map_err(FileError::io("write", path))?;
     if is_stream(&target) {
         return Ok(());
     }
     if target.exists() {
-        return Err(CliError::usage(format!("{} exists already", path.display()), "choose another --out"));
+        return Err(FileError::Exists(path.to_owned()));
     }
     let folder = target.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    fs::metadata(folder).map(drop).map_err(CliError::io("write to folder", folder))
+    fs::metadata(folder).map(drop).map_err(FileError::io("write to folder", folder))
 }
 
 /// Whether this is there to be written to, and holds nothing that could be lost.

@@ -1,70 +1,66 @@
 //! Who the client says it is: an API key or a certificate.
 //!
 //! Contract: what is given by flags and variables goes before what the context has, and there the API key that `quorate login`
-//! keeps goes before a certificate ([`Global::settings`]). Without any of these, it is the certificate that `quorate init` and
+//! keeps goes before a certificate ([`crate::Overrides`]). Without any of these, it is the certificate that `quorate init` and
 //! `quorate dev` write beside the policies for the first client of a closed cluster. A key is never an argument: other users of
 //! the machine can read those.
 
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
+use quorate_client::files::{FileError, create_directory, read_text, write_secret};
 use quorate_client::{ApiKey, ClientBuilder};
 use quorate_core::text::restore;
+use zeroize::Zeroizing;
 
-use crate::args::Global;
-use crate::context::Context;
-use crate::error::CliError;
-use crate::files::{create_directory, read_text, write_secret};
+use crate::context::{Context, Contexts};
+use crate::error::ContextError;
 
-/// Names of the files that `quorate init` writes beside the policies.
-pub(crate) const CERTIFICATE: &str = "client.crt";
-pub(crate) const KEY: &str = "client.key";
+/// File name of the client certificate that `quorate init` writes beside the policies.
+pub const CERTIFICATE: &str = "client.crt";
+/// File name of the private key of [`CERTIFICATE`].
+pub const KEY: &str = "client.key";
 /// How the names of the files end in which `quorate login` keeps keys.
 pub(crate) const KEPT: &str = "api-key";
 
-/// Makes the client say who it is, if there is anything that tells.
-pub(crate) fn identify(
+/// Sets the identity that the settings name, if any.
+///
+/// If permission to read the key beside the policy is denied, the client stays anonymous and `skipped` is called.
+pub fn identify(
     builder: ClientBuilder,
-    global: &Global,
     settings: &Context,
-) -> Result<ClientBuilder, CliError> {
+    skipped: impl FnOnce(&Path, &io::Error),
+) -> Result<ClientBuilder, ContextError> {
     let read =
-        |path| fs::read(path).map(|file| restore(&file)).map_err(CliError::io("read certificate", path));
+        |path| fs::read(path).map(|file| restore(&file)).map_err(FileError::io("read certificate", path));
     if let Some(key) = key_in_use(settings)? {
         return Ok(builder.api_key(key));
     }
     match (&settings.cert, &settings.cert_key) {
         (Some(cert), Some(key)) => return Ok(builder.identity_pem(read(cert)?, read(key)?)),
         (None, None) => {}
-        _ => {
-            return Err(CliError::usage(
-                "--cert and --cert-key go together, and one of them is missing",
-                "`quorate init` and `quorate dev` write both to the folder operator",
-            ));
-        }
+        _ => return Err(ContextError::IncompleteCertificate),
     }
     let Some((cert, key)) = beside_policy(settings) else { return Ok(builder) };
     match fs::read(&key) {
         // Whoever may read only the policies may still read what is public.
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
-            global.output().hint(&format!("{} is not used: {error}", key.display()));
+            skipped(&key, &error);
             Ok(builder)
         }
         found => {
-            let found = found.map_err(CliError::io("read", &key))?;
+            let found = found.map_err(FileError::io("read", &key))?;
             Ok(builder.identity_pem(read(&cert)?, restore(&found)))
         }
     }
 }
 
 /// The API key in a file, or in `QUORATE_API_KEY`. A certificate goes before the variable.
-pub(crate) fn key_in_use(settings: &Context) -> Result<Option<ApiKey>, CliError> {
+pub fn key_in_use(settings: &Context) -> Result<Option<ApiKey>, ContextError> {
     if let Some(path) = &settings.api_key_file {
         return read_key(path).map(Some);
     }
-    let variable =
-        Global::api_key_variable().filter(|_| settings.cert.is_none() && settings.cert_key.is_none());
+    let variable = api_key_variable().filter(|_| settings.cert.is_none() && settings.cert_key.is_none());
     variable.map(|key| parse(&key, "QUORATE_API_KEY")).transpose()
 }
 
@@ -76,31 +72,64 @@ fn beside_policy(settings: &Context) -> Option<(PathBuf, PathBuf)> {
 }
 
 /// Reads an API key from a file, or from stdin for `-`.
-pub(crate) fn read_key(path: &Path) -> Result<ApiKey, CliError> {
+pub fn read_key(path: &Path) -> Result<ApiKey, ContextError> {
     parse(&read_text(path)?, &path.display().to_string())
 }
 
-/// `from`: where the text comes from. The error does not show it.
-pub(crate) fn parse(text: &str, from: &str) -> Result<ApiKey, CliError> {
-    text.parse().map_err(|error| {
-        CliError::usage(
-            format!("{from}: {error}"),
-            "copy the whole text that `quorate access add` printed; an administrator makes a new key with \
-             `quorate access key`",
-        )
-    })
+/// Parses an API key. An error names `from`, the source of the text, and never shows the text.
+pub fn parse(text: &str, from: &str) -> Result<ApiKey, ContextError> {
+    text.parse().map_err(|source| ContextError::ApiKey { from: from.to_owned(), source })
 }
 
 /// Keeps a key in a file of its own that only its owner can read, in the folder of the contexts. Gives its path.
-pub(crate) fn keep(key: &ApiKey, contexts: &Path) -> Result<PathBuf, CliError> {
+pub fn keep(key: &ApiKey, contexts: &Path) -> Result<PathBuf, ContextError> {
     let id = key.id()?.to_string();
     let path = contexts.with_file_name(format!("{}.{KEPT}", id.get(..16).unwrap_or(&id)));
     if read_key(&path).is_ok_and(|kept| kept == *key) {
         return Ok(path);
     }
-    create_directory(path.parent().unwrap_or(Path::new(".")))?;
-    write_secret(&path, format!("{}\n", *key.reveal()).as_bytes())?;
+    write_key(key, &path)?;
     Ok(path)
+}
+
+/// The API key in `QUORATE_API_KEY`. An empty variable counts as unset: so CI systems give a secret that does not exist.
+pub(crate) fn api_key_variable() -> Option<Zeroizing<String>> {
+    let key = std::env::var("QUORATE_API_KEY").map(Zeroizing::new).ok()?;
+    Some(key).filter(|key| !key.trim().is_empty())
+}
+
+pub(crate) fn write_key(key: &ApiKey, path: &Path) -> Result<(), FileError> {
+    create_directory(path.parent().unwrap_or(Path::new(".")))?;
+    write_secret(path, format!("{}\n", *key.reveal()).as_bytes())
+}
+
+impl Contexts {
+    /// Sets or clears the API key file of a context, saves the contexts to `path`, and returns the previous file.
+    ///
+    /// The previous file is deleted if a login created it and no context uses it any more.
+    pub fn save_api_key(
+        &mut self,
+        name: &str,
+        file: Option<PathBuf>,
+        path: &Path,
+    ) -> Result<Option<PathBuf>, ContextError> {
+        let Some(context) = self.contexts.get_mut(name) else { return Err(self.unknown(name)) };
+        let previous = std::mem::replace(&mut context.api_key_file, file);
+        self.save(path)?;
+        forget(previous.clone(), self, path)?;
+        Ok(previous)
+    }
+}
+
+/// Removes the file of a key that a context kept, unless another one keeps the same key.
+fn forget(file: Option<PathBuf>, contexts: &Contexts, path: &Path) -> Result<(), FileError> {
+    let in_use = |file: &PathBuf| {
+        contexts.contexts.values().any(|context| context.api_key_file.as_ref() == Some(file))
+    };
+    match file.filter(|file| is_kept(file, path) && !in_use(file)) {
+        Some(file) if file.exists() => fs::remove_file(&file).map_err(FileError::io("remove", file)),
+        _ => Ok(()),
+    }
 }
 
 /// Whether [`keep`] made this file.
@@ -133,7 +162,7 @@ mod tests {
         let mistyped = format!("{key}{}", if last == "0" { "1" } else { "0" });
         let error = parse(&mistyped, "QUORATE_API_KEY").unwrap_err();
         assert!(error.to_string().contains("mistyped") && !error.to_string().contains(&mistyped[12..20]));
-        assert_eq!(error.exit().0.code(), 2);
+        assert!(matches!(error, ContextError::ApiKey { .. }));
         assert!(parse("secret", "f").unwrap_err().to_string().contains("not an API key"));
     }
 
@@ -146,5 +175,24 @@ mod tests {
         fs::write(dir.path().join(KEY), "k").unwrap();
         assert_eq!(beside_policy(&settings), Some((dir.path().join(CERTIFICATE), dir.path().join(KEY))));
         assert_eq!(beside_policy(&Context::default()), None);
+    }
+
+    #[test]
+    fn a_key_is_forgotten_when_no_context_keeps_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("contexts.toml");
+        let file = keep(&ApiKey::generate().unwrap(), &path).unwrap();
+        let mut contexts = Contexts::default();
+        let context = Context { api_key_file: Some(file.clone()), ..Context::default() };
+        contexts.contexts.insert("a".into(), context);
+        forget(Some(file.clone()), &contexts, &path).unwrap();
+        assert!(file.exists(), "context a keeps it");
+        contexts.contexts.clear();
+        forget(Some(file.clone()), &contexts, &path).unwrap();
+        assert!(!file.exists());
+        let own = dir.path().join("own.key");
+        fs::write(&own, "k").unwrap();
+        forget(Some(own.clone()), &contexts, &path).unwrap();
+        assert!(own.exists(), "login did not make it");
     }
 }

@@ -8,34 +8,24 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
+use quorate_client::files::FileError;
 use quorate_core::key::VerifierKey;
+use quorate_core::name::Origin;
 use quorate_core::policy::{MAX_POLICY_BYTES, Policy, PolicyFileError};
 
-use crate::args::Global;
-use crate::error::CliError;
+use crate::error::ContextError;
 
 /// Reads the files. At least one must be given.
-pub(crate) fn load(paths: &[PathBuf]) -> Result<Policy, CliError> {
+pub fn load(paths: &[PathBuf]) -> Result<Policy, ContextError> {
     let policies = paths.iter().map(|path| read(path)).collect::<Result<Vec<_>, _>>()?;
     let (Some(path), Some(first)) = (paths.first(), policies.first()) else {
-        return Err(CliError::usage(
-            "there is no trust policy, so no answer can be verified",
-            "give --policy FILE (or QUORATE_POLICY, or a context): `quorate init` and `quorate dev` write one, and \
-             `quorate policy export` prints it on a machine that has one",
-        ));
+        return Err(ContextError::NoPolicy);
     };
     let rules = lines(first, false);
     let mut file: Vec<Vec<u8>> = Vec::new();
     for (other, policy) in paths.iter().zip(&policies) {
         if lines(policy, false) != rules {
-            return Err(CliError::usage(
-                format!(
-                    "the policies {} and {} do not have the same witnesses and quorum",
-                    path.display(),
-                    other.display()
-                ),
-                "give policies of one cluster only, all from the same time",
-            ));
+            return Err(ContextError::PoliciesDiffer { first: path.clone(), other: other.clone() });
         }
         for log in lines(policy, true) {
             if !file.contains(&log) {
@@ -44,48 +34,33 @@ pub(crate) fn load(paths: &[PathBuf]) -> Result<Policy, CliError> {
         }
     }
     file.extend(rules);
-    Policy::parse(file.concat()).map_err(|source| CliError::Policy { path: path.clone(), source })
+    Policy::parse(file.concat()).map_err(|source| ContextError::Policy { path: path.clone(), source })
 }
 
 /// A policy for these logs alone, with the witnesses and the quorum of `rules`.
-pub(crate) fn with_logs(logs: &[&VerifierKey], rules: &Policy) -> Result<Policy, PolicyFileError> {
+pub fn with_logs(logs: &[&VerifierKey], rules: &Policy) -> Result<Policy, PolicyFileError> {
     let mut file: Vec<u8> = logs.iter().flat_map(|key| format!("log {key}\n").into_bytes()).collect();
     file.extend(lines(rules, false).concat());
     Policy::parse(file)
 }
 
-/// The policy by which an archive is verified, and its origin: `given`, extended to the ledgers of the archive; or `inside`
-/// the archive.
-pub(crate) fn for_archive(
-    global: &Global,
-    inside: &Policy,
-    extend: impl FnOnce(&Policy) -> Result<Policy, PolicyFileError>,
-) -> Result<(Policy, &'static str), CliError> {
-    let paths = global.settings()?.policy;
-    let Some(path) = paths.first() else {
-        global.output().warn(
-            "no policy is given, so the one inside is used: it shows that nothing was changed, but not who signed; give \
-             --policy to check that too",
-        );
-        return Ok((inside.clone(), "inside"));
-    };
-    let policy = extend(&load(&paths)?).map_err(|source| CliError::Policy { path: path.clone(), source })?;
-    Ok((policy, "given"))
+/// The policy with only the log of this ledger, if it lists it.
+pub fn for_ledger(policy: &Policy, ledger: &str) -> Option<Result<Policy, PolicyFileError>> {
+    let is_it = |name: &str| Origin::parse(name).is_ok_and(|origin| origin.ledger().as_str() == ledger);
+    let log = policy.logs().iter().find(|log| is_it(log.key().name()))?;
+    Some(with_logs(&[log.key()], policy))
 }
 
-fn read(path: &Path) -> Result<Policy, CliError> {
+fn read(path: &Path) -> Result<Policy, ContextError> {
     if path.as_os_str().is_empty() {
-        return Err(CliError::usage(
-            "--policy (or QUORATE_POLICY) is empty",
-            "name a policy file, or leave it out to use the context's",
-        ));
+        return Err(ContextError::EmptyPolicyPath);
     }
     // One byte more than allowed, so that the parser refuses a file that is too long.
     let limit = u64::try_from(MAX_POLICY_BYTES).unwrap_or(u64::MAX).saturating_add(1);
     let mut text = Vec::new();
-    let file = File::open(path).map_err(CliError::io("open policy", path))?;
-    file.take(limit).read_to_end(&mut text).map_err(CliError::io("read policy", path))?;
-    Policy::parse(&text).map_err(|source| CliError::Policy { path: path.to_owned(), source })
+    let file = File::open(path).map_err(FileError::io("open policy", path))?;
+    file.take(limit).read_to_end(&mut text).map_err(FileError::io("read policy", path))?;
+    Policy::parse(&text).map_err(|source| ContextError::Policy { path: path.to_owned(), source })
 }
 
 /// The lines of the printed policy that name logs, or all others.
@@ -141,9 +116,17 @@ mod tests {
     }
 
     #[test]
-    fn no_policy_says_where_to_get_one() {
-        let (exit, next) = load(&[]).unwrap_err().exit();
-        assert_eq!(exit.code(), 2);
-        assert!(next.unwrap().contains("--policy FILE"));
+    fn an_exported_policy_lists_one_log_and_the_same_rules() {
+        let cluster = ClusterOrigin::new("test", &ClusterId::new([7; 16])).unwrap();
+        let log = |ledger: &str| LogKey::derive(&[9; 32], &cluster.ledger(&LedgerName::new(ledger).unwrap()));
+        let node = |id: u8| {
+            let name = cluster.node(NodeId::new(u64::from(id)));
+            CosignerKey::from_seed(&name, &[id; 32]).unwrap().verifier().clone()
+        };
+        let of_default = Policy::majority(log("default").verifier(), &[node(1), node(2), node(3)]).unwrap();
+        let both = format!("log {}\n{of_default}", log("_system").verifier());
+        let both = Policy::parse(both).unwrap();
+        assert_eq!(for_ledger(&both, "default").unwrap().unwrap(), of_default);
+        assert!(for_ledger(&both, "other").is_none());
     }
 }

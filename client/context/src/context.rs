@@ -1,4 +1,4 @@
-//! Named settings: which endpoints, policies, authority and trust store go together; and where the files of a user are.
+//! Named settings: which endpoints, policies, authority and trust store go together.
 //!
 //! Contract: one TOML file, `$QUORATE_CONFIG`, or `quorate/contexts.toml` in `$XDG_CONFIG_HOME` or `~/.config`. It
 //! holds names and paths, never a secret. It is replaced atomically. An unknown key in it is an error, so that a typing
@@ -17,40 +17,44 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::{env, fs, io};
+use std::{fs, io};
 
+use quorate_client::files::{self, FileError};
 use quorate_core::name::Origin;
 use quorate_core::policy::Policy;
 use quorate_core::text;
 use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::error::{CliError, Exit};
-use crate::files;
+use crate::error::ContextError;
 
-/// The settings that are needed to reach one cluster. Flags and variables go before them ([`crate::args::Global`]).
+/// The settings that are needed to reach one cluster. Flags and variables go before them ([`crate::Overrides`]).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Context {
+pub struct Context {
     /// `https://host:port` or `host:port`, as [`endpoint_list`] gives them.
     #[serde(default, deserialize_with = "endpoints_of_file")]
-    pub(crate) endpoints: Vec<String>,
+    pub endpoints: Vec<String>,
     /// One file for each ledger in use, all with the same cosigners.
     #[serde(default)]
-    pub(crate) policy: Vec<PathBuf>,
+    pub policy: Vec<PathBuf>,
+    /// The CA certificate (PEM) that issued the nodes' certificates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) cacert: Option<PathBuf>,
+    pub cacert: Option<PathBuf>,
     /// The certificate of an operator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) cert: Option<PathBuf>,
+    pub cert: Option<PathBuf>,
+    /// The private key (PEM) of `cert`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) cert_key: Option<PathBuf>,
+    pub cert_key: Option<PathBuf>,
     /// The file with the API key that `quorate login` keeps. It goes before the certificate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) api_key_file: Option<PathBuf>,
+    pub api_key_file: Option<PathBuf>,
+    /// The directory of the trust store, if it is not the default one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) trust_dir: Option<PathBuf>,
+    pub trust_dir: Option<PathBuf>,
+    /// Whether connections without TLS are allowed.
     #[serde(default, skip_serializing_if = "is_false")]
-    pub(crate) plaintext: bool,
+    pub plaintext: bool,
 }
 
 /// Serde calls it with a reference.
@@ -59,6 +63,16 @@ fn is_false(value: &bool) -> bool {
 }
 
 impl Context {
+    /// Makes all paths absolute, so that the context can be saved and used from any directory.
+    pub fn with_absolute_paths(mut self) -> Result<Self, FileError> {
+        let files = self.policy.iter_mut().chain(&mut self.cacert).chain(&mut self.cert);
+        let files = files.chain(&mut self.cert_key).chain(&mut self.api_key_file);
+        for path in files.chain(&mut self.trust_dir) {
+            *path = std::path::absolute(&*path).map_err(FileError::io("find", path.as_path()))?;
+        }
+        Ok(self)
+    }
+
     /// Whether these files show that they belong to another cluster: the policies by the names of their logs; without any, the
     /// authority by having no certificate in common with that of the context. Files that cannot be read show nothing here:
     /// whoever uses them reports what is wrong.
@@ -97,7 +111,7 @@ fn read_again(path: &Path) -> Option<Vec<u8>> {
 }
 
 /// Endpoints as people write them: separated by commas, spaces or line feeds, in quotation marks, or one of them twice.
-pub(crate) fn endpoint_list(written: &[String]) -> Vec<String> {
+pub fn endpoint_list(written: &[String]) -> Vec<String> {
     let words = written.iter().flat_map(|text| text.split(|c: char| c == ',' || c.is_whitespace()));
     let mut list: Vec<String> = Vec::new();
     for word in words {
@@ -130,16 +144,18 @@ fn endpoints_of_file<'de, D: Deserializer<'de>>(file: D) -> Result<Vec<String>, 
 /// All contexts of a user, by name.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Contexts {
+pub struct Contexts {
+    /// The context that is used when none is named.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) default: Option<String>,
+    pub default: Option<String>,
+    /// The contexts, by name.
     #[serde(default)]
-    pub(crate) contexts: BTreeMap<String, Context>,
+    pub contexts: BTreeMap<String, Context>,
 }
 
 impl Contexts {
     /// Reads the file. A missing file holds no contexts; one that cannot be read is an error.
-    pub(crate) fn load(path: &Path) -> Result<Self, CliError> {
+    pub fn load(path: &Path) -> Result<Self, ContextError> {
         let file = match fs::read(path) {
             Ok(file) => file,
             // A home such as /dev/null has no files.
@@ -148,38 +164,25 @@ impl Contexts {
             }
             // Containers run with the home of another user. Its contexts are not taken for none, but need not stand in the way.
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
-                return Err(CliError::Message {
-                    exit: Exit::Error,
-                    message: format!("cannot read {}: {error}", path.display()),
-                    next: Some(
-                        "set HOME to a directory of yours, or QUORATE_CONFIG to a file that you can read"
-                            .into(),
-                    ),
-                });
+                return Err(ContextError::Forbidden { path: path.to_owned(), source: error });
             }
-            Err(error) => return Err(CliError::io("read", path)(error)),
+            Err(error) => return Err(FileError::io("read", path)(error).into()),
         };
-        let wrong = |problem: String| {
-            CliError::usage(
-                format!("contexts file {}: {}", path.display(), problem.trim_end()),
-                "correct the file, or move it away and use `quorate dev` or flags",
-            )
-        };
-        let text = text::read(&file).map_err(|error| wrong(error.to_string()))?;
-        toml::from_str(&text).map_err(|error| wrong(error.to_string()))
+        let wrong = |source| ContextError::Malformed { path: path.to_owned(), source };
+        let text = text::read(&file).map_err(|error| wrong(error.into()))?;
+        toml::from_str(&text).map_err(|error| wrong(error.into()))
     }
 
     /// Replaces the file.
-    pub(crate) fn save(&self, path: &Path) -> Result<(), CliError> {
-        let text = toml::to_string(self)
-            .map_err(|error| CliError::other(format!("the contexts cannot be written as TOML: {error}")))?;
+    pub fn save(&self, path: &Path) -> Result<(), ContextError> {
+        let text = toml::to_string(self).map_err(ContextError::Encode)?;
         let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
         files::create_directory(folder.unwrap_or(Path::new(".")))?;
-        files::write_atomically(path, text.as_bytes())
+        Ok(files::write_atomically(path, text.as_bytes())?)
     }
 
     /// The context with this name, or the default one; `None` if no name is given and there is no default.
-    pub(crate) fn select(&self, name: Option<&str>) -> Result<Option<(&str, &Context)>, CliError> {
+    pub fn select(&self, name: Option<&str>) -> Result<Option<(&str, &Context)>, ContextError> {
         let Some(name) = name.or(self.default.as_deref()) else {
             return Ok(None);
         };
@@ -188,7 +191,8 @@ impl Contexts {
         Ok(Some((name, context)))
     }
 
-    pub(crate) fn set_default(&mut self, name: &str) -> Result<(), CliError> {
+    /// Makes an existing context the default.
+    pub fn set_default(&mut self, name: &str) -> Result<(), ContextError> {
         if !self.contexts.contains_key(name) {
             return Err(self.unknown(name));
         }
@@ -196,69 +200,32 @@ impl Contexts {
         Ok(())
     }
 
-    /// If it was the default, there is none afterwards.
-    pub(crate) fn remove(&mut self, name: &str) -> Result<(), CliError> {
+    /// Removes a context. If it was the default, there is none afterwards.
+    pub fn remove(&mut self, name: &str) -> Result<(), ContextError> {
         self.contexts.remove(name).ok_or_else(|| self.unknown(name))?;
         self.default.take_if(|default| default == name);
         Ok(())
     }
 
-    fn unknown(&self, name: &str) -> CliError {
-        let known: Vec<&str> = self.contexts.keys().map(String::as_str).collect();
-        if known.is_empty() {
-            return CliError::usage(
-                format!("there is no context {name:?}"),
-                "`quorate dev` makes one, and `quorate context add` saves one",
-            );
+    /// Adds a context, unless its name is taken by one with other settings. The first context becomes the default.
+    pub fn add(&mut self, name: &str, context: Context) -> Result<(), ContextError> {
+        if name.is_empty() || name.contains(char::is_whitespace) {
+            return Err(ContextError::InvalidName(name.to_owned()));
         }
-        CliError::usage(
-            format!("there is no context {name:?}; known: {}", known.join(", ")),
-            "`quorate context list` lists them",
-        )
+        // What `quorate login` keeps there is no other setting.
+        let kept = self.contexts.get(name).and_then(|known| known.api_key_file.clone());
+        let context = Context { api_key_file: context.api_key_file.or(kept), ..context };
+        if self.contexts.get(name).is_some_and(|known| *known != context) {
+            return Err(ContextError::Exists(name.to_owned()));
+        }
+        self.contexts.insert(name.to_owned(), context);
+        self.default.get_or_insert_with(|| name.to_owned());
+        Ok(())
     }
-}
 
-pub(crate) fn contexts_file() -> Result<PathBuf, CliError> {
-    if let Some(path) = variable("QUORATE_CONFIG") {
-        return Ok(path);
+    pub(crate) fn unknown(&self, name: &str) -> ContextError {
+        ContextError::Unknown { name: name.to_owned(), known: self.contexts.keys().cloned().collect() }
     }
-    let file = user_directory("XDG_CONFIG_HOME", ".config").map(|path| path.join("quorate/contexts.toml"));
-    file.ok_or_else(|| no_place("contexts", "XDG_CONFIG_HOME", "set QUORATE_CONFIG to a file"))
-}
-
-/// The trust store, where no other one is set.
-pub(crate) fn default_trust_dir() -> Result<PathBuf, CliError> {
-    let directory = user_directory("XDG_STATE_HOME", ".local/state").map(|path| path.join("quorate/trust"));
-    directory.ok_or_else(|| {
-        no_place("the trust store", "XDG_STATE_HOME", "give --trust-dir DIR (or QUORATE_TRUST_DIR)")
-    })
-}
-
-/// The cluster of `quorate dev`, where no directory is given.
-pub(crate) fn default_dev_dir() -> Result<PathBuf, CliError> {
-    let directory = user_directory("XDG_DATA_HOME", ".local/share").map(|path| path.join("quorate/dev"));
-    directory.ok_or_else(|| no_place("the cluster", "XDG_DATA_HOME", "give --dir DIR"))
-}
-
-fn no_place(what: &str, name: &str, remedy: &str) -> CliError {
-    CliError::usage(
-        format!("there is no directory for {what}: neither HOME nor {name} is set"),
-        format!("{remedy}, or set HOME"),
-    )
-}
-
-/// A base directory of the XDG specification; `None` if there is no home either.
-fn user_directory(name: &str, below_home: &str) -> Option<PathBuf> {
-    base_directory(variable(name), variable("HOME"), below_home)
-}
-
-/// By the specification, a relative path in the variable is ignored.
-fn base_directory(set: Option<PathBuf>, home: Option<PathBuf>, below_home: &str) -> Option<PathBuf> {
-    set.filter(|path| path.is_absolute()).or_else(|| Some(home?.join(below_home)))
-}
-
-fn variable(name: &str) -> Option<PathBuf> {
-    env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from)
 }
 
 #[cfg(test)]
@@ -349,21 +316,6 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_that_is_not_absolute_counts_as_unset() {
-        let place = |set: Option<&str>, home: Option<&str>| {
-            base_directory(set.map(Into::into), home.map(Into::into), "x")
-        };
-        assert_eq!(place(Some("/c"), Some("/h")), Some("/c".into()));
-        assert_eq!(place(Some("c"), Some("/h")), Some("/h/x".into()));
-        assert_eq!(place(None, Some("/h")), Some("/h/x".into()));
-        assert_eq!(place(Some("c"), None), None);
-        assert_eq!(
-            Contexts::load(Path::new("/dev/null/.config/contexts.toml")).unwrap(),
-            Contexts::default()
-        );
-    }
-
-    #[test]
     fn another_cluster_is_known_by_its_policy_or_its_authority() {
         let dir = tempfile::tempdir().unwrap();
         let file = |name: &str, text: String| {
@@ -399,5 +351,24 @@ mod tests {
         assert!(!other(&[], &same) && !other(&[], Path::new("/no-such-file")));
         assert!(!context.is_of_another_cluster(&[], None));
         assert!(!Context::default().is_of_another_cluster(&[strange], Some(&changed)));
+    }
+
+    #[test]
+    fn a_context_is_added_once_and_the_first_is_the_default() {
+        let to = |endpoint: &str| Context { endpoints: vec![endpoint.to_owned()], ..Context::default() };
+        let mut contexts = Contexts::default();
+        contexts.add("prod", to("https://a:1")).unwrap();
+        contexts.add("test", to("https://b:1")).unwrap();
+        contexts.add("test", to("https://b:1")).unwrap();
+        assert_eq!(contexts.default.as_deref(), Some("prod"));
+        let before = contexts.clone();
+        for (name, word) in [("test", "already"), ("", "one word"), ("my cluster", "one word")] {
+            let error = contexts.add(name, to("https://c:1")).unwrap_err().to_string();
+            assert!(error.contains(word), "{name}: {error}");
+        }
+        assert_eq!(contexts, before);
+        contexts.remove("prod").unwrap();
+        assert_eq!(contexts.default, None);
+        assert!(contexts.remove("prod").unwrap_err().to_string().contains("known: test"));
     }
 }

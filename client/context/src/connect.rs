@@ -1,0 +1,90 @@
+//! Builds a client from a context.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use quorate_client::files::FileError;
+use quorate_client::{Client, ClientBuilder, Error, EvidenceDir, FileTrust};
+use quorate_core::text::restore;
+
+use crate::context::Context;
+use crate::directories::default_trust_dir;
+use crate::error::ContextError;
+use crate::identity::identify;
+use crate::policy_files;
+
+impl Context {
+    /// Builds a client, which connects on its first call. This must run within a Tokio runtime.
+    pub fn connect(&self) -> Result<Client, ContextError> {
+        Ok(self.builder()?.build()?)
+    }
+
+    /// A builder with all settings of this context. If they name no identity, `QUORATE_API_KEY` is used.
+    ///
+    /// Options that are not part of a context, such as [`ClientBuilder::timeout`] and [`ClientBuilder::known_only`], are
+    /// not read from the environment. Set them on the builder.
+    pub fn builder(&self) -> Result<ClientBuilder, ContextError> {
+        let builder = identify(self.anonymous_builder()?, self, |_, _| {})?;
+        Ok(builder.evidence_dir(self.evidence_dir()?.path()).trust(Arc::new(self.trust_store()?)))
+    }
+
+    /// A builder with only the endpoints, the policy and the transport security. It has no identity, and writes no files.
+    pub fn anonymous_builder(&self) -> Result<ClientBuilder, ContextError> {
+        check_endpoints(self)?;
+        let policy = policy_files::load(&self.policy)?;
+        let encrypted = |endpoint: &String| endpoint.starts_with("https://") || !self.plaintext;
+        if self.cacert.is_none() && self.endpoints.iter().any(encrypted) {
+            return Err(ContextError::NoCaCertificate);
+        }
+        let mut builder = Client::builder().endpoints(self.endpoints.iter().cloned()).policy(policy);
+        if let Some(path) = &self.cacert {
+            let pem = fs::read(path).map_err(FileError::io("read certificate", path))?;
+            builder = builder.ca_pem(restore(&pem));
+        }
+        Ok(if self.plaintext { builder.plaintext() } else { builder })
+    }
+
+    /// Opens the trust store.
+    pub fn trust_store(&self) -> Result<FileTrust, ContextError> {
+        Ok(FileTrust::open(self.trust_path()?).map_err(Error::from)?)
+    }
+
+    /// The directory `evidence` beside the trust store.
+    pub fn evidence_dir(&self) -> Result<EvidenceDir, ContextError> {
+        Ok(EvidenceDir::new(self.trust_path()?.parent().unwrap_or(Path::new(".")).join("evidence")))
+    }
+
+    fn trust_path(&self) -> Result<PathBuf, ContextError> {
+        self.trust_dir.clone().map_or_else(default_trust_dir, Ok)
+    }
+}
+
+/// Refuses to start without endpoints, and to give up encryption without the setting `plaintext`.
+fn check_endpoints(settings: &Context) -> Result<(), ContextError> {
+    if settings.endpoints.is_empty() {
+        return Err(ContextError::NoEndpoints);
+    }
+    let unencrypted = settings.endpoints.iter().find(|endpoint| endpoint.starts_with("http://"));
+    match unencrypted.filter(|_| !settings.plaintext) {
+        Some(endpoint) => Err(ContextError::Unencrypted { endpoint: endpoint.clone() }),
+        None => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn to(endpoint: &str, plaintext: bool) -> Context {
+        Context { endpoints: vec![endpoint.to_owned()], plaintext, ..Context::default() }
+    }
+
+    #[test]
+    fn encryption_is_given_up_by_an_explicit_flag_only() {
+        assert!(check_endpoints(&to("https://a:1", false)).is_ok());
+        assert!(check_endpoints(&to("http://a:1", true)).is_ok());
+        let error = check_endpoints(&to("http://a:1", false)).unwrap_err();
+        assert!(matches!(error, ContextError::Unencrypted { .. }), "{error}");
+    }
+}

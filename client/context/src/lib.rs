@@ -1,0 +1,32 @@
+//! Connects to a cluster with the settings that the `quorate` command uses.
+//!
+//! A [`Context`] names the endpoints, trust policies, CA certificate, identity and trust store of one cluster.
+//! `Context::current()?.connect()?` returns a client for the cluster that `quorate` would use in the same environment.
+//!
+//! | To do this | use this |
+//! |---|---|
+//! | connect | [`Context::current`], [`Context::connect`], [`Context::builder`] |
+//! | select a context by name, or override some of its settings | [`Overrides`] |
+//! | list, add and remove contexts | [`Contexts`], [`contexts_file`] |
+//! | read and store API keys | [`identity`] |
+//! | find out whose key it is | [`Account`] |
+//! | log in from a CI job | `job::JobLogin`, with the feature `job-login` |
+//! | read trust policies, for example to verify a receipt offline | [`policy_files`] |
+#![deny(missing_docs)]
+
+mod account;
+mod connect;
+mod context;
+mod directories;
+mod error;
+pub mod identity;
+#[cfg(feature = "job-login")]
+pub mod job;
+mod overrides;
+pub mod policy_files;
+
+pub use account::{Account, AccountError};
+pub use context::{Context, Contexts, endpoint_list};
+pub use directories::{contexts_file, default_dev_dir, default_trust_dir};
+pub use error::{ContextError, UserDirectory};
+pub use overrides::{Overrides, path_in_list};
