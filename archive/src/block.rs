@@ -6,9 +6,9 @@
 
 use bytes::Bytes;
 use quorate_core::{
-    entry::{CommitLeaf, Leaf, OpKind, Operation, TransactionLeaf, meta_digest, ops_root},
+    entry::{CommitLeaf, EntryError, Leaf, OpKind, Operation, TransactionLeaf, meta_digest, ops_root},
     hash::{Hash, leaf_hash},
-    position::LogIndex,
+    position::{LogIndex, Micros},
 };
 use quorate_proto::v1::{Content, LogEntry};
 
@@ -155,89 +155,131 @@ impl Blocks {
     }
 
     /// Adds the next entry, and gives a block if this entry ends one.
-    pub(crate) fn push(&mut self, entry: LogEntry) -> Result<Option<Block>, String> {
+    pub(crate) fn push(&mut self, entry: LogEntry) -> Result<Option<Block>, BlockError> {
         let index = self.next;
         if entry.index != index.get() {
-            return Err(format!("the entry says that it is leaf {}", entry.index));
+            return Err(BlockError::Index(entry.index));
         }
-        self.next = index.next().ok_or_else(|| "a log does not get that long".to_owned())?;
+        self.next = index.next().ok_or(BlockError::LogTooLong)?;
         self.leaf_hashes.push(leaf_hash(&entry.leaf));
-        match Leaf::decode(&entry.leaf).map_err(|error| error.to_string())? {
+        match Leaf::decode(&entry.leaf)? {
             Leaf::Transaction(leaf) => {
                 self.transactions.push(transaction(index, leaf, entry)?);
                 Ok(None)
             }
             Leaf::Commit(commit) => self.close(index, commit, entry).map(Some),
-            Leaf::Opaque(_) => {
-                Err("a leaf of a kind that this version does not know: use a newer one".to_owned())
-            }
+            Leaf::Opaque(_) => Err(BlockError::UnknownLeaf),
         }
     }
 
-    fn close(&mut self, index: LogIndex, commit: CommitLeaf, entry: LogEntry) -> Result<Block, String> {
+    fn close(&mut self, index: LogIndex, commit: CommitLeaf, entry: LogEntry) -> Result<Block, BlockError> {
         if !entry.operations.is_empty() || !entry.contents.is_empty() || !entry.meta_salt.is_empty() {
-            return Err("a commit leaf with operations, contents or meta".to_owned());
+            return Err(BlockError::CommitWithData);
         }
         let transactions = std::mem::take(&mut self.transactions);
         let leaf_hashes = std::mem::take(&mut self.leaf_hashes);
         if commit.index() != Some(index) || usize::try_from(commit.tx_count).ok() != Some(transactions.len())
         {
-            return Err(format!(
-                "the commit leaf says that its block has {} transactions from {} on, and there are {}",
-                commit.tx_count,
-                commit.first_index,
-                transactions.len()
-            ));
+            return Err(BlockError::TransactionCount {
+                claimed: commit.tx_count,
+                first: commit.first_index,
+                found: transactions.len(),
+            });
         }
         if let Some(other) = transactions.iter().find(|transaction| transaction.leaf.time != commit.time) {
-            return Err(format!(
-                "the block's time is {}, and transaction {} says {}",
-                commit.time, other.index, other.leaf.time
-            ));
+            return Err(BlockError::Time {
+                block: commit.time,
+                index: other.index,
+                transaction: other.leaf.time,
+            });
         }
         Ok(Block { transactions, commit, leaf: entry.leaf, leaf_hashes })
     }
 }
 
 /// Checks everything that a transaction proves on its own.
-fn transaction(index: LogIndex, leaf: TransactionLeaf, entry: LogEntry) -> Result<Transaction, String> {
+fn transaction(index: LogIndex, leaf: TransactionLeaf, entry: LogEntry) -> Result<Transaction, BlockError> {
     if usize::try_from(leaf.op_count).ok() != Some(entry.operations.len())
         || ops_root(&entry.operations) != leaf.ops_root
     {
-        return Err("the operations do not lead to the leaf's ops_root".to_owned());
+        return Err(BlockError::OpsRoot);
     }
     if entry.contents.len() != entry.operations.len() {
-        return Err(format!(
-            "contents of {} for {} operations",
-            entry.contents.len(),
-            entry.operations.len()
-        ));
+        return Err(BlockError::ContentCount {
+            contents: entry.contents.len(),
+            operations: entry.operations.len(),
+        });
     }
-    let salt =
-        entry.meta_salt.as_ref().try_into().map_err(|_| "the meta has no salt of 16 bytes".to_owned())?;
+    let salt = entry.meta_salt.as_ref().try_into().map_err(|_| BlockError::MetaSalt)?;
     if meta_digest(&salt, &entry.meta) != leaf.meta_digest {
-        return Err("the meta does not open the leaf's meta_digest".to_owned());
+        return Err(BlockError::MetaDigest);
     }
     let mut operations = Vec::with_capacity(entry.operations.len());
     for (position, (bytes, content)) in entry.operations.iter().zip(&entry.contents).enumerate() {
-        let operation = Operation::decode(bytes).map_err(|error| format!("operation {position}: {error}"))?;
-        check_content(&operation, content).map_err(|problem| format!("operation {position}: {problem}"))?;
+        let operation = Operation::decode(bytes).map_err(|error| BlockError::Operation(position, error))?;
+        check_content(&operation, content).map_err(|problem| BlockError::Content(position, problem))?;
         operations.push(operation);
     }
     Ok(Transaction { index, leaf, entry, operations })
 }
 
-fn check_content(operation: &Operation, content: &Content) -> Result<(), String> {
+fn check_content(operation: &Operation, content: &Content) -> Result<(), ContentError> {
     if content.salt.is_empty() {
         let nothing = content.attributes.is_empty() && content.value.is_empty();
-        return if nothing { Ok(()) } else { Err("contents without a salt".to_owned()) };
+        return if nothing { Ok(()) } else { Err(ContentError::NoSalt) };
     }
     if operation.kind != OpKind::Put {
-        return Err(format!("contents of a {}", operation.kind));
+        return Err(ContentError::NotAPut(operation.kind));
     }
-    let salt = content.salt.as_ref().try_into().map_err(|_| "a salt that has not 16 bytes".to_owned())?;
+    let salt = content.salt.as_ref().try_into().map_err(|_| ContentError::SaltLength)?;
     if !operation.wrote(&salt, &content.attributes, &content.value) {
-        return Err("the contents do not open the operation's value_digest".to_owned());
+        return Err(ContentError::Digest);
     }
     Ok(())
+}
+
+/// A log entry is inconsistent with itself or with its block.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum BlockError {
+    #[error(transparent)]
+    Leaf(#[from] EntryError),
+    #[error("the entry says that it is leaf {0}")]
+    Index(u64),
+    #[error("a log does not get that long")]
+    LogTooLong,
+    #[error("a leaf of a kind that this version does not know: use a newer one")]
+    UnknownLeaf,
+    #[error("a commit leaf with operations, contents or meta")]
+    CommitWithData,
+    #[error("the operations do not lead to the leaf's ops_root")]
+    OpsRoot,
+    #[error("the meta has no salt of 16 bytes")]
+    MetaSalt,
+    #[error("the meta does not open the leaf's meta_digest")]
+    MetaDigest,
+    #[error(
+        "the commit leaf says that its block has {claimed} transactions from {first} on, and there are {found}"
+    )]
+    TransactionCount { claimed: u32, first: LogIndex, found: usize },
+    #[error("the block's time is {block}, and transaction {index} says {transaction}")]
+    Time { block: Micros, index: LogIndex, transaction: Micros },
+    #[error("contents of {contents} for {operations} operations")]
+    ContentCount { contents: usize, operations: usize },
+    #[error("operation {0}: {1}")]
+    Operation(usize, EntryError),
+    #[error("operation {0}: {1}")]
+    Content(usize, ContentError),
+}
+
+/// The stored contents do not belong to their operation.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ContentError {
+    #[error("contents without a salt")]
+    NoSalt,
+    #[error("a salt that has not 16 bytes")]
+    SaltLength,
+    #[error("the contents do not open the operation's value_digest")]
+    Digest,
+    #[error("contents of a {0}")]
+    NotAPut(OpKind),
 }

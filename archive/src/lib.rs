@@ -39,7 +39,10 @@ mod writer;
 
 pub use block::{Block, Transaction};
 pub use error::ArchiveError;
-pub use export::{EXPORT_FORMAT, Export, FrozenLedger, STATEMENT, STATEMENT_FORMAT, import};
+pub use export::{
+    EXPORT_FORMAT, Export, FrozenLedger, LatestWrite, Lookup, LookupResult, ReceiptLeaf, STATEMENT,
+    STATEMENT_FORMAT, import,
+};
 pub use folder::Folder;
 pub use manifest::{ArchivedLedger, FORMAT, MANIFEST, Manifest, Segment};
 pub use new_directory::{NewDirectory, first_in, work_for};

@@ -6,12 +6,12 @@
 
 use quorate_core::{
     checkpoint::Checkpoint,
-    hash::{Hash, sha256},
-    name::{ClusterOrigin, LedgerName},
-    note::SignedNote,
-    policy::Policy,
+    hash::{Hash, ParseHashError, sha256},
+    name::{ClusterOrigin, LedgerName, NameError},
+    note::{NoteError, SignedNote},
+    policy::{Policy, PolicyFileError},
     position::{LogIndex, TreeSize},
-    tree::Frontier,
+    tree::{Frontier, FrontierError},
 };
 use serde::{Deserialize, Serialize};
 
@@ -113,21 +113,21 @@ impl Manifest {
         Self::parse(&bytes).map(Some).map_err(|problem| ArchiveError::file(storage.path(MANIFEST), problem))
     }
 
-    fn parse(bytes: &[u8]) -> Result<Self, String> {
-        let file: ManifestFile = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
+    fn parse(bytes: &[u8]) -> Result<Self, ManifestError> {
+        let file: ManifestFile = serde_json::from_slice(bytes)?;
         if file.format != FORMAT {
-            return Err(format!("format: it is {:?}, and this version reads {FORMAT:?}", file.format));
+            return Err(ManifestError::Format(file.format));
         }
         if file.encode()? != bytes {
-            return Err("it is not what was written: its spelling is another one".to_owned());
+            return Err(ManifestError::NotCanonical);
         }
         if file.digest()?.to_string() != file.sha256 {
-            return Err("it is not what was written: it does not match its sha256".to_owned());
+            return Err(ManifestError::Digest);
         }
         file.into_manifest()
     }
 
-    pub(crate) fn encode(&self) -> Result<Vec<u8>, String> {
+    pub(crate) fn encode(&self) -> serde_json::Result<Vec<u8>> {
         let mut file = ManifestFile {
             format: FORMAT.to_owned(),
             cluster: self.cluster.as_str().to_owned(),
@@ -146,36 +146,37 @@ impl Manifest {
 }
 
 impl ManifestFile {
-    fn encode(&self) -> Result<Vec<u8>, String> {
-        let mut bytes = serde_json::to_vec_pretty(self).map_err(|error| error.to_string())?;
+    fn encode(&self) -> serde_json::Result<Vec<u8>> {
+        let mut bytes = serde_json::to_vec_pretty(self)?;
         bytes.push(b'\n');
         Ok(bytes)
     }
 
     /// The digest of the manifest with an empty `sha256`.
-    fn digest(&self) -> Result<Hash, String> {
+    fn digest(&self) -> serde_json::Result<Hash> {
         Ok(sha256(&[&Self { sha256: String::new(), ..self.clone() }.encode()?]))
     }
 
-    fn into_manifest(self) -> Result<Manifest, String> {
-        let cluster = ClusterOrigin::parse(&self.cluster).map_err(|error| format!("cluster: {error}"))?;
-        let policy = Policy::parse(&self.policy).map_err(|error| format!("policy: {error}"))?;
+    fn into_manifest(self) -> Result<Manifest, ManifestError> {
+        let cluster = ClusterOrigin::parse(&self.cluster).map_err(ManifestError::Cluster)?;
+        let policy = Policy::parse(&self.policy).map_err(ManifestError::Policy)?;
         let mut ledgers: Vec<ArchivedLedger> = Vec::new();
         for file in self.ledgers {
             let name = file.name.clone();
-            let ledger = file.into_ledger(&cluster).map_err(|problem| format!("ledger {name}: {problem}"))?;
+            let ledger =
+                file.into_ledger(&cluster).map_err(|problem| ManifestError::Ledger(name.clone(), problem))?;
             let in_order = match ledgers.last() {
                 None => ledger.name.is_registry(),
                 Some(last) if last.name.is_registry() => !ledger.name.is_registry(),
                 Some(last) => last.name < ledger.name,
             };
             if !in_order {
-                return Err(format!("ledger {name}: _system comes first, the others by name, each once"));
+                return Err(ManifestError::Order(name));
             }
             ledgers.push(ledger);
         }
         if ledgers.is_empty() {
-            return Err("ledgers: there is none".to_owned());
+            return Err(ManifestError::NoLedgers);
         }
         Ok(Manifest { cluster, policy, ledgers })
     }
@@ -197,35 +198,86 @@ impl LedgerFile {
         }
     }
 
-    fn into_ledger(self, cluster: &ClusterOrigin) -> Result<ArchivedLedger, String> {
-        let name = LedgerName::new(&self.name).map_err(|error| error.to_string())?;
-        let note = SignedNote::parse(&self.checkpoint).map_err(|error| format!("checkpoint: {error}"))?;
+    fn into_ledger(self, cluster: &ClusterOrigin) -> Result<ArchivedLedger, LedgerError> {
+        let name = LedgerName::new(&self.name)?;
+        let note = SignedNote::parse(&self.checkpoint).map_err(LedgerError::Checkpoint)?;
         let checkpoint = note.checkpoint();
         let origin = cluster.ledger(&name);
         if checkpoint.origin != origin.as_str() {
-            return Err(format!("checkpoint: it is of {}, not of {origin}", checkpoint.origin));
+            return Err(LedgerError::Origin {
+                found: checkpoint.origin.clone(),
+                expected: origin.to_string(),
+            });
         }
         let peaks = self.edge.iter().map(|peak| Hash::from_hex(peak)).collect::<Result<_, _>>();
-        let peaks = peaks.map_err(|error| format!("edge: {error}"))?;
-        let edge = Frontier::from_parts(checkpoint.size, peaks).map_err(|error| format!("edge: {error}"))?;
+        let peaks = peaks.map_err(LedgerError::EdgeHash)?;
+        let edge = Frontier::from_parts(checkpoint.size, peaks).map_err(LedgerError::Edge)?;
         if edge.root() != checkpoint.root {
-            return Err("edge: it does not lead to the root of the checkpoint".to_owned());
+            return Err(LedgerError::EdgeRoot);
         }
         let mut next = TreeSize::ZERO;
         let mut segments = Vec::with_capacity(self.segments.len());
         for file in self.segments {
-            let sha256 = Hash::from_hex(&file.sha256).map_err(|error| format!("segments: {error}"))?;
+            let sha256 = Hash::from_hex(&file.sha256).map_err(LedgerError::SegmentHash)?;
             if file.first != next.get() || file.entries == 0 {
-                return Err(format!("segments: the leaves from {next} on are missing"));
+                return Err(LedgerError::Gap(next));
             }
             let after = next.checked_add(file.entries);
-            next = after.ok_or_else(|| "segments: more leaves than a log can have".to_owned())?;
+            next = after.ok_or(LedgerError::TooManyLeaves)?;
             let first = LogIndex::new(file.first);
             segments.push(Segment { first, entries: file.entries, bytes: file.bytes, sha256 });
         }
         if next != checkpoint.size {
-            return Err(format!("segments: they end at {next}, and the checkpoint at {}", checkpoint.size));
+            return Err(LedgerError::Size { segments: next, checkpoint: checkpoint.size });
         }
         Ok(ArchivedLedger { name, note, edge, segments })
     }
+}
+
+/// A manifest is malformed or inconsistent.
+#[derive(Debug, thiserror::Error)]
+enum ManifestError {
+    #[error(transparent)]
+    Json(#[from] serde_json::Error),
+    #[error("format: it is {0:?}, and this version reads {FORMAT:?}")]
+    Format(String),
+    #[error("it is not what was written: its spelling is another one")]
+    NotCanonical,
+    #[error("it is not what was written: it does not match its sha256")]
+    Digest,
+    #[error("ledgers: there is none")]
+    NoLedgers,
+    #[error("cluster: {0}")]
+    Cluster(NameError),
+    #[error("policy: {0}")]
+    Policy(PolicyFileError),
+    #[error("ledger {0}: {1}")]
+    Ledger(String, LedgerError),
+    #[error("ledger {0}: _system comes first, the others by name, each once")]
+    Order(String),
+}
+
+/// The description of one ledger is malformed or inconsistent.
+#[derive(Debug, thiserror::Error)]
+enum LedgerError {
+    #[error(transparent)]
+    Name(#[from] NameError),
+    #[error("checkpoint: {0}")]
+    Checkpoint(NoteError),
+    #[error("checkpoint: it is of {found}, not of {expected}")]
+    Origin { found: String, expected: String },
+    #[error("edge: {0}")]
+    EdgeHash(ParseHashError),
+    #[error("edge: {0}")]
+    Edge(FrontierError),
+    #[error("edge: it does not lead to the root of the checkpoint")]
+    EdgeRoot,
+    #[error("segments: more leaves than a log can have")]
+    TooManyLeaves,
+    #[error("segments: {0}")]
+    SegmentHash(ParseHashError),
+    #[error("segments: the leaves from {0} on are missing")]
+    Gap(TreeSize),
+    #[error("segments: they end at {segments}, and the checkpoint at {checkpoint}")]
+    Size { segments: TreeSize, checkpoint: TreeSize },
 }

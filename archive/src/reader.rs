@@ -174,7 +174,7 @@ impl Archive {
                     path: self.path(&ledger.file(segment)),
                     ledger: ledger.name.clone(),
                     index,
-                    problem,
+                    problem: problem.to_string(),
                 });
                 batch.extend(pushed?);
                 if batch.len() >= BATCH_BLOCKS && sender.send(Ok(std::mem::take(&mut batch))).is_err() {

@@ -12,10 +12,10 @@ use std::collections::BTreeSet;
 use quorate_core::{
     entry::{OpKind, Operation},
     hash::Hash,
-    name::{ClusterOrigin, LedgerName},
+    name::{ClusterOrigin, LedgerName, NameError},
     policy::{CertifiedCheckpoint, Policy},
     position::{Epoch, LogIndex, Micros, Revision, TreeSize},
-    state_tree::{CritTree, StateLeaf, StateTip},
+    state_tree::{CritTree, StateLeaf, StateLeafError, StateTip, StateTreeError},
     tree::Frontier,
 };
 
@@ -155,14 +155,18 @@ impl Archive {
     }
 
     /// The error for a leaf, with the file that holds it.
-    fn wrong(&self, ledger: &ArchivedLedger, index: LogIndex, problem: String) -> ArchiveError {
+    fn wrong(&self, ledger: &ArchivedLedger, index: LogIndex, problem: ReplayError) -> ArchiveError {
         let segment = ledger.segments.iter().rfind(|segment| segment.first <= index);
         let path = segment.map_or_else(|| self.path(MANIFEST), |one| self.path(&ledger.file(one)));
-        ArchiveError::Entry { path, ledger: ledger.name.clone(), index, problem }
+        ArchiveError::Entry { path, ledger: ledger.name.clone(), index, problem: problem.to_string() }
     }
 
-    fn whole(&self, ledger: &ArchivedLedger, problem: String) -> ArchiveError {
-        ArchiveError::Ledger { path: self.path(MANIFEST), ledger: ledger.name.clone(), problem }
+    fn whole(&self, ledger: &ArchivedLedger, problem: ReplayError) -> ArchiveError {
+        ArchiveError::Ledger {
+            path: self.path(MANIFEST),
+            ledger: ledger.name.clone(),
+            problem: problem.to_string(),
+        }
     }
 }
 
@@ -179,15 +183,44 @@ pub(crate) struct LedgerReplay {
     absent: BTreeSet<(LogIndex, Vec<u8>)>,
 }
 
+/// A block or a checkpoint does not follow from the blocks before it.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ReplayError {
+    #[error(transparent)]
+    Leaf(#[from] StateLeafError),
+    #[error(transparent)]
+    Tree(#[from] StateTreeError),
+    #[error("its time or epoch is earlier than that of the block before")]
+    OutOfOrder,
+    #[error("it deletes a key that does not exist")]
+    DeleteOfAbsent,
+    #[error("it erases revision {0} of a key that has none")]
+    EraseOfUnknown(Revision),
+    #[error(
+        "revision {revision} of a key with the previous index {prev_index:?}, and the write before is {previous:?}"
+    )]
+    Revision { revision: Revision, prev_index: Option<u64>, previous: Option<(u64, u64)> },
+    #[error("the operations lead to the state root {computed}, and the commit leaf says {claimed}")]
+    StateRoot { computed: Hash, claimed: Hash },
+    #[error(
+        "its {size} leaves lead to the root {root}, and the checkpoint of size {certified_size} says {certified_root}"
+    )]
+    LogRoot { size: TreeSize, root: Hash, certified_size: TreeSize, certified_root: Hash },
+    #[error("a value written at {0} is missing, and no operation erased it")]
+    MissingValue(LogIndex),
+    #[error("it registers {0:?}: {1}")]
+    Registry(String, NameError),
+}
+
 /// A leaf, and what is wrong there.
-pub(crate) type LeafProblem = (LogIndex, String);
+pub(crate) type LeafProblem = (LogIndex, ReplayError);
 
 impl LedgerReplay {
     pub(crate) fn push(&mut self, block: &Block) -> Result<(), LeafProblem> {
         let commit = block.commit();
         let at = commit.index().unwrap_or(commit.first_index);
         if commit.time < self.time || commit.epoch < self.epoch {
-            return Err((at, "its time or epoch is earlier than that of the block before".to_owned()));
+            return Err((at, ReplayError::OutOfOrder));
         }
         (self.time, self.epoch) = (commit.time, commit.epoch);
         for transaction in block.transactions() {
@@ -197,11 +230,7 @@ impl LedgerReplay {
         self.write(block)?;
         let root = self.tree.root_hash();
         if root != commit.state_root {
-            let said = commit.state_root;
-            return Err((
-                at,
-                format!("the operations lead to the state root {root}, and the commit leaf says {said}"),
-            ));
+            return Err((at, ReplayError::StateRoot { computed: root, claimed: commit.state_root }));
         }
         self.log.extend(block.leaf_hashes().iter().copied());
         Ok(())
@@ -230,30 +259,31 @@ impl LedgerReplay {
         for transaction in block.transactions() {
             let index = transaction.index();
             for (operation, bytes) in transaction.operations().iter().zip(transaction.operation_bytes()) {
-                let wrong = |problem: &dyn std::fmt::Display| (index, problem.to_string());
                 if operation.kind == OpKind::Erase {
                     drop(edit);
                     let newest = self.tree.get(&operation.key).and_then(|tip| brief(tip.leaf()));
-                    erases(operation, newest).map_err(|problem| wrong(&problem))?;
+                    erases(operation, newest).map_err(|problem| (index, problem))?;
                     edit = self.tree.edit();
                     continue;
                 }
-                let leaf = StateLeaf::new(index, bytes.to_vec()).map_err(|error| wrong(&error))?;
-                let before = edit.insert(StateTip::new(leaf)).map_err(|error| wrong(&error))?;
+                let leaf = StateLeaf::new(index, bytes.to_vec())
+                    .map_err(|error| (index, ReplayError::from(error)))?;
+                let before =
+                    edit.insert(StateTip::new(leaf)).map_err(|error| (index, ReplayError::from(error)))?;
                 let newest = before.as_ref().and_then(|tip| brief(tip.leaf()));
-                follows(operation, newest).map_err(|problem| wrong(&problem))?;
+                follows(operation, newest).map_err(|problem| (index, problem))?;
             }
         }
         Ok(())
     }
 
     /// The ledgers registered in `_system`.
-    fn registered(&self) -> Result<BTreeSet<LedgerName>, String> {
+    fn registered(&self) -> Result<BTreeSet<LedgerName>, ReplayError> {
         let names = self.tree.iter().filter_map(|tip| tip.leaf().key().strip_prefix(REGISTRY));
         names
             .map(|name| {
                 let name = String::from_utf8_lossy(name);
-                LedgerName::new(&name).map_err(|error| format!("it registers {name:?}: {error}"))
+                LedgerName::new(&name).map_err(|error| ReplayError::Registry(name.to_string(), error))
             })
             .collect()
     }
@@ -264,16 +294,18 @@ impl LedgerReplay {
         name: &LedgerName,
         certified: CertifiedCheckpoint,
         bytes: u64,
-    ) -> Result<VerifiedLedger, String> {
+    ) -> Result<VerifiedLedger, ReplayError> {
         let (checkpoint, size, root) = (certified.checkpoint(), self.log.size(), self.log.root());
         if (size, root) != (checkpoint.size, checkpoint.root) || size == TreeSize::ZERO {
-            return Err(format!(
-                "its {size} leaves lead to the root {root}, and the checkpoint of size {} says {}",
-                checkpoint.size, checkpoint.root
-            ));
+            return Err(ReplayError::LogRoot {
+                size,
+                root,
+                certified_size: checkpoint.size,
+                certified_root: checkpoint.root,
+            });
         }
         if let Some((index, _)) = self.absent.first() {
-            return Err(format!("a value written at {index} is missing, and no operation erased it"));
+            return Err(ReplayError::MissingValue(*index));
         }
         Ok(VerifiedLedger {
             name: name.clone(),
@@ -299,34 +331,29 @@ fn brief(leaf: &StateLeaf) -> Option<Newest> {
 }
 
 /// Checks that an erase names a write that the key has.
-fn erases(operation: &Operation, newest: Option<Newest>) -> Result<(), String> {
+fn erases(operation: &Operation, newest: Option<Newest>) -> Result<(), ReplayError> {
     let erased = operation.prev_index.filter(|_| operation.revision >= Revision::FIRST);
     let known = newest.zip(erased).is_some_and(|((index, revision, _), erased)| {
         operation.revision < revision && erased < index || (operation.revision, erased) == (revision, index)
     });
-    if known {
-        Ok(())
-    } else {
-        Err(format!("it erases revision {} of a key that has none", operation.revision))
-    }
+    if known { Ok(()) } else { Err(ReplayError::EraseOfUnknown(operation.revision)) }
 }
 
 /// Checks that a write has the revision after the key's newest write, and names its log index.
-fn follows(operation: &Operation, newest: Option<Newest>) -> Result<(), String> {
+fn follows(operation: &Operation, newest: Option<Newest>) -> Result<(), ReplayError> {
     let expected = match newest {
         None => Some(Revision::FIRST),
         Some((_, revision, _)) => revision.next(),
     };
     if Some(operation.revision) != expected || operation.prev_index != newest.map(|(index, _, _)| index) {
-        return Err(format!(
-            "revision {} of a key with the previous index {:?}, and the write before is {:?}",
-            operation.revision,
-            operation.prev_index.map(LogIndex::get),
-            newest.map(|(index, revision, _)| (index.get(), revision.get())),
-        ));
+        return Err(ReplayError::Revision {
+            revision: operation.revision,
+            prev_index: operation.prev_index.map(LogIndex::get),
+            previous: newest.map(|(index, revision, _)| (index.get(), revision.get())),
+        });
     }
     if operation.kind == OpKind::Delete && newest.is_none_or(|(_, _, kind)| kind != OpKind::Put) {
-        return Err("it deletes a key that does not exist".to_owned());
+        return Err(ReplayError::DeleteOfAbsent);
     }
     Ok(())
 }

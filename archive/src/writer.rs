@@ -137,7 +137,7 @@ impl Writer {
             return Err(ArchiveError::Ledger { path, ledger, problem });
         }
         let path = || self.storage.path(MANIFEST);
-        let wrong = |problem: String| ArchiveError::file(path(), problem);
+        let wrong = |error: serde_json::Error| ArchiveError::file(path(), error);
         let old = self.before.as_ref().map(Manifest::encode).transpose().map_err(wrong)?;
         let manifest = Manifest { cluster: self.cluster, policy: policy.clone(), ledgers: self.ledgers };
         self.storage.replace(MANIFEST, old.as_deref(), &manifest.encode().map_err(wrong)?)?;

@@ -26,13 +26,12 @@ static LOCKS: AtomicU64 = AtomicU64::new(0);
 impl Holder {
     /// This process.
     pub(crate) fn this() -> Self {
-        let read =
-            |path: &str| fs::read_to_string(path).map(|text| text.trim().to_owned()).unwrap_or_default();
-        let space = fs::read_link("/proc/self/ns/pid").map(|path| path.display().to_string());
+        let read = |name| read_proc(name).unwrap_or_default().trim().to_owned();
+        let space = proc_path("self/ns/pid").and_then(|path| fs::read_link(path).ok());
         Self {
-            host: read("/proc/sys/kernel/hostname"),
-            boot: read("/proc/sys/kernel/random/boot_id"),
-            space: space.unwrap_or_default(),
+            host: read("sys/kernel/hostname"),
+            boot: read("sys/kernel/random/boot_id"),
+            space: space.unwrap_or_default().display().to_string(),
             process: process::id(),
             started: started(process::id()).unwrap_or_default(),
             number: LOCKS.fetch_add(1, Ordering::Relaxed),
@@ -74,11 +73,21 @@ impl Holder {
 /// When a process was started, in ticks after boot; `None` if there is none. The field is the 22nd of proc(5)'s `stat`, the
 /// 20th behind the name in parentheses.
 fn started(process: u32) -> Option<String> {
-    let stat = fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
+    let stat = read_proc(&format!("{process}/stat"))?;
     let (_, fields) = stat.rsplit_once(')')?;
     fields.split_whitespace().nth(19).map(str::to_owned)
 }
 
+fn read_proc(name: &str) -> Option<String> {
+    fs::read_to_string(proc_path(name)?).ok()
+}
+
+/// On systems other than Linux a holder has no host name, so it is never known to have ended.
+fn proc_path(name: &str) -> Option<String> {
+    cfg!(target_os = "linux").then(|| format!("/proc/{name}"))
+}
+
+#[cfg(target_os = "linux")]
 #[cfg(test)]
 mod tests {
     use super::*;

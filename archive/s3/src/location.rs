@@ -32,16 +32,25 @@ impl Location {
     }
 }
 
-impl FromStr for Location {
-    type Err = String;
+/// The text is neither a directory nor an S3 URL.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum LocationError {
+    #[error("give a directory, or s3://BUCKET/PREFIX")]
+    Empty,
+    #[error("give s3://BUCKET/PREFIX: a backup has a prefix of its own, without empty parts")]
+    BucketOrPrefix,
+    #[error("{0}:// is not known here: give a directory, or s3://BUCKET/PREFIX")]
+    Scheme(String),
+}
 
-    fn from_str(text: &str) -> Result<Self, String> {
+impl FromStr for Location {
+    type Err = LocationError;
+
+    fn from_str(text: &str) -> Result<Self, LocationError> {
         let Some(rest) = text.strip_prefix("s3://") else {
             return match text.split_once("://") {
-                Some((scheme, _)) => {
-                    Err(format!("{scheme}:// is not known here: give a directory, or s3://BUCKET/PREFIX"))
-                }
-                None if text.is_empty() => Err("give a directory, or s3://BUCKET/PREFIX".to_owned()),
+                Some((scheme, _)) => Err(LocationError::Scheme(scheme.to_owned())),
+                None if text.is_empty() => Err(LocationError::Empty),
                 None => Ok(Self::Directory(PathBuf::from(text))),
             };
         };
@@ -49,9 +58,7 @@ impl FromStr for Location {
         let prefix = prefix.trim_end_matches('/');
         let well_formed = prefix.split('/').all(|part| !["", ".", ".."].contains(&part));
         if bucket.is_empty() || prefix.is_empty() || !well_formed {
-            return Err(
-                "give s3://BUCKET/PREFIX: a backup has a prefix of its own, without empty parts".to_owned()
-            );
+            return Err(LocationError::BucketOrPrefix);
         }
         Ok(Self::S3 { bucket: bucket.to_owned(), prefix: prefix.to_owned() })
     }
@@ -82,6 +89,8 @@ mod tests {
         for text in ["", "s3://", "s3://bucket", "s3://bucket/", "s3:///prod", "s3://b/a//c", "s3://b/../c"] {
             assert!(text.parse::<Location>().is_err(), "{text}");
         }
-        assert!("gs://bucket/prod".parse::<Location>().is_err_and(|error| error.contains("gs://")));
+        assert!(
+            "gs://bucket/prod".parse::<Location>().is_err_and(|error| error.to_string().contains("gs://"))
+        );
     }
 }

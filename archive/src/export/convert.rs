@@ -118,7 +118,7 @@ pub fn import(
             let line = line.map_err(ArchiveError::io("read", &leaves))?;
             let wrong = |problem: String| ArchiveError::file(&leaves, format!("line {number}: {problem}"));
             let line: LeafLine = serde_json::from_str(&line).map_err(|error| wrong(error.to_string()))?;
-            target.push(&line.into_entry().map_err(wrong)?)?;
+            target.push(&line.into_entry().map_err(|error| wrong(error.to_string()))?)?;
             progress(1);
         }
         target.finish(note)?;

@@ -109,7 +109,7 @@ pub(crate) fn lines_of(block: &Block) -> impl Iterator<Item = LeafLine> {
 }
 
 impl LeafLine {
-    pub(crate) fn into_entry(self) -> Result<LogEntry, String> {
+    pub(crate) fn into_entry(self) -> Result<LogEntry, FieldError> {
         let mut operations = Vec::with_capacity(self.operations.len());
         let mut contents = Vec::with_capacity(self.operations.len());
         for operation in self.operations {
@@ -135,6 +135,14 @@ impl LeafLine {
     }
 }
 
-fn decode(field: &str, text: &str) -> Result<Bytes, String> {
-    STANDARD.decode(text).map(Bytes::from).map_err(|error| format!("{field}: {error}"))
+/// A field of a line is not valid base64.
+#[derive(Debug, thiserror::Error)]
+#[error("{field}: {source}")]
+pub(crate) struct FieldError {
+    field: &'static str,
+    source: base64::DecodeError,
+}
+
+fn decode(field: &'static str, text: &str) -> Result<Bytes, FieldError> {
+    STANDARD.decode(text).map(Bytes::from).map_err(|source| FieldError { field, source })
 }

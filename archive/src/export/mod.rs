@@ -16,10 +16,12 @@
 mod convert;
 mod format;
 mod frozen_ledger;
+mod lookup;
 mod tiles;
 mod verify;
 
 pub use convert::import;
 pub use format::EXPORT_FORMAT;
 pub use frozen_ledger::{FrozenLedger, STATEMENT, STATEMENT_FORMAT};
+pub use lookup::{LatestWrite, Lookup, LookupResult, ReceiptLeaf};
 pub use verify::Export;

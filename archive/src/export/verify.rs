@@ -126,14 +126,14 @@ impl Export {
                 problem,
             };
             let line: LeafLine = serde_json::from_slice(&line).map_err(|error| at(error.to_string()))?;
-            let entry = line.into_entry().map_err(at)?;
+            let entry = line.into_entry().map_err(|error| at(error.to_string()))?;
             tiles.push(&entry.leaf)?;
-            let Some(block) = blocks.push(entry).map_err(at)? else { continue };
+            let Some(block) = blocks.push(entry).map_err(|error| at(error.to_string()))? else { continue };
             state.push(&block).map_err(|(index, problem)| ArchiveError::Entry {
                 path: path.clone(),
                 ledger: name.clone(),
                 index,
-                problem,
+                problem: problem.to_string(),
             })?;
             each(name, &block);
         }
@@ -142,6 +142,6 @@ impl Export {
         }
         tiles.finish()?;
         let bytes = fs::metadata(&path).map_err(ArchiveError::io("look at", &path))?.len();
-        state.finish(name, certified, bytes).map_err(wrong)
+        state.finish(name, certified, bytes).map_err(|error| wrong(error.to_string()))
     }
 }

@@ -1,17 +1,14 @@
 //! `quorate access`: who may do what.
-//!
-//! Each change is decided on what the cluster says now and refused if somebody else changed the same principal meanwhile; then
-//! it is decided again ([`change`]). So a change whose answer was lost is found done, and not done twice.
 
 use std::path::PathBuf;
 
 use clap::Subcommand;
+use quorate_admin::access::{AccessError, MIN_KEY_ID_DIGITS};
 
 use crate::args::Global;
 use crate::error::{CliError, Exit};
 use crate::session::online;
 
-mod change;
 mod close;
 mod document;
 mod grants;
@@ -129,4 +126,44 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         };
         session.output.result("access", &Document::of(&access), table)
     })
+}
+
+impl From<AccessError> for CliError {
+    fn from(error: AccessError) -> Self {
+        match error {
+            AccessError::Client(error) => error.into(),
+            AccessError::NotApplied => Self::other(error),
+            AccessError::UnknownPrincipal(_) => {
+                Self::not_found(error, "`quorate access list` lists the names")
+            }
+            AccessError::PrincipalExists(ref name) => Self::usage(
+                &error,
+                format!(
+                    "`quorate access grant {name}` gives it another role, `quorate access key {name}` another key"
+                ),
+            ),
+            AccessError::NoGrants(ref name) => Self::not_found(
+                &error,
+                format!(
+                    "`quorate access add {name} --role ROLE --ledger NAME` adds a name with its first role and key"
+                ),
+            ),
+            AccessError::UnknownGrant(_) => Self::not_found(
+                error,
+                "`quorate access list` lists the roles, each with its ledger as it was given",
+            ),
+            AccessError::UnknownKey { .. } => Self::not_found(error, "`quorate access list` lists the keys"),
+            AccessError::AmbiguousKey(_) => {
+                Self::usage(error, format!("give more digits of its id, at least {MIN_KEY_ID_DIGITS}"))
+            }
+            AccessError::KeyInUse { .. } => Self::usage(error, "give everybody a key of their own"),
+            AccessError::UnknownIssuer(_) => {
+                Self::not_found(error, "`quorate access issuer list` lists them")
+            }
+            AccessError::MissingIssuerUrl(name) => Self::usage(
+                format!("--url is missing: {name} is a new identity provider"),
+                "give --url as the provider's tokens have it, such as https://gitlab.example",
+            ),
+        }
+    }
 }

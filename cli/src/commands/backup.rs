@@ -10,10 +10,12 @@ use crate::error::{CliError, Exit};
 
 mod create;
 mod export;
+#[cfg(feature = "server")]
 mod restore;
 mod verify;
 
-pub(crate) use create::{copy_ledger, joined_policy};
+pub(crate) use create::show_progress;
+#[cfg(feature = "server")]
 pub(crate) use restore::{Continued, refused};
 
 /// Back up a cluster, verify and restore backups
@@ -27,6 +29,7 @@ pub(crate) struct Args {
 enum Command {
     Create(create::Args),
     Verify(verify::Args),
+    #[cfg(feature = "server")]
     Restore(restore::Args),
     Export(export::ExportArgs),
     Import(export::ImportArgs),
@@ -36,6 +39,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     match &args.command {
         Command::Create(args) => create::run(global, args),
         Command::Verify(args) => verify::run(global, args),
+        #[cfg(feature = "server")]
         Command::Restore(args) => restore::run(global, args),
         Command::Export(args) => export::export(global, args),
         Command::Import(args) => export::import(global, args),

@@ -152,16 +152,16 @@ async fn carry_out(session: &Session, command: &Command) -> Result<Exit, CliErro
         Command::Create { name } => {
             (vec![client.create_ledger(name).await?], format!("created; use it with --ledger {name}"))
         }
-        Command::Show { name } => (vec![session.ledger_info(name).await?], String::new()),
+        Command::Show { name } => (vec![session.client.ledger_info(name).await?], String::new()),
         Command::Freeze(Change { name, reason, expect_revision }) => {
             let frozen = client.admin().freeze(name, reason, *expect_revision).await?;
             let size = frozen.size;
             let done = format!("frozen at size {size}; `quorate ledger archive {name} --to DIR` exports it");
-            (vec![session.ledger_info(name).await?], done)
+            (vec![session.client.ledger_info(name).await?], done)
         }
         Command::Thaw(Change { name, reason, expect_revision }) => {
             client.admin().thaw(name, reason, *expect_revision).await?;
-            (vec![session.ledger_info(name).await?], "it accepts writes".to_owned())
+            (vec![session.client.ledger_info(name).await?], "it accepts writes".to_owned())
         }
         _ => (client.list_ledgers().await?, String::new()),
     };

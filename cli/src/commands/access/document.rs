@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use quorate_admin::access::{KeyState, grants_of};
 use quorate_client::{Access, Credential, Micros};
 use quorate_core::access::{self, ANONYMOUS, OPERATOR};
 use serde::Serialize;
 
-use super::change::grants_of;
 use crate::clock;
 use crate::output::{Table, json, text, time};
 
@@ -50,7 +50,7 @@ impl Document {
         let with_grants = access.principals.iter().map(|principal| &principal.name);
         let names: BTreeSet<&String> =
             with_grants.chain(access.credentials.iter().map(|key| &key.principal)).collect();
-        let now = clock::now().get();
+        let now = clock::now();
         let principal = |name: &String| Principal {
             name: name.clone(),
             grants: grants_of(access, name).iter().map(Grant::of).collect(),
@@ -85,11 +85,11 @@ impl Grant {
 }
 
 impl Key {
-    fn of(key: &Credential, now: u64) -> Self {
-        let state = match key.expires_at {
-            _ if key.revoked => "revoked",
-            at if at != 0 && at <= now => "expired",
-            _ => "valid",
+    fn of(key: &Credential, now: Micros) -> Self {
+        let state = match KeyState::of(key, now) {
+            KeyState::Valid => "valid",
+            KeyState::Expired => "expired",
+            KeyState::Revoked => "revoked",
         };
         let expires_at = (key.expires_at != 0).then(|| time::rfc3339(Micros::new(key.expires_at)));
         Self { key_id: hex::encode(&key.id), state, expires_at, note: key.note.clone(), signs: key.signs }

@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 
 use clap::Subcommand;
-use quorate_client::{Access, AccessChange, ClaimPattern, Issuer, LoginRule};
+use quorate_admin::access::{IssuerRule, add_issuer_rule, remove_issuer_rules};
+use quorate_client::files::read_text;
+use quorate_client::{ClaimPattern, Issuer, LoginRule};
 use serde::Serialize;
 
-use super::change::change;
 use crate::error::CliError;
-use crate::files::read_text;
 use crate::output::{Table, text};
 use crate::session::Session;
 
@@ -38,7 +38,7 @@ A token stands for the name of the first rule whose claims it makes all. A value
     },
 }
 
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Clone, clap::Args)]
 pub(super) struct AddArgs {
     /// What the identity provider is called here
     #[arg(value_name = "ISSUER")]
@@ -67,8 +67,12 @@ pub(super) struct AddArgs {
     claims: Vec<ClaimPattern>,
 }
 
-fn parse_claim(text: &str) -> Result<ClaimPattern, String> {
-    let (name, value) = text.split_once('=').ok_or("expected CLAIM=VALUE, such as repository=team/app")?;
+#[derive(Debug, thiserror::Error)]
+#[error("expected CLAIM=VALUE, such as repository=team/app")]
+struct ClaimError;
+
+fn parse_claim(text: &str) -> Result<ClaimPattern, ClaimError> {
+    let (name, value) = text.split_once('=').ok_or(ClaimError)?;
     Ok(ClaimPattern { name: name.to_owned(), value: value.to_owned() })
 }
 
@@ -102,67 +106,18 @@ pub(super) async fn run(session: &Session, command: &Command) -> Result<Document
         Command::List => session.client.list_access().await?,
         Command::Add(args) => {
             let keys = args.keys_file.as_deref().map(read_text).transpose()?;
-            let keys = keys.map_or_else(String::new, |keys| keys.to_string());
-            change(session, |now| with_rule(now, args, &keys)).await?
+            let AddArgs { issuer, url, audience, keys_url, key_in_audience, name: principal, claims, .. } =
+                args.clone();
+            let keys = keys.map(|keys| keys.to_string()).filter(|keys| !keys.is_empty());
+            let rule =
+                IssuerRule { issuer, url, audience, keys_url, keys, key_in_audience, principal, claims };
+            add_issuer_rule(&session.client, &rule).await?
         }
         Command::Remove { issuer, name } => {
-            find(&session.client.list_access().await?, issuer)?;
-            change(session, |now| Ok(without_rules(now, issuer, name.as_deref()))).await?
+            remove_issuer_rules(&session.client, issuer, name.as_deref()).await?
         }
     };
     Ok(Document { issuers: access.issuers.iter().map(Shown::of).collect() })
-}
-
-fn find<'a>(access: &'a Access, name: &str) -> Result<&'a Issuer, CliError> {
-    access.issuers.iter().find(|issuer| issuer.name == name).ok_or_else(|| {
-        CliError::not_found(
-            format!("there is no identity provider {name}"),
-            "`quorate access issuer list` lists them",
-        )
-    })
-}
-
-fn with_rule(now: &Access, args: &AddArgs, keys: &str) -> Result<AccessChange, CliError> {
-    let known = now.issuers.iter().find(|issuer| issuer.name == args.issuer);
-    let mut issuer =
-        known.cloned().unwrap_or_else(|| Issuer { name: args.issuer.clone(), ..Issuer::default() });
-    for (given, kept) in [
-        (&args.url, &mut issuer.url),
-        (&args.audience, &mut issuer.audience),
-        (&args.keys_url, &mut issuer.keys_url),
-    ] {
-        if let Some(given) = given {
-            kept.clone_from(given);
-        }
-    }
-    if issuer.url.is_empty() {
-        let next = "give --url as the provider's tokens have it, such as https://gitlab.example";
-        return Err(CliError::usage(
-            format!("--url is missing: {} is a new identity provider", args.issuer),
-            next,
-        ));
-    }
-    if !keys.is_empty() {
-        keys.clone_into(&mut issuer.keys);
-    }
-    issuer.key_in_audience |= args.key_in_audience;
-    let rule = LoginRule { principal: args.name.clone(), claims: args.claims.clone() };
-    if !issuer.rules.contains(&rule) {
-        issuer.rules.push(rule);
-    }
-    let is_there = known == Some(&issuer);
-    let issuers = if is_there { Vec::new() } else { vec![issuer] };
-    Ok(AccessChange { issuers, ..AccessChange::default() })
-}
-
-fn without_rules(now: &Access, name: &str, principal: Option<&str>) -> AccessChange {
-    let is_gone = |rule: &LoginRule| principal.is_none_or(|principal| rule.principal == principal);
-    let changed = now.issuers.iter().filter(|issuer| issuer.name == name && issuer.rules.iter().any(is_gone));
-    let issuers = changed.cloned().map(|mut issuer| {
-        issuer.rules.retain(|rule| !is_gone(rule));
-        issuer
-    });
-    AccessChange { issuers: issuers.collect(), ..AccessChange::default() }
 }
 
 impl Shown {
@@ -204,45 +159,24 @@ mod tests {
     use super::*;
     use crate::output::golden::compact;
 
-    fn args(name: &str, claim: &str) -> AddArgs {
-        AddArgs {
-            issuer: "ci".into(),
-            url: None,
-            audience: None,
-            keys_url: None,
-            keys_file: None,
-            key_in_audience: false,
-            name: name.into(),
-            claims: vec![parse_claim(claim).unwrap()],
-        }
-    }
-
-    fn add(now: &Access, args: &AddArgs) -> Access {
-        let issuers = with_rule(now, args, "").unwrap().issuers;
-        Access {
-            issuers: if issuers.is_empty() { now.issuers.clone() } else { issuers },
-            ..Access::default()
-        }
+    #[test]
+    fn a_missing_url_names_the_flag() {
+        let error = CliError::from(quorate_admin::access::AccessError::MissingIssuerUrl("ci".into()));
+        assert!(error.to_string().contains("--url"));
     }
 
     #[test]
-    fn rules_are_added_and_taken_back() {
-        let error = with_rule(&Access::default(), &args("ci:app", "sub=app"), "").unwrap_err();
-        assert!(error.to_string().contains("--url"));
-        let first = AddArgs { url: Some("https://ci.example".into()), ..args("ci:app", "sub=a=b") };
-        let one = add(&Access::default(), &first);
-        assert_eq!(with_rule(&one, &args("ci:app", "sub=a=b"), "").unwrap(), AccessChange::default());
-        let two = add(&one, &args("ci:other", "sub=other/*"));
-        assert_eq!((two.issuers[0].rules.len(), two.issuers[0].url.as_str()), (2, "https://ci.example"));
-        assert_eq!(without_rules(&two, "ci", Some("ci:other")).issuers, one.issuers);
-        assert_eq!(without_rules(&two, "ci", None).issuers[0].rules, []);
-        assert_eq!(without_rules(&two, "ci", Some("nobody")), AccessChange::default());
+    fn the_document_keeps_its_form() {
+        let rules =
+            vec![LoginRule { principal: "ci:app".into(), claims: vec![parse_claim("sub=a=b").unwrap()] }];
+        let issuer =
+            Issuer { name: "ci".into(), url: "https://ci.example".into(), rules, ..Issuer::default() };
         let expected = concat!(
             r#"{"schema": 1,"kind": "issuers","issuers": [{"name": "ci","url": "https://ci.example","audience": "","#,
             r#""keys_url": null,"keys_kept": false,"key_in_audience": false,"#,
             r#""rules": [{"principal": "ci:app","claims": ["sub=a=b"]}]}]}"#
         );
-        let document = Document { issuers: one.issuers.iter().map(Shown::of).collect() };
+        let document = Document { issuers: vec![Shown::of(&issuer)] };
         assert_eq!(compact("issuers", &document), expected);
     }
 }

@@ -4,18 +4,15 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use quorate_client::{AccessChange, ApiKey, Bytes, Credential, Grant, Micros};
-use quorate_core::access::credential_id;
-use quorate_core::text::restore;
+use quorate_admin::access::{PublicKeyError, add_key, credential, public_key_from_pem};
+use quorate_client::files::{check_place_of_secret, create_directory, write_atomically, write_secret};
+use quorate_client::{ApiKey, Credential, Grant, Micros};
+use quorate_context::identity;
 use serde::Serialize;
 
-use super::change::{change, grants_of};
-use super::grants::with_grant;
 use crate::args::{Global, parse_nonzero_duration};
 use crate::clock;
 use crate::error::{CliError, Exit};
-use crate::files::{check_place_of_secret, create_directory, write_atomically, write_secret};
-use crate::identity;
 use crate::output::time;
 use crate::session::Session;
 
@@ -70,59 +67,10 @@ pub(super) async fn add(
     };
     let lifetime = args.expires.map(|lifetime| u64::try_from(lifetime.as_micros()).unwrap_or(u64::MAX));
     let expires_at = lifetime.map_or(0, |lifetime| clock::now().get().saturating_add(lifetime));
-    let credential = Credential {
-        id: Bytes::copy_from_slice(credential_id(&public_key).as_bytes()),
-        principal: name.to_owned(),
-        public_key: public_key.into(),
-        expires_at,
-        revoked: false,
-        note: args.note.clone(),
-        signs: args.sign,
-    };
-    change(session, |now| {
-        if now.credentials.contains(&credential) {
-            return Ok(AccessChange::default());
-        }
-        refuse_other_owner(&now.credentials, &credential)?;
-        let change = match &grant {
-            Some(_) if !grants_of(now, name).is_empty() => return Err(exists(name)),
-            Some(grant) => with_grant(now, name, grant),
-            None if grants_of(now, name).is_empty() => return Err(unknown(name)),
-            None => AccessChange::default(),
-        };
-        Ok(AccessChange { credentials: vec![credential.clone()], ..change })
-    })
-    .await?;
+    let credential =
+        Credential { expires_at, note: args.note.clone(), signs: args.sign, ..credential(name, public_key) };
+    add_key(&session.client, &credential, grant.as_ref()).await?;
     tell(session, args, &credential, secret.as_ref())
-}
-
-/// A key belongs to one principal. Registering it again for the same one changes when it expires.
-fn refuse_other_owner(known: &[Credential], new: &Credential) -> Result<(), CliError> {
-    match known.iter().find(|key| key.id == new.id && key.principal != new.principal) {
-        Some(key) => Err(CliError::usage(
-            format!("this key belongs to {}", key.principal),
-            "give everybody a key of their own",
-        )),
-        None => Ok(()),
-    }
-}
-
-fn exists(name: &str) -> CliError {
-    CliError::usage(
-        format!("there is already a {name}"),
-        format!(
-            "`quorate access grant {name}` gives it another role, `quorate access key {name}` another key"
-        ),
-    )
-}
-
-fn unknown(name: &str) -> CliError {
-    CliError::not_found(
-        format!("nobody called {name} may do anything"),
-        format!(
-            "`quorate access add {name} --role ROLE --ledger NAME` adds a name with its first role and key"
-        ),
-    )
 }
 
 /// Hands the secret out, now that the cluster knows its public key.
@@ -171,20 +119,11 @@ fn tell(
 
 /// The public key of a certificate, or one in a file of its own.
 fn public_key_in(path: &Path) -> Result<Vec<u8>, CliError> {
-    let wrong = |problem: String| {
+    let wrong = |problem: PublicKeyError| {
         let next = "give a file that begins with -----BEGIN CERTIFICATE----- or -----BEGIN PUBLIC KEY-----";
         CliError::usage(format!("{}: {problem}", path.display()), next)
     };
-    let file = restore(&fs::read(path).map_err(CliError::io("read certificate", path))?);
-    let (_, pem) = x509_parser::pem::parse_x509_pem(&file).map_err(|error| wrong(error.to_string()))?;
-    match pem.label.as_str() {
-        "PUBLIC KEY" => Ok(pem.contents),
-        "CERTIFICATE" => {
-            let certificate = pem.parse_x509().map_err(|error| wrong(error.to_string()))?;
-            Ok(certificate.public_key().raw.to_vec())
-        }
-        other => Err(wrong(format!("it holds a {other}, not a certificate"))),
-    }
+    public_key_from_pem(&fs::read(path).map_err(CliError::io("read certificate", path))?).map_err(wrong)
 }
 
 /// Writes the API key in use as two PEM files.
@@ -252,12 +191,5 @@ mod tests {
         assert!(public_key_in(&path).unwrap_err().to_string().contains("PRIVATE KEY"));
         fs::write(&path, "no certificate").unwrap();
         assert!(public_key_in(&path).is_err());
-    }
-
-    #[test]
-    fn a_key_has_one_owner() {
-        let key = |principal: &str| Credential { principal: principal.into(), ..Credential::default() };
-        assert!(refuse_other_owner(&[key("a")], &key("a")).is_ok());
-        assert!(refuse_other_owner(&[key("a")], &key("b")).unwrap_err().to_string().contains("belongs to a"));
     }
 }

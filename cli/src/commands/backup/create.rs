@@ -1,35 +1,20 @@
 //! `quorate backup create`: from a running cluster into an archive.
-//!
-//! Each ledger is read up to one certified checkpoint of its own, `_system` first: it lists the other ledgers. The client
-//! verifies what it reads before it is written; the archive verifies once more, before it replaces the old backup, that all of
-//! it leads to the checkpoint's root.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use futures::TryStreamExt as _;
 use indicatif::ProgressBar;
+use quorate_admin::backup::{self, Backup, BackupError, LedgerCopy, Progress};
 use quorate_archive::Writer;
 use quorate_archive_s3::Location;
-use quorate_client::{
-    CertifiedCheckpoint, CheckpointOptions, Client, Error, FileTrust, MemoryTrust, Policy, Query,
-    ReadOptions, TrustStore as _,
-};
-use quorate_core::key::VerifierKey;
-use quorate_core::name::LedgerName;
-use quorate_core::position::TreeSize;
+use quorate_client::{Client, MemoryTrust};
+use quorate_context::Context;
 use serde::Serialize;
 
 use crate::args::Global;
-use crate::context::{Context, default_trust_dir};
 use crate::error::{CliError, Exit};
 use crate::output::Table;
 use crate::output::json::Checkpoint;
-use crate::policy_files;
 use crate::session::{Session, client_builder, online};
-
-/// Keys of the registry: this prefix, and a ledger's name.
-const REGISTRY: &[u8] = b"ledgers/";
 
 /// Priority of a backup, as `nice` counts.
 const NICE: i32 = 10;
@@ -91,21 +76,11 @@ async fn create(global: &Global, session: &Session, args: &Args) -> Result<Exit,
         None => session.client.clone(),
         Some(node) => client_of(global, session, node).await?,
     };
-    let mut writer = Writer::open_in(args.to.open()?, client.cluster())?;
+    let writer = Writer::open_in(args.to.open()?, client.cluster())?;
     let bar = session.output.progress_bar("backing up", 0);
-    let latest = CheckpointOptions::latest();
-    if let Some(proofs) = epochs(global, session).await? {
-        writer.keep_epochs(proofs);
-    }
-    let system = copy_ledger(&client, &mut writer, &LedgerName::system(), latest, &bar).await?;
-    // The registry as of the checkpoint that is archived: a ledger that is created meanwhile is in the next backup.
-    let others = registered(&client, &system.certified).await?;
-    let mut copies = vec![system];
-    for name in others {
-        copies.push(copy_ledger(&client, &mut writer, &name, latest, &bar).await?);
-    }
+    let epochs = backup::epoch_proofs(&session.client, &global.settings()?.trust_store()?).await?;
+    let Backup { published, ledgers } = backup::create(&client, writer, epochs, show_progress(&bar)).await?;
     bar.finish_and_clear();
-    let published = writer.publish(&joined_policy(&copies)?)?;
     let ledger = |copy: &LedgerCopy| Ledger {
         ledger: copy.name.to_string(),
         added: copy.added.to_string(),
@@ -117,90 +92,38 @@ async fn create(global: &Global, session: &Session, args: &Args) -> Result<Exit,
         incremental: published.continued,
         added: published.added.to_string(),
         erased: published.erased.to_string(),
-        ledgers: copies.iter().map(ledger).collect(),
+        ledgers: ledgers.iter().map(ledger).collect(),
     };
     session.output.result("backup", &document, table)?;
     session.output.hint("`quorate backup verify` checks all of it; keep a copy elsewhere");
     Ok(Exit::Done)
 }
 
-/// The proofs of how the cosigner set has changed since the policy was written, as the client keeps them.
-async fn epochs(global: &Global, session: &Session) -> Result<Option<Vec<u8>>, CliError> {
-    // Asks for changes, and stores their proofs.
-    session.client.ledger(LedgerName::SYSTEM).policy().await?;
-    let trust = FileTrust::open(global.settings()?.trust_dir.map_or_else(default_trust_dir, Ok)?);
-    let system = session.client.cluster().ledger(&LedgerName::system());
-    Ok(trust.and_then(|trust| trust.load_epochs(system.as_str())).map_err(Error::from)?)
-}
-
-/// A ledger that was copied into an archive.
-pub(crate) struct LedgerCopy {
-    name: LedgerName,
-    /// Leaves that were new.
-    added: u64,
-    certified: Arc<CertifiedCheckpoint>,
-    policy: Arc<Policy>,
-}
-
-/// Copies what is new in a ledger, up to a certified checkpoint.
-pub(crate) async fn copy_ledger(
-    client: &Client,
-    writer: &mut Writer,
-    name: &LedgerName,
-    which: CheckpointOptions,
-    bar: &ProgressBar,
-) -> Result<LedgerCopy, CliError> {
-    let ledger = client.ledger(name.as_str());
-    let certified = ledger.checkpoint(which).await?;
-    let policy = ledger.policy().await?;
-    let size = certified.checkpoint().size;
-    let archived = writer.before().and_then(|before| before.ledger(name));
-    let archived = archived.map_or(TreeSize::ZERO, |archived| archived.checkpoint().size);
-    let added = size.since(archived).unwrap_or_default();
-    let mut target = writer.ledger(name);
-    let (first, end) = (target.next(), size.next_index());
-    let missing = end.since(first).unwrap_or_default();
-    bar.inc_length(missing);
-    if missing > 0 {
-        let mut entries = ledger.entries(first, Some(end));
-        while let Some(entry) = entries.try_next().await? {
-            target.push(&entry)?;
-            bar.inc(1);
-        }
+pub(crate) fn show_progress(bar: &ProgressBar) -> impl Fn(Progress) {
+    move |progress| match progress {
+        Progress::Found(leaves) => bar.inc_length(leaves),
+        Progress::Copied(leaves) => bar.inc(leaves),
     }
-    target.finish(certified.note().clone())?;
-    Ok(LedgerCopy { name: name.clone(), added, certified, policy })
 }
 
-/// One policy for all ledgers that were copied.
-pub(crate) fn joined_policy(copies: &[LedgerCopy]) -> Result<Policy, CliError> {
-    let mut logs: Vec<&VerifierKey> = Vec::new();
-    for log in copies.iter().flat_map(|copy| copy.policy.logs()) {
-        if !logs.contains(&log.key()) {
-            logs.push(log.key());
-        }
+impl From<BackupError> for CliError {
+    fn from(error: BackupError) -> Self {
+        let next = match error {
+            BackupError::Client(error) => return error.into(),
+            BackupError::Archive(error) => return error.into(),
+            BackupError::File(error) => return error.into(),
+            BackupError::Policy(_) | BackupError::Name(_) | BackupError::Registry { .. } => {
+                return Self::other(error);
+            }
+            BackupError::NotFrozen(ref name) => format!("freeze it first: `quorate ledger freeze {name}`"),
+            BackupError::Thawed(_) => "run the command again".to_owned(),
+            BackupError::NotEmpty { ref path, holds_archive: true, .. } => {
+                format!("it holds an archived ledger: `quorate ledger verify {}` shows which", path.display())
+            }
+            BackupError::NotEmpty { .. } => "give --to a directory that is empty or missing".to_owned(),
+        };
+        Self::usage(error, next)
     }
-    let rules = copies.first().ok_or_else(|| CliError::other("no ledger was copied"))?;
-    policy_files::with_logs(&logs, &rules.policy).map_err(CliError::other)
-}
-
-/// The ledgers registered in `_system` at a checkpoint, by name.
-async fn registered(
-    client: &Client,
-    certified: &CertifiedCheckpoint,
-) -> Result<BTreeSet<LedgerName>, CliError> {
-    let system = client.ledger(LedgerName::SYSTEM);
-    let last = certified.checkpoint().size.last_index().unwrap_or_default();
-    let options = ReadOptions::new().at(last);
-    let entries = system.scan(Query::Prefix(REGISTRY.to_vec()), options).all().await?;
-    let names = entries.iter().filter_map(|entry| entry.key.strip_prefix(REGISTRY));
-    names
-        .map(|name| {
-            let name = String::from_utf8_lossy(name);
-            LedgerName::new(&name)
-                .map_err(|error| CliError::other(format!("_system registers {name:?}: {error}")))
-        })
-        .collect()
 }
 
 /// A client that reads from one node.

@@ -9,7 +9,6 @@ use serde::Serialize;
 use super::verify::leaves;
 use crate::args::Global;
 use crate::error::{CliError, Exit};
-use crate::policy_files;
 
 /// Convert a backup to open formats: JSON lines, tiles and checkpoints
 #[derive(Debug, clap::Args)]
@@ -54,7 +53,7 @@ struct Document {
 pub(super) fn export(global: &Global, args: &ExportArgs) -> Result<Exit, CliError> {
     let archive = Archive::open_in(args.from.open()?)?;
     let extend = |policy: &_| archive.policy_over(policy);
-    let (policy, _) = policy_files::for_archive(global, &archive.manifest().policy, extend)?;
+    let (policy, _) = global.archive_policy(&archive.manifest().policy, extend)?;
     let total = leaves(&archive);
     let bar = global.output().progress_bar("exporting", usize::try_from(total).unwrap_or(usize::MAX));
     archive.verify(&policy, |_| {})?;

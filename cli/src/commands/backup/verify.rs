@@ -8,7 +8,6 @@ use crate::args::Global;
 use crate::error::{CliError, Exit};
 use crate::output::json::Checkpoint;
 use crate::output::{Table, time};
-use crate::policy_files;
 
 /// Verify a backup, offline
 #[derive(Debug, clap::Args)]
@@ -57,7 +56,7 @@ struct Ledger {
 pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let archive = Archive::open_in(args.from.open()?)?;
     let extend = |policy: &_| archive.policy_over(policy);
-    let (policy, origin) = policy_files::for_archive(global, &archive.manifest().policy, extend)?;
+    let (policy, origin) = global.archive_policy(&archive.manifest().policy, extend)?;
     let (output, leaves) = (global.output(), leaves(&archive));
     let bar = output.progress_bar("verifying", usize::try_from(leaves).unwrap_or(usize::MAX));
     let verified = archive.verify(&policy, |done| bar.inc(done))?;

@@ -1,33 +1,19 @@
 //! `quorate ledger archive` and `verify`: a frozen ledger in open formats, with a statement of what it holds.
-//!
-//! The archive is made beside its directory, verified there from the files alone, and then renamed: so the directory is
-//! complete or missing. **If we crash** before the rename, `DIR.unfinished` is left, and the next run continues with it.
 
-use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
-use quorate_archive::{
-    Archive, Block, Export, FrozenLedger, NewDirectory, STATEMENT, Writer, first_in, work_for,
-};
-use quorate_client::{CheckpointOptions, Hash, LedgerInfo, LogIndex, Receipt, TreeSize};
-use quorate_core::entry::OpKind;
-use quorate_core::name::LedgerName;
-use quorate_core::policy::Policy;
-use quorate_core::tree::Frontier;
+use quorate_admin::backup::archive_ledger;
+use quorate_archive::{Export, FrozenLedger, LatestWrite, Lookup, ReceiptLeaf};
+use quorate_client::files::read_receipt;
+use quorate_client::{Policy, Receipt};
 use serde::Serialize;
 
 use crate::args::{Global, KeyAs};
-use crate::commands::backup::{copy_ledger, joined_policy};
+use crate::commands::backup::show_progress;
 use crate::error::{CliError, Exit};
-use crate::files::read_receipt;
 use crate::output::json::{Bytes, Checkpoint};
 use crate::output::{Table, text};
-use crate::policy_files;
 use crate::session::Session;
-
-/// How long to wait for the checkpoint of the frozen ledger.
-const CHECKPOINT_WITHIN: Duration = Duration::from_secs(30);
 
 #[derive(Debug, clap::Args)]
 pub(super) struct VerifyArgs {
@@ -78,23 +64,9 @@ struct ArchivedValue {
 
 /// Archives a frozen ledger.
 pub(super) async fn archive(session: &Session, name: &str, to: &Path) -> Result<Exit, CliError> {
-    check_empty(to)?;
-    let before = frozen_ledger(session, name).await?;
-    let work = work_for(to, "unfinished");
-    let export = export(session, &before, &work).await?;
-    let opened = Export::open(&export)?;
-    let frozen = opened.frozen(opened.policy(), |_, _| {})?;
-    opened.state(&frozen)?;
-    // Nobody thawed it while it was copied, so nothing is missing.
-    let after = frozen_ledger(session, name).await?;
-    if after.freeze != before.freeze {
-        return Err(CliError::usage(
-            format!("ledger {name} was thawed and frozen again while it was copied"),
-            "run the command again",
-        ));
-    }
-    NewDirectory::complete(to, export).finish()?;
-    fs::remove_dir_all(&work).map_err(CliError::io("remove", &work))?;
+    let bar = session.output.progress_bar("copying", 0);
+    let frozen = archive_ledger(&session.client, name, to, show_progress(&bar)).await?;
+    bar.finish_and_clear();
     session.output.result("archived_ledger", &document(to, &frozen, "inside"), table)?;
     session.output.hint(&format!(
         "`quorate ledger verify {}` verifies it offline; keep a copy of the policy elsewhere",
@@ -103,79 +75,17 @@ pub(super) async fn archive(session: &Session, name: &str, to: &Path) -> Result<
     Ok(Exit::Done)
 }
 
-/// The ledger, which must be frozen.
-async fn frozen_ledger(session: &Session, name: &str) -> Result<LedgerInfo, CliError> {
-    let ledger = session.ledger_info(name).await?;
-    if ledger.is_frozen() {
-        return Ok(ledger);
-    }
-    Err(CliError::usage(
-        format!("ledger {name} is not frozen: it still grows"),
-        format!("freeze it first: `quorate ledger freeze {name}`"),
-    ))
-}
-
-/// Exports the ledger and `_system` into the work folder.
-async fn export(session: &Session, ledger: &LedgerInfo, work: &Path) -> Result<PathBuf, CliError> {
-    let (segments, export) = (work.join("segments"), work.join("export"));
-    if export.exists() {
-        fs::remove_dir_all(&export).map_err(CliError::io("remove", &export))?;
-    }
-    let client = &session.client;
-    let name = LedgerName::new(&ledger.name).map_err(CliError::other)?;
-    let mut writer = Writer::open(&segments, client.cluster())?;
-    let bar = session.output.progress_bar("copying", 0);
-    let latest = CheckpointOptions::latest();
-    let system = copy_ledger(client, &mut writer, &LedgerName::system(), latest, &bar).await?;
-    let whole = CheckpointOptions::at_size(ledger.size.unwrap_or_default()).wait(CHECKPOINT_WITHIN);
-    let own = copy_ledger(client, &mut writer, &name, whole, &bar).await?;
-    bar.finish_and_clear();
-    writer.publish(&joined_policy(&[system, own])?)?;
-    Archive::open(&segments)?.export(&export, |_| {})?;
-    Ok(export)
-}
-
-/// Refuses a directory that holds anything but what the system puts there.
-fn check_empty(to: &Path) -> Result<(), CliError> {
-    let Some(found) = first_in(to)? else { return Ok(()) };
-    let next = match to.join(STATEMENT).exists() {
-        true => format!("it holds an archived ledger: `quorate ledger verify {}` shows which", to.display()),
-        false => "give --to a directory that is empty or missing".to_owned(),
-    };
-    Err(CliError::usage(format!("{} is not empty: {} is in it", to.display(), found), next))
-}
-
-/// What is looked for while an archive is verified.
-#[derive(Default)]
-struct Search<'s> {
-    key: Option<&'s [u8]>,
-    value: Option<ArchivedValue>,
-    /// The leaf that a receipt is about, and the size of its checkpoint.
-    receipt: Option<(LogIndex, TreeSize)>,
-    log: Frontier,
-    leaf: Option<Hash>,
-    root: Option<Hash>,
-}
-
 /// Verifies an archived ledger.
 pub(super) fn verify(global: &Global, args: &VerifyArgs) -> Result<Exit, CliError> {
     let key = args.key.as_deref().map(|key| args.key_as.encoding.decode(key)).transpose()?;
     let export = Export::open(&args.dir)?;
-    let (policy, origin) =
-        policy_files::for_archive(global, export.policy(), |policy| export.policy_over(policy))?;
+    let (policy, origin) = global.archive_policy(export.policy(), |policy| export.policy_over(policy))?;
     let receipt = args.receipt.as_deref().map(|path| verified_receipt(path, &policy)).transpose()?;
-    let mut search = Search { key: key.as_deref(), ..Search::default() };
-    search.receipt = receipt.as_ref().map(|receipt| (receipt.index, receipt.checkpoint.size));
-    let frozen = export.frozen(&policy, |name, block| {
-        if !name.is_system() {
-            search.look(block);
-        }
-    })?;
-    export.check_statement(&frozen)?;
-    let mut document = document(&args.dir, &frozen, origin);
-    if let Some(VerifiedLeaf { path, leaf, checkpoint, .. }) = receipt {
-        let origin = &frozen.ledger().certified().checkpoint().origin;
-        if (search.leaf, search.root) != (Some(leaf), Some(checkpoint.root)) || checkpoint.origin != *origin {
+    let found = export.look_up(&policy, Lookup { key: key.as_deref(), receipt: receipt.as_ref() })?;
+    let mut document = document(&args.dir, &found.ledger, origin);
+    if let Some(path) = &args.receipt {
+        if !found.has_receipt {
+            let origin = &document.checkpoint.origin;
             return Err(CliError::unverified(
                 format!("{} is not of the history of {origin} in {}", path.display(), args.dir.display()),
                 "the receipt is of another ledger, or one of the two is forged: keep both",
@@ -183,16 +93,7 @@ pub(super) fn verify(global: &Global, args: &VerifyArgs) -> Result<Exit, CliErro
         }
         document.receipt = Some(path.display().to_string());
     }
-    document.value = key.as_ref().map(|key| {
-        let none = || ArchivedValue {
-            key: Bytes::of(key),
-            state: "never_written",
-            index: None,
-            revision: None,
-            value: None,
-        };
-        search.value.unwrap_or_else(none)
-    });
+    document.value = key.map(|key| ArchivedValue::of(&key, found.write.as_ref()));
     let exit = match &document.value {
         Some(value) if value.value.is_none() => Exit::NotFound,
         _ => Exit::Done,
@@ -201,54 +102,24 @@ pub(super) fn verify(global: &Global, args: &VerifyArgs) -> Result<Exit, CliErro
     Ok(exit)
 }
 
-/// What a valid receipt is about.
-struct VerifiedLeaf<'p> {
-    path: &'p Path,
-    index: LogIndex,
-    leaf: Hash,
-    checkpoint: quorate_client::Checkpoint,
+fn verified_receipt(path: &Path, policy: &Policy) -> Result<ReceiptLeaf, CliError> {
+    let leaf = Receipt::parse(&read_receipt(path)?).and_then(|receipt| ReceiptLeaf::verify(&receipt, policy));
+    leaf.map_err(|source| CliError::Receipt { path: path.to_owned(), source })
 }
 
-fn verified_receipt<'p>(path: &'p Path, policy: &Policy) -> Result<VerifiedLeaf<'p>, CliError> {
-    let because = |source| CliError::Receipt { path: path.to_owned(), source };
-    let receipt = Receipt::parse(&read_receipt(path)?).map_err(because)?;
-    let leaf = quorate_core::hash::leaf_hash(&receipt.extra().leaf);
-    let index = receipt.index();
-    let verified = receipt.verify(policy).map_err(because)?;
-    Ok(VerifiedLeaf { path, index, leaf, checkpoint: verified.checkpoint().checkpoint().clone() })
-}
-
-impl Search<'_> {
-    fn look(&mut self, block: &Block) {
-        if let Some(key) = self.key {
-            for transaction in block.transactions() {
-                for (operation, content) in transaction.operations().iter().zip(transaction.contents()) {
-                    if operation.key == key && operation.kind.is_write() {
-                        let state = match (operation.kind, content) {
-                            (OpKind::Delete, _) => "deleted",
-                            (_, None) => "erased",
-                            (_, Some(_)) => "present",
-                        };
-                        self.value = Some(ArchivedValue {
-                            key: Bytes::of(key),
-                            state,
-                            index: Some(transaction.index().to_string()),
-                            revision: Some(operation.revision.to_string()),
-                            value: content.map(|content| Bytes::of(&content.value)),
-                        });
-                    }
-                }
-            }
-        }
-        let Some((index, size)) = self.receipt else { return };
-        for hash in block.leaf_hashes() {
-            if self.log.size().next_index() == index {
-                self.leaf = Some(*hash);
-            }
-            self.log.push(*hash);
-            if self.log.size() == size {
-                self.root = Some(self.log.root());
-            }
+impl ArchivedValue {
+    fn of(key: &[u8], write: Option<&LatestWrite>) -> Self {
+        Self {
+            key: Bytes::of(key),
+            state: match write {
+                None => "never_written",
+                Some(write) if write.is_delete() => "deleted",
+                Some(LatestWrite { value: None, .. }) => "erased",
+                Some(_) => "present",
+            },
+            index: write.map(|write| write.index.to_string()),
+            revision: write.map(|write| write.operation.revision.to_string()),
+            value: write.and_then(|write| write.value.as_deref()).map(Bytes::of),
         }
     }
 }

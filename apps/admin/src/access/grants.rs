@@ -1,0 +1,167 @@
+//! Grants roles, and revokes roles and keys.
+
+use quorate_client::{Access, AccessChange, Client, Credential, Grant, Principal};
+use quorate_core::access::ANONYMOUS;
+
+use super::error::AccessError;
+use super::retry::change;
+
+/// The minimum length of an abbreviated key ID, in hexadecimal digits.
+pub const MIN_KEY_ID_DIGITS: usize = 8;
+
+/// What [`revoke`] takes from a principal.
+#[derive(Debug, Clone)]
+pub enum Revocation {
+    /// One role.
+    Role {
+        /// The role and its ledger, as they were granted.
+        grant: Grant,
+        /// Whether to revoke it for every key prefix, and not only for that of `grant`.
+        any_prefix: bool,
+    },
+    /// The only key whose hexadecimal ID starts with these digits.
+    Key(String),
+    /// All roles and all keys.
+    All,
+}
+
+/// Grants a role to a principal, which is created if it does not exist.
+pub async fn grant(client: &Client, name: &str, grant: &Grant) -> Result<Access, AccessError> {
+    change(client, |now| Ok(with_grant(now, name, grant))).await
+}
+
+/// Revokes roles or keys. An unknown principal, role or key is an error, so that a typo does not leave access in place.
+pub async fn revoke(client: &Client, name: &str, what: &Revocation) -> Result<Access, AccessError> {
+    let known = client.list_access().await?;
+    let exists = known.principals.iter().any(|principal| principal.name == name)
+        || known.credentials.iter().any(|key| key.principal == name);
+    if !exists {
+        return Err(AccessError::UnknownPrincipal(name.to_owned()));
+    }
+    match what {
+        Revocation::Role { grant, any_prefix } => {
+            let matches = |own: &Grant| {
+                let same_prefix = *any_prefix || own.key_prefix == grant.key_prefix;
+                own.role == grant.role && own.ledger == grant.ledger && same_prefix
+            };
+            if !grants_of(&known, name).iter().any(matches) {
+                return Err(AccessError::UnknownGrant(name.to_owned()));
+            }
+            change(client, |now| Ok(without_grants(now, name, matches))).await
+        }
+        Revocation::Key(id) => {
+            let key = key_with(&known, name, id)?;
+            change(client, |now| Ok(without_keys(now, |own| own.id == key.id))).await
+        }
+        Revocation::All => {
+            change(client, |now| {
+                let AccessChange { principals, .. } = without_grants(now, name, |_| true);
+                Ok(AccessChange { principals, ..without_keys(now, |own| own.principal == name) })
+            })
+            .await
+        }
+    }
+}
+
+/// Whether the principal has an unrevoked key or a login rule, or needs neither.
+pub fn can_authenticate(now: &Access, name: &str) -> bool {
+    let has_key = now.credentials.iter().any(|key| key.principal == name && !key.revoked);
+    let mut rules = now.issuers.iter().flat_map(|issuer| &issuer.rules);
+    let has_tokens = rules.any(|rule| rule.principal == name);
+    name == ANONYMOUS || has_key || has_tokens
+}
+
+/// What a principal is granted now; nothing if it does not exist.
+pub fn grants_of<'a>(access: &'a Access, name: &str) -> &'a [Grant] {
+    let found = access.principals.iter().find(|principal| principal.name == name);
+    found.map_or(&[], |principal| &principal.grants)
+}
+
+/// Replaces the grants of a principal, unless somebody else does so first.
+fn replace_grants(access: &Access, name: &str, grants: Vec<Grant>) -> AccessChange {
+    let found = access.principals.iter().find(|principal| principal.name == name);
+    let revision = found.and_then(|principal| principal.revision).unwrap_or(0);
+    let principal = Principal { name: name.to_owned(), grants, revision: Some(revision) };
+    AccessChange { principals: vec![principal], ..AccessChange::default() }
+}
+
+/// What has to be written so that a principal has a grant; nothing if it has it.
+pub(super) fn with_grant(now: &Access, name: &str, grant: &Grant) -> AccessChange {
+    let grants = grants_of(now, name);
+    if grants.contains(grant) {
+        return AccessChange::default();
+    }
+    replace_grants(now, name, [grants, std::slice::from_ref(grant)].concat())
+}
+
+fn without_grants(now: &Access, name: &str, is_gone: impl Fn(&Grant) -> bool) -> AccessChange {
+    let grants = grants_of(now, name);
+    let kept: Vec<Grant> = grants.iter().filter(|grant| !is_gone(grant)).cloned().collect();
+    if kept.len() == grants.len() { AccessChange::default() } else { replace_grants(now, name, kept) }
+}
+
+fn without_keys(now: &Access, is_gone: impl Fn(&Credential) -> bool) -> AccessChange {
+    let gone = now.credentials.iter().filter(|key| !key.revoked && is_gone(key));
+    let credentials = gone.map(|key| Credential { revoked: true, ..key.clone() }).collect();
+    AccessChange { credentials, ..AccessChange::default() }
+}
+
+/// The key of a principal whose id begins with these digits.
+fn key_with<'a>(access: &'a Access, name: &str, id: &str) -> Result<&'a Credential, AccessError> {
+    let begins = |key: &&Credential| hex::encode(&key.id).starts_with(&id.to_ascii_lowercase());
+    let mut found = access.credentials.iter().filter(|key| key.principal == name).filter(begins);
+    match (found.next(), found.next()) {
+        (Some(key), None) if id.len() >= MIN_KEY_ID_DIGITS => Ok(key),
+        (None, _) => Err(AccessError::UnknownKey { principal: name.to_owned(), id: id.to_owned() }),
+        _ => Err(AccessError::AmbiguousKey(id.to_owned())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_client::Bytes;
+
+    use super::*;
+
+    fn grant(role: &str, ledger: &str) -> Grant {
+        Grant { role: role.into(), ledger: ledger.into(), key_prefix: Bytes::new() }
+    }
+
+    fn access() -> Access {
+        let ci = Principal {
+            name: "ci".into(),
+            grants: vec![grant("writer", "a"), grant("reader", "b")],
+            revision: Some(3),
+        };
+        let key = |id: [u8; 4], revoked| Credential {
+            id: Bytes::copy_from_slice(&id),
+            principal: "ci".into(),
+            revoked,
+            ..Credential::default()
+        };
+        let credentials = vec![key([1, 2, 3, 4], false), key([1, 2, 3, 5], false), key([9, 9, 9, 9], true)];
+        Access { principals: vec![ci], credentials, ..Access::default() }
+    }
+
+    #[test]
+    fn a_change_names_the_state_that_it_was_decided_on() {
+        let change = with_grant(&access(), "ci", &grant("reader", "c"));
+        assert_eq!((change.principals[0].revision, change.principals[0].grants.len()), (Some(3), 3));
+        assert_eq!(with_grant(&access(), "ci", &grant("reader", "b")), AccessChange::default());
+        assert_eq!(with_grant(&access(), "new", &grant("reader", "b")).principals[0].revision, Some(0));
+        let change = without_grants(&access(), "ci", |own| own.role == "writer");
+        assert_eq!(change.principals[0].grants, [grant("reader", "b")]);
+        assert_eq!(without_grants(&access(), "ci", |_| false), AccessChange::default());
+    }
+
+    #[test]
+    fn a_key_is_revoked_once_and_only_if_it_is_clear_which() {
+        let (all, access) = (without_keys(&access(), |_| true), access());
+        assert_eq!(all.credentials.len(), 2, "one was revoked before");
+        assert!(all.credentials.iter().all(|key| key.revoked));
+        assert_eq!(key_with(&access, "ci", "01020305").unwrap().id[..], [1, 2, 3, 5]);
+        for (name, id) in [("ci", "010203"), ("ci", "09090909ff"), ("other", "01020305")] {
+            assert!(key_with(&access, name, id).is_err(), "{name} {id}");
+        }
+    }
+}

@@ -1,0 +1,19 @@
+//! Access control: roles, keys and identity providers. The client must be that of an administrator.
+//!
+//! Each change is decided on what the cluster says now and refused if somebody else changed the same principal meanwhile; then
+//! it is decided again ([`change`]). So a change whose answer was lost is found done, and not done twice.
+//! Functions that make a change return the resulting [`Access`](quorate_client::Access).
+
+mod error;
+mod grants;
+mod issuers;
+mod keys;
+mod mode;
+mod retry;
+
+pub use error::AccessError;
+pub use grants::{MIN_KEY_ID_DIGITS, Revocation, can_authenticate, grant, grants_of, revoke};
+pub use issuers::{IssuerRule, add_issuer_rule, remove_issuer_rules};
+pub use keys::{KeyState, PublicKeyError, add_key, credential, public_key_from_pem};
+pub use mode::{Lockout, set_closed};
+pub use retry::change;

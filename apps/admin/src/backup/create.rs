@@ -1,0 +1,77 @@
+//! Backs up a running cluster.
+//!
+//! Each ledger is read up to one certified checkpoint of its own, `_system` first: it lists the other ledgers. The client
+//! verifies what it reads before it is written; the archive verifies once more, before it replaces the old backup, that all of
+//! it leads to the checkpoint's root.
+
+use std::collections::BTreeSet;
+
+use quorate_archive::{Published, Writer};
+use quorate_client::{CertifiedCheckpoint, CheckpointOptions, Client, Error, Query, ReadOptions, TrustStore};
+use quorate_core::name::LedgerName;
+
+use super::copy::{LedgerCopy, Progress, copy_ledger, joined_policy};
+use super::error::BackupError;
+
+/// Keys of the registry: this prefix, and a ledger's name.
+const REGISTRY: &[u8] = b"ledgers/";
+
+/// A completed backup.
+#[derive(Debug)]
+pub struct Backup {
+    /// What changed in the storage.
+    pub published: Published,
+    /// All ledgers, with `_system` first.
+    pub ledgers: Vec<LedgerCopy>,
+}
+
+/// Backs up every ledger, or adds the new entries to the backup that `writer` was opened on.
+///
+/// `epochs` is the result of [`epoch_proofs`]. Writes to the storage block the calling thread. If the call is
+/// interrupted, the previous backup remains valid, and the next call resumes the work.
+pub async fn create(
+    client: &Client,
+    mut writer: Writer,
+    epochs: Option<Vec<u8>>,
+    mut progress: impl FnMut(Progress),
+) -> Result<Backup, BackupError> {
+    if let Some(proofs) = epochs {
+        writer.keep_epochs(proofs);
+    }
+    let latest = CheckpointOptions::latest();
+    let system = copy_ledger(client, &mut writer, &LedgerName::system(), latest, &mut progress).await?;
+    let mut ledgers = Vec::new();
+    // The registry as of the checkpoint that is archived: a ledger that is created meanwhile is in the next backup.
+    for name in registered(client, &system.certified).await? {
+        ledgers.push(copy_ledger(client, &mut writer, &name, latest, &mut progress).await?);
+    }
+    let published = writer.publish(&joined_policy(&system, &ledgers)?)?;
+    ledgers.insert(0, system);
+    Ok(Backup { published, ledgers })
+}
+
+/// Returns the proofs of all changes to the cosigner set since the client's policy was written. A backup that includes
+/// them can be verified with that policy. `trust` must be the trust store of `client`.
+pub async fn epoch_proofs(client: &Client, trust: &dyn TrustStore) -> Result<Option<Vec<u8>>, Error> {
+    // This call fetches the changes and stores their proofs.
+    client.ledger(LedgerName::SYSTEM).policy().await?;
+    Ok(trust.load_epochs(client.cluster().ledger(&LedgerName::system()).as_str())?)
+}
+
+/// The ledgers registered in `_system` at a checkpoint, by name.
+async fn registered(
+    client: &Client,
+    certified: &CertifiedCheckpoint,
+) -> Result<BTreeSet<LedgerName>, BackupError> {
+    let system = client.ledger(LedgerName::SYSTEM);
+    let last = certified.checkpoint().size.last_index().unwrap_or_default();
+    let options = ReadOptions::new().at(last);
+    let entries = system.scan(Query::Prefix(REGISTRY.to_vec()), options).all().await?;
+    let names = entries.iter().filter_map(|entry| entry.key.strip_prefix(REGISTRY));
+    names
+        .map(|name| {
+            let name = String::from_utf8_lossy(name);
+            LedgerName::new(&name).map_err(|source| BackupError::Registry { name: name.to_string(), source })
+        })
+        .collect()
+}

@@ -1,0 +1,82 @@
+//! Archives a frozen ledger.
+//!
+//! The archive is made beside its directory, verified there from the files alone, and then renamed: so the directory is
+//! complete or missing. **If we crash** before the rename, `DIR.unfinished` is left, and the next run continues with it.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use quorate_archive::{Archive, Export, FrozenLedger, NewDirectory, STATEMENT, Writer, first_in, work_for};
+use quorate_client::files::FileError;
+use quorate_client::{CheckpointOptions, Client, LedgerInfo};
+use quorate_core::name::LedgerName;
+
+use super::copy::{Progress, copy_ledger, joined_policy};
+use super::error::BackupError;
+
+/// How long to wait for the checkpoint of the frozen ledger.
+const CHECKPOINT_WITHIN: Duration = Duration::from_secs(30);
+
+/// Exports a frozen ledger and `_system` to the directory `to`, which must be empty or missing, and verifies the result.
+///
+/// File operations and verification block the calling thread.
+pub async fn archive_ledger(
+    client: &Client,
+    name: &str,
+    to: &Path,
+    mut progress: impl FnMut(Progress),
+) -> Result<FrozenLedger, BackupError> {
+    check_empty(to)?;
+    let before = frozen_ledger(client, name).await?;
+    let work = work_for(to, "unfinished");
+    let export = export(client, &before, &work, &mut progress).await?;
+    let opened = Export::open(&export)?;
+    let frozen = opened.frozen(opened.policy(), |_, _| {})?;
+    opened.state(&frozen)?;
+    // Nobody thawed it while it was copied, so nothing is missing.
+    let after = frozen_ledger(client, name).await?;
+    if after.freeze != before.freeze {
+        return Err(BackupError::Thawed(name.to_owned()));
+    }
+    NewDirectory::complete(to, export).finish()?;
+    fs::remove_dir_all(&work).map_err(FileError::io("remove", &work))?;
+    Ok(frozen)
+}
+
+/// The ledger, which must be frozen.
+async fn frozen_ledger(client: &Client, name: &str) -> Result<LedgerInfo, BackupError> {
+    let ledger = client.ledger_info(name).await?;
+    if ledger.is_frozen() {
+        return Ok(ledger);
+    }
+    Err(BackupError::NotFrozen(name.to_owned()))
+}
+
+/// Exports the ledger and `_system` into the work folder.
+async fn export(
+    client: &Client,
+    ledger: &LedgerInfo,
+    work: &Path,
+    progress: &mut impl FnMut(Progress),
+) -> Result<PathBuf, BackupError> {
+    let (segments, export) = (work.join("segments"), work.join("export"));
+    if export.exists() {
+        fs::remove_dir_all(&export).map_err(FileError::io("remove", &export))?;
+    }
+    let name = LedgerName::new(&ledger.name)?;
+    let mut writer = Writer::open(&segments, client.cluster())?;
+    let latest = CheckpointOptions::latest();
+    let system = copy_ledger(client, &mut writer, &LedgerName::system(), latest, progress).await?;
+    let whole = CheckpointOptions::at_size(ledger.size.unwrap_or_default()).wait(CHECKPOINT_WITHIN);
+    let own = copy_ledger(client, &mut writer, &name, whole, progress).await?;
+    writer.publish(&joined_policy(&system, &[own])?)?;
+    Archive::open(&segments)?.export(&export, |_| {})?;
+    Ok(export)
+}
+
+/// Refuses a directory that holds anything but what the system puts there.
+fn check_empty(to: &Path) -> Result<(), BackupError> {
+    let Some(found) = first_in(to)? else { return Ok(()) };
+    Err(BackupError::NotEmpty { path: to.to_owned(), found, holds_archive: to.join(STATEMENT).exists() })
+}

@@ -1,0 +1,16 @@
+//! Administrative tasks that take more than one call to a cluster.
+//!
+//! Everything here uses the public API of [`quorate_client`], and needs no access to the files of a node.
+//!
+//! | Module | Task |
+//! |---|---|
+//! | [`access`] | grant and revoke roles, register keys and identity providers, enable access control |
+//! | [`backup`] | back up a cluster, or archive a frozen ledger |
+//! | [`capacity`] | estimate the disk, memory and network that a workload needs |
+//!
+//! [`quorate_archive`] verifies, exports and imports backups offline.
+#![deny(missing_docs)]
+
+pub mod access;
+pub mod backup;
+pub mod capacity;
