@@ -1,45 +1,31 @@
 //! `quorate audit`: recomputes ledgers from their entries for as long as it runs, and reports what does not match.
 //!
-//! Contract: `quorate_audit` does the work; here are its command line, its files and its HTTP ports. Exit code 0 when it was
+//! Contract: `quorate_audit` does the work; here are its command line and its output. Exit code 0 when it was
 //! asked to stop, or with `--once` at the end of the log; 10, and a file in the evidence directory, when something does not
 //! match.
 
-use std::collections::BTreeMap;
-use std::fs;
-use std::future::Future;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::path::PathBuf;
 use std::time::Duration;
 
-use futures::StreamExt as _;
-use futures::stream::FuturesUnordered;
+use futures::future::Either;
 use quorate_audit::{
-    AuditError, Auditor, Bounds, FollowError, Followed, LogWitness, Options, Progress, SignatureCheck,
-    Submissions, Submitted, Witness, check_values, follow,
+    AuditError, AuditedLedger, Bounds, Event, FollowError, Service, ServiceConfig, ServiceError,
+    WitnessConfig, all_ledgers,
 };
-use quorate_client::{Error, Ledger, LogIndex};
+use quorate_client::files::{create_directory, write_atomically};
+use quorate_context::policy_files;
 use quorate_core::name::LedgerName;
-use quorate_core::policy::Policy;
 use serde::Serialize;
-use tokio::sync::mpsc;
 
 use crate::args::{Global, parse_nonzero_duration};
 use crate::error::{CliError, Exit};
-use crate::files::{create_directory, write_atomically};
+use crate::evidence;
 use crate::output::{Output, Table};
 use crate::process::StopSignal;
 use crate::session::{Session, online};
-use crate::{evidence, policy_files};
 
-mod http;
 mod key;
-mod witness;
-
-pub(super) use http::metric_list;
-
-/// Submissions of a ledger that wait for its audit, at most.
-const SUBMISSIONS: usize = 64;
 
 /// Recompute ledgers from their entries, and compare with what the nodes signed
 #[derive(Debug, clap::Args)]
@@ -131,131 +117,69 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
 
 async fn audit(global: &Global, session: &Session, args: &Args) -> Result<Exit, CliError> {
     let mut stop = StopSignal::listen()?;
-    let directory = args.dir.as_deref().unwrap_or(Path::new("."));
-    create_directory(directory)?;
-    let names = ledgers(global, session, args).await?;
-    let logs = (!args.witness_logs.is_empty()).then(|| policy_files::load(&args.witness_logs)).transpose()?;
-    let (output, signatures) = (session.output, &SignatureCheck::new(session.client.clone(), args.once));
-    let (mut audits, mut all, mut audited) = (FuturesUnordered::new(), Vec::new(), BTreeMap::new());
-    for name in names {
-        let ledger = session.client.ledger(name.as_str());
-        let auditor = open(&ledger, &name, directory, args).await?;
-        let submissions = logs.clone().map(|logs| {
-            let (sender, queue) = mpsc::channel(SUBMISSIONS);
-            audited.insert(auditor.origin().to_owned(), sender);
-            Submissions { logs, queue }
-        });
-        let options = Options {
-            once: args.once,
-            compare_every: args.compare_every,
-            witness: key::load(directory)?.map(Witness::new),
-            submissions,
-        };
-        session.output.hint(&format!("{name}: from log index {} on", auditor.next()));
-        let progress = Arc::new(Progress::new());
-        all.push((name.clone(), Arc::clone(&progress)));
-        audits.push(async move {
-            let following = follow(&ledger, auditor, options, &progress);
-            let values = check_values_of(output, &ledger, directory, args);
-            let signatures = check_signatures_of(output, &name, directory, signatures);
-            let audited = tokio::try_join!(following, values, signatures);
-            (name, audited)
-        });
-    }
-    let witnessing = serve_witness(directory, args, logs, audited).await?;
-    let (serving, mut witnessing) = (http::serve(args.listen, all).await?, std::pin::pin!(witnessing));
-    let mut serving = std::pin::pin!(serving);
-    let mut done = Vec::new();
-    loop {
-        tokio::select! {
-            _ = stop.received() => return Ok(Exit::Done),
-            () = &mut witnessing => return Err(CliError::other("the witness has stopped")),
-            () = &mut serving => return Err(CliError::other("the HTTP server has stopped")),
-            ended = audits.next() => match ended {
-                Some((name, Ok((followed, (), signatures)))) => done.push(audited_ledger(&name, &followed, signatures)),
-                Some((name, Err(error))) => return Err(failed(global, &name, error)),
-                None => break,
-            },
-        }
-    }
-    done.sort_by(|a, b| a.ledger.cmp(&b.ledger));
-    session.output.result("audit", &Document { ledgers: done }, table)
-}
-
-/// A file that says how far a ledger was checked. Without it the check begins anew, which costs only time.
-struct Bookmark(PathBuf);
-
-impl Bookmark {
-    fn read(&self) -> LogIndex {
-        LogIndex::new(fs::read_to_string(&self.0).ok().and_then(|text| text.trim().parse().ok()).unwrap_or(0))
-    }
-
-    fn write(&self, output: Output, next: LogIndex) {
-        if let Err(error) = write_atomically(&self.0, format!("{next}\n").as_bytes()) {
-            output.warn(&format!("how far the audit is cannot be kept: {}", error.full_message()));
-        }
-    }
-}
-
-/// Checks the values of a ledger, if that is asked for.
-async fn check_values_of(
-    output: Output,
-    ledger: &Ledger,
-    directory: &Path,
-    args: &Args,
-) -> Result<(), FollowError> {
-    if !args.values {
-        return Ok(());
-    }
-    let bookmark = Bookmark(directory.join(format!("{}.values", ledger.name())));
-    check_values(ledger, bookmark.read(), args.once, |next| bookmark.write(output, next)).await
-}
-
-async fn check_signatures_of(
-    output: Output,
-    name: &LedgerName,
-    directory: &Path,
-    check: &SignatureCheck,
-) -> Result<Option<u64>, FollowError> {
-    let bookmark = Bookmark(directory.join(format!("{name}.signatures")));
-    let hindered = |error: &Error| {
-        output.warn(&format!("{name}: the signatures of authors cannot be checked now: {error}"))
+    let ledgers =
+        if args.all_ledgers { all_ledgers(&session.client).await? } else { vec![global.ledger_name()?] };
+    let witness = match args.witness_listen {
+        Some(listen) => Some(WitnessConfig { listen, logs: policy_files::load(&args.witness_logs)? }),
+        None => None,
     };
-    check.run(name, bookmark.read(), |next| bookmark.write(output, next), hindered).await
+    let half = usize::try_from(args.cache).unwrap_or(usize::MAX).saturating_mul(1 << 19);
+    let config = ServiceConfig {
+        directory: args.dir.clone().unwrap_or_else(|| ".".into()),
+        ledgers,
+        once: args.once,
+        values: args.values,
+        compare_every: args.compare_every,
+        bounds: Bounds { store_cache: half, tree_cache: half },
+        witness,
+    };
+    let report = |event: Event<'_>| show(session.output, event);
+    let service =
+        Service::open(&session.client, config, report).await.map_err(|error| stopped(global, error))?;
+    let serving = match args.listen {
+        Some(address) => Either::Left(
+            quorate_audit::http::serve(address, service.progress()).await.map_err(CliError::other)?,
+        ),
+        None => Either::Right(std::future::pending()),
+    };
+    let done = tokio::select! {
+        _ = stop.received() => return Ok(Exit::Done),
+        () = serving => return Err(CliError::other("the HTTP server has stopped")),
+        done = service.run(report) => done.map_err(|error| stopped(global, error))?,
+    };
+    session.output.result("audit", &Document { ledgers: done.iter().map(audited_ledger).collect() }, table)
 }
 
-fn audited_ledger(name: &LedgerName, followed: &Followed, signatures: Option<u64>) -> Audited {
+fn show(output: Output, event: Event<'_>) {
+    match event {
+        Event::Opened { ledger, next } => output.hint(&format!("{ledger}: from log index {next} on")),
+        Event::ProgressNotSaved(error) => {
+            output.warn(&format!("how far the audit is cannot be kept: {error}"))
+        }
+        Event::SignaturesUnchecked { ledger, error } => {
+            output.warn(&format!("{ledger}: the signatures of authors cannot be checked now: {error}"));
+        }
+    }
+}
+
+fn stopped(global: &Global, error: ServiceError) -> CliError {
+    match error {
+        ServiceError::Ledger { name, source } => failed(global, &name, *source),
+        ServiceError::Client(error) => error.into(),
+        ServiceError::File(error) => error.into(),
+        ServiceError::Key(error) => error.into(),
+        ServiceError::NoKey => CliError::usage(error, "`quorate audit key` makes one"),
+        error => CliError::other(error),
+    }
+}
+
+fn audited_ledger(AuditedLedger { name, followed, signatures }: &AuditedLedger) -> Audited {
     Audited {
         ledger: name.to_string(),
         size: followed.size.to_string(),
         log_root: followed.root.to_string(),
         signatures: signatures.map(|count| count.to_string()),
     }
-}
-
-/// Serves as a witness, if that is asked for; never ends by itself.
-async fn serve_witness(
-    directory: &Path,
-    args: &Args,
-    logs: Option<Policy>,
-    audited: BTreeMap<String, mpsc::Sender<Submitted>>,
-) -> Result<impl Future<Output = ()> + use<>, CliError> {
-    let serving = match (logs, args.witness_listen) {
-        (Some(logs), Some(listen)) => {
-            let key = key::load(directory)?.ok_or_else(|| {
-                CliError::usage("a witness needs a key, and there is none", "`quorate audit key` makes one")
-            })?;
-            let others = LogWitness::open(directory, key, logs).map_err(CliError::other)?;
-            Some(witness::serve(listen, witness::Witnesses { others, audited }).await?)
-        }
-        _ => None,
-    };
-    Ok(async move {
-        match serving {
-            Some(serving) => serving.await,
-            None => std::future::pending().await,
-        }
-    })
 }
 
 fn table(document: &Document) -> String {
@@ -269,45 +193,6 @@ fn table(document: &Document) -> String {
         ]);
     }
     format!("{table}everything follows from the entries, and every node shows the same\n")
-}
-
-async fn ledgers(global: &Global, session: &Session, args: &Args) -> Result<Vec<LedgerName>, CliError> {
-    if !args.all_ledgers {
-        return Ok(vec![global.ledger_name()?]);
-    }
-    let mut names = vec![LedgerName::system()];
-    match session.client.ledger(LedgerName::AUDIT).policy().await {
-        Ok(_) => names.push(LedgerName::audit()),
-        Err(Error::NotFound { .. }) => {}
-        Err(error) => return Err(error.into()),
-    }
-    for ledger in session.client.list_ledgers().await? {
-        names.extend(LedgerName::new(&ledger.name).ok().filter(|name| !name.is_system()));
-    }
-    Ok(names)
-}
-
-async fn open(
-    ledger: &Ledger,
-    name: &LedgerName,
-    directory: &Path,
-    args: &Args,
-) -> Result<Auditor, CliError> {
-    let origin = origin_of(ledger, name).await?;
-    let half = usize::try_from(args.cache).unwrap_or(usize::MAX).saturating_mul(1 << 19);
-    let bounds = Bounds { store_cache: half, tree_cache: half };
-    let path = directory.join(format!("{name}.audit"));
-    let opened = tokio::task::spawn_blocking(move || Auditor::open(&path, &origin, bounds)).await;
-    opened.map_err(CliError::other)?.map_err(CliError::other)
-}
-
-/// The origin of a ledger, from the policy by which its checkpoints are verified.
-async fn origin_of(ledger: &Ledger, name: &LedgerName) -> Result<String, CliError> {
-    let policy = ledger.policy().await?;
-    let mut origins = policy.logs().iter().map(|log| log.key().name());
-    let ending = format!("/{name}");
-    let found = origins.find(|origin| origin.ends_with(&ending)).map(str::to_owned);
-    found.ok_or_else(|| CliError::other(format!("the policy does not list the log of ledger {name}")))
 }
 
 /// Why an audit ended; what does not match is saved first.

@@ -161,42 +161,61 @@ fn take_request<B: PriorState>(
     Ok(())
 }
 
+/// An operation does not continue the history of its key.
+#[derive(Debug, thiserror::Error)]
+enum HistoryError {
+    #[error("revision {found} after {}", or_none(*previous))]
+    Revision { found: Revision, previous: Option<Revision> },
+    #[error("prev_index is {}, its previous write is at {}", or_none(*found), or_none(*previous))]
+    PrevIndex { found: Option<LogIndex>, previous: Option<LogIndex> },
+    #[error("it is deleted and was never written")]
+    DeleteOfUnwritten,
+    #[error("it is deleted twice")]
+    DeletedTwice,
+    #[error("it is erased and was never written")]
+    EraseOfUnwritten,
+    #[error("an erase names the place of an earlier write")]
+    EraseIndex,
+    #[error("it erases revision {revision} at {index}; the newest is revision {} at {}", newest.revision, newest.index)]
+    EraseOfUnknown { revision: Revision, index: LogIndex, newest: Newest },
+}
+
+fn or_none(value: Option<impl ToString>) -> String {
+    value.map_or_else(|| "none".to_owned(), |value| value.to_string())
+}
+
 /// Checks that an operation continues the history of its key.
-fn check_operation(at: LogIndex, operation: &Operation, newest: Option<Newest>) -> Result<(), String> {
+fn check_operation(at: LogIndex, operation: &Operation, newest: Option<Newest>) -> Result<(), HistoryError> {
     if operation.kind == OpKind::Erase {
         return check_erase(at, operation, newest);
     }
     let revision = newest.map_or(Some(Revision::FIRST), |newest| newest.revision.next());
     if Some(operation.revision) != revision {
-        let before = newest.map_or_else(|| "none".to_owned(), |newest| newest.revision.to_string());
-        return Err(format!("revision {} after {before}", operation.revision));
+        return Err(HistoryError::Revision {
+            found: operation.revision,
+            previous: newest.map(|newest| newest.revision),
+        });
     }
     let previous = newest.map(|newest| newest.index);
     if operation.prev_index != previous {
-        let show =
-            |index: Option<LogIndex>| index.map_or_else(|| "none".to_owned(), |index| index.to_string());
-        return Err(format!(
-            "prev_index is {}, its previous write is at {}",
-            show(operation.prev_index),
-            show(previous)
-        ));
+        return Err(HistoryError::PrevIndex { found: operation.prev_index, previous });
     }
     match (operation.kind, newest) {
-        (OpKind::Delete, None) => Err("it is deleted and was never written".to_owned()),
-        (OpKind::Delete, Some(newest)) if newest.kind != OpKind::Put => Err("it is deleted twice".to_owned()),
+        (OpKind::Delete, None) => Err(HistoryError::DeleteOfUnwritten),
+        (OpKind::Delete, Some(newest)) if newest.kind != OpKind::Put => Err(HistoryError::DeletedTwice),
         _ => Ok(()),
     }
 }
 
 /// Checks that an erase names an earlier write: the newest one exactly, an older one as far as revisions and
 /// positions tell.
-fn check_erase(at: LogIndex, operation: &Operation, newest: Option<Newest>) -> Result<(), String> {
+fn check_erase(at: LogIndex, operation: &Operation, newest: Option<Newest>) -> Result<(), HistoryError> {
     let Some(newest) = newest else {
-        return Err("it is erased and was never written".to_owned());
+        return Err(HistoryError::EraseOfUnwritten);
     };
     let (revision, index) = (operation.revision, operation.prev_index);
     let Some(index) = index.filter(|index| *index < at) else {
-        return Err("an erase names the place of an earlier write".to_owned());
+        return Err(HistoryError::EraseIndex);
     };
     let fits = match revision.cmp(&newest.revision) {
         std::cmp::Ordering::Equal => index == newest.index,
@@ -205,10 +224,7 @@ fn check_erase(at: LogIndex, operation: &Operation, newest: Option<Newest>) -> R
     };
     match fits {
         true => Ok(()),
-        false => Err(format!(
-            "it erases revision {revision} at {index}; the newest is revision {} at {}",
-            newest.revision, newest.index
-        )),
+        false => Err(HistoryError::EraseOfUnknown { revision, index, newest }),
     }
 }
 

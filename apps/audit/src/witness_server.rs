@@ -4,8 +4,6 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::future::Future;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,11 +15,13 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
-use quorate_audit::{Answer, LogWitness, MAX_BODY, StoreError, Submission, Submitted};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
-use crate::error::CliError;
+use crate::follow::Submitted;
+use crate::log_witness::LogWitness;
+use crate::store::StoreError;
+use crate::submission::{Answer, MAX_BODY, Submission};
 
 /// At a time.
 const CONNECTIONS: usize = 64;
@@ -32,37 +32,30 @@ const ANSWER: Duration = Duration::from_secs(10);
 const TEXT: &str = "text/plain; charset=utf-8";
 
 #[derive(Debug)]
-pub(super) struct Witnesses {
+pub(crate) struct Witnesses {
     /// For the logs that are not audited.
-    pub(super) others: LogWitness,
+    pub(crate) others: LogWitness,
     /// The audits, by origin. Only the audit of a ledger cosigns its checkpoints, because it remembers what it signed.
-    pub(super) audited: BTreeMap<String, mpsc::Sender<Submitted>>,
+    pub(crate) audited: BTreeMap<String, mpsc::Sender<Submitted>>,
 }
 
 /// Serves until it is dropped.
-pub(super) async fn serve(
-    listen: SocketAddr,
-    witnesses: Witnesses,
-) -> Result<impl Future<Output = ()>, CliError> {
-    let bound = TcpListener::bind(listen).await;
-    let listener = bound.map_err(|error| CliError::other(format!("cannot listen on {listen}: {error}")))?;
+pub(crate) async fn serve(listener: TcpListener, witnesses: Witnesses) {
     let (witnesses, permits) = (Arc::new(witnesses), Arc::new(Semaphore::new(CONNECTIONS)));
-    Ok(async move {
-        loop {
-            let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };
-            match listener.accept().await {
-                Ok((stream, _)) => {
-                    let witnesses = Arc::clone(&witnesses);
-                    tokio::spawn(async move {
-                        serve_connection(stream, witnesses).await;
-                        drop(permit);
-                    });
-                }
-                // Out of file descriptors, or the client is gone already: an immediate retry helps neither.
-                Err(_) => tokio::time::sleep(Duration::from_millis(50)).await,
+    loop {
+        let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };
+        match listener.accept().await {
+            Ok((stream, _)) => {
+                let witnesses = Arc::clone(&witnesses);
+                tokio::spawn(async move {
+                    serve_connection(stream, witnesses).await;
+                    drop(permit);
+                });
             }
+            // Out of file descriptors, or the client is gone already: an immediate retry helps neither.
+            Err(_) => tokio::time::sleep(Duration::from_millis(50)).await,
         }
-    })
+    }
 }
 
 /// Answers the requests of one connection. Its errors concern only the client.

@@ -1,44 +1,31 @@
 //! The HTTP port of an audit: metrics, readiness, and with a key the checkpoints that it cosigned.
 
-use std::future::Future;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorate_audit::Progress;
 use quorate_core::name::LedgerName;
-use quorate_node::http::{self, Deadlines, HttpSource, ProbeAnswer, SourceError, TileIndex, TileWidth};
-use quorate_node::tls::{self, Limits, Security};
+use quorate_net::http::{self, Deadlines, HttpSource, ProbeAnswer, SourceError, TileIndex, TileWidth};
+use quorate_net::tls::{self, Limits, ListenError, Security};
 
-use crate::error::CliError;
+use crate::Progress;
 
 /// Half of them are served at a time.
 const CONNECTIONS: usize = 128;
 
 struct Audits(Vec<(LedgerName, Arc<Progress>)>);
 
-/// Serves until it is dropped; never ends by itself if there is nothing to serve.
-pub(super) async fn serve(
-    listen: Option<SocketAddr>,
+/// Listens on `address`. The returned future serves until it is dropped.
+///
+/// # Errors
+/// [`ListenError`] if the address cannot be bound.
+pub async fn serve(
+    address: SocketAddr,
     audits: Vec<(LedgerName, Arc<Progress>)>,
-) -> Result<impl Future<Output = ()>, CliError> {
-    let incoming = match listen {
-        None => None,
-        Some(address) => {
-            let limits = Limits { connections: CONNECTIONS, ..Limits::default() };
-            let bound = tls::listen("http", &address.to_string(), Security::Plaintext, limits).await;
-            Some(bound.map_err(CliError::other)?.incoming())
-        }
-    };
-    Ok(async move {
-        match incoming {
-            Some(incoming) => {
-                let never = std::future::pending();
-                http::serve(incoming, Arc::new(Audits(audits)), Deadlines::default(), never).await;
-            }
-            None => std::future::pending().await,
-        }
-    })
+) -> Result<impl Future<Output = ()>, ListenError> {
+    let limits = Limits { connections: CONNECTIONS, ..Limits::default() };
+    let incoming = tls::listen("http", &address.to_string(), Security::Plaintext, limits).await?.incoming();
+    Ok(http::serve(incoming, Arc::new(Audits(audits)), Deadlines::default(), std::future::pending()))
 }
 
 impl HttpSource for Audits {
@@ -95,7 +82,7 @@ fn not_here() -> SourceError {
 }
 
 /// Name, Prometheus type and meaning of each metric of an auditor.
-pub(crate) fn metric_list() -> impl Iterator<Item = [&'static str; 3]> {
+pub fn metric_list() -> impl Iterator<Item = [&'static str; 3]> {
     METRICS.into_iter().map(|(name, help, kind, _)| [name, kind, help]).chain([REPLICAS])
 }
 

@@ -105,7 +105,8 @@ impl SignatureCheck {
         while let Some((segment, metas)) = segments.try_next().await? {
             let history = self.present_keys().await?;
             for (leaf, meta) in segment.leaves.iter().zip(&metas) {
-                let is_signed = history.keys.judge(ledger, leaf, meta.as_ref()).map_err(|what| {
+                let is_signed = history.keys.judge(ledger, leaf, meta.as_ref()).map_err(|error| {
+                    let what = error.to_string();
                     FollowError::from_finding(Finding { ledger: ledger.to_string(), index: leaf.index, what })
                 })?;
                 position.signatures += u64::from(is_signed);

@@ -29,6 +29,8 @@
 //! [`check_values`] reads the values too, and accepts that one is missing only with the proof that it was erased.
 //! [`SignatureCheck`] verifies that whoever has a signing key signed what is written in its name.
 //!
+//! A [`Service`] runs all of these for several ledgers, as `quorate audit` does.
+//!
 //! What an [`Auditor`] cannot see: values (it reads only digests), rejections, and whether an erase names exactly
 //! the right write (it only sees that the key has such a revision).
 
@@ -36,23 +38,29 @@ mod auditor;
 mod clock;
 mod finding;
 mod follow;
+pub mod http;
 mod log_witness;
 mod progress;
 mod rules;
+mod service;
 mod signatures;
 mod signing_keys;
 mod store;
 mod submission;
 mod values;
 mod witness;
+mod witness_key;
+mod witness_server;
 
 pub use auditor::{AuditError, Auditor, Bounds};
 pub use finding::Finding;
 pub use follow::{FollowError, Followed, Options, Submissions, Submitted, follow};
 pub use log_witness::LogWitness;
 pub use progress::{Progress, Snapshot};
+pub use service::{AuditedLedger, Event, Service, ServiceConfig, ServiceError, WitnessConfig, all_ledgers};
 pub use signatures::SignatureCheck;
 pub use store::StoreError;
 pub use submission::{Answer, MAX_BODY, Recorded, Refusal, Submission};
 pub use values::check_values;
 pub use witness::Witness;
+pub use witness_key::{WitnessKeyError, ensure_witness_key};

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use quorate_client::LogLeaf;
 use quorate_core::access::CredentialRecord;
 use quorate_core::answer::Meta;
-use quorate_core::authorship::{SignedMeta, Signer};
-use quorate_core::entry::{Leaf, MAX_NOT_AFTER, Operation, meta_digest, ops_root};
+use quorate_core::authorship::{SignatureError, SignedMeta, Signer};
+use quorate_core::entry::{EntryError, Leaf, MAX_NOT_AFTER, Operation, meta_digest, ops_root};
 use quorate_core::hash::Hash;
 use quorate_core::name::{ClusterId, LedgerName};
 use quorate_core::position::Micros;
@@ -14,6 +14,23 @@ use quorate_core::position::Micros;
 /// Only their times order the transactions of two ledgers, and these come from the clocks of different leaders. So near a change
 /// of keys both sides of it are accepted, for so many microseconds. The replicas know the order, and judge exactly.
 const LEEWAY: u64 = MAX_NOT_AFTER.get();
+
+/// The authorship of a transaction cannot be verified.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum AuthorError {
+    #[error("a replica withheld or changed who its author is")]
+    Meta,
+    #[error("its operations do not lead to its ops_root")]
+    OpsRoot,
+    #[error(transparent)]
+    Operation(#[from] EntryError),
+    #[error(transparent)]
+    Signature(#[from] SignatureError),
+    #[error("it is signed by the key {key}, which {} did not have then", author.escape_debug())]
+    WrongKey { author: String, key: Hash },
+    #[error("{} had a signing key, and this transaction in its name is not signed", author.escape_debug())]
+    Unsigned { author: String },
+}
 
 /// The signing keys of all times.
 #[derive(Debug, Default)]
@@ -79,26 +96,24 @@ impl SigningKeys {
         ledger: &LedgerName,
         entry: &LogLeaf,
         meta: Option<&Meta>,
-    ) -> Result<bool, String> {
+    ) -> Result<bool, AuthorError> {
         // Leaves that cannot be read are found by the audit of the log.
         let Ok(Leaf::Transaction(leaf)) = Leaf::decode(&entry.leaf) else { return Ok(false) };
         let meta = meta.filter(|meta| meta_digest(&meta.salt, &meta.bytes) == leaf.meta_digest);
-        let meta = meta.ok_or("a replica withheld or changed who its author is")?;
-        let meta = SignedMeta::read(&meta.bytes).map_err(|error| error.to_string())?;
+        let meta = meta.ok_or(AuthorError::Meta)?;
+        let meta = SignedMeta::read(&meta.bytes)?;
         if ops_root(&entry.operations) != leaf.ops_root {
-            return Err("its operations do not lead to its ops_root".to_owned());
+            return Err(AuthorError::OpsRoot);
         }
         let operations = entry.operations.iter().map(|bytes| Operation::decode(bytes));
-        let operations = operations.collect::<Result<Vec<_>, _>>().map_err(|error| error.to_string())?;
-        let (author, time) = (meta.author.escape_debug(), leaf.time.get());
+        let operations = operations.collect::<Result<Vec<_>, _>>()?;
+        let time = leaf.time.get();
         let mut spans = self.spans.get(&meta.author).into_iter().flatten().rev();
-        match meta.signer(ledger, &leaf, (0..).zip(&operations)).map_err(|error| error.to_string())? {
+        match meta.signer(ledger, &leaf, (0..).zip(&operations))? {
             Some(signer) if spans.any(|span| span.allows(&signer, time)) => Ok(true),
-            Some(signer) => {
-                Err(format!("it is signed by the key {}, which {author} did not have then", signer.key_id()))
-            }
+            Some(signer) => Err(AuthorError::WrongKey { author: meta.author.clone(), key: signer.key_id() }),
             None if spans.any(|span| span.demands_signature_at(time)) => {
-                Err(format!("{author} had a signing key, and this transaction in its name is not signed"))
+                Err(AuthorError::Unsigned { author: meta.author.clone() })
             }
             None => Ok(false),
         }
@@ -184,7 +199,7 @@ mod tests {
             ("ci", None, "a", 41 * HOUR, Ok(false)),
         ] {
             let (entry, meta) = transaction(author, seed, deleted, time);
-            match (keys.judge(&ledger(), &entry, Some(&meta)), expected) {
+            match (keys.judge(&ledger(), &entry, Some(&meta)).map_err(|error| error.to_string()), expected) {
                 (Err(found), Err(words)) if found.contains(words) => {}
                 (found, _) => {
                     assert_eq!(found, expected.map_err(str::to_owned), "{author} {seed:?} at {time}")
@@ -200,9 +215,11 @@ mod tests {
         let (signed, signature) = transaction("ci", Some(1), "a", HOUR);
         let (unsigned, _) = transaction("ci", None, "a", HOUR);
         for meta in [None, Some(&signature)] {
-            assert!(keys.judge(&ledger(), &unsigned, meta).unwrap_err().contains("withheld"));
+            assert!(keys.judge(&ledger(), &unsigned, meta).unwrap_err().to_string().contains("withheld"));
         }
         let forged = LogLeaf { operations: signed.operations, ..transaction("ci", Some(1), "b", HOUR).0 };
-        assert!(keys.judge(&ledger(), &forged, Some(&signature)).unwrap_err().contains("ops_root"));
+        assert!(
+            keys.judge(&ledger(), &forged, Some(&signature)).unwrap_err().to_string().contains("ops_root")
+        );
     }
 }

@@ -1,0 +1,270 @@
+//! A complete auditor: all checks on several ledgers, and optionally a witness, with their state in one directory.
+//!
+//! ```text
+//! <dir>/<ledger>.audit        the recomputed state
+//! <dir>/<ledger>.values       the log index up to which values were checked
+//! <dir>/<ledger>.signatures   the log index up to which the signatures of authors were checked
+//! <dir>/witness.key           if it exists, recomputed checkpoints are cosigned
+//! ```
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+use std::{fs, io};
+
+use futures::TryStreamExt as _;
+use futures::stream::FuturesUnordered;
+use quorate_client::files::{FileError, create_directory, write_atomically};
+use quorate_client::{Client, Error, Ledger, LogIndex, Policy};
+use quorate_core::name::LedgerName;
+use tokio::net::TcpListener;
+use tokio::sync::mpsc;
+
+use crate::auditor::{Auditor, Bounds};
+use crate::follow::{FollowError, Followed, Options, Submissions, follow};
+use crate::log_witness::LogWitness;
+use crate::progress::Progress;
+use crate::signatures::SignatureCheck;
+use crate::store::StoreError;
+use crate::values::check_values;
+use crate::witness::Witness;
+use crate::witness_key::{self, WitnessKeyError};
+use crate::witness_server::{self, Witnesses};
+
+/// Submissions of a ledger that wait for its audit, at most.
+const SUBMISSIONS: usize = 64;
+
+/// The configuration of a [`Service`].
+#[derive(Debug, Clone)]
+pub struct ServiceConfig {
+    /// The directory for the state. It is created if it does not exist.
+    pub directory: PathBuf,
+    /// The ledgers to audit; see [`all_ledgers`].
+    pub ledgers: Vec<LedgerName>,
+    /// Stop when everything that is certified has been checked.
+    pub once: bool,
+    /// Also read and check every value.
+    pub values: bool,
+    /// How often the replicas are compared.
+    pub compare_every: Duration,
+    /// Cache sizes for each ledger.
+    pub bounds: Bounds,
+    /// Also serve as a witness. This requires a [key](crate::ensure_witness_key).
+    pub witness: Option<WitnessConfig>,
+}
+
+/// The configuration of the witness endpoint, `POST /add-checkpoint` (c2sp.org/tlog-witness).
+#[derive(Debug, Clone)]
+pub struct WitnessConfig {
+    /// The address of the HTTP server.
+    pub listen: SocketAddr,
+    /// The logs whose checkpoints are accepted.
+    pub logs: Policy,
+}
+
+/// Something that the caller may want to log. The audit continues.
+#[derive(Debug, Clone, Copy)]
+pub enum Event<'a> {
+    /// The state of a ledger was opened, and its audit starts at `next`.
+    Opened { ledger: &'a LedgerName, next: LogIndex },
+    /// A restart will repeat some checks of values or signatures.
+    ProgressNotSaved(&'a FileError),
+    /// The signatures of authors cannot be checked at the moment.
+    SignaturesUnchecked { ledger: &'a LedgerName, error: &'a Error },
+}
+
+/// A ledger that passed its audit.
+#[derive(Debug, Clone)]
+pub struct AuditedLedger {
+    pub name: LedgerName,
+    /// The size and the root that were recomputed.
+    pub followed: Followed,
+    /// The number of author signatures that this run verified, or `None` if it could not check them.
+    pub signatures: Option<u64>,
+}
+
+/// A [`Service`] could not start, or has stopped.
+#[derive(Debug, thiserror::Error)]
+pub enum ServiceError {
+    /// The audit of a ledger failed, possibly with a [`Finding`](crate::Finding).
+    #[error("{source}")]
+    Ledger { name: LedgerName, source: Box<FollowError> },
+    #[error(transparent)]
+    Client(#[from] Error),
+    #[error(transparent)]
+    File(#[from] FileError),
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    #[error(transparent)]
+    Key(#[from] WitnessKeyError),
+    #[error(transparent)]
+    Task(#[from] tokio::task::JoinError),
+    #[error("the policy does not list the log of ledger {0}")]
+    NotInPolicy(LedgerName),
+    #[error("a witness needs a key, and there is none")]
+    NoKey,
+    #[error("cannot listen on {address}: {source}")]
+    Listen { address: SocketAddr, source: io::Error },
+    #[error("the witness has stopped")]
+    WitnessStopped,
+}
+
+/// An auditor that has opened its files and its port, and is ready to [run](Service::run).
+pub struct Service {
+    config: ServiceConfig,
+    signatures: SignatureCheck,
+    audits: Vec<LedgerAudit>,
+    witness: Option<(TcpListener, Witnesses)>,
+}
+
+impl Service {
+    /// Opens the state of each ledger, and binds the port of the witness.
+    ///
+    /// # Errors
+    /// If the cluster, the directory or the port cannot be used.
+    pub async fn open(
+        client: &Client,
+        config: ServiceConfig,
+        report: impl Fn(Event<'_>),
+    ) -> Result<Self, ServiceError> {
+        let (directory, bounds) = (&config.directory, config.bounds);
+        create_directory(directory)?;
+        let (mut audits, mut audited) = (Vec::new(), BTreeMap::new());
+        for name in &config.ledgers {
+            let ledger = client.ledger(name.as_str());
+            let origin = origin_of(&ledger, name).await?;
+            let path = directory.join(format!("{name}.audit"));
+            let auditor =
+                tokio::task::spawn_blocking(move || Auditor::open(&path, &origin, bounds)).await??;
+            let submissions = config.witness.as_ref().map(|witness| {
+                let (sender, queue) = mpsc::channel(SUBMISSIONS);
+                audited.insert(auditor.origin().to_owned(), sender);
+                Submissions { logs: witness.logs.clone(), queue }
+            });
+            let witness = witness_key::load(directory)?.map(Witness::new);
+            let options =
+                Options { once: config.once, compare_every: config.compare_every, witness, submissions };
+            report(Event::Opened { ledger: name, next: auditor.next() });
+            let progress = Arc::new(Progress::new());
+            audits.push(LedgerAudit { name: name.clone(), ledger, auditor, options, progress });
+        }
+        let mut witness = None;
+        if let Some(WitnessConfig { listen: address, logs }) = config.witness.clone() {
+            let key = witness_key::load(directory)?.ok_or(ServiceError::NoKey)?;
+            let others = LogWitness::open(directory, key, logs)?;
+            let listener = TcpListener::bind(address)
+                .await
+                .map_err(|source| ServiceError::Listen { address, source })?;
+            witness = Some((listener, Witnesses { others, audited }));
+        }
+        Ok(Self { signatures: SignatureCheck::new(client.clone(), config.once), config, audits, witness })
+    }
+
+    /// The progress of each ledger, for metrics and readiness checks.
+    #[must_use]
+    pub fn progress(&self) -> Vec<(LedgerName, Arc<Progress>)> {
+        self.audits.iter().map(|audit| (audit.name.clone(), Arc::clone(&audit.progress))).collect()
+    }
+
+    /// Audits until the future is dropped. With [`ServiceConfig::once`], it returns the ledgers sorted by name.
+    ///
+    /// # Errors
+    /// The first failure in any ledger stops all audits.
+    pub async fn run(self, report: impl Fn(Event<'_>)) -> Result<Vec<AuditedLedger>, ServiceError> {
+        let Self { config, signatures, audits, witness } = self;
+        let audits: FuturesUnordered<_> =
+            audits.into_iter().map(|audit| audit.run(&config, &signatures, &report)).collect();
+        let witnessing = async {
+            match witness {
+                Some((listener, witnesses)) => witness_server::serve(listener, witnesses).await,
+                None => std::future::pending().await,
+            }
+        };
+        let mut done = tokio::select! {
+            () = witnessing => return Err(ServiceError::WitnessStopped),
+            done = audits.try_collect::<Vec<_>>() => done?,
+        };
+        done.sort_by(|a, b| a.name.cmp(&b.name));
+        Ok(done)
+    }
+}
+
+struct LedgerAudit {
+    name: LedgerName,
+    ledger: Ledger,
+    auditor: Auditor,
+    options: Options,
+    progress: Arc<Progress>,
+}
+
+impl LedgerAudit {
+    async fn run(
+        self,
+        config: &ServiceConfig,
+        check: &SignatureCheck,
+        report: &impl Fn(Event<'_>),
+    ) -> Result<AuditedLedger, ServiceError> {
+        let Self { name, ledger, auditor, options, progress } = self;
+        let bookmark = |extension: &str| Bookmark(config.directory.join(format!("{name}.{extension}")));
+        let values = async {
+            if !config.values {
+                return Ok(());
+            }
+            let bookmark = bookmark("values");
+            check_values(&ledger, bookmark.read(), config.once, |next| bookmark.write(next, report)).await
+        };
+        let signatures = async {
+            let bookmark = bookmark("signatures");
+            let hindered = |error: &Error| report(Event::SignaturesUnchecked { ledger: &name, error });
+            check.run(&name, bookmark.read(), |next| bookmark.write(next, report), hindered).await
+        };
+        let result = tokio::try_join!(follow(&ledger, auditor, options, &progress), values, signatures);
+        match result {
+            Ok((followed, (), signatures)) => Ok(AuditedLedger { name, followed, signatures }),
+            Err(error) => Err(ServiceError::Ledger { name, source: Box::new(error) }),
+        }
+    }
+}
+
+/// A file that says how far a ledger was checked. Without it the check begins anew, which costs only time.
+struct Bookmark(PathBuf);
+
+impl Bookmark {
+    fn read(&self) -> LogIndex {
+        LogIndex::new(fs::read_to_string(&self.0).ok().and_then(|text| text.trim().parse().ok()).unwrap_or(0))
+    }
+
+    fn write(&self, next: LogIndex, report: &impl Fn(Event<'_>)) {
+        if let Err(error) = write_atomically(&self.0, format!("{next}\n").as_bytes()) {
+            report(Event::ProgressNotSaved(&error));
+        }
+    }
+}
+
+/// Lists all ledgers of a cluster, including `_system` and `_audit`.
+///
+/// # Errors
+/// If a call to the cluster fails.
+pub async fn all_ledgers(client: &Client) -> Result<Vec<LedgerName>, Error> {
+    let mut names = vec![LedgerName::system()];
+    match client.ledger(LedgerName::AUDIT).policy().await {
+        Ok(_) => names.push(LedgerName::audit()),
+        Err(Error::NotFound { .. }) => {}
+        Err(error) => return Err(error),
+    }
+    for ledger in client.list_ledgers().await? {
+        names.extend(LedgerName::new(&ledger.name).ok().filter(|name| !name.is_system()));
+    }
+    Ok(names)
+}
+
+/// The origin of a ledger, from the policy by which its checkpoints are verified.
+async fn origin_of(ledger: &Ledger, name: &LedgerName) -> Result<String, ServiceError> {
+    let policy = ledger.policy().await?;
+    let mut origins = policy.logs().iter().map(|log| log.key().name());
+    let ending = format!("/{name}");
+    let found = origins.find(|origin| origin.ends_with(&ending)).map(str::to_owned);
+    found.ok_or_else(|| ServiceError::NotInPolicy(name.clone()))
+}
