@@ -2,34 +2,38 @@
 
 use std::time::Duration;
 
-/// Milliseconds in each unit, longest first where one is a prefix of another.
-const UNITS: [(&str, u64); 5] = [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)];
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum DurationError {
+    #[error("{0:?} is not a duration: write 500ms, 10s, 5m, 12h, 30d or 1h30m")]
+    Invalid(String),
+    #[error("it must be longer than nothing")]
+    Zero,
+}
 
 /// Reads a duration. A number without a unit is refused: nobody should have to guess it.
-pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
-    let wrong = || format!("{text:?} is not a duration: write 500ms, 10s, 5m, 12h, 30d or 1h30m");
-    if text.is_empty() {
-        return Err(wrong());
+pub(crate) fn parse_duration(text: &str) -> Result<Duration, DurationError> {
+    // The terms are added here because humantime can panic when a sum overflows.
+    let mut terms = text.as_bytes().chunk_by(|left, right| left.is_ascii_digit() || !right.is_ascii_digit());
+    let total = terms.try_fold(0_u64, |total, term| total.checked_add(term_ms(str::from_utf8(term).ok()?)?));
+    total
+        .filter(|_| !text.is_empty())
+        .map(Duration::from_millis)
+        .ok_or_else(|| DurationError::Invalid(text.to_owned()))
+}
+
+/// Accepts only the documented units: humantime would read the typo `5M` as five months.
+fn term_ms(term: &str) -> Option<u64> {
+    match term.split_at(term.find(|c: char| !c.is_ascii_digit())?) {
+        (number, "ms") => number.parse().ok(),
+        (_, "s" | "m" | "h" | "d") => humantime::parse_duration(term).ok()?.as_millis().try_into().ok(),
+        _ => None,
     }
-    let (mut rest, mut total) = (text, 0_u64);
-    while !rest.is_empty() {
-        let digits = rest.find(|c: char| !c.is_ascii_digit()).ok_or_else(wrong)?;
-        let (number, after) = rest.split_at(digits);
-        let number: u64 = number.parse().map_err(|_| wrong())?;
-        let letters = after.find(|c: char| c.is_ascii_digit()).unwrap_or(after.len());
-        let (unit, next) = after.split_at(letters);
-        let (_, millis) = UNITS.iter().find(|(name, _)| *name == unit).ok_or_else(wrong)?;
-        let part = number.checked_mul(*millis).ok_or_else(wrong)?;
-        total = total.checked_add(part).ok_or_else(wrong)?;
-        rest = next;
-    }
-    Ok(Duration::from_millis(total))
 }
 
 /// Reads a duration that is longer than 0: a time to wait.
-pub(crate) fn parse_nonzero_duration(text: &str) -> Result<Duration, String> {
+pub(crate) fn parse_nonzero_duration(text: &str) -> Result<Duration, DurationError> {
     match parse_duration(text)? {
-        Duration::ZERO => Err("it must be longer than nothing".to_owned()),
+        Duration::ZERO => Err(DurationError::Zero),
         duration => Ok(duration),
     }
 }
@@ -54,10 +58,22 @@ mod tests {
 
     #[test]
     fn what_is_no_duration_is_refused_with_examples() {
-        for text in
-            ["", "10", "s", "10 s", "-1s", "1.5h", "10x", "99999999999999999999s", "999999999999999999d"]
-        {
-            assert!(parse_duration(text).unwrap_err().contains("1h30m"), "{text}");
+        for text in [
+            "",
+            "10",
+            "s",
+            "10 s",
+            "-1s",
+            "1.5h",
+            "10x",
+            "0",
+            "5M",
+            "1h 30m",
+            "18446744073709551615s1000ms",
+            "99999999999999999999s",
+            "999999999999999999d",
+        ] {
+            assert!(parse_duration(text).unwrap_err().to_string().contains("1h30m"), "{text}");
         }
         assert!(parse_nonzero_duration("0ms").is_err());
     }

@@ -8,10 +8,10 @@ mod nodes;
 mod time_range;
 mod write;
 
-pub(crate) use artifacts::{ArtifactArgs, Hashed, RecordArgs};
-pub(crate) use duration::{parse_duration, parse_nonzero_duration};
+pub(crate) use artifacts::{ArtifactArgs, RecordArgs, parse_attribute, parse_key_id};
+pub(crate) use duration::{DurationError, parse_duration, parse_nonzero_duration};
 pub(crate) use global::Global;
 pub(crate) use key::{KeyArgs, KeyAs};
-pub(crate) use nodes::{NodeSpec, NodesArgs};
+pub(crate) use nodes::{NodeSpec, NodeSpecError, NodesArgs};
 pub(crate) use time_range::TimeRangeArgs;
 pub(crate) use write::{WaitFor, WriteArgs};

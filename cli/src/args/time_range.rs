@@ -36,8 +36,12 @@ impl TimeRangeArgs {
     }
 }
 
+#[derive(Debug, thiserror::Error)]
+#[error("write 2026-12-01, 2026-12-01T09:30:00+01:00, or 7d for so long ago")]
+struct TimeError;
+
 /// A date alone stands for the time `into_day_us` after its beginning.
-fn parse(text: &str, into_day_us: i64) -> Result<Micros, String> {
+fn parse(text: &str, into_day_us: i64) -> Result<Micros, TimeError> {
     if let Ok(ago) = parse_duration(text) {
         let ago = u64::try_from(ago.as_micros()).unwrap_or(u64::MAX);
         return Ok(Micros::new(clock::now().get().saturating_sub(ago)));
@@ -57,9 +61,7 @@ fn parse(text: &str, into_day_us: i64) -> Result<Micros, String> {
     });
     // A time before 1970 is a year with two digits, or the day in its place.
     let micros = day.or(time).and_then(|micros| u64::try_from(micros).ok());
-    micros
-        .map(Micros::new)
-        .ok_or_else(|| "write 2026-12-01, 2026-12-01T09:30:00+01:00, or 7d for so long ago".to_owned())
+    micros.map(Micros::new).ok_or(TimeError)
 }
 
 #[cfg(test)]

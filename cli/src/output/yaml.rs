@@ -5,179 +5,93 @@
 //! in a quoted string. Names of fields stand without quotes; they are plain words in every document, and one that were not
 //! would be an error, not broken YAML.
 
-use std::io::{self, Write};
+use std::fmt;
 
-use serde::Serialize;
-use serde_json::ser::{CharEscape, CompactFormatter, Formatter, Serializer};
+use serde::de::{MapAccess, Visitor};
+use serde::ser::Error as _;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde_saphyr::{DoubleQuoted, SerializeError, ser_options};
 
 /// A value as YAML, with a newline at the end.
-pub(super) fn text<T: Serialize>(value: &T) -> Result<String, String> {
-    let mut bytes = Vec::new();
-    let mut serializer = Serializer::with_formatter(&mut bytes, Yaml::default());
-    value.serialize(&mut serializer).map_err(|error| error.to_string())?;
-    bytes.push(b'\n');
-    String::from_utf8(bytes).map_err(|error| error.to_string())
+pub(super) fn text<T: Serialize>(value: &T) -> Result<String, SerializeError> {
+    let node = serde_json::to_vec(value).and_then(|json| serde_json::from_slice::<Node>(&json));
+    let options = ser_options! { compact_list_indent: false };
+    Ok(with_json_escapes(&serde_saphyr::to_string_with_options(
+        &node.map_err(SerializeError::custom)?,
+        options,
+    )?))
 }
 
-/// What the next thing is written after.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-enum After {
-    /// Nothing: the very beginning.
-    #[default]
-    Start,
-    /// `name:`.
-    Name,
-    /// `-`.
-    Dash,
+/// A JSON value whose strings are marked for double quotes.
+#[derive(Serialize, Deserialize)]
+#[serde(untagged)]
+enum Node {
+    String(DoubleQuoted<String>),
+    List(Vec<Node>),
+    Object(Fields),
+    Scalar(serde_json::Value),
 }
 
-/// Writes block YAML where serde_json would write brackets.
-#[derive(Debug, Default)]
-struct Yaml {
-    after: After,
-    /// For each list and object that is open: whether nothing is in it yet.
-    open: Vec<bool>,
-    in_name: bool,
+/// The fields of an object in their original order, which `serde_json::Value` does not preserve.
+struct Fields(Vec<(String, Node)>);
+
+impl Serialize for Fields {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        if let Some((name, _)) = self.0.iter().find(|(name, _)| !is_plain(name)) {
+            return Err(S::Error::custom(format!("{name:?} cannot be the name of a field")));
+        }
+        serializer.collect_map(self.0.iter().map(|(name, value)| (name, value)))
+    }
 }
 
-impl Yaml {
-    /// Before a value on the line of its name or dash.
-    fn space<W: ?Sized + Write>(&self, writer: &mut W) -> io::Result<()> {
-        if self.after == After::Start { Ok(()) } else { writer.write_all(b" ") }
+impl<'de> Deserialize<'de> for Fields {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_map(Self(Vec::new()))
+    }
+}
+
+impl<'de> Visitor<'de> for Fields {
+    type Value = Self;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
     }
 
-    /// Before an entry of the innermost list or object.
-    fn line<W: ?Sized + Write>(&mut self, writer: &mut W) -> io::Result<()> {
-        let depth = self.open.len().saturating_sub(1);
-        let is_first = self.open.last_mut().is_some_and(std::mem::take);
-        match self.after {
-            After::Start if is_first => Ok(()),
-            // The first entry of what is in a list stands behind the dash.
-            After::Dash if is_first => writer.write_all(b" "),
-            _ => {
-                writer.write_all(b"\n")?;
-                (0..depth).try_for_each(|_| writer.write_all(b"  "))
+    fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Self, A::Error> {
+        while let Some(field) = map.next_entry()? {
+            self.0.push(field);
+        }
+        Ok(self)
+    }
+}
+
+/// Replaces the escapes that only YAML has, so that every quoted string is also a JSON string.
+fn with_json_escapes(yaml: &str) -> String {
+    let (mut text, mut chars) = (String::with_capacity(yaml.len()), yaml.chars());
+    while let Some(character) = chars.next() {
+        text.push(character);
+        if character != '\\' {
+            continue;
+        }
+        match chars.next() {
+            Some('0') => text.push_str("u0000"),
+            Some('a') => text.push_str("u0007"),
+            Some('v') => text.push_str("u000b"),
+            Some('e') => text.push_str("u001b"),
+            Some('N') => text.push_str("u0085"),
+            Some('L') => text.push_str("u2028"),
+            Some('P') => text.push_str("u2029"),
+            Some('x') => {
+                text.push_str("u00");
+                // JSON output escapes these too, in lower case.
+                if chars.as_str().starts_with(['0', '1']) {
+                    text.extend(chars.by_ref().take(2).map(|digit| digit.to_ascii_lowercase()));
+                }
             }
+            other => text.extend(other),
         }
     }
-
-    fn begin(&mut self) {
-        self.open.push(true);
-    }
-
-    fn end<W: ?Sized + Write>(&mut self, writer: &mut W, empty: &[u8]) -> io::Result<()> {
-        if self.open.pop() == Some(true) {
-            self.space(writer)?;
-            writer.write_all(empty)?;
-        }
-        Ok(())
-    }
-}
-
-macro_rules! scalars {
-    ($($name:ident: $type:ty,)*) => {$(
-        fn $name<W: ?Sized + Write>(&mut self, writer: &mut W, value: $type) -> io::Result<()> {
-            self.space(writer)?;
-            CompactFormatter.$name(writer, value)
-        }
-    )*};
-}
-
-impl Formatter for Yaml {
-    scalars! {
-        write_bool: bool,
-        write_i8: i8,
-        write_i16: i16,
-        write_i32: i32,
-        write_i64: i64,
-        write_i128: i128,
-        write_u8: u8,
-        write_u16: u16,
-        write_u32: u32,
-        write_u64: u64,
-        write_u128: u128,
-        write_f32: f32,
-        write_f64: f64,
-        write_number_str: &str,
-    }
-
-    fn write_null<W: ?Sized + Write>(&mut self, writer: &mut W) -> io::Result<()> {
-        self.space(writer)?;
-        writer.write_all(b"null")
-    }
-
-    fn begin_string<W: ?Sized + Write>(&mut self, writer: &mut W) -> io::Result<()> {
-        if self.in_name {
-            return Ok(());
-        }
-        self.space(writer)?;
-        writer.write_all(b"\"")
-    }
-
-    fn end_string<W: ?Sized + Write>(&mut self, writer: &mut W) -> io::Result<()> {
-        if self.in_name { Ok(()) } else { writer.write_all(b"\"") }
-    }
-
-    fn write_string_fragment<W: ?Sized + Write>(&mut self, writer: &mut W, text: &str) -> io::Result<()> {
-        if self.in_name && !is_plain(text) {
-            return Err(io::Error::other(format!("{text:?} cannot be the name of a field")));
-        }
-        for character in text.chars() {
-            match is_printable(character) {
-                true => write!(writer, "{character}")?,
-                // None of these is beyond four digits.
-                false => write!(writer, "\\u{:04X}", u32::from(character))?,
-            }
-        }
-        Ok(())
-    }
-
-    fn write_char_escape<W: ?Sized + Write>(&mut self, writer: &mut W, escape: CharEscape) -> io::Result<()> {
-        if self.in_name {
-            return Err(io::Error::other("a name of a field has no escapes"));
-        }
-        CompactFormatter.write_char_escape(writer, escape)
-    }
-
-    fn begin_array<W: ?Sized + Write>(&mut self, _: &mut W) -> io::Result<()> {
-        self.begin();
-        Ok(())
-    }
-
-    fn end_array<W: ?Sized + Write>(&mut self, writer: &mut W) -> io::Result<()> {
-        self.end(writer, b"[]")
-    }
-
-    fn begin_array_value<W: ?Sized + Write>(&mut self, writer: &mut W, _: bool) -> io::Result<()> {
-        self.line(writer)?;
-        self.after = After::Dash;
-        writer.write_all(b"-")
-    }
-
-    fn begin_object<W: ?Sized + Write>(&mut self, _: &mut W) -> io::Result<()> {
-        self.begin();
-        Ok(())
-    }
-
-    fn end_object<W: ?Sized + Write>(&mut self, writer: &mut W) -> io::Result<()> {
-        self.end(writer, b"{}")
-    }
-
-    fn begin_object_key<W: ?Sized + Write>(&mut self, writer: &mut W, _: bool) -> io::Result<()> {
-        self.line(writer)?;
-        self.in_name = true;
-        Ok(())
-    }
-
-    fn end_object_key<W: ?Sized + Write>(&mut self, writer: &mut W) -> io::Result<()> {
-        self.in_name = false;
-        self.after = After::Name;
-        writer.write_all(b":")
-    }
-
-    fn begin_object_value<W: ?Sized + Write>(&mut self, _: &mut W) -> io::Result<()> {
-        Ok(())
-    }
+    text
 }
 
 /// Whether a name needs no quotes: a word that YAML takes for nothing else.
@@ -187,14 +101,6 @@ fn is_plain(name: &str) -> bool {
     let word = name.starts_with(|c: char| c.is_ascii_lowercase())
         && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_');
     word && !MEANS_SOMETHING.contains(&name)
-}
-
-/// What may stand in a quoted string (YAML 1.2 §5.1), less what older readers take for the end of a line.
-const fn is_printable(character: char) -> bool {
-    !matches!(
-        character,
-        '\0'..='\u{1f}' | '\u{7f}'..='\u{9f}' | '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}'
-    )
 }
 
 #[cfg(test)]
@@ -249,6 +155,14 @@ mod tests {
         for line_end in ["a\nb\r\n", "\u{85}", "\u{2028}x\u{2029}", "\u{feff}bom", "tab\tquote\"back\\slash"]
         {
             assert_eq!(parsed(&text(&json!([line_end])).unwrap()), json!([line_end]));
+        }
+    }
+
+    #[test]
+    fn strings_are_quoted_and_escaped_as_in_json() {
+        let controls: String = ('\0'..=' ').collect();
+        for string in ["no", "1e3", "2026-01-01", "1:30", r"\0\x1F", &controls, &"long ".repeat(100)] {
+            assert_eq!(text(&json!({ "a": string })).unwrap(), format!("a: {}\n", json!(string)));
         }
     }
 
