@@ -171,6 +171,7 @@ fn inside(arguments: &Arguments, folder: &Path) -> Result {
     abort::install_panic_hook();
     if let Some(filter) = &arguments.log {
         let time: fn(&mut Writer<'_>) -> std::fmt::Result = |line| write!(line, "{:?}", kernel::elapsed());
+        let filter = quorate_node::log_filter::expand(filter);
         let log = tracing_subscriber::fmt().with_env_filter(format!("turmoil::sim=info,{filter}"));
         log.with_timer(time).with_ansi(false).with_writer(io::stderr).init();
     }

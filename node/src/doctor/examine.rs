@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
-use super::{Finding, certificates, disk, files, ports, system};
+use super::{Finding, disk, files, ports, system};
 use crate::{
     agent::{AgentKey, PublicKey},
     clock::Clock,
-    config::{NodeConfig, cluster::Cluster},
+    config::{NodeConfig, check::node_certificates, cluster::Cluster},
     lifecycle,
 };
 
@@ -34,7 +34,7 @@ pub async fn examine(config: &Path, clock: &Clock) -> (Vec<Finding>, Option<(Nod
     found.push(keys(&loaded, &cluster));
     found.extend(signer(&loaded).await);
     found.extend(files::examine(&loaded, &cluster, clock));
-    found.extend(certificates::examine(&loaded, &cluster, clock.now()));
+    found.extend(node_certificates(&loaded, &cluster, clock.now()));
     found.extend(disk::examine(&loaded, clock));
     found.extend(system::examine(&loaded));
     found.extend(ports::examine(&loaded, &cluster).await);

@@ -5,17 +5,16 @@
 //! was found and, unless all is well, what to do next. The state of the cluster as a whole is for the caller to ask
 //! over the network.
 
-mod certificates;
 mod disk;
 mod examine;
 mod files;
-mod finding;
 mod ports;
 mod system;
 #[cfg(test)]
 mod tests;
 
-pub use certificates::operator_certificate;
 pub use examine::examine;
-pub use finding::{Finding, Verdict};
-pub use ports::client_address;
+pub use quorate_config::{
+    check::{Finding, Verdict, operator_certificate},
+    client_address,
+};

@@ -6,16 +6,11 @@ use std::{
 };
 
 use quorate_core::position::NodeId;
-use tokio::{
-    io::{AsyncReadExt as _, AsyncWriteExt as _},
-    net::TcpStream,
-};
+use quorate_net::{http::probe, reachable};
+use tokio::net::TcpStream;
 
 use super::Finding;
-use crate::{
-    config::{NodeConfig, cluster::Cluster},
-    tls::hosts,
-};
+use crate::config::{NodeConfig, cluster::Cluster};
 
 /// How long a port may take to answer.
 const ANSWERS_IN: Duration = Duration::from_secs(2);
@@ -43,40 +38,9 @@ pub(super) async fn examine(config: &NodeConfig, cluster: &Cluster) -> Vec<Findi
 
 /// Whether a node answers `/livez` there.
 async fn is_running(http: SocketAddr) -> bool {
-    let ask = async {
-        let mut stream = TcpStream::connect(reachable(http)).await?;
-        stream.write_all(b"GET /livez HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").await?;
-        let mut answer = [0; 12];
-        stream.read_exact(&mut answer).await?;
-        Ok::<_, std::io::Error>(answer.ends_with(b" 200"))
-    };
-    matches!(tokio::time::timeout(ANSWERS_IN, ask).await, Ok(Ok(true)))
-}
-
-/// Where this machine reaches the node's client port, by a name in its certificate.
-#[must_use]
-pub fn client_address(config: &NodeConfig) -> String {
-    let address = reachable(config.listen.client);
-    let tls = config.tls.as_ref().filter(|_| !config.listen.insecure_plaintext);
-    let name = tls.and_then(|tls| hosts(&tls.server_certificate)?.into_iter().next());
-    match name {
-        Some(name) if name.contains(':') => format!("[{name}]:{}", address.port()),
-        Some(name) => format!("{name}:{}", address.port()),
-        None => address.to_string(),
-    }
-}
-
-/// The address to dial for one that is listened on.
-fn reachable(address: SocketAddr) -> SocketAddr {
-    let mut address = address;
-    if address.ip().is_unspecified() {
-        address.set_ip(if address.is_ipv4() {
-            std::net::Ipv4Addr::LOCALHOST.into()
-        } else {
-            std::net::Ipv6Addr::LOCALHOST.into()
-        });
-    }
-    address
+    probe(&reachable(http).to_string(), "/livez", ANSWERS_IN)
+        .await
+        .is_ok_and(|response| response.status == 200)
 }
 
 async fn answers(name: &'static str, address: SocketAddr) -> Finding {

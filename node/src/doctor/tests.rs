@@ -8,6 +8,7 @@ use crate::{
     clock::Clock,
     config::{
         NodeConfig,
+        check::node_certificates,
         cluster::{Cluster, SettingsFile},
     },
     setup::provision::{CONFIG_FILE, NodePlan, Plan, provision},
@@ -109,7 +110,7 @@ async fn certificates_are_judged_by_time_authority_and_name() {
     let cluster = Cluster::load(&config.node.cluster_file).unwrap();
     let at = |seconds: u64| Micros::from_secs(clock.now().as_secs() + seconds).unwrap();
     let judge = |config: &NodeConfig, cluster: &Cluster, seconds| {
-        let found = certificates::examine(config, cluster, at(seconds));
+        let found = node_certificates(config, cluster, at(seconds));
         found.iter().map(|finding| finding.verdict).collect::<Vec<_>>()
     };
     assert_eq!(judge(&config, &cluster, 0), [Verdict::Ok; 2]);
@@ -142,7 +143,7 @@ async fn an_operator_of_another_cluster_and_a_node_that_joined_later_are_judged_
     let config = NodeConfig::load(&node.join(CONFIG_FILE)).unwrap();
     let mut cluster = Cluster::load(&config.node.cluster_file).unwrap();
     cluster.members.remove(&quorate_core::position::NodeId::new(1));
-    let found = certificates::examine(&config, &cluster, clock.now());
+    let found = node_certificates(&config, &cluster, clock.now());
     assert!(found.iter().all(|finding| finding.verdict == Verdict::Ok), "{found:?}");
     assert_eq!(client_address(&config), format!("127.0.0.1:{}", config.listen.client.port()));
 }

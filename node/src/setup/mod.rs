@@ -14,13 +14,13 @@
 
 mod continuation;
 mod downgrade;
-pub mod provision;
 mod recover;
 mod restore;
 mod successor;
 
-pub use continuation::{Continued, ContinuedFile, ContinuedLedgerFile};
+pub(crate) use continuation::check_history;
 pub use downgrade::{DowngradeError, downgrade};
+pub use quorate_config::{Continued, ContinuedFile, ContinuedLedgerFile, provision};
 pub use quorate_ledger::system::Lineage;
 pub use recover::{Recovered, Survivor, recover};
 pub use restore::{Restored, restore};

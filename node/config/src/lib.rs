@@ -1,0 +1,35 @@
+//! The files that define a cluster and its nodes. Nothing here opens a data directory or a connection.
+//!
+//! * [`NodeConfig`]: the configuration of one node
+//! * [`cluster`]: the cluster file, which is the same on every node; [`addresses`]: where nodes have moved since
+//! * [`provision`]: creates the keys, certificates and configuration of a new cluster
+//! * [`invitation`]: what a new node needs to join
+//! * [`renew`], [`check`]: renew and check certificates
+
+pub mod addresses;
+pub mod check;
+pub mod cluster;
+pub mod console;
+pub mod invitation;
+pub mod provision;
+pub mod renew;
+
+mod continuation;
+mod hosts;
+mod limits;
+mod node;
+mod quota;
+mod validation;
+mod witness;
+
+pub use continuation::{Continued, ContinuedFile, ContinuedLedgerFile};
+pub use hosts::client_address;
+pub use limits::Limits;
+pub use node::{
+    ConfigError, Identity, Keys, Listen, Log, LogFormat, MIN_RESERVE, NodeConfig, Raft, Scrub, Snapshot,
+    Storage,
+};
+pub use quorate_net::tls::CertificateFiles as Tls;
+pub use quota::{Quota, Quotas, SharedQuotas};
+pub use validation::ValidationError;
+pub use witness::{WitnessError, WitnessSettings};

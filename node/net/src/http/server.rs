@@ -1,0 +1,168 @@
+//! Connections of the HTTP port.
+//!
+//! Contract: idle connections keep nobody out. Half of the listener's places are served, and the rest is for those who arrive:
+//! each takes the place of the connection that has begun no request for the longest time.
+
+use std::{
+    convert::Infallible,
+    future::Future,
+    pin::pin,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+
+use bytes::Bytes;
+use http_body_util::Full;
+use hyper::{Request, Response, body::Incoming as RequestBody, server::conn::http1, service::service_fn};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use quorate_runtime::clock::Clock;
+use tokio::{
+    sync::watch,
+    task::{AbortHandle, JoinSet},
+};
+
+use super::{
+    respond::{respond, timed_out},
+    source::HttpSource,
+};
+use crate::tls::{Connection, Incoming};
+
+/// How long a client may take.
+#[derive(Clone, Copy, Debug)]
+pub struct Deadlines {
+    /// For a request's head, from the moment the connection is ready for it. So this also limits how long a connection
+    /// may be idle.
+    pub head: Duration,
+    /// For the source to answer.
+    pub answer: Duration,
+    /// After this time a connection is closed, once the request in progress is answered...
+    pub connection: Duration,
+    /// ...or after this much longer, even if the client does not read the answer. Also the time for requests in
+    /// progress when the server stops.
+    pub grace: Duration,
+}
+
+impl Default for Deadlines {
+    fn default() -> Self {
+        Self {
+            head: Duration::from_secs(10),
+            answer: Duration::from_secs(10),
+            connection: Duration::from_secs(300),
+            grace: Duration::from_secs(5),
+        }
+    }
+}
+
+/// The longest head of a request, bytes.
+const MAX_HEAD: usize = 16 << 10;
+
+/// Serves `source` on all connections of `incoming` until `shutdown` completes. Then it accepts no more, gives requests
+/// in progress their grace time, and returns.
+pub async fn serve<S: HttpSource>(
+    incoming: Incoming,
+    source: Arc<S>,
+    deadlines: Deadlines,
+    shutdown: impl Future<Output = ()>,
+) {
+    let handler = move |request| {
+        let source = Arc::clone(&source);
+        async move { respond(&*source, &request).await }
+    };
+    serve_with(incoming, handler, deadlines, shutdown).await;
+}
+
+/// The same limits for a port with other paths: `handler` answers its requests.
+pub async fn serve_with<A: Future<Output = Response<Full<Bytes>>> + Send + 'static>(
+    mut incoming: Incoming,
+    handler: impl Fn(Request<RequestBody>) -> A + Clone + Send + 'static,
+    deadlines: Deadlines,
+    shutdown: impl Future<Output = ()>,
+) {
+    let (stop, stopping) = watch::channel(());
+    let mut tasks = JoinSet::new();
+    let mut open: Vec<(LastUse, AbortHandle)> = Vec::new();
+    let mut shutdown = pin!(shutdown);
+    loop {
+        let connection = tokio::select! {
+            connection = incoming.accept() => connection,
+            () = &mut shutdown => None,
+        };
+        let Some(connection) = connection else { break };
+        while tasks.try_join_next().is_some() {}
+        make_room(&mut open, incoming.limit() / 2);
+        let used = LastUse::default();
+        used.note();
+        let serving =
+            serve_connection(connection, used.clone(), handler.clone(), deadlines, stopping.clone());
+        open.push((used, tasks.spawn(serving)));
+    }
+    drop((incoming, stop));
+    while tasks.join_next().await.is_some() {}
+}
+
+/// When a connection was made, or began its last request: monotonic, nanoseconds.
+#[derive(Clone, Default)]
+struct LastUse(Arc<AtomicU64>);
+
+impl LastUse {
+    fn note(&self) {
+        let now = Clock::system().monotonic().as_nanos();
+        self.0.store(u64::try_from(now).unwrap_or(u64::MAX), Ordering::Relaxed);
+    }
+}
+
+/// Ends a connection if `most` are open.
+fn make_room(open: &mut Vec<(LastUse, AbortHandle)>, most: usize) {
+    open.retain(|(_, task)| !task.is_finished());
+    if open.len() >= most
+        && let Some(oldest) = (0..open.len()).min_by_key(|at| open[*at].0.0.load(Ordering::Relaxed))
+    {
+        open.swap_remove(oldest).1.abort();
+        metrics::counter!("quorate_connections_refused_total", "listener" => "http", "reason" => "limit")
+            .increment(1);
+    }
+}
+
+/// `stopping` changes when the server stops.
+async fn serve_connection<A: Future<Output = Response<Full<Bytes>>>>(
+    connection: Connection,
+    used: LastUse,
+    handler: impl Fn(Request<RequestBody>) -> A,
+    deadlines: Deadlines,
+    mut stopping: watch::Receiver<()>,
+) {
+    let remote = connection.info().remote;
+    let service = service_fn(move |request: Request<RequestBody>| {
+        used.note();
+        let answer = handler(request);
+        async move {
+            let answer = tokio::time::timeout(deadlines.answer, answer).await;
+            Ok::<_, Infallible>(answer.unwrap_or_else(|_| timed_out()))
+        }
+    });
+    let mut served = pin!(
+        http1::Builder::new()
+            .timer(TokioTimer::new())
+            .header_read_timeout(deadlines.head)
+            .max_buf_size(MAX_HEAD)
+            .serve_connection(TokioIo::new(connection), service)
+    );
+    tokio::select! {
+        ended = served.as_mut() => return log(ended, remote),
+        _ = stopping.changed() => {}
+        () = tokio::time::sleep(deadlines.connection) => {}
+    }
+    served.as_mut().graceful_shutdown();
+    if let Ok(ended) = tokio::time::timeout(deadlines.grace, served).await {
+        log(ended, remote);
+    }
+}
+
+fn log(ended: hyper::Result<()>, remote: std::net::SocketAddr) {
+    if let Err(error) = ended {
+        tracing::debug!(listener = "http", %remote, %error, "connection ended");
+    }
+}
