@@ -8,10 +8,11 @@ use clap::{CommandFactory as _, Parser, Subcommand, ValueEnum as _};
 use crate::args::Global;
 use crate::commands::{
     access, audit, authenticate, backup, bench, certificates, checkpoint, completions, console, context,
-    delete, dev, doctor, downgrade, erase, evidence, get, health, history, import, init, inspect, join,
-    ledger, list, login, manual, member, metrics, notarize, plan, policy, put, recover, scan, server, signer,
-    status, tx, untrust, verify, watch,
+    delete, doctor, erase, evidence, get, health, history, import, init, inspect, ledger, list, login,
+    manual, member, metrics, notarize, plan, policy, put, scan, signer, status, tx, untrust, verify, watch,
 };
+#[cfg(feature = "server")]
+use crate::commands::{dev, downgrade, join, recover, server};
 use crate::error::{CliError, Exit};
 use crate::output::{Format, Output};
 
@@ -33,6 +34,7 @@ Exit codes: 0 done · 1 error · 2 wrong command line · 3 unavailable or unknow
             4 not found, or an artifact that is not trusted · 5 the ledger is frozen
             10 verification failed"
 )]
+#[cfg_attr(not(feature = "server"), command(before_help = crate::client_only::NOTICE))]
 pub(crate) struct Cli {
     #[command(flatten)]
     pub(crate) global: Global,
@@ -44,6 +46,7 @@ pub(crate) struct Cli {
 /// In the order of `--help`: what a newcomer needs comes first.
 #[derive(Debug, Subcommand)]
 enum Command {
+    #[cfg(feature = "server")]
     Dev(dev::Args),
     Put(put::Args),
     Get(get::Args),
@@ -75,16 +78,20 @@ enum Command {
     List(list::Args),
 
     Init(init::Args),
+    #[cfg(feature = "server")]
     Server(server::Args),
     Health(health::Args),
     Doctor(doctor::Args),
     Metrics(metrics::Args),
     Member(member::Args),
+    #[cfg(feature = "server")]
     Join(join::Args),
     Certificates(certificates::Args),
     Signer(signer::Args),
     Backup(backup::Args),
+    #[cfg(feature = "server")]
     Recover(recover::Args),
+    #[cfg(feature = "server")]
     Downgrade(downgrade::Args),
     Plan(plan::Args),
     Bench(bench::Args),
@@ -101,6 +108,7 @@ impl Cli {
     pub(crate) fn run(&self) -> Result<Exit, CliError> {
         let global = &self.global;
         match &self.command {
+            #[cfg(feature = "server")]
             Command::Dev(args) => dev::run(global, args),
             Command::Put(args) => put::run(global, args),
             Command::Get(args) => get::run(global, args),
@@ -122,21 +130,25 @@ impl Cli {
             Command::Audit(args) => audit::run(global, args),
             Command::Notarize(args) => notarize::run(global, args),
             Command::Authenticate(args) => authenticate::run(global, args),
-            Command::Untrust(args) => untrust::run(global, args, untrust::UNTRUST),
-            Command::Unsupport(args) => untrust::run(global, args, untrust::UNSUPPORT),
+            Command::Untrust(args) => untrust::untrust(global, args),
+            Command::Unsupport(args) => untrust::unsupport(global, args),
             Command::Inspect(args) => inspect::run(global, args),
             Command::List(args) => list::run(global, args),
             Command::Init(args) => init::run(global, args),
+            #[cfg(feature = "server")]
             Command::Server(args) => server::run(global, args),
             Command::Health(args) => health::run(global, args),
             Command::Doctor(args) => doctor::run(global, args),
             Command::Metrics(args) => metrics::run(global, args),
             Command::Member(args) => member::run(global, args),
+            #[cfg(feature = "server")]
             Command::Join(args) => join::run(global, args),
             Command::Certificates(args) => certificates::run(global, args),
             Command::Signer(args) => signer::run(global, args),
             Command::Backup(args) => backup::run(global, args),
+            #[cfg(feature = "server")]
             Command::Recover(args) => recover::run(global, args),
+            #[cfg(feature = "server")]
             Command::Downgrade(args) => downgrade::run(global, args),
             Command::Plan(args) => plan::run(global, args),
             Command::Bench(args) => bench::run(global, args),
@@ -154,6 +166,13 @@ impl Cli {
 pub(crate) fn refuse(error: &clap::Error) -> ! {
     let words = env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned());
     let format = asked_format(words, env::var("QUORATE_OUTPUT").ok());
+    #[cfg(not(feature = "server"))]
+    if let Some(command) = crate::client_only::requested_server_command(Cli::command(), env::args_os()) {
+        let error = crate::client_only::unavailable(&command);
+        let (exit, next) = error.exit();
+        Output::new(format, false).error(exit, &error.to_string(), next.as_deref());
+        std::process::exit(exit.code().into())
+    }
     if format == Format::Table || !error.use_stderr() {
         error.exit();
     }
@@ -198,5 +217,6 @@ fn parts(error: &clap::Error) -> (String, String) {
     (message, paragraphs.collect::<Vec<_>>().join("; "))
 }
 
+#[cfg(feature = "server")]
 #[cfg(test)]
 mod tests;

@@ -6,6 +6,7 @@
 //!
 //! ```text
 //! cli           the list of commands
+//! client_only   the error for commands that need the feature `server`
 //! commands      one module per command: its arguments, what it does, what it prints
 //! args          options that several commands take, the global ones among them
 //! context       named settings, and where the files of a user are
@@ -23,36 +24,27 @@
 //! ```
 
 mod args;
-mod artifact;
-mod authorship;
 mod cli;
+#[cfg(not(feature = "server"))]
+mod client_only;
 mod clock;
 mod commands;
 mod confirm;
-mod context;
 mod error;
 mod evidence;
-mod files;
-mod identity;
 mod output;
-mod policy_files;
 mod process;
 mod session;
-mod web;
 
 use std::process::ExitCode;
 
 use clap::Parser as _;
-use tikv_jemallocator::Jemalloc;
+#[cfg(feature = "server")]
+use quorate_allocator as _;
 
 use crate::cli::Cli;
 use crate::error::CliError;
 use crate::output::json::Failure;
-
-/// For the whole process, RocksDB included: a node's memory stays near what it holds, over years of small blocks.
-// Without huge pages: they saved no time, and took 20 to 40 MiB more. Its settings are in .cargo/config.toml.
-#[global_allocator]
-static ALLOCATOR: Jemalloc = Jemalloc;
 
 fn main() -> ExitCode {
     let cli = Cli::try_parse().unwrap_or_else(|error| cli::refuse(&error));

@@ -1,6 +1,7 @@
 //! What this process asks of the operating system: threads, random numbers, signals.
 
 use std::future::Future;
+#[cfg(feature = "server")]
 use std::io::Read as _;
 use std::pin::{Pin, pin};
 use std::time::Duration;
@@ -59,6 +60,7 @@ impl StopSignal {
 
     /// Stops when standard input ends, too: the parent process holds the other end, so that this one ends with it, however
     /// it ends.
+    #[cfg(feature = "server")]
     pub(crate) fn or_stdin_closes(mut self) -> Self {
         let (closed, stdin) = oneshot::channel();
         // A thread of its own: a read that never returns must not hold back the end of the runtime.

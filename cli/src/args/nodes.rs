@@ -3,8 +3,8 @@
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 
-use quorate_node::config::cluster::SettingsFile;
-use quorate_node::setup::provision::{NodePlan, Plan};
+use quorate_config::cluster::SettingsFile;
+use quorate_config::provision::{NodePlan, Plan};
 
 use crate::error::CliError;
 
@@ -87,40 +87,56 @@ pub(crate) struct NodeSpec {
     ports: [u16; 3],
 }
 
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum NodeSpecError {
+    #[error("expected ID=HOST, such as 1=ledger-1.example")]
+    MissingId,
+    #[error("{0:?} is not a node id: ids start at 1")]
+    Id(String),
+    #[error("the ] after the address is missing")]
+    UnclosedBracket,
+    #[error("expected : after ]")]
+    MissingColon,
+    #[error("{0:?} is no host name or address")]
+    Host(String),
+    #[error("expected up to three ports, CLIENT:PEER:HTTP; IPv6 addresses are written as [::1]")]
+    PortList,
+    #[error("{0:?} is not a port")]
+    Port(String),
+}
+
 impl NodeSpec {
     /// Reads `ID=HOST[:CLIENT[:PEER[:HTTP]]]`.
-    pub(crate) fn parse(text: &str) -> Result<Self, String> {
-        let (id, rest) = text.split_once('=').ok_or("expected ID=HOST, such as 1=ledger-1.example")?;
-        let id = id
-            .parse()
-            .ok()
-            .filter(|id| *id > 0)
-            .ok_or_else(|| format!("{id:?} is not a node id: ids start at 1"))?;
+    pub(crate) fn parse(text: &str) -> Result<Self, NodeSpecError> {
+        let (id, rest) = text.split_once('=').ok_or(NodeSpecError::MissingId)?;
+        let id = id.parse().ok().filter(|id| *id > 0).ok_or_else(|| NodeSpecError::Id(id.to_owned()))?;
         let (host, ports) = match rest.strip_prefix('[') {
             Some(rest) => {
-                let (host, ports) = rest.split_once(']').ok_or("the ] after the address is missing")?;
+                let (host, ports) = rest.split_once(']').ok_or(NodeSpecError::UnclosedBracket)?;
                 (
                     host,
-                    ports.strip_prefix(':').or(ports.is_empty().then_some("")).ok_or("expected : after ]")?,
+                    ports
+                        .strip_prefix(':')
+                        .or(ports.is_empty().then_some(""))
+                        .ok_or(NodeSpecError::MissingColon)?,
                 )
             }
             None => rest.split_once(':').unwrap_or((rest, "")),
         };
         if host.is_empty() || host.contains(['/', ' ', '@']) {
-            return Err(format!("{host:?} is no host name or address"));
+            return Err(NodeSpecError::Host(host.to_owned()));
         }
         let mut node = Self { id, host: host.to_owned(), ports: PORTS };
         let given: Vec<&str> = ports.split(':').filter(|port| !port.is_empty()).collect();
         if given.len() > PORTS.len() || ports.split(':').count() > given.len().max(1) {
-            return Err("expected up to three ports, CLIENT:PEER:HTTP; IPv6 addresses are written as [::1]"
-                .to_owned());
+            return Err(NodeSpecError::PortList);
         }
         for (slot, port) in node.ports.iter_mut().zip(given) {
             *slot = port
                 .parse()
                 .ok()
                 .filter(|port| *port > 0)
-                .ok_or_else(|| format!("{port:?} is not a port"))?;
+                .ok_or_else(|| NodeSpecError::Port(port.to_owned()))?;
         }
         Ok(node)
     }
@@ -166,7 +182,7 @@ mod tests {
             ("1=2001:db8::5", "[::1]"),
             ("1=[::1", "]"),
         ] {
-            let error = NodeSpec::parse(wrong).unwrap_err();
+            let error = NodeSpec::parse(wrong).unwrap_err().to_string();
             assert!(error.contains(word), "{wrong}: {error}");
         }
     }

@@ -1,14 +1,11 @@
 //! `quorate certificates`: new certificates for nodes and operators, before the old ones expire.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Subcommand;
-use quorate_node::config::cluster::Cluster;
-use quorate_node::setup::provision::CONFIG_FILE;
-use quorate_node::tls::{
-    Authority, Credentials, OPERATOR_CERTIFICATE, OPERATOR_KEY, RenewError, Renewal, Renewed, files,
-};
+use quorate_config::renew::{Renewal, Renewed, issue_operator};
+use quorate_net::tls::Authority;
 use serde::Serialize;
 
 use crate::args::Global;
@@ -102,21 +99,10 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         }
         Command::Operator { authority, cluster_file, out } => {
             let authority = Authority::load(authority).map_err(wrong)?;
-            let made = make_operator(&authority, cluster_file, out)?;
+            let made = issue_operator(&authority, cluster_file, out, clock::now()).map_err(wrong)?;
             global.output().result("certificates", &Document { certificates: vec![certificate(made)] }, table)
         }
     }
-}
-
-fn make_operator(authority: &Authority, cluster_file: &Path, out: &Path) -> Result<Renewed, CliError> {
-    let cluster = Cluster::load(cluster_file).map_err(wrong)?;
-    let issued = authority.issue_operator(cluster.id, clock::now()).map_err(wrong)?;
-    let (file, key) = (out.join(OPERATOR_CERTIFICATE), out.join(OPERATOR_KEY));
-    files::create_private_dir(out).map_err(wrong)?;
-    files::write_secret(&key, issued.key.as_bytes()).map_err(wrong)?;
-    files::write_public(&file, issued.certificate.as_bytes()).map_err(wrong)?;
-    let ends = Credentials::load(&file, &key).map_err(wrong)?.expires_at();
-    Ok(Renewed { node: None, certificate: "operator", file, renewed: true, ends })
 }
 
 fn wrong(error: impl ToString) -> CliError {
@@ -127,7 +113,7 @@ fn wrong(error: impl ToString) -> CliError {
 fn renew(global: &Global, renewal: &Renewal<'_>, folders: &[PathBuf]) -> Result<Exit, CliError> {
     let (mut certificates, mut failed) = (Vec::new(), Vec::new());
     for folder in folders {
-        match renew_in(renewal, folder) {
+        match renewal.directory(folder) {
             Ok(renewed) => certificates.extend(renewed.into_iter().map(certificate)),
             Err(error) => failed.push(format!("{}: {error}", folder.display())),
         }
@@ -140,15 +126,6 @@ fn renew(global: &Global, renewal: &Renewal<'_>, folders: &[PathBuf]) -> Result<
         global.output().hint("copy each node's tls/ to its machine; the node uses it within half a minute");
     }
     if failed.is_empty() { Ok(Exit::Done) } else { Err(wrong(failed.join("; "))) }
-}
-
-/// Renews the certificates of the node or the operator whose folder this is.
-fn renew_in(renewal: &Renewal<'_>, folder: &Path) -> Result<Vec<Renewed>, RenewError> {
-    let config = if folder.is_dir() { folder.join(CONFIG_FILE) } else { folder.to_owned() };
-    if !config.exists() && folder.join(OPERATOR_CERTIFICATE).exists() {
-        return renewal.operator(folder).map(|renewed| vec![renewed]);
-    }
-    renewal.node(&config)
 }
 
 fn certificate(renewed: Renewed) -> Certificate {

@@ -2,6 +2,9 @@
 
 use std::path::PathBuf;
 
+use quorate_client::files::write_atomically;
+use quorate_console::ConsoleError;
+use quorate_context::policy_files;
 use quorate_core::name::{LedgerName, Origin};
 use quorate_core::policy::{Log, Policy};
 use reqwest::Url;
@@ -9,11 +12,9 @@ use serde::Serialize;
 
 use crate::args::Global;
 use crate::error::{CliError, Exit};
-use crate::files::write_atomically;
 use crate::output::text;
 use crate::process::{StopSignal, block_on};
 use crate::session::{client_builder, online};
-use crate::{policy_files, web};
 
 /// Check artifacts, read ledgers and watch the cluster in a browser
 #[derive(Debug, clap::Args)]
@@ -50,12 +51,12 @@ struct Document {
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    web::require_built()?;
+    require_built()?;
     let (settings, output) = (global.settings()?, global.output());
     let ledger = global.ledger.as_ref().map(|_| global.ledger_name()).transpose()?;
     if let Some(path) = &args.export {
         let policy = exported_policy(global, policy_files::load(&settings.policy)?, ledger.as_ref())?;
-        let page = web::single_file(&policy, ledger.as_ref(), args.relay.as_ref());
+        let page = quorate_console::single_file(&policy, ledger.as_ref(), args.relay.as_ref());
         write_atomically(path, page.as_bytes())?;
         let file = path.display().to_string();
         let said = format!("the page is in {}\n", text::line(&file));
@@ -63,14 +64,37 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     }
     block_on(async {
         let mut stop = StopSignal::listen()?.or_terminal_closes()?;
-        let url =
-            web::serve_for_user(client_builder(global, &settings)?, args.port.unwrap_or(0), ledger).await?;
+        let url = quorate_console::serve_for_user(
+            client_builder(global, &settings)?,
+            args.port.unwrap_or(0),
+            ledger,
+        )
+        .await?;
         let said = format!("{url}\n");
         output.result("console", &Document { url: Some(url), file: None }, |_| said)?;
         output.hint("open this address in a browser; whoever has it reads with your rights. Ctrl-C stops it");
         stop.received().await;
         Ok(Exit::Done)
     })
+}
+
+pub(super) fn require_built() -> Result<(), CliError> {
+    quorate_console::IS_BUILT.then_some(()).ok_or_else(|| {
+        CliError::usage(
+            "this program was built without the console's page",
+            "install a package of it, or run `make build` with Node.js, npm and rustup installed (docs/install.md)",
+        )
+    })
+}
+
+impl From<ConsoleError> for CliError {
+    fn from(error: ConsoleError) -> Self {
+        match error {
+            ConsoleError::Client(error) => error.into(),
+            ConsoleError::NodeFiles(error) => error.into(),
+            error => Self::other(error),
+        }
+    }
 }
 
 /// Adds the key of the ledger if it is missing: the public may not look it up.

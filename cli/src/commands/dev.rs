@@ -17,13 +17,13 @@
 use std::path::{Path, PathBuf};
 
 use quorate_client::Client;
+use quorate_context::policy_files;
+use quorate_context::{Context, Contexts, contexts_file, default_dev_dir};
 
 use crate::args::Global;
-use crate::context::{Context, Contexts, contexts_file, default_dev_dir};
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use crate::process::{StopSignal, block_on, program};
-use crate::{policy_files, web};
 
 mod folder;
 mod node;
@@ -107,7 +107,7 @@ async fn watch(
     let written =
         contexts_file().ok().map(|path| write_context(&path, folder.path(), &document)).transpose()?;
     document.tell_context(written, &program);
-    if web::IS_BUILT {
+    if quorate_console::IS_BUILT {
         // The cluster is of use without it.
         let served = serve_console(&document).await;
         document.console = served.inspect_err(|error| output.warn(&format!("no console: {error}"))).ok();
@@ -134,7 +134,7 @@ async fn serve_console(document: &Document) -> Result<String, CliError> {
         .policy(policy)
         .ca_pem(read(&document.cacert)?)
         .identity_pem(read(&document.cert)?, read(&document.cert_key)?);
-    web::serve_for_user(builder, 0, None).await
+    Ok(quorate_console::serve_for_user(builder, 0, None).await?)
 }
 
 /// Writes the context of the cluster in the folder. It becomes the default, so that commands need no flags, unless the default is

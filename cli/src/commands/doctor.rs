@@ -2,23 +2,21 @@
 //!
 //! With a configuration it examines the machine of that node first, and then the cluster.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use quorate_client::{Client, NodeId};
-use quorate_core::name::LedgerName;
-use quorate_node::clock::Clock;
-use quorate_node::config::NodeConfig;
-use quorate_node::config::cluster::Cluster;
-use quorate_node::doctor::{self, Finding, Verdict};
+use quorate_cluster::diagnosis::{self, Diagnosis};
+use quorate_config::check::{Finding, Verdict, operator_certificate};
+use quorate_runtime::clock::Clock;
 use serde::Serialize;
 
 use crate::args::Global;
 use crate::error::{CliError, Exit};
 use crate::output::Table;
 use crate::process::block_on;
-use crate::session::{Session, client_of_node, log_key_of_node};
+use crate::session::Session;
 
-mod cluster;
+#[cfg(feature = "server")]
+mod node;
 
 /// Find out what is wrong with a node or a cluster
 #[derive(Debug, clap::Args)]
@@ -59,7 +57,7 @@ struct Line {
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    let (findings, roots_differ) = block_on(examine(global, args))?;
+    let Diagnosis { findings, roots_differ } = block_on(examine(global, args))?;
     let worst = findings.iter().map(|finding| finding.verdict).max().unwrap_or(Verdict::Ok);
     global.output().result("doctor", &document(findings, worst), table)?;
     Ok(match worst {
@@ -69,52 +67,27 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     })
 }
 
-/// All findings, and whether the replicas contradict each other.
-async fn examine(global: &Global, args: &Args) -> Result<(Vec<Finding>, bool), CliError> {
+async fn examine(global: &Global, args: &Args) -> Result<Diagnosis, CliError> {
     let clock = Clock::system();
-    let (mut findings, roots_differ) = match &args.config {
-        Some(path) => examine_node(global, path, &clock).await,
+    let mut diagnosis = match &args.config {
+        #[cfg(feature = "server")]
+        Some(path) => node::examine(global, path, &clock).await,
+        #[cfg(not(feature = "server"))]
+        Some(_) => return Err(crate::client_only::unavailable("doctor --config")),
         None => {
             let session = Session::open(global)?;
-            cluster::examine(&session.client, session.ledger_name.as_str(), None, &clock).await
+            diagnosis::examine(&session.client, session.ledger_name.as_str(), None).await
         }
     };
-    findings.extend(operator(global, &clock));
-    Ok((findings, roots_differ))
-}
-
-/// The machine of a node first, then its cluster.
-async fn examine_node(global: &Global, path: &Path, clock: &Clock) -> (Vec<Finding>, bool) {
-    let (mut findings, loaded) = doctor::examine(path, clock).await;
-    let Some((config, members)) = loaded else { return (findings, false) };
-    match client(global, &config, &members) {
-        Ok(client) => {
-            let (id, peers) = (NodeId::new(config.node.id), members.peers());
-            let own = cluster::OwnNode { id, peers, limit: global.timeout };
-            let (found, roots_differ) = cluster::examine(&client, "default", Some(own), clock).await;
-            findings.extend(found);
-            (findings, roots_differ)
-        }
-        Err(error) => {
-            let next = "fix what is reported above, then run this again";
-            findings.push(Finding::fail("cluster", members.origin.as_str(), error, next));
-            (findings, false)
-        }
-    }
+    diagnosis.findings.extend(operator(global, &clock));
+    Ok(diagnosis)
 }
 
 /// The operator's certificate, if one is given or in the context.
 pub(super) fn operator(global: &Global, clock: &Clock) -> Option<Finding> {
     let settings = global.settings().ok()?;
     let (certificate, key, authority) = (settings.cert?, settings.cert_key?, settings.cacert?);
-    Some(doctor::operator_certificate(&certificate, &key, &authority, clock.now()))
-}
-
-/// A client that knows the log of `_system`, where it finds the nodes that took the founders' places.
-fn client(global: &Global, config: &NodeConfig, members: &Cluster) -> Result<Client, CliError> {
-    let ledger = LedgerName::system();
-    let log_key = log_key_of_node(config, members, &ledger)?;
-    client_of_node(config, members, &ledger, &log_key, global.timeout)
+    Some(operator_certificate(&certificate, &key, &authority, clock.now()))
 }
 
 fn document(findings: Vec<Finding>, worst: Verdict) -> Document {

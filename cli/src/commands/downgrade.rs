@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use quorate_node::config::{NodeConfig, cluster::Cluster};
+use quorate_config::{NodeConfig, cluster::Cluster};
 use quorate_node::setup::{DowngradeError, downgrade};
 use serde::Serialize;
 

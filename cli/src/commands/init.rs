@@ -3,8 +3,8 @@
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
-use quorate_node::config::cluster::Cluster;
-use quorate_node::setup::provision::{CONFIG_FILE, NodePlan, OPERATOR, Plan, provision};
+use quorate_config::cluster::Cluster;
+use quorate_config::provision::{CONFIG_FILE, NodePlan, OPERATOR, Plan, provision};
 use serde::Serialize;
 
 use crate::args::{Global, NodesArgs};
@@ -79,6 +79,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
 }
 
 /// What to do with the files of a cluster that was made, for people.
+#[cfg(feature = "server")]
 pub(crate) fn next_steps(out: &Path, nodes: &NodesArgs, cluster: &Cluster) -> Result<String, CliError> {
     let plan = nodes.plan(cluster.origin.name().to_owned())?;
     Ok(steps(&document(out, &plan, cluster), &program()))

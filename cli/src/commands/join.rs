@@ -2,15 +2,15 @@
 
 use std::path::{Path, PathBuf};
 
-use quorate_node::agent::{AgentKey, PublicKey};
-use quorate_node::clock::Clock;
-use quorate_node::membership::invitation::Invitation;
-use quorate_node::membership::join::{self, JoinError};
+use quorate_client::files::read_text;
+use quorate_config::invitation::Invitation;
+use quorate_net::agent::{AgentKey, PublicKey};
+use quorate_node::join::{self, JoinError};
+use quorate_runtime::clock::Clock;
 use serde::Serialize;
 
 use crate::args::Global;
 use crate::error::{CliError, Exit};
-use crate::files::read_text;
 use crate::output::text;
 use crate::process::{block_on, program};
 

@@ -5,6 +5,7 @@
 
 use clap::Subcommand;
 use quorate_client::{InvitationInfo, MemberInfo, Members, Micros, NodeId};
+use quorate_cluster::membership::Goal;
 use serde::Serialize;
 
 use crate::args::Global;
@@ -16,7 +17,7 @@ mod change;
 mod invite;
 mod move_nodes;
 
-use change::{Change, Goal, wait_for};
+use change::{Change, wait_for};
 
 /// Show, add, replace and remove nodes
 #[derive(Debug, clap::Args)]

@@ -2,7 +2,6 @@
 
 use serde::Serialize;
 
-use super::audit;
 use crate::args::Global;
 use crate::error::{CliError, Exit};
 use crate::output::Table;
@@ -28,7 +27,7 @@ struct Metric {
 }
 
 pub(crate) fn run(global: &Global, _: &Args) -> Result<Exit, CliError> {
-    let all = quorate_node::api::metric_list().chain(audit::metric_list());
+    let all = quorate_runtime::metric_table::metric_list().chain(quorate_audit::http::metric_list());
     let mut metrics: Vec<Metric> = all.map(|[name, r#type, help]| Metric { name, r#type, help }).collect();
     metrics.sort_by_key(|metric| metric.name);
     global.output().result("metrics", &Document { metrics }, |document| {

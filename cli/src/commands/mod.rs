@@ -18,8 +18,10 @@ pub(crate) mod completions;
 pub(crate) mod console;
 pub(crate) mod context;
 pub(crate) mod delete;
+#[cfg(feature = "server")]
 pub(crate) mod dev;
 pub(crate) mod doctor;
+#[cfg(feature = "server")]
 pub(crate) mod downgrade;
 pub(crate) mod erase;
 pub(crate) mod evidence;
@@ -29,6 +31,7 @@ pub(crate) mod history;
 pub(crate) mod import;
 pub(crate) mod init;
 pub(crate) mod inspect;
+#[cfg(feature = "server")]
 pub(crate) mod join;
 pub(crate) mod ledger;
 pub(crate) mod list;
@@ -40,8 +43,10 @@ pub(crate) mod notarize;
 pub(crate) mod plan;
 pub(crate) mod policy;
 pub(crate) mod put;
+#[cfg(feature = "server")]
 pub(crate) mod recover;
 pub(crate) mod scan;
+#[cfg(feature = "server")]
 pub(crate) mod server;
 pub(crate) mod signer;
 pub(crate) mod status;

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use quorate_cluster::node_client::client_of_node;
 use quorate_core::name::LedgerName;
 use quorate_node::setup::{Survivor, recover};
 use serde::Serialize;
@@ -14,7 +15,6 @@ use crate::clock;
 use crate::confirm::confirm;
 use crate::error::{CliError, Exit};
 use crate::process::block_on;
-use crate::session::client_of_node;
 
 /// How long to wait for the nodes of the old cluster to answer.
 const ANSWER_WITHIN: Duration = Duration::from_secs(3);

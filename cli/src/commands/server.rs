@@ -3,7 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use quorate_node::config::{NodeConfig, SharedQuotas};
+use quorate_config::{NodeConfig, SharedQuotas};
+use quorate_context::policy_files;
 use quorate_node::{api, health::abort, lifecycle, traces};
 use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio::signal::unix::SignalKind;
@@ -12,13 +13,11 @@ use tokio::sync::Notify;
 use crate::args::Global;
 use crate::error::{CliError, Exit};
 use crate::process::{self, StopSignal, block_on};
-use crate::web;
 
 mod logging;
-mod sd_notify;
+mod systemd;
 
 use logging::Logging;
-use sd_notify::notify;
 
 /// Run one node of a cluster
 #[derive(Debug, clap::Args)]
@@ -68,7 +67,7 @@ async fn serve(config: NodeConfig, args: &Args, logging: Logging) -> Result<Exit
     let stopped = async move {
         let reason = stop.received().await;
         tracing::info!(node = id, reason, "asked to stop");
-        notify(sd_notify::STOPPING);
+        systemd::stopping();
         tokio::spawn(exit_at_once(stop));
     };
     let reload = Arc::new(Notify::new());
@@ -87,14 +86,28 @@ async fn serve(config: NodeConfig, args: &Args, logging: Logging) -> Result<Exit
         }
     });
     tracing::info!(node = id, version = env!("CARGO_PKG_VERSION"), "starting");
-    web::serve_for_node(&config).await?;
-    let ended = lifecycle::run(config, stopped, reload, |running| sd_notify::serving(running.http)).await;
+    serve_console(&config).await?;
+    let ended = lifecycle::run(config, stopped, reload, |running| systemd::serving(running.http)).await;
     ended.map_err(|error| match error.is_configuration() {
         true => CliError::usage(error, "all nodes have the same cluster file: copy it from another one"),
         false => CliError::other(format!("node {id}: {error}")),
     })?;
     tracing::info!(node = id, "stopped");
     Ok(Exit::Done)
+}
+
+/// Opens the console port, if the configuration has one.
+async fn serve_console(config: &NodeConfig) -> Result<(), CliError> {
+    let Some(console) = &config.console else { return Ok(()) };
+    if let Err(error) = super::console::require_built() {
+        // The cluster needs this node more than its page.
+        tracing::error!(%error, "[console] is not served");
+        return Ok(());
+    }
+    let policy = if console.policy.is_empty() { None } else { Some(policy_files::load(&console.policy)?) };
+    let address = quorate_console::serve_for_node(config, console, policy, api::is_for_everybody).await?;
+    tracing::info!("the console is at http://{address}/console/");
+    Ok(())
 }
 
 fn reload_quotas(file: &Path, quotas: &SharedQuotas) {

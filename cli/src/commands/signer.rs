@@ -1,19 +1,16 @@
 //! `quorate signer`: a node's cosigner key in a PKCS#11 token, served by a process of its own.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use quorate_node::health::abort;
-use quorate_node::setup::provision::read_seed;
+use quorate_config::provision::read_seed;
+use quorate_pkcs11::{Event, ServeError, Token, TokenConfig, TokenError};
+use quorate_runtime::abort;
 use serde::Serialize;
 
 use crate::args::Global;
 use crate::error::{CliError, Exit};
-use crate::process::block_on;
-
-mod serve;
-mod token;
-
-use token::{Token, TokenArgs};
+use crate::output::Output;
+use crate::process::{StopSignal, block_on};
 
 /// Keep a node's cosigner key in a PKCS#11 token
 #[derive(Debug, clap::Args)]
@@ -53,6 +50,33 @@ enum Command {
     },
 }
 
+/// Where the key is.
+#[derive(Debug, Clone, clap::Args)]
+struct TokenArgs {
+    /// The PKCS#11 library of the token's maker
+    #[arg(long, env = "QUORATE_PKCS11_MODULE", value_name = "FILE")]
+    module: PathBuf,
+
+    /// Label of the token
+    #[arg(long, env = "QUORATE_PKCS11_TOKEN", value_name = "LABEL")]
+    token: String,
+
+    /// File with the user's PIN, mode 0600
+    #[arg(long, env = "QUORATE_PKCS11_PIN_FILE", value_name = "FILE")]
+    pin_file: PathBuf,
+
+    /// Label of the key
+    #[arg(long, env = "QUORATE_PKCS11_KEY", value_name = "LABEL", default_value = "quorate-cosigner")]
+    key: String,
+}
+
+impl TokenArgs {
+    fn config(&self) -> TokenConfig {
+        let Self { module, token, pin_file, key } = self.clone();
+        TokenConfig { module, token, pin_file, key }
+    }
+}
+
 /// The document `signer_key`.
 #[derive(Debug, Serialize)]
 struct Document {
@@ -63,19 +87,19 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     abort::forbid_core_dumps();
     let output = global.output();
     let (key, next) = match &args.command {
-        Command::Serve { socket, token } => return block_on(serve::serve(socket, token, output)),
-        Command::PublicKey(token) => (Token::open(token)?.key()?, None),
+        Command::Serve { socket, token } => return block_on(serve(socket, token.config(), output)),
+        Command::PublicKey(token) => (Token::open(&token.config())?.key()?, None),
         Command::Generate(token) => {
             let next =
                 "next: `quorate signer serve`, then `quorate join` with --cosigner-agent and --cosigner_key";
-            (Token::open(token)?.generate()?, Some(next))
+            (Token::open(&token.config())?.generate()?, Some(next))
         }
         Command::Import { file, token } => {
             let seed = read_seed(file)
                 .map_err(|error| CliError::usage(error, "name the node's keys/cosigner.key"))?;
             let next = "next: `quorate signer serve`; set keys.cosigner_agent to its socket, and keys.cosigner to a file with \
                         this public key; restart the node; then destroy every copy of the key's file";
-            (Token::open(token)?.import(&seed)?, Some(next))
+            (Token::open(&token.config())?.import(&seed)?, Some(next))
         }
     };
     let document = Document { public_key: key.public.to_string() };
@@ -84,4 +108,32 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         output.hint(next);
     }
     Ok(Exit::Done)
+}
+
+async fn serve(socket: &Path, token: TokenConfig, output: Output) -> Result<Exit, CliError> {
+    let key = Token::open(&token)?.key()?;
+    let mut stop = StopSignal::listen()?;
+    let path = socket.display().to_string();
+    let report = move |event: Event<'_>| match event {
+        Event::Listening(key) => output.hint(&format!("signing at {path} with {key}")),
+        Event::TokenFailed(error) => output.warn(&error.to_string()),
+        Event::TokenRecovered => output.hint("the token works again"),
+    };
+    match quorate_pkcs11::serve(socket, key, token, stop.received(), report).await {
+        Ok(()) => Ok(Exit::Done),
+        Err(ServeError::Token(error)) => Err(error.into()),
+        Err(error) => Err(CliError::other(error)),
+    }
+}
+
+impl From<TokenError> for CliError {
+    fn from(error: TokenError) -> Self {
+        match error {
+            // An exit code of its own, after which a supervisor does not try again.
+            TokenError::Pin(_) => {
+                Self::usage(error, "correct --pin-file first: tokens lock after a few wrong tries")
+            }
+            other => Self::other(other),
+        }
+    }
 }

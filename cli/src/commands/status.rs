@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use quorate_client::{ClusterHealth, Comparison, NodeState};
-use quorate_node::clock::Clock;
-use quorate_node::doctor::{Finding, Verdict};
+use quorate_config::check::{Finding, Verdict};
+use quorate_runtime::clock::Clock;
 use serde::Serialize;
 
 use super::doctor;

@@ -4,15 +4,15 @@ use std::path::{Path, PathBuf};
 
 use quorate_archive::Archive;
 use quorate_archive_s3::Location;
-use quorate_node::config::cluster::Cluster;
+use quorate_config::cluster::Cluster;
 use quorate_node::setup::{ContinueError, Lineage, restore};
 use serde::Serialize;
 
 use super::verify::leaves;
 use crate::args::{Global, NodesArgs};
+use crate::clock;
 use crate::commands::init::next_steps;
 use crate::error::{CliError, Exit};
-use crate::{clock, policy_files};
 
 /// Make a new cluster that continues the history in a backup
 #[derive(Debug, clap::Args)]
@@ -75,7 +75,7 @@ struct Ledger {
 pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let archive = Archive::open_in(args.from.open()?)?;
     let extend = |policy: &_| archive.policy_over(policy);
-    let (policy, origin) = policy_files::for_archive(global, &archive.manifest().policy, extend)?;
+    let (policy, origin) = global.archive_policy(&archive.manifest().policy, extend)?;
     let name = args.name.clone().unwrap_or_else(|| archive.manifest().cluster.name().to_owned());
     let total = usize::try_from(leaves(&archive)).unwrap_or(usize::MAX);
     let bar = global.output().progress_bar("restoring", total);

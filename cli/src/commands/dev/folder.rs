@@ -8,15 +8,15 @@ use std::io::{self, Write as _};
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
 
-use quorate_node::config::NodeConfig;
-use quorate_node::config::cluster::{Cluster, SettingsFile};
-use quorate_node::setup::provision::{CONFIG_FILE, NodePlan, OPERATOR, Plan, provision};
+use quorate_client::files::create_directory;
+use quorate_config::NodeConfig;
+use quorate_config::cluster::{Cluster, SettingsFile};
+use quorate_config::provision::{CONFIG_FILE, NodePlan, OPERATOR, Plan, provision};
 
 use super::node::DevNode;
 use super::ports::{Claims, NodePorts};
 use crate::clock;
 use crate::error::CliError;
-use crate::files::create_directory;
 
 /// Name of the clusters made here.
 const CLUSTER_NAME: &str = "localhost/dev";

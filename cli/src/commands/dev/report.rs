@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::path::Path;
 
-use quorate_node::setup::provision::OPERATOR;
+use quorate_config::provision::OPERATOR;
 use serde::Serialize;
 
 use super::node::DevNode;

@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use futures::future::{join_all, select_all};
+use quorate_net::http::probe;
 
 use super::node::{DevNode, End, NodeProcess};
 use crate::clock::Stopwatch;
-use crate::commands::health::http_get;
 use crate::error::CliError;
 
 /// How long a cluster may take until it serves. A node with much to replay says so in its log.
@@ -117,14 +117,14 @@ impl Supervisor {
         let Some(process) = self.running.get(number) else {
             return false;
         };
-        let answer = http_get(&process.node.http, "/metrics", ANSWER_WITHIN).await;
+        let answer = probe(&process.node.http, "/metrics", ANSWER_WITHIN).await;
         answer.is_ok_and(|answer| answer.body.lines().any(|line| line == "quorate_fault 1"))
     }
 
     async fn not_ready(&self, number: usize) -> Option<String> {
         let node = &self.running.get(number)?.node;
         for path in READY_PATHS {
-            let reason = match http_get(&node.http, path, ANSWER_WITHIN).await {
+            let reason = match probe(&node.http, path, ANSWER_WITHIN).await {
                 Ok(answer) if answer.status == 200 => continue,
                 Ok(answer) => format!("{path} answers {}: {}", answer.status, answer.body),
                 Err(error) => format!("{path}: {error}"),

@@ -4,19 +4,14 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use quorate_client::Micros;
-use quorate_node::membership::invitation::{Invitation, Terms};
-use quorate_node::setup::provision::NodePlan;
-use quorate_node::tls::Authority;
+use quorate_client::files::{check_place_of_secret, write_secret};
+use quorate_cluster::membership::{InviteError, Invited, invite};
+use quorate_net::tls::Authority;
 use serde::Serialize;
-use zeroize::Zeroizing;
 
-use crate::args::{Global, NodeSpec, parse_nonzero_duration};
-use crate::clock;
+use crate::args::{Global, NodeSpec, NodeSpecError, parse_nonzero_duration};
 use crate::error::{CliError, Exit};
-use crate::files::{check_place_of_secret, write_secret};
 use crate::output::time;
-use crate::process::fill_random;
 use crate::session::Session;
 
 #[derive(Debug, clap::Args)]
@@ -40,7 +35,7 @@ pub(super) struct Args {
 }
 
 /// The cluster chooses the id.
-fn parse_host(text: &str) -> Result<NodeSpec, String> {
+fn parse_host(text: &str) -> Result<NodeSpec, NodeSpecError> {
     NodeSpec::parse(&format!("1={text}"))
 }
 
@@ -59,24 +54,18 @@ pub(super) async fn run(global: &Global, session: &Session, args: &Args) -> Resu
     if let Some(path) = &args.out {
         check_place_of_secret(path)?;
     }
-    let mut secret = Zeroizing::new([0; 32]);
-    fill_random(secret.as_mut())?;
-    let invited = session.client.admin().invite(*secret, args.valid).await?;
-    let expires_at = Micros::new(invited.expires_at);
-    let terms = Terms {
-        node: NodePlan { id: invited.node_id, ..args.host.plan(args.listen) },
-        cluster_file: invited.cluster_file.clone(),
-        peers: invited.peers.iter().map(|peer| (peer.node_id, peer.address.clone())).collect(),
-        expires_at,
-    };
-    let made = Invitation::new(terms, &secret, authority.as_ref(), clock::now()).map_err(CliError::other)?;
+    let invited = invite(&session.client, args.host.plan(args.listen), args.valid, authority.as_ref()).await;
+    let Invited { node, expires_at, invitation } = invited.map_err(|error| match error {
+        InviteError::Client(error) => error.into(),
+        error => CliError::other(error),
+    })?;
     let mut inline = None;
     match &args.out {
-        Some(path) => write_secret(path, made.to_text().map_err(CliError::other)?.as_bytes())?,
-        None => inline = Some(made.to_base64().map_err(CliError::other)?.as_str().to_owned()),
+        Some(path) => write_secret(path, invitation.to_text().map_err(CliError::other)?.as_bytes())?,
+        None => inline = Some(invitation.to_base64().map_err(CliError::other)?.as_str().to_owned()),
     }
     let document = Document {
-        node: invited.node_id.to_string(),
+        node: node.to_string(),
         expires_at: time::rfc3339(expires_at),
         file: args.out.as_ref().map(|path| path.display().to_string()),
         invitation: inline,

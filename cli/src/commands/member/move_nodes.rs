@@ -3,12 +3,13 @@
 use std::path::{Path, PathBuf};
 
 use quorate_client::{Members, MovedNode};
-use quorate_node::config::NodeConfig;
-use quorate_node::config::addresses::{self, NewAddress};
-use quorate_node::setup::provision::CONFIG_FILE;
+use quorate_cluster::membership::Goal;
+use quorate_config::NodeConfig;
+use quorate_config::addresses::{self, NewAddress};
+use quorate_config::provision::CONFIG_FILE;
 use serde::Serialize;
 
-use super::change::{Change, Goal, wait_for};
+use super::change::{Change, wait_for};
 use crate::args::{Global, NodeSpec};
 use crate::clock;
 use crate::error::{CliError, Exit};

@@ -3,9 +3,9 @@
 use std::io::{self, IsTerminal as _};
 use std::path::{Path, PathBuf};
 
-use quorate_node::config::{Log, LogFormat, NodeConfig};
-use quorate_node::stages;
-use tracing_subscriber::{EnvFilter, reload};
+use quorate_config::{ConfigError, Log, LogFormat, NodeConfig};
+use quorate_node::{log_filter, stages};
+use tracing_subscriber::{EnvFilter, filter::ParseError, reload};
 
 use crate::error::CliError;
 
@@ -46,21 +46,33 @@ impl Logging {
 
     /// Reads `[log]` again, and logs accordingly from now on. A file with a mistake changes nothing.
     pub(super) fn reload(&self) {
-        let config = NodeConfig::load(&self.config).map_err(|error| error.to_string());
-        let changed = config.and_then(|NodeConfig { log, .. }| {
-            (self.set_filter)(filter(&log)?).map_err(|error| error.to_string())?;
-            stages::log_calls_slower_than(log.slow_call_ms);
-            Ok(log)
-        });
-        match changed {
+        match self.apply_config() {
             Ok(Log { filter, slow_call_ms, .. }) => {
                 tracing::info!(filter, slow_call_ms, "[log] was read again")
             }
             Err(problem) => tracing::error!(%problem, "[log] cannot be read again, and stays as it was"),
         }
     }
+
+    fn apply_config(&self) -> Result<Log, LogError> {
+        let log = NodeConfig::load(&self.config)?.log;
+        (self.set_filter)(filter(&log)?)?;
+        stages::log_calls_slower_than(log.slow_call_ms);
+        Ok(log)
+    }
 }
 
-fn filter(log: &Log) -> Result<EnvFilter, String> {
-    EnvFilter::try_new(&log.filter).map_err(|error| format!("log.filter = {:?}: {error}", log.filter))
+#[derive(Debug, thiserror::Error)]
+enum LogError {
+    #[error(transparent)]
+    Config(#[from] ConfigError),
+    #[error("log.filter = {filter:?}: {source}")]
+    Filter { filter: String, source: ParseError },
+    #[error(transparent)]
+    Reload(#[from] reload::Error),
+}
+
+fn filter(log: &Log) -> Result<EnvFilter, LogError> {
+    EnvFilter::try_new(log_filter::expand(&log.filter))
+        .map_err(|source| LogError::Filter { filter: log.filter.clone(), source })
 }

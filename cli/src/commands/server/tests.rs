@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_node::config::{Limits, Log, NodeConfig, Raft, Storage};
+use quorate_config::{Limits, Log, NodeConfig, Raft, Storage};
 use rustix::process::{Resource, getrlimit};
 
 use super::{logging::Logging, raise_open_file_limit};

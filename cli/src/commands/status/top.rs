@@ -11,7 +11,7 @@ use quorate_client::Status;
 use serde::Serialize;
 
 use super::{Judgement, Survey, all_notes, conclude, heading, judge, judgement, survey};
-use crate::args::{Global, parse_duration};
+use crate::args::{DurationError, Global, parse_duration};
 use crate::clock::{self, Stopwatch};
 use crate::error::{CliError, Exit};
 use crate::output::{Table, text, time};
@@ -45,9 +45,17 @@ pub(crate) struct Args {
     count: Option<NonZeroU64>,
 }
 
-fn parse_interval(text: &str) -> Result<Duration, String> {
+#[derive(Debug, thiserror::Error)]
+enum IntervalError {
+    #[error(transparent)]
+    Syntax(#[from] DurationError),
+    #[error("that would load the nodes: give 100ms or more")]
+    TooShort,
+}
+
+fn parse_interval(text: &str) -> Result<Duration, IntervalError> {
     let interval = Some(parse_duration(text)?).filter(|interval| *interval >= SHORTEST_INTERVAL);
-    interval.ok_or_else(|| "that would load the nodes: give 100ms or more".to_owned())
+    interval.ok_or(IntervalError::TooShort)
 }
 
 fn parse_count(text: &str) -> Result<NonZeroU64, &'static str> {
@@ -116,7 +124,7 @@ async fn follow(global: &Global, session: &Session, args: &Args) -> Result<Optio
 /// A mistyped name would show empty columns for ever. Only a cluster that serves can say that there is no such ledger.
 async fn refuse_unknown_ledger(session: &Session, survey: &Survey) -> Result<(), CliError> {
     if survey.health.leader().is_some() {
-        session.ledger_info(&session.ledger_name).await?;
+        session.client.ledger_info(&session.ledger_name).await?;
     }
     Ok(())
 }

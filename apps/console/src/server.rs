@@ -11,15 +11,15 @@ use hyper::header::{self, HeaderMap, HeaderValue};
 use hyper::{Request, StatusCode};
 use percent_encoding::percent_decode_str;
 use quorate_client::{NodeId, RelayTarget};
-use quorate_node::http::{self, Deadlines};
-use quorate_node::tls::{self, Limits, Security};
+use quorate_net::http::{self, Deadlines};
+use quorate_net::tls::{self, Limits, Security};
 use serde_json::json;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::guard::Guard;
-use super::host::{Host, Refusal, Route};
-use super::page::{File, security_policy};
-use crate::error::CliError;
+use crate::error::ConsoleError;
+use crate::guard::Guard;
+use crate::host::{Host, Refusal, Route};
+use crate::page::{File, security_policy};
 
 /// Half of them are served at a time.
 const CONNECTIONS: usize = 512;
@@ -44,14 +44,13 @@ struct Server<H> {
 }
 
 /// Serves until the process ends. Gives the address that was bound.
-pub(super) async fn spawn(
+pub(crate) async fn spawn(
     address: SocketAddr,
     guard: Guard,
     host: impl Host,
-) -> Result<SocketAddr, CliError> {
+) -> Result<SocketAddr, ConsoleError> {
     let limits = Limits { connections: CONNECTIONS, ..Limits::default() };
-    let port = tls::listen("console", &address.to_string(), Security::Plaintext, limits).await;
-    let port = port.map_err(CliError::other)?;
+    let port = tls::listen("console", &address.to_string(), Security::Plaintext, limits).await?;
     let (calls, unsent) = (Semaphore::new(CALLS), Arc::new(Semaphore::new(UNSENT_BYTES)));
     let server = Arc::new(Server { host, guard, calls, unsent });
     let handler = move |request| Arc::clone(&server).respond(request);

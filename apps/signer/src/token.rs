@@ -13,10 +13,8 @@ use cryptoki::object::{Attribute, AttributeType, KeyType, ObjectClass, ObjectHan
 use cryptoki::session::{Session, UserType};
 use cryptoki::slot::Slot;
 use cryptoki::types::AuthPin;
-use quorate_node::agent::{AgentKey, PublicKey};
-use quorate_node::tls::files::{self, FileError};
-
-use crate::error::CliError;
+use quorate_net::agent::{AgentKey, PublicKey};
+use quorate_net::tls::files::{self, FileError};
 
 /// The object identifier of Ed25519, 1.3.101.112, in DER.
 const CURVE: [u8; 5] = [6, 3, 43, 101, 112];
@@ -25,27 +23,21 @@ const CURVE: [u8; 5] = [6, 3, 43, 101, 112];
 const OCTETS: [u8; 2] = [4, 32];
 
 /// Where the key is.
-#[derive(Debug, Clone, clap::Args)]
-pub(super) struct TokenArgs {
-    /// The PKCS#11 library of the token's maker
-    #[arg(long, env = "QUORATE_PKCS11_MODULE", value_name = "FILE")]
-    module: PathBuf,
-
-    /// Label of the token
-    #[arg(long, env = "QUORATE_PKCS11_TOKEN", value_name = "LABEL")]
-    token: String,
-
-    /// File with the user's PIN, mode 0600
-    #[arg(long, env = "QUORATE_PKCS11_PIN_FILE", value_name = "FILE")]
-    pin_file: PathBuf,
-
-    /// Label of the key
-    #[arg(long, env = "QUORATE_PKCS11_KEY", value_name = "LABEL", default_value = "quorate-cosigner")]
-    key: String,
+#[derive(Debug, Clone)]
+pub struct TokenConfig {
+    /// The PKCS#11 library of the token's vendor.
+    pub module: PathBuf,
+    /// The label of the token.
+    pub token: String,
+    /// A file with the user's PIN, mode 0600.
+    pub pin_file: PathBuf,
+    /// The label of the key.
+    pub key: String,
 }
 
+/// Why a token or its key cannot be used. Do not retry after [`TokenError::Pin`]: tokens lock after a few wrong attempts.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum TokenError {
+pub enum TokenError {
     #[error(transparent)]
     File(#[from] FileError),
     #[error("--module cannot be used as a PKCS#11 library: {0}")]
@@ -92,18 +84,6 @@ impl From<Error> for TokenError {
     }
 }
 
-impl From<TokenError> for CliError {
-    fn from(error: TokenError) -> Self {
-        match error {
-            // An exit code of its own, after which a supervisor does not try again.
-            TokenError::Pin(_) => {
-                Self::usage(error, "correct --pin-file first: tokens lock after a few wrong tries")
-            }
-            other => Self::other(other),
-        }
-    }
-}
-
 /// An initialised library. Finalised when it is dropped: only then do some look for their tokens anew.
 struct Module(Pkcs11);
 
@@ -115,7 +95,7 @@ impl Drop for Module {
 }
 
 /// A token that is logged in to.
-pub(super) struct Token {
+pub struct Token {
     session: Session,
     label: String,
     /// Dropped after the session.
@@ -123,32 +103,34 @@ pub(super) struct Token {
 }
 
 /// A key that works.
-pub(super) struct TokenKey {
+pub struct TokenKey {
     token: Token,
     private: ObjectHandle,
-    pub(super) public: PublicKey,
+    pub public: PublicKey,
 }
 
 impl Token {
-    pub(super) fn open(args: &TokenArgs) -> Result<Self, TokenError> {
-        let pin = files::read_secret(&args.pin_file)?;
+    /// Loads the library and logs in.
+    pub fn open(config: &TokenConfig) -> Result<Self, TokenError> {
+        let pin = files::read_secret(&config.pin_file)?;
         let pin = AuthPin::new(String::from_utf8_lossy(&pin).trim_end_matches(['\r', '\n']).into());
-        let library = Pkcs11::new(&args.module).map_err(|error| TokenError::Module(briefly(&error)))?;
+        let library = Pkcs11::new(&config.module).map_err(|error| TokenError::Module(briefly(&error)))?;
         library.initialize(CInitializeArgs::new(CInitializeFlags::OS_LOCKING_OK))?;
         let module = Module(library);
-        let session = module.0.open_rw_session(slot(&module.0, &args.token)?)?;
+        let session = module.0.open_rw_session(slot(&module.0, &config.token)?)?;
         session.login(UserType::User, Some(&pin))?;
-        Ok(Self { session, label: args.key.clone(), _module: module })
+        Ok(Self { session, label: config.key.clone(), _module: module })
     }
 
-    pub(super) fn generate(self) -> Result<TokenKey, TokenError> {
+    /// Generates a key under the configured label, which must be unused.
+    pub fn generate(self) -> Result<TokenKey, TokenError> {
         let (public, private) = self.templates()?;
         self.session.generate_key_pair(&Mechanism::EccEdwardsKeyPairGen, &public, &private)?;
         self.key()
     }
 
-    /// The same key once more changes nothing.
-    pub(super) fn import(self, seed: &[u8; 32]) -> Result<TokenKey, TokenError> {
+    /// Copies a key into the token. The same key once more changes nothing.
+    pub fn import(self, seed: &[u8; 32]) -> Result<TokenKey, TokenError> {
         let key = PublicKey::of_seed(seed);
         if self.public().is_ok_and(|there| there == key) {
             return self.key();
@@ -164,7 +146,8 @@ impl Token {
         self.key()
     }
 
-    pub(super) fn key(self) -> Result<TokenKey, TokenError> {
+    /// Finds the key with the configured label, and checks it with a trial signature.
+    pub fn key(self) -> Result<TokenKey, TokenError> {
         let key =
             TokenKey { private: self.find(ObjectClass::PRIVATE_KEY)?, public: self.public()?, token: self };
         let works = key.public.signed(AgentKey::TRIAL, &key.sign(AgentKey::TRIAL)?);
@@ -216,14 +199,15 @@ impl Token {
 }
 
 impl TokenKey {
-    pub(super) fn sign(&self, data: &[u8]) -> Result<[u8; 64], TokenError> {
+    /// Signs `data` with Ed25519.
+    pub fn sign(&self, data: &[u8]) -> Result<[u8; 64], TokenError> {
         let mechanism = Mechanism::Eddsa(EddsaParams::new(EddsaSignatureScheme::Pure));
         let signature = self.token.session.sign(&mechanism, self.private, data)?;
         signature.try_into().map_err(|_| TokenError::Unfit(self.token.label.clone()))
     }
 
     /// Checks that the token still has it.
-    pub(super) fn check(&self) -> Result<(), TokenError> {
+    pub(crate) fn check(&self) -> Result<(), TokenError> {
         self.token.find(ObjectClass::PRIVATE_KEY).map(drop)
     }
 }

@@ -13,11 +13,10 @@ use quorate_core::name::LedgerName;
 use serde_json::json;
 use tokio::sync::watch;
 
-use super::guard::Guard;
-use super::host::{Host, Refusal, Route};
-use super::server;
-use crate::error::CliError;
-use crate::process::fill_random;
+use crate::error::ConsoleError;
+use crate::guard::Guard;
+use crate::host::{Host, Refusal, Route};
+use crate::server;
 
 struct User {
     /// Hashes are compared, so the time that it takes tells nothing about the secret.
@@ -31,13 +30,13 @@ struct User {
 }
 
 /// Serves on the loopback address until the process ends. Gives the address to open.
-pub(crate) async fn serve_for_user(
+pub async fn serve_for_user(
     builder: ClientBuilder,
     port: u16,
     ledger: Option<LedgerName>,
-) -> Result<String, CliError> {
+) -> Result<String, ConsoleError> {
     let mut secret = [0; 16];
-    fill_random(&mut secret)?;
+    getrandom::fill(&mut secret).map_err(ConsoleError::Random)?;
     let secret = hex::encode(secret);
     let client = builder.clone().build()?;
     let user = User {

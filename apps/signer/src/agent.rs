@@ -1,22 +1,21 @@
 //! An ssh-agent with one key, which is in a token.
 //!
 //! One thread talks to the token. After a failure it opens the token anew, so one that was away works again by itself. A PIN
-//! that is refused ends the process: more tries would lock the token.
+//! that is refused stops the agent: more tries would lock the token.
 
 use std::os::unix::fs::FileTypeExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::pin::pin;
 use std::{fs, io};
 
-use quorate_node::agent::protocol::{self, Answer, Request};
+use quorate_net::agent::PublicKey;
+use quorate_net::agent::protocol::{self, Answer, Request};
 use rustix::{fs::Mode, process::umask};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{mpsc, oneshot};
-use tokio::task::JoinSet;
+use tokio::task::{JoinError, JoinSet};
 
-use super::token::{Token, TokenArgs, TokenError, TokenKey};
-use crate::error::{CliError, Exit};
-use crate::output::Output;
-use crate::process::StopSignal;
+use crate::token::{Token, TokenConfig, TokenError, TokenKey};
 
 /// Connections at a time; further ones wait. A node needs one.
 const CONNECTIONS: usize = 64;
@@ -24,28 +23,58 @@ const CONNECTIONS: usize = 64;
 /// A request, and where its answer goes.
 type Question = (Vec<u8>, oneshot::Sender<Answer>);
 
-pub(super) async fn serve(socket: &Path, token: &TokenArgs, output: Output) -> Result<Exit, CliError> {
-    let key = Token::open(token)?.key()?;
-    let mut stop = StopSignal::listen()?;
-    let failed = |error| CliError::other(format!("cannot listen on {}: {error}", socket.display()));
+/// A change in the state of the agent.
+#[derive(Debug)]
+pub enum Event<'a> {
+    /// The socket accepts connections.
+    Listening(PublicKey),
+    /// The token has begun to fail, or fails for a new reason.
+    TokenFailed(&'a TokenError),
+    /// The token works again.
+    TokenRecovered,
+}
+
+/// Why the agent stopped.
+#[derive(Debug, thiserror::Error)]
+pub enum ServeError {
+    #[error("cannot listen on {}: {source}", socket.display())]
+    Listen { socket: PathBuf, source: io::Error },
+    #[error(transparent)]
+    Token(#[from] TokenError),
+    #[error(transparent)]
+    Panicked(#[from] JoinError),
+}
+
+/// Signs with `key` for every client of `socket` until `stop` completes. `token` says how to open the key again after a failure.
+///
+/// The socket has mode 0660. The umask of the whole process is changed while it is created.
+pub async fn serve(
+    socket: &Path,
+    key: TokenKey,
+    token: TokenConfig,
+    stop: impl Future,
+    report: impl Fn(Event<'_>) + Send + 'static,
+) -> Result<(), ServeError> {
+    let failed = |source| ServeError::Listen { socket: socket.to_owned(), source };
     let listener = bind(socket).await.map_err(failed)?;
-    output.hint(&format!("signing at {} with {}", socket.display(), key.public));
-    let ((ask, questions), token) = (mpsc::channel(1), token.clone());
-    let mut answering = tokio::task::spawn_blocking(move || answer_all(key, &token, questions, &output));
+    report(Event::Listening(key.public));
+    let (ask, questions) = mpsc::channel(1);
+    let mut answering = tokio::task::spawn_blocking(move || answer_all(key, &token, questions, report));
     let mut connections = JoinSet::new();
+    let mut stop = pin!(stop);
     loop {
         tokio::select! {
             accepted = listener.accept(), if connections.len() < CONNECTIONS => {
                 connections.spawn(converse(accepted.map_err(failed)?.0, ask.clone()));
             }
             Some(_) = connections.join_next() => {}
-            ended = &mut answering => break ended.map_err(CliError::other)??,
-            _ = stop.received() => break,
+            ended = &mut answering => break ended??,
+            _ = &mut stop => break,
         }
     }
     // One that stays is replaced at the next start.
     fs::remove_file(socket).ok();
-    Ok(Exit::Done)
+    Ok(())
 }
 
 /// Makes a socket that others could at no time use. Replaces nothing but a socket on which nobody listens.
@@ -77,9 +106,9 @@ async fn converse(mut stream: UnixStream, ask: mpsc::Sender<Question>) -> Option
 
 fn answer_all(
     key: TokenKey,
-    token: &TokenArgs,
+    token: &TokenConfig,
     mut questions: mpsc::Receiver<Question>,
-    output: &Output,
+    report: impl Fn(Event<'_>),
 ) -> Result<(), TokenError> {
     let (mut open, mut problem) = (Some(key), None);
     while let Some((message, answered)) = questions.blocking_recv() {
@@ -87,7 +116,7 @@ fn answer_all(
         let answer = match key.and_then(|key| Ok((answer(&key, &message)?, key))) {
             Ok((answer, key)) => {
                 if problem.take().is_some() {
-                    output.hint("the token works again");
+                    report(Event::TokenRecovered);
                 }
                 open = Some(key);
                 answer
@@ -96,7 +125,8 @@ fn answer_all(
             Err(error) => {
                 let words = error.to_string();
                 if problem.as_ref() != Some(&words) {
-                    output.warn(problem.insert(words));
+                    report(Event::TokenFailed(&error));
+                    problem = Some(words);
                 }
                 Answer::Failure
             }

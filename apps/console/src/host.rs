@@ -3,11 +3,10 @@
 use hyper::{HeaderMap, Method, StatusCode};
 use quorate_client::{Error, Relay};
 
-use super::page::File;
-use crate::error::CliError;
+use crate::page::File;
 
 /// Whoever serves the page.
-pub(super) trait Host: Send + Sync + 'static {
+pub(crate) trait Host: Send + Sync + 'static {
     /// Asked before any work is done for a request.
     fn permit(&self, route: &Route<'_>, headers: &HeaderMap) -> Result<(), Refusal>;
 
@@ -20,7 +19,7 @@ pub(super) trait Host: Send + Sync + 'static {
     fn sign_in(&self, secret: &str) -> impl Future<Output = Result<(), Refusal>> + Send;
 }
 
-pub(super) enum Route<'a> {
+pub(crate) enum Route<'a> {
     File(&'static File),
     Config,
     Replicas,
@@ -29,7 +28,7 @@ pub(super) enum Route<'a> {
 }
 
 impl<'a> Route<'a> {
-    pub(super) fn parse(method: &Method, path: &'a str) -> Option<Self> {
+    pub(crate) fn parse(method: &Method, path: &'a str) -> Option<Self> {
         match (method.as_str(), path.strip_prefix("/console/")?) {
             ("GET" | "HEAD", "config.json") => Some(Self::Config),
             ("GET" | "HEAD", "relay") => Some(Self::Replicas),
@@ -41,7 +40,7 @@ impl<'a> Route<'a> {
     }
 
     /// The form of its path, by which permissions name it.
-    pub(super) const fn form(&self) -> &'static str {
+    pub(crate) const fn form(&self) -> &'static str {
         match self {
             Self::File(_) => "/console/<file>",
             Self::Config => "/console/config.json",
@@ -53,17 +52,21 @@ impl<'a> Route<'a> {
 }
 
 /// Why a request is not answered, in words for the page's reader.
-pub(super) struct Refusal {
-    pub(super) status: StatusCode,
-    pub(super) message: String,
+pub(crate) struct Refusal {
+    pub(crate) status: StatusCode,
+    pub(crate) message: String,
 }
 
 impl Refusal {
-    pub(super) fn new(status: StatusCode, message: impl ToString) -> Self {
+    pub(crate) fn new(status: StatusCode, message: impl ToString) -> Self {
         Self { status, message: message.to_string() }
     }
 
-    pub(super) fn forbidden(message: &str) -> Self {
+    pub(crate) fn internal(error: impl ToString) -> Self {
+        Self::new(StatusCode::INTERNAL_SERVER_ERROR, error)
+    }
+
+    pub(crate) fn forbidden(message: &str) -> Self {
         Self::new(StatusCode::FORBIDDEN, message)
     }
 }
@@ -79,11 +82,5 @@ impl From<Error> for Refusal {
             Error::Unavailable { last, .. } => Self::new(StatusCode::BAD_GATEWAY, last),
             _ => Self::new(StatusCode::BAD_GATEWAY, error),
         }
-    }
-}
-
-impl From<CliError> for Refusal {
-    fn from(error: CliError) -> Self {
-        Self::new(StatusCode::INTERNAL_SERVER_ERROR, error)
     }
 }

@@ -11,29 +11,18 @@ use quorate_core::policy::Policy;
 use reqwest::Url;
 use serde_json::json;
 
-use crate::error::CliError;
-
 const HTML: &str = include_str!(concat!(env!("OUT_DIR"), "/index.html"));
 const STYLE: &str = include_str!(concat!(env!("OUT_DIR"), "/console.css"));
 const SCRIPT: &str = include_str!(concat!(env!("OUT_DIR"), "/console.js"));
 const WASM: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/quorate.wasm"));
 
 /// Whether this program has the page.
-pub(crate) const IS_BUILT: bool = !HTML.is_empty();
+pub const IS_BUILT: bool = !HTML.is_empty();
 
-pub(crate) fn require_built() -> Result<(), CliError> {
-    IS_BUILT.then_some(()).ok_or_else(|| {
-        CliError::usage(
-            "this program was built without the console's page",
-            "install a package of it, or run `make build` with Node.js, npm and rustup installed (docs/install.md)",
-        )
-    })
-}
-
-pub(super) struct File {
+pub(crate) struct File {
     name: &'static str,
-    pub(super) media_type: &'static str,
-    pub(super) bytes: &'static [u8],
+    pub(crate) media_type: &'static str,
+    pub(crate) bytes: &'static [u8],
     gzip: OnceLock<Option<Vec<u8>>>,
 }
 
@@ -49,11 +38,11 @@ impl File {
         Self { name, media_type, bytes, gzip: OnceLock::new() }
     }
 
-    pub(super) fn named(name: &str) -> Option<&'static Self> {
+    pub(crate) fn named(name: &str) -> Option<&'static Self> {
         FILES.iter().find(|file| file.name == name)
     }
 
-    pub(super) fn gzip(&self) -> Option<&[u8]> {
+    pub(crate) fn gzip(&self) -> Option<&[u8]> {
         let compress = || {
             let mut packed = Vec::new();
             GzEncoder::new(self.bytes, Compression::default()).read_to_end(&mut packed).ok()?;
@@ -64,7 +53,7 @@ impl File {
 }
 
 /// The content security policy for these sources. With trusted types, the browser refuses to read any string as markup.
-pub(super) fn security_policy(script: &str, style: &str, connect: &str) -> String {
+pub(crate) fn security_policy(script: &str, style: &str, connect: &str) -> String {
     format!(
         "default-src 'none'; script-src {script} 'wasm-unsafe-eval'; style-src {style}; connect-src {connect}; img-src data:; \
          base-uri 'none'; form-action 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
@@ -72,7 +61,7 @@ pub(super) fn security_policy(script: &str, style: &str, connect: &str) -> Strin
 }
 
 /// The page with its verifier and a policy, as one file that loads nothing and connects to `relay` alone.
-pub(crate) fn single_file(policy: &Policy, ledger: Option<&LedgerName>, relay: Option<&Url>) -> String {
+pub fn single_file(policy: &Policy, ledger: Option<&LedgerName>, relay: Option<&Url>) -> String {
     let by_hash = |text: &str| format!("'sha256-{}'", sha256(&[text.as_bytes()]).to_base64());
     let connect = relay.map_or_else(|| "'none'".to_owned(), |url| url.origin().ascii_serialization());
     let security = security_policy(&by_hash(SCRIPT), &by_hash(STYLE), &connect);

@@ -5,18 +5,18 @@ use std::net::IpAddr;
 use hyper::header::{HOST, HeaderMap, HeaderValue, ORIGIN};
 use hyper::http::uri::Authority;
 
-use super::host::Refusal;
+use crate::host::Refusal;
 
 /// Whom a port answers besides its own page at an address or at `localhost`.
 #[derive(Default)]
-pub(super) struct Guard {
-    pub(super) hosts: Vec<String>,
-    pub(super) origins: Vec<String>,
+pub(crate) struct Guard {
+    pub(crate) hosts: Vec<String>,
+    pub(crate) origins: Vec<String>,
 }
 
 impl Guard {
     /// Admits a request. Gives its origin if that is another site which may read the answer.
-    pub(super) fn admit(&self, headers: &HeaderMap) -> Result<Option<HeaderValue>, Refusal> {
+    pub(crate) fn admit(&self, headers: &HeaderMap) -> Result<Option<HeaderValue>, Refusal> {
         let host = headers.get(HOST).and_then(|host| Authority::try_from(host.as_bytes()).ok());
         // A site can point its own name at this address (DNS rebinding), and would then be of the same origin.
         let host = host.filter(|host| self.is_own(host.host())).ok_or_else(|| {

@@ -13,6 +13,7 @@
 //! | `POST relay/<call>?replica=<endpoint>` | that replica's answer; both bodies are messages of `quorate.v1` |
 //! | `POST session` | signs in with the key or token in the body, or out without one; not on nodes |
 
+mod error;
 mod guard;
 mod host;
 mod node;
@@ -20,6 +21,7 @@ mod page;
 mod server;
 mod user;
 
-pub(crate) use node::serve_for_node;
-pub(crate) use page::{IS_BUILT, require_built, single_file};
-pub(crate) use user::serve_for_user;
+pub use error::ConsoleError;
+pub use node::serve_for_node;
+pub use page::{IS_BUILT, single_file};
+pub use user::serve_for_user;

@@ -6,8 +6,8 @@ use std::time::Duration;
 use quorate_client::{
     Client, ClusterHealth, Comparison, Error, Member, NodeHealth, NodeId, NodeState, Status,
 };
-use quorate_node::clock::Clock;
-use quorate_node::doctor::{Finding, Verdict};
+pub use quorate_config::check::{Finding, Verdict};
+use quorate_runtime::clock::Clock;
 use tokio::net::TcpStream;
 
 const SECOND_US: u64 = 1_000_000;
@@ -24,21 +24,27 @@ const SPACE: u64 = 1 << 30;
 const NODE_DOWN: &str = "docs/operations/runbook/node-down.md";
 
 /// The node on this machine.
-pub(super) struct OwnNode {
-    pub(super) id: NodeId,
+#[derive(Debug)]
+pub struct OwnNode {
+    pub id: NodeId,
     /// Peer addresses of the others in its cluster file, for when no node says which they are now.
-    pub(super) peers: BTreeMap<NodeId, String>,
+    pub peers: BTreeMap<NodeId, String>,
     /// How long a peer port may take to answer.
-    pub(super) limit: Duration,
+    pub limit: Duration,
 }
 
-/// Examines the cluster. Gives the findings, and whether the replicas contradict each other.
-pub(super) async fn examine(
-    client: &Client,
-    ledger: &str,
-    own: Option<OwnNode>,
-    clock: &Clock,
-) -> (Vec<Finding>, bool) {
+/// The result of [`examine`].
+#[derive(Debug)]
+pub struct Diagnosis {
+    pub findings: Vec<Finding>,
+    /// Whether the replicas contradict each other.
+    pub roots_differ: bool,
+}
+
+/// Checks every replica and the quorum, and compares the replicas' checkpoints of `ledger`. With `own`, it also checks that this
+/// machine reaches the peer ports. It never fails: a check that cannot be made is a finding too.
+pub async fn examine(client: &Client, ledger: &str, own: Option<OwnNode>) -> Diagnosis {
+    let clock = Clock::system();
     let before = clock.now().get();
     let health = client.health().await;
     let asked = (before, clock.now().get());
@@ -53,7 +59,7 @@ pub(super) async fn examine(
     let compared = client.ledger(ledger).compare_replicas().await;
     let (finding, differ) = agreement(ledger, compared);
     findings.push(finding);
-    (findings, differ)
+    Diagnosis { findings, roots_differ: differ }
 }
 
 /// Whether the peer ports of the other nodes accept connections from here.
@@ -180,7 +186,8 @@ fn reported(name: &str, status: &Status, asked: (u64, u64)) -> Vec<Finding> {
 const STALLED: &str = "this leader is stalled: ";
 
 /// The page of the runbook about what limits a node.
-fn page_about(status: &Status) -> &'static str {
+#[must_use]
+pub fn page_about(status: &Status) -> &'static str {
     match status.limitation.as_str() {
         _ if status.role == "waiting" => NODE_DOWN,
         stall if stall.contains(STALLED) => "docs/operations/runbook/leader-stalled.md",
@@ -309,8 +316,6 @@ fn agreement(ledger: &str, compared: Result<Comparison, Error>) -> (Finding, boo
 
 #[cfg(test)]
 mod tests {
-    use quorate_node::health::{Ailment, DiskGuard};
-
     use super::*;
 
     fn member(node_id: u64, state: &str) -> Member {
@@ -402,17 +407,6 @@ mod tests {
         assert_eq!(verdicts(Status { refused_peers, ..well() }, "refused"), Some(Verdict::Fail));
         let other = Status { version: "2".into(), ..status(2, 1) };
         assert_eq!(versions(&cluster([Some(well()), Some(other), None])).verdict, Verdict::Warn);
-    }
-
-    #[test]
-    fn each_limitation_leads_to_its_page() {
-        let page = |limitation: String| page_about(&Status { limitation, ..Status::default() });
-        let clock = Ailment::Clock { ahead_us: 70_000_000 }.to_string();
-        assert!(page(format!("it should not lead: {clock}")).ends_with("clock-wrong.md"), "{clock}");
-        let slow = Ailment::Slow { delay: Duration::from_secs(2) }.to_string();
-        assert!(page(format!("it should not lead: {slow}")).ends_with("slow-disk.md"), "{slow}");
-        let full = DiskGuard::new(&["/".into()], u64::MAX).low().unwrap();
-        assert!(page(full.clone()).ends_with("disk-full.md"), "{full}");
     }
 
     #[test]

@@ -1,25 +1,26 @@
 //! The console of a node: a client of its cluster that shows no key.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::HeaderMap;
 use prost::Message as _;
 use quorate_client::{Policy, Relay};
+use quorate_cluster::node_client::{builder_of_node, log_key_of_node};
+use quorate_config::NodeConfig;
+use quorate_config::cluster::Cluster;
+use quorate_config::console::Console;
+use quorate_context::policy_files;
 use quorate_core::name::LedgerName;
-use quorate_node::api::is_for_everybody;
-use quorate_node::config::NodeConfig;
-use quorate_node::config::cluster::Cluster;
 use quorate_proto::v1;
 use serde_json::json;
 
-use super::guard::Guard;
-use super::host::{Host, Refusal, Route};
-use super::{page, server};
-use crate::error::CliError;
-use crate::policy_files;
-use crate::session::{builder_of_node, log_key_of_node};
+use crate::error::ConsoleError;
+use crate::guard::Guard;
+use crate::host::{Host, Refusal, Route};
+use crate::server;
 
 /// How long a replica may take.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -33,29 +34,30 @@ struct Node {
     /// The owner's, or that of the founders for `_system`.
     policy: Policy,
     is_owners_policy: bool,
+    is_public: fn(&str) -> bool,
 }
 
-/// Opens the console port, if the configuration has one.
-pub(crate) async fn serve_for_node(config: &NodeConfig) -> Result<(), CliError> {
-    let Some(console) = &config.console else { return Ok(()) };
-    if let Err(error) = page::require_built() {
-        // The cluster needs this node more than its page.
-        tracing::error!(%error, "[console] is not served");
-        return Ok(());
-    }
-    let cluster = Cluster::load(&config.node.cluster_file).map_err(CliError::other)?;
+/// Serves the console of a node until the runtime shuts down, and returns the address that it listens on.
+///
+/// `owners_policy` is the content of `console.policy`, if any is configured. `is_public` tells whether a caller without a key may
+/// use a route such as `/console/relay/<call>`.
+pub async fn serve_for_node(
+    config: &NodeConfig,
+    console: &Console,
+    owners_policy: Option<Policy>,
+    is_public: fn(&str) -> bool,
+) -> Result<SocketAddr, ConsoleError> {
+    let cluster = Cluster::load(&config.node.cluster_file)?;
     let system = LedgerName::system();
     let log_key = log_key_of_node(config, &cluster, &system)?;
     let client =
         builder_of_node(config, &cluster, &system, &log_key)?.anonymous().timeout(TIMEOUT).build()?;
-    let is_owners_policy = !console.policy.is_empty();
-    let policy =
-        if is_owners_policy { policy_files::load(&console.policy)? } else { Policy::clone(&client.policy()) };
-    let node = Node { config: config.clone(), cluster, relay: client.relay(), policy, is_owners_policy };
+    let is_owners_policy = owners_policy.is_some();
+    let policy = owners_policy.unwrap_or_else(|| Policy::clone(&client.policy()));
+    let node =
+        Node { config: config.clone(), cluster, relay: client.relay(), policy, is_owners_policy, is_public };
     let guard = Guard { hosts: console.hosts.clone(), origins: console.allow_origins.clone() };
-    let address = server::spawn(console.listen, guard, node).await?;
-    tracing::info!("the console is at http://{address}/console/");
-    Ok(())
+    server::spawn(console.listen, guard, node).await
 }
 
 impl Node {
@@ -78,7 +80,7 @@ impl Node {
 
 impl Host for Node {
     fn permit(&self, route: &Route<'_>, _: &HeaderMap) -> Result<(), Refusal> {
-        is_for_everybody(route.form()).then_some(()).ok_or_else(|| Refusal::forbidden(NO_KEYS))
+        (self.is_public)(route.form()).then_some(()).ok_or_else(|| Refusal::forbidden(NO_KEYS))
     }
 
     fn relay(&self) -> Relay {
@@ -91,9 +93,10 @@ impl Host for Node {
             // The public may not read the registry in `_system`, where clients look these keys up.
             let names = self.public_ledgers().await;
             let keys = names.iter().map(|name| log_key_of_node(&self.config, &self.cluster, name));
-            let keys = tokio::task::block_in_place(|| keys.collect::<Result<Vec<_>, _>>())?;
+            let keys = tokio::task::block_in_place(|| keys.collect::<Result<Vec<_>, _>>())
+                .map_err(Refusal::internal)?;
             policy = policy_files::with_logs(&keys.iter().collect::<Vec<_>>(), &policy)
-                .map_err(CliError::other)?;
+                .map_err(Refusal::internal)?;
         }
         Ok(json!({"source": "node", "node": self.config.node.id, "policy": policy.to_string()}))
     }
