@@ -6,9 +6,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use prost::Message as _;
 use quorate_core::answer::SentOperation;
-use quorate_core::authorship::{self, WriteDigest};
+use quorate_core::authorship::WriteDigest;
 use quorate_core::entry::{MAX_IDEMPOTENCY_KEY, MAX_KEY_LEN, MAX_OPS, Salt};
-use quorate_core::position::{LogIndex, Micros, Revision};
+use quorate_core::position::{Micros, Revision};
+use quorate_core::precondition::Precondition;
 use quorate_proto::v1;
 
 use crate::error::Error;
@@ -49,19 +50,6 @@ pub struct PutOptions {
     pub attributes: Vec<(String, String)>,
     /// When the value expires: from then on the key reads as absent.
     pub expires_at: Option<Micros>,
-}
-
-/// A condition for a transaction to be committed. The cluster checks it right before it executes the transaction.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Precondition {
-    /// The key has a value.
-    Exists(Bytes),
-    /// The key has no value: it was never written, was deleted, or has expired.
-    Absent(Bytes),
-    /// The newest write of the key has this revision. `None` means that the key was never written.
-    RevisionEquals(Bytes, Option<Revision>),
-    /// The key has not been written after this log index.
-    NotModifiedAfter(Bytes, LogIndex),
 }
 
 /// How long a commit waits.
@@ -224,7 +212,7 @@ impl Transaction {
     }
 
     pub(crate) fn preconditions_to_wire(&self) -> Vec<v1::Precondition> {
-        self.preconditions.iter().map(Precondition::to_wire).collect()
+        self.preconditions.iter().cloned().map(Into::into).collect()
     }
 }
 
@@ -268,43 +256,6 @@ impl PutOptions {
             attributes: self.attributes.iter().map(attribute).collect(),
         };
         message.encode_to_vec()
-    }
-}
-
-impl Precondition {
-    /// The key that the condition is about.
-    #[must_use]
-    pub const fn key(&self) -> &Bytes {
-        match self {
-            Self::Exists(key)
-            | Self::Absent(key)
-            | Self::RevisionEquals(key, _)
-            | Self::NotModifiedAfter(key, _) => key,
-        }
-    }
-
-    /// What an author signs of it.
-    pub(crate) fn signed(&self) -> (&[u8], authorship::Condition) {
-        use authorship::Condition;
-        match self {
-            Self::Exists(key) => (key, Condition::MustExist),
-            Self::Absent(key) => (key, Condition::MustNotExist),
-            Self::RevisionEquals(key, revision) => {
-                (key, Condition::RevisionEquals(revision.map_or(0, Revision::get)))
-            }
-            Self::NotModifiedAfter(key, index) => (key, Condition::NotModifiedAfter(index.get())),
-        }
-    }
-
-    fn to_wire(&self) -> v1::Precondition {
-        use v1::precondition::Condition;
-        let condition = match self {
-            Self::Exists(_) => Condition::MustExist(true),
-            Self::Absent(_) => Condition::MustNotExist(true),
-            Self::RevisionEquals(_, revision) => Condition::RevisionEquals(revision.map_or(0, Revision::get)),
-            Self::NotModifiedAfter(_, index) => Condition::NotModifiedAfter(index.get()),
-        };
-        v1::Precondition { key: self.key().clone(), condition: Some(condition) }
     }
 }
 

@@ -9,7 +9,7 @@ use prost::{Message, bytes::Bytes};
 use crate::{
     entry::MAX_KEY_LEN,
     hash::{Hash, sha256},
-    name::{ClusterId, LedgerName},
+    name::{ClusterId, LedgerName, NameError},
 };
 
 /// The key of the [`AccessRecord`].
@@ -237,31 +237,28 @@ impl Grant {
     ///
     /// # Errors
     /// What is wrong with it.
-    pub fn check(&self) -> Result<(), String> {
+    pub fn check(&self) -> Result<(), AccessError> {
         let role = Role::try_from(self.role).unwrap_or_default();
         if role == Role::Unspecified {
-            return Err(format!("role: there is none with number {}", self.role));
+            return Err(AccessError::UnknownRole { number: self.role });
         }
         let keys = self.key_prefix.len();
         if role.is_of_cluster() {
             let is_whole = self.ledger.is_empty() && keys == 0;
-            let problem = || format!("the role {} is for the whole cluster: it takes no ledger", role.name());
+            let problem = || AccessError::LedgerInClusterRole { role: role.name() };
             return is_whole.then_some(()).ok_or_else(problem);
         }
         match self.ledger.strip_suffix('*') {
             Some("") => {}
-            Some(name) => drop(LedgerName::new(name).map_err(|error| error.to_string())?),
-            None => drop(LedgerName::new(&self.ledger).map_err(|error| error.to_string())?),
+            Some(name) => drop(LedgerName::new(name)?),
+            None => drop(LedgerName::new(&self.ledger)?),
         }
         let writes = role.allows(Right::Write) || role.allows(Right::Erase);
         if keys > 0 && (!writes || role.allows(Right::Read)) {
-            return Err(
-                "only writers and erasers can be kept to some keys: proofs show neighbouring keys too"
-                    .to_owned(),
-            );
+            return Err(AccessError::KeyPrefixNotAllowed);
         }
         if keys > MAX_KEY_LEN {
-            return Err(format!("key_prefix: at most {MAX_KEY_LEN} bytes, not {keys}"));
+            return Err(AccessError::KeyPrefixTooLong { len: keys });
         }
         Ok(())
     }
@@ -272,15 +269,15 @@ impl PrincipalRecord {
     ///
     /// # Errors
     /// What is wrong with it.
-    pub fn check(&self) -> Result<(), String> {
+    pub fn check(&self) -> Result<(), AccessError> {
         check_principal(&self.name)?;
         if self.grants.len() > MAX_GRANTS {
-            return Err(format!("a principal has at most {MAX_GRANTS} grants, not {}", self.grants.len()));
+            return Err(AccessError::TooManyGrants { count: self.grants.len() });
         }
         for grant in &self.grants {
             grant.check()?;
             if self.name == ANONYMOUS && grant.role().is_of_cluster() {
-                return Err(format!("everybody would be {}", grant.role().name()));
+                return Err(AccessError::AnonymousClusterRole { role: grant.role().name() });
             }
         }
         Ok(())
@@ -304,22 +301,22 @@ impl CredentialRecord {
     ///
     /// # Errors
     /// What is wrong with it.
-    pub fn check(&self, cluster: &ClusterId) -> Result<(), String> {
+    pub fn check(&self, cluster: &ClusterId) -> Result<(), AccessError> {
         check_principal(&self.principal)?;
         if self.principal == ANONYMOUS {
-            return Err(format!("{ANONYMOUS} has no credentials"));
+            return Err(AccessError::AnonymousCredential);
         }
         if *self.cluster_id != *cluster.as_bytes() {
-            return Err(format!("cluster_id is not that of this cluster, {cluster}"));
+            return Err(AccessError::WrongCluster { cluster: *cluster });
         }
         if !(1..=MAX_PUBLIC_KEY).contains(&self.public_key.len()) {
-            return Err(format!("public_key: 1 to {MAX_PUBLIC_KEY} bytes, not {}", self.public_key.len()));
+            return Err(AccessError::PublicKeyLength { len: self.public_key.len() });
         }
         if self.signs && ed25519_key(&self.public_key).is_none() {
-            return Err("public_key: only an Ed25519 key can be a signing key".to_owned());
+            return Err(AccessError::NotEd25519);
         }
         if self.note.len() > MAX_NOTE {
-            return Err(format!("note: at most {MAX_NOTE} bytes, not {}", self.note.len()));
+            return Err(AccessError::NoteTooLong { len: self.note.len() });
         }
         Ok(())
     }
@@ -330,19 +327,61 @@ impl CredentialRecord {
 ///
 /// # Errors
 /// What is wrong with it.
-pub fn check_principal(name: &str) -> Result<(), String> {
+pub fn check_principal(name: &str) -> Result<(), AccessError> {
     let starts = name.starts_with(|first: char| first.is_ascii_alphanumeric());
     let is_word = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._:/-".contains(&byte));
     if !starts || !is_word || name.len() > MAX_PRINCIPAL {
-        return Err(format!(
-            "principal {name:?}: expected 1 to {MAX_PRINCIPAL} letters, digits and characters of \"._:/-\", the first a letter \
-             or a digit"
-        ));
+        return Err(AccessError::PrincipalName { name: name.to_owned() });
     }
     if [CLUSTER, OPERATOR].contains(&name) {
-        return Err(format!("principal {name}: the cluster uses this name itself"));
+        return Err(AccessError::ReservedName { name: name.to_owned() });
     }
     Ok(())
+}
+
+/// Why a principal, a grant or a credential is invalid.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the messages describe the variants")]
+pub enum AccessError {
+    #[error(
+        "principal {name:?}: expected 1 to {MAX_PRINCIPAL} letters, digits and characters of \"._:/-\", the first a letter \
+             or a digit"
+    )]
+    PrincipalName { name: String },
+    #[error("principal {name}: the cluster uses this name itself")]
+    ReservedName { name: String },
+    #[error("role: there is none with number {number}")]
+    UnknownRole { number: i32 },
+    #[error("the role {role} is for the whole cluster: it takes no ledger")]
+    LedgerInClusterRole { role: &'static str },
+    #[error("only writers and erasers can be kept to some keys: proofs show neighbouring keys too")]
+    KeyPrefixNotAllowed,
+    #[error("key_prefix: at most {MAX_KEY_LEN} bytes, not {len}")]
+    KeyPrefixTooLong { len: usize },
+    #[error("a principal has at most {MAX_GRANTS} grants, not {count}")]
+    TooManyGrants { count: usize },
+    #[error("everybody would be {role}")]
+    AnonymousClusterRole { role: &'static str },
+    #[error("{ANONYMOUS} has no credentials")]
+    AnonymousCredential,
+    #[error("cluster_id is not that of this cluster, {cluster}")]
+    WrongCluster { cluster: ClusterId },
+    #[error("public_key: 1 to {MAX_PUBLIC_KEY} bytes, not {len}")]
+    PublicKeyLength { len: usize },
+    #[error("public_key: only an Ed25519 key can be a signing key")]
+    NotEd25519,
+    #[error("note: at most {MAX_NOTE} bytes, not {len}")]
+    NoteTooLong { len: usize },
+    #[error(transparent)]
+    LedgerName(#[from] NameError),
+}
+
+/// Lets applications that report errors as text use `?`.
+impl From<AccessError> for String {
+    fn from(error: AccessError) -> Self {
+        error.to_string()
+    }
 }
 
 #[cfg(test)]
@@ -393,7 +432,7 @@ mod tests {
             (of("a", &[prefix(Role::Notary)]), "neighbouring"),
             (of(ANONYMOUS, &[Grant::new(Role::Administrator, "")]), "everybody"),
         ] {
-            let problem = bad.check().unwrap_err();
+            let problem = bad.check().unwrap_err().to_string();
             assert!(problem.contains(word), "{problem}");
         }
     }

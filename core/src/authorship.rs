@@ -14,7 +14,8 @@ use crate::answer::IncludedTransaction;
 use crate::entry::{OpKind, Operation, Salt, TransactionLeaf, value_digest};
 use crate::hash::{Hash, PRECONDITIONS_PREFIX, WRITE_PREFIX, sha256};
 use crate::name::{LedgerName, Origin};
-use crate::position::Micros;
+use crate::position::{Micros, Revision};
+use crate::precondition::Precondition;
 
 const CONTEXT: &[u8] = b"quorate-request/v1\n";
 
@@ -58,38 +59,24 @@ impl WriteDigest {
     }
 }
 
-/// What a precondition asks of its key.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Condition {
-    /// It has a value.
-    MustExist,
-    /// It has none.
-    MustNotExist,
-    /// Its newest write has this revision; 0: it was never written.
-    RevisionEquals(u64),
-    /// It was not written after this log index.
-    NotModifiedAfter(u64),
-}
-
 /// The digest of a request's preconditions. They are not in the log: replicas compare them, later verifiers cannot.
 ///
 /// ```text
 /// H(0x08 ‖ for each: kind u8 ‖ number u64 ‖ H(key))
 /// ```
 #[must_use]
-pub fn preconditions_digest<'a>(preconditions: impl IntoIterator<Item = (&'a [u8], Condition)>) -> Hash {
+pub fn preconditions_digest<'a>(preconditions: impl IntoIterator<Item = &'a Precondition>) -> Hash {
     let mut bytes = vec![PRECONDITIONS_PREFIX];
-    for (key, condition) in preconditions {
-        let (kind, number) = match condition {
-            Condition::MustExist => (2, 0),
-            Condition::MustNotExist => (3, 0),
-            Condition::RevisionEquals(revision) => (4, revision),
-            Condition::NotModifiedAfter(index) => (5, index),
+    for precondition in preconditions {
+        let (kind, number) = match precondition {
+            Precondition::Exists(_) => (2, 0),
+            Precondition::Absent(_) => (3, 0),
+            Precondition::RevisionEquals(_, revision) => (4, revision.map_or(0, Revision::get)),
+            Precondition::NotModifiedAfter(_, index) => (5, index.get()),
         };
         bytes.push(kind);
         bytes.extend_from_slice(&number.to_be_bytes());
-        bytes.extend_from_slice(sha256(&[key]).as_bytes());
+        bytes.extend_from_slice(sha256(&[precondition.key()]).as_bytes());
     }
     sha256(&[&bytes])
 }
@@ -329,19 +316,23 @@ mod tests {
     use super::*;
     use crate::access::ed25519_key;
     use crate::entry::request_id;
-    use crate::position::Revision;
+    use crate::position::LogIndex;
 
     /// The example of `docs/formats.md`, and what the log holds of it.
     fn example() -> (SignedMeta, TransactionLeaf, [Operation; 3]) {
-        use Condition::{MustExist, MustNotExist, NotModifiedAfter, RevisionEquals};
         let (request_id, not_after) = (request_id("ci", b"r").unwrap(), Micros::new(5));
-        let conditions = [MustExist, MustNotExist, RevisionEquals(6), NotModifiedAfter(7)];
+        let conditions = [
+            Precondition::Exists("k".into()),
+            Precondition::Absent("k".into()),
+            Precondition::at_revision("k", 6),
+            Precondition::NotModifiedAfter("k".into(), LogIndex::new(7)),
+        ];
         let statement = Statement {
             origin: Origin::parse("test.example/a/07070707/builds").unwrap(),
             author: "ci",
             request_id,
             not_after,
-            preconditions: preconditions_digest(conditions.map(|condition| (&b"k"[..], condition))),
+            preconditions: preconditions_digest(&conditions),
             writes: vec![
                 WriteDigest::put(b"p", &[2; 16], b"a", b"v", 9),
                 WriteDigest::delete(b"d"),

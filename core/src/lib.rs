@@ -16,8 +16,10 @@
 //! | hash, build and verify the log's tree | [`hash`], [`tree`], [`proof`] |
 //! | hash, build and verify the state's tree | [`state_tree`] |
 //! | read what a ledger stores | [`entry`], [`block`], [`access`], [`login`], [`frozen`], [`lineage`], [`possession`] |
+//! | make a transaction conditional | [`precondition`] |
 //! | name and number things | [`name`], [`position`] |
 //! | read a file that people have saved | [`text`] |
+//! | format keys and untrusted text for messages | [`display`] |
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
 #![cfg_attr(
@@ -31,6 +33,7 @@ pub mod answer;
 pub mod authorship;
 pub mod block;
 pub mod checkpoint;
+pub mod display;
 pub mod entry;
 pub mod epochs;
 pub mod evidence;
@@ -44,6 +47,7 @@ pub mod note;
 pub mod policy;
 pub mod position;
 pub mod possession;
+pub mod precondition;
 pub mod proof;
 pub mod receipt;
 pub mod state_tree;

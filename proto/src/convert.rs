@@ -11,6 +11,7 @@
 //! | `RevealedOperation` | [`RevealedOperation`](quorate_core::answer::RevealedOperation) |
 //! | `Transaction` | [`TransactionProof`](quorate_core::answer::TransactionProof) |
 //! | `KeyRange` | [`KeyRange`](quorate_core::answer::KeyRange) |
+//! | `Precondition` | [`Precondition`](quorate_core::precondition::Precondition) |
 //! | `CheckpointProof` | [`CheckpointParts`] |
 //! | `Item` | [`ItemParts`] |
 //! | `LogEntry` | [`EntryParts`] |
@@ -25,6 +26,7 @@ mod entry;
 mod error;
 mod fixed;
 mod item;
+mod precondition;
 mod range;
 #[cfg(feature = "grpc")]
 mod status;

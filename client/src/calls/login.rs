@@ -6,13 +6,14 @@ use quorate_core::access::credential_id;
 use quorate_core::login::{LoginRecord, Token, TokenId};
 use quorate_core::name::LedgerName;
 use quorate_core::position::Micros;
+use quorate_core::precondition::Precondition;
 use quorate_proto::v1;
 
 use crate::api_key::ApiKey;
 use crate::client::Client;
 use crate::error::Error;
 use crate::options::ReadOptions;
-use crate::transaction::{Precondition, Transaction};
+use crate::transaction::Transaction;
 
 /// Who a client is after [`Client::login`], and for how long. This is what a replica says: it is not proven.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use prost::{Message, bytes::Bytes};
 
 use super::error::EpochError;
-use crate::key::{SignatureType, VerifierKey};
+use crate::key::{KeyError, SignatureType, VerifierKey};
 use crate::name::ClusterOrigin;
 use crate::position::{Epoch, NodeId};
 
@@ -96,7 +96,7 @@ impl CosignerSet {
         let members: Vec<Member> = set
             .cosigners
             .iter()
-            .map(|cosigner| cosigner.member(cluster).map_err(malformed))
+            .map(|cosigner| cosigner.member(cluster).map_err(|error| malformed(error.to_string())))
             .collect::<Result<_, _>>()?;
         if !members.is_sorted_by(|a, b| a.node < b.node) {
             return Err(malformed("its nodes are not in ascending order of distinct ids".to_owned()));
@@ -116,15 +116,26 @@ impl Cosigner {
         VerifierKey::parse(&self.vkey).is_ok_and(|key| key.name() == cluster.node(NodeId::new(self.node_id)))
     }
 
-    fn member(&self, cluster: &ClusterOrigin) -> Result<Member, String> {
+    fn member(&self, cluster: &ClusterOrigin) -> Result<Member, CosignerError> {
         let node = NodeId::new(self.node_id);
-        let key = VerifierKey::parse(&self.vkey).map_err(|error| format!("node {node}: vkey: {error}"))?;
+        let key = VerifierKey::parse(&self.vkey).map_err(|error| CosignerError::Key { node, error })?;
         let name = cluster.node(node);
         if key.kind() != SignatureType::Cosignature || key.name() != name {
-            return Err(format!("node {node}: its vkey is not a cosigner's named {name}"));
+            return Err(CosignerError::WrongKey { node, name });
         }
         let block_key = <[u8; 32]>::try_from(&*self.block_public_key);
-        let block_key = block_key.map_err(|_| format!("node {node}: a block key has 32 bytes"))?;
+        let block_key = block_key.map_err(|_| CosignerError::BlockKeyLength { node })?;
         Ok(Member { node, key, block_key, client_address: self.client_address.clone() })
     }
+}
+
+/// Why an entry of a cosigner set is invalid.
+#[derive(Debug, thiserror::Error)]
+enum CosignerError {
+    #[error("node {node}: vkey: {error}")]
+    Key { node: NodeId, error: KeyError },
+    #[error("node {node}: its vkey is not a cosigner's named {name}")]
+    WrongKey { node: NodeId, name: String },
+    #[error("node {node}: a block key has 32 bytes")]
+    BlockKeyLength { node: NodeId },
 }

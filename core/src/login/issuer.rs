@@ -4,7 +4,7 @@ use prost::{Message, bytes::Bytes};
 
 use super::token::{Token, TokenError, audience_for};
 use crate::{
-    access::{ANONYMOUS, check_principal},
+    access::{ANONYMOUS, AccessError, check_principal},
     hash::Hash,
     name::ClusterId,
     position::Micros,
@@ -114,52 +114,50 @@ impl IssuerRecord {
     ///
     /// # Errors
     /// What is wrong with it.
-    pub fn check(&self, cluster: &ClusterId) -> Result<(), String> {
+    pub fn check(&self, cluster: &ClusterId) -> Result<(), IssuerError> {
         if *self.cluster_id != *cluster.as_bytes() {
-            return Err(format!("cluster_id is not that of this cluster, {cluster}"));
+            return Err(IssuerError::WrongCluster { cluster: *cluster });
         }
-        check_principal(&self.name).map_err(|problem| problem.replacen("principal", "name", 1))?;
-        check_url(&self.url).map_err(|problem| format!("url: {problem}"))?;
+        check_principal(&self.name).map_err(IssuerError::Name)?;
+        check_url(&self.url).map_err(IssuerError::Url)?;
         if !self.keys_url.is_empty() {
-            check_url(&self.keys_url).map_err(|problem| format!("keys_url: {problem}"))?;
+            check_url(&self.keys_url).map_err(IssuerError::KeysUrl)?;
         }
         if self.audience.is_empty() || self.audience.len() > MAX_TEXT || self.audience.contains('#') {
-            return Err(format!("audience: expected 1 to {MAX_TEXT} bytes without \"#\""));
+            return Err(IssuerError::Audience);
         }
         if self.keys.len() > MAX_KEYS {
-            return Err(format!("keys: at most {MAX_KEYS} bytes, not {}", self.keys.len()));
+            return Err(IssuerError::KeysTooLong { len: self.keys.len() });
         }
         if self.rules.len() > MAX_RULES {
-            return Err(format!("at most {MAX_RULES} rules, not {}", self.rules.len()));
+            return Err(IssuerError::TooManyRules { count: self.rules.len() });
         }
         self.rules.iter().try_for_each(LoginRule::check)
     }
 }
 
 impl LoginRule {
-    fn check(&self) -> Result<(), String> {
+    fn check(&self) -> Result<(), IssuerError> {
         check_principal(&self.principal)?;
         if self.principal == ANONYMOUS {
-            return Err(format!("a token never stands for {ANONYMOUS}"));
+            return Err(IssuerError::AnonymousRule);
         }
         if !(1..=MAX_RULES).contains(&self.claims.len()) {
-            return Err(format!("the rule for {} must ask for 1 to {MAX_RULES} claims", self.principal));
+            return Err(IssuerError::ClaimCount { principal: self.principal.clone() });
         }
         self.claims.iter().try_for_each(ClaimPattern::check)
     }
 }
 
 impl ClaimPattern {
-    fn check(&self) -> Result<(), String> {
+    fn check(&self) -> Result<(), IssuerError> {
         let Self { name, value } = self;
         let beginning = value.strip_suffix('*').unwrap_or(value);
         let is_good = !name.is_empty() && !beginning.is_empty() && !beginning.contains('*');
         if is_good && name.len().max(value.len()) <= MAX_TEXT {
             return Ok(());
         }
-        Err(format!(
-            "claim {name}={value}: expected a name and its value, or the beginning of values and \"*\""
-        ))
+        Err(IssuerError::ClaimPattern { name: name.clone(), value: value.clone() })
     }
 
     fn fits(&self, claim: &str) -> bool {
@@ -174,7 +172,7 @@ impl ClaimPattern {
 ///
 /// # Errors
 /// What is wrong with it.
-pub fn check_url(url: &str) -> Result<(), String> {
+pub fn check_url(url: &str) -> Result<(), UrlError> {
     let is_secure = url.starts_with("https://");
     let rest = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://")).unwrap_or_default();
     let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
@@ -187,5 +185,55 @@ pub fn check_url(url: &str) -> Result<(), String> {
     if is_text && !host.is_empty() && url.len() <= MAX_TEXT && (is_secure || is_here) {
         return Ok(());
     }
-    Err(format!("{url:?}: expected https://host[:port][/path]; http:// only for a server on this machine"))
+    Err(UrlError { url: url.to_owned() })
+}
+
+/// Why an [`IssuerRecord`] is invalid.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the messages describe the variants")]
+pub enum IssuerError {
+    #[error("{}", .0.to_string().replacen("principal", "name", 1))]
+    Name(AccessError),
+    #[error("url: {0}")]
+    Url(UrlError),
+    #[error("keys_url: {0}")]
+    KeysUrl(UrlError),
+    #[error(transparent)]
+    Principal(#[from] AccessError),
+    #[error("cluster_id is not that of this cluster, {cluster}")]
+    WrongCluster { cluster: ClusterId },
+    #[error("audience: expected 1 to {MAX_TEXT} bytes without \"#\"")]
+    Audience,
+    #[error("keys: at most {MAX_KEYS} bytes, not {len}")]
+    KeysTooLong { len: usize },
+    #[error("at most {MAX_RULES} rules, not {count}")]
+    TooManyRules { count: usize },
+    #[error("a token never stands for {ANONYMOUS}")]
+    AnonymousRule,
+    #[error("the rule for {principal} must ask for 1 to {MAX_RULES} claims")]
+    ClaimCount { principal: String },
+    #[error("claim {name}={value}: expected a name and its value, or the beginning of values and \"*\"")]
+    ClaimPattern { name: String, value: String },
+}
+
+/// Lets applications that report errors as text use `?`.
+impl From<IssuerError> for String {
+    fn from(error: IssuerError) -> Self {
+        error.to_string()
+    }
+}
+
+/// A URL from which keys must not be fetched.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{url:?}: expected https://host[:port][/path]; http:// only for a server on this machine")]
+pub struct UrlError {
+    url: String,
+}
+
+/// Lets applications that report errors as text use `?`.
+impl From<UrlError> for String {
+    fn from(error: UrlError) -> Self {
+        error.to_string()
+    }
 }

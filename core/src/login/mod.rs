@@ -11,6 +11,9 @@ mod record;
 mod tests;
 mod token;
 
-pub use issuer::{ClaimPattern, ISSUER_PREFIX, IssuerRecord, LoginRule, MAX_KEYS, check_url, issuer_key};
-pub use record::{LoginRecord, MAX_LOGIN};
+pub use issuer::{
+    ClaimPattern, ISSUER_PREFIX, IssuerError, IssuerRecord, LoginRule, MAX_KEYS, UrlError, check_url,
+    issuer_key,
+};
+pub use record::{LoginError, LoginRecord, MAX_LOGIN};
 pub use token::{LOGIN_PREFIX, Token, TokenError, TokenId, audience_for};

@@ -4,7 +4,7 @@ use prost::{Message, bytes::Bytes};
 
 use super::token::TokenId;
 use crate::{
-    access::{ANONYMOUS, check_principal, credential_id},
+    access::{ANONYMOUS, AccessError, check_principal, credential_id},
     hash::Hash,
     name::ClusterId,
     position::Micros,
@@ -57,24 +57,48 @@ impl LoginRecord {
     ///
     /// # Errors
     /// What is wrong with it.
-    pub fn check(&self, cluster: &ClusterId, token: &TokenId, time: Micros) -> Result<(), String> {
+    pub fn check(&self, cluster: &ClusterId, token: &TokenId, time: Micros) -> Result<(), LoginError> {
         if !(1..=MAX_PUBLIC_KEY).contains(&self.public_key.len()) {
-            return Err(format!("public_key: 1 to {MAX_PUBLIC_KEY} bytes, not {}", self.public_key.len()));
+            return Err(LoginError::PublicKeyLength { len: self.public_key.len() });
         }
         let ends = token.expires_at();
         if ends <= time || ends.get().saturating_sub(time.get()) > MAX_TOKEN_LIFE {
-            return Err("the token has expired, or is good for more than a day".to_owned());
+            return Err(LoginError::TokenLifetime);
         }
         if self.is_announcement() {
             return Ok(());
         }
         if *self.cluster_id != *cluster.as_bytes() {
-            return Err(format!("cluster_id is not that of this cluster, {cluster}"));
+            return Err(LoginError::WrongCluster { cluster: *cluster });
         }
         check_principal(&self.principal)?;
         if self.principal == ANONYMOUS || self.expires_at == 0 || self.expires_at > ends.get() {
-            return Err("a login is that of a principal, and ends with its token at the latest".to_owned());
+            return Err(LoginError::Scope);
         }
         Ok(())
+    }
+}
+
+/// Why a [`LoginRecord`] is invalid.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the messages describe the variants")]
+pub enum LoginError {
+    #[error("public_key: 1 to {MAX_PUBLIC_KEY} bytes, not {len}")]
+    PublicKeyLength { len: usize },
+    #[error("the token has expired, or is good for more than a day")]
+    TokenLifetime,
+    #[error("cluster_id is not that of this cluster, {cluster}")]
+    WrongCluster { cluster: ClusterId },
+    #[error("a login is that of a principal, and ends with its token at the latest")]
+    Scope,
+    #[error(transparent)]
+    Principal(#[from] AccessError),
+}
+
+/// Lets applications that report errors as text use `?`.
+impl From<LoginError> for String {
+    fn from(error: LoginError) -> Self {
+        error.to_string()
     }
 }

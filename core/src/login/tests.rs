@@ -121,7 +121,7 @@ fn a_token_has_one_name_however_its_signature_is_written() {
 #[test]
 fn what_an_issuer_may_not_be_is_refused() {
     assert_eq!(issuer().check(&CLUSTER), Ok(()));
-    assert!(issuer().check(&ClusterId::new([8; 16])).unwrap_err().contains("cluster_id"));
+    assert!(issuer().check(&ClusterId::new([8; 16])).unwrap_err().to_string().contains("cluster_id"));
     let with = |rules: Vec<LoginRule>| IssuerRecord { rules, ..issuer() };
     for (wrong, word) in [
         (IssuerRecord { name: "a b".into(), ..issuer() }, "name"),
@@ -135,7 +135,7 @@ fn what_an_issuer_may_not_be_is_refused() {
         (with(vec![rule("anonymous", &[("sub", "a")])]), "anonymous"),
         (with(vec![rule("operator", &[("sub", "a")])]), "operator"),
     ] {
-        let problem = wrong.check(&CLUSTER).unwrap_err();
+        let problem = wrong.check(&CLUSTER).unwrap_err().to_string();
         assert!(problem.contains(word), "{problem}");
     }
 }

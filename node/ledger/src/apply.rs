@@ -27,7 +27,7 @@ use crate::{
     access::Denial,
     block::{Block, Request},
     effects::{Effects, LedgerEffects},
-    error::ApplyError,
+    error::{ApplyError, GenesisError},
     features,
     judge::{self, Rules, malformed},
     open_ledger::{Earlier, OpenLedger},
@@ -145,16 +145,16 @@ where
     }
 
     /// Founds the cluster if this is its first block.
-    fn found(&mut self, block: &Block) -> Result<(), String> {
+    fn found(&mut self, block: &Block) -> Result<(), GenesisError> {
         let genesis = match (&self.before.origin, &block.genesis) {
             (Some(_), None) => return Ok(()),
-            (Some(origin), Some(_)) => return Err(format!("it exists already: {origin}")),
-            (None, None) => return Err("there is none, and the block has no genesis".to_owned()),
-            (None, Some(_)) if !block.requests.is_empty() => return Err("the block has requests".to_owned()),
+            (Some(origin), Some(_)) => return Err(GenesisError::Exists { origin: origin.clone() }),
+            (None, None) => return Err(GenesisError::Missing),
+            (None, Some(_)) if !block.requests.is_empty() => return Err(GenesisError::HasRequests),
             (None, Some(genesis)) => genesis,
         };
-        let id = ClusterId::try_from(&*genesis.cluster_id).map_err(|error| error.to_string())?;
-        let origin = ClusterOrigin::new(&genesis.cluster_name, &id).map_err(|error| error.to_string())?;
+        let id = ClusterId::try_from(&*genesis.cluster_id)?;
+        let origin = ClusterOrigin::new(&genesis.cluster_name, &id)?;
         self.after.origin = Some(origin);
         self.after.id = Some(id);
         self.give_birth(LedgerName::system());

@@ -5,6 +5,10 @@
 //! verbatim. Values decode without a copy when the input is [`Bytes`].
 
 use prost::bytes::Bytes;
+use quorate_core::{
+    position::{LogIndex, Revision},
+    precondition::Precondition as Parsed,
+};
 
 pub const MAX_PRECONDITIONS: usize = 4_096;
 
@@ -74,9 +78,9 @@ pub struct Request {
 ///   `client/src/transaction.rs`, a command in `cli/src/commands/`;
 /// - how it gets here: `node/src/api/validation/commit.rs`, this type, `check_write` and `write_operation` in
 ///   `node/ledger/src/judge.rs`;
-/// - whoever computes the ledger again: `node/ledger/src/replay.rs`, `audit/src/rules.rs`, `archive/src/verify.rs`, and the
+/// - whoever computes the ledger again: `node/ledger/src/replay.rs`, `apps/audit/src/rules.rs`, `archive/src/verify.rs`, and the
 ///   independent model in `node/ledger/tests/ledger/support/model.rs`;
-/// - what is stored of it: `node/src/store/state/batch.rs`, `node/src/store/state/scrub.rs`;
+/// - what is stored of it: `node/store/src/state/batch.rs`, `node/store/src/state/scrub.rs`;
 /// - how a client verifies the answer: `core/src/answer/commit.rs`;
 /// - what an author signs: `node/ledger/src/signatures.rs`;
 /// - `docs/formats.md`.
@@ -111,7 +115,7 @@ pub struct Put {
     pub expires_at: u64,
 }
 
-/// A condition that a key must meet for the request to be committed.
+/// The encoding of a [precondition](quorate_core::precondition) in a block. A faulty proposer can send a malformed one.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Precondition {
     #[prost(bytes = "bytes", tag = "1")]
@@ -122,18 +126,17 @@ pub struct Precondition {
 
 /// What a precondition asks of its key.
 ///
-/// **A new condition** has the same name at each step from the client to the judgement. The complete list of places:
-/// 1. `proto/proto/quorate/v1/ledger.proto`: `Precondition.condition`, what clients send;
-/// 2. `client/src/transaction.rs`: `Precondition`, its `key` and `to_wire`;
-/// 3. `cli/src/args/write.rs`: `Condition`, the option `--if-…`;
-/// 4. `node/src/api/validation/commit.rs`: `precondition`, from the wire to this type;
-/// 5. here, with a new tag, which `tags` of [`Precondition::condition`] must list too;
-/// 6. `node/ledger/src/judge.rs`: `precondition_holds`, and `check_precondition` if some values are malformed; what it asks of a
-///    key and is not known there yet goes into `judge::Newest` and `outcome::KeyState`;
-/// 7. `node/ledger/tests/ledger/support/model.rs`: `holds` of the independent model, and the random requests of
-///    `node/ledger/tests/ledger/histories.rs`;
-/// 8. `docs/formats.md`, "Block";
-/// 9. [`Features::KNOWN`](crate::features::Features::KNOWN): a replica of an older release would skip the unknown tag, reject
+/// **A new condition** starts as a variant in `core/src/precondition.rs`. The compiler then finds its two encoders, its signed
+/// digest (`core/src/authorship.rs`) and its evaluation (`node/ledger/src/judge.rs`). It does not find these places:
+/// 1. `proto/proto/quorate/v1/ledger.proto`: `Precondition.condition`, which `node/src/api/validation/commit.rs` reads;
+/// 2. here, with a new tag, which `tags` of [`Precondition::condition`] must list too;
+/// 3. `check_precondition` in `node/ledger/src/judge.rs`, if some values are malformed; `judge::Newest` and `outcome::KeyState`, if
+///    it needs more facts about a key;
+/// 4. `cli/src/args/write.rs`: the option `--if-…`;
+/// 5. `client/python/src/transaction.rs` and `client/python/python/quorate/_transaction.py`;
+/// 6. the random requests of `node/ledger/tests/ledger/histories.rs`, and the signed ones of `tests/tests/signing_keys.rs`;
+/// 7. `docs/formats.md`: "Block", and the digest of a signed request;
+/// 8. [`Features::KNOWN`](crate::features::Features::KNOWN): a replica of an older release would skip the unknown tag, reject
 ///    the request as malformed, and diverge from the others.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Oneof)]
 pub enum Condition {
@@ -149,4 +152,32 @@ pub enum Condition {
     /// The newest write, if any, has at most this log index.
     #[prost(uint64, tag = "5")]
     NotModifiedAfter(u64),
+}
+
+impl Precondition {
+    /// Returns `None` if the condition is missing or malformed.
+    pub(crate) fn parse(&self) -> Option<Parsed> {
+        let key = self.key.clone();
+        match self.condition? {
+            Condition::MustExist(true) => Some(Parsed::Exists(key)),
+            Condition::MustNotExist(true) => Some(Parsed::Absent(key)),
+            Condition::MustExist(false) | Condition::MustNotExist(false) => None,
+            Condition::RevisionEquals(revision) => Some(Parsed::at_revision(key, revision)),
+            Condition::NotModifiedAfter(index) => Some(Parsed::NotModifiedAfter(key, LogIndex::new(index))),
+        }
+    }
+}
+
+impl From<Parsed> for Precondition {
+    fn from(precondition: Parsed) -> Self {
+        let (key, condition) = match precondition {
+            Parsed::Exists(key) => (key, Condition::MustExist(true)),
+            Parsed::Absent(key) => (key, Condition::MustNotExist(true)),
+            Parsed::RevisionEquals(key, revision) => {
+                (key, Condition::RevisionEquals(revision.map_or(0, Revision::get)))
+            }
+            Parsed::NotModifiedAfter(key, index) => (key, Condition::NotModifiedAfter(index.get())),
+        };
+        Self { key, condition: Some(condition) }
+    }
 }

@@ -5,8 +5,11 @@
 //! [`Rejection`](crate::outcome::Rejection). `E` is the error of the store that is read.
 
 use quorate_core::{
+    entry::EntryError,
     hash::Hash,
-    position::{BlockHeight, Revision},
+    name::{ClusterOrigin, NameError},
+    position::{BlockHeight, LogIndex, Revision},
+    state_tree::StateLeafError,
 };
 
 use crate::view::LedgerId;
@@ -32,7 +35,7 @@ pub enum ApplyError<E> {
     Newer(String),
     /// The first block of a cluster does not found it, or a later one tries to.
     #[error("block {height} cannot found a cluster: {problem}")]
-    Genesis { height: BlockHeight, problem: String },
+    Genesis { height: BlockHeight, problem: GenesisError },
 }
 
 /// Why a state tree could not be opened, read or changed. The caller adds what to do about it.
@@ -46,13 +49,43 @@ pub enum StateTreeError<E> {
         ledger: LedgerId,
         /// First key of the bucket that has these leaves.
         first_key: Vec<u8>,
-        problem: String,
+        problem: LeafDamage,
     },
     #[error("bucket number {number} (from 0, in key order) of ledger {ledger} is damaged: {problem}")]
     DamagedBucket { ledger: LedgerId, number: usize, problem: String },
     /// The stored buckets do not lead to the state root that the ledger's head names.
     #[error("the stored buckets of ledger {ledger} have the state root {found}, its head has {expected}")]
     WrongRoot { ledger: LedgerId, expected: Hash, found: Hash },
+}
+
+/// Why a block cannot bootstrap a cluster.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum GenesisError {
+    #[error("it exists already: {origin}")]
+    Exists { origin: ClusterOrigin },
+    #[error("there is none, and the block has no genesis")]
+    Missing,
+    #[error("the block has requests")]
+    HasRequests,
+    #[error(transparent)]
+    Name(#[from] NameError),
+}
+
+/// How the stored leaves of a bucket differ from those that the tree was built from.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum LeafDamage {
+    #[error(transparent)]
+    Leaf(#[from] StateLeafError),
+    #[error("the write at {index}: {error}")]
+    Invalid { index: LogIndex, error: EntryError },
+    #[error("they are not operations in the order of their keys")]
+    Unordered,
+    #[error("there are {found} leaves, not {len}")]
+    Count { found: usize, len: usize },
+    #[error("their root is {root}, not {hash}")]
+    Root { root: Hash, hash: Hash },
+    #[error("the first has another key")]
+    FirstKey,
 }
 
 impl<E> From<StateTreeError<E>> for ApplyError<E> {

@@ -8,10 +8,11 @@ use quorate_core::{
     entry::{MAX_KEY_LEN, MAX_OPS, OpKind, Operation, Salt},
     hash::Hash,
     position::{LogIndex, Micros, Revision},
+    precondition::Precondition,
 };
 
 use crate::{
-    block::{Condition, MAX_ATTRIBUTES, MAX_PRECONDITIONS, Precondition, Put, Request, Write},
+    block::{self, Condition, MAX_ATTRIBUTES, MAX_PRECONDITIONS, Put, Request, Write},
     outcome::{KeyState, Rejection},
     view::Settings,
 };
@@ -83,7 +84,8 @@ pub(crate) fn judge(request: &Request, facts: &Facts, rules: &Rules) -> Result<V
     let preconditions = request.preconditions.iter().zip(&facts.preconditions);
     for (position, (precondition, newest)) in preconditions.enumerate() {
         let state = key_state(newest.as_ref(), rules.time);
-        if !precondition_holds(precondition, &state) {
+        // A malformed precondition was rejected earlier.
+        if !precondition.parse().is_some_and(|precondition| precondition_holds(&precondition, &state)) {
             return Err(Rejection::Precondition { position: number(position), state });
         }
     }
@@ -124,7 +126,7 @@ fn check_key(field: impl FnOnce() -> String, key: &[u8]) -> Result<(), Rejection
     Err(malformed(field(), format!("a key has 1 to {MAX_KEY_LEN} bytes, this one has {}", key.len())))
 }
 
-fn check_precondition(position: usize, precondition: &Precondition) -> Result<(), Rejection> {
+fn check_precondition(position: usize, precondition: &block::Precondition) -> Result<(), Rejection> {
     let field = |name: &str| format!("preconditions[{position}].{name}");
     check_key(|| field("key"), &precondition.key)?;
     match precondition.condition {
@@ -160,15 +162,13 @@ fn check_put(field: impl Fn(&str) -> String, put: &Put, rules: &Rules) -> Result
     Err(malformed(field("put.value"), problem))
 }
 
-/// A precondition without a condition was refused before.
 fn precondition_holds(precondition: &Precondition, state: &KeyState) -> bool {
     let (index, revision) = state.newest.unzip();
-    match precondition.condition {
-        Some(Condition::MustExist(_)) => state.exists,
-        Some(Condition::MustNotExist(_)) => !state.exists,
-        Some(Condition::RevisionEquals(asked)) => revision.map_or(0, Revision::get) == asked,
-        Some(Condition::NotModifiedAfter(limit)) => index.is_none_or(|index| index.get() <= limit),
-        None => false,
+    match precondition {
+        Precondition::Exists(_) => state.exists,
+        Precondition::Absent(_) => !state.exists,
+        Precondition::RevisionEquals(_, asked) => revision == *asked,
+        Precondition::NotModifiedAfter(_, limit) => index.is_none_or(|index| index <= *limit),
     }
 }
 

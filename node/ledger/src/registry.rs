@@ -21,10 +21,10 @@ use prost::{Message as _, bytes::Bytes};
 use quorate_core::{
     block::BlockPublicKey,
     hash::{Hash, sha256},
-    key::{SignatureType, VerifierKey},
+    key::{KeyError, SignatureType, VerifierKey},
     name::{ClusterId, ClusterOrigin, LedgerName},
     position::{Epoch, NodeId},
-    possession::{NodeStatement, Possession},
+    possession::{NodeStatement, Possession, PossessionError},
 };
 
 use crate::block::{Put, Request};
@@ -153,11 +153,11 @@ pub(crate) fn has_moved_node(request: &Request) -> bool {
 }
 
 /// The node id in a key. Each id has one spelling.
-pub(crate) fn id_of(prefix: &[u8], key: &[u8]) -> Result<NodeId, String> {
+pub(crate) fn id_of(prefix: &[u8], key: &[u8]) -> Result<NodeId, NodeError> {
     let text = key.strip_prefix(prefix).and_then(|id| str::from_utf8(id).ok()).unwrap_or_default();
     match text.parse::<u64>() {
         Ok(id) if id > 0 && id.to_string() == text => Ok(NodeId::new(id)),
-        _ => Err(format!("{text:?} is no node id: ids are decimal numbers from 1, without leading zeros")),
+        _ => Err(NodeError::Id { text: text.to_owned() }),
     }
 }
 
@@ -190,10 +190,10 @@ impl NodeRecord {
     ///
     /// # Errors
     /// The field, and what is wrong with it.
-    pub fn check(&self, cluster: &ClusterId, origin: &ClusterOrigin) -> Result<[[u8; 32]; 2], String> {
+    pub fn check(&self, cluster: &ClusterId, origin: &ClusterOrigin) -> Result<[[u8; 32]; 2], NodeError> {
         let keys = check_cosigner(&self.cosigner(), origin)?;
-        let signature = |field: &str, bytes: &Bytes| {
-            <[u8; 64]>::try_from(&**bytes).map_err(|_| format!("{field}: 64 bytes, not {}", bytes.len()))
+        let signature = |field: &'static str, bytes: &Bytes| {
+            <[u8; 64]>::try_from(&**bytes).map_err(|_| NodeError::ProofLength { field, len: bytes.len() })
         };
         let proof = Possession {
             cosigner: signature("cosigner_proof", &self.cosigner_proof)?,
@@ -201,7 +201,7 @@ impl NodeRecord {
         };
         let [cosigner, block] = keys;
         let statement = NodeStatement { cluster: *cluster, node: NodeId::new(self.node_id), cosigner, block };
-        statement.verify(&proof).map_err(|error| error.to_string())?;
+        statement.verify(&proof)?;
         Ok(keys)
     }
 
@@ -311,26 +311,47 @@ impl Registry {
 }
 
 /// Checks a cosigner, and returns its two public keys.
-fn check_cosigner(cosigner: &Cosigner, origin: &ClusterOrigin) -> Result<[[u8; 32]; 2], String> {
+fn check_cosigner(cosigner: &Cosigner, origin: &ClusterOrigin) -> Result<[[u8; 32]; 2], NodeError> {
     if cosigner.node_id == 0 {
-        return Err("node_id must be at least 1".to_owned());
+        return Err(NodeError::ZeroId);
     }
-    let vkey = VerifierKey::parse(&cosigner.vkey).map_err(|error| format!("vkey: {error}"))?;
+    let vkey = VerifierKey::parse(&cosigner.vkey).map_err(|error| NodeError::CosignerKey { error })?;
     let name = origin.node(NodeId::new(cosigner.node_id));
     if vkey.kind() != SignatureType::Cosignature || vkey.name() != name {
-        return Err(format!("vkey: it must be a cosigner's (type 0x04), named {name}"));
+        return Err(NodeError::WrongCosignerKey { name });
     }
     let block_key = BlockPublicKey::try_from(&*cosigner.block_public_key);
-    let block_key = block_key.map_err(|error| format!("block_public_key: {error}"))?;
+    let block_key = block_key.map_err(|error| NodeError::BlockKey { error })?;
     check_addresses(&cosigner.client_address, &cosigner.peer_address)?;
     Ok([*vkey.public_key(), *block_key.as_bytes()])
 }
 
-fn check_addresses(client: &str, peer: &str) -> Result<(), String> {
+fn check_addresses(client: &str, peer: &str) -> Result<(), NodeError> {
     for (field, address) in [("client_address", client), ("peer_address", peer)] {
         if !(1..=MAX_ADDRESS).contains(&address.len()) {
-            return Err(format!("{field}: 1 to {MAX_ADDRESS} bytes, not {}", address.len()));
+            return Err(NodeError::AddressLength { field, len: address.len() });
         }
     }
     Ok(())
+}
+
+/// Why the id, the keys or the addresses of a node are invalid.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum NodeError {
+    #[error("{text:?} is no node id: ids are decimal numbers from 1, without leading zeros")]
+    Id { text: String },
+    #[error("node_id must be at least 1")]
+    ZeroId,
+    #[error("vkey: {error}")]
+    CosignerKey { error: KeyError },
+    #[error("vkey: it must be a cosigner's (type 0x04), named {name}")]
+    WrongCosignerKey { name: String },
+    #[error("block_public_key: {error}")]
+    BlockKey { error: KeyError },
+    #[error("{field}: 1 to {MAX_ADDRESS} bytes, not {len}")]
+    AddressLength { field: &'static str, len: usize },
+    #[error("{field}: 64 bytes, not {len}")]
+    ProofLength { field: &'static str, len: usize },
+    #[error(transparent)]
+    Possession(#[from] PossessionError),
 }

@@ -55,6 +55,17 @@ pub enum ReplayError<E> {
     Contradiction { index: LogIndex, problem: String },
 }
 
+/// Why an operation does not follow from the history of its key.
+#[derive(Debug, thiserror::Error)]
+enum OperationError {
+    #[error("it erases a revision that there is not")]
+    UnknownRevision,
+    #[error("its revision or previous index does not follow the key's write before")]
+    OutOfSequence,
+    #[error("it deletes a key that does not exist")]
+    AbsentKey,
+}
+
 /// What earlier blocks wrote, for the few questions that the state does not answer: for erases, and for requests that may have
 /// been executed before.
 pub trait History {
@@ -208,20 +219,21 @@ impl Replay {
         let request = NewRequest { id: leaf.request_id, known, again: earlier.is_some() };
         let mut edit = self.tree.edit();
         for (position, (operation, bytes)) in operations.iter().zip(&record.operations).enumerate() {
-            let contradiction = |problem: String| wrong(format!("operation {position}: {problem}"));
+            let contradiction =
+                |problem: &dyn std::error::Error| wrong(format!("operation {position}: {problem}"));
             if operation.kind == OpKind::Erase {
                 drop(edit);
-                self.erase(history, first, operation, done)?.map_err(contradiction)?;
+                self.erase(history, first, operation, done)?.map_err(|error| contradiction(&error))?;
                 edit = self.tree.edit();
                 continue;
             }
             let tip = StateLeaf::new(index, bytes.to_vec()).map(StateTip::new);
-            let tip = tip.map_err(|error| contradiction(error.to_string()))?;
-            let place = u16::try_from(position).map_err(|error| contradiction(error.to_string()))?;
+            let tip = tip.map_err(|error| contradiction(&error))?;
+            let place = u16::try_from(position).map_err(|error| contradiction(&error))?;
             let before = edit.insert(Newest { tip, position: place });
-            let before = before.map_err(|error| contradiction(error.to_string()))?;
+            let before = before.map_err(|error| contradiction(&error))?;
             let before = before.as_ref().and_then(brief);
-            follows(operation, before).map_err(contradiction)?;
+            follows(operation, before).map_err(|error| contradiction(&error))?;
             if let (Some((index, revision, _)), Some(overwritten)) = (before, &mut done.overwritten) {
                 overwritten.insert((operation.key.clone(), revision), index);
             }
@@ -256,8 +268,8 @@ impl Replay {
         first: LogIndex,
         operation: &Operation,
         done: &mut Done,
-    ) -> Result<Result<(), String>, ReplayError<H::Error>> {
-        let refused = || Ok(Err("it erases a revision that there is not".to_owned()));
+    ) -> Result<Result<(), OperationError>, ReplayError<H::Error>> {
+        let refused = || Ok(Err(OperationError::UnknownRevision));
         let newest = self.tree.get(&operation.key).and_then(brief);
         let Some((index, revision, _)) = newest else { return refused() };
         if operation.revision < Revision::FIRST || operation.revision > revision {
@@ -327,16 +339,19 @@ fn brief(newest: &Newest) -> Option<(LogIndex, Revision, OpKind)> {
 }
 
 /// Checks that a write follows the key's newest one.
-fn follows(operation: &Operation, newest: Option<(LogIndex, Revision, OpKind)>) -> Result<(), String> {
+fn follows(
+    operation: &Operation,
+    newest: Option<(LogIndex, Revision, OpKind)>,
+) -> Result<(), OperationError> {
     let revision = match newest {
         None => Some(Revision::FIRST),
         Some((_, revision, _)) => revision.next(),
     };
     if Some(operation.revision) != revision || operation.prev_index != newest.map(|(index, _, _)| index) {
-        return Err("its revision or previous index does not follow the key's write before".to_owned());
+        return Err(OperationError::OutOfSequence);
     }
     if operation.kind == OpKind::Delete && newest.is_none_or(|(_, _, kind)| kind != OpKind::Put) {
-        return Err("it deletes a key that does not exist".to_owned());
+        return Err(OperationError::AbsentKey);
     }
     Ok(())
 }

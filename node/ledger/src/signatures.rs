@@ -6,26 +6,25 @@
 use prost::Message;
 use quorate_core::{
     access::{CREDENTIAL_PREFIX, CredentialRecord},
-    authorship::{
-        self, RequestSignature, SignatureError, Signer, Statement, WriteDigest, preconditions_digest,
-    },
+    authorship::{RequestSignature, SignatureError, Signer, Statement, WriteDigest, preconditions_digest},
     entry::request_id,
     name::{LedgerName, Origin},
     position::Micros,
 };
 
-use crate::block::{Condition, Precondition, Request, Write};
+use crate::block::{Precondition, Request, Write};
 
 /// What the author of a request has to sign; `None` if the request is malformed.
 #[must_use]
 pub fn statement(request: &Request, origin: Origin) -> Option<Statement<'_>> {
-    let preconditions: Vec<_> = request.preconditions.iter().map(condition).collect::<Option<_>>()?;
+    let preconditions: Vec<_> =
+        request.preconditions.iter().map(Precondition::parse).collect::<Option<_>>()?;
     Some(Statement {
         origin,
         author: &request.author,
         request_id: request_id(&request.author, &request.idempotency_key).ok()?,
         not_after: Micros::new(request.not_after),
-        preconditions: preconditions_digest(preconditions),
+        preconditions: preconditions_digest(&preconditions),
         writes: request.writes.iter().map(digest).collect::<Option<_>>()?,
     })
 }
@@ -40,17 +39,6 @@ fn digest(write: &Write) -> Option<WriteDigest> {
         (None, None) => Some(WriteDigest::delete(&write.key)),
         (Some(_), Some(_)) => None,
     }
-}
-
-fn condition(precondition: &Precondition) -> Option<(&[u8], authorship::Condition)> {
-    let condition = match precondition.condition? {
-        Condition::MustExist(true) => authorship::Condition::MustExist,
-        Condition::MustNotExist(true) => authorship::Condition::MustNotExist,
-        Condition::RevisionEquals(revision) => authorship::Condition::RevisionEquals(revision),
-        Condition::NotModifiedAfter(index) => authorship::Condition::NotModifiedAfter(index),
-        Condition::MustExist(false) | Condition::MustNotExist(false) => return None,
-    };
-    Some((&precondition.key, condition))
 }
 
 /// Verifies the signature in the meta of a request to the ledger of this origin.

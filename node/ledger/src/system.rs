@@ -30,18 +30,18 @@
 //!
 //! **A new kind of document** needs its key and message, an arm in `change_of` and in [`check_known`], perhaps a
 //! [`SystemChange`] that `apply.rs` makes, and a line in the tables here and in `docs/formats.md`. What follows from it
-//! in the state of the cluster is read back at start in `node/src/store/state/documents.rs`. It is a
+//! in the state of the cluster is read back at start in `node/store/src/state/documents.rs`. It is a
 //! [feature](crate::features), so that no node is stopped by it.
 //!
 //! Who may write here is judged before, by [`crate::access`].
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, fmt::Display};
 
 use prost::{Message, bytes::Bytes};
 use quorate_core::{
     entry::MAX_NOT_AFTER,
-    key::{SignatureType, VerifierKey},
-    name::{ClusterId, ClusterOrigin, LedgerName},
+    key::{KeyError, SignatureType, VerifierKey},
+    name::{ClusterId, ClusterOrigin, LedgerName, Origin},
     position::{Epoch, Micros},
 };
 
@@ -177,15 +177,20 @@ impl<'a> DocumentWrite<'a> {
     }
 
     /// The rejection for what is wrong with a field of it.
-    fn wrong(&self, field: &str, problem: impl Into<String>) -> NotCommitted {
-        malformed(format!("writes[{}].{field}", self.position), problem).into()
+    fn wrong(&self, field: &str, problem: impl Display) -> NotCommitted {
+        malformed(format!("writes[{}].{field}", self.position), problem.to_string()).into()
+    }
+
+    /// The rejection for an invalid document.
+    fn invalid(&self, problem: impl Display) -> NotCommitted {
+        self.wrong("put.value", problem)
     }
 
     /// The name after `prefix` in its key.
     fn name(&self, prefix: &[u8]) -> Result<LedgerName, NotCommitted> {
         let name = self.key.strip_prefix(prefix).and_then(|name| str::from_utf8(name).ok());
         let name = name.ok_or_else(|| self.wrong("key", "the name of a ledger is not UTF-8"))?;
-        LedgerName::new(name).map_err(|error| self.wrong("key", error.to_string()))
+        LedgerName::new(name).map_err(|error| self.wrong("key", error))
     }
 
     /// The cluster that it is for.
@@ -196,10 +201,14 @@ impl<'a> DocumentWrite<'a> {
     /// The document that it puts.
     fn document<M: Message + Default>(&self) -> Result<M, NotCommitted> {
         let bytes = self.put.map(|put| put.value.clone()).unwrap_or_default();
-        decode(self.key, &bytes).map_err(|problem| match problem {
+        decode(self.key, &bytes).map_err(|error| self.unreadable(error))
+    }
+
+    fn unreadable(&self, error: Unreadable) -> NotCommitted {
+        match error {
             Unreadable::Malformed(problem) => self.wrong("put.value", problem),
             Unreadable::Newer(document) => NotCommitted::Newer(document),
-        })
+        }
     }
 }
 
@@ -220,9 +229,9 @@ pub(crate) fn judge(
             }
         }
     }
-    let registry = draft
-        .finish()
-        .map_err(|(position, problem)| malformed(format!("writes[{position}].put.value"), problem))?;
+    let registry = draft.finish().map_err(|(position, problem)| {
+        malformed(format!("writes[{position}].put.value"), problem.to_string())
+    })?;
     changes.extend(registry.map(SystemChange::Registry));
     Ok(changes)
 }
@@ -241,46 +250,50 @@ fn change_of(
     let Some(origin) = &rules.cluster.origin else {
         return Err(write.wrong("key", "the cluster has no origin"));
     };
-    let value = |problem: String| write.wrong("put.value", problem);
     let id = |prefix| id_of(prefix, write.key).map_err(|problem| write.wrong("key", problem));
     match write.key {
-        COSIGNERS_KEY => draft.set(write.document()?, write.position).map_err(value).map(|()| None),
-        SETTINGS_KEY => check_settings(&write.document()?).map_err(value).map(Some),
+        COSIGNERS_KEY => {
+            draft.set(write.document()?, write.position).map_err(|error| write.invalid(error)).map(|()| None)
+        }
+        SETTINGS_KEY => check_settings(&write.document()?).map_err(|error| write.invalid(error)).map(Some),
         FEATURES_KEY => features(write, rules).map(Some),
         key if key.starts_with(NODE_PREFIX) => {
             let id = id(NODE_PREFIX)?;
-            draft.node(id, write.document()?, write.position).map_err(value).map(|()| None)
+            draft
+                .node(id, write.document()?, write.position)
+                .map_err(|error| write.invalid(error))
+                .map(|()| None)
         }
-        key if key.starts_with(INVITATION_PREFIX) => {
-            draft.invite(id(INVITATION_PREFIX)?, write.document()?).map_err(value).map(|()| None)
-        }
+        key if key.starts_with(INVITATION_PREFIX) => draft
+            .invite(id(INVITATION_PREFIX)?, write.document()?)
+            .map_err(|error| write.invalid(error))
+            .map(|()| None),
         key if key.starts_with(LEDGER_PREFIX) => {
             let name = write.name(LEDGER_PREFIX)?;
             if write.exists || name == LedgerName::system() {
                 let problem = format!("ledger {name} exists already; a name is never used twice");
                 return Err(write.wrong("key", problem));
             }
-            check_ledger(&write.document()?, &name, origin).map_err(value)?;
+            check_ledger(&write.document()?, &name, origin).map_err(|error| write.invalid(error))?;
             Ok(Some(SystemChange::Birth(name)))
         }
         key if key.starts_with(FROZEN_PREFIX) => freeze(write, rules).map(Some),
         ACCESS_KEY => Ok(Some(SystemChange::Closed(write.document::<AccessRecord>()?.closed))),
         key if key.starts_with(PRINCIPAL_PREFIX) => {
             let record: PrincipalRecord = write.document()?;
-            record.check().map_err(value)?;
+            record.check().map_err(|error| write.invalid(error))?;
             if key != principal_key(&record.name) {
-                return Err(value(format!("name is {:?}, which is not in the key", record.name)));
+                return Err(write.invalid(format!("name is {:?}, which is not in the key", record.name)));
             }
             Ok(Some(SystemChange::Principal(record)))
         }
         key if key.starts_with(CREDENTIAL_PREFIX) => {
             let record: CredentialRecord = write.document()?;
-            record.check(write.cluster(rules)?).map_err(value)?;
+            record.check(write.cluster(rules)?).map_err(|error| write.invalid(error))?;
             if key != credential_key(&record.id()) {
-                return Err(value(format!(
-                    "the key names another public key than this one, {}",
-                    record.id()
-                )));
+                return Err(
+                    write.invalid(format!("the key names another public key than this one, {}", record.id()))
+                );
             }
             Ok(Some(SystemChange::Credential(record)))
         }
@@ -296,37 +309,37 @@ fn change_of(
 
 fn features(write: &DocumentWrite<'_>, rules: &SystemRules<'_>) -> Result<SystemChange, NotCommitted> {
     let record: FeaturesRecord = write.document()?;
-    check_features(&record, rules.features).map_err(NotCommitted::Newer)?;
+    check_features(&record, rules.features).map_err(|error| write.unreadable(error))?;
     let before = rules.cluster.features;
     if record.newest < before {
         let problem = format!("newest is {}, and blocks may hold features up to {before}", record.newest);
-        return Err(write.wrong("put.value", problem));
+        return Err(write.invalid(problem));
     }
     Ok(SystemChange::Features(record.newest))
 }
 
 /// Whether this version knows the features of a record; if not, says which it does know.
-fn check_features(record: &FeaturesRecord, known: Features) -> Result<(), String> {
+fn check_features(record: &FeaturesRecord, known: Features) -> Result<(), Unreadable> {
     let (newest, known) = (record.newest, known.newest());
     if newest <= known {
         return Ok(());
     }
-    Err(format!(
+    Err(Unreadable::Newer(format!(
         "{} allows features up to number {newest}, and this version knows {known}",
         shown(FEATURES_KEY)
-    ))
+    )))
 }
 
 fn issuer(write: &DocumentWrite<'_>, rules: &SystemRules<'_>) -> Result<SystemChange, NotCommitted> {
     let record: IssuerRecord = write.document()?;
-    record.check(write.cluster(rules)?).map_err(|problem| write.wrong("put.value", problem))?;
+    record.check(write.cluster(rules)?).map_err(|problem| write.invalid(problem))?;
     if write.key != issuer_key(&record.name) {
-        return Err(write.wrong("put.value", format!("name is {:?}, which is not in the key", record.name)));
+        return Err(write.invalid(format!("name is {:?}, which is not in the key", record.name)));
     }
     let is_same = |other: &&IssuerRecord| other.url == record.url && other.name != record.name;
     match rules.cluster.access.issuers().values().find(is_same) {
         Some(other) if !record.rules.is_empty() => {
-            Err(write.wrong("put.value", format!("url: it is that of the issuer {} already", other.name)))
+            Err(write.invalid(format!("url: it is that of the issuer {} already", other.name)))
         }
         _ => Ok(SystemChange::Issuer(record)),
     }
@@ -335,9 +348,7 @@ fn issuer(write: &DocumentWrite<'_>, rules: &SystemRules<'_>) -> Result<SystemCh
 fn login(write: &DocumentWrite<'_>, rules: &SystemRules<'_>) -> Result<SystemChange, NotCommitted> {
     let token = TokenId::of_key(write.key).ok_or_else(|| write.wrong("key", "it names no token"))?;
     let record: LoginRecord = write.document()?;
-    record
-        .check(write.cluster(rules)?, &token, rules.time)
-        .map_err(|problem| write.wrong("put.value", problem))?;
+    record.check(write.cluster(rules)?, &token, rules.time).map_err(|problem| write.invalid(problem))?;
     if write.exists && record.is_announcement() {
         return Err(write.wrong("key", "this token was announced already: the first key counts"));
     }
@@ -360,7 +371,7 @@ fn freeze(write: &DocumentWrite<'_>, rules: &SystemRules<'_>) -> Result<SystemCh
     if !rules.ledgers.contains(&name) {
         return Err(write.wrong("key", format!("ledger {name} does not exist")));
     }
-    let value = |problem: String| Err(write.wrong("put.value", problem));
+    let value = |problem: String| Err(write.invalid(problem));
     if record.ledger != name.as_str() {
         return value(format!("ledger is {:?}, and the key says {name}", record.ledger));
     }
@@ -400,9 +411,7 @@ fn continuation(
             written if written == key => match write.put {
                 Some(put) if put.value == *lineage && put.expires_at == 0 => {}
                 _ => {
-                    return Err(
-                        write.wrong("put.value", "it must be the lineage that the state was made with")
-                    );
+                    return Err(write.invalid("it must be the lineage that the state was made with"));
                 }
             },
             COSIGNERS_KEY => {
@@ -436,7 +445,7 @@ fn check_continued_ledger(write: &DocumentWrite<'_>, cluster: &ClusterState) -> 
     if put.expires_at != 0 {
         return Err(write.wrong("put.expires_at", "documents of _system do not expire"));
     }
-    check_ledger(&write.document()?, &name, origin).map_err(|problem| write.wrong("put.value", problem))
+    check_ledger(&write.document()?, &name, origin).map_err(|problem| write.invalid(problem))
 }
 
 /// Why a document cannot be read.
@@ -467,7 +476,7 @@ pub fn check_known(key: &[u8], document: &Bytes, features: Features) -> Result<(
     match key {
         COSIGNERS_KEY => decode::<CosignerSet>(key, document).map(drop),
         SETTINGS_KEY => decode::<SettingsRecord>(key, document).map(drop),
-        FEATURES_KEY => check_features(&decode(key, document)?, features).map_err(Unreadable::Newer),
+        FEATURES_KEY => check_features(&decode(key, document)?, features),
         key if key.starts_with(NODE_PREFIX) => decode::<NodeRecord>(key, document).map(drop),
         key if key.starts_with(INVITATION_PREFIX) => decode::<InvitationRecord>(key, document).map(drop),
         key if key.starts_with(LEDGER_PREFIX) => decode::<LedgerRecord>(key, document).map(drop),
@@ -486,26 +495,41 @@ fn shown(key: &[u8]) -> String {
     format!("\"{}\"", key.escape_ascii())
 }
 
-fn check_settings(record: &SettingsRecord) -> Result<SystemChange, String> {
+/// Why the settings or the record of a ledger are invalid.
+#[derive(Debug, thiserror::Error)]
+enum RecordError {
+    #[error("max_not_after_us must be 1 to {most}, not {found}")]
+    MaxNotAfter { most: u64, found: u64 },
+    #[error("max_value_len must be 1 to {MAX_VALUE_LEN}, not {found}")]
+    MaxValueLen { found: u32 },
+    #[error("name and origin must be {name} and {origin}")]
+    WrongLedger { name: LedgerName, origin: Origin },
+    #[error("log_vkey: {error}")]
+    LogKey { error: KeyError },
+    #[error("log_vkey: it must be a log's (type 0x01), named {origin}")]
+    WrongLogKey { origin: Origin },
+}
+
+fn check_settings(record: &SettingsRecord) -> Result<SystemChange, RecordError> {
     let most = MAX_NOT_AFTER.get();
     if !(1..=most).contains(&record.max_not_after_us) {
-        return Err(format!("max_not_after_us must be 1 to {most}, not {}", record.max_not_after_us));
+        return Err(RecordError::MaxNotAfter { most, found: record.max_not_after_us });
     }
     if !(1..=MAX_VALUE_LEN).contains(&record.max_value_len) {
-        return Err(format!("max_value_len must be 1 to {MAX_VALUE_LEN}, not {}", record.max_value_len));
+        return Err(RecordError::MaxValueLen { found: record.max_value_len });
     }
     let SettingsRecord { max_not_after_us, max_value_len } = *record;
     Ok(SystemChange::Settings(Settings { max_not_after_us, max_value_len }))
 }
 
-fn check_ledger(record: &LedgerRecord, name: &LedgerName, origin: &ClusterOrigin) -> Result<(), String> {
+fn check_ledger(record: &LedgerRecord, name: &LedgerName, origin: &ClusterOrigin) -> Result<(), RecordError> {
     let origin = origin.ledger(name);
     if record.name != name.as_str() || record.origin != origin.as_str() {
-        return Err(format!("name and origin must be {name} and {origin}"));
+        return Err(RecordError::WrongLedger { name: name.clone(), origin });
     }
-    let vkey = VerifierKey::parse(&record.log_vkey).map_err(|error| format!("log_vkey: {error}"))?;
+    let vkey = VerifierKey::parse(&record.log_vkey).map_err(|error| RecordError::LogKey { error })?;
     if vkey.kind() != SignatureType::Ed25519 || vkey.name() != origin.as_str() {
-        return Err(format!("log_vkey: it must be a log's (type 0x01), named {origin}"));
+        return Err(RecordError::WrongLogKey { origin });
     }
     Ok(())
 }

@@ -10,8 +10,8 @@ use quorate_core::{
 };
 
 use super::{
-    Cosigner, CosignerSet, InvitationRecord, LIFE_LEN, MAX_COSIGNERS, MAX_INVITATION_US, NodeRecord,
-    NodeState, Registry, SECRET_LEN, check_addresses, check_cosigner, secret_hash,
+    Cosigner, CosignerSet, InvitationRecord, LIFE_LEN, MAX_COSIGNERS, MAX_INVITATION_US, NodeError,
+    NodeRecord, NodeState, Registry, SECRET_LEN, check_addresses, check_cosigner, secret_hash,
 };
 use crate::view::ClusterState;
 
@@ -47,21 +47,18 @@ impl Draft {
         self.after.get_or_insert_with(|| (*self.before).clone())
     }
 
-    fn cluster(&self) -> Result<(ClusterId, ClusterOrigin), String> {
-        self.cluster.clone().ok_or_else(|| "the cluster has no origin".to_owned())
+    fn cluster(&self) -> Result<(ClusterId, ClusterOrigin), RegistryError> {
+        self.cluster.clone().ok_or(RegistryError::NoOrigin)
     }
 
-    pub(crate) fn set(&mut self, set: CosignerSet, position: usize) -> Result<(), String> {
+    pub(crate) fn set(&mut self, set: CosignerSet, position: usize) -> Result<(), RegistryError> {
         let (_, origin) = self.cluster()?;
         let epoch = self.before.epoch();
         if epoch.next().map(Epoch::get) != Some(set.epoch) {
-            return Err(format!(
-                "epoch is {}, and must be one more than the present one, {epoch}",
-                set.epoch
-            ));
+            return Err(RegistryError::WrongEpoch { found: set.epoch, epoch });
         }
         if epoch != self.epoch {
-            return Err("the block changes the set already: send the request again".to_owned());
+            return Err(RegistryError::SetAlreadyChanged);
         }
         check_set(&set, &origin)?;
         self.last = position;
@@ -70,9 +67,14 @@ impl Draft {
         Ok(())
     }
 
-    pub(crate) fn node(&mut self, id: NodeId, record: NodeRecord, position: usize) -> Result<(), String> {
+    pub(crate) fn node(
+        &mut self,
+        id: NodeId,
+        record: NodeRecord,
+        position: usize,
+    ) -> Result<(), RegistryError> {
         if record.node_id != id.get() {
-            return Err(format!("node_id is {}, and the key says {id}", record.node_id));
+            return Err(RegistryError::IdMismatch { found: record.node_id, id });
         }
         match self.before.node(id).cloned() {
             None => self.register(id, &record)?,
@@ -89,83 +91,73 @@ impl Draft {
     }
 
     /// Checks the first record of a node.
-    fn register(&mut self, id: NodeId, record: &NodeRecord) -> Result<(), String> {
+    fn register(&mut self, id: NodeId, record: &NodeRecord) -> Result<(), RegistryError> {
         let (cluster, origin) = self.cluster()?;
         let keys = record.check(&cluster, &origin)?;
         for node in self.after().nodes.values() {
             if public_keys(node).iter().any(|key| keys.iter().any(|own| key.as_slice() == own.as_slice())) {
-                return Err(format!(
-                    "one of its keys is or was one of node {}: keys are never used twice",
-                    node.node_id
-                ));
+                return Err(RegistryError::KeyReused { owner: node.node_id });
             }
         }
         if record.removed_in_epoch != 0 {
-            return Err("removed_in_epoch must be 0 for a node that is not removed".to_owned());
+            return Err(RegistryError::UnexpectedRemovalEpoch);
         }
         if record.moved_at != 0 {
-            return Err("moved_at must be 0 for a node that registers".to_owned());
+            return Err(RegistryError::UnexpectedMove);
         }
         if self.before.cosigners.is_none() {
             let founder = record.standing() == NodeState::Member
                 && record.invitation_secret.is_empty()
                 && record.life.is_empty();
-            return if founder {
-                Ok(())
-            } else {
-                Err("a founder is a member from the beginning, without invitation and life".to_owned())
-            };
+            return if founder { Ok(()) } else { Err(RegistryError::InvalidInitialMember) };
         }
         if record.standing() != NodeState::Joining {
-            return Err("state must be joining for a node that registers".to_owned());
+            return Err(RegistryError::NotJoining);
         }
         if record.life.len() != LIFE_LEN {
-            return Err(format!("life: {LIFE_LEN} bytes, not {}", record.life.len()));
+            return Err(RegistryError::DirectoryIdLength { len: record.life.len() });
         }
         self.check_invitation(&cluster, id, record)
     }
 
-    fn check_invitation(&self, cluster: &ClusterId, id: NodeId, record: &NodeRecord) -> Result<(), String> {
+    fn check_invitation(
+        &self,
+        cluster: &ClusterId,
+        id: NodeId,
+        record: &NodeRecord,
+    ) -> Result<(), RegistryError> {
         let Some(invitation) = self.before.invitation(id) else {
-            return Err(format!("there is no invitation for node {id}: ids are taken by invitations"));
+            return Err(RegistryError::NotInvited { id });
         };
-        let secret = <[u8; SECRET_LEN]>::try_from(&*record.invitation_secret).map_err(|_| {
-            format!("invitation_secret: {SECRET_LEN} bytes, not {}", record.invitation_secret.len())
-        })?;
+        let secret = <[u8; SECRET_LEN]>::try_from(&*record.invitation_secret)
+            .map_err(|_| RegistryError::SecretLength { len: record.invitation_secret.len() })?;
         if secret_hash(cluster, id, &secret).as_bytes().as_slice() != &*invitation.secret_hash {
-            return Err(format!("invitation_secret is not that of the invitation for node {id}"));
+            return Err(RegistryError::WrongSecret { id });
         }
         if self.time.get() > invitation.expires_at {
             let (end, time) = (Micros::new(invitation.expires_at), self.time);
-            return Err(format!(
-                "the invitation for node {id} was valid until {end} µs, and it is {time} µs"
-            ));
+            return Err(RegistryError::InvitationExpired { id, end, time });
         }
         Ok(())
     }
 
-    pub(crate) fn invite(&mut self, id: NodeId, record: InvitationRecord) -> Result<(), String> {
+    pub(crate) fn invite(&mut self, id: NodeId, record: InvitationRecord) -> Result<(), RegistryError> {
         if record.node_id != id.get() {
-            return Err(format!("node_id is {}, and the key says {id}", record.node_id));
+            return Err(RegistryError::IdMismatch { found: record.node_id, id });
         }
         let highest = self.after().highest_id();
         if highest.get().checked_add(1) != Some(id.get()) {
-            return Err(format!(
-                "the next id is the one after {highest}: ids are never used twice, and ascend"
-            ));
+            return Err(RegistryError::IdOutOfSequence { highest });
         }
         if self.before.cosigners.is_none() {
-            return Err("the cluster is not founded yet".to_owned());
+            return Err(RegistryError::NotBootstrapped);
         }
         if record.secret_hash.len() != Hash::LEN {
-            return Err(format!("secret_hash: {} bytes, not {}", Hash::LEN, record.secret_hash.len()));
+            return Err(RegistryError::SecretHashLength { len: record.secret_hash.len() });
         }
         let end = Micros::new(record.expires_at);
         if !end.since(self.time).is_some_and(|time| (1..=MAX_INVITATION_US).contains(&time)) {
-            return Err(format!(
-                "expires_at {end} µs must be after the block's time {} µs, and at most 7 days after it",
-                self.time
-            ));
+            return Err(RegistryError::InvitationLifetime { end, time: self.time });
         }
         self.after().invitations.insert(id, record);
         Ok(())
@@ -175,11 +167,11 @@ impl Draft {
     ///
     /// # Errors
     /// The position of a write, and what is wrong with it.
-    pub(crate) fn finish(self) -> Result<Option<Registry>, (usize, String)> {
+    pub(crate) fn finish(self) -> Result<Option<Registry>, (usize, RegistryError)> {
         let Some(after) = self.after else {
             return Ok(None);
         };
-        let wrong = |problem: String| Err((self.last, problem));
+        let wrong = |problem| Err((self.last, problem));
         let listed = after.cosigners.as_ref().map_or(&[][..], |set| &set.cosigners);
         let cosigning: Vec<Cosigner> =
             after.nodes.values().filter(|node| node.cosigns()).map(NodeRecord::cosigner).collect();
@@ -188,21 +180,15 @@ impl Draft {
                 all.iter().map(|one| one.node_id.to_string()).collect::<Vec<_>>().join(", ")
             };
             let (listed, cosigning) = (names(listed), names(&cosigning));
-            return wrong(format!(
-                "the set lists the nodes {listed}; members and leaving ones are {cosigning}: both change together, and \
-                 agree in keys and addresses"
-            ));
+            return wrong(RegistryError::SetMismatch { listed, cosigning });
         }
         if !cosigning.is_empty() && !after.nodes.values().any(|node| node.standing() == NodeState::Member) {
-            return wrong("no node would stay a member".to_owned());
+            return wrong(RegistryError::NoMembers);
         }
         for (position, id, said) in self.removed {
             let epoch = after.epoch();
             if said != epoch.get() {
-                return Err((
-                    position,
-                    format!("removed_in_epoch of node {id} is {said}, and must be {epoch}"),
-                ));
+                return Err((position, RegistryError::WrongRemovalEpoch { id, said, epoch }));
             }
         }
         Ok(Some(after))
@@ -210,7 +196,7 @@ impl Draft {
 }
 
 /// Checks that a record may follow another: the same node, in the next state or at other addresses.
-fn check_step(before: &NodeRecord, after: &NodeRecord) -> Result<(), String> {
+fn check_step(before: &NodeRecord, after: &NodeRecord) -> Result<(), RegistryError> {
     if after.moved_at != before.moved_at {
         return check_move(before, after);
     }
@@ -218,7 +204,7 @@ fn check_step(before: &NodeRecord, after: &NodeRecord) -> Result<(), String> {
     let id = before.node_id;
     let unchanged = NodeRecord { removed_in_epoch: before.removed_in_epoch, ..after.in_state(from) };
     if unchanged != *before {
-        return Err(format!("node {id} exists: nothing but its state may change"));
+        return Err(RegistryError::RecordChanged { id });
     }
     let follows = match from {
         NodeState::Joining => matches!(to, NodeState::Member | NodeState::Removed),
@@ -227,42 +213,44 @@ fn check_step(before: &NodeRecord, after: &NodeRecord) -> Result<(), String> {
         NodeState::Removed | NodeState::Unspecified => false,
     };
     if !follows {
-        let last = if from == NodeState::Removed { ": a removed node never comes back" } else { "" };
-        return Err(format!("node {id} is {}, and cannot be {} next{last}", from.name(), to.name()));
+        return Err(match from {
+            NodeState::Removed => RegistryError::Removed { id, to },
+            _ => RegistryError::Transition { id, from, to },
+        });
     }
     if to != NodeState::Removed && after.removed_in_epoch != 0 {
-        return Err("removed_in_epoch must be 0 for a node that is not removed".to_owned());
+        return Err(RegistryError::UnexpectedRemovalEpoch);
     }
     Ok(())
 }
 
-fn check_move(before: &NodeRecord, after: &NodeRecord) -> Result<(), String> {
+fn check_move(before: &NodeRecord, after: &NodeRecord) -> Result<(), RegistryError> {
     let id = before.node_id;
     if before.moved(&after.client_address, &after.peer_address, after.moved_at) != *after {
-        return Err(format!("node {id} moves: nothing but its addresses may change"));
+        return Err(RegistryError::RecordChangedInMove { id });
     }
     if before.standing() == NodeState::Removed {
-        return Err(format!("node {id} is removed, and is reached nowhere"));
+        return Err(RegistryError::MoveAfterRemoval { id });
     }
     if after.moved_at < before.moved_at {
-        return Err(format!("node {id} moved again since: moved_at must be later than {}", before.moved_at));
+        return Err(RegistryError::StaleMove { id, latest: before.moved_at });
     }
-    check_addresses(&after.client_address, &after.peer_address)
+    Ok(check_addresses(&after.client_address, &after.peer_address)?)
 }
 
-fn check_set(set: &CosignerSet, origin: &ClusterOrigin) -> Result<(), String> {
+fn check_set(set: &CosignerSet, origin: &ClusterOrigin) -> Result<(), RegistryError> {
     if !(1..=MAX_COSIGNERS).contains(&set.cosigners.len()) {
-        return Err(format!("1 to {MAX_COSIGNERS} cosigners, not {}", set.cosigners.len()));
+        return Err(RegistryError::CosignerCount { count: set.cosigners.len() });
     }
     if !set.cosigners.is_sorted_by(|a, b| a.node_id < b.node_id) {
-        return Err("cosigners must be in ascending order of distinct node ids".to_owned());
+        return Err(RegistryError::UnorderedCosigners);
     }
     let mut keys = BTreeSet::new();
     for (number, cosigner) in set.cosigners.iter().enumerate() {
         let public = check_cosigner(cosigner, origin);
-        for key in public.map_err(|problem| format!("cosigners[{number}].{problem}"))? {
+        for key in public.map_err(|problem| RegistryError::Cosigner { number, problem })? {
             if !keys.insert(key) {
-                return Err(format!("cosigners[{number}]: one of its keys occurs twice in the set"));
+                return Err(RegistryError::DuplicateKey { number });
             }
         }
     }
@@ -273,4 +261,76 @@ fn check_set(set: &CosignerSet, origin: &ClusterOrigin) -> Result<(), String> {
 fn public_keys(node: &NodeRecord) -> [Vec<u8>; 2] {
     let cosigner = VerifierKey::parse(&node.vkey).map(|key| key.public_key().to_vec());
     [cosigner.unwrap_or_default(), node.block_public_key.to_vec()]
+}
+
+/// The rule that a change of nodes, invitations or cosigners violates.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum RegistryError {
+    #[error(transparent)]
+    Node(#[from] NodeError),
+    #[error("the cluster has no origin")]
+    NoOrigin,
+    #[error("the cluster is not founded yet")]
+    NotBootstrapped,
+    #[error("epoch is {found}, and must be one more than the present one, {epoch}")]
+    WrongEpoch { found: u64, epoch: Epoch },
+    #[error("the block changes the set already: send the request again")]
+    SetAlreadyChanged,
+    #[error("1 to {MAX_COSIGNERS} cosigners, not {count}")]
+    CosignerCount { count: usize },
+    #[error("cosigners must be in ascending order of distinct node ids")]
+    UnorderedCosigners,
+    #[error("cosigners[{number}].{problem}")]
+    Cosigner { number: usize, problem: NodeError },
+    #[error("cosigners[{number}]: one of its keys occurs twice in the set")]
+    DuplicateKey { number: usize },
+    #[error(
+        "the set lists the nodes {listed}; members and leaving ones are {cosigning}: both change together, and \
+                 agree in keys and addresses"
+    )]
+    SetMismatch { listed: String, cosigning: String },
+    #[error("no node would stay a member")]
+    NoMembers,
+    #[error("node_id is {found}, and the key says {id}")]
+    IdMismatch { found: u64, id: NodeId },
+    #[error("one of its keys is or was one of node {owner}: keys are never used twice")]
+    KeyReused { owner: u64 },
+    #[error("removed_in_epoch must be 0 for a node that is not removed")]
+    UnexpectedRemovalEpoch,
+    #[error("removed_in_epoch of node {id} is {said}, and must be {epoch}")]
+    WrongRemovalEpoch { id: NodeId, said: u64, epoch: Epoch },
+    #[error("moved_at must be 0 for a node that registers")]
+    UnexpectedMove,
+    #[error("a founder is a member from the beginning, without invitation and life")]
+    InvalidInitialMember,
+    #[error("state must be joining for a node that registers")]
+    NotJoining,
+    #[error("life: {LIFE_LEN} bytes, not {len}")]
+    DirectoryIdLength { len: usize },
+    #[error("there is no invitation for node {id}: ids are taken by invitations")]
+    NotInvited { id: NodeId },
+    #[error("invitation_secret: {SECRET_LEN} bytes, not {len}")]
+    SecretLength { len: usize },
+    #[error("invitation_secret is not that of the invitation for node {id}")]
+    WrongSecret { id: NodeId },
+    #[error("the invitation for node {id} was valid until {end} µs, and it is {time} µs")]
+    InvitationExpired { id: NodeId, end: Micros, time: Micros },
+    #[error("the next id is the one after {highest}: ids are never used twice, and ascend")]
+    IdOutOfSequence { highest: NodeId },
+    #[error("expires_at {end} µs must be after the block's time {time} µs, and at most 7 days after it")]
+    InvitationLifetime { end: Micros, time: Micros },
+    #[error("node {id} exists: nothing but its state may change")]
+    RecordChanged { id: u64 },
+    #[error("node {id} moves: nothing but its addresses may change")]
+    RecordChangedInMove { id: u64 },
+    #[error("node {id} is removed, and is reached nowhere")]
+    MoveAfterRemoval { id: u64 },
+    #[error("node {id} moved again since: moved_at must be later than {latest}")]
+    StaleMove { id: u64, latest: u64 },
+    #[error("secret_hash: {} bytes, not {len}", Hash::LEN)]
+    SecretHashLength { len: usize },
+    #[error("node {id} is {}, and cannot be {} next", .from.name(), .to.name())]
+    Transition { id: u64, from: NodeState, to: NodeState },
+    #[error("node {id} is removed, and cannot be {} next: a removed node never comes back", .to.name())]
+    Removed { id: u64, to: NodeState },
 }

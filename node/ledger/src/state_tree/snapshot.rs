@@ -19,7 +19,7 @@ use super::{
     version::{Place, Version, bit},
 };
 use crate::{
-    error::StateTreeError,
+    error::{LeafDamage, StateTreeError},
     lanes::Lanes,
     view::{LeafCursor, LeafSource, LedgerId},
 };
@@ -168,7 +168,7 @@ impl StateTreeSnapshot {
             return Ok(None);
         };
         let operation = Operation::decode(&operation)
-            .map_err(|error| self.damaged(&bucket.first().key(), format!("the write at {index}: {error}")))?;
+            .map_err(|error| self.damaged(&bucket.first().key(), LeafDamage::Invalid { index, error }))?;
         Ok(Some((index, operation)))
     }
 
@@ -196,28 +196,26 @@ impl StateTreeSnapshot {
         let (nodes, len) = (&self.version.nodes, count as usize);
         let leaves = reader.read(self.ledger, &first_key, len).map_err(StateTreeError::Source)?;
         let bucket = leaves
-            .ok_or_else(|| "they are not operations in the order of their keys".to_owned())
+            .ok_or(LeafDamage::Unordered)
             .and_then(|leaves| check(&leaves, &first_key, len, hash))
             .map_err(|problem| self.damaged(&first_key, problem))?;
         nodes.buckets.put(node.number(), Stub { born, count, contents: Contents::Leaves(bucket.clone()) });
         Ok(bucket)
     }
 
-    pub(super) fn damaged<E>(&self, first_key: &[u8], problem: String) -> StateTreeError<E> {
+    pub(super) fn damaged<E>(&self, first_key: &[u8], problem: LeafDamage) -> StateTreeError<E> {
         StateTreeError::Damaged { ledger: self.ledger, first_key: first_key.to_vec(), problem }
     }
 }
 
 /// Computes a bucket's hashes, and compares it with what is known of it.
-fn check(leaves: &NewLeaves, first_key: &[u8], len: usize, hash: Hash) -> Result<PackedBucket, String> {
+fn check(leaves: &NewLeaves, first_key: &[u8], len: usize, hash: Hash) -> Result<PackedBucket, LeafDamage> {
     if leaves.len() != len {
-        return Err(format!("there are {} leaves, not {len}", leaves.len()));
+        return Err(LeafDamage::Count { found: leaves.len(), len });
     }
     match bucket_alone(Lanes::if_quicker(), &mut merge(None, leaves)) {
-        (root, _) if root != hash => Err(format!("their root is {root}, not {hash}")),
-        (_, bucket) if bucket.first().compare(first_key).is_ne() => {
-            Err("the first has another key".to_owned())
-        }
+        (root, _) if root != hash => Err(LeafDamage::Root { root, hash }),
+        (_, bucket) if bucket.first().compare(first_key).is_ne() => Err(LeafDamage::FirstKey),
         (_, bucket) => Ok(bucket),
     }
 }

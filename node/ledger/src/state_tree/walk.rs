@@ -82,7 +82,7 @@ impl<'a, S: LeafSource> StateTreeWalk<'a, S> {
         }
         let write = leaves[0].write();
         let leaf = StateLeaf::new(write.index, write.operation);
-        leaf.map(Opened::Leaf).map_err(|error| self.tree.damaged(&leaves[0].key(), error.to_string()))
+        leaf.map(Opened::Leaf).map_err(|error| self.tree.damaged(&leaves[0].key(), error.into()))
     }
 }
 

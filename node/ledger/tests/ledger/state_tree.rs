@@ -111,8 +111,9 @@ pub(crate) fn check_reads(
 ) {
     for query in queries {
         let proof = prove(&state_tree.walk(store), query).unwrap();
-        for toward in queries.iter().take(3).chain([query]).map(|query| query.key_range().first) {
-            assert_eq!(prove(&state_tree.walk(store).toward(&toward), query).unwrap(), proof, "{toward:?}");
+        for other in queries.iter().take(3).chain([query]) {
+            let (Query::Key(toward) | Query::Prefix(toward) | Query::Range { first: toward, .. }) = other;
+            assert_eq!(prove(&state_tree.walk(store).toward(toward), query).unwrap(), proof, "{toward:?}");
         }
         let answer = verify(&state_tree.root(), query, &proof).unwrap();
         let found: Vec<_> =
