@@ -11,7 +11,7 @@
 //! Caveat: a follower keeps appending what the leader sends, and stops when the reserve is used up.
 
 use std::{
-    path::{Path, PathBuf},
+    path::PathBuf,
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicU64, Ordering},
@@ -19,11 +19,10 @@ use std::{
     time::Duration,
 };
 
+use crate::store::free_bytes;
+
 /// Interval between checks of the disks.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
-
-/// The smallest reserve, bytes: what is in flight when the guard closes must still fit.
-pub const MIN_RESERVE: u64 = 64 << 20;
 
 /// The largest margin above the reserve that must be free before writes resume, bytes.
 const MAX_MARGIN: u64 = 256 << 20;
@@ -114,11 +113,6 @@ impl DiskGuard {
             mib(wanted)
         ))
     }
-}
-
-/// Free space of the disk that `dir` is on, bytes, as far as this process may use it.
-pub(crate) fn free_bytes(dir: &Path) -> Option<u64> {
-    rustix::fs::statvfs(dir).ok().map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize))
 }
 
 fn reopens_at(reserve: u64) -> u64 {

@@ -7,7 +7,6 @@
 //! * `links`, `stall`: whether a leader's network is degraded, and whether its writes make progress
 //! * [`abort`]: the process ends at once when it cannot trust its own memory or disk
 
-pub mod abort;
 mod diagnosis;
 mod disk;
 mod fault;
@@ -18,12 +17,13 @@ mod vitals;
 
 pub use diagnosis::{Ailment, Delay, clock_error, is_slow};
 pub(crate) use diagnosis::{SLOW, TIMES, clock_offset};
-pub(crate) use disk::free_bytes;
-pub use disk::{DiskGuard, MIN_RESERVE};
+pub use disk::DiskGuard;
 pub use fault::Health;
 pub(crate) use links::{HIGH_LATENCY, Links, ProbeRound};
 pub use memory::MemoryStalls;
 pub(crate) use memory::memory_limit;
+pub use quorate_config::MIN_RESERVE;
+pub use quorate_runtime::abort;
 pub(crate) use stall::{Observation, Replica, Stall, StallDetector, Step, Uncertified};
 pub(crate) use vitals::Fitness;
 pub use vitals::Vitals;

@@ -1,0 +1,17 @@
+//! The state store against the golden vectors, a naive model, crashes, damage and altered snapshots.
+
+mod contents;
+mod crash;
+mod damage;
+mod directory;
+mod epochs;
+mod erase;
+mod frozen;
+mod import;
+mod indexes;
+mod model;
+mod read_ahead;
+mod small_files;
+mod snapshot;
+mod tables;
+mod vectors;
