@@ -4,7 +4,7 @@ use bytes::Bytes;
 use quorate_core::position::{LogIndex, Revision};
 use quorate_proto::v1::{HistoryRequest, ScanRequest};
 
-use super::page_token::{HistoryToken, ScanToken};
+use super::keys::page_token::{HistoryToken, ScanToken};
 use crate::fuzz::Decoder;
 
 pub fn decoder() -> Decoder {

@@ -19,22 +19,17 @@ use quorate_core::{
 use tokio::sync::watch;
 
 use super::{
-    accounts::Accounts,
-    announcements::Announcements,
+    auth::{announcements::Announcements, unnamed_callers::UnnamedCallers},
     backend::Backend,
-    call_metrics::CallMetrics,
     errors::{Problem, Reason},
-    recent_proofs::RecentProofs,
-    shares::Pool,
-    unnamed_callers::UnnamedCallers,
+    limits::{accounts::Accounts, shares::Pool},
+    log::recent_proofs::RecentProofs,
+    monitoring::call_metrics::CallMetrics,
     validation::{Consistency, Options},
 };
 use crate::{
+    activity::Activity,
     audit_trail::AuditTrail,
-    background::{
-        activity::Activity,
-        throttle::{Load, Rates, Throttle},
-    },
     clock::Clock,
     config::SharedQuotas,
     context::NodeContext,
@@ -49,6 +44,7 @@ use crate::{
         state::{LedgerView, ReadView},
     },
     sync::lock,
+    throttle::{Load, Rates, Throttle},
 };
 
 /// Maximum concurrent log streams.

@@ -13,75 +13,41 @@
 //!
 //! | part | what |
 //! |---|---|
-//! | `ledger_service`, `serve` | the calls, their bounds and timeouts; the server |
-//! | `access`, `unnamed_callers` | who may make which call, and who is not known |
-//! | `intake`, `shares`, `paced` | what is on its way is bounded, and shared fairly |
-//! | `quotas`, `accounts`, `rate` | how much each principal may use, and how fast |
-//! | `admin_service`, `access_service` | the calls for operators and administrators |
-//! | `login`, `announcements` | tokens of identity providers |
-//! | `actions` | what the audit trail keeps of administrative actions |
-//! | `callers` | errors as each kind of caller reads them |
-//! | `stopped` | the interface of a node that does not take part |
+//! | `server/` | the gRPC server, the bounds and timeouts of its calls, and its replacement on a stopped node |
+//! | `auth/` | authentication and authorization, including login with the token of an identity provider |
+//! | `limits/` | backpressure and quotas: bounds on the work in flight, its fair division, and what each principal may use |
+//! | `admin/` | calls for operators and administrators, and what the audit trail records of them |
+//! | `writes/` | calls that commit transactions and create ledgers |
+//! | `keys/` | reads of keys: gets, scans and histories, now or at an earlier time |
+//! | `log/` | reads of the log, checkpoints and epochs, and the proofs in all responses |
+//! | `monitoring/` | the status and metrics of this node, and what the HTTP port serves |
+//! | `validation/` | checks of every field of a request |
 //! | `interface`, `backend` | the shared handle, and the parts behind it |
-//! | `validation`, `errors`, `page_token` | validation, refusals, page tokens |
-//! | `commit`, `same_request`, `commit_stream`, `ledgers` | writes |
-//! | `read`, `item`, `scan`, `history`, `times` | keys |
-//! | `transactions`, `subscribe`, `log`, `checkpoint`, `epochs`, `proofs`, `recent_proofs` | the log, and proofs |
-//! | `status`, `resources`, `metrics`, `call_metrics`, `metric_table`, `http_source` | the state of this node |
+//! | `errors`, `callers` | refusals, and how each kind of caller reads them |
 
-mod access;
-mod access_service;
-mod accounts;
-mod actions;
-mod admin_service;
-mod announcements;
+mod admin;
+mod auth;
 mod backend;
-mod call_metrics;
 mod callers;
-mod checkpoint;
-mod commit;
-mod commit_stream;
-mod epochs;
 mod errors;
 #[cfg(feature = "fuzzing")]
 pub mod fuzz;
-mod history;
-mod http_source;
-mod intake;
 mod interface;
-mod item;
-mod ledger_service;
-mod ledgers;
+mod keys;
+mod limits;
 mod log;
-mod login;
-mod metric_table;
-mod metrics;
-mod paced;
-mod page_token;
-mod proofs;
-mod quotas;
-mod rate;
-mod read;
-mod recent_proofs;
-mod resources;
-mod same_request;
-mod scan;
-mod serve;
-mod shares;
-mod status;
-mod stopped;
-mod subscribe;
+mod monitoring;
+mod server;
 #[cfg(test)]
 mod tests;
-mod times;
-mod transactions;
-mod unnamed_callers;
 mod validation;
+mod writes;
 
-pub use access::is_for_everybody;
+pub use auth::access::is_for_everybody;
 pub use backend::{Backend, NodeBackend};
 pub use interface::{Api, ApiParts};
-pub use metric_table::metric_list;
-pub use metrics::recorder;
-pub use serve::ServeError;
-pub use stopped::{Absence, Stopped};
+pub use monitoring::metrics::recorder;
+use quorate_runtime::metric_table;
+pub use quorate_runtime::metric_table::metric_list;
+pub use server::serve::ServeError;
+pub use server::stopped::{Absence, Stopped};

@@ -25,7 +25,7 @@ use super::{
     world::{SECOND, World, proven, put},
 };
 use crate::{
-    api::access::{TABLE, is_for_everybody},
+    api::auth::access::{TABLE, is_for_everybody},
     http,
     tls::{
         self, Authority, Security, listen,
@@ -72,7 +72,7 @@ fn every_call_and_every_path_is_in_the_table_and_in_the_file() {
     assert!(rows.values().all(|row| row.len() == columns.len()), "a row of another length");
     let in_table: Vec<&str> = TABLE.iter().map(|(name, _)| *name).collect();
     for (name, ..) in calls() {
-        assert!(in_table.contains(&name.as_str()), "api/access.rs does not say who may call {name}");
+        assert!(in_table.contains(&name.as_str()), "api/auth/access.rs does not say who may call {name}");
     }
     assert!(calls().len() > 20);
     for name in &in_table {

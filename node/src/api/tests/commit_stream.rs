@@ -20,8 +20,8 @@ use super::{
 use crate::{
     api::{
         callers::CallOrigin,
-        commit_stream::{Answers, MAX_IN_FLIGHT},
-        shares::Holder,
+        limits::shares::Holder,
+        writes::commit_stream::{Answers, MAX_IN_FLIGHT},
     },
     config::Limits,
     sequencer::SubmitError,

@@ -25,8 +25,8 @@ use super::{
 use crate::{
     api::{
         interface::{MAX_COMMIT_STREAMS, MAX_STREAMS},
+        limits::shares::Holder,
         recorder,
-        shares::Holder,
     },
     config::Limits,
     tls::{

@@ -10,7 +10,7 @@ use tonic::{Code, Status};
 
 use super::world::{World, proven, put};
 use crate::{
-    api::{errors::Reason, shares::Holder},
+    api::{errors::Reason, limits::shares::Holder},
     config::Limits,
     consensus::ReadError,
     http::{HttpSource, ProbeAnswer},

@@ -17,7 +17,7 @@ use quorate_proto::{
 use tonic::{Code, Status};
 
 use super::world::{World, put};
-use crate::api::subscribe::Feed;
+use crate::api::log::subscribe::Feed;
 
 fn from(index: u64) -> v1::SubscribeRequest {
     v1::SubscribeRequest { ledger: "default".to_owned(), from: index, ..v1::SubscribeRequest::default() }

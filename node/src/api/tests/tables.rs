@@ -12,7 +12,7 @@ use crate::{
     api::{
         errors::{Problem, Reason},
         metric_table::METRICS,
-        metrics::{UNITS, recorder},
+        monitoring::metrics::{UNITS, recorder},
     },
     consensus::ReadError,
 };
@@ -87,7 +87,8 @@ fn sources(folder: &Path, found: &mut Vec<PathBuf>) {
         match path.is_dir() {
             true if path.file_name().is_some_and(|name| name == "tests") => {}
             true => sources(&path, found),
-            false => found.push(path),
+            false if path.extension().is_some_and(|ending| ending == "rs") => found.push(path),
+            false => {}
         }
     }
 }
@@ -96,13 +97,13 @@ fn sources(folder: &Path, found: &mut Vec<PathBuf>) {
 fn every_metric_is_in_both_tables_and_there_is_none_that_is_not_measured() {
     let node = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut files = Vec::new();
-    sources(&node.join("src"), &mut files);
+    sources(node, &mut files);
     let text = |path: &Path| std::fs::read_to_string(path).unwrap();
     let emitted: BTreeSet<String> = files.iter().flat_map(|path| emitted_by(&text(path))).collect();
     assert!(emitted.len() > 20, "{emitted:?}");
 
     let table = METRICS.iter().map(|(name, ..)| (*name).to_owned()).collect::<BTreeSet<_>>();
-    assert_eq!(table, emitted, "api/metric_table.rs");
+    assert_eq!(table, emitted, "node/runtime/src/metric_table.rs");
     let manual = text(&node.join("../docs/operations/monitoring.md"));
     assert_eq!(names_of_metrics(&manual), emitted, "docs/operations/monitoring.md");
 }
@@ -110,7 +111,7 @@ fn every_metric_is_in_both_tables_and_there_is_none_that_is_not_measured() {
 #[test]
 fn every_histogram_has_the_buckets_of_its_unit() {
     let mut files = Vec::new();
-    sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"), &mut files);
+    sources(Path::new(env!("CARGO_MANIFEST_DIR")), &mut files);
     let text = |path: &PathBuf| std::fs::read_to_string(path).unwrap();
     let names: BTreeSet<String> =
         files.iter().flat_map(|path| named_in(&text(path), &["histogram!("])).collect();

@@ -8,7 +8,7 @@ use quorate_proto::{
 use tonic::{Code, Status};
 
 use super::world::{World, put};
-use crate::api::page_token::{HistoryToken, ScanToken};
+use crate::api::keys::page_token::{HistoryToken, ScanToken};
 
 fn scan() -> v1::ScanRequest {
     v1::ScanRequest {

@@ -34,7 +34,6 @@ use tonic::Status;
 
 use crate::{
     api::{Api, ApiParts, Backend},
-    background::throttle::Load,
     clock::{Clock, ManualClock},
     config::Limits,
     consensus::{self, ReadError, Role},
@@ -47,6 +46,7 @@ use crate::{
         log::{Identity, LogId},
         state::{LedgerView, StateOptions, StateStore},
     },
+    throttle::Load,
     tls::ConnectionInfo,
 };
 
@@ -311,7 +311,7 @@ impl World {
             membership: None,
             audit_trail: None,
             evidence: crate::evidence::EvidenceFiles::open(home.path()),
-            activity: crate::background::activity::Activity::default(),
+            activity: crate::activity::Activity::default(),
             quotas: crate::config::SharedQuotas::default(),
             load: Load::new(move || counter.load(Ordering::Relaxed)),
         });

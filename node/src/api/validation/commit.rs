@@ -1,7 +1,13 @@
 //! Validates requests that write.
 
 use bytes::Bytes;
-use quorate_core::{entry::MAX_OPS, login::LOGIN_PREFIX, name::LedgerName, position::TreeSize};
+use quorate_core::{
+    entry::MAX_OPS,
+    login::LOGIN_PREFIX,
+    name::LedgerName,
+    position::{LogIndex, TreeSize},
+    precondition::Precondition,
+};
 use quorate_ledger::block::{self, MAX_ATTRIBUTES, MAX_PRECONDITIONS};
 use quorate_proto::v1;
 use tonic::Status;
@@ -33,7 +39,7 @@ pub(crate) struct CheckedCommit {
     pub(crate) not_after: u64,
     /// In the client's order. The salt of a put is empty where the client sent none.
     pub(crate) writes: Vec<block::Write>,
-    pub(crate) preconditions: Vec<block::Precondition>,
+    pub(crate) preconditions: Vec<Precondition>,
     /// Empty if the request is not signed.
     pub(crate) signature: Bytes,
     /// Whether the answer waits for certification.
@@ -201,7 +207,7 @@ fn check_put(put: &v1::Put, limits: WriteLimits) -> Result<(), (Reason, &'static
     Ok(())
 }
 
-fn preconditions(preconditions: Vec<v1::Precondition>) -> Result<Vec<block::Precondition>, Status> {
+fn preconditions(preconditions: Vec<v1::Precondition>) -> Result<Vec<Precondition>, Status> {
     if preconditions.len() > MAX_PRECONDITIONS {
         let problem = format_args!("{} preconditions: at most {MAX_PRECONDITIONS}", preconditions.len());
         return Err(Reason::TooManyPreconditions.of("preconditions", problem));
@@ -209,24 +215,24 @@ fn preconditions(preconditions: Vec<v1::Precondition>) -> Result<Vec<block::Prec
     preconditions.into_iter().enumerate().map(|(position, one)| precondition(position, one)).collect()
 }
 
-fn precondition(position: usize, precondition: v1::Precondition) -> Result<block::Precondition, Status> {
+fn precondition(position: usize, precondition: v1::Precondition) -> Result<Precondition, Status> {
     use v1::precondition::Condition as Asked;
     field::key(&precondition.key, || format!("preconditions[{position}].key"))?;
     let untrue = |name: &str| {
         let problem = "false: only true can be asked for; its opposite is another condition";
         Reason::ConditionFalse.of(format!("preconditions[{position}].{name}"), problem)
     };
-    let condition = match precondition.condition {
+    let v1::Precondition { key, condition } = precondition;
+    Ok(match condition {
         None => {
             let problem = "no condition: say what must hold for the key";
             return Err(Reason::ConditionMissing.of(format!("preconditions[{position}]"), problem));
         }
         Some(Asked::MustExist(false)) => return Err(untrue("must_exist")),
         Some(Asked::MustNotExist(false)) => return Err(untrue("must_not_exist")),
-        Some(Asked::MustExist(true)) => block::Condition::MustExist(true),
-        Some(Asked::MustNotExist(true)) => block::Condition::MustNotExist(true),
-        Some(Asked::RevisionEquals(revision)) => block::Condition::RevisionEquals(revision),
-        Some(Asked::NotModifiedAfter(index)) => block::Condition::NotModifiedAfter(index),
-    };
-    Ok(block::Precondition { key: precondition.key, condition: Some(condition) })
+        Some(Asked::MustExist(true)) => Precondition::Exists(key),
+        Some(Asked::MustNotExist(true)) => Precondition::Absent(key),
+        Some(Asked::RevisionEquals(revision)) => Precondition::at_revision(key, revision),
+        Some(Asked::NotModifiedAfter(index)) => Precondition::NotModifiedAfter(key, LogIndex::new(index)),
+    })
 }

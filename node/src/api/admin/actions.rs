@@ -1,0 +1,147 @@
+//! Administrative actions, and what the [audit trail](crate::audit_trail) keeps of each.
+//!
+//! Contract: an action that changes what is replicated is recorded *before* it begins, with the outcome `unknown`; its outcome
+//! is the next revision of the same key. So whatever crashes, none is done without a record. Draining and moving the lead have
+//! to work when nothing can be written: they are recorded afterwards, and so is closing an open cluster.
+
+use std::future::Future;
+
+use quorate_core::access::{check_principal, credential_id};
+use quorate_proto::{convert, v1};
+use serde_json::{Value, json};
+
+use crate::{
+    api::{auth::access::Caller, errors::Problem, interface::Api},
+    audit_trail::MAX_RECORD,
+};
+
+/// What somebody asked for, without secrets.
+pub(in crate::api) struct Action {
+    name: &'static str,
+    details: Value,
+    /// Whether it is not done unless it can be recorded.
+    is_recorded_first: bool,
+}
+
+impl Action {
+    fn new(name: &'static str, details: Value) -> Self {
+        // `_system` has all of it.
+        let details =
+            if details.to_string().len() > MAX_RECORD / 2 { json!({ "too_long": true }) } else { details };
+        Self { name, details, is_recorded_first: true }
+    }
+
+    fn recorded_afterwards(self) -> Self {
+        Self { is_recorded_first: false, ..self }
+    }
+
+    /// The keys stay in their own ledger, whose log names them.
+    pub(in crate::api) fn erase(request: &v1::CommitRequest) -> Option<Self> {
+        let erases = |write: &&v1::Write| matches!(write.write, Some(v1::write::Write::Erase(_)));
+        let values = request.writes.iter().filter(erases).count();
+        (values > 0).then(|| Self::new("erase", json!({ "ledger": request.ledger, "values": values })))
+    }
+}
+
+/// A request that changes the cluster.
+pub(in crate::api) trait Administrative {
+    fn action(&self) -> Action;
+}
+
+macro_rules! actions {
+    ($($request:ident($asked:ident) => $action:expr;)*) => {
+        $(impl Administrative for v1::$request {
+            fn action(&self) -> Action {
+                let $asked = self;
+                $action
+            }
+        })*
+    };
+}
+
+actions! {
+    InviteRequest(asked) => Action::new("invite", json!({ "valid_ms": asked.valid_ms }));
+    PromoteRequest(asked) => Action::new("promote", json!({ "node": asked.node_id }));
+    RemoveRequest(asked) => Action::new("remove", json!({ "node": asked.node_id }));
+    ReplaceRequest(asked) => Action::new("replace", json!({ "node": asked.old_node_id, "by": asked.new_node_id }));
+    MoveNodesRequest(asked) => Action::new("move", json!({ "nodes": each(&asked.nodes, moved) }));
+    FreezeRequest(asked) => Action::new("freeze", json!({ "ledger": asked.ledger, "reason": asked.reason }));
+    ThawRequest(asked) => Action::new("thaw", json!({ "ledger": asked.ledger, "reason": asked.reason }));
+    ChangeAccessRequest(asked) => Action::new("access", access(asked));
+    TransferLeadershipRequest(asked) => Action::new("transfer", json!({ "to": asked.node_id })).recorded_afterwards();
+    DrainRequest(asked) => {
+        Action::new("drain", json!({ "node": asked.node_id, "drain": asked.drain })).recorded_afterwards()
+    };
+}
+
+fn each<T>(items: &[T], shown: impl Fn(&T) -> Value) -> Value {
+    items.iter().map(shown).collect()
+}
+
+fn moved(node: &v1::MovedNode) -> Value {
+    json!({ "node": node.node_id, "client_address": node.client_address, "peer_address": node.peer_address })
+}
+
+fn access(change: &v1::ChangeAccessRequest) -> Value {
+    let grant = |grant: &v1::Grant| json!({ "role": grant.role, "ledger": grant.ledger, "key_prefix": grant.key_prefix.escape_ascii().to_string() });
+    let key = |key: &v1::Credential| {
+        let id = credential_id(&key.public_key).to_string();
+        json!({ "key_id": id, "principal": name(&key.principal), "revoked": key.revoked, "signs": key.signs })
+    };
+    json!({
+        "closed": change.closed,
+        "principals": each(&change.principals, |one| json!({ "name": name(&one.name), "grants": each(&one.grants, grant) })),
+        "keys": each(&change.credentials, key),
+        "issuers": each(&change.issuers, |issuer| json!({ "name": issuer.name, "rules": issuer.rules.len() })),
+    })
+}
+
+/// A mail address is refused as a name so that it is not kept permanently. The record of that refusal must not keep it either.
+fn name(principal: &str) -> Option<&str> {
+    check_principal(principal).is_ok().then_some(principal)
+}
+
+impl Api {
+    /// Does the work of an action, and records it if the cluster is closed before or after it.
+    pub(in crate::api) async fn recorded<A>(
+        &self,
+        action: Action,
+        caller: &Caller,
+        work: impl Future<Output = Result<A, Problem>>,
+    ) -> Result<A, Problem> {
+        let Some(trail) = &self.parts().audit_trail else { return work.await };
+        let is_closed = || self.view().cluster().access.is_closed();
+        let value = json!({
+            "action": action.name,
+            "by": caller.name,
+            "key_id": caller.shown_key.map(|key| key.to_string()),
+            "details": action.details,
+            "outcome": "unknown",
+        });
+        let mut record = trail.record("actions", value);
+        let is_begun = action.is_recorded_first && is_closed();
+        if is_begun {
+            trail.write_now(&record).await?;
+        }
+        let result = work.await;
+        let outcome = outcome(&result);
+        // Who is sent on to the leader asks again there.
+        if is_begun || (is_closed() && outcome != "not_leader") {
+            record.value["outcome"] = outcome.into();
+            let from = caller.address.map(tracing::field::display);
+            tracing::info!(from, record = %record.value, "administrative action");
+            trail.write_soon(record).await;
+        }
+        result
+    }
+}
+
+/// `done`, the reason of a refusal that had no effect, or `unknown`.
+fn outcome<A>(result: &Result<A, Problem>) -> String {
+    let refusal = match result {
+        Ok(_) => return "done".to_owned(),
+        Err(Problem::Refused(status)) => convert::detail(status),
+        Err(Problem::Fault(_)) => None,
+    };
+    refusal.filter(|detail| detail.no_effect).map_or_else(|| "unknown".to_owned(), |detail| detail.reason)
+}

@@ -1,0 +1,5 @@
+//! Calls for operators and administrators, and what the audit trail records of them.
+
+mod access_service;
+pub(super) mod actions;
+mod admin_service;

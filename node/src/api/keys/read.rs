@@ -1,0 +1,194 @@
+//! Get and GetMany: what keys hold, or the proof that they hold nothing.
+//!
+//! Clients judge by certified times whether a value has expired: that of the commit leaf, or of the cosignatures if it
+//! is later. Where nobody writes, these stand still. So before a node shows a value that has expired by its own clock, it
+//! has the checkpoint cosigned again ([`Api::is_dated`]). It never just leaves the value out: nothing would prove that.
+
+use std::{sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use prost::Message;
+use quorate_core::{entry::Operation, position::Micros, state_tree::Query};
+use quorate_proto::v1;
+
+use super::item::Reader;
+use crate::{
+    api::{
+        errors::{Problem, Reason},
+        interface::{Api, Deadline, blocking},
+        log::proofs::{Prover, time_of},
+        validation::{self, CheckpointOptions, Options},
+    },
+    store::state::LedgerView,
+};
+
+/// How long a read waits for cosignatures from after the expiry of a value. They carry whole seconds, so up to one has
+/// to pass first. Without them, the value is shown as of the older ones.
+const DATED_WITHIN: Duration = Duration::from_secs(2);
+
+/// Pause before a ledger is read again that has grown while newer cosignatures were waited for.
+const READ_AGAIN_AFTER: Duration = Duration::from_millis(10);
+
+impl Api {
+    pub(in crate::api) async fn answer_get(
+        &self,
+        request: v1::GetRequest,
+        deadline: Deadline,
+    ) -> Result<v1::GetResponse, Problem> {
+        let (name, options) = validation::get(&request)?;
+        let dated = self.dated_until(&deadline);
+        loop {
+            let ledger = self.open(&name, &options, &deadline).await?;
+            let mut reader = self.reader(&ledger, &options)?;
+            let answer = reader.read(&request.key)?;
+            let item = answer.item.map(v1::Item::from);
+            if !self.is_dated(&ledger, &options, item.iter(), &dated).await {
+                continue;
+            }
+            let state_proof = if options.prove && !answer.is_superseded {
+                reader.state_proof(&Query::Key(request.key.to_vec()))?
+            } else {
+                Vec::new()
+            };
+            return Ok(v1::GetResponse {
+                checkpoint: self.checkpoint_of(&ledger, &options, &deadline).await?,
+                state_proof: state_proof.into(),
+                item,
+                size: ledger.size().get(),
+            });
+        }
+    }
+
+    /// The values of several keys under one checkpoint. Each answer has its own state proof, also as of a log
+    /// index, because a client that verifies them together needs one for each.
+    pub(in crate::api) async fn answer_get_many(
+        &self,
+        request: v1::GetManyRequest,
+        deadline: Deadline,
+    ) -> Result<v1::GetManyResponse, Problem> {
+        let (name, options) = validation::get_many(&request)?;
+        let most = self.parts().node.limits.message_bytes;
+        let dated = self.dated_until(&deadline);
+        loop {
+            let ledger = self.open(&name, &options, &deadline).await?;
+            let (reader, keys) = (self.reader(&ledger, &options)?, request.keys.clone());
+            let answers = blocking(move || answers(reader, keys, options.prove, most)).await?;
+            let items = answers.iter().filter_map(|answer| answer.item.as_ref());
+            if !self.is_dated(&ledger, &options, items, &dated).await {
+                continue;
+            }
+            return Ok(v1::GetManyResponse {
+                checkpoint: self.checkpoint_of(&ledger, &options, &deadline).await?,
+                answers,
+                size: ledger.size().get(),
+            });
+        }
+    }
+
+    /// Until when [`Api::is_dated`] may wait.
+    pub(in crate::api) fn dated_until(&self, deadline: &Deadline) -> Deadline {
+        Deadline::after(&self.parts().node.clock, deadline.patience().min(DATED_WITHIN))
+    }
+
+    /// Has a view's head cosigned again if one of these items, read from it, has expired by this node's clock and not
+    /// yet by the certified time. False if the ledger has grown meanwhile: then it has to be read again.
+    pub(in crate::api) async fn is_dated(
+        &self,
+        ledger: &LedgerView,
+        options: &Options,
+        items: impl Iterator<Item = &v1::Item>,
+        until: &Deadline,
+    ) -> bool {
+        if !options.prove || options.at.is_some() {
+            return true;
+        }
+        let Some(expired) = newest_expiry(items, ledger.head().time, self.parts().node.clock.now()) else {
+            return true;
+        };
+        let patience = until.remaining();
+        if patience.is_zero() {
+            return true;
+        }
+        let (name, size) = (&ledger.head().name, ledger.size());
+        let since = expired.get().div_ceil(Micros::PER_SECOND);
+        let is_head = self.backend().cosigned_since(name, size, options.need, since, patience).await;
+        if !is_head {
+            tokio::time::sleep(READ_AGAIN_AFTER).await;
+        }
+        is_head
+    }
+
+    /// A reader for keys of a view, with these options.
+    pub(in crate::api) fn reader(
+        &self,
+        ledger: &Arc<LedgerView>,
+        options: &Options,
+    ) -> Result<Reader, Problem> {
+        Ok(Reader {
+            prover: Prover::new(Arc::clone(ledger), options.prove.then(|| ledger.size())),
+            at: options.at,
+            expired_by: self.expired_by(ledger, options)?,
+            contents: true,
+        })
+    }
+
+    /// Values that have expired by this time are omitted.
+    pub(in crate::api) fn expired_by(
+        &self,
+        ledger: &LedgerView,
+        options: &Options,
+    ) -> Result<Micros, Problem> {
+        match options.at {
+            Some(at) => time_of(ledger, at),
+            None if options.prove => Ok(ledger.head().time),
+            None => Ok(ledger.head().time.max(self.parts().node.clock.now())),
+        }
+    }
+
+    /// The checkpoint of a view's head, if the answer carries proofs.
+    pub(in crate::api) async fn checkpoint_of(
+        &self,
+        ledger: &LedgerView,
+        options: &Options,
+        deadline: &Deadline,
+    ) -> Result<Option<v1::CheckpointProof>, Problem> {
+        if !options.prove {
+            return Ok(None);
+        }
+        let wanted = CheckpointOptions { trusted: options.trusted, need: options.need };
+        let checkpoint = self.checkpoint_proof(ledger, ledger.size(), wanted, deadline).await?;
+        Ok(Some(checkpoint.into()))
+    }
+}
+
+/// The newest expiry of these items that is after `certified` and not after `now`.
+fn newest_expiry<'a>(
+    items: impl Iterator<Item = &'a v1::Item>,
+    certified: Micros,
+    now: Micros,
+) -> Option<Micros> {
+    let expiries = items.filter_map(|item| Operation::decode(&item.operation).ok()?.expires_at);
+    expiries.filter(|expiry| certified < *expiry && *expiry <= now).max()
+}
+
+fn answers(
+    mut reader: Reader,
+    keys: Vec<Bytes>,
+    prove: bool,
+    most: usize,
+) -> Result<Vec<v1::KeyAnswer>, Problem> {
+    let mut bytes = 0_usize;
+    let mut answers = Vec::with_capacity(keys.len());
+    for key in keys {
+        let item = reader.read(&key)?.item.map(Into::into);
+        let state_proof = if prove { reader.state_proof(&Query::Key(key.to_vec()))? } else { Vec::new() };
+        let answer = v1::KeyAnswer { state_proof: state_proof.into(), item };
+        bytes = bytes.saturating_add(answer.encoded_len());
+        if bytes > most {
+            let problem = format!("the answer is larger than {most} bytes: ask for fewer keys at once");
+            return Err(Reason::AnswerTooLarge.of("keys", problem).into());
+        }
+        answers.push(answer);
+    }
+    Ok(answers)
+}

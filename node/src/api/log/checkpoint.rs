@@ -1,0 +1,57 @@
+//! Checkpoints with what belongs to them: the certified note, the commit leaf with its inclusion path, and
+//! the consistency proof from the checkpoint that the client trusts.
+
+use quorate_core::{hash::Hash, position::TreeSize};
+use quorate_proto::convert::CheckpointParts;
+
+use crate::{
+    api::{
+        errors::Problem,
+        interface::{Api, Deadline},
+        validation::CheckpointOptions,
+    },
+    signer::{CosignedNote, Requirement},
+    store::state::LedgerView,
+};
+
+/// Age at which signatures are renewed, seconds.
+const OLD_S: u64 = 10;
+
+impl Api {
+    /// The checkpoint at a size, once it is certified. The view must have a checkpoint at that size.
+    pub(in crate::api) async fn checkpoint_proof(
+        &self,
+        ledger: &LedgerView,
+        size: TreeSize,
+        wanted: CheckpointOptions,
+        deadline: &Deadline,
+    ) -> Result<CheckpointParts, Problem> {
+        let (root, commit) = self.0.recent_proofs.checkpoint(ledger, size)?;
+        let consistency = self.0.recent_proofs.consistency(ledger, wanted.trusted, size)?;
+        let certified = self.certified(ledger, size, root, wanted.need, deadline).await?;
+        Ok(CheckpointParts { note: certified.note.as_ref().to_owned(), commit, consistency })
+    }
+
+    /// The certified note of a size. If its signatures are old and the size is the newest, it is signed again
+    /// first.
+    async fn certified(
+        &self,
+        ledger: &LedgerView,
+        size: TreeSize,
+        root: Hash,
+        need: Requirement,
+        deadline: &Deadline,
+    ) -> Result<CosignedNote, Problem> {
+        let name = &ledger.head().name;
+        let wait = || self.backend().certified(name, size, root, need, deadline.patience());
+        let certified = wait().await?;
+        let enough = need.enough(self.backend().majority());
+        let oldest = certified.times.get(enough.saturating_sub(1)).copied().unwrap_or(u64::MAX);
+        let is_old = self.parts().node.clock.now().as_secs().saturating_sub(oldest) > OLD_S;
+        if !is_old || size < self.backend().certified_size(name) {
+            return Ok(certified);
+        }
+        self.renew(name).await;
+        Ok(wait().await.unwrap_or(certified))
+    }
+}

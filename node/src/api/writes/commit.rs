@@ -1,0 +1,323 @@
+//! Commit: one transaction, exactly once.
+//!
+//! The request is validated, completed (author, meta, and salts where the client sent none) and sequenced.
+//! Its outcome is what the block says, on every replica; the response is made from the state after that
+//! block. If the response is lost, or certification takes longer than the caller waits, a retry with the same
+//! idempotency key returns it again.
+
+use std::{cell::RefCell, sync::Arc};
+
+use bytes::Bytes;
+use prost::Message;
+use quorate_core::{
+    access::ed25519_key,
+    answer::{Contents, Meta, RevealedOperation, TransactionProof},
+    entry::Salt,
+    name::LedgerName,
+    position::{LogIndex, TreeSize},
+    precondition::Precondition,
+};
+use quorate_ledger::{
+    block,
+    outcome::{Committed, RequestOutcome},
+    signatures,
+};
+use quorate_proto::v1;
+
+use super::same_request;
+use crate::{
+    api::{
+        admin::actions::Action,
+        auth::access::Caller,
+        errors::{Problem, Reason},
+        interface::{Api, Deadline, check_size},
+        log::proofs::{self, Prover, Shown, misplaced},
+        validation::{CheckedCommit, CheckpointOptions, WriteLimits},
+    },
+    signer::Requirement,
+    store::{
+        faults::StoreFault,
+        state::{LedgerView, StoredContent},
+    },
+};
+
+/// What the response needs from a submitted request.
+struct Sent {
+    meta: Meta,
+    /// The salts drawn here, by operation; `None` where the client sent one or the operation has none.
+    drawn: Vec<Option<Salt>>,
+    /// To compare with what a known request did; `None` if the caller does that.
+    writes: Option<Vec<block::Write>>,
+}
+
+impl Api {
+    /// `caller_compares`: whether the caller notices by itself that its idempotency key belongs to another request.
+    pub(in crate::api) async fn answer_commit(
+        &self,
+        request: v1::CommitRequest,
+        deadline: Deadline,
+        caller: Caller,
+        caller_compares: bool,
+    ) -> Result<v1::CommitResponse, Problem> {
+        match Action::erase(&request) {
+            None => self.write(request, deadline, &caller, caller_compares).await,
+            // Boxed, so that the future of an ordinary write stays small.
+            Some(erase) => {
+                Box::pin(self.recorded(
+                    erase,
+                    &caller,
+                    self.write(request, deadline, &caller, caller_compares),
+                ))
+                .await
+            }
+        }
+    }
+
+    async fn write(
+        &self,
+        request: v1::CommitRequest,
+        deadline: Deadline,
+        caller: &Caller,
+        caller_compares: bool,
+    ) -> Result<v1::CommitResponse, Problem> {
+        let limits = WriteLimits { value_len: self.view().cluster().settings.max_value_len };
+        let mut checked = CheckedCommit::new(request, limits)?;
+        if checked.ledger.is_system() {
+            self.admit_announcement(caller)?;
+        }
+        self.check_cosigners(&checked.need, "min_cosigners")?;
+        if checked.trusted > TreeSize::ZERO {
+            self.find(&checked.ledger, |ledger| check_size(ledger, checked.trusted, "trusted_size")).await?;
+        }
+        self.check_space()?;
+        let drawn = draw_missing(&mut checked.writes)?;
+        let writes = (!caller_compares).then(|| checked.writes.clone());
+        let wanted = CheckpointOptions { trusted: checked.trusted, need: checked.need };
+        let (mut request, mut meta) = completed(
+            checked.ledger.as_str(),
+            (checked.idempotency_key, checked.not_after),
+            checked.writes,
+            checked.preconditions,
+            caller,
+        )?;
+        if !checked.signature.is_empty() {
+            meta.bytes = self.signed_meta(&request, &checked.ledger, &checked.signature, caller)?;
+            request.meta = meta.bytes.clone().into();
+        }
+        let mut sent = Sent { meta, drawn, writes };
+        if checked.certified {
+            self.backend().pause_batching();
+        }
+        let reserved = self.charge_write(&request, &checked.ledger, &caller.name).await?;
+        let outcome = self.backend().submit(request, deadline.remaining()).await?;
+        drop(reserved);
+        let view = self.view();
+        let ledger = view.ledger(&checked.ledger).cloned();
+        let ledger = || {
+            ledger.ok_or_else(|| misplaced(LogIndex::default(), "a ledger that was written to is missing"))
+        };
+        let (ledger, transaction, size, known) = match outcome {
+            RequestOutcome::Rejected(rejection) => return Err(rejection.into()),
+            RequestOutcome::Committed(committed) => {
+                let size = committed.size;
+                (ledger()?, fresh(committed, sent)?, size, false)
+            }
+            RequestOutcome::Known { index } => {
+                let ledger = ledger()?;
+                if let Some(writes) = sent.writes.take() {
+                    same_request::check(&ledger, index, writes).await?;
+                }
+                let transaction = known(&ledger, index, &sent)?;
+                let size = self.size_for_known(&ledger, index, wanted.need)?;
+                (ledger, transaction, size, true)
+            }
+        };
+        if !checked.certified {
+            let transaction = Some(transaction.into());
+            return Ok(v1::CommitResponse { transaction, checkpoint: None, known });
+        }
+        self.certify(&ledger, transaction, size, wanted, &deadline, known).await
+    }
+
+    /// The meta of a signed request. The signature is verified when it is applied, by every replica.
+    fn signed_meta(
+        &self,
+        request: &block::Request,
+        ledger: &LedgerName,
+        signature: &[u8],
+        caller: &Caller,
+    ) -> Result<Vec<u8>, Problem> {
+        let view = self.view();
+        let record = caller.credential.and_then(|id| view.cluster().access.credentials().get(&id));
+        let key = record.filter(|record| record.signs).and_then(|record| ed25519_key(&record.public_key));
+        let key = key.ok_or_else(|| {
+            let problem = "the caller showed no signing key that this cluster knows: `quorate access key NAME --sign` makes one";
+            Reason::SignatureInvalid.of("signature", problem)
+        })?;
+        let statement = signatures::statement(request, self.parts().node.cluster.origin.ledger(ledger));
+        let statement =
+            statement.ok_or_else(|| Reason::Malformed.refuse("such a request cannot be signed"))?;
+        Ok(statement.meta(&key, signature).encode_to_vec())
+    }
+
+    /// The size under which to prove a transaction that was committed before: the newest with the required cosignatures if
+    /// it covers the transaction and is of this epoch, or else the head.
+    ///
+    /// The checkpoint of its own block would not do. Its signatures may be lost in a crash, or be those of members that were
+    /// replaced since, which the client no longer believes.
+    fn size_for_known(
+        &self,
+        ledger: &LedgerView,
+        index: LogIndex,
+        need: Requirement,
+    ) -> Result<TreeSize, Problem> {
+        let signed = self.backend().newest_meeting(&ledger.head().name, need);
+        let epoch = self.view().cluster().epoch;
+        let fits =
+            signed.contains(index) && ledger.commit_leaf(signed)?.is_some_and(|leaf| leaf.epoch == epoch);
+        Ok(if fits { signed } else { ledger.size() })
+    }
+
+    /// Waits until the checkpoint at `covering`, or a newer one, is certified.
+    async fn certify(
+        &self,
+        ledger: &Arc<LedgerView>,
+        mut transaction: TransactionProof,
+        covering: TreeSize,
+        wanted: CheckpointOptions,
+        deadline: &Deadline,
+        known: bool,
+    ) -> Result<v1::CommitResponse, Problem> {
+        let index = transaction.index;
+        let checkpoint = async {
+            let (ledger, size) = self.covering(ledger, covering, wanted.need, deadline).await?;
+            transaction.path = proofs::path(&ledger, index, size)?;
+            self.checkpoint_proof(&ledger, size, wanted, deadline).await
+        };
+        let checkpoint = checkpoint.await.map_err(|problem| match problem {
+            Problem::Refused(status) => {
+                let text = status.message();
+                let advice = "ask again with the same idempotency key";
+                Reason::NotCertified
+                    .refuse(format!("committed at log index {index}, but {text}; {advice}"))
+                    .into()
+            }
+            fault @ Problem::Fault(_) => fault,
+        })?;
+        Ok(v1::CommitResponse {
+            transaction: Some(transaction.into()),
+            checkpoint: Some(checkpoint.into()),
+            known,
+        })
+    }
+
+    /// The size under which to prove a transaction covered by the checkpoint at `covering`, and a view
+    /// that contains it.
+    async fn covering(
+        &self,
+        ledger: &Arc<LedgerView>,
+        covering: TreeSize,
+        need: Requirement,
+        deadline: &Deadline,
+    ) -> Result<(Arc<LedgerView>, TreeSize), Problem> {
+        if need.names_witnesses() {
+            let reached =
+                self.backend().reach(Arc::clone(ledger), covering, need, deadline.patience()).await?;
+            return Ok((reached.view, reached.size));
+        }
+        let certified = self.backend().certified_size(&ledger.head().name);
+        let size = if certified > covering && certified <= ledger.size() { certified } else { covering };
+        Ok((Arc::clone(ledger), size))
+    }
+}
+
+/// A request for the sequencer, completed with author and meta. `once` is the idempotency key and its
+/// `not_after`.
+pub(in crate::api) fn completed(
+    ledger: &str,
+    once: (Bytes, u64),
+    writes: Vec<block::Write>,
+    preconditions: Vec<Precondition>,
+    caller: &Caller,
+) -> Result<(block::Request, Meta), Problem> {
+    let (idempotency_key, not_after) = once;
+    let author = caller.name.clone();
+    let meta = Meta { salt: draw()?, bytes: v1::TransactionMeta { author: author.clone() }.encode_to_vec() };
+    let request = block::Request {
+        ledger: ledger.to_owned(),
+        author,
+        idempotency_key,
+        not_after,
+        meta: meta.bytes.clone().into(),
+        meta_salt: Bytes::copy_from_slice(&meta.salt),
+        preconditions: preconditions.into_iter().map(Into::into).collect(),
+        writes,
+        credential: caller.credential.map_or_else(Bytes::new, |id| Bytes::copy_from_slice(id.as_bytes())),
+    };
+    Ok((request, meta))
+}
+
+/// A random salt. Every request needs one, so they are fetched from the system in dozens.
+pub(in crate::api) fn draw() -> Result<Salt, Problem> {
+    thread_local!(static UNUSED: RefCell<Vec<Salt>> = const { RefCell::new(Vec::new()) });
+    UNUSED.with_borrow_mut(|unused| {
+        if let Some(salt) = unused.pop() {
+            return Ok(salt);
+        }
+        let mut salts = [Salt::default(); 64];
+        getrandom::fill(salts.as_flattened_mut())
+            .map_err(|error| StoreFault::io("the system's random numbers", error))?;
+        let [salt, others @ ..] = salts;
+        unused.extend(others);
+        Ok(salt)
+    })
+}
+
+/// Draws a salt for each put that came without one.
+fn draw_missing(writes: &mut [block::Write]) -> Result<Vec<Option<Salt>>, Problem> {
+    let draw_one = |write: &mut block::Write| {
+        let Some(put) = write.put.as_mut().filter(|put| put.salt.is_empty()) else {
+            return Ok(None);
+        };
+        let salt = draw()?;
+        put.salt = Bytes::copy_from_slice(&salt);
+        Ok(Some(salt))
+    };
+    writes.iter_mut().map(draw_one).collect()
+}
+
+/// The transaction of a request that was just committed.
+fn fresh(committed: Committed, sent: Sent) -> Result<TransactionProof, Problem> {
+    let Committed { index, leaf, operations, .. } = committed;
+    let revealed = operations.into_iter().zip(sent.drawn).zip(0_u32..);
+    let operations = revealed.map(|((operation, salt), position)| RevealedOperation {
+        operation: operation.to_vec(),
+        position,
+        path: Vec::new(),
+        contents: salt.map(only_salt),
+    });
+    let operations = operations.collect();
+    Ok(TransactionProof { index, leaf, path: Vec::new(), operations, meta: Some(sent.meta) })
+}
+
+/// The transaction that this request committed the first time.
+fn known(ledger: &Arc<LedgerView>, index: LogIndex, sent: &Sent) -> Result<TransactionProof, Problem> {
+    let gone = || misplaced(index, "the transaction of a known request has to be here");
+    let mut transaction =
+        Prover::new(Arc::clone(ledger), None).transaction(index, Shown::All)?.ok_or_else(gone)?;
+    transaction.meta = proofs::meta(ledger, index)?;
+    for (shown, drawn) in transaction.operations.iter_mut().zip(&sent.drawn) {
+        let position = u16::try_from(shown.position).map_err(|error| misplaced(index, error))?;
+        if drawn.is_some()
+            && let StoredContent::Present(content) = ledger.content(index, position)?
+        {
+            shown.contents = Some(only_salt(proofs::contents(content, index)?.salt));
+        }
+    }
+    Ok(transaction)
+}
+
+/// The only part of the contents that the client does not have yet: a salt drawn here.
+fn only_salt(salt: Salt) -> Contents {
+    Contents { salt, ..Contents::default() }
+}
