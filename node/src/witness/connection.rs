@@ -1,19 +1,24 @@
 //! The HTTP/1.1 connection to a witness: one request and one answer at a time. It is kept for the next one.
+//!
+//! This uses hyper's pooling client because reqwest cannot limit the size of response headers. The client follows no redirects
+//! and ignores proxy variables, so a request goes only to the configured address.
 
-use std::{sync::Arc, time::Duration};
+use std::{error::Error, iter, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::{
-    Method, Request, Uri,
-    client::conn::http1::{self, SendRequest},
-    header::{CONTENT_TYPE, HOST, USER_AGENT},
+    Request, Uri,
+    header::{CONTENT_TYPE, USER_AGENT},
+    http::uri::InvalidUri,
 };
-use hyper_util::rt::TokioIo;
+use hyper_rustls::HttpsConnector;
+use hyper_util::{
+    client::legacy::{self, Client, connect::HttpConnector},
+    rt::TokioExecutor,
+};
 use rustls::ClientConfig;
-use rustls_pki_types::ServerName;
-use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
+use rustls_pki_types::{InvalidDnsNameError, ServerName};
 
 use super::message::{HttpAnswer, NotCosigned};
 
@@ -23,48 +28,65 @@ const MAX_BODY: usize = 64 << 10;
 /// Most bytes of an answer's head.
 const MAX_HEAD: usize = 16 << 10;
 
+/// Why the URL of a witness cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum AddressError {
+    #[error(transparent)]
+    Url(#[from] InvalidUri),
+    #[error(transparent)]
+    ServerName(#[from] InvalidDnsNameError),
+}
+
 #[derive(Debug, Clone)]
 pub(super) struct WitnessAddress {
-    host: String,
-    port: u16,
-    path: String,
-    /// Host and port as the request names them.
-    authority: String,
-    tls: Option<(Arc<ClientConfig>, ServerName<'static>)>,
+    uri: Uri,
+    tls: Option<Arc<ClientConfig>>,
     timeout: Duration,
 }
 
 impl WitnessAddress {
-    /// The submission prefix `uri`, with TLS or without.
-    ///
-    /// # Errors
-    /// What is wrong with it.
-    pub(super) fn new(uri: &Uri, tls: Option<Arc<ClientConfig>>, timeout: Duration) -> Result<Self, String> {
-        let host = uri.host().ok_or("it names no host")?.trim_matches(['[', ']']).to_owned();
-        let authority = uri.authority().map(|authority| authority.as_str().to_owned()).unwrap_or_default();
-        let port = uri.port_u16().unwrap_or(if tls.is_some() { 443 } else { 80 });
-        let path = format!("{}/add-checkpoint", uri.path().trim_end_matches('/'));
-        let tls = match tls {
-            None => None,
-            Some(config) => {
-                let name = ServerName::try_from(host.clone()).map_err(|error| error.to_string())?;
-                Some((config, name))
-            }
-        };
-        Ok(Self { host, port, path, authority, tls, timeout })
+    /// The endpoint below a submission prefix, with TLS or without.
+    pub(super) fn new(
+        prefix: &Uri,
+        tls: Option<Arc<ClientConfig>>,
+        timeout: Duration,
+    ) -> Result<Self, AddressError> {
+        if tls.is_some() {
+            // Report an invalid name at startup instead of at the first request.
+            ServerName::try_from(prefix.host().unwrap_or_default().trim_matches(['[', ']']))?;
+        }
+        let uri = format!("{}/add-checkpoint", prefix.to_string().trim_end_matches('/')).parse()?;
+        Ok(Self { uri, tls, timeout })
     }
+}
+
+#[derive(Debug)]
+enum Transport {
+    Plain(Client<HttpConnector, Full<Bytes>>),
+    Tls(Client<HttpsConnector<HttpConnector>, Full<Bytes>>),
 }
 
 /// Opened when it is needed.
 #[derive(Debug)]
 pub(super) struct WitnessConnection {
     address: WitnessAddress,
-    open: Option<SendRequest<Full<Bytes>>>,
+    transport: Transport,
+    /// The last request succeeded, so the next one may reuse its connection.
+    is_reusable: bool,
 }
 
 impl WitnessConnection {
-    pub(super) const fn new(address: WitnessAddress) -> Self {
-        Self { address, open: None }
+    pub(super) fn new(address: WitnessAddress) -> Self {
+        let mut tcp = HttpConnector::new();
+        tcp.set_nodelay(true);
+        tcp.enforce_http(address.tls.is_none());
+        let mut client = Client::builder(TokioExecutor::new());
+        client.http1_max_buf_size(MAX_HEAD).pool_max_idle_per_host(1).pool_idle_timeout(None);
+        let transport = match address.tls.clone() {
+            None => Transport::Plain(client.build(tcp)),
+            Some(tls) => Transport::Tls(client.build(HttpsConnector::from((tcp, tls)))),
+        };
+        Self { address, transport, is_reusable: false }
     }
 
     /// Sends a body, and reads the answer.
@@ -75,81 +97,42 @@ impl WitnessConnection {
         let limit = self.address.timeout;
         let answered = tokio::time::timeout(limit, self.send_or_reconnect(Bytes::from(body))).await;
         let answered = answered.unwrap_or(Err(NotCosigned::Slow));
-        if answered.is_err() {
-            // Whatever came on this connection next would be the answer to another request.
-            self.open = None;
-        }
+        self.is_reusable = answered.is_ok();
         answered
     }
 
-    async fn send_or_reconnect(&mut self, body: Bytes) -> Result<HttpAnswer, NotCosigned> {
-        if let Some(mut kept) = self.open.take() {
-            // The witness may have closed it in the meantime: that is no failure.
-            if kept.ready().await.is_ok()
-                && let Ok(answer) = self.send(kept, body.clone()).await
-            {
-                return Ok(answer);
-            }
+    async fn send_or_reconnect(&self, body: Bytes) -> Result<HttpAnswer, NotCosigned> {
+        match self.send(body.clone()).await {
+            // The witness may have closed the idle connection while the request was in flight.
+            Err(_) if self.is_reusable => self.send(body).await,
+            result => result,
         }
-        let opened = self.connect().await?;
-        self.send(opened, body).await
     }
 
-    async fn send(
-        &mut self,
-        mut sender: SendRequest<Full<Bytes>>,
-        body: Bytes,
-    ) -> Result<HttpAnswer, NotCosigned> {
-        let request = Request::builder()
-            .method(Method::POST)
-            .uri(&self.address.path)
-            .header(HOST, &self.address.authority)
+    async fn send(&self, body: Bytes) -> Result<HttpAnswer, NotCosigned> {
+        let request = Request::post(&self.address.uri)
             .header(USER_AGENT, concat!("quorate/", env!("CARGO_PKG_VERSION")))
             .header(CONTENT_TYPE, "text/plain; charset=utf-8")
             .body(Full::new(body))
             .map_err(|error| NotCosigned::Unreachable(error.to_string()))?;
-        let unreachable = |error: hyper::Error| NotCosigned::Unreachable(error.to_string());
-        let response = sender.send_request(request).await.map_err(unreachable)?;
+        let response = match &self.transport {
+            Transport::Plain(client) => client.request(request),
+            Transport::Tls(client) => client.request(request),
+        };
+        let response = response.await.map_err(|error| unreachable(&error))?;
         let status = response.status().as_u16();
         let header = response.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
         let content_type = header.unwrap_or_default().to_owned();
         let body = Limited::new(response.into_body(), MAX_BODY).collect().await;
         let body =
             body.map_err(|error| NotCosigned::BadAnswer(format!("its body cannot be read: {error}")))?;
-        self.open = Some(sender);
         Ok(HttpAnswer { status, content_type, body: body.to_bytes().to_vec() })
-    }
-
-    async fn connect(&self) -> Result<SendRequest<Full<Bytes>>, NotCosigned> {
-        let unreachable = |error: &dyn std::fmt::Display| NotCosigned::Unreachable(error.to_string());
-        let WitnessAddress { host, port, tls, .. } = &self.address;
-        let stream = TcpStream::connect((host.as_str(), *port)).await.map_err(|error| unreachable(&error))?;
-        stream.set_nodelay(true).map_err(|error| unreachable(&error))?;
-        match tls {
-            None => handshake(TokioIo::new(stream)).await,
-            Some((config, name)) => {
-                let connector = TlsConnector::from(Arc::clone(config));
-                let stream =
-                    connector.connect(name.clone(), stream).await.map_err(|error| unreachable(&error))?;
-                handshake(TokioIo::new(stream)).await
-            }
-        }
     }
 }
 
-async fn handshake<T>(stream: T) -> Result<SendRequest<Full<Bytes>>, NotCosigned>
-where
-    T: hyper::rt::Read + hyper::rt::Write + Send + Unpin + 'static,
-{
-    let mut builder = http1::Builder::new();
-    builder.max_buf_size(MAX_HEAD);
-    let opened = builder.handshake(stream).await;
-    let (sender, connection) = opened.map_err(|error| NotCosigned::Unreachable(error.to_string()))?;
-    // This task ends with the sender.
-    tokio::spawn(async move {
-        if let Err(error) = connection.await {
-            tracing::debug!(%error, "a connection to a witness");
-        }
-    });
-    Ok(sender)
+/// The client's own message names only the phase that failed, so report its cause.
+fn unreachable(error: &legacy::Error) -> NotCosigned {
+    let mut causes = iter::successors(error.source(), |&cause| cause.source());
+    let cause = if error.is_connect() { causes.last() } else { causes.next() };
+    NotCosigned::Unreachable(cause.unwrap_or(error).to_string())
 }

@@ -11,9 +11,9 @@ use tokio::{
 };
 
 use super::{
-    connection::WitnessConnection,
+    connection::{WitnessAddress, WitnessConnection},
     message::{HttpAnswer, NotCosigned, Reply, read, request},
-    settings::WitnessSettings,
+    settings::{WitnessSettings, load},
 };
 
 fn key(seed: u8) -> CosignerKey {
@@ -136,7 +136,7 @@ async fn server(bytes: Vec<u8>) -> WitnessSettings {
 
 async fn exchanged(bytes: &[u8]) -> Result<HttpAnswer, NotCosigned> {
     let settings = server(bytes.to_vec()).await;
-    let mut connection = WitnessConnection::new(settings.load().unwrap().address);
+    let mut connection = WitnessConnection::new(load(&settings).unwrap().address);
     tokio::time::timeout(Duration::from_secs(30), connection.post("old 0\n\n".to_owned())).await.unwrap()
 }
 
@@ -159,6 +159,31 @@ async fn an_answer_is_bounded_in_length_and_time() {
 }
 
 #[tokio::test]
+async fn a_redirect_is_not_followed() {
+    let redirect = b"HTTP/1.1 307 Temporary Redirect\r\nLocation: /other\r\nContent-Length: 0\r\n\r\n";
+    assert_eq!(exchanged(redirect).await.unwrap(), answer(307, "", ""));
+}
+
+#[tokio::test]
+async fn a_request_is_retried_if_the_witness_closes_a_reused_connection() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let uri = format!("http://{}", listener.local_addr().unwrap()).parse().unwrap();
+    tokio::spawn(async move {
+        while let Ok((mut stream, _)) = listener.accept().await {
+            while stream.read_u8().await.unwrap() != b'!' {}
+            stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n").await.unwrap();
+            // Close the connection when its second request arrives.
+            stream.read_u8().await.ok();
+        }
+    });
+    let mut connection =
+        WitnessConnection::new(WitnessAddress::new(&uri, None, Duration::from_secs(20)).unwrap());
+    for _ in 0..3 {
+        assert_eq!(connection.post("!".to_owned()).await.unwrap().status, 200);
+    }
+}
+
+#[tokio::test]
 async fn a_witness_behind_tls_has_to_be_vouched_for() {
     let dir = tempfile::tempdir().unwrap();
     let authority = dir.path().join("ca.pem");
@@ -170,10 +195,10 @@ async fn a_witness_behind_tls_has_to_be_vouched_for() {
         timeout_ms: 300,
         authority: Some(authority),
     };
-    let refused = settings(authority.clone()).load().unwrap_err().to_string();
+    let refused = load(&settings(authority.clone())).unwrap_err().to_string();
     assert!(refused.contains("witness.authority of \"w\"") && refused.contains("ca.pem"), "{refused}");
     std::fs::write(&authority, "nothing").unwrap();
-    let refused = settings(authority.clone()).load().unwrap_err().to_string();
+    let refused = load(&settings(authority.clone())).unwrap_err().to_string();
     assert!(refused.contains("no certificate in it"), "{refused}");
     // A server with a certificate of that authority, and one of another.
     let (own, other) = (Tls::new(), Tls::new());
@@ -183,7 +208,7 @@ async fn a_witness_behind_tls_has_to_be_vouched_for() {
         let mut settings = settings(authority.clone());
         settings.url = format!("https://127.0.0.1:{}/", address.port());
         settings.timeout_ms = 20_000;
-        let mut connection = WitnessConnection::new(settings.load().unwrap().address);
+        let mut connection = WitnessConnection::new(load(&settings).unwrap().address);
         let answered = connection.post("old 0\n\n".to_owned()).await;
         match vouched {
             true => assert_eq!(answered.unwrap().body, b"ok"),
