@@ -8,7 +8,10 @@
 //! A committed block is the same on every replica. If it cannot be applied here, either this node's disk or memory is
 //! wrong, or the block should never have passed the guard: both are faults, and stop the node.
 
-use std::{path::Path, path::PathBuf, sync::Arc};
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -28,6 +31,7 @@ use quorate_ledger::{
     view::LedgerHead,
 };
 use quorate_proto::peer::v1 as pb;
+use tower::BoxError;
 
 use crate::{
     blocks::{CarriedBlock, DecodedBlock, DecodedBlocks},
@@ -60,11 +64,11 @@ pub trait CheckpointSink: Send + Sync + 'static {
     ///
     /// # Errors
     /// Why the snapshot is refused.
-    fn accepts(&self, snapshot: &ReadView, notes: &[String]) -> Result<(), String>;
+    fn accepts(&self, snapshot: &ReadView, notes: &[String]) -> Result<(), BoxError>;
 
     /// Waits for the notes that certify these heads, which were applied here; after a while, says who has not signed
     /// which.
-    fn certificates(&self, heads: Vec<Arc<LedgerHead>>) -> BoxFuture<'static, Result<Vec<String>, String>>;
+    fn certificates(&self, heads: Vec<Arc<LedgerHead>>) -> BoxFuture<'static, Result<Vec<String>, BoxError>>;
 }
 
 /// The state machine of this node.

@@ -9,14 +9,18 @@ use std::{
     time::Duration,
 };
 
-use futures::{FutureExt, future, future::BoxFuture};
+use futures::{
+    FutureExt,
+    future::{self, BoxFuture},
+};
 use quorate_client::{Client, ReadOptions, Transaction};
 use quorate_core::position::{Micros, NodeId};
 use quorate_node::{
-    background::activity::RefusedPeers,
+    activity::RefusedPeers,
     config::{NodeConfig, cluster::Cluster as ClusterFile},
     peer::{
-        self, Admission, Enrolled, HandlerSlot, Handlers, Peers, SPOKEN, Unauthorized, VersionCheck, Versions,
+        self, Admission, EnrollError, Enrolled, HandlerSlot, Handlers, Peers, SPOKEN, Unauthorized,
+        VersionCheck, Versions,
     },
     store::log::DirectoryId,
     tls::{self, Credentials, Limits, PeerIdentity, PeerSecurity, PeerTls, Roots},
@@ -235,7 +239,7 @@ impl Admission for Open {
         Ok(())
     }
 
-    fn enroll(&self, _: NodeId, directory_id: DirectoryId) -> BoxFuture<'_, Result<Enrolled, String>> {
+    fn enroll(&self, _: NodeId, directory_id: DirectoryId) -> BoxFuture<'_, Result<Enrolled, EnrollError>> {
         future::ready(Ok(Enrolled { directory_id, takes_part: true })).boxed()
     }
 }

@@ -7,10 +7,8 @@ use quorate_core::position::{Micros, NodeId};
 use quorate_ledger::registry::NodeState;
 use quorate_node::{
     clock::Clock,
-    membership::{
-        invitation::{Invitation, Terms},
-        join::join,
-    },
+    join::join,
+    membership::invitation::{Invitation, Terms},
 };
 use turmoil::Result;
 

@@ -4,7 +4,7 @@
 //! or for a follower, and creates the ledger with the first one. Records are kept permanently, so none holds a secret, a
 //! client's address, or a key or value of a ledger.
 //!
-//! `api::actions` says what is recorded of each action; `denials` counts refusals; `trail` gets both into the ledger.
+//! `api::admin::actions` says what is recorded of each action; `denials` counts refusals; `trail` gets both into the ledger.
 
 mod denials;
 mod trail;

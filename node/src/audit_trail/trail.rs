@@ -7,12 +7,8 @@ use std::{
 
 use bytes::Bytes;
 use prost::Message as _;
-use quorate_core::{hash::sha256, name::LedgerName, position::NodeId};
-use quorate_ledger::{
-    block::{Condition, Request},
-    outcome::RequestOutcome,
-    system::ledger_key,
-};
+use quorate_core::{hash::sha256, name::LedgerName, position::NodeId, precondition::Precondition};
+use quorate_ledger::{block::Request, outcome::RequestOutcome, system::ledger_key};
 use serde_json::Value;
 use tokio::sync::Semaphore;
 
@@ -149,8 +145,10 @@ impl AuditTrail {
             Vec::new(),
             &self.0.node.clock,
         );
-        let request =
-            Request { ledger: LedgerName::AUDIT.to_owned(), ..request.map_err(SubmitError::Stopped)? };
+        let request = Request {
+            ledger: LedgerName::AUDIT.to_owned(),
+            ..request.map_err(|error| SubmitError::Stopped(error.to_string()))?
+        };
         // What the cluster's settings never allow must not lock its operators out.
         if let RequestOutcome::Rejected(rejection) = self.0.sequencer.submit(request).await? {
             lost(key, &value, &rejection.to_string());
@@ -169,10 +167,9 @@ impl AuditTrail {
         }
         let key = ledger_key(&name);
         let record = documents::ledger_record(node, &name, signer.log_key(&name).verifier().to_string());
-        let (put, new) =
-            ((key.clone(), record.encode_to_vec()), (key.clone(), Condition::MustNotExist(true)));
+        let (put, new) = ((key.clone(), record.encode_to_vec()), Precondition::Absent(key.clone().into()));
         let request = documents::request(key.into(), vec![put], vec![new], &node.clock);
-        sequencer.submit(request.map_err(SubmitError::Stopped)?).await.map(drop)
+        sequencer.submit(request.map_err(|error| SubmitError::Stopped(error.to_string()))?).await.map(drop)
     }
 }
 

@@ -21,11 +21,8 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 
 use crate::{
-    background::{
-        activity::Erasing,
-        thread::{BackgroundThread, Stop},
-        throttle::{Load, Rates, Throttle},
-    },
+    activity::Erasing,
+    background::thread::{BackgroundThread, Stop},
     config,
     consensus::Consensus,
     context::NodeContext,
@@ -34,6 +31,7 @@ use crate::{
         log::{LogStore, next_index},
         state::ErasedValue,
     },
+    throttle::{Load, Rates, Throttle},
 };
 
 /// Interval between checks whether there is work, whether something is done, or whether the node is stopping.

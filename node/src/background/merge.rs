@@ -3,13 +3,11 @@
 use std::time::Duration;
 
 use crate::{
-    background::{
-        thread::BackgroundThread,
-        throttle::{Load, Rates, Throttle},
-    },
+    background::thread::BackgroundThread,
     context::NodeContext,
     health::DiskGuard,
     store::log::LogStore,
+    throttle::{Load, Rates, Throttle},
 };
 
 /// It has to keep up with clients that never pause.

@@ -48,3 +48,24 @@ pub fn start(state: &Arc<StateStore>, health: &Health) -> Preloading {
         }
     }))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::state::testing::cache::{cold, filled, stats};
+
+    #[test]
+    fn the_thread_that_preloads_needs_only_the_store_and_lets_go_of_it_when_dropped() {
+        let mut rig = filled();
+        let store = Arc::new(cold(&mut rig));
+        let preloading = start(&store, &Health::new());
+        let is_complete = |_| {
+            std::thread::sleep(Duration::from_millis(10));
+            let stats = stats(&store);
+            stats.cache_misses == stats.buckets
+        };
+        assert!((0..6_000).any(is_complete));
+        drop(preloading);
+        assert_eq!(Arc::strong_count(&store), 1);
+    }
+}

@@ -19,14 +19,12 @@ use std::time::Duration;
 use quorate_core::position::Micros;
 
 use crate::{
-    background::{
-        activity::Scrubbing,
-        thread::{BackgroundThread, Stop},
-        throttle::{Load, Rates, Throttle},
-    },
+    activity::Scrubbing,
+    background::thread::{BackgroundThread, Stop},
     config,
     context::NodeContext,
     store::{faults::StoreFault, log::LogStore},
+    throttle::{Load, Rates, Throttle},
 };
 
 /// Pause after a start, when the node has other things to do.

@@ -40,7 +40,9 @@ use quorate_ledger::{
     registry::{NODE_PREFIX, NodeRecord, Registry},
 };
 use quorate_proto::peer::v1 as pb;
+use tower::BoxError;
 
+use super::block::CarriedBlockError;
 use crate::{
     blocks::{CarriedBlock, DecodedBlock, DecodedBlocks, Link},
     clock::Clock,
@@ -49,7 +51,7 @@ use crate::{
     evidence::EvidenceFiles,
     store::{
         faults::StoreFault,
-        log::{LogEntry, LogId, LogStore, Payload},
+        log::{LogEntry, LogFault, LogId, LogStore, Payload},
         state::StateStore,
     },
     sync::lock,
@@ -267,16 +269,15 @@ impl Chain {
     }
 
     /// The block accepted for an entry, from memory or else from the log.
-    fn taken(&self, id: LogId) -> Result<Option<Known>, String> {
+    fn taken(&self, id: LogId) -> Result<Option<Known>, ChainError> {
         let known = self.recall(id);
         if known.is_some() || self.log.id_at(id.index) != Some(id) {
             return Ok(known);
         }
-        let entries =
-            self.log.read(id.index, id.index.saturating_add(1), 0).map_err(|fault| fault.to_string())?;
+        let entries = self.log.read(id.index, id.index.saturating_add(1), 0)?;
         match entries.into_iter().next().filter(|entry| entry.id == id).map(|entry| entry.payload) {
             Some(Payload::Block(payload)) => {
-                let block = CarriedBlock::parse(self.cluster, payload).map_err(|error| error.to_string())?;
+                let block = CarriedBlock::parse(self.cluster, payload)?;
                 Ok(Some(Known::of(&block)))
             }
             _ => Ok(None),
@@ -285,58 +286,55 @@ impl Chain {
 
     /// Refuses a different block for an entry that already has one: a Raft entry is one block of one leader,
     /// and the first one accepted stays. Two signatures of one proposer are kept as evidence.
-    fn no_second(&self, id: LogId, known: &Known, block: &CarriedBlock) -> Result<(), String> {
+    fn no_second(&self, id: LogId, known: &Known, block: &CarriedBlock) -> Result<(), ChainError> {
         if known.link == block.link() {
             return Ok(());
         }
         let (term, height) = (block.header().term, block.header().height);
         let key = self.key_of(block.proposer);
-        let signed = block.verify_signature(key.as_ref()).map_err(|error| error.to_string())?;
+        let signed = block.verify_signature(key.as_ref())?;
         if known.proposer != block.proposer {
             // The remembered block may be from a node that Raft did not follow.
             return match self.log.id_at(id.index) == Some(id) {
-                true => Err(format!(
-                    "nodes {} and {} both signed a block for it: the second is refused",
-                    known.proposer, block.proposer
-                )),
+                true => Err(ChainError::TwoProposers { first: known.proposer, second: block.proposer }),
                 false => Ok(()),
             };
         }
         let first = key.and_then(|key| known.signed.verify(&key).ok());
         let both = first.and_then(|first| Evidence::of_blocks(&first, &signed));
         both.iter().for_each(|evidence| self.evidence.keep(evidence));
-        Err(format!(
-            "node {} signed two blocks for term {term} and height {height}: this one is refused",
-            block.proposer
-        ))
+        Err(ChainError::Equivocation { proposer: block.proposer, term, height })
     }
 
     fn is_ahead(&self, date_us: u64) -> bool {
         date_us > self.clock.agreed().get().saturating_add(MAX_AHEAD_US)
     }
 
-    fn check_entry(&self, id: LogId, payload: bytes::Bytes, previous: Option<Link>) -> Result<Link, String> {
-        let refuse = |problem: String| format!("entry {id}: {problem}");
-        let block =
-            CarriedBlock::parse(self.cluster, payload.clone()).map_err(|error| refuse(error.to_string()))?;
+    fn check_entry(
+        &self,
+        id: LogId,
+        payload: bytes::Bytes,
+        previous: Option<Link>,
+    ) -> Result<Link, ChainError> {
+        let block = CarriedBlock::parse(self.cluster, payload.clone())?;
         let link = block.link();
-        if let Some(known) = self.taken(id).map_err(refuse)? {
-            self.no_second(id, &known, &block).map_err(refuse)?;
+        if let Some(known) = self.taken(id)? {
+            self.no_second(id, &known, &block)?;
             if (known.proposer, &known.signed) == (block.proposer, block.signed()) {
                 return Ok(link);
             }
         }
         if block.header().term.get() != id.term {
-            return Err(refuse(format!("the block was sealed in term {}", block.header().term)));
+            return Err(ChainError::WrongTerm { term: block.header().term });
         }
         let key = self.key_of(block.proposer);
-        block.verify(key.as_ref(), previous).map_err(|error| refuse(error.to_string()))?;
-        let body = Block::decode(block.body.clone()).map_err(|error| refuse(error.to_string()))?;
+        block.verify(key.as_ref(), previous)?;
+        let body = Block::decode(block.body.clone())?;
         let time = Micros::new(body.time);
         if self.is_ahead(body.time) {
             self.refused_date.store(body.time, Ordering::Relaxed);
             let now = self.clock.agreed();
-            return Err(refuse(format!("the block is dated {time} µs, and the clock here says {now} µs")));
+            return Err(ChainError::FutureTime { time, now });
         }
         self.announce(&body);
         self.remember(id, Known::of(&block));
@@ -374,13 +372,13 @@ impl BlockGuard for Chain {
         self.is_ahead(self.refused_date.load(Ordering::Relaxed))
     }
 
-    fn check(&self, prev: Option<LogId>, entries: &[LogEntry]) -> Result<Guarded, String> {
+    fn check(&self, prev: Option<LogId>, entries: &[LogEntry]) -> Result<Guarded, BoxError> {
         let applied = Applied::read(&self.state);
         let passed = || lock(&self.passed);
         let mut previous = match prev.filter(|prev| applied.index < Some(prev.index)) {
             None => applied.last_block,
             Some(prev) if self.log.id_at(prev.index) == Some(prev) => {
-                self.at_or_before(prev.index, &applied).map_err(|fault| fault.to_string())?
+                self.at_or_before(prev.index, &applied)?
             }
             Some(prev) => match *passed() {
                 Some((id, block)) if id == prev => block,
@@ -391,18 +389,18 @@ impl BlockGuard for Chain {
             let Payload::Block(payload) = &entry.payload else {
                 continue;
             };
+            let refused = |error| RefusedEntry { id: entry.id, error };
             // Consensus compares what is already applied here: a different term there is a fault. A different
             // block of the same term no longer changes anything, but it is evidence.
             if applied.index.is_some_and(|index| entry.id.index <= index) {
                 if let Some(known) = self.recall(entry.id) {
                     let block = CarriedBlock::parse(self.cluster, payload.clone());
-                    let block = block.map_err(|error| format!("entry {}: {error}", entry.id))?;
-                    self.no_second(entry.id, &known, &block)
-                        .map_err(|problem| format!("entry {}: {problem}", entry.id))?;
+                    let block = block.map_err(|error| refused(error.into()))?;
+                    self.no_second(entry.id, &known, &block).map_err(refused)?;
                 }
                 continue;
             }
-            previous = Some(self.check_entry(entry.id, payload.clone(), previous)?);
+            previous = Some(self.check_entry(entry.id, payload.clone(), previous).map_err(refused)?);
         }
         *passed() = entries.last().map(|last| (last.id, previous));
         Ok(Guarded::Passed)
@@ -425,3 +423,29 @@ impl Applied {
 
 #[cfg(test)]
 mod tests;
+
+/// Why a block cannot extend the chain.
+#[derive(Debug, thiserror::Error)]
+enum ChainError {
+    #[error(transparent)]
+    Log(#[from] LogFault),
+    #[error(transparent)]
+    Block(#[from] CarriedBlockError),
+    #[error(transparent)]
+    Body(#[from] prost::DecodeError),
+    #[error("nodes {first} and {second} both signed a block for it: the second is refused")]
+    TwoProposers { first: NodeId, second: NodeId },
+    #[error("node {proposer} signed two blocks for term {term} and height {height}: this one is refused")]
+    Equivocation { proposer: NodeId, term: Term, height: BlockHeight },
+    #[error("the block was sealed in term {term}")]
+    WrongTerm { term: Term },
+    #[error("the block is dated {time} µs, and the clock here says {now} µs")]
+    FutureTime { time: Micros, now: Micros },
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("entry {id}: {error}")]
+struct RefusedEntry {
+    id: LogId,
+    error: ChainError,
+}

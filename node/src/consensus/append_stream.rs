@@ -44,6 +44,9 @@ const IN_FLIGHT: usize = 16;
 /// How often a session that waits for a response checks whether to keep waiting.
 const CHECK_EVERY: Duration = Duration::from_millis(200);
 
+/// After this many failed transfers in a row, sending the entries once more no longer counts as progress of the cluster.
+const TRANSFER_ATTEMPTS: u32 = 2;
+
 /// What a stream carries.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Traffic {
@@ -60,6 +63,8 @@ pub(crate) struct AppendStream {
     limit: Duration,
     /// The transport's count of delivered bytes at the last check.
     delivered: u64,
+    /// Whether bytes have been delivered that the follower has not accepted yet.
+    is_transferring: bool,
     requests: mpsc::Sender<pb::AppendRequest>,
     /// Never locked: the mutex makes the stream `Sync`, as openraft wants it.
     answers: Mutex<AppendAnswers>,
@@ -103,7 +108,16 @@ impl AppendStream {
         };
         let answers = timeout(limit, call).await.map_err(|_| PeerError::timeout(node, limit))??;
         let delivered = transport.delivered_bytes(node);
-        Ok(Self { outbound, node, traffic, limit, delivered, requests, answers: Mutex::new(answers) })
+        Ok(Self {
+            outbound,
+            node,
+            traffic,
+            limit,
+            delivered,
+            is_transferring: false,
+            requests,
+            answers: Mutex::new(answers),
+        })
     }
 
     /// Sends what `input` yields and gives the answers, in order. Puts itself into `keep` at a clean end.
@@ -161,15 +175,19 @@ impl AppendStream {
         }
     }
 
-    /// Returns whether more bytes have reached the follower. It is not called for requests that are refused right away, so
-    /// sending one again and again does not look like progress.
+    /// Returns whether more bytes have reached the follower.
     fn record_progress(&mut self) -> bool {
         if self.traffic == Traffic::Heartbeats {
             return false;
         }
         let delivered = self.outbound.transport.delivered_bytes(self.node);
         let new = delivered.saturating_sub(std::mem::replace(&mut self.delivered, delivered));
-        self.outbound.followers.update(self.node, |follower| follower.received_bytes += new);
+        self.outbound.followers.update(self.node, |follower| {
+            if follower.failed_transfers < TRANSFER_ATTEMPTS {
+                follower.received_bytes += new;
+            }
+        });
+        self.is_transferring |= new > 0;
         new > 0
     }
 
@@ -189,7 +207,11 @@ impl AppendStream {
         let result = codec::append_result(answer, covered.prev, covered.last);
         let result = result.map_err(|error| PeerError::failed(self.node, error))?;
         if result.is_ok() {
+            if covered.last > covered.prev {
+                self.outbound.followers.update(self.node, |follower| follower.failed_transfers = 0);
+            }
             self.record_progress();
+            self.is_transferring = false;
         }
         Ok(result)
     }
@@ -206,7 +228,13 @@ impl<'s> Session<'s> {
             Ok(Some(Ok(matching))) => Some((Ok(Ok(matching)), Some(self))),
             // After a conflict or a higher vote the peer ends the stream.
             Ok(Some(Err(rejected))) => Some((Ok(Err(rejected)), None)),
-            Err(error) => Some((Err(error.into()), None)),
+            Err(error) => {
+                let AppendStream { outbound, node, is_transferring, .. } = &self.stream;
+                if *is_transferring {
+                    outbound.followers.update(*node, |follower| follower.failed_transfers += 1);
+                }
+                Some((Err(error.into()), None))
+            }
         }
     }
 

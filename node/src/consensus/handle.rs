@@ -13,15 +13,6 @@ use tokio::{
     task::AbortHandle,
 };
 
-use crate::{
-    background::{activity::Transfers, throttle::Load},
-    health::Vitals,
-    store::{
-        faults::StoreFault,
-        log::{LogFault, LogId, LogStore, next_index},
-    },
-};
-
 use super::{
     commit_notice::CommitNotices,
     condition::Condition,
@@ -45,6 +36,15 @@ use super::{
     snapshot_current::CurrentSnapshot,
     snapshot_receive::SnapshotReceiver,
     status::{self, Status},
+};
+use crate::{
+    activity::Transfers,
+    health::Vitals,
+    store::{
+        faults::StoreFault,
+        log::{LogFault, LogId, LogStore, next_index},
+    },
+    throttle::Load,
 };
 
 /// Why consensus does not start.

@@ -13,18 +13,15 @@ use std::{
     },
 };
 
-use futures::{FutureExt, Stream, StreamExt, future, stream, stream::BoxStream};
+use futures::{
+    FutureExt, Stream, StreamExt, future,
+    stream::{self, BoxStream},
+};
 use openraft::raft::{AppendEntriesRequest, AppendResult};
 use prost::Message as _;
 use quorate_proto::peer::v1 as pb;
 use tokio::sync::watch;
-
-use crate::{
-    background::activity::Direction,
-    host,
-    store::log::{Bounds, LogEntry, LogId, LogStore},
-    sync::lock,
-};
+use tower::BoxError;
 
 use super::{
     codec::{self, CheckedAppend},
@@ -41,6 +38,12 @@ use super::{
     snapshot_receive::SnapshotReceiver,
     status::Stopped,
 };
+use crate::{
+    activity::Direction,
+    host,
+    store::log::{Bounds, LogEntry, LogId, LogStore},
+    sync::lock,
+};
 
 /// Looks at the entries of a leader before Raft sees them: proposer's signature, chain, time (formats.md §1).
 ///
@@ -51,7 +54,7 @@ pub trait BlockGuard: Send + Sync + 'static {
     ///
     /// # Errors
     /// The reason to refuse all of them.
-    fn check(&self, prev: Option<LogId>, entries: &[LogEntry]) -> Result<Guarded, String>;
+    fn check(&self, prev: Option<LogId>, entries: &[LogEntry]) -> Result<Guarded, BoxError>;
 
     /// Whether a block was refused for its date, and would be again.
     fn awaits_date(&self) -> bool;
@@ -152,9 +155,7 @@ impl Inbound {
         } else if self.refused_term.load(Ordering::Relaxed) == term && self.guard.awaits_date() {
             // That leader can neither take the block back nor commit anything behind it. Its heartbeats must not keep
             // the others from electing one without it.
-            return Err(Refusal::Block(
-                "this leader's log has a block that is dated too far ahead".to_owned(),
-            ));
+            return Err(Refusal::Block("this leader's log has a block that is dated too far ahead".into()));
         }
         Ok((ids, checked.into_raft()?))
     }

@@ -91,7 +91,7 @@ pub use outbound::VoterState;
 pub use peer_transport::{AppendAnswers, PeerAnswer, PeerError, PeerTransport, RaftAnswer, RaftHandler};
 pub use probe::Probe;
 pub use read_index::ReadError;
-pub use refusal::{Malformed, Refusal};
+pub use refusal::{Malformed, Refusal, RefusalCode};
 pub use replicated_state::{
     CommittedEntry, InstallError, NewSnapshot, Outcome, Position, ReplicatedState, SnapshotHandle,
 };

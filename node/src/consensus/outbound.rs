@@ -10,7 +10,7 @@ use openraft::errors::{NetworkError, RPCError, Unreachable};
 use quorate_proto::peer::v1 as pb;
 
 use crate::{
-    background::activity::Transfers,
+    activity::Transfers,
     store::log::{LogId, LogStore},
     sync::lock,
 };
@@ -51,6 +51,8 @@ pub(crate) struct Follower {
     /// Index of the last entry that it has applied, as it last reported; older versions report nothing.
     pub(crate) applied: Option<u64>,
     pub(crate) received_bytes: u64,
+    /// Transfers that reached it and then failed, since it last accepted entries.
+    pub(crate) failed_transfers: u32,
 }
 
 impl Followers {

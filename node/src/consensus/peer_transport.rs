@@ -13,7 +13,7 @@ use quorate_proto::peer::v1 as pb;
 use super::{
     envelope::Envelopes,
     membership::{Member, NodeId},
-    refusal::Refusal,
+    refusal::{Refusal, RefusalCode},
 };
 
 /// Why a call to a peer gave no answer.
@@ -33,6 +33,8 @@ pub enum PeerError {
         node: NodeId,
         /// What happened.
         why: String,
+        /// `None` if the peer did not refuse the call, or is too old to send a code.
+        code: Option<RefusalCode>,
     },
     #[error("node {node} did not answer within {millis} ms")]
     Timeout {
@@ -45,7 +47,16 @@ pub enum PeerError {
 
 impl PeerError {
     pub(crate) fn failed(node: NodeId, why: impl ToString) -> Self {
-        Self::Failed { node, why: why.to_string() }
+        Self::Failed { node, why: why.to_string(), code: None }
+    }
+
+    /// Why the peer refused the call. The message is consulted only if the peer sent no code.
+    pub(crate) fn refusal_code(&self) -> RefusalCode {
+        match self {
+            Self::Failed { code: Some(code), .. } => *code,
+            Self::Failed { code: None, why, .. } => RefusalCode::from_message(why),
+            Self::Unreachable { .. } | Self::Timeout { .. } => RefusalCode::Other,
+        }
     }
 
     pub(crate) fn timeout(node: NodeId, limit: Duration) -> Self {

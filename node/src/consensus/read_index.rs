@@ -126,6 +126,6 @@ async fn member_round(own: NodeId, raft: Raft, local: ReadRounds, outbound: Outb
         Some(pb::read_index_response::Result::NotLeader(other)) => {
             Err(ReadError::NotLeader { leader: (other.leader != 0).then_some(other.leader) })
         }
-        None => Err(PeerError::Failed { node: leader, why: "an empty answer".to_owned() }.into()),
+        None => Err(PeerError::failed(leader, "an empty answer").into()),
     }
 }

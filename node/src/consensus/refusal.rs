@@ -1,11 +1,16 @@
 //! Why a message of another node is refused before Raft sees it.
 
+use tower::BoxError;
+
+use super::{envelope::EnvelopeError, replicated_state::InstallError};
 use crate::store::{
     faults::StoreFault,
     log::{LogId, MissingField},
 };
 
-use super::{envelope::EnvelopeError, replicated_state::InstallError};
+// Older releases send no `RefusalCode` and look for these texts instead, so the texts must not change.
+const INVALID_SNAPSHOT: &str = "what it holds is wrong: ";
+const HASH_MISMATCH: &str = "the bytes do not match their hash";
 
 /// A message that no correct peer sends.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -43,7 +48,7 @@ pub enum Refusal {
     #[error(transparent)]
     Malformed(#[from] Malformed),
     #[error("entries refused: {0}")]
-    Block(String),
+    Block(BoxError),
     /// It contradicts what is committed here: one of the two nodes is wrong or lies.
     #[error("the leader has {theirs} (term/index) where {ours} is committed here")]
     Contradiction {
@@ -54,6 +59,12 @@ pub enum Refusal {
     },
     #[error("snapshot refused: {0}")]
     Snapshot(String),
+    /// The snapshot arrived intact, but failed verification.
+    #[error("snapshot refused: {INVALID_SNAPSHOT}{0}")]
+    InvalidSnapshot(String),
+    /// A file of a snapshot does not have the hash that was offered.
+    #[error("malformed message: {file}: {HASH_MISMATCH}")]
+    HashMismatch { file: String },
     /// This node cannot answer because its own store failed; it stops.
     #[error("this node failed: {0}")]
     Fault(String),
@@ -61,6 +72,57 @@ pub enum Refusal {
     Stopped,
     #[error("this node does not take part yet")]
     NotYet,
+}
+
+impl Refusal {
+    pub(crate) fn code(&self) -> RefusalCode {
+        match self {
+            Self::InvalidSnapshot(_) => RefusalCode::InvalidSnapshot,
+            Self::HashMismatch { .. } => RefusalCode::HashMismatch,
+            _ => RefusalCode::Other,
+        }
+    }
+}
+
+/// The part of a [`Refusal`] that the caller acts on. It is sent along with the message text.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RefusalCode {
+    /// The snapshot must not be offered again.
+    InvalidSnapshot,
+    /// The sender must hash its files again.
+    HashMismatch,
+    /// The caller has nothing to correct.
+    Other,
+}
+
+impl RefusalCode {
+    /// The name on the wire.
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::InvalidSnapshot => "invalid-snapshot",
+            Self::HashMismatch => "hash-mismatch",
+            Self::Other => "other",
+        }
+    }
+
+    /// A name that only a newer release knows is [`Self::Other`].
+    pub(crate) fn from_name(name: &str) -> Self {
+        [Self::InvalidSnapshot, Self::HashMismatch]
+            .into_iter()
+            .find(|code| code.name() == name)
+            .unwrap_or(Self::Other)
+    }
+
+    /// Infers the code from the message of an older peer.
+    pub(super) fn from_message(message: &str) -> Self {
+        if message.contains(INVALID_SNAPSHOT) {
+            Self::InvalidSnapshot
+        } else if message.contains(HASH_MISMATCH) {
+            Self::HashMismatch
+        } else {
+            Self::Other
+        }
+    }
 }
 
 impl From<InstallError> for Refusal {

@@ -15,6 +15,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use prost::Message;
 use quorate_proto::peer::v1 as pb;
+use tower::BoxError;
 
 use crate::store::{
     faults::StoreFault,
@@ -133,7 +134,7 @@ impl Drop for SnapshotHandle {
 pub struct NewSnapshot {
     pub files: SnapshotHandle,
     /// The notes that certify its heads, once a majority has signed them; after a timeout, who has not signed.
-    pub notes: BoxFuture<'static, Result<Vec<String>, String>>,
+    pub notes: BoxFuture<'static, Result<Vec<String>, BoxError>>,
 }
 
 /// Why a received snapshot is not installed.

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use openraft::{Config, ConfigError, SnapshotPolicy};
 
-use crate::background::throttle::Rates;
+use crate::throttle::Rates;
 
 use super::membership::NodeId;
 

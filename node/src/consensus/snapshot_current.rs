@@ -25,9 +25,14 @@ use std::{
 
 use quorate_proto::peer::v1 as pb;
 use tokio::sync::watch;
+use tower::BoxError;
 
+use super::{
+    replicated_state::{NewSnapshot, Position, ReplicatedState, SnapshotHandle},
+    settings::SnapshotSettings,
+    snapshot_hashes::HashCache,
+};
 use crate::{
-    background::throttle::{Load, Throttle},
     clock::Clock,
     host,
     store::{
@@ -35,12 +40,7 @@ use crate::{
         log::{LogId, next_index},
     },
     sync::lock,
-};
-
-use super::{
-    replicated_state::{NewSnapshot, Position, ReplicatedState, SnapshotHandle},
-    settings::SnapshotSettings,
-    snapshot_hashes::HashCache,
+    throttle::{Load, Throttle},
 };
 
 /// The longest time for which followers can keep a snapshot from being replaced, and thereby delay erasure.
@@ -109,7 +109,7 @@ impl Drop for Transfer {
 pub(crate) enum NotRenewed {
     /// The heads of the new one are not signed by a majority yet: no follower would accept it.
     #[error("its heads are not certified: {0}")]
-    Uncertified(String),
+    Uncertified(BoxError),
     /// This node failed: it stops.
     #[error(transparent)]
     Fault(#[from] StoreFault),
@@ -172,7 +172,7 @@ impl CurrentSnapshot {
     }
 
     /// A snapshot of a state that has at least the entry `least`, to be sent: the current one, or a new one.
-    pub(crate) async fn get(&self, least: Option<LogId>) -> Result<Transfer, String> {
+    pub(crate) async fn get(&self, least: Option<LogId>) -> Result<Transfer, NotRenewed> {
         if let Some(transfer) = self.transfer(least) {
             return Ok(transfer);
         }
@@ -180,7 +180,7 @@ impl CurrentSnapshot {
         if let Some(transfer) = self.transfer(least) {
             return Ok(transfer);
         }
-        let made = self.make().await.map_err(|e| format!("making a snapshot: {e}"))?;
+        let made = self.make().await?;
         Ok(Transfer::of(self, &made))
     }
 

@@ -25,9 +25,6 @@ use crate::store::uncached;
 /// The ending of files that are not whole yet.
 pub(super) const PART: &str = ".part";
 
-/// Part of the refusal of a file whose bytes differ from the offer. The sender recognises it.
-pub(super) const HASH_MISMATCH: &str = "the bytes do not match their hash";
-
 /// After so many bytes of a file they are put on the disk: a whole file at once would keep a log on the same disk waiting.
 const SYNC_EVERY: u64 = 8 << 20;
 
@@ -157,7 +154,7 @@ impl Writer {
         }
         if open.hash.finish().as_ref() != file.sha256 {
             fs::remove_file(&part).map_err(fault)?;
-            return Err(Malformed(format!("{}: {HASH_MISMATCH}", file.name)).into());
+            return Err(Refusal::HashMismatch { file: file.name });
         }
         open.file.sync_all().map_err(fault)?;
         uncached::evict(&open.file);
@@ -193,6 +190,7 @@ mod tests {
     use sha2::{Digest, Sha256};
 
     use super::*;
+    use crate::store::state::testing::cache::read_from_disk;
 
     fn file(name: &str, bytes: &[u8]) -> pb::SnapshotFile {
         let size = u64::try_from(bytes.len()).unwrap();
@@ -269,7 +267,7 @@ mod tests {
             )
             .unwrap();
         assert_eq!(missing(dir.path(), &files, &mut HashCache::default()).unwrap(), []);
-        let read = uncached::tests::read_from_disk(|| drop(fs::read(dir.path().join("a")).unwrap()));
+        let read = read_from_disk(|| drop(fs::read(dir.path().join("a")).unwrap()));
         assert!(read.is_none_or(|read| read > 0), "all of it was in the cache");
     }
 

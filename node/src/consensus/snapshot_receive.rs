@@ -24,15 +24,6 @@ use tokio::{
     time::Instant,
 };
 
-use crate::{
-    background::activity::{Direction, Moving, Transfers},
-    clock::Clock,
-    health::{MIN_RESERVE, free_bytes},
-    host,
-    store::log::{LogId, LogStore, Vote, show},
-    sync::lock,
-};
-
 use super::{
     codec::{possible_id, possible_vote},
     envelope::Envelopes,
@@ -44,9 +35,17 @@ use super::{
     snapshot_files::{PART, Part, Writer, missing, sizes},
     snapshot_hashes::HashCache,
 };
-
-/// How a refusal begins that says that the snapshot itself is wrong: it is not to be sent again.
-pub(super) const WRONG: &str = "what it holds is wrong: ";
+use crate::{
+    activity::{Direction, Moving, Transfers},
+    clock::Clock,
+    health::MIN_RESERVE,
+    host,
+    store::{
+        free_bytes,
+        log::{LogId, LogStore, Vote, show},
+    },
+    sync::lock,
+};
 
 /// Receives snapshots, one at a time. Cheap to clone.
 #[derive(Clone)]
@@ -268,7 +267,7 @@ impl SnapshotReceiver {
                 if let Err(error) = blocking(move || fs::remove_dir_all(dir)).await? {
                     tracing::warn!(%error, "a refused snapshot could not be removed");
                 }
-                Err(Refusal::Snapshot(format!("{WRONG}{why}")))
+                Err(Refusal::InvalidSnapshot(why))
             }
             Err(InstallError::Fault(fault)) => Err(fault.into()),
         }

@@ -14,26 +14,24 @@ use quorate_proto::peer::v1 as pb;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
+use super::{
+    membership::NodeId,
+    outbound::Outbound,
+    peer_transport::PeerError,
+    refusal::RefusalCode,
+    snapshot_current::{CertifiedSnapshot, CurrentSnapshot, Transfer},
+    snapshot_files::{Part, sizes},
+    snapshot_receive::header_timeout,
+};
 use crate::{
-    background::{
-        activity::{Direction, Moving},
-        throttle::Throttle,
-    },
+    activity::{Direction, Moving},
     clock::Clock,
     host,
     store::{
         log::{LogId, MissingField, Vote, show},
         uncached::UncachedFile,
     },
-};
-
-use super::{
-    membership::NodeId,
-    outbound::Outbound,
-    peer_transport::PeerError,
-    snapshot_current::{CertifiedSnapshot, CurrentSnapshot, Transfer},
-    snapshot_files::{HASH_MISMATCH, Part, sizes},
-    snapshot_receive::{WRONG, header_timeout},
+    throttle::Throttle,
 };
 
 /// Pieces that wait to be sent: together with what the connection buffers, the memory a transfer takes.
@@ -56,7 +54,8 @@ pub(crate) async fn send(
 ) -> Result<Vote, PeerError> {
     // No copy is made for a node that is away: it would hold the log for as long as openraft tries.
     outbound.ask_room(node).await?;
-    let transfer = current.get(least).await.map_err(|why| PeerError::failed(node, why))?;
+    let transfer =
+        current.get(least).await.map_err(|e| PeerError::failed(node, format!("making a snapshot: {e}")))?;
     let files =
         transfer.files().await.map_err(|e| PeerError::failed(node, format!("reading the snapshot: {e}")))?;
     let (snapshot, last) = (Arc::downgrade(transfer.snapshot()), transfer.snapshot().handle.position().last);
@@ -93,12 +92,12 @@ pub(crate) async fn send(
         answer = outbound.transport.install_snapshot(node, ReceiverStream::new(receiver).boxed()) => answer,
         error = supervise(node, transfer, reader.run(current.throttle()), limit) => Err(error),
     };
-    if let Err(PeerError::Failed { why, .. }) = &answer {
-        if let Some(snapshot) = snapshot.upgrade().filter(|_| why.contains(WRONG)) {
+    if let Some(code) = answer.as_ref().err().map(PeerError::refusal_code) {
+        if let Some(snapshot) = snapshot.upgrade().filter(|_| code == RefusalCode::InvalidSnapshot) {
             // It would be refused again, by every follower.
             current.forget(&snapshot);
         }
-        if why.contains(WRONG) || why.contains(HASH_MISMATCH) {
+        if matches!(code, RefusalCode::InvalidSnapshot | RefusalCode::HashMismatch) {
             current.clear_hashes().await;
         }
     }
@@ -180,14 +179,25 @@ async fn offer(outbound: &Outbound, node: NodeId, header: &pb::SnapshotHeader) -
     }
 }
 
+#[derive(Debug, Clone, Copy, thiserror::Error)]
+#[error("it asks for file {file} from byte {offset} of the snapshot")]
+struct InvalidPart {
+    file: u32,
+    offset: u64,
+}
+
 /// What a receiver asks for, if it makes sense: each file once, in order, from within it.
-fn checked_parts(missing: &pb::SnapshotMissing, files: &[pb::SnapshotFile]) -> Result<Vec<Part>, String> {
+fn checked_parts(
+    missing: &pb::SnapshotMissing,
+    files: &[pb::SnapshotFile],
+) -> Result<Vec<Part>, InvalidPart> {
     let mut parts: Vec<Part> = Vec::with_capacity(missing.parts.len().min(files.len()));
     for part in &missing.parts {
-        let number = usize::try_from(part.file).map_err(|error| error.to_string())?;
+        let invalid = InvalidPart { file: part.file, offset: part.offset };
+        let number = usize::try_from(part.file).map_err(|_| invalid)?;
         let in_order = parts.last().is_none_or(|(before, _)| *before < number);
         let file = files.get(number).filter(|file| in_order && part.offset <= file.size);
-        file.ok_or_else(|| format!("it asks for file {number} from byte {} of the snapshot", part.offset))?;
+        file.ok_or(invalid)?;
         parts.push((number, part.offset));
     }
     Ok(parts)

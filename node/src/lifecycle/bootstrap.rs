@@ -14,11 +14,12 @@ use quorate_core::{
     access::{self, Grant},
     name::LedgerName,
     position::NodeId,
+    precondition::Precondition,
 };
 use quorate_ledger::{
-    block::{Condition, Request},
+    block::Request,
     features,
-    outcome::RequestOutcome,
+    outcome::{Rejection, RequestOutcome},
     registry::{COSIGNERS_KEY, node_key},
     system,
 };
@@ -27,7 +28,10 @@ use crate::{
     consensus::{Consensus, Role},
     context::NodeContext,
     membership::MembershipService,
-    sequencer::{Sequencer, documents},
+    sequencer::{
+        Sequencer, SubmitError,
+        documents::{self, RandomError},
+    },
     signer::Signer,
 };
 
@@ -66,7 +70,7 @@ impl Bootstrap {
             if self.consensus.status().borrow().role == Role::Leader
                 && let Err(problem) = self.step(&default).await
             {
-                tracing::info!(problem, "founding the cluster");
+                tracing::info!(problem = problem.to_string(), "founding the cluster");
             }
             tokio::time::sleep(TRY_EVERY).await;
         }
@@ -78,28 +82,28 @@ impl Bootstrap {
         view.ledger(default).is_some() && view.cluster().continues.is_none()
     }
 
-    async fn step(&self, default: &LedgerName) -> Result<(), String> {
+    async fn step(&self, default: &LedgerName) -> Result<(), BootstrapError> {
         if let Some(document) = self.node.state.view().cluster().continues.clone() {
             let request = self.lineage_transaction(&document)?;
             return self.submit(request).await;
         }
         if self.node.state.view().ledger(&LedgerName::system()).is_none() {
-            return self.sequencer.propose_first_block().await.map_err(|error| error.to_string());
+            return self.sequencer.propose_first_block().await.map_err(Into::into);
         }
         self.submit(self.founding_transaction(default)?).await
     }
 
-    async fn submit(&self, request: Request) -> Result<(), String> {
+    async fn submit(&self, request: Request) -> Result<(), BootstrapError> {
         match self.sequencer.submit(request).await {
-            Ok(RequestOutcome::Rejected(rejection)) => Err(rejection.to_string()),
+            Ok(RequestOutcome::Rejected(rejection)) => Err(rejection.into()),
             Ok(_) => Ok(()),
-            Err(error) => Err(error.to_string()),
+            Err(error) => Err(error.into()),
         }
     }
 
     /// The transaction that writes the first cosigner set, the records of its nodes and the settings, and
     /// creates the ledger `default`.
-    fn founding_transaction(&self, default: &LedgerName) -> Result<Request, String> {
+    fn founding_transaction(&self, default: &LedgerName) -> Result<Request, BootstrapError> {
         let settings = system::SettingsRecord {
             max_not_after_us: self.node.cluster.settings.max_not_after_us,
             max_value_len: self.node.cluster.settings.max_value_len,
@@ -119,16 +123,16 @@ impl Bootstrap {
                 .push((system::ACCESS_KEY.to_vec(), system::AccessRecord { closed: true }.encode_to_vec()));
             documents.extend(self.first_client(key));
         }
-        let new = documents.iter().map(|(key, _)| (key.clone(), Condition::MustNotExist(true))).collect();
-        documents::request(Bytes::from_static(b"found"), documents, new, &self.node.clock)
+        let new = documents.iter().map(|(key, _)| Precondition::Absent(key.clone().into())).collect();
+        Ok(documents::request(Bytes::from_static(b"found"), documents, new, &self.node.clock)?)
     }
 
     /// The transaction that records what this cluster continues, with its nodes and its ledgers under the new
     /// origin.
-    fn lineage_transaction(&self, document: &Bytes) -> Result<Request, String> {
-        let lineage = system::Lineage::decode(document.clone()).map_err(|error| error.to_string())?;
+    fn lineage_transaction(&self, document: &Bytes) -> Result<Request, BootstrapError> {
+        let lineage = system::Lineage::decode(document.clone())?;
         let view = self.node.state.view();
-        let epoch = view.cluster().epoch.next().ok_or("there is no epoch after the last one")?;
+        let epoch = view.cluster().epoch.next().ok_or(BootstrapError::EpochOverflow)?;
         let cosigners = system::CosignerSet { epoch: epoch.get(), ..self.node.cluster.cosigner_set() };
         let mut documents =
             vec![(lineage.key(), document.to_vec()), (COSIGNERS_KEY.to_vec(), cosigners.encode_to_vec())];
@@ -144,8 +148,8 @@ impl Bootstrap {
         let ledgers =
             view.ledgers().iter().map(|ledger| &ledger.head().name).filter(|name| !name.is_registry());
         documents.extend(ledgers.map(|name| (system::ledger_key(name), self.record(name).encode_to_vec())));
-        let new = vec![(lineage.key(), Condition::MustNotExist(true))];
-        documents::request(lineage.key().into(), documents, new, &self.node.clock)
+        let new = vec![Precondition::Absent(lineage.key().into())];
+        Ok(documents::request(lineage.key().into(), documents, new, &self.node.clock)?)
     }
 
     /// The documents by which a closed cluster knows the client whose certificate was made with it.
@@ -170,4 +174,19 @@ impl Bootstrap {
     fn record(&self, ledger: &LedgerName) -> system::LedgerRecord {
         documents::ledger_record(&self.node, ledger, self.signer.log_key(ledger).verifier().to_string())
     }
+}
+
+/// Why an attempt to bootstrap the cluster failed. The leader tries again.
+#[derive(Debug, thiserror::Error)]
+enum BootstrapError {
+    #[error(transparent)]
+    Submit(#[from] SubmitError),
+    #[error(transparent)]
+    Rejected(#[from] Rejection),
+    #[error(transparent)]
+    Random(#[from] RandomError),
+    #[error(transparent)]
+    Lineage(#[from] prost::DecodeError),
+    #[error("there is no epoch after the last one")]
+    EpochOverflow,
 }

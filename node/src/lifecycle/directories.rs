@@ -21,7 +21,7 @@ use tokio::sync::Mutex;
 use super::open::Stores;
 use crate::{
     config::cluster::Cluster,
-    peer::Enrolled,
+    peer::{EnrollError, Enrolled},
     store::{
         log::{DirectoryId, LogStore},
         state::{IMPORTED_AT, StateStore},
@@ -141,16 +141,16 @@ fn key(node: NodeId) -> Vec<u8> {
 impl KnownDirectories {
     /// Answers `peer`, which is starting with this data directory. What the answer says is on disk before it
     /// is sent.
-    pub(super) async fn enroll(&self, peer: NodeId, directory: DirectoryId) -> Result<Enrolled, String> {
+    pub(super) async fn enroll(&self, peer: NodeId, directory: DirectoryId) -> Result<Enrolled, EnrollError> {
         let registry = Arc::clone(&self.0.state.view().cluster().registry);
         let registered = registry.node(peer).and_then(|record| DirectoryId::from_bytes(&record.life));
         let first = match registered {
             // The directory id of a node that joined is in its registration.
             Some(agreed) => agreed,
             None if self.0.founders.contains(&peer) => {
-                self.record(peer, directory).await.map_err(|error| error.to_string())?
+                self.record(peer, directory).await.map_err(|error| EnrollError::Internal(error.into()))?
             }
-            None => return Err(format!("node {peer} is not registered, as far as this node knows")),
+            None => return Err(EnrollError::NotRegistered { peer }),
         };
         if first != directory {
             tracing::error!(peer = %peer, "refused: a node without its old data directory asks to take part");

@@ -4,6 +4,7 @@ use super::{directories::DirectoryRecordError, empty_directory::EmptyDirectoryEr
 use crate::{
     consensus::{MembershipError, StartError},
     membership::known_peers::removal_notice,
+    signer::SigningFault,
     store::faults::StoreFault,
     tls::ListenError,
     witness::WitnessError,
@@ -31,7 +32,7 @@ pub enum RunError {
     DirectoryRecord(#[from] DirectoryRecordError),
     /// What this node signed contradicts what it stored.
     #[error("{0}")]
-    Signer(String),
+    Signer(SigningFault),
     #[error("the cluster could not be initialised: {0}")]
     Initialize(MembershipError),
     #[error("configuration: {0}")]

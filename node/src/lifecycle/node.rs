@@ -11,14 +11,10 @@ use super::{
     ports::Ports, servers::Servers, watchdog,
 };
 use crate::{
+    activity::Activity,
     api::{Api, ApiParts, NodeBackend},
     audit_trail::AuditTrail,
-    background::{
-        activity::Activity,
-        erase, merge, scrub,
-        thread::BackgroundThread,
-        throttle::{Load, Rates},
-    },
+    background::{erase, merge, scrub, thread::BackgroundThread},
     blocks::Chain,
     config::{NodeConfig, cluster::Cluster},
     consensus::{Consensus, ConsensusConfig, Member, MembershipError, SnapshotSettings},
@@ -32,6 +28,7 @@ use crate::{
     signer::Signer,
     state_machine::{CheckpointSink as _, StateMachine},
     store::log::LogStore,
+    throttle::{Load, Rates},
     witness::{self, WitnessSettings},
 };
 

@@ -219,7 +219,7 @@ pub(super) fn state(config: &NodeConfig, cluster: &Cluster) -> Result<Arc<StateS
     }
     let state = StateStore::open(&state_dir, identity, options)?;
     if let Some(continues) = cluster.continues.as_ref().filter(|_| state.view().applied().last.is_some()) {
-        continues.check(&state.view()).map_err(store::faults::OpenError::from)?;
+        crate::setup::check_history(continues, &state.view()).map_err(store::faults::OpenError::from)?;
     }
     Ok(Arc::new(state))
 }

@@ -17,7 +17,10 @@ use crate::{
     consensus::{Consensus, RaftHandler},
     health::Health,
     membership::{MembershipService, known_peers::KnownPeers},
-    peer::{self, Admission, Enrolled, HandlerSlot, Handlers, Joined, PeerHandler, Peers, Unauthorized},
+    peer::{
+        self, Admission, EnrollError, Enrolled, HandlerSlot, Handlers, Joined, PeerHandler, Peers,
+        Unauthorized,
+    },
     signer::Signer,
     store::log::DirectoryId,
     tls::Listener,
@@ -77,7 +80,11 @@ impl Admission for NodeAdmission {
         Ok(self.known_peers.admit(peer)?)
     }
 
-    fn enroll(&self, peer: NodeId, directory_id: DirectoryId) -> BoxFuture<'_, Result<Enrolled, String>> {
+    fn enroll(
+        &self,
+        peer: NodeId,
+        directory_id: DirectoryId,
+    ) -> BoxFuture<'_, Result<Enrolled, EnrollError>> {
         self.directories.enroll(peer, directory_id).boxed()
     }
 

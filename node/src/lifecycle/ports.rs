@@ -10,7 +10,7 @@ use super::{
     stopped::StatusPorts,
 };
 use crate::{
-    background::activity::CertificateEnds,
+    activity::CertificateEnds,
     clock::Clock,
     config::{NodeConfig, cluster::Cluster},
     tls::{self, ListenError, Listener, PeerIdentity, PeerSecurity, Reloader, Security},

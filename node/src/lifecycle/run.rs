@@ -18,11 +18,9 @@ use super::{
     stopped::{self, StatusPorts},
 };
 use crate::{
+    activity::RefusedPeers,
     api::{Absence, Api, Stopped},
-    background::{
-        activity::RefusedPeers,
-        preload::{self, Preloading},
-    },
+    background::preload::{self, Preloading},
     clock::Clock,
     config::{Limits, NodeConfig, cluster::Cluster},
     consensus::Consensus,
@@ -31,7 +29,7 @@ use crate::{
     membership::known_peers::KnownPeers,
     peer::{Peers, SPOKEN, VersionCheck},
     store::log::DirectoryId,
-    witness::WitnessSettings,
+    witness,
 };
 
 /// A start that waits longer than this for other nodes is reported to clients and monitoring.
@@ -93,7 +91,7 @@ async fn start_and_serve(
     let cluster = Arc::new(Cluster::load(&config.node.cluster_file).map_err(OpenError::from)?);
     // Before certificates are looked at: a wrong node.id is not a certificate's fault.
     let id = open::own_id(&config, &cluster)?;
-    config.witness.iter().try_for_each(WitnessSettings::check_files)?;
+    config.witness.iter().try_for_each(witness::settings::check_files)?;
     let (clock, health) = (Clock::of_node(), Health::new());
     let start = Start { config: &config, id, cluster, clock, health, refused: RefusedPeers::default() };
     let (mut shutdown, mut started) = (pin!(shutdown), Some(started));

@@ -12,7 +12,7 @@ use super::{
     succession::{Backoff, Reason},
 };
 use crate::{
-    background::activity::Direction,
+    activity::Direction,
     consensus::{Consensus, Probe, Role, Status},
     context::NodeContext,
     health::{

@@ -10,6 +10,7 @@ use quorate_core::position::NodeId;
 
 use super::{
     plan::{Step, member},
+    refusal::Refusal,
     service::MembershipService,
 };
 use crate::consensus::MembershipError;
@@ -50,7 +51,8 @@ pub(crate) async fn drive(membership: MembershipService) {
         membership.says(step.words());
         match tokio::time::timeout(STEP, take(&membership, step)).await {
             Ok(Ok(())) => {}
-            Ok(Err(problem)) => {
+            Ok(Err(error)) => {
+                let problem = error.to_string();
                 // Some steps wait for a node that is down, perhaps for days.
                 if problem != said {
                     tracing::info!(problem, "members: the step failed and will be repeated");
@@ -84,9 +86,9 @@ impl RemovalNotice {
     }
 }
 
-async fn take(membership: &MembershipService, step: Step) -> Result<(), String> {
+async fn take(membership: &MembershipService, step: Step) -> Result<(), StepError> {
     let consensus = membership.consensus();
-    let failed = |error: MembershipError| error.to_string();
+    let failed = StepError::Consensus;
     match step {
         Step::Nothing | Step::Wait(_) => Ok(()),
         Step::FinishChange => consensus.finish_change().await.map_err(failed),
@@ -104,8 +106,17 @@ async fn take(membership: &MembershipService, step: Step) -> Result<(), String> 
             Ok(())
         }
         Step::SetVoters(voters) => consensus.change_voters(voters).await.map_err(failed),
-        Step::Retire(nodes) => membership.retire(&nodes).await.map_err(|refusal| refusal.to_string()),
+        Step::Retire(nodes) => membership.retire(&nodes).await.map_err(StepError::Registry),
         Step::Forget(node) => consensus.forget(node.get()).await.map_err(failed),
-        Step::RecordMoves => membership.record_moves().await.map_err(|refusal| refusal.to_string()),
+        Step::RecordMoves => membership.record_moves().await.map_err(StepError::Registry),
     }
+}
+
+/// Why a step of a membership change failed.
+#[derive(Debug, thiserror::Error)]
+enum StepError {
+    #[error(transparent)]
+    Consensus(MembershipError),
+    #[error(transparent)]
+    Registry(Refusal),
 }

@@ -10,9 +10,9 @@ use prost::Message;
 use quorate_core::{
     name::LedgerName,
     position::{Revision, TreeSize},
+    precondition::Precondition,
 };
 use quorate_ledger::{
-    block::Condition,
     outcome::{Rejection, RequestOutcome},
     system::{FreezeRecord, FreezeState, MAX_FREEZE_REASON, frozen_key},
 };
@@ -78,7 +78,7 @@ impl MembershipService {
             return Ok(before);
         }
         let record = FreezeRecord::new(ledger, state, reason);
-        let unchanged = vec![(frozen_key(ledger), Condition::RevisionEquals(found))];
+        let unchanged = vec![Precondition::at_revision(frozen_key(ledger), found)];
         let written = vec![(frozen_key(ledger), record.encode_to_vec())];
         let outcome = self.submit(written, unchanged).await?;
         let after = self.frozen(ledger)?.ok_or_else(|| Refusal::UnknownLedger(ledger.clone()))?;
@@ -108,11 +108,11 @@ impl MembershipService {
     async fn submit(
         &self,
         written: Vec<(Vec<u8>, Vec<u8>)>,
-        conditions: Vec<(Vec<u8>, Condition)>,
+        conditions: Vec<Precondition>,
     ) -> Result<RequestOutcome, Refusal> {
-        let key = documents::salt().map_err(Refusal::System)?;
+        let key = documents::salt()?;
         let clock = &self.node().clock;
-        let request = documents::request(key, written, conditions, clock).map_err(Refusal::System)?;
+        let request = documents::request(key, written, conditions, clock)?;
         Ok(self.sequencer().submit(request).await?)
     }
 }

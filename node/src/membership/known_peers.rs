@@ -180,7 +180,7 @@ mod tests {
     use quorate_ledger::registry::{CosignerSet, InvitationRecord};
 
     use super::*;
-    use crate::store::state::tests::support::origin;
+    use crate::store::state::testing::origin;
 
     /// In epoch 2, which removed node 1. The invitation for node 3 expires at time 100.
     fn admission(node: u64, certified: u64, time: u64) -> Result<(), Stranger> {

@@ -25,7 +25,7 @@
 //! | [`follow`] | follows the applied state: addresses, and whether this node was removed |
 //! | [`archive`] | asks other nodes for missing proofs of epochs |
 //! | `start` | starts `driver`, `follow` and `archive` |
-//! | [`invitation`], [`join`] | the file that admits a new node, and what that node does with it |
+//! | [`invitation`], [`join`](crate::join) | the file that admits a new node, and what that node does with it |
 
 pub(crate) mod addresses;
 pub(crate) mod archive;
@@ -33,8 +33,6 @@ pub(crate) mod certifiable;
 pub(crate) mod driver;
 pub(crate) mod follow;
 pub(crate) mod freeze;
-pub mod invitation;
-pub mod join;
 pub(crate) mod known_peers;
 pub(crate) mod plan;
 pub(crate) mod refusal;
@@ -43,6 +41,7 @@ mod start;
 
 pub use addresses::Move;
 pub use freeze::{Freezing, Frozen};
+pub use quorate_config::invitation;
 pub use refusal::Refusal;
 pub use service::MembershipService;
 pub(crate) use start::start;

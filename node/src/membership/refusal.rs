@@ -2,7 +2,11 @@
 
 use quorate_core::{name::LedgerName, position::NodeId};
 
-use crate::{consensus::ReadError, sequencer::SubmitError, store::faults::StoreFault};
+use crate::{
+    consensus::ReadError,
+    sequencer::{SubmitError, documents::RandomError},
+    store::faults::StoreFault,
+};
 
 /// Nothing was changed, unless the outcome is unknown.
 #[derive(Debug, thiserror::Error)]
@@ -68,4 +72,10 @@ pub enum Refusal {
     Store(#[from] StoreFault),
     #[error("{0}")]
     System(String),
+}
+
+impl From<RandomError> for Refusal {
+    fn from(error: RandomError) -> Self {
+        Self::System(error.to_string())
+    }
 }

@@ -17,9 +17,11 @@ use std::{
 
 use bytes::Bytes;
 use prost::Message;
-use quorate_core::position::{Epoch, Micros, NodeId};
+use quorate_core::{
+    position::{Epoch, Micros, NodeId},
+    precondition::Precondition,
+};
 use quorate_ledger::{
-    block::Condition,
     outcome::{Rejection, RequestOutcome},
     registry::{
         COSIGNERS_KEY, InvitationRecord, NodeRecord, NodeState, Registry, SECRET_LEN, invitation_key,
@@ -166,8 +168,8 @@ impl MembershipService {
     ///
     /// # Errors
     /// It cannot be written as TOML.
-    pub fn cluster_file(&self) -> Result<String, String> {
-        toml::to_string(&self.0.node.cluster.founders_file()).map_err(|error| error.to_string())
+    pub fn cluster_file(&self) -> Result<String, toml::ser::Error> {
+        toml::to_string(&self.0.node.cluster.founders_file())
     }
 
     /// Whether an operator drained this node: no new requests should be sent to it.
@@ -534,10 +536,9 @@ impl MembershipService {
     /// Commits documents if the epoch is still the one of this registry.
     async fn write(&self, registry: &Registry, documents: Vec<(Vec<u8>, Vec<u8>)>) -> Result<(), Refusal> {
         let expected = registry.epoch().get();
-        let key = documents::salt().map_err(Refusal::System)?;
-        let unchanged = vec![(COSIGNERS_KEY.to_vec(), Condition::RevisionEquals(expected))];
-        let request =
-            documents::request(key, documents, unchanged, &self.0.node.clock).map_err(Refusal::System)?;
+        let key = documents::salt()?;
+        let unchanged = vec![Precondition::at_revision(COSIGNERS_KEY, expected)];
+        let request = documents::request(key, documents, unchanged, &self.0.node.clock)?;
         match self.0.sequencer.submit(request).await? {
             RequestOutcome::Committed(_) | RequestOutcome::Known { .. } => Ok(()),
             RequestOutcome::Rejected(Rejection::Precondition { .. }) => {

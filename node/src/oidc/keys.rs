@@ -10,7 +10,7 @@ use jsonwebtoken::{
     decode_header,
     jwk::{Jwk, JwkSet, PublicKeyUse},
 };
-use quorate_core::login::{IssuerRecord, check_url};
+use quorate_core::login::{IssuerRecord, UrlError, check_url};
 use serde::{Deserialize, de::DeserializeOwned};
 
 use super::signatures;
@@ -37,6 +37,30 @@ pub(crate) enum KeyError {
     /// Perhaps later, or from another node.
     #[error("the keys of the issuer {issuer} cannot be read: {problem}")]
     Unreachable { issuer: String, problem: String },
+}
+
+/// Why the keys in the record of an issuer are invalid.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum KeySetError {
+    #[error("keys: no JWK set: {error}")]
+    Json { error: serde_json::Error },
+    #[error("keys: there is none in the set")]
+    Empty,
+}
+
+/// Why the keys of an issuer could not be fetched.
+#[derive(Debug, thiserror::Error)]
+enum FetchError {
+    #[error(transparent)]
+    Url(#[from] UrlError),
+    #[error("{}", with_causes(.0))]
+    Http(#[from] reqwest::Error),
+    #[error("{place} is the metadata of another issuer, {issuer}")]
+    WrongIssuer { place: String, issuer: String },
+    #[error("{url} answers with more than {MAX_ANSWER} bytes")]
+    TooLarge { url: String },
+    #[error("{url} answers with something else: {error}")]
+    Json { url: String, error: serde_json::Error },
 }
 
 /// The keys that were fetched.
@@ -103,7 +127,7 @@ impl IssuerKeys {
             (fetched.last_try, fetched.problem) = (Some(now), "no answer in time".to_owned());
             match fetch(issuer).await {
                 Ok(keys) => (fetched.keys, fetched.since) = (keys, Some(now)),
-                Err(problem) => fetched.problem = problem,
+                Err(problem) => fetched.problem = problem.to_string(),
             }
         }
         match is_within(fetched.since, KEEP) {
@@ -117,12 +141,12 @@ impl IssuerKeys {
 ///
 /// # Errors
 /// What is wrong with them.
-pub(crate) fn check_keys(keys: &str) -> Result<(), String> {
+pub(crate) fn check_keys(keys: &str) -> Result<(), KeySetError> {
     if keys.is_empty() {
         return Ok(());
     }
-    let set: JwkSet = serde_json::from_str(keys).map_err(|error| format!("keys: no JWK set: {error}"))?;
-    if set.keys.is_empty() { Err("keys: there is none in the set".to_owned()) } else { Ok(()) }
+    let set: JwkSet = serde_json::from_str(keys).map_err(|error| KeySetError::Json { error })?;
+    if set.keys.is_empty() { Err(KeySetError::Empty) } else { Ok(()) }
 }
 
 /// The key with this id. A token that names none can only be signed with the only one.
@@ -142,20 +166,20 @@ struct Metadata {
     jwks_uri: String,
 }
 
-async fn fetch(issuer: &IssuerRecord) -> Result<JwkSet, String> {
+async fn fetch(issuer: &IssuerRecord) -> Result<JwkSet, FetchError> {
     if !issuer.keys_url.is_empty() {
         return get(&issuer.keys_url).await;
     }
     let place = format!("{}/.well-known/openid-configuration", issuer.url.trim_end_matches('/'));
     let metadata: Metadata = get(&place).await?;
     if metadata.issuer != issuer.url {
-        return Err(format!("{place} is the metadata of another issuer, {}", metadata.issuer));
+        return Err(FetchError::WrongIssuer { place, issuer: metadata.issuer });
     }
     get(&metadata.jwks_uri).await
 }
 
 /// Reads a small JSON document. Redirections are not followed.
-async fn get<T: DeserializeOwned>(url: &str) -> Result<T, String> {
+async fn get<T: DeserializeOwned>(url: &str) -> Result<T, FetchError> {
     check_url(url)?;
     // Only the first call has an effect.
     rustls::crypto::ring::default_provider().install_default().ok();
@@ -175,11 +199,11 @@ async fn get<T: DeserializeOwned>(url: &str) -> Result<T, String> {
         }
         Ok::<_, reqwest::Error>(body)
     };
-    let body = asked.await.map_err(|error| with_causes(&error))?;
+    let body = asked.await?;
     if body.len() > MAX_ANSWER {
-        return Err(format!("{url} answers with more than {MAX_ANSWER} bytes"));
+        return Err(FetchError::TooLarge { url: url.to_owned() });
     }
-    serde_json::from_slice(&body).map_err(|error| format!("{url} answers with something else: {error}"))
+    serde_json::from_slice(&body).map_err(|error| FetchError::Json { url: url.to_owned(), error })
 }
 
 /// The library's errors do not say why a connection failed, but their causes do.

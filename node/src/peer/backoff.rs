@@ -24,13 +24,20 @@ const DELAY_WHEN_ALIVE: Duration = Duration::from_millis(100);
 #[derive(Clone, Default)]
 pub(super) struct Backoff(Arc<Mutex<Option<FailedAttempt>>>);
 
+/// A failed connection attempt. Every caller gets a copy until the next attempt is due.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{root_cause}")]
+pub(super) struct DialError {
+    root_cause: String,
+}
+
 struct FailedAttempt {
     /// The delay counts from here, so an attempt that timed out has already waited for it.
     began: Instant,
     /// Doubles with each consecutive failure.
     ceiling: Duration,
     delay: Duration,
-    error: String,
+    error: DialError,
 }
 
 impl Backoff {
@@ -38,12 +45,12 @@ impl Backoff {
     pub(super) async fn attempt<T, E: Into<Box<dyn Error>>>(
         &self,
         connect: impl Future<Output = Result<T, E>>,
-    ) -> Result<T, String> {
+    ) -> Result<T, DialError> {
         if let Some(last) = lock(&self.0).as_ref().filter(|last| last.began.elapsed() < last.delay) {
             return Err(last.error.clone());
         }
         let began = Instant::now();
-        let result = connect.await.map_err(|error| root_cause(&*error.into()));
+        let result = connect.await.map_err(|error| DialError { root_cause: root_cause(&*error.into()) });
         let mut last = lock(&self.0);
         let ceiling = last.as_ref().map_or(MIN_DELAY, |last| (last.ceiling * 2).min(MAX_DELAY));
         let delay = ceiling * (50 + getrandom::u32().unwrap_or(0) % 50) / 100;
@@ -80,7 +87,7 @@ mod tests {
                 attempts.push(Instant::now());
                 Err::<(), _>("no such host")
             };
-            assert_eq!(backoff.attempt(connect).await.unwrap_err(), "no such host");
+            assert_eq!(backoff.attempt(connect).await.unwrap_err().to_string(), "no such host");
             sleep(Duration::from_millis(10)).await;
         }
         let gaps: BTreeSet<_> = attempts[10..].windows(2).map(|pair| pair[1] - pair[0]).collect();
@@ -94,7 +101,7 @@ mod tests {
         assert!(connect().await.is_err());
         backoff.peer_is_alive();
         assert!(connect().await.is_ok());
-        assert_eq!(backoff.attempt(ready(Err::<(), _>("refused"))).await.unwrap_err(), "refused");
+        assert_eq!(backoff.attempt(ready(Err::<(), _>("refused"))).await.unwrap_err().to_string(), "refused");
         sleep(MIN_DELAY).await;
         assert!(connect().await.is_ok(), "a success resets the backoff");
     }

@@ -27,7 +27,7 @@ use super::{
     versions::VersionCheck,
 };
 use crate::{
-    consensus::PeerError,
+    consensus::{PeerError, RefusalCode},
     tls::{PeerIdentity, PeerSecurity},
 };
 
@@ -36,6 +36,9 @@ pub(super) const NODE_HEADER: &str = "quorate-node";
 
 /// Name of the metadata entry by which a node hears in which epoch it was removed.
 pub(super) const REMOVED_HEADER: &str = "quorate-removed-in";
+
+/// The metadata of an error response that holds the name of a [`RefusalCode`].
+pub(super) const REFUSAL_HEADER: &str = "quorate-refusal";
 
 /// A connection is asked for a sign of life this often...
 pub(super) const PING_INTERVAL: Duration = Duration::from_secs(1);
@@ -171,6 +174,13 @@ pub(super) fn peer_error(node: NodeId, status: &Status) -> PeerError {
     let why = status.source().map_or_else(|| status.message().to_owned(), root_cause);
     match status.code() {
         Code::Unavailable => PeerError::Unreachable { node: node.get(), why },
-        code => PeerError::failed(node.get(), format!("{code:?}: {why}")),
+        code => {
+            let name = status.metadata().get(REFUSAL_HEADER).and_then(|name| name.to_str().ok());
+            PeerError::Failed {
+                node: node.get(),
+                why: format!("{code:?}: {why}"),
+                code: name.map(RefusalCode::from_name),
+            }
+        }
     }
 }

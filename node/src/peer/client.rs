@@ -8,11 +8,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures::{
-    FutureExt, Stream, StreamExt, TryFutureExt as _,
-    future::{self, BoxFuture},
-    stream::BoxStream,
-};
+use futures::{FutureExt, Stream, StreamExt, TryFutureExt as _, future, stream::BoxStream};
 use quorate_core::{
     name::LedgerName,
     position::{NodeId, TreeSize},
@@ -206,7 +202,7 @@ impl Outbox for Peers {
         ledger: LedgerName,
         from: TreeSize,
         refresh: bool,
-    ) -> BoxFuture<'static, Result<Vec<pb::Cosignature>, String>> {
+    ) -> PeerAnswer<Vec<pb::Cosignature>> {
         let call = move |mut client: Client, envelope| async move {
             let (ledger, from_size) = (ledger.as_str().to_owned(), from.get());
             let request = pb::GetCosignaturesRequest { envelope, ledger, from_size, limit: ASKED, refresh };
@@ -215,7 +211,7 @@ impl Outbox for Peers {
         let this = self.clone();
         async move {
             let answer = this.call(node, TIMEOUT, call, |answer| answer.envelope.as_ref()).await;
-            answer.map(|answer| answer.cosignatures).map_err(|error| error.to_string())
+            answer.map(|answer| answer.cosignatures)
         }
         .boxed()
     }

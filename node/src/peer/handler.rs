@@ -9,6 +9,7 @@ use quorate_core::{
     position::{NodeId, TreeSize},
 };
 use quorate_proto::peer::v1 as pb;
+use tower::BoxError;
 use zeroize::Zeroizing;
 
 use super::versions::VersionCheck;
@@ -40,7 +41,8 @@ pub trait Admission: Send + Sync + 'static {
     ///
     /// # Errors
     /// Why it is not noted, for the peer's log.
-    fn enroll(&self, peer: NodeId, directory_id: DirectoryId) -> BoxFuture<'_, Result<Enrolled, String>>;
+    fn enroll(&self, peer: NodeId, directory_id: DirectoryId)
+    -> BoxFuture<'_, Result<Enrolled, EnrollError>>;
 
     /// `peer` has made a call, authorized or not, so it is running. Must not block.
     fn called_by(&self, _peer: NodeId) {}
@@ -128,4 +130,13 @@ impl HandlerSlot {
     pub(super) fn raft(&self) -> Result<&dyn RaftHandler, Refusal> {
         self.get().map(PeerHandler::raft).ok_or(Refusal::NotYet)
     }
+}
+
+/// Why the data directory of a peer cannot be enrolled.
+#[derive(Debug, thiserror::Error)]
+pub enum EnrollError {
+    #[error("node {peer} is not registered, as far as this node knows")]
+    NotRegistered { peer: NodeId },
+    #[error(transparent)]
+    Internal(BoxError),
 }

@@ -45,7 +45,9 @@ mod versions;
 #[cfg(test)]
 mod tests;
 
-pub use handler::{Admission, Enrolled, HandlerSlot, Handlers, Joined, PeerHandler, Unauthorized};
+pub use handler::{
+    Admission, EnrollError, Enrolled, HandlerSlot, Handlers, Joined, PeerHandler, Unauthorized,
+};
 pub use peers::Peers;
 pub use service::serve;
 pub use versions::{SPOKEN, VersionCheck, Versions};

@@ -18,7 +18,7 @@ use super::{
     versions::{SPOKEN, VersionCheck},
 };
 use crate::{
-    background::activity::RefusedPeers,
+    activity::RefusedPeers,
     config,
     consensus::{Envelopes, PeerError},
     sync::lock,

@@ -4,7 +4,10 @@
 use std::{future::Future, pin::pin, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use futures::{StreamExt, future, stream, stream::BoxStream};
+use futures::{
+    StreamExt, future,
+    stream::{self, BoxStream},
+};
 use quorate_core::{
     name::LedgerName,
     position::{NodeId, TreeSize},
@@ -15,17 +18,15 @@ use quorate_proto::peer::v1::{
 };
 use tokio::sync::watch;
 use tonic::{
-    Request, Response, Status, Streaming,
-    body::Body,
-    codegen::http,
-    metadata::MetadataValue,
-    transport::{Server, server::Connected},
+    Request, Response, Status, Streaming, body::Body, codegen::http, metadata::MetadataValue,
+    transport::Server,
 };
 use tower::util::MapResponseLayer;
 
 use super::{
     channel::{
-        CONNECTION_WINDOW, MAX_FRAME, NODE_HEADER, PING_INTERVAL, PING_TIMEOUT, REMOVED_HEADER, STREAM_WINDOW,
+        CONNECTION_WINDOW, MAX_FRAME, NODE_HEADER, PING_INTERVAL, PING_TIMEOUT, REFUSAL_HEADER,
+        REMOVED_HEADER, STREAM_WINDOW,
     },
     client::MAX_BLOCKS,
     cosign_stream::MAX_BATCH,
@@ -35,7 +36,7 @@ use crate::{
     consensus::{Envelopes, RaftHandler, Refusal},
     signer::on_signatures,
     store::log::DirectoryId,
-    tls::{Connection, ConnectionInfo, Incoming, PeerIdentity},
+    tls::{ConnectionInfo, Incoming, PeerIdentity},
 };
 
 /// Calls in flight on one connection, at most: a few long streams and short ones beside them.
@@ -88,15 +89,6 @@ pub async fn serve(
 async fn stopped(mut stopping: watch::Receiver<bool>) {
     // An error means that the sender is gone, which is a stop too.
     drop(stopping.wait_for(|stop| *stop).await);
-}
-
-/// Hands what the handshake proved to the calls of a connection.
-impl Connected for Connection {
-    type ConnectInfo = ConnectionInfo;
-
-    fn connect_info(&self) -> ConnectionInfo {
-        self.info()
-    }
 }
 
 struct Service {
@@ -274,7 +266,7 @@ impl Peer for Service {
         let directory_id = DirectoryId::from_bytes(&life)
             .ok_or_else(|| Status::invalid_argument(format!("life: {} bytes, expected 16", life.len())))?;
         let enrolled = self.handlers.admission.enroll(peer, directory_id).await;
-        let enrolled = enrolled.map_err(Status::failed_precondition)?;
+        let enrolled = enrolled.map_err(|error| Status::failed_precondition(error.to_string()))?;
         let (life, takes_part) = (enrolled.directory_id.to_bytes(), enrolled.takes_part);
         Ok(Response::new(pb::EnrollResponse { envelope, life, takes_part }))
     }
@@ -384,13 +376,62 @@ fn response<T>(answer: Result<T, Refusal>) -> Result<Response<T>, Status> {
 /// The answer to a message that was refused.
 fn status(refusal: Refusal) -> Status {
     let text = refusal.to_string();
-    match refusal {
+    let mut status = match refusal {
         Refusal::Envelope(_) => Status::permission_denied(text),
-        Refusal::Malformed(_) => Status::invalid_argument(text),
-        Refusal::Block(_) | Refusal::Contradiction { .. } | Refusal::Snapshot(_) => {
-            Status::failed_precondition(text)
-        }
+        Refusal::Malformed(_) | Refusal::HashMismatch { .. } => Status::invalid_argument(text),
+        Refusal::Block(_)
+        | Refusal::Contradiction { .. }
+        | Refusal::Snapshot(_)
+        | Refusal::InvalidSnapshot(_) => Status::failed_precondition(text),
         Refusal::Fault(_) => Status::internal(text),
         Refusal::Stopped | Refusal::NotYet => Status::unavailable(text),
+    };
+    status.metadata_mut().insert(REFUSAL_HEADER, MetadataValue::from_static(refusal.code().name()));
+    status
+}
+
+#[cfg(test)]
+mod tests {
+    use tonic::Code;
+
+    use super::*;
+    use crate::{consensus::RefusalCode, peer::channel::peer_error};
+
+    fn received(status: &Status) -> RefusalCode {
+        peer_error(NodeId::new(1), status).refusal_code()
+    }
+
+    #[test]
+    fn snapshot_refusals_are_compatible_with_older_peers_in_both_directions() {
+        for (refusal, old, code) in [
+            (
+                Refusal::InvalidSnapshot("x".into()),
+                (Code::FailedPrecondition, "snapshot refused: what it holds is wrong: x"),
+                RefusalCode::InvalidSnapshot,
+            ),
+            (
+                Refusal::HashMismatch { file: "x".into() },
+                (Code::InvalidArgument, "malformed message: x: the bytes do not match their hash"),
+                RefusalCode::HashMismatch,
+            ),
+            (
+                Refusal::Snapshot("x".into()),
+                (Code::FailedPrecondition, "snapshot refused: x"),
+                RefusalCode::Other,
+            ),
+        ] {
+            let sent = status(refusal);
+            assert_eq!((sent.code(), sent.message()), old);
+            assert_eq!(received(&Status::new(old.0, old.1)), code);
+            assert_eq!(received(&Status::with_metadata(old.0, "reworded", sent.metadata().clone())), code);
+        }
+    }
+
+    #[test]
+    fn a_refusal_code_takes_precedence_over_the_message() {
+        let mut sent = status(Refusal::Snapshot("what it holds is wrong: x".into()));
+        assert_eq!(received(&sent), RefusalCode::Other);
+        sent.metadata_mut().insert(REFUSAL_HEADER, MetadataValue::from_static("from-a-newer-release"));
+        assert_eq!(received(&sent), RefusalCode::Other);
     }
 }

@@ -25,7 +25,7 @@ use tonic::{
     metadata::{Ascii, MetadataMap, MetadataValue},
 };
 
-use crate::{background::activity::RefusedPeers, clock::Clock, sync::lock};
+use crate::{activity::RefusedPeers, clock::Clock, sync::lock};
 
 /// Name of the metadata entry that says which versions are spoken: `1`, or `1-3` for all from 1 to 3.
 const WIRE_HEADER: &str = "quorate-wire";

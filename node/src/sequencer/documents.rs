@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use prost::Message;
-use quorate_core::{access::CLUSTER, name::LedgerName};
+use quorate_core::{access::CLUSTER, name::LedgerName, precondition::Precondition};
 use quorate_ledger::{
-    block::{Condition, Precondition, Put, Request, Write},
+    block::{Put, Request, Write},
     system::LedgerRecord,
 };
 
@@ -20,11 +20,9 @@ const VALID_US: u64 = 60 * 1_000_000;
 pub(crate) fn request(
     idempotency_key: Bytes,
     documents: Vec<(Vec<u8>, Vec<u8>)>,
-    conditions: Vec<(Vec<u8>, Condition)>,
+    conditions: Vec<Precondition>,
     clock: &Clock,
-) -> Result<Request, String> {
-    let condition =
-        |(key, condition): (Vec<u8>, Condition)| Precondition { key: key.into(), condition: Some(condition) };
+) -> Result<Request, RandomError> {
     let mut writes = Vec::with_capacity(documents.len());
     for (key, value) in documents {
         let put = Put { salt: salt()?, attributes: Bytes::new(), value: value.into(), expires_at: 0 };
@@ -38,7 +36,7 @@ pub(crate) fn request(
         not_after: clock.now().get().saturating_add(VALID_US),
         meta: meta.encode_to_vec().into(),
         meta_salt: salt()?,
-        preconditions: conditions.into_iter().map(condition).collect(),
+        preconditions: conditions.into_iter().map(Into::into).collect(),
         writes,
         credential: Bytes::new(),
     })
@@ -53,9 +51,13 @@ pub(crate) fn ledger_record(node: &NodeContext, name: &LedgerName, log_vkey: Str
 ///
 /// # Errors
 /// The operating system has none.
-pub(crate) fn salt() -> Result<Bytes, String> {
+pub(crate) fn salt() -> Result<Bytes, RandomError> {
     let mut salt = [0; 16];
-    getrandom::fill(&mut salt)
-        .map_err(|error| format!("no random bytes from the operating system: {error}"))?;
+    getrandom::fill(&mut salt).map_err(RandomError)?;
     Ok(Bytes::copy_from_slice(&salt))
 }
+
+/// A salt could not be generated.
+#[derive(Debug, thiserror::Error)]
+#[error("no random bytes from the operating system: {0}")]
+pub(crate) struct RandomError(getrandom::Error);

@@ -65,7 +65,7 @@ impl FeatureGate {
         let key = Bytes::from(format!("features/{newest}"));
         let record = (FEATURES_KEY.to_vec(), FeaturesRecord { newest }.encode_to_vec());
         let record = documents::request(key, vec![record], Vec::new(), &self.node.clock);
-        record.map(Some).map_err(SubmitError::Stopped)
+        record.map(Some).map_err(|error| SubmitError::Stopped(error.to_string()))
     }
 
     /// Refuses a request that some node could not receive. Once in the log, it would block everything behind it.

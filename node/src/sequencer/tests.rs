@@ -4,14 +4,18 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use futures::{FutureExt, future, future::BoxFuture};
+use futures::{
+    FutureExt,
+    future::{self, BoxFuture},
+};
 use prost::Message;
 use quorate_core::{
     block::BlockKey,
     key::CosignerKey,
     name::{ClusterId, ClusterOrigin},
-    position::NodeId,
+    position::{LogIndex, NodeId},
     possession::{NodeStatement, Possession},
+    precondition::Precondition,
 };
 use quorate_ledger::{
     block::{Condition, Request},
@@ -21,6 +25,7 @@ use quorate_ledger::{
     system::{SETTINGS_KEY, SettingsRecord},
     view::{LedgerHead, Settings},
 };
+use tower::BoxError;
 
 use super::{Sequencer, Strain, SubmitError, crowd::PATIENCE, documents};
 use crate::{
@@ -39,7 +44,7 @@ use crate::{
         log::{LogConfig, LogStore},
         state::{
             ReadView, StateOptions, StateStore,
-            tests::support::{identity, options},
+            testing::{identity, options},
         },
     },
     tls::{PeerIdentity, PeerSecurity},
@@ -58,12 +63,12 @@ struct NobodySigns;
 impl CheckpointSink for NobodySigns {
     fn checkpoint(&self, _: NewCheckpoint) {}
 
-    fn accepts(&self, _: &ReadView, _: &[String]) -> Result<(), String> {
-        Err("nobody signs".to_owned())
+    fn accepts(&self, _: &ReadView, _: &[String]) -> Result<(), BoxError> {
+        Err("nobody signs".into())
     }
 
-    fn certificates(&self, _: Vec<Arc<LedgerHead>>) -> BoxFuture<'static, Result<Vec<String>, String>> {
-        future::ready(Err("nobody signs".to_owned())).boxed()
+    fn certificates(&self, _: Vec<Arc<LedgerHead>>) -> BoxFuture<'static, Result<Vec<String>, BoxError>> {
+        future::ready(Err("nobody signs".into())).boxed()
     }
 }
 
@@ -146,25 +151,26 @@ impl Leader {
         for record in cluster.node_records() {
             written.push((node_key(NodeId::new(record.node_id)), record.encode_to_vec()));
         }
-        let founding = self.request("found", written, Condition::MustNotExist(true));
+        let founding = self.request("found", written, Precondition::Absent(SETTINGS_KEY.into()));
         assert!(matches!(self.sequencer.submit(founding).await, Ok(RequestOutcome::Committed(_))));
     }
 
-    fn request(&self, key: &str, written: Vec<(Vec<u8>, Vec<u8>)>, condition: Condition) -> Request {
+    fn request(&self, key: &str, written: Vec<(Vec<u8>, Vec<u8>)>, condition: Precondition) -> Request {
         let key = Bytes::from(key.to_owned());
-        documents::request(key, written, vec![(SETTINGS_KEY.to_vec(), condition)], &self.node.clock).unwrap()
+        documents::request(key, written, vec![condition], &self.node.clock).unwrap()
     }
 
     /// Writes the settings, which changes nothing, under a condition.
-    async fn write(&self, key: &str, condition: Condition) -> Result<RequestOutcome, SubmitError> {
+    async fn write(&self, key: &str, condition: Precondition) -> Result<RequestOutcome, SubmitError> {
         let settings = SettingsRecord::from(Settings::default()).encode_to_vec();
         self.sequencer.submit(self.request(key, vec![(SETTINGS_KEY.to_vec(), settings)], condition)).await
     }
 
     /// Submits so many requests at once, and waits for them.
     async fn crowd(&self, name: &str, count: usize) {
-        let write =
-            async |number| self.write(&format!("{name} {number}"), Condition::MustNotExist(true)).await;
+        let write = async |number| {
+            self.write(&format!("{name} {number}"), Precondition::Absent(SETTINGS_KEY.into())).await
+        };
         let all = tokio::time::timeout(Duration::from_secs(20), future::try_join_all((0..count).map(write)));
         all.await.expect("they are answered").unwrap();
     }
@@ -181,27 +187,27 @@ impl Leader {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_condition_is_refused_until_every_node_has_reported_a_release_that_knows_it() {
     let leader = Leader::start(Clock::system(), Strain::None).await;
-    let new = Condition::NotModifiedAfter(u64::MAX);
+    let new = || Precondition::NotModifiedAfter(SETTINGS_KEY.into(), LogIndex::new(u64::MAX));
     for (reported, lacking) in
         [(vec![], "node 2, node 3"), (vec![(2, 1)], "node 3"), (vec![(3, 0)], "node 3")]
     {
         for (node, newest) in reported {
             leader.peers.note_features(NodeId::new(node), newest);
         }
-        match leader.write("new", new).await {
+        match leader.write("new", new()).await {
             Err(SubmitError::NodesTooOld { feature: "not_modified_after", nodes }) => {
                 assert_eq!(nodes, lacking)
             }
             other => panic!("{other:?}"),
         }
     }
-    let known = leader.write("known to all", Condition::RevisionEquals(0)).await;
+    let known = leader.write("known to all", Precondition::at_revision(SETTINGS_KEY, 0)).await;
     assert!(matches!(known, Ok(RequestOutcome::Committed(_))), "{known:?}");
     let joining = NodeId::new(4);
     assert_eq!((leader.features(), leader.sequencer.too_old(joining)), (0, None));
 
     leader.peers.note_features(NodeId::new(3), 1);
-    let (one, other) = tokio::join!(leader.write("new", new), leader.write("another", new));
+    let (one, other) = tokio::join!(leader.write("new", new()), leader.write("another", new()));
     for outcome in [one, other] {
         assert!(matches!(outcome, Ok(RequestOutcome::Committed(_))), "{outcome:?}");
     }

@@ -15,7 +15,10 @@ use std::{
     sync::Arc,
 };
 
-use futures::{FutureExt as _, future, future::BoxFuture};
+use futures::{
+    FutureExt as _,
+    future::{self, BoxFuture},
+};
 use quorate_core::{
     checkpoint::Checkpoint,
     key::LogKey,
@@ -28,6 +31,7 @@ use quorate_ledger::{
     system::{Lineage, LineageLedger},
     view::LedgerHead,
 };
+use tower::BoxError;
 use zeroize::Zeroizing;
 
 use super::{
@@ -239,12 +243,12 @@ struct NobodySigns;
 impl CheckpointSink for NobodySigns {
     fn checkpoint(&self, _: NewCheckpoint) {}
 
-    fn accepts(&self, _: &ReadView, _: &[String]) -> Result<(), String> {
-        Err("a recovery takes no snapshot".to_owned())
+    fn accepts(&self, _: &ReadView, _: &[String]) -> Result<(), BoxError> {
+        Err("a recovery takes no snapshot".into())
     }
 
-    fn certificates(&self, _: Vec<Arc<LedgerHead>>) -> BoxFuture<'static, Result<Vec<String>, String>> {
-        future::ready(Err("a recovery sends no snapshot".to_owned())).boxed()
+    fn certificates(&self, _: Vec<Arc<LedgerHead>>) -> BoxFuture<'static, Result<Vec<String>, BoxError>> {
+        future::ready(Err("a recovery sends no snapshot".into())).boxed()
     }
 }
 

@@ -144,8 +144,7 @@ pub(super) fn next_number(view: &ReadView) -> Result<u64, StoreFault> {
     let Some(system) = view.ledger(&LedgerName::system()) else {
         return Ok(1);
     };
-    let end = LINEAGE_PREFIX.split_last().map(|(last, rest)| [rest, &[last.saturating_add(1)]].concat());
-    let range = KeyRange { first: LINEAGE_PREFIX.to_vec(), end };
+    let range = KeyRange::prefix(LINEAGE_PREFIX);
     let leaves = system.state_leaves(&range, Direction::Ascending, system.size())?;
     let mut count = 1_u64;
     for leaf in leaves {

@@ -13,7 +13,7 @@ use std::{
 use quorate_core::{
     checkpoint::Checkpoint,
     hash::Hash,
-    key::{KeyId, VerifierKey},
+    key::{KeyError, KeyId, VerifierKey},
     name::Origin,
     note::{Cosignature, NoteSignature},
     position::{NodeId, TreeSize},
@@ -43,13 +43,13 @@ impl CosignerKeys {
 
     /// # Errors
     /// A key that does not parse: then this is not the set that was applied.
-    pub(super) fn of(set: &CosignerSet) -> Result<Self, String> {
+    pub(super) fn of(set: &CosignerSet) -> Result<Self, CosignerSetError> {
         let key = |cosigner: &Cosigner| {
-            let key = VerifierKey::parse(&cosigner.vkey).map_err(|error| error.to_string())?;
+            let key = VerifierKey::parse(&cosigner.vkey)?;
             Ok((NodeId::new(cosigner.node_id), key))
         };
-        let keys = set.cosigners.iter().map(key).collect::<Result<_, String>>();
-        keys.map(Self).map_err(|error| format!("the cosigner set of epoch {}: {error}", set.epoch))
+        let keys = set.cosigners.iter().map(key).collect::<Result<_, KeyError>>();
+        keys.map(Self).map_err(|error| CosignerSetError { epoch: set.epoch, error })
     }
 
     pub(super) fn get(&self, node: NodeId) -> Option<&VerifierKey> {
@@ -267,6 +267,13 @@ impl Requirement {
     }
 }
 
+/// A stored cosigner set contains an invalid key.
+#[derive(Debug, thiserror::Error)]
+#[error("the cosigner set of epoch {epoch}: {error}")]
+pub(super) struct CosignerSetError {
+    epoch: u64,
+    error: KeyError,
+}
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -24,7 +24,9 @@ use quorate_core::{
 use quorate_ledger::registry::CosignerSet;
 
 use super::{
-    certification::{CosignedCheckpoint, CosignerKeys, Disagreement, Requirement, SignedRoot},
+    certification::{
+        CosignedCheckpoint, CosignerKeys, CosignerSetError, Disagreement, Requirement, SignedRoot,
+    },
     witness_cosignatures::KEPT_VIEWS,
 };
 
@@ -118,7 +120,10 @@ impl Cosignatures {
     ///
     /// # Errors
     /// A set that is not what was applied.
-    pub(super) fn keys_of(&mut self, sets: &[Arc<CosignerSet>]) -> Result<Vec<Arc<CosignerKeys>>, String> {
+    pub(super) fn keys_of(
+        &mut self,
+        sets: &[Arc<CosignerSet>],
+    ) -> Result<Vec<Arc<CosignerKeys>>, CosignerSetError> {
         if sets.is_empty() {
             return Ok(vec![Arc::clone(&self.founders)]);
         }

@@ -50,5 +50,6 @@ pub use certification::Requirement;
 pub(crate) use certification::{MAX_NAMED_WITNESSES, SignedRoot};
 pub use external_key::ExternalKey;
 pub use signer::{Outbox, OwnKey, Signer};
+pub use signing_guard::SigningFault;
 pub use waiting::{CosignatureError, CosignedNote, CosignedView};
 pub(crate) use witness_cosignatures::WitnessDemand;

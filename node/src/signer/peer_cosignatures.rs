@@ -129,7 +129,7 @@ impl Signer {
                 let signer = self.clone();
                 on_signatures(cosignatures.len(), move || signer.receive(node, cosignatures)).await;
             }
-            Err(problem) => tracing::debug!(%node, problem, "no cosignatures"),
+            Err(problem) => tracing::debug!(%node, problem = problem.to_string(), "no cosignatures"),
         }
     }
 

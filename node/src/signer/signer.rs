@@ -16,6 +16,7 @@ use quorate_core::{
 use quorate_ledger::{outcome::NewCheckpoint, registry::CosignerSet, view::LedgerHead};
 use quorate_proto::peer::v1 as pb;
 use tokio::sync::{Mutex as AsyncMutex, mpsc, watch};
+use tower::BoxError;
 use zeroize::Zeroizing;
 
 use super::{
@@ -23,12 +24,13 @@ use super::{
     certification::{CosignerKeys, Disagreement, SignedRoot},
     cosignatures::{Change, Cosignatures},
     external_key::ExternalKey,
-    signing_guard::{CheckpointToSign, SigningGuard, Statement, check_state, epoch_statements},
+    signing_guard::{CheckpointToSign, SigningFault, SigningGuard, Statement, check_state, epoch_statements},
     snapshot_signers::{KnownSigners, check_snapshot},
     waiters::{Waiters, Wanted},
     witness_cosignatures::WitnessCosignatures,
 };
 use crate::{
+    consensus::PeerAnswer,
     context::NodeContext,
     evidence::EvidenceFiles,
     state_machine::{CheckpointSink, head_checkpoints},
@@ -62,7 +64,7 @@ pub trait Outbox: Send + Sync + 'static {
         ledger: LedgerName,
         from: TreeSize,
         refresh: bool,
-    ) -> BoxFuture<'static, Result<Vec<pb::Cosignature>, String>>;
+    ) -> PeerAnswer<Vec<pb::Cosignature>>;
 }
 
 /// This node's cosigner key.
@@ -115,7 +117,7 @@ impl Signer {
         log_secret: Zeroizing<[u8; 32]>,
         witnesses: Vec<VerifierKey>,
         outbox: Arc<dyn Outbox>,
-    ) -> Result<(Self, mpsc::UnboundedReceiver<NewCheckpoint>), String> {
+    ) -> Result<(Self, mpsc::UnboundedReceiver<NewCheckpoint>), SigningFault> {
         let view = context.state.view();
         check_state(&log, &view)?;
         let guard = SigningGuard::open(log.clone());
@@ -131,7 +133,7 @@ impl Signer {
             log_keys: Mutex::default(),
             to_sign,
             batching: Batching::new(context.clock.clone()),
-            guard: AsyncMutex::new(guard.map_err(|fault| fault.to_string())?),
+            guard: AsyncMutex::new(guard?),
             cosignatures: Mutex::new(Cosignatures::new(founders.collect())),
             witnesses: WitnessCosignatures::new(witnesses),
             renewing: Mutex::default(),
@@ -139,7 +141,7 @@ impl Signer {
             changes: watch::Sender::new(0),
             waiters: Waiters::default(),
         }));
-        for head in head_checkpoints(&view).map_err(|fault| fault.to_string())? {
+        for head in head_checkpoints(&view)? {
             signer.checkpoint(head);
         }
         Ok((signer, checkpoints))
@@ -434,17 +436,17 @@ impl CheckpointSink for Signer {
         self.0.batching.is_paused()
     }
 
-    fn accepts(&self, snapshot: &ReadView, notes: &[String]) -> Result<(), String> {
+    fn accepts(&self, snapshot: &ReadView, notes: &[String]) -> Result<(), BoxError> {
         let NodeContext { cluster, state, .. } = &self.0.context;
         let founders = Arc::clone(lock(&self.0.cosignatures).founders());
         let known = KnownSigners { founders, set: state.view().cluster().registry.cosigners().cloned() };
-        check_snapshot(&self.0.log, &cluster.origin, known, snapshot, notes)
+        Ok(check_snapshot(&self.0.log, &cluster.origin, known, snapshot, notes)?)
     }
 
-    fn certificates(&self, heads: Vec<Arc<LedgerHead>>) -> BoxFuture<'static, Result<Vec<String>, String>> {
+    fn certificates(&self, heads: Vec<Arc<LedgerHead>>) -> BoxFuture<'static, Result<Vec<String>, BoxError>> {
         let signer = self.clone();
         async move {
-            signer.wait_for_epoch_change(SNAPSHOT_SIGNED_IN).await.map_err(|error| error.to_string())?;
+            signer.wait_for_epoch_change(SNAPSHOT_SIGNED_IN).await?;
             let notes = heads.iter().map(|head| async {
                 let (size, root) = (head.frontier.size(), head.frontier.root());
                 let certified = tokio::select! {
@@ -452,9 +454,9 @@ impl CheckpointSink for Signer {
                     note = signer.wait_for_certified(&head.name, size, root, SNAPSHOT_SIGNED_IN) => note,
                     Err(fault) = signer.fetch_old_cosignatures(&head.name, size) => Err(fault.into()),
                 };
-                certified.map(|certified| certified.note.to_string()).map_err(|error| error.to_string())
+                certified.map(|certified| certified.note.to_string())
             });
-            futures::future::try_join_all(notes).await
+            Ok(futures::future::try_join_all(notes).await?)
         }
         .boxed()
     }

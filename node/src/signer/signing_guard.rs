@@ -21,14 +21,14 @@ use quorate_core::{
     position::TreeSize,
 };
 
-use crate::store::{log::LogStore, state::ReadView};
+use crate::store::{faults::StoreFault, log::LogStore, state::ReadView};
 
 const PREFIX: &[u8] = b"signed/";
 const EPOCHS: &[u8] = b"epoch-statement/";
 
 /// Why this node must not sign any more. Fatal for it.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum SigningFault {
+pub enum SigningFault {
     #[error(
         "ledger {ledger} at size {size}: this node signed the root {signed} and now computed {computed}: \
          its state is wrong; keep its files and replace it by a new node under a new id"
@@ -40,6 +40,8 @@ pub(super) enum SigningFault {
     Record(String),
     #[error("the clock says {0} seconds, which cannot be signed: correct the clock")]
     Time(u64),
+    #[error(transparent)]
+    Store(#[from] StoreFault),
 }
 
 /// What was last signed for a ledger.
@@ -181,15 +183,19 @@ pub(super) fn last_signed(log: &LogStore) -> Result<BTreeMap<LedgerName, LastSig
 ///
 /// # Errors
 /// [`SigningFault::TwoRoots`], or a store that cannot be read, in words.
-pub(super) fn check_state(log: &LogStore, view: &ReadView) -> Result<(), String> {
-    for (name, last) in last_signed(log).map_err(|fault| fault.to_string())? {
+pub(super) fn check_state(log: &LogStore, view: &ReadView) -> Result<(), SigningFault> {
+    for (name, last) in last_signed(log)? {
         let Some(ledger) = view.ledger(&name).filter(|ledger| last.size <= ledger.size()) else {
             continue;
         };
-        let computed = ledger.root_at(last.size).map_err(|fault| fault.to_string())?.unwrap_or(Hash::ZERO);
+        let computed = ledger.root_at(last.size)?.unwrap_or(Hash::ZERO);
         if computed != last.root {
-            let fault = SigningFault::TwoRoots { ledger: name, size: last.size, signed: last.root, computed };
-            return Err(fault.to_string());
+            return Err(SigningFault::TwoRoots {
+                ledger: name,
+                size: last.size,
+                signed: last.root,
+                computed,
+            });
         }
     }
     Ok(())

@@ -9,7 +9,10 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures::{FutureExt as _, future, future::BoxFuture};
+use futures::{
+    FutureExt as _,
+    future::{self, BoxFuture},
+};
 use prost::Message;
 use quorate_core::{
     block::BlockKey,
@@ -18,6 +21,7 @@ use quorate_core::{
     position::{NodeId, Term},
 };
 use quorate_ledger::{block::Block, outcome::NewCheckpoint, view::LedgerHead};
+use tower::BoxError;
 
 use super::{CheckpointSink, StateMachine};
 use crate::{
@@ -28,7 +32,7 @@ use crate::{
         log::{LogEntry, LogId, Payload},
         state::{
             ReadView, StateStore,
-            tests::support::{
+            testing::{
                 CLUSTER, CLUSTER_NAME, START, birth, block, copy_directory, genesis, identity, options,
                 origin, put, request,
             },
@@ -53,13 +57,13 @@ impl CheckpointSink for Sink {
         self.awaited.load(Ordering::Relaxed)
     }
 
-    fn certificates(&self, heads: Vec<Arc<LedgerHead>>) -> BoxFuture<'static, Result<Vec<String>, String>> {
+    fn certificates(&self, heads: Vec<Arc<LedgerHead>>) -> BoxFuture<'static, Result<Vec<String>, BoxError>> {
         let notes = heads.iter().map(|head| format!("{} {}", head.name, head.frontier.size())).collect();
         future::ready(Ok(notes)).boxed()
     }
 
-    fn accepts(&self, _: &ReadView, _: &[String]) -> Result<(), String> {
-        if self.refuse { Err("this is not what I signed".to_owned()) } else { Ok(()) }
+    fn accepts(&self, _: &ReadView, _: &[String]) -> Result<(), BoxError> {
+        if self.refuse { Err("this is not what I signed".into()) } else { Ok(()) }
     }
 }
 

@@ -13,4 +13,4 @@ mod otlp;
 #[cfg(not(feature = "otel"))]
 pub use disabled::{Exporter, Trace};
 #[cfg(feature = "otel")]
-pub use otlp::{Exporter, Trace};
+pub use otlp::{Exporter, ExporterError, Trace};

@@ -43,20 +43,20 @@ impl Exporter {
     ///
     /// # Errors
     /// What is wrong with the variables.
-    pub fn start(node: u64) -> Result<Option<Self>, String> {
+    pub fn start(node: u64) -> Result<Option<Self>, ExporterError> {
         let Some((variable, url)) = endpoint() else { return Ok(None) };
         if !url.parse::<Uri>().is_ok_and(|url| matches!(url.scheme_str(), Some("http" | "https"))) {
             // Not quoted: it may hold a password.
-            return Err(format!("{variable} is not a URL like http://HOST:4318"));
+            return Err(ExporterError::Url { variable });
         }
         let protocol = env::var("OTEL_EXPORTER_OTLP_TRACES_PROTOCOL")
             .or_else(|_| env::var("OTEL_EXPORTER_OTLP_PROTOCOL"));
         if let Some(other) = protocol.ok().filter(|name| !["", "http/protobuf"].contains(&name.as_str())) {
-            return Err(format!("the protocol is set to {other:?}, and only http/protobuf is supported"));
+            return Err(ExporterError::Protocol { other });
         }
         // It fails if there is one already.
         rustls::crypto::ring::default_provider().install_default().ok();
-        let exporter = SpanExporter::builder().with_http().build().map_err(|error| error.to_string())?;
+        let exporter = SpanExporter::builder().with_http().build()?;
         let provider =
             SdkTracerProvider::builder().with_resource(resource(node)).with_batch_exporter(exporter).build();
         TRACER.get_or_init(|| provider.tracer("quorate"));
@@ -143,4 +143,15 @@ const fn name(stage: Stage) -> &'static str {
         Stage::Apply => "apply",
         Stage::Certify => "certify",
     }
+}
+
+/// Why traces cannot be exported.
+#[derive(Debug, thiserror::Error)]
+pub enum ExporterError {
+    #[error(transparent)]
+    Build(#[from] opentelemetry_otlp::ExporterBuildError),
+    #[error("{variable} is not a URL like http://HOST:4318")]
+    Url { variable: &'static str },
+    #[error("the protocol is set to {other:?}, and only http/protobuf is supported")]
+    Protocol { other: String },
 }

@@ -14,18 +14,16 @@
 //! * What is stored: nothing. After a start the witness is asked again.
 //!
 //! The parts: [`settings`] (`[[witness]]` in the configuration), `message` (what is sent and answered, pure),
-//! `connection` (HTTP), `submitter` (when a witness is asked, and with what), `status` (what is shown).
+//! `connection` (HTTP), `submitter` (when a witness is asked, and with what).
 
 mod connection;
 #[cfg(feature = "fuzzing")]
 pub mod fuzz;
 mod message;
 pub mod settings;
-mod status;
 mod submitter;
 #[cfg(test)]
 mod tests;
 
 pub use settings::{WitnessError, WitnessSettings};
-pub use status::{WitnessStatus, WitnessStatuses};
 pub use submitter::start;

@@ -8,10 +8,10 @@ use tokio::sync::watch;
 use super::{
     connection::WitnessConnection,
     message::{self, NotCosigned, Reply},
-    settings::{Witness, WitnessError, WitnessSettings},
-    status::{WitnessStatus, WitnessStatuses},
+    settings::{self, Witness, WitnessError, WitnessSettings},
 };
 use crate::{
+    activity::{WitnessStatus, WitnessStatuses},
     consensus::{Consensus, Role},
     context::NodeContext,
     signer::{CosignatureError, Requirement, SignedRoot, Signer, WitnessDemand},
@@ -47,7 +47,7 @@ pub fn start(
     consensus: Consensus,
     statuses: WitnessStatuses,
 ) -> Result<(), WitnessError> {
-    let witnesses = witnesses.iter().map(WitnessSettings::load).collect::<Result<Vec<_>, _>>()?;
+    let witnesses = witnesses.iter().map(settings::load).collect::<Result<Vec<_>, _>>()?;
     if !witnesses.is_empty() {
         let parts = Parts { context: context.clone(), signer, consensus, statuses };
         tokio::spawn(look_for_ledgers(parts, witnesses));

@@ -11,7 +11,9 @@ use std::{
 };
 
 use futures::{
-    FutureExt as _, StreamExt as _, TryFutureExt as _, future, future::BoxFuture, stream, stream::BoxStream,
+    FutureExt as _, StreamExt as _, TryFutureExt as _,
+    future::{self, BoxFuture},
+    stream::{self, BoxStream},
 };
 use prost::Message as _;
 use quorate_core::{
@@ -23,7 +25,7 @@ use quorate_ledger::block::Block;
 use quorate_node::{
     blocks::{Link, seal},
     consensus::{PeerAnswer, PeerError, PeerTransport as _, RaftAnswer, RaftHandler, Refusal},
-    peer::{Admission, Enrolled, Joined, PeerHandler, Peers, Unauthorized},
+    peer::{Admission, EnrollError, Enrolled, Joined, PeerHandler, Peers, Unauthorized},
     signer::Outbox as _,
     store::log::DirectoryId,
 };
@@ -293,10 +295,18 @@ impl Admission for Between {
         Ok(())
     }
 
-    fn enroll(&self, peer: NodeId, directory_id: DirectoryId) -> BoxFuture<'_, Result<Enrolled, String>> {
+    fn enroll(
+        &self,
+        peer: NodeId,
+        directory_id: DirectoryId,
+    ) -> BoxFuture<'_, Result<Enrolled, EnrollError>> {
         let enrolled = async move {
-            let caller = self.caller(peer).map_err(|refusal| refusal.to_string())?;
-            caller.peers.enroll(self.0.follower, directory_id).await.map_err(|error| error.to_string())
+            let caller = self.caller(peer).map_err(|refusal| EnrollError::Internal(refusal.into()))?;
+            caller
+                .peers
+                .enroll(self.0.follower, directory_id)
+                .await
+                .map_err(|error| EnrollError::Internal(error.into()))
         };
         enrolled.boxed()
     }

@@ -22,7 +22,7 @@ use quorate_liar::{
     upstream::Upstream,
 };
 use quorate_node::{
-    background::activity::RefusedPeers,
+    activity::RefusedPeers,
     peer::{self, HandlerSlot, Handlers, Peers, SPOKEN, VersionCheck},
     tls::{Limits, listen},
 };

@@ -10,7 +10,7 @@ use crate::{
         log::{Identity, LogConfig, LogEntry, LogId, Payload},
         state::{
             StateOptions, StateStore,
-            tests::support::{Rig, START, block, identity, options, put, request},
+            testing::{Rig, START, block, identity, options, put, request},
         },
     },
 };

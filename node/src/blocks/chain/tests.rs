@@ -7,6 +7,7 @@ use quorate_core::{
     possession::Possession,
 };
 use quorate_ledger::view::Settings;
+use tower::BoxError;
 
 use super::*;
 use crate::{
@@ -85,12 +86,12 @@ impl Follower {
         (link, LogEntry { id, payload: Payload::Block(payload) })
     }
 
-    fn check(&self, entries: &[LogEntry]) -> Result<(), String> {
+    fn check(&self, entries: &[LogEntry]) -> Result<(), BoxError> {
         self.chain.check(None, entries).map(|guarded| assert_eq!(guarded, Guarded::Passed))
     }
 
     fn refused(&self, entries: &[LogEntry], words: &str) {
-        let why = self.check(entries).unwrap_err();
+        let why = self.check(entries).unwrap_err().to_string();
         assert!(why.contains(words), "{why}");
     }
 
@@ -156,18 +157,18 @@ fn blocks_behind_entries_that_are_still_on_their_way_into_the_log_are_checked_to
         let next = LogEntry { id: LogId { index: 2, ..blank.id }, ..follower.entry(key, previous, time).1 };
         follower.chain.check(Some(blank.id), &[next])
     };
-    assert_eq!(behind_blank(&follower.key, Some(first), NOW), Ok(Guarded::Unlinked));
+    assert_eq!(behind_blank(&follower.key, Some(first), NOW).unwrap(), Guarded::Unlinked);
     follower.check(std::slice::from_ref(&one)).unwrap();
-    assert_eq!(follower.chain.check(Some(one.id), std::slice::from_ref(&blank)), Ok(Guarded::Passed));
+    assert_eq!(follower.chain.check(Some(one.id), std::slice::from_ref(&blank)).unwrap(), Guarded::Passed);
     for (key, previous, time, words) in [
         (&BlockKey::from_seed(&[2; 32]), Some(first), NOW, "is not by the block key"),
         (&follower.key, None, NOW, "follows"),
         (&follower.key, Some(first), NOW + MAX_AHEAD_US + 1, "and the clock here says"),
     ] {
-        let why = behind_blank(key, previous, time).unwrap_err();
+        let why = behind_blank(key, previous, time).unwrap_err().to_string();
         assert!(why.contains(words), "{why}");
     }
-    assert_eq!(behind_blank(&follower.key, Some(first), NOW), Ok(Guarded::Passed));
+    assert_eq!(behind_blank(&follower.key, Some(first), NOW).unwrap(), Guarded::Passed);
 }
 
 #[test]

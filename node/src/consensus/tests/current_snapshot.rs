@@ -14,12 +14,12 @@ use futures::{FutureExt as _, future};
 
 use super::toy::{Certifying, Toy, ToyState};
 use crate::{
-    background::throttle::Load,
     consensus::{
         ConsensusConfig, Position, ReplicatedState, SnapshotSettings, snapshot_current::CurrentSnapshot,
         snapshot_send::supervise,
     },
     store::log::LogId,
+    throttle::Load,
 };
 
 fn snapshots(dir: &Path, kept: Duration) -> (Arc<Toy>, CurrentSnapshot) {

@@ -15,6 +15,7 @@ use prost::Message;
 use quorate_proto::peer::v1 as pb;
 use tempfile::TempDir;
 use tokio::sync::watch;
+use tower::BoxError;
 
 use super::toy::{Toy, ToyState};
 use crate::{
@@ -36,7 +37,7 @@ pub(super) struct Net {
     pub(super) delayed: watch::Sender<BTreeSet<NodeId>>,
     /// The time that each KiB of an append request takes to reach a node.
     pub(super) time_per_kib: Mutex<BTreeMap<NodeId, Duration>>,
-    delivered: Mutex<BTreeMap<NodeId, u64>>,
+    pub(super) delivered: Mutex<BTreeMap<NodeId, u64>>,
     /// After how many pieces each transfer of a snapshot is cut; `None`: none is.
     cut_after: Mutex<Option<usize>>,
     /// Bytes of snapshot files that went over the network.
@@ -77,11 +78,11 @@ fn over_the_wire<M: Message + Default>(message: &M) -> M {
 }
 
 fn lost(node: NodeId) -> PeerError {
-    PeerError::Failed { node, why: "cut".to_owned() }
+    PeerError::failed(node, "cut")
 }
 
 fn refused(node: NodeId) -> impl Fn(Refusal) -> PeerError {
-    move |refusal| PeerError::Failed { node, why: refusal.to_string() }
+    move |refusal| PeerError::Failed { node, why: refusal.to_string(), code: Some(refusal.code()) }
 }
 
 impl TestTransport {
@@ -210,12 +211,13 @@ pub(super) struct Guard {
 }
 
 impl BlockGuard for Guard {
-    fn check(&self, _prev: Option<LogId>, entries: &[LogEntry]) -> Result<Guarded, String> {
-        let has =
-            |text: &'static str| entries.iter().any(|entry| entry.payload == Payload::Block(text.into()));
+    fn check(&self, _prev: Option<LogId>, entries: &[LogEntry]) -> Result<Guarded, BoxError> {
+        let has = |prefix: &str| {
+            entries.iter().any(|entry| matches!(&entry.payload, Payload::Block(block) if block.starts_with(prefix.as_bytes())))
+        };
         self.awaits_date.fetch_or(has("ahead"), Ordering::Relaxed);
         if has("forged") || has("ahead") {
-            return Err("a forged block".to_owned());
+            return Err("a forged block".into());
         }
         Ok(if has("unlinked") { Guarded::Unlinked } else { Guarded::Passed })
     }

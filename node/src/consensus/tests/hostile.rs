@@ -303,7 +303,10 @@ async fn wrong_snapshots_are_refused_and_leave_nothing_behind() {
         offer(offered.clone()).await.unwrap();
         let result = send(steps).await;
         assert!(
-            matches!(result, Err(Refusal::Malformed(_) | Refusal::Snapshot(_))),
+            matches!(
+                result,
+                Err(Refusal::Malformed(_) | Refusal::HashMismatch { .. } | Refusal::Snapshot(_))
+            ),
             "{result:?} for {described}"
         );
     }
@@ -312,7 +315,7 @@ async fn wrong_snapshots_are_refused_and_leave_nothing_behind() {
     // Complete, and not certified: refused as wrong, and nothing of it stays.
     offer(uncertified.clone()).await.unwrap();
     let refused = send(vec![pb::snapshot_chunk::Step::Header(uncertified), data(0, b"four"), end]).await;
-    assert!(matches!(&refused, Err(Refusal::Snapshot(why)) if why.contains("wrong")), "{refused:?}");
+    assert!(matches!(&refused, Err(Refusal::InvalidSnapshot(_))), "{refused:?}");
     let again = offer(offered).await.unwrap();
     let Some(pb::snapshot_answer::Result::Missing(missing)) = again.result else { panic!("{again:?}") };
     assert_eq!(missing.parts, [pb::MissingPart { file: 0, offset: 0 }]);

@@ -70,3 +70,19 @@ async fn an_entry_may_take_longer_than_the_timeout_while_its_bytes_arrive() {
     eventually("progress within the entry", || (1..24 << 10).contains(&received()).then_some(())).await;
     timeout(5 * limit, proposal.outcome()).await.unwrap().unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn resending_a_refused_entry_is_not_progress() {
+    const SIZE: u64 = 6 << 10;
+    let cluster = Cluster::start(2, calm).await;
+    cluster.write("first", 1).await;
+    let (leader, term) = cluster.leader().await;
+    let follower = 3 - leader;
+    cluster.net.time_per_kib.lock().unwrap().insert(follower, Duration::from_millis(75));
+    let leader = &cluster.node(leader).consensus;
+    let _proposal = leader.submit(term, "forged".repeat(1 << 10).into()).await.unwrap();
+    let delivered = || cluster.net.delivered.lock().unwrap().get(&follower).copied();
+    eventually("five attempts", || delivered().filter(|bytes| *bytes >= 5 * SIZE)).await;
+    let counted = leader.replication()[&follower].received_bytes;
+    assert!((1..=2 * SIZE).contains(&counted), "{counted} bytes counted as progress");
+}

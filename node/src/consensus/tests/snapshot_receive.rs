@@ -8,8 +8,8 @@ use quorate_proto::peer::v1::{self as pb, snapshot_answer, snapshot_chunk::Step}
 
 use super::harness::{CLUSTER, Cluster, calm, eventually};
 use crate::consensus::{
-    Consensus, NodeId, Refusal, ReplicatedState, SnapshotHandle, Vote, snapshot_hashes::HashCache,
-    snapshot_receive::WRONG,
+    Consensus, NodeId, Refusal, RefusalCode, ReplicatedState, SnapshotHandle, Vote,
+    snapshot_hashes::HashCache,
 };
 
 /// Sends the leader's snapshot to an isolated follower, one call at a time.
@@ -120,8 +120,8 @@ async fn a_file_corrupted_after_it_was_hashed_is_fetched_again_and_the_sender_is
     fs::File::open(&path).unwrap().set_modified(modified).unwrap();
 
     assert_eq!(sender.offer().await.unwrap(), Some(vec![1]), "the hash is cached");
-    let refused = sender.send(&[1]).await.unwrap_err().to_string();
-    assert!(refused.contains("corrupted") && !refused.contains(WRONG), "{refused}");
+    let refused = sender.send(&[1]).await.unwrap_err();
+    assert!(refused.to_string().contains("corrupted") && refused.code() == RefusalCode::Other, "{refused}");
     assert_eq!(sender.offer().await.unwrap(), Some(vec![0]));
     sender.send(&[0]).await.unwrap();
     cluster.settled(4).await;

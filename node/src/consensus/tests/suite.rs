@@ -14,7 +14,6 @@ use tokio::sync::watch;
 
 use super::toy::{Toy, ToyState};
 use crate::{
-    background::throttle::Load,
     consensus::{
         ConsensusConfig, ReplicatedState,
         openraft_log::RaftLog,
@@ -23,6 +22,7 @@ use crate::{
         snapshot_current::CurrentSnapshot,
     },
     store::log::{Identity, LogConfig, LogStore},
+    throttle::Load,
 };
 
 /// The adapter for the state machine. It also installs what another one has as its snapshot: the suite has no network that

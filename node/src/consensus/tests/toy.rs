@@ -180,7 +180,7 @@ impl ReplicatedState for Toy {
         let notes = async move {
             match certifying.wait_for(|answer| *answer != Certifying::Later).await.map(|answer| *answer) {
                 Ok(Certifying::Now) => Ok(vec!["a note".to_owned()]),
-                _ => Err("nobody signs".to_owned()),
+                _ => Err("nobody signs".into()),
             }
         };
         Ok(NewSnapshot { files: SnapshotHandle::new(state.position, Vec::new(), dir), notes: notes.boxed() })

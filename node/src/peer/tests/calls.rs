@@ -188,6 +188,7 @@ async fn a_snapshot_that_is_cut_is_an_error_on_both_sides() {
     let two = cluster.dialler(2, &one.address);
     let error = two.install_snapshot(1, stream::empty().boxed()).await.unwrap_err();
     assert!(error.to_string().contains("ended before"), "{error}");
+    assert!(matches!(error, PeerError::Failed { code: Some(_), .. }), "{error:?}");
 }
 
 #[tokio::test]

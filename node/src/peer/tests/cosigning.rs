@@ -64,7 +64,9 @@ async fn a_question_is_answered_within_the_limit() {
     let answer = two.ask(id(1), ledger.clone(), TreeSize::new(9), true).await.unwrap();
     assert_eq!(answer, [cosignature(9)]);
     assert_eq!(one.recorder.saw(|seen| seen.asked.clone()), [("default".to_owned(), 9, 1024, true)]);
-    assert!(two.ask(id(3), ledger, TreeSize::new(9), false).await.unwrap_err().contains("not known"));
+    assert!(
+        two.ask(id(3), ledger, TreeSize::new(9), false).await.unwrap_err().to_string().contains("not known")
+    );
 }
 
 fn question(envelope: Option<pb::Envelope>) -> pb::GetCosignaturesRequest {

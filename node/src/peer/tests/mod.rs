@@ -11,7 +11,11 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures::{FutureExt, StreamExt, future, future::BoxFuture, stream::BoxStream};
+use futures::{
+    FutureExt, StreamExt,
+    future::{self, BoxFuture},
+    stream::BoxStream,
+};
 use quorate_core::{
     name::{ClusterId, LedgerName},
     position::{NodeId, TreeSize},
@@ -24,9 +28,10 @@ use super::{
     VersionCheck, Versions, serve,
 };
 use crate::{
-    background::activity::RefusedPeers,
+    activity::RefusedPeers,
     clock::Clock,
     consensus::{Envelopes, RaftAnswer, RaftHandler, Refusal},
+    peer::EnrollError,
     store::log::DirectoryId,
     tls::{Authority, Credentials, Limits, PeerIdentity, PeerSecurity, PeerTls, Roots, listen},
 };
@@ -134,7 +139,7 @@ impl RaftHandler for Recorder {
                 let matching = request.prev_log_id;
                 let result = Some(pb::append_response::Result::Accepted(pb::AppendAccepted { matching }));
                 match request.leader_commit {
-                    Some(_) => Err(Refusal::Block("planted".to_owned())),
+                    Some(_) => Err(Refusal::Block("planted".into())),
                     None => {
                         let envelope = Some(envelope(node(1), id(peer)));
                         Ok(pb::AppendResponse { envelope, result, applied_index: None })
@@ -193,7 +198,7 @@ impl RaftHandler for Recorder {
         request: pb::TransferLeaderRequest,
     ) -> RaftAnswer<'_, pb::TransferLeaderResponse> {
         self.note(peer, request.envelope.as_ref());
-        future::ready(Err(Refusal::Block("no".to_owned()))).boxed()
+        future::ready(Err(Refusal::Block("no".into()))).boxed()
     }
 }
 
@@ -245,7 +250,11 @@ impl Admission for Recorder {
         }
     }
 
-    fn enroll(&self, peer: NodeId, directory_id: DirectoryId) -> BoxFuture<'_, Result<Enrolled, String>> {
+    fn enroll(
+        &self,
+        peer: NodeId,
+        directory_id: DirectoryId,
+    ) -> BoxFuture<'_, Result<Enrolled, EnrollError>> {
         self.saw(|seen| seen.enrolled.push((peer, directory_id)));
         future::ready(Ok(Enrolled { directory_id, takes_part: true })).boxed()
     }

@@ -12,11 +12,12 @@ use quorate_core::{
 use quorate_ledger::registry::{COSIGNERS_KEY, NodeState};
 
 use super::*;
-use crate::{
-    signer::tests::founders::{document, founded, founder, key},
-    store::state::{
-        StoredCosignature,
-        tests::support::{Rig, START, block, origin, put, request},
+use crate::store::state::{
+    StoredCosignature,
+    testing::{
+        Rig, START, block,
+        founders::{document, founded, founder, key},
+        origin, put, request,
     },
 };
 
@@ -63,14 +64,14 @@ impl Sent {
     }
 
     /// What a node says that knows the set of an epoch, or no set yet.
-    fn followed(&self, own: Option<u64>) -> Result<SnapshotSigners, String> {
+    fn followed(&self, own: Option<u64>) -> Result<SnapshotSigners, CertificationError> {
         let view = self.0.view();
         let own = own.map(|epoch| view.cosigner_set(Epoch::new(epoch)).unwrap().unwrap());
         SnapshotSigners::follow(&origin(), KnownSigners { founders: founders(&[1, 2, 3]), set: own }, &view)
     }
 
     fn refused(&self, own: Option<u64>, words: &str) {
-        let why = self.followed(own).unwrap_err();
+        let why = self.followed(own).unwrap_err().to_string();
         assert!(why.contains(words), "{why}");
     }
 }
@@ -135,13 +136,13 @@ fn a_chain_that_begins_with_other_keys_is_refused_whoever_signed_it() {
     sent.sign(3, &[1, 2], None);
     let view = sent.0.view();
     let known = KnownSigners { founders: founders(&[1, 2, 4]), set: None };
-    let other = SnapshotSigners::follow(&origin(), known, &view).unwrap_err();
+    let other = SnapshotSigners::follow(&origin(), known, &view).unwrap_err().to_string();
     assert!(other.contains("epoch 1 is not the one that this node knows"), "{other}");
     // As this node knows it, node 2 was removed in epoch 2.
     let mut set = (*view.cosigner_set(Epoch::new(2)).unwrap().unwrap()).clone();
     set.cosigners[1] = founder(3).cosigner();
     let known = KnownSigners { founders: founders(&[1, 2, 3]), set: Some(Arc::new(set)) };
-    let other = SnapshotSigners::follow(&origin(), known, &view).unwrap_err();
+    let other = SnapshotSigners::follow(&origin(), known, &view).unwrap_err().to_string();
     assert!(other.contains("epoch 2 is not the one that this node knows"), "{other}");
 }
 
@@ -182,7 +183,7 @@ impl Members {
         note.to_string()
     }
 
-    fn judge(&self, heads: &[NewCheckpoint], notes: &[String]) -> Result<(), String> {
+    fn judge(&self, heads: &[NewCheckpoint], notes: &[String]) -> Result<(), CertificationError> {
         self.signers.check_notes(&self.origin, heads, notes)
     }
 }
@@ -207,10 +208,10 @@ fn a_snapshot_needs_a_majority_over_exactly_its_heads() {
         ("a bent signature", String::from_utf8(bent).unwrap(), "the note of ledger default"),
         ("nonsense", "nonsense".to_owned(), "one of its notes"),
     ] {
-        let refused = members.judge(&heads, &[system.clone(), note]).unwrap_err();
+        let refused = members.judge(&heads, &[system.clone(), note]).unwrap_err().to_string();
         assert!(refused.contains(word), "{what}: {refused}");
     }
-    let missing = members.judge(&heads, &[system]).unwrap_err();
+    let missing = members.judge(&heads, &[system]).unwrap_err().to_string();
     assert!(missing.contains("no note of ledger default"), "{missing}");
 }
 
@@ -220,6 +221,6 @@ fn a_snapshot_older_than_what_was_signed_is_refused() {
     let signed_before = BTreeMap::from([(LedgerName::new("default").unwrap(), signed(9))]);
     check_not_older(&signed_before, &[head("default", 9, 1), head("new", 1, 1)]).unwrap();
     for heads in [vec![head("default", 8, 1)], vec![head("other", 99, 1)], vec![]] {
-        assert!(check_not_older(&signed_before, &heads).unwrap_err().contains("older"));
+        assert!(check_not_older(&signed_before, &heads).unwrap_err().to_string().contains("older"));
     }
 }

@@ -1,4 +1,3 @@
 //! Tests of the signer as a whole.
 
-pub(super) mod founders;
 mod waiting;

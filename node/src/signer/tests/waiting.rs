@@ -23,9 +23,9 @@ use quorate_core::{
 use quorate_ledger::{outcome::NewCheckpoint, registry::COSIGNERS_KEY};
 use quorate_proto::peer::v1 as pb;
 
-use super::founders::{founded, key};
 use crate::{
     clock::Clock,
+    consensus::PeerAnswer,
     context::NodeContext,
     evidence::EvidenceFiles,
     signer::{Outbox, OwnKey, Requirement, SignedRoot, Signer, signer::to_wire},
@@ -34,7 +34,11 @@ use crate::{
         log::{LogConfig, LogStore},
         state::{
             StateStore, StoredCosignature,
-            tests::support::{Rig, START, apply_to, birth, block, options, origin, put, request},
+            testing::{
+                Rig, START, apply_to, birth, block,
+                founders::{founded, key},
+                options, origin, put, request,
+            },
         },
     },
     sync::lock,
@@ -51,13 +55,7 @@ impl Outbox for Silent {
 
     fn pause_batching(&self) {}
 
-    fn ask(
-        &self,
-        _: NodeId,
-        _: LedgerName,
-        _: TreeSize,
-        _: bool,
-    ) -> BoxFuture<'static, Result<Vec<pb::Cosignature>, String>> {
+    fn ask(&self, _: NodeId, _: LedgerName, _: TreeSize, _: bool) -> PeerAnswer<Vec<pb::Cosignature>> {
         future::pending().boxed()
     }
 }

@@ -36,7 +36,7 @@ impl WitnessStatuses {
         lock(&self.0).clone()
     }
 
-    pub(super) fn change(&self, witness: &str, ledger: &LedgerName, change: impl FnOnce(&mut WitnessStatus)) {
+    pub(crate) fn change(&self, witness: &str, ledger: &LedgerName, change: impl FnOnce(&mut WitnessStatus)) {
         let mut all = lock(&self.0);
         change(all.entry((witness.to_owned(), ledger.clone())).or_default());
     }

@@ -10,8 +10,13 @@ use std::{
 };
 
 use quorate_core::position::{Micros, NodeId};
+pub use quorate_net::tls::CertificateEnds;
 
-use crate::{clock::Clock, sync::lock, witness::WitnessStatuses};
+use crate::{clock::Clock, sync::lock};
+
+mod witnesses;
+
+pub use witnesses::{WitnessStatus, WitnessStatuses};
 
 /// Interval between two log lines about one transfer.
 const TELL_EVERY: Duration = Duration::from_secs(10);
@@ -151,28 +156,6 @@ impl Erasing {
 
     pub fn waits_for(&self, what: &str) {
         what.clone_into(&mut lock(&self.0));
-    }
-}
-
-/// When the certificates in use expire. Clones share this.
-#[derive(Debug, Clone, Default)]
-pub struct CertificateEnds(Arc<Mutex<(Option<Micros>, Option<Micros>)>>);
-
-impl CertificateEnds {
-    /// For the certificate that clients see, and the one that nodes see; `None` if there is none.
-    #[must_use]
-    pub fn now(&self) -> (Option<Micros>, Option<Micros>) {
-        *lock(&self.0)
-    }
-
-    /// Sets when the certificate that clients see expires.
-    pub fn server(&self, at: Option<Micros>) {
-        lock(&self.0).0 = at;
-    }
-
-    /// Sets when the certificate that nodes see expires.
-    pub fn peer(&self, at: Option<Micros>) {
-        lock(&self.0).1 = at;
     }
 }
 

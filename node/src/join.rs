@@ -26,11 +26,14 @@ use quorate_core::{
 use quorate_ledger::registry::{NodeRecord, NodeState};
 use zeroize::Zeroizing;
 
-use super::invitation::{Invitation, InvitationError};
 use crate::{
     agent::{AgentError, AgentKey, PublicKey, PublicKeyError},
     clock::Clock,
-    config::{ConfigError, Keys, NodeConfig, cluster::Cluster},
+    config::{
+        ConfigError, Keys, NodeConfig,
+        cluster::Cluster,
+        invitation::{Invitation, InvitationError},
+    },
     lifecycle::{RunError, prepare_directory},
     peer::{Joined, Peers},
     setup::provision::{
