@@ -2,7 +2,12 @@
 
 use std::fs;
 
-use quorate_tests::{cluster::Cluster, drill::code_lines, house, shell::Shell};
+use quorate_tests::{
+    cluster::{Cluster, binary},
+    drill::code_lines,
+    house,
+    shell::Shell,
+};
 use serde_json::json;
 
 use crate::artifacts::run;
@@ -12,7 +17,7 @@ const CHECK: &str = "quorate authenticate --detailed-exit-codes";
 #[test]
 fn the_commands_of_the_page_work() {
     let cluster = Cluster::start(1);
-    let shell = Shell::of(&cluster).with("SBOMS", house::root().join("cli/tests/sboms"));
+    let shell = Shell::of(&cluster).with("SBOMS", house::root().join("apps/notary/tests/sboms"));
     run(&shell, 0, r#"mkdir dist && echo app > dist/app && cp "$SBOMS"/* ."#);
     let page = fs::read_to_string(house::root().join("docs/notarizing.md")).unwrap();
     for (_, line) in code_lines(&page).into_iter().filter(|(kind, _)| *kind == "sh") {
@@ -25,6 +30,22 @@ fn the_commands_of_the_page_work() {
     assert_eq!([&document["verdict"], &document["not_trusted"]], ["untrusted", "1"]);
     assert_eq!(document["artifacts"][3]["component_of"], "dist/app");
     run(&shell, 0, "quorate put pkg:npm/key@1 mine && quorate inspect pkg:npm/key@1 | grep 'value: mine'");
+}
+
+#[test]
+fn the_rust_example_notarizes_and_authenticates_a_file() {
+    let example = binary().with_file_name("examples").join("notarize");
+    assert!(example.exists(), "{} is missing: cargo build --workspace --examples", example.display());
+    let cluster = Cluster::start(1);
+    let shell = Shell::of(&cluster).with("EXAMPLE", example);
+    run(&shell, 21, &format!("echo app > app && {CHECK} app"));
+    assert_eq!(run(&shell, 0, r#""$EXAMPLE" app"#).stdout, "app: trusted\n");
+    run(&shell, 0, &format!("{CHECK} app"));
+
+    let source = include_str!("../../examples/notarize.rs");
+    assert!(source.lines().count() <= 30);
+    let manual = fs::read_to_string(house::root().join("docs/programs.md")).unwrap();
+    assert!(manual.contains(source), "docs/programs.md differs from examples/notarize.rs");
 }
 
 #[test]

@@ -1,14 +1,14 @@
 //! Which artifacts a command is about, and what is said about them.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::path::PathBuf;
 
 use quorate_client::Hash;
+use quorate_notary::{Artifacts, Claim, Source};
 
-use crate::artifact::{Artifact, Kind, Source, collect, digest_all, parse_attribute};
 use crate::error::CliError;
 use crate::output::Output;
+use crate::output::notary::Reporter;
 
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct ArtifactArgs {
@@ -41,57 +41,15 @@ pub(crate) struct ArtifactArgs {
     exclude: Vec<String>,
 }
 
-pub(crate) struct Hashed {
-    /// In the order in which they were named and found.
-    pub(crate) all: Vec<Artifact>,
-    /// The first of each with the same bytes: they have one key.
-    pub(crate) distinct: Vec<Artifact>,
-    /// Where the commits are that were named one by one.
-    pub(crate) repositories: BTreeMap<Hash, PathBuf>,
-    /// What may not be as it was meant; shown already, and part of the documents.
-    pub(crate) warnings: Vec<String>,
-}
-
-impl Hashed {
-    pub(crate) fn warn(&mut self, output: Output, warning: String) {
-        output.warn(&warning);
-        self.warnings.push(warning);
-    }
-}
-
 impl ArtifactArgs {
     /// Finds and hashes all artifacts, before anything is written anywhere.
-    pub(crate) async fn hash(&self, output: Output) -> Result<Hashed, CliError> {
+    pub(crate) async fn hash(&self, output: Output) -> Result<Artifacts, CliError> {
         let mut sources = self.artifacts.iter().map(Source::parse).collect::<Result<Vec<_>, _>>()?;
         if let Some(range) = &self.git {
             sources.push(Source::range(self.repo.clone(), range)?);
         }
         sources.extend(self.hashes.iter().cloned().map(Source::HashList));
-        let excluded = self.exclude.clone();
-        let work = tokio::task::spawn_blocking(move || collect(&sources, &excluded));
-        let collected =
-            work.await.map_err(|error| CliError::other(format!("the search failed: {error}")))??;
-        for warning in &collected.warnings {
-            output.warn(warning);
-        }
-        if let Some(skipped) = collected.skipped() {
-            output.hint(&skipped);
-        }
-        let bar = output.progress_bar("hashing", collected.found.len());
-        let hashed = digest_all(collected.found, || bar.inc(1)).await;
-        bar.finish_and_clear();
-        let all = hashed?;
-        let mut seen = BTreeSet::new();
-        // What an SBOM says of an artifact does not replace the artifact itself.
-        let (listed, named): (Vec<_>, Vec<_>) =
-            all.iter().partition(|artifact| artifact.kind == Kind::Component);
-        let distinct = named
-            .into_iter()
-            .chain(listed)
-            .filter(|artifact| seen.insert(artifact.sha256))
-            .cloned()
-            .collect();
-        Ok(Hashed { all, distinct, repositories: collected.repositories, warnings: collected.warnings })
+        Ok(Artifacts::hash_with(sources, &self.exclude, &Reporter::new(output)).await?)
     }
 }
 
@@ -104,12 +62,45 @@ pub(crate) struct RecordArgs {
 
     /// Metadata to record; may be repeated
     #[arg(long, value_name = "NAME=VALUE", value_parser = parse_attribute)]
-    pub(crate) attr: Vec<(String, String)>,
+    attr: Vec<(String, String)>,
 }
 
 impl RecordArgs {
-    /// The signer; empty if none is claimed.
-    pub(crate) fn signer(&self) -> &str {
-        self.signer.as_deref().unwrap_or_default()
+    pub(crate) fn claim(&self) -> Claim {
+        Claim { signer: self.signer.clone().unwrap_or_default(), attributes: self.attr.clone() }
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("{0:?} is not an attribute: write NAME=VALUE")]
+pub(crate) struct AttributeError(String);
+
+/// Reads `name=value`, as `--attr` takes it.
+pub(crate) fn parse_attribute(text: &str) -> Result<(String, String), AttributeError> {
+    match text.split_once('=') {
+        Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
+        _ => Err(AttributeError(text.to_owned())),
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("expected all 64 hex digits of the key's id; `quorate access list -o json` has them")]
+pub(crate) struct KeyIdError;
+
+/// Reads the id of a key. It has to be whole: a forger can find a key whose id only begins alike.
+pub(crate) fn parse_key_id(text: &str) -> Result<Hash, KeyIdError> {
+    Hash::from_hex(text.trim()).map_err(|_| KeyIdError)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn attributes_are_split_at_the_first_equals_sign() {
+        assert_eq!(parse_attribute("a=b=c").unwrap(), ("a".to_owned(), "b=c".to_owned()));
+        assert_eq!(parse_attribute("a=").unwrap(), ("a".to_owned(), String::new()));
+        assert!(parse_attribute("=b").is_err());
+        assert!(parse_attribute("ab").is_err());
     }
 }

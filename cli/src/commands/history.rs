@@ -1,6 +1,6 @@
 //! `quorate history`: the writes of a key, proven complete.
 
-use quorate_client::{History, HistoryEntry};
+use quorate_client::HistoryEntry;
 use serde::Serialize;
 
 use crate::args::{Global, KeyArgs};
@@ -65,7 +65,7 @@ async fn list(session: &Session, args: &Args, key: &[u8]) -> Result<Exit, CliErr
     let limit = args.limit.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX));
     // One more than wanted tells whether there are more.
     let page_size = args.limit.map_or(MAX_PAGE, |limit| limit.saturating_add(1).min(MAX_PAGE));
-    let mut history = pages(session, key, args.at).page_size(page_size);
+    let mut history = session.ledger.history(key).options(session.read_options(args.at)).page_size(page_size);
     if args.oldest_first {
         history = history.oldest_first();
     }
@@ -119,15 +119,6 @@ fn row(table: &mut Table<5>, item: &Item, entry: &HistoryEntry) {
         item.state,
         &entry.value.as_ref().map(|value| text::value(&value.value)).unwrap_or_default(),
     ]);
-}
-
-fn pages(session: &Session, key: &[u8], at: Option<u64>) -> History {
-    session.ledger.history(key).options(session.read_options(at)).page_size(MAX_PAGE)
-}
-
-/// Every write of a key, newest first.
-pub(super) async fn writes_of(session: &Session, key: &[u8]) -> Result<Vec<HistoryEntry>, CliError> {
-    Ok(pages(session, key, None).all().await?)
 }
 
 #[cfg(test)]

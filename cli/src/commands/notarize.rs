@@ -1,17 +1,16 @@
 //! `quorate notarize`: records artifacts as trusted.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use quorate_client::Precondition;
+use quorate_notary::{Claim, NotarizeOptions, Recorded, Status, receipt_file};
 use serde::Serialize;
 
-use crate::args::{ArtifactArgs, Global, Hashed, RecordArgs};
-use crate::artifact::{Attachment, Kind, NewRecord, Record, Sbom, Status, read_records, write_records};
+use crate::args::{ArtifactArgs, Global, RecordArgs};
 use crate::clock::Stopwatch;
 use crate::error::{CliError, Exit};
-use crate::files::read_list;
 use crate::output::json::{Artifact, Checkpoint};
+use crate::output::notary::warnings;
 use crate::output::{Table, text, time};
 use crate::session::{Session, online};
 
@@ -68,135 +67,69 @@ struct Document {
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     online(global, async |session| {
         let watch = Stopwatch::start();
-        let mut hashed = args.artifacts.hash(session.output).await?;
-        leave_recorded_components(session, &mut hashed).await?;
-        let mut with_sbom = args.record.attr.clone();
-        if let Some(path) = &args.sbom {
-            with_sbom.extend(attach(session, path, &mut hashed).await?);
-        }
-        let record = |artifact: &crate::artifact::Artifact| {
-            let (attributes, precondition) = match artifact.kind {
-                Kind::Component => {
-                    (&args.record.attr, Some(Precondition::RevisionEquals(artifact.key().into(), None)))
-                }
-                _ => (&with_sbom, None),
-            };
-            let record = Record::new(artifact, Status::Trusted, args.record.signer(), attributes);
-            NewRecord::new(artifact.clone(), &record, precondition)
+        let artifacts = args.artifacts.hash(session.output).await?;
+        let options = NotarizeOptions {
+            claim: args.record.claim(),
+            sbom: args.sbom.clone(),
+            receipt_dir: args.receipt_dir.clone(),
         };
-        let records = hashed.distinct.iter().map(record).collect::<Result<Vec<_>, _>>()?;
-        let update = StatusUpdate {
-            kind: "notarization",
-            doing: "notarizing",
-            done: "notarized",
-            status: Status::Trusted,
-        };
-        update.run(session, &hashed, records, &args.record, args.receipt_dir.as_deref(), watch).await
+        let recorded = session.notary().notarize(&artifacts, &options).await?;
+        report(session, &recorded, &options.claim, args.receipt_dir.as_deref(), watch.elapsed())
     })
 }
 
-/// Takes out the components that have a record. A build that notarizes all of its SBOM must not undo an `untrust`, nor replace
-/// what the maker of a component recorded.
-async fn leave_recorded_components(session: &Session, hashed: &mut Hashed) -> Result<(), CliError> {
-    let components: Vec<_> =
-        hashed.distinct.iter().filter(|it| it.kind == Kind::Component).cloned().collect();
-    let reads = read_records(session, &components).await?;
-    let mut recorded = BTreeSet::new();
-    for (component, read) in components.iter().zip(&reads).filter(|(_, read)| read.written.is_some()) {
-        recorded.insert(component.sha256);
-        let status = Record::of_read(component.sha256, read).map(|record| record.status);
-        if status != Some(Status::Trusted) {
-            let (name, status) =
-                (text::line(&component.name), status.map_or("without a valid record", Status::word));
-            let warning =
-                format!("{name} stays {status}; `quorate notarize hash:{}` trusts it again", component.key());
-            hashed.warn(session.output, warning);
-        }
-    }
-    if !recorded.is_empty() {
-        session
-            .output
-            .hint(&format!("recorded before, and left so: {}", text::count(recorded.len(), "component")));
-    }
-    for artifacts in [&mut hashed.all, &mut hashed.distinct] {
-        artifacts.retain(|artifact| !recorded.contains(&artifact.sha256));
-    }
-    Ok(())
-}
-
-/// Writes an SBOM to the ledger, and gives the metadata by which a record names it.
-async fn attach(
+/// Prints the result of `notarize`, `untrust` or `unsupport`.
+pub(super) fn report(
     session: &Session,
-    path: &Path,
-    hashed: &mut Hashed,
-) -> Result<Vec<(String, String)>, CliError> {
-    if hashed.distinct.iter().all(|artifact| artifact.kind == Kind::Component) {
-        return Err(CliError::usage(
-            "--sbom has nothing to be attached to",
-            "also name the artifact that it describes",
-        ));
-    }
-    let bytes = read_list(path)?;
-    let sbom = Sbom::parse(path.display(), &bytes)?;
-    if sbom.components.is_empty() {
-        hashed.warn(session.output, format!("the SBOM {} lists no component", path.display()));
-    }
-    let mut attributes = Attachment::store(session, &bytes).await?.attributes().to_vec();
-    attributes.push(("sbom.format".to_owned(), sbom.format.to_owned()));
-    attributes.push(("sbom.components".to_owned(), sbom.components.len().to_string()));
-    Ok(attributes)
-}
-
-/// A status that is recorded, and how it is reported.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct StatusUpdate {
-    pub(super) kind: &'static str,
-    pub(super) doing: &'static str,
-    pub(super) done: &'static str,
-    pub(super) status: Status,
-}
-
-impl StatusUpdate {
-    /// Writes the records and reports them.
-    pub(super) async fn run(
-        self,
-        session: &Session,
-        hashed: &Hashed,
-        records: Vec<NewRecord>,
-        args: &RecordArgs,
-        receipt_dir: Option<&Path>,
-        watch: Stopwatch,
-    ) -> Result<Exit, CliError> {
-        let recorded = write_records(session, records, receipt_dir, self.doing).await?;
-        let elapsed = watch.elapsed();
-        let checkpoint = recorded.checkpoint.as_deref();
-        let document = Document {
-            ledger: session.ledger_name.clone(),
-            status: self.status.word(),
-            artifacts: recorded.documents(&hashed.all, self.status, args.signer(), receipt_dir),
-            distinct: hashed.distinct.len().to_string(),
-            transactions: recorded.transactions.to_string(),
-            size: recorded.size.to_string(),
-            seconds: time::seconds_exact(elapsed),
-            checkpoint: checkpoint.map(Checkpoint::of),
-            warnings: hashed.warnings.clone(),
+    recorded: &Recorded,
+    claim: &Claim,
+    receipt_dir: Option<&Path>,
+    elapsed: Duration,
+) -> Result<Exit, CliError> {
+    let Recorded { artifacts, status, .. } = recorded;
+    let (kind, done) = match status {
+        Status::Trusted => ("notarization", "notarized"),
+        Status::Untrusted | Status::Unsupported => ("retraction", status.word()),
+    };
+    let entry = |artifact: &quorate_notary::Artifact| {
+        let position = recorded.position(artifact);
+        Artifact {
+            name: artifact.name.clone(),
+            artifact: artifact.kind.word(),
+            sha256: artifact.key(),
+            status: status.word(),
+            claimed_signer: Some(claim.signer.clone()).filter(|signer| !signer.is_empty()),
+            index: position.map(|(index, _)| index.to_string()),
+            revision: position.map(|(_, revision)| revision.to_string()),
+            receipt: receipt_dir.map(|dir| receipt_file(dir, &artifact.key()).display().to_string()),
+        }
+    };
+    let checkpoint = recorded.checkpoint.as_deref();
+    let document = Document {
+        ledger: session.ledger_name.clone(),
+        status: status.word(),
+        artifacts: artifacts.all().iter().map(entry).collect(),
+        distinct: artifacts.distinct().len().to_string(),
+        transactions: recorded.transactions.to_string(),
+        size: recorded.size.to_string(),
+        seconds: time::seconds_exact(elapsed),
+        checkpoint: checkpoint.map(Checkpoint::of),
+        warnings: warnings(artifacts),
+    };
+    session.output.result(kind, &document, |document| {
+        let all = text::count(artifacts.all().len(), "artifact");
+        let same = match artifacts.all().len() - artifacts.distinct().len() {
+            0 => String::new(),
+            same => format!(" ({} with the same bytes)", text::thousands(same)),
         };
-        session.output.result(self.kind, &document, |document| {
-            let all = text::count(hashed.all.len(), "artifact");
-            let same = match hashed.all.len() - hashed.distinct.len() {
-                0 => String::new(),
-                same => format!(" ({} with the same bytes)", text::thousands(same)),
-            };
-            let transactions = text::count(recorded.transactions, "transaction");
-            let proof = checkpoint.map_or_else(|| "nothing was written".to_owned(), text::certified_by);
-            format!(
-                "{}{} {all}{same} in {}, {transactions}; {proof}\n",
-                table(document),
-                self.done,
-                time::seconds(elapsed)
-            )
-        })
-    }
+        let transactions = text::count(recorded.transactions, "transaction");
+        let proof = checkpoint.map_or_else(|| "nothing was written".to_owned(), text::certified_by);
+        format!(
+            "{}{done} {all}{same} in {}, {transactions}; {proof}\n",
+            table(document),
+            time::seconds(elapsed)
+        )
+    })
 }
 
 fn table(document: &Document) -> String {

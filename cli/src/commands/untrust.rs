@@ -1,10 +1,9 @@
 //! `quorate untrust` and `quorate unsupport`: record another status for artifacts.
 
-use quorate_client::{Precondition, Read, Value};
+use quorate_notary::{Artifacts, Claim, Error, Notary, Recorded};
 
-use super::notarize::StatusUpdate;
+use super::notarize::report;
 use crate::args::{ArtifactArgs, Global, RecordArgs};
-use crate::artifact::{Artifact, NewRecord, Record, Status, read_records};
 use crate::clock::Stopwatch;
 use crate::error::{CliError, Exit};
 use crate::session::online;
@@ -24,38 +23,24 @@ pub(crate) struct Args {
     record: RecordArgs,
 }
 
-pub(crate) const UNTRUST: StatusUpdate =
-    StatusUpdate { kind: "retraction", doing: "recording", done: "untrusted", status: Status::Untrusted };
-pub(crate) const UNSUPPORT: StatusUpdate =
-    StatusUpdate { kind: "retraction", doing: "recording", done: "unsupported", status: Status::Unsupported };
-
-pub(crate) fn run(global: &Global, args: &Args, update: StatusUpdate) -> Result<Exit, CliError> {
-    online(global, async |session| {
-        let watch = Stopwatch::start();
-        let hashed = args.artifacts.hash(session.output).await?;
-        let present = read_records(session, &hashed.distinct).await?;
-        let pairs = hashed.distinct.iter().zip(&present);
-        let records = pairs.map(|(artifact, read)| record(artifact, read, &args.record, update.status));
-        let records = records.collect::<Result<Vec<_>, _>>()?;
-        update.run(session, &hashed, records, &args.record, None, watch).await
-    })
+pub(crate) fn untrust(global: &Global, args: &Args) -> Result<Exit, CliError> {
+    run(global, args, Notary::untrust)
 }
 
-/// The record to append: the latest one with another status, or a first one. It is written only if no other record came in
-/// between.
-fn record(
-    artifact: &Artifact,
-    read: &Read<Option<Value>>,
-    args: &RecordArgs,
-    status: Status,
-) -> Result<NewRecord, CliError> {
-    let key = artifact.key();
-    let revision = read.written.as_ref().map(|written| written.revision);
-    let before = read.value.as_ref().and_then(|value| Record::read(key.as_bytes(), &value.value));
-    let record = match before {
-        Some(record) => record.given_to(artifact).with_status(status, args.signer(), &args.attr),
-        None => Record::new(artifact, status, args.signer(), &args.attr),
-    };
-    let unchanged = Precondition::RevisionEquals(key.into(), revision);
-    NewRecord::new(artifact.clone(), &record, Some(unchanged))
+pub(crate) fn unsupport(global: &Global, args: &Args) -> Result<Exit, CliError> {
+    run(global, args, Notary::unsupport)
+}
+
+fn run(
+    global: &Global,
+    args: &Args,
+    record: impl AsyncFn(&Notary, &Artifacts, &Claim) -> Result<Recorded, Error>,
+) -> Result<Exit, CliError> {
+    online(global, async |session| {
+        let watch = Stopwatch::start();
+        let artifacts = args.artifacts.hash(session.output).await?;
+        let claim = args.record.claim();
+        let recorded = record(&session.notary(), &artifacts, &claim).await?;
+        report(session, &recorded, &claim, None, watch.elapsed())
+    })
 }

@@ -1,0 +1,74 @@
+//! Artifacts and their keys in a ledger.
+
+use std::collections::BTreeMap;
+
+use quorate_core::hash::Hash;
+
+/// The type of an artifact, which determines what is hashed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    /// A regular file.
+    File,
+    /// A commit of a git repository.
+    Git,
+    /// Only the hash is known.
+    Hash,
+    /// A folder as a whole.
+    Folder,
+    /// A container image for one platform.
+    Image,
+    /// A package that was named by its URL.
+    Package,
+    /// A package or a file that an SBOM lists.
+    Component,
+}
+
+impl Kind {
+    const ALL: [Self; 7] =
+        [Self::File, Self::Git, Self::Hash, Self::Folder, Self::Image, Self::Package, Self::Component];
+
+    /// The inverse of [`Kind::word`]. Returns `None` for kinds that only other tools write.
+    pub fn from_word(word: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|kind| kind.word() == word)
+    }
+
+    /// The word in records and documents.
+    pub const fn word(self) -> &'static str {
+        match self {
+            Self::File => "file",
+            Self::Git => "git",
+            Self::Hash => "hash",
+            Self::Folder => "folder",
+            Self::Image => "image",
+            Self::Package => "package",
+            Self::Component => "component",
+        }
+    }
+}
+
+/// An artifact that was hashed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Artifact {
+    /// A path as it was found, `git:` and the commit's id, or the hash.
+    pub name: String,
+    /// What was hashed.
+    pub kind: Kind,
+    /// Bytes; 0 for a bare hash.
+    pub size: u64,
+    /// The digest that identifies the artifact.
+    pub sha256: Hash,
+    /// What is recorded about it without being asked for: the id and the subject of a commit.
+    pub metadata: BTreeMap<String, String>,
+}
+
+impl Artifact {
+    /// Creates an artifact of which only the digest is known.
+    pub fn from_hash(sha256: Hash) -> Self {
+        Self { name: sha256.to_string(), kind: Kind::Hash, size: 0, sha256, metadata: BTreeMap::new() }
+    }
+
+    /// Its key in a ledger: 64 lowercase hex digits.
+    pub fn key(&self) -> String {
+        self.sha256.to_string()
+    }
+}

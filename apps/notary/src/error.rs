@@ -1,0 +1,234 @@
+//! Errors of the operations that perform I/O. An artifact that is not trusted is a verdict, not an error.
+
+use std::path::{Path, PathBuf};
+
+use quorate_client::files::FileError;
+use quorate_client::{LogIndex, ReceiptError};
+use quorate_core::hash::ParseHashError;
+
+use crate::authorship::AuthorshipError;
+use crate::hash_list::HashListError;
+use crate::observer::Skipped;
+
+/// Why artifacts could not be identified, recorded or authenticated.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// A call to the cluster failed.
+    #[error(transparent)]
+    Client(#[from] quorate_client::Error),
+    /// A file could not be read or written.
+    #[error(transparent)]
+    File(#[from] FileError),
+    /// A source is malformed or contains no usable artifact.
+    #[error(transparent)]
+    Source(#[from] SourceError),
+    /// Commits could not be read.
+    #[error(transparent)]
+    Git(#[from] GitError),
+    /// A container image could not be read.
+    #[error(transparent)]
+    Image(#[from] ImageError),
+    /// The signature of a transaction could not be verified.
+    #[error(transparent)]
+    Authorship(#[from] AuthorshipError),
+    /// A receipt does not satisfy the trust policy.
+    #[error("the receipt of transaction {index}: {source}")]
+    Receipt {
+        /// The log index of the transaction.
+        index: LogIndex,
+        /// Why verification failed.
+        source: Box<ReceiptError>,
+    },
+    /// An SBOM was supplied, but all artifacts are components.
+    #[error("the SBOM has no artifact to be attached to")]
+    SbomWithoutSubject,
+    /// The stored SBOM no longer has this digest.
+    #[error("the SBOM under sbom/{0}/ is not the one that was attached: a part was changed or deleted")]
+    SbomChanged(String),
+    /// The log contains a type of leaf that this release does not support.
+    #[error("the leaf at index {0} needs a newer release of quorate")]
+    UnknownLeaf(LogIndex),
+    /// The input needs a Cargo feature that is disabled.
+    #[error("quorate-notary was built without the `{0}` feature")]
+    FeatureDisabled(&'static str),
+    /// Writing records failed. Repeating the operation is safe.
+    #[error("{source}; at least {recorded} of {total} artifacts are recorded")]
+    Incomplete {
+        /// The number of records known to be committed. Others may be committed too.
+        recorded: usize,
+        /// The number of records to write.
+        total: usize,
+        /// The first failure.
+        source: Box<Error>,
+    },
+    /// A background task failed, or an internal consistency check did.
+    #[error("{0}")]
+    Internal(String),
+}
+
+/// Why a source does not yield artifacts.
+#[derive(Debug, thiserror::Error)]
+pub enum SourceError {
+    /// `hash:` is not followed by a SHA-256.
+    #[error("{text}: {source}")]
+    InvalidHash {
+        /// The source as it was given.
+        text: String,
+        /// What is wrong with the digest.
+        source: ParseHashError,
+    },
+    /// A `git://` source has an empty path or revision.
+    #[error("{0}: a path and a revision are expected")]
+    InvalidCommit(String),
+    /// Git would interpret the revision as an option.
+    #[error("{0}: a revision cannot begin with a hyphen")]
+    InvalidRevision(String),
+    /// A `pkg:` source is malformed.
+    #[error("{0} is no package URL")]
+    InvalidPackage(String),
+    /// Nothing follows this scheme.
+    #[error("{0}://: a path is expected")]
+    MissingPath(String),
+    /// The sources contain no artifact.
+    #[error("nothing to hash was found{}", .0.map(|skipped| format!(": {skipped}")).unwrap_or_default())]
+    NothingFound(Option<Skipped>),
+    /// The operation takes exactly one artifact.
+    #[error("{0} names more than one artifact")]
+    NotSingle(String),
+    /// The path names a special file.
+    #[error("{} is neither a file nor a directory", .0.display())]
+    NotFileOrDirectory(PathBuf),
+    /// A directory that is hashed as a whole contains a special file.
+    #[error("{} is a socket, a pipe or a device, which has no bytes to hash", .0.display())]
+    SpecialFileInDirectory(PathBuf),
+    /// A directory that is hashed as a whole contains no file.
+    #[error("there is no file below {}", .0.display())]
+    EmptyDirectory(PathBuf),
+    /// An SBOM that is used as a source has no components.
+    #[error("the SBOM {} lists no component", .0.display())]
+    EmptySbom(PathBuf),
+    /// An SBOM is malformed.
+    #[cfg(feature = "sbom")]
+    #[error("{name} cannot be read as an SBOM: {source}")]
+    Sbom {
+        /// Where the document came from.
+        name: String,
+        /// The parse error.
+        source: crate::sbom::SbomError,
+    },
+    /// A list of hashes is malformed.
+    #[error("{}: {source}", path.display())]
+    HashList {
+        /// The path of the list.
+        path: PathBuf,
+        /// The parse error.
+        source: HashListError,
+    },
+}
+
+/// Why commits could not be read from a repository.
+#[derive(Debug, thiserror::Error)]
+pub enum GitError {
+    /// Git could not be run, or reported an error.
+    #[error("git in {}: {message}", repository.display())]
+    Failed {
+        /// The path of the repository.
+        repository: PathBuf,
+        /// What git reported.
+        message: String,
+    },
+    /// Git would have used the enclosing repository.
+    #[error("{} is a submodule that is not checked out", .0.display())]
+    MissingSubmodule(PathBuf),
+    /// The clone is shallow or partial.
+    #[error("{revision} reaches commits that are not in this clone: {source}")]
+    MissingHistory {
+        /// The requested revision or range.
+        revision: String,
+        /// What git reported.
+        source: Box<GitError>,
+    },
+    /// A commit object does not hash to its id.
+    #[error("git in {}: what it gives as commit {id} is another object", repository.display())]
+    WrongObject {
+        /// The path of the repository.
+        repository: PathBuf,
+        /// The requested commit.
+        id: String,
+    },
+}
+
+impl GitError {
+    pub(crate) fn failed(repository: &Path, message: &str) -> Self {
+        Self::Failed { repository: repository.to_owned(), message: message.to_owned() }
+    }
+}
+
+/// Why a container image could not be read.
+#[derive(Debug, thiserror::Error)]
+pub enum ImageError {
+    /// The image reference is malformed.
+    #[error("{image:?} is not the name of an image")]
+    InvalidName {
+        /// `docker` or `podman`.
+        program: &'static str,
+        /// The requested image.
+        image: String,
+    },
+    /// The daemon is configured with another transport.
+    #[error("{variable} names no Unix socket")]
+    UnsupportedHost {
+        /// `docker` or `podman`.
+        program: &'static str,
+        /// The environment variable that selects the socket.
+        variable: &'static str,
+        /// The requested image.
+        image: String,
+    },
+    /// The daemon did not export the image.
+    #[error("cannot get {image} from {program} at {}: {cause}", socket.display())]
+    Export {
+        /// `docker` or `podman`.
+        program: &'static str,
+        /// The environment variable that selects the socket.
+        variable: &'static str,
+        /// The requested image.
+        image: String,
+        /// The socket that was used.
+        socket: PathBuf,
+        /// The root cause.
+        cause: String,
+    },
+    /// The archive is malformed or truncated.
+    #[error("{place}: it cannot be read as an archive of images: {source}")]
+    Archive {
+        /// The source as it was given.
+        place: String,
+        /// Why reading failed.
+        source: std::io::Error,
+    },
+    /// No image has the requested tag or digest.
+    #[error("{place}: no image there has this tag or digest; there are: {}", available.join(", "))]
+    NotFound {
+        /// The source as it was given.
+        place: String,
+        /// Some of the tags and digests that exist.
+        available: Vec<String>,
+    },
+    /// The contents do not describe a container image.
+    #[error("{place}: {problem}")]
+    Malformed {
+        /// The source as it was given.
+        place: String,
+        /// What is missing or malformed.
+        problem: String,
+    },
+    /// A blob or layer does not match its digest.
+    #[error("{place}: the image is damaged or was changed: {problem}")]
+    Corrupt {
+        /// The source as it was given.
+        place: String,
+        /// What does not match.
+        problem: String,
+    },
+}

@@ -1,0 +1,60 @@
+//! Notarizes and authenticates artifacts in a Quorate ledger: files, directories, commits, images and packages.
+//!
+//! An [`Artifact`] is hashed locally. Only its SHA-256 and a [`Record`] are written to the ledger, under a key of 64 lowercase
+//! hex digits, so artifacts with the same bytes share one record. The latest record determines the [`Verdict`].
+//!
+//! Start with [`Artifacts`], which finds and hashes artifacts, and pass them to a [`Notary`]. The two steps are separate so that
+//! an unreadable file is reported before anything is written. `examples/notarize.rs` is a complete application.
+//!
+//! # Features
+//!
+//! All features are enabled by default. Without them, the crate performs no I/O, needs no async runtime and compiles to
+//! WebAssembly. It then provides identities, records and verdicts, which the Python package and the web page share.
+//!
+//! | feature | adds |
+//! |---|---|
+//! | `client` | [`Notary`], and the [`Source`]s for files, directories, git repositories and lists of hashes |
+//! | `images` | container images as a source; implies `client` |
+//! | `sbom` | the parsers for CycloneDX and SPDX, which perform no I/O either |
+//!
+//! Input that needs a disabled feature is an error; it is never skipped.
+
+#![deny(missing_docs)]
+
+mod artifact;
+pub mod authorship;
+pub mod commit;
+#[cfg(feature = "client")]
+mod error;
+pub mod hash_list;
+#[cfg(feature = "client")]
+mod notary;
+#[cfg(feature = "client")]
+mod observer;
+mod package;
+mod record;
+#[cfg(feature = "sbom")]
+mod sbom;
+#[cfg(feature = "client")]
+mod source;
+mod verdict;
+pub mod wrapper;
+
+pub use artifact::{Artifact, Kind};
+pub use package::Package;
+pub use record::{Record, Size, Status};
+#[cfg(feature = "sbom")]
+pub use sbom::{Sbom, SbomError};
+#[cfg(feature = "images")]
+pub use source::ImagePlace;
+pub use verdict::{Outcome, Verdict};
+#[cfg(feature = "client")]
+pub use {
+    error::{Error, GitError, ImageError, SourceError},
+    notary::{
+        Assessment, Authentication, Claim, Filter, Finding, Inspection, ListedRecord, NotarizeOptions,
+        Notary, Recorded, Records, Requirements, receipt_file,
+    },
+    observer::{Notice, Observer, Skipped, Stage},
+    source::{Artifacts, Source},
+};

@@ -1,0 +1,196 @@
+//! Lists the records about artifacts in a span of time.
+//!
+//! Contract: they are read from the log, whose leaves are proven to have no gaps, so none can be withheld. The times of a log
+//! never fall, so the ends of the span are found by bisection, and the work grows with the span and not with the ledger.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use futures::TryStreamExt as _;
+use quorate_client::{
+    CertifiedCheckpoint, CheckpointOptions, Ledger, LogIndex, LogRecord, Micros, ReadOptions, Revision,
+    TransactionRecord,
+};
+
+use super::handle::Notary;
+use crate::error::Error;
+use crate::record::{Record, Status};
+use crate::verdict::Verdict;
+
+/// The log can only be read forwards, so it is read in windows. They grow up to this many leaves...
+const MAX_WINDOW: u64 = 1_024;
+/// ...while they hold fewer records than this; so many keys are read at once, too.
+const BATCH: usize = 500;
+
+/// Selects the records for [`Notary::list`]. The default selects all of them, newest first.
+#[derive(Debug, Clone, Default)]
+pub struct Filter {
+    /// Only records written at or after this time.
+    pub since: Option<Micros>,
+    /// Only records written before this time.
+    pub until: Option<Micros>,
+    /// Only the latest record of each artifact.
+    pub latest: bool,
+    /// Only artifacts that currently have this status.
+    pub status: Option<Status>,
+    /// Only records whose name contains this text.
+    pub name: Option<String>,
+    /// Only records that claim this signer.
+    pub signer: Option<String>,
+    /// Only records that this principal wrote.
+    pub author: Option<String>,
+    /// Only records that have all of this metadata.
+    pub attributes: Vec<(String, String)>,
+    /// Starts with the oldest record.
+    pub oldest_first: bool,
+}
+
+/// A record in the log, and the current state of its artifact.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct ListedRecord {
+    /// The record as it was written.
+    pub record: Record,
+    /// The log index of its transaction.
+    pub index: LogIndex,
+    /// The revision of the key that it created.
+    pub revision: Revision,
+    /// The time of its transaction.
+    pub time: Micros,
+    /// The principal that wrote it.
+    pub author: Option<String>,
+    /// The verdict for the current value of the key.
+    pub current: Verdict,
+    /// Whether this record is the current value.
+    pub latest: bool,
+}
+
+/// A listing in progress.
+#[derive(Debug)]
+pub struct Records {
+    ledger: Ledger,
+    filter: Filter,
+    checkpoint: Arc<CertifiedCheckpoint>,
+    /// The log indexes that are still to be read.
+    span: Range<u64>,
+    leaves: u64,
+}
+
+impl Notary {
+    /// Starts a listing that is proven complete up to the latest checkpoint.
+    pub async fn list(&self, filter: Filter) -> Result<Records, Error> {
+        let ledger = self.ledger.clone();
+        let checkpoint = ledger.checkpoint(CheckpointOptions::latest()).await?;
+        let mut span = 0..checkpoint.checkpoint().size.get();
+        if let Some(since) = filter.since {
+            span.start = first_leaf_from(&ledger, since, span.clone()).await?;
+        }
+        if let Some(until) = filter.until {
+            span.end = first_leaf_from(&ledger, until, span.clone()).await?;
+        }
+        Ok(Records { ledger, filter, checkpoint, span, leaves: 16 })
+    }
+}
+
+/// The first log index in a span whose leaf is not older than this; the end of the span if there is none.
+async fn first_leaf_from(ledger: &Ledger, wanted: Micros, mut span: Range<u64>) -> Result<u64, Error> {
+    while !span.is_empty() {
+        let middle = span.start.midpoint(span.end);
+        let mut leaf = ledger.transactions(LogIndex::new(middle), Some(LogIndex::new(middle + 1)), false);
+        let time = match leaf.try_next().await? {
+            Some(LogRecord::Transaction(transaction)) => transaction.time,
+            Some(LogRecord::Commit(commit)) => commit.leaf.time,
+            _ => {
+                return Err(Error::UnknownLeaf(LogIndex::new(middle)));
+            }
+        };
+        span = if time < wanted { middle + 1..span.end } else { span.start..middle };
+    }
+    Ok(span.start)
+}
+
+impl Records {
+    /// The checkpoint at which the listing ends.
+    pub fn checkpoint(&self) -> &CertifiedCheckpoint {
+        &self.checkpoint
+    }
+
+    /// Returns the next records, or `None` at the end. A page may be empty. After an error, the next call retries the same page.
+    pub async fn next_page(&mut self) -> Result<Option<Vec<ListedRecord>>, Error> {
+        let (ledger, filter) = (&self.ledger, &self.filter);
+        let Range { start, end } = self.span;
+        let leaves = self.leaves.min(end - start);
+        if leaves == 0 {
+            return Ok(None);
+        }
+        let first = if filter.oldest_first { start } else { end - leaves };
+        let mut log = ledger.transactions(LogIndex::new(first), Some(LogIndex::new(first + leaves)), true);
+        let mut rows = Vec::new();
+        while let Some(leaf) = log.try_next().await? {
+            if let LogRecord::Transaction(transaction) = leaf {
+                rows.extend(filter.rows_of(&transaction));
+            }
+        }
+        for batch in rows.chunks_mut(BATCH) {
+            add_present(ledger, batch).await?;
+        }
+        self.span = if filter.oldest_first { start + leaves..end } else { start..first };
+        self.leaves = if rows.len() < BATCH { MAX_WINDOW.min(leaves * 2) } else { leaves.div_ceil(2) };
+        rows.retain(|row| {
+            (row.latest || !filter.latest)
+                && filter.status.is_none_or(|status| row.current == Verdict::from(status))
+        });
+        if !filter.oldest_first {
+            rows.reverse();
+        }
+        Ok(Some(rows))
+    }
+}
+
+/// Fills in what the ledger says about these artifacts now.
+async fn add_present(ledger: &Ledger, rows: &mut [ListedRecord]) -> Result<(), Error> {
+    let mut keys: Vec<String> = rows.iter().map(|row| row.record.hash.clone()).collect();
+    keys.sort();
+    keys.dedup();
+    let reads = ledger.get_many(&keys, ReadOptions::new()).await?;
+    let values: BTreeMap<_, _> =
+        keys.iter().zip(reads).filter_map(|(key, read)| Some((key, read.value?))).collect();
+    for row in rows {
+        if let Some(value) = values.get(&row.record.hash) {
+            row.current = Verdict::of(row.record.hash.as_bytes(), Some(&value.value));
+            row.latest = row.revision == value.revision;
+        }
+    }
+    Ok(())
+}
+
+impl Filter {
+    fn rows_of(&self, transaction: &TransactionRecord) -> impl Iterator<Item = ListedRecord> {
+        let is_by_author = self.author.is_none() || self.author == transaction.author;
+        transaction.operations.iter().filter(move |_| is_by_author).filter_map(move |operation| {
+            let record = Record::read(&operation.key, &operation.value.as_ref()?.value)?;
+            self.wants(&record).then(|| ListedRecord {
+                record,
+                index: transaction.index,
+                revision: operation.revision,
+                time: transaction.time,
+                author: transaction.author.clone(),
+                current: Verdict::Unknown,
+                latest: false,
+            })
+        })
+    }
+
+    fn wants(&self, record: &Record) -> bool {
+        // Python writes numbers as numbers.
+        let as_text =
+            |value: &serde_json::Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+        self.name.as_ref().is_none_or(|name| record.name.contains(name))
+            && self.signer.as_ref().is_none_or(|signer| record.signer == *signer)
+            && self
+                .attributes
+                .iter()
+                .all(|(name, value)| record.metadata.get(name).map(as_text).as_ref() == Some(value))
+    }
+}

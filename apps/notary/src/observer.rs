@@ -1,0 +1,108 @@
+//! Progress reports and notices. The library prints nothing; the application decides what to show.
+
+use std::fmt;
+use std::path::PathBuf;
+
+use crate::artifact::Artifact;
+use crate::record::Status;
+
+/// Receives reports while an operation runs. The stages of one operation do not overlap. `()` ignores all reports.
+pub trait Observer: Send + Sync {
+    /// A stage starts, and will process `total` artifacts.
+    fn start(&self, _stage: Stage, _total: usize) {}
+
+    /// The current stage has processed `count` more artifacts.
+    fn advance(&self, _count: usize) {}
+
+    /// The current stage has completed, failed or been cancelled.
+    fn finish(&self) {}
+
+    /// Reports a notice immediately, so that it is not lost if the operation fails later.
+    fn notice(&self, _notice: &Notice) {}
+}
+
+impl Observer for () {}
+
+/// A part of an operation whose progress is reported.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Stage {
+    /// Hashing files.
+    Hashing,
+    /// Reading records.
+    Reading,
+    /// Writing records with this status.
+    Writing(Status),
+}
+
+/// A condition that does not stop the operation, but that the user may not expect.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Notice {
+    /// Several git references have the requested name.
+    AmbiguousRevision {
+        /// The path of the repository.
+        repository: PathBuf,
+        /// The warning that git printed.
+        message: String,
+    },
+    /// This package URL has no version. It does not match all versions.
+    UnversionedPackage(String),
+    /// This exclusion pattern matched nothing.
+    UnusedExclude(String),
+    /// This path matches an exclusion pattern, but is included because it is a source itself.
+    NotExcluded(PathBuf),
+    /// Some directory entries were not hashed.
+    Skipped(Skipped),
+    /// The SBOM that is being attached has no components.
+    EmptySbom(PathBuf),
+    /// This many components were not notarized because their keys have been written before.
+    ComponentsKept(usize),
+    /// One of the components that were kept is not trusted.
+    ComponentNotTrusted {
+        /// The component.
+        component: Artifact,
+        /// Its status, if it has a valid record.
+        status: Option<Status>,
+    },
+}
+
+/// Counts the directory entries that were not hashed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Skipped {
+    /// Symbolic links, which could lead out of the directory.
+    pub links: usize,
+    /// Sockets, pipes and devices.
+    pub special: usize,
+}
+
+impl fmt::Display for Skipped {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (self.links, self.special) {
+            (links, 0) => write!(f, "{links} symbolic links not followed"),
+            (0, special) => write!(f, "{special} sockets, pipes and devices not read"),
+            (links, special) => write!(
+                f,
+                "{links} symbolic links not followed, {special} sockets, pipes and devices not read"
+            ),
+        }
+    }
+}
+
+/// Finishes a stage when dropped, which covers errors and cancellation.
+pub(crate) struct Progress<'a>(&'a dyn Observer);
+
+impl<'a> Progress<'a> {
+    pub(crate) fn start(observer: &'a dyn Observer, stage: Stage, total: usize) -> Self {
+        observer.start(stage, total);
+        Self(observer)
+    }
+
+    pub(crate) fn advance(&self, count: usize) {
+        self.0.advance(count);
+    }
+}
+
+impl Drop for Progress<'_> {
+    fn drop(&mut self) {
+        self.0.finish();
+    }
+}

@@ -1,0 +1,98 @@
+//! Packages that are known by name: package URLs (<https://github.com/package-url/purl-spec>).
+//!
+//! Contract: the digest is the SHA-256 of `quorate package v1\n` and the URL in one spelling, `pkg:type/name@version#subpath`.
+//! Qualifiers are dropped: each tool writes others, and a version that is untrusted must be found whichever wrote the SBOM.
+
+use percent_encoding::percent_decode_str;
+use quorate_core::hash::sha256;
+
+use crate::artifact::{Artifact, Kind};
+
+/// A normalized package URL.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Package {
+    /// Type, namespace and name, with slashes between them.
+    path: String,
+    pub(crate) version: String,
+    subpath: String,
+}
+
+impl Package {
+    /// Returns `None` if `url` is not a package URL with a type and a name.
+    pub fn parse(url: &str) -> Option<Self> {
+        let decode = |text| percent_decode_str(text).decode_utf8_lossy().into_owned();
+        let rest = url.trim().strip_prefix("pkg:")?.trim_start_matches('/');
+        let (rest, subpath) = rest.split_once('#').unwrap_or((rest, ""));
+        let rest = rest.split_once('?').map_or(rest, |(rest, _)| rest);
+        // After a slash, an @ begins a scope of npm.
+        let (path, version) =
+            rest.rsplit_once('@').filter(|(path, _)| !path.ends_with('/')).unwrap_or((rest, ""));
+        let (kind, name) = path.split_once('/').filter(|(_, name)| !name.is_empty())?;
+        let (kind, name) = (kind.to_ascii_lowercase(), decode(name));
+        let name = match kind.as_str() {
+            "pypi" => name.to_lowercase().replace(['_', '.'], "-"),
+            "alpm" | "apk" | "bitbucket" | "composer" | "deb" | "github" | "golang" | "hex" | "nuget" => {
+                name.to_lowercase()
+            }
+            _ => name,
+        };
+        Some(Self { path: format!("{kind}/{name}"), version: decode(version), subpath: decode(subpath) })
+    }
+
+    /// A package of no known ecosystem.
+    pub fn generic(name: &str, version: &str) -> Self {
+        Self { path: format!("generic/{name}"), version: version.to_owned(), subpath: String::new() }
+    }
+
+    /// The artifact for this package. `kind` is [`Kind::Package`] or [`Kind::Component`], and does not affect the key.
+    pub fn artifact(&self, kind: Kind) -> Artifact {
+        let mut name = String::new();
+        for (mark, part) in [("pkg:", &self.path), ("@", &self.version), ("#", &self.subpath)] {
+            if !part.is_empty() {
+                // Only what would be read as something else is escaped.
+                let part =
+                    part.replace('%', "%25").replace('?', "%3F").replace('#', "%23").replace('@', "%40");
+                name.extend([mark, &part]);
+            }
+        }
+        let sha256 = sha256(&[b"quorate package v1\n", name.as_bytes()]);
+        Artifact { name, kind, size: 0, sha256, metadata: [].into() }
+    }
+}
+
+/// The metadata that holds the package URL of a component that is identified by its SHA-256.
+pub(crate) const PURL: &str = "purl";
+
+impl Artifact {
+    /// The package of a component that is known by its SHA-256: it may be untrusted by its name.
+    pub fn package(&self) -> Option<Self> {
+        Some(Package::parse(self.metadata.get(PURL)?)?.artifact(Kind::Component))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn artifact(url: &str) -> Artifact {
+        Package::parse(url).unwrap().artifact(Kind::Package)
+    }
+
+    #[test]
+    fn a_package_has_one_spelling_and_that_can_be_typed() {
+        for (written, spelling) in [
+            ("pkg:deb/debian/xz@1%3A5.6%2Bb1?arch=amd64&upstream=x@1", "pkg:deb/debian/xz@1:5.6+b1"),
+            ("pkg://PyPI/Zope.Interface_x@1.0RC", "pkg:pypi/zope-interface-x@1.0RC"),
+            ("pkg:npm/@babel/core@7.0.0", "pkg:npm/%40babel/core@7.0.0"),
+            ("pkg:npm/@babel/core", "pkg:npm/%40babel/core"),
+            ("pkg:golang/a.org/b@v1?type=module#c/d", "pkg:golang/a.org/b@v1#c/d"),
+            ("pkg:generic/C%23%2541@1", "pkg:generic/C%23%2541@1"),
+        ] {
+            assert_eq!(artifact(written).name, spelling);
+            assert_eq!(artifact(written), artifact(spelling));
+        }
+        for wrong in ["pkg:", "pkg:npm", "pkg:npm/", "npm/a@1"] {
+            assert_eq!(Package::parse(wrong), None, "{wrong}");
+        }
+    }
+}

@@ -1,0 +1,91 @@
+//! The set of hashed artifacts that an operation applies to.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+
+use quorate_core::hash::Hash;
+
+use super::collect::collect;
+use super::digest::{blocking, digest_all};
+use super::parse::Source;
+use crate::artifact::{Artifact, Kind};
+use crate::error::Error;
+use crate::observer::{Notice, Observer, Progress, Stage};
+
+/// Hashed artifacts, ready to be notarized or authenticated.
+///
+/// Use [`Artifacts::hash`] to read them from this machine, or convert a `Vec<Artifact>` if the digests are already known.
+#[derive(Debug, Clone, Default)]
+pub struct Artifacts {
+    all: Vec<Artifact>,
+    distinct: Vec<Artifact>,
+    notices: Vec<Notice>,
+    /// The repositories of the commits that were named individually.
+    pub(crate) repositories: BTreeMap<Hash, PathBuf>,
+}
+
+impl Artifacts {
+    /// Finds and hashes the artifacts of all sources. Fails if there are none, or if any cannot be read.
+    pub async fn hash(sources: impl Into<Vec<Source>>) -> Result<Self, Error> {
+        Self::hash_with(sources, &[], &()).await
+    }
+
+    /// Like [`Artifacts::hash`], with progress reports, and without the directory entries that match `exclude`: names (`.git`),
+    /// paths (`dist/tmp`) or patterns (`*.log`).
+    pub async fn hash_with(
+        sources: impl Into<Vec<Source>>,
+        exclude: &[String],
+        observer: &dyn Observer,
+    ) -> Result<Self, Error> {
+        let (sources, exclude): (Vec<Source>, _) = (sources.into(), exclude.to_vec());
+        let collected = blocking("the search", move || collect(&sources, &exclude)).await?;
+        let skipped = collected.skipped().map(Notice::Skipped);
+        let notices: Vec<Notice> = collected.warnings.into_iter().chain(skipped).collect();
+        notices.iter().for_each(|notice| observer.notice(notice));
+        let progress = Progress::start(observer, Stage::Hashing, collected.found.len());
+        let all = digest_all(collected.found, || progress.advance(1)).await?;
+        Ok(Self { notices, repositories: collected.repositories, ..Self::from(all) })
+    }
+
+    /// All artifacts, in the order in which they were found.
+    pub fn all(&self) -> &[Artifact] {
+        &self.all
+    }
+
+    /// One artifact for each key.
+    pub fn distinct(&self) -> &[Artifact] {
+        &self.distinct
+    }
+
+    /// The notices that were reported for these artifacts.
+    pub fn notices(&self) -> &[Notice] {
+        &self.notices
+    }
+
+    pub(crate) fn notify(&mut self, observer: &dyn Observer, notice: Notice) {
+        observer.notice(&notice);
+        self.notices.push(notice);
+    }
+
+    pub(crate) fn remove(&mut self, digests: &BTreeSet<Hash>) {
+        for artifacts in [&mut self.all, &mut self.distinct] {
+            artifacts.retain(|artifact| !digests.contains(&artifact.sha256));
+        }
+    }
+}
+
+impl From<Vec<Artifact>> for Artifacts {
+    fn from(all: Vec<Artifact>) -> Self {
+        let mut seen = BTreeSet::new();
+        // What an SBOM says of an artifact does not replace the artifact itself.
+        let (listed, named): (Vec<_>, Vec<_>) =
+            all.iter().partition(|artifact| artifact.kind == Kind::Component);
+        let distinct = named
+            .into_iter()
+            .chain(listed)
+            .filter(|artifact| seen.insert(artifact.sha256))
+            .cloned()
+            .collect();
+        Self { all, distinct, ..Self::default() }
+    }
+}

@@ -1,0 +1,273 @@
+//! Finds the artifacts that were named: walks directories, lists commits.
+
+use std::collections::BTreeMap;
+use std::ffi::OsStr;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use quorate_client::files::{FileError, read_list};
+use quorate_core::hash::Hash;
+
+use super::digest::{self, Found};
+use super::exclude::Excludes;
+use super::parse::Source;
+use super::{folder, git};
+use crate::artifact::{Artifact, Kind};
+use crate::error::{Error, SourceError};
+use crate::hash_list;
+use crate::observer::{Notice, Skipped};
+
+/// What was found, in the order of the arguments; within a directory, in the order of the names' bytes.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Collected {
+    /// Artifacts and files to be read.
+    pub(crate) found: Vec<Found>,
+    /// Symbolic links below directories: not followed, because they may lead out of them.
+    pub(crate) links: usize,
+    /// Sockets, pipes and devices: not read.
+    pub(crate) special: usize,
+    /// Where the commits are that were named one by one.
+    pub(crate) repositories: BTreeMap<Hash, PathBuf>,
+    /// What may not be as it was meant.
+    pub(crate) warnings: Vec<Notice>,
+}
+
+/// Finds everything but what is `excluded` below directories.
+pub(crate) fn collect(sources: &[Source], excluded: &[String]) -> Result<Collected, Error> {
+    let mut collected = Collected::default();
+    let mut excludes = Excludes::new(excluded);
+    for source in sources {
+        match source {
+            Source::Path(path) => collected.path(path, &mut excludes)?,
+            Source::Commits { repository, revision, all } => {
+                let commits = git::commits(repository, revision, *all, &mut collected.warnings)?;
+                if !all {
+                    collected
+                        .repositories
+                        .extend(commits.iter().map(|commit| (commit.sha256, repository.clone())));
+                }
+                collected.found.extend(commits.into_iter().map(Found::Ready));
+            }
+            Source::Hash(hash) => collected.found.push(Found::Ready(Artifact::from_hash(*hash))),
+            Source::Folder(root) => {
+                let paths = below(root, &mut excludes)?.into_iter().map(|(path, _)| path).collect();
+                collected.found.push(Found::Ready(folder::artifact(root, paths)?));
+            }
+            #[cfg(feature = "images")]
+            Source::Image(place) => collected.found.extend(place.read()?.into_iter().map(Found::Ready)),
+            Source::Package(package) => {
+                let artifact = package.artifact(Kind::Package);
+                if package.version.is_empty() {
+                    collected.warnings.push(Notice::UnversionedPackage(artifact.name.clone()));
+                }
+                collected.found.push(Found::Ready(artifact));
+            }
+            Source::Components(path) => collected.components(path)?,
+            Source::HashList(path) => {
+                let listed = hash_list::parse(&read_list(path)?)
+                    .map_err(|source| SourceError::HashList { path: path.clone(), source })?;
+                collected.found.extend(listed.into_iter().map(Found::Ready));
+            }
+        }
+    }
+    let unused = excludes.unused().map(|written| Notice::UnusedExclude(written.to_owned()));
+    collected.warnings.extend(unused);
+    if collected.found.is_empty() {
+        return Err(SourceError::NothingFound(collected.skipped()).into());
+    }
+    Ok(collected)
+}
+
+impl Artifact {
+    /// Hashes the single artifact that `name` refers to, in the syntax of [`Source::parse`]. Blocks while it reads.
+    pub fn identify(name: impl AsRef<OsStr>) -> Result<Self, Error> {
+        let name = name.as_ref();
+        let found = match Source::parse(name)? {
+            Source::Path(path) => return digest::file(path),
+            source => collect(&[source], &[])?.found,
+        };
+        match <[Found; 1]>::try_from(found) {
+            Ok([Found::Ready(artifact)]) => Ok(artifact),
+            _ => Err(SourceError::NotSingle(name.to_string_lossy().into_owned()).into()),
+        }
+    }
+}
+
+/// Returns the format and the components of an SBOM. `name` identifies the document in errors.
+#[cfg(feature = "sbom")]
+pub(crate) fn parse_sbom(name: impl ToString, bytes: &[u8]) -> Result<(&'static str, Vec<Artifact>), Error> {
+    let sbom = crate::sbom::Sbom::parse(bytes)
+        .map_err(|source| SourceError::Sbom { name: name.to_string(), source })?;
+    Ok((sbom.format, sbom.components))
+}
+
+#[cfg(not(feature = "sbom"))]
+pub(crate) fn parse_sbom(_: impl ToString, _: &[u8]) -> Result<(&'static str, Vec<Artifact>), Error> {
+    Err(Error::FeatureDisabled("sbom"))
+}
+
+impl Collected {
+    /// What was found and skipped; `None` if nothing was.
+    pub(crate) fn skipped(&self) -> Option<Skipped> {
+        (self.links + self.special > 0).then_some(Skipped { links: self.links, special: self.special })
+    }
+
+    /// A path that was named itself, so that a symbolic link is followed, and nothing leaves it out: `authenticate` must
+    /// not pass over an artifact that it is asked about.
+    fn path(&mut self, path: &Path, excludes: &mut Excludes) -> Result<(), Error> {
+        let metadata = fs::metadata(path).map_err(FileError::io("read", path))?;
+        let parent = path.parent().unwrap_or(path);
+        if excludes.leave_out(path, parent, metadata.is_dir()) {
+            self.warnings.push(Notice::NotExcluded(path.to_owned()));
+        }
+        if metadata.is_dir() {
+            return self.directory(path, excludes);
+        }
+        if !metadata.is_file() {
+            return Err(SourceError::NotFileOrDirectory(path.to_owned()).into());
+        }
+        self.found.push(Found::File(path.to_owned()));
+        Ok(())
+    }
+
+    fn directory(&mut self, directory: &Path, excludes: &mut Excludes) -> Result<(), Error> {
+        for (path, kind) in below(directory, excludes)? {
+            if kind.is_file() {
+                self.found.push(Found::File(path));
+            } else if kind.is_symlink() {
+                self.links += 1;
+            } else {
+                self.special += 1;
+            }
+        }
+        Ok(())
+    }
+
+    fn components(&mut self, path: &Path) -> Result<(), Error> {
+        let (_, components) = parse_sbom(path.display(), &read_list(path)?)?;
+        if components.is_empty() {
+            return Err(SourceError::EmptySbom(path.to_owned()).into());
+        }
+        self.found.extend(components.into_iter().map(Found::Ready));
+        Ok(())
+    }
+}
+
+/// Everything below a directory but directories. A list instead of recursion: whoever made it chose its depth.
+fn below(directory: &Path, excludes: &mut Excludes) -> Result<Vec<(PathBuf, fs::FileType)>, Error> {
+    let (mut pending, mut found) = (entries(directory)?, Vec::new());
+    while let Some(path) = pending.pop() {
+        let kind = fs::symlink_metadata(&path).map(|metadata| metadata.file_type());
+        // What is left out may vanish meanwhile, as temporary files do.
+        if excludes.leave_out(&path, directory, kind.as_ref().is_ok_and(|kind| kind.is_dir())) {
+            continue;
+        }
+        let kind = kind.map_err(FileError::io("read", &path))?;
+        if kind.is_dir() {
+            pending.append(&mut entries(&path)?);
+        } else {
+            found.push((path, kind));
+        }
+    }
+    Ok(found)
+}
+
+/// The paths in a directory, by name, the last one first.
+fn entries(directory: &Path) -> Result<Vec<PathBuf>, Error> {
+    let mut names = Vec::new();
+    for entry in fs::read_dir(directory).map_err(FileError::io("list", directory))? {
+        names.push(entry.map_err(FileError::io("list", directory))?.file_name());
+    }
+    names.sort_by(|one, other| other.cmp(one));
+    Ok(names.into_iter().map(|name| directory.join(name)).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::symlink;
+
+    use super::*;
+
+    fn tree() -> tempfile::TempDir {
+        let dir = tempfile::tempdir().unwrap();
+        for (name, text) in
+            [("b/two", "2"), ("b/deep/three", "3"), ("a", "1"), (".git/config", "x"), ("b.txt", "4")]
+        {
+            let path = dir.path().join(name);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, text).unwrap();
+        }
+        symlink("/etc/passwd", dir.path().join("b/link")).unwrap();
+        symlink(dir.path(), dir.path().join("b/loop")).unwrap();
+        dir
+    }
+
+    fn names(dir: &Path, collected: &Collected) -> Vec<String> {
+        let name = |found: &Found| match found {
+            Found::File(path) => path.strip_prefix(dir).unwrap().display().to_string(),
+            Found::Ready(artifact) => artifact.name.clone(),
+        };
+        collected.found.iter().map(name).collect()
+    }
+
+    #[test]
+    fn directories_are_walked_in_order_and_links_are_not_followed() {
+        let dir = tree();
+        let collected = collect(&[Source::Path(dir.path().into())], &[]).unwrap();
+        assert_eq!(names(dir.path(), &collected), [".git/config", "a", "b/deep/three", "b/two", "b.txt"]);
+        assert_eq!((collected.links, collected.special), (2, 0));
+        assert_eq!(collected.skipped().unwrap().to_string(), "2 symbolic links not followed");
+    }
+
+    #[test]
+    fn excluded_names_are_left_out_at_any_depth() {
+        let dir = tree();
+        let collected = collect(&[Source::Path(dir.path().into())], &[".git".into(), "deep".into()]).unwrap();
+        assert_eq!(names(dir.path(), &collected), ["a", "b/two", "b.txt"]);
+    }
+
+    #[test]
+    fn what_left_nothing_out_is_told() {
+        let dir = tree();
+        let sources = [Source::Path(dir.path().into())];
+        let written = ["*.txt", "b/deep/", ".git/", "a/", "b/gone"].map(str::to_owned);
+        let collected = collect(&sources, &written).unwrap();
+        assert_eq!(names(dir.path(), &collected), ["a", "b/two"]);
+        assert_eq!(collected.warnings, ["a/", "b/gone"].map(|unused| Notice::UnusedExclude(unused.into())));
+    }
+
+    #[test]
+    fn what_was_named_itself_is_never_left_out_and_that_is_told() {
+        let dir = tree();
+        let sources = ["a", "b"].map(|name| Source::Path(dir.path().join(name)));
+        let collected = collect(&sources, &["b".into()]).unwrap();
+        assert_eq!(names(dir.path(), &collected), ["a", "b/deep/three", "b/two"]);
+        assert_eq!(collected.warnings, [Notice::NotExcluded(dir.path().join("b"))]);
+    }
+
+    #[test]
+    fn a_link_that_was_named_itself_is_followed() {
+        let dir = tree();
+        symlink(dir.path().join("b"), dir.path().join("named")).unwrap();
+        let collected = collect(&[Source::Path(dir.path().join("named"))], &[]).unwrap();
+        assert_eq!(names(dir.path(), &collected), ["named/deep/three", "named/two"]);
+    }
+
+    #[test]
+    fn a_missing_path_and_an_empty_directory_are_errors() {
+        let dir = tempfile::tempdir().unwrap();
+        let error = collect(&[Source::Path(dir.path().into())], &[]).unwrap_err();
+        assert!(matches!(error, Error::Source(SourceError::NothingFound(None))), "{error}");
+        let error = collect(&[Source::Path(dir.path().join("gone"))], &[]).unwrap_err();
+        assert!(error.to_string().contains("gone"), "{error}");
+    }
+
+    #[test]
+    fn an_error_in_a_list_of_hashes_names_the_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("SHA256SUMS");
+        fs::write(&path, "# sums\napp.tar: OK\n").unwrap();
+        let error = collect(&[Source::HashList(path)], &[]).unwrap_err();
+        assert!(error.to_string().contains("SHA256SUMS: line 2"), "{error}");
+    }
+}

@@ -1,0 +1,126 @@
+//! The rule that decides whether an artifact may be used.
+//!
+//! Only the current value of the artifact's key counts. Additional requirements can reject a trusted artifact, but never change
+//! any other verdict.
+
+use serde::Serialize;
+
+use crate::record::{Record, Status};
+
+/// The result of authenticating one artifact. Only [`Verdict::Trusted`] permits its use.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[must_use]
+pub enum Verdict {
+    /// The artifact is recorded as trusted and meets all requirements.
+    Trusted,
+    /// The artifact is recorded as untrusted.
+    Untrusted,
+    /// The artifact is recorded as no longer maintained.
+    Unsupported,
+    /// The key has no value.
+    Unknown,
+    /// The value is not a record of this artifact.
+    Invalid,
+    /// The record does not claim the required signer.
+    OtherSigner,
+    /// The record was not written by a required principal, or not signed with a required key.
+    OtherAuthor,
+    /// An SBOM is required, but none is attached.
+    NoSbom,
+}
+
+/// The severity of a verdict, ordered from best to worst. The outcome of several artifacts is the maximum.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Outcome {
+    /// The artifact may be used.
+    Passed,
+    /// The artifact is no longer maintained.
+    Unsupported,
+    /// No record meets the requirements.
+    Unknown,
+    /// The artifact must not be used.
+    Untrusted,
+}
+
+impl Verdict {
+    /// The verdict for the current value of an artifact's key. The caller must have verified the read.
+    pub fn of(key: &[u8], value: Option<&[u8]>) -> Self {
+        Self::with_record(key, value).0
+    }
+
+    /// Like [`Verdict::of`], and also returns the record if the value is one.
+    pub fn with_record(key: &[u8], value: Option<&[u8]>) -> (Self, Option<Record>) {
+        match value.map(|value| Record::read(key, value)) {
+            None => (Self::Unknown, None),
+            Some(None) => (Self::Invalid, None),
+            Some(Some(record)) => (record.status.into(), Some(record)),
+        }
+    }
+
+    /// Requires that the record claims a particular signer.
+    pub fn require_signer(self, claimed: Option<&str>, required: &str) -> Self {
+        if self == Self::Trusted && claimed != Some(required) { Self::OtherSigner } else { self }
+    }
+
+    /// Requires that the author, a principal or the id of a signing key, is in `allowed`. An empty list allows no author.
+    pub fn require_author<T: PartialEq>(self, author: Option<T>, allowed: &[T]) -> Self {
+        let is_allowed = author.is_some_and(|author| allowed.contains(&author));
+        if self == Self::Trusted && !is_allowed { Self::OtherAuthor } else { self }
+    }
+
+    /// The severity of the verdict.
+    pub const fn outcome(self) -> Outcome {
+        match self {
+            Self::Trusted => Outcome::Passed,
+            Self::Unsupported => Outcome::Unsupported,
+            // An invalid value may have overwritten a record that said "untrusted".
+            Self::Untrusted | Self::Invalid => Outcome::Untrusted,
+            Self::Unknown | Self::OtherSigner | Self::OtherAuthor | Self::NoSbom => Outcome::Unknown,
+        }
+    }
+
+    /// The stable name that is used in JSON output.
+    pub const fn word(self) -> &'static str {
+        match self {
+            Self::Trusted => Status::Trusted.word(),
+            Self::Untrusted => Status::Untrusted.word(),
+            Self::Unsupported => Status::Unsupported.word(),
+            Self::Unknown => "unknown",
+            Self::Invalid => "invalid",
+            Self::OtherSigner => "other_signer",
+            Self::OtherAuthor => "other_author",
+            Self::NoSbom => "no_sbom",
+        }
+    }
+}
+
+impl From<Status> for Verdict {
+    fn from(status: Status) -> Self {
+        match status {
+            Status::Trusted => Self::Trusted,
+            Status::Untrusted => Self::Untrusted,
+            Status::Unsupported => Self::Unsupported,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_requirement_changes_only_a_trusted_verdict() {
+        for verdict in [Verdict::Untrusted, Verdict::Unsupported, Verdict::Unknown, Verdict::Invalid] {
+            for name in [None, Some("ci"), Some("me")] {
+                assert_eq!(verdict.require_signer(name, "ci").require_author(name, &["ci"]), verdict);
+            }
+        }
+        assert_eq!(Verdict::Trusted.require_author(Some("ci"), &[]), Verdict::OtherAuthor);
+    }
+
+    #[test]
+    fn an_invalid_value_is_as_severe_as_an_untrusted_record() {
+        assert_eq!(Verdict::of(b"key", Some(b"{}")).outcome(), Outcome::Untrusted);
+    }
+}

@@ -1,0 +1,153 @@
+//! Exit codes and advice for the errors of `quorate-notary`.
+
+use quorate_notary::authorship::AuthorshipError;
+use quorate_notary::{Error, GitError, ImageError, SourceError};
+
+use super::{CliError, Exit};
+use crate::output::text;
+
+impl From<Error> for CliError {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::Client(error) => error.into(),
+            Error::File(error) => error.into(),
+            Error::Authorship(error) => error.into(),
+            Error::Source(error) => source_error(&error),
+            Error::Git(error) => git_error(&error),
+            Error::Image(error) => image_error(&error),
+            Error::Receipt { .. } => {
+                Self::unverified(error, "`quorate policy show` shows whose signatures are required")
+            }
+            Error::SbomWithoutSubject => Self::usage(
+                "--sbom has nothing to be attached to",
+                "also name the artifact that it describes",
+            ),
+            Error::SbomChanged(_) => Self::unverified(
+                error,
+                "`quorate history KEY` shows when; `quorate notarize ARTIFACT --sbom FILE` attaches it again",
+            ),
+            Error::Incomplete { recorded, total, source } => Self::Partly {
+                done: format!(
+                    "{} of {} are certainly recorded",
+                    text::thousands(recorded),
+                    text::count(total, "artifact")
+                ),
+                next: "run the same command again once the cause is gone; artifacts that are already \
+                       recorded get one more record, which does no harm"
+                    .to_owned(),
+                source: Box::new((*source).into()),
+            },
+            Error::UnknownLeaf(_) | Error::FeatureDisabled(_) | Error::Internal(_) => Self::other(error),
+        }
+    }
+}
+
+impl From<AuthorshipError> for CliError {
+    fn from(error: AuthorshipError) -> Self {
+        match error {
+            AuthorshipError::Origin(_) => Self::other(error),
+            AuthorshipError::Forged { .. } => Self::unverified(
+                error,
+                "the nodes certified a forged signature: keep the receipt, and stop relying on this cluster until it is explained",
+            ),
+        }
+    }
+}
+
+fn source_error(error: &SourceError) -> CliError {
+    let next: &str = match error {
+        SourceError::InvalidHash { .. } => "write a hash as hash: and the 64 hex digits of a SHA-256",
+        SourceError::InvalidCommit(_) => {
+            "write a commit as git://PATH@REV, such as git://.@HEAD or git://.@v1.0..v1.1"
+        }
+        SourceError::InvalidRevision(_) => "name a commit, a branch, a tag, or a range such as v1.0..v1.1",
+        SourceError::InvalidPackage(_) => "write pkg:TYPE/NAME@VERSION, such as pkg:pypi/six@1.16.0",
+        SourceError::MissingPath(scheme) => &format!("write {scheme}://PATH"),
+        SourceError::NothingFound(_) => {
+            "name files, directories that hold files, git://PATH@REV, --git RANGE, hash:HEX, or --hashes LIST"
+        }
+        SourceError::NotSingle(_) => {
+            "name a single one: a file, git://PATH@REV, oci://PATH@sha256:HEX, or hash:HEX"
+        }
+        SourceError::NotFileOrDirectory(_) => {
+            "name regular files; to record something else, hash it yourself and give hash:HEX"
+        }
+        SourceError::SpecialFileInDirectory(_) => "leave it out with --exclude",
+        SourceError::EmptyDirectory(_) => "check the path",
+        SourceError::EmptySbom(_) => "check what the tool that wrote it has looked at",
+        SourceError::Sbom { .. } => "give CycloneDX as JSON or XML, or SPDX as JSON or tag-value",
+        SourceError::HashList { .. } => {
+            "write the list with `sha256sum FILE... > LIST`: an artifact is known by its SHA-256 alone"
+        }
+    };
+    CliError::usage(error, next)
+}
+
+fn git_error(error: &GitError) -> CliError {
+    let (exit, next) = match error {
+        GitError::Failed { .. } => {
+            (Exit::Error, "`git -C PATH rev-parse REV` shows whether git knows the revision")
+        }
+        GitError::MissingSubmodule(_) => (Exit::Error, "`git submodule update --init` checks it out"),
+        GitError::MissingHistory { .. } => (
+            Exit::Error,
+            "`git fetch --unshallow` completes a shallow clone; git://PATH@REV needs only the commit itself",
+        ),
+        GitError::WrongObject { .. } => {
+            (Exit::Unverified, "`git fsck` checks the repository; a fresh clone has the right commit")
+        }
+    };
+    CliError::message(exit, error, next)
+}
+
+fn image_error(error: &ImageError) -> CliError {
+    let piped = |program: &str, image: &str| {
+        format!("or pipe `{program} save {image}` into the same command with oci://-")
+    };
+    match error {
+        ImageError::InvalidName { program, .. } => CliError::usage(
+            error,
+            format!("write {program}://NAME:TAG, {program}://NAME@sha256:HEX or {program}://ID"),
+        ),
+        ImageError::UnsupportedHost { program, image, .. } => {
+            CliError::usage(error, format!("set it to unix://PATH, {}", piped(program, image)))
+        }
+        ImageError::Export { program, variable, image, .. } => {
+            let next = format!(
+                "the daemon must run and have the image (`{program} pull`); name another socket with \
+                 {variable}=unix://PATH, {}",
+                piped(program, image)
+            );
+            CliError::message(Exit::Error, error, next)
+        }
+        ImageError::Archive { .. } => CliError::usage(
+            error,
+            "`docker save` and `podman save` write one; it may be compressed with gzip or zstd",
+        ),
+        ImageError::NotFound { .. } => {
+            CliError::usage(error, "write oci://PATH:TAG or oci://PATH@sha256:HEX; oci://PATH means all")
+        }
+        ImageError::Malformed { .. } => CliError::usage(
+            error,
+            "name an OCI layout, or an archive that `docker save` or `podman save` wrote; oci://PATH:TAG takes one image of it",
+        ),
+        ImageError::Corrupt { .. } => {
+            CliError::unverified(error, "do not run it; get it again from where it came from")
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_keep_their_exit_codes_and_advice() {
+        let exit = |error: Error| CliError::from(error).exit();
+        let failed = || GitError::Failed { repository: ".".into(), message: String::new() };
+        assert_eq!(exit(SourceError::NothingFound(None).into()).0.code(), 2);
+        assert_eq!(exit(failed().into()).0.code(), 1);
+        let shallow = GitError::MissingHistory { revision: "HEAD".into(), source: Box::new(failed()) };
+        assert!(exit(shallow.into()).1.unwrap().contains("--unshallow"));
+    }
+}

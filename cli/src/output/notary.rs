@@ -1,0 +1,115 @@
+//! Presents the progress, notices and records of `quorate-notary`.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use indicatif::ProgressBar;
+use quorate_client::{LogIndex, Revision};
+use quorate_notary::{Artifacts, Kind, Notice, Observer, Record, Stage, Status};
+
+use super::{Output, json, text};
+
+/// Shows progress bars and notices on stderr.
+pub(crate) struct Reporter {
+    output: Output,
+    bar: Mutex<ProgressBar>,
+}
+
+impl Reporter {
+    pub(crate) fn new(output: Output) -> Self {
+        Self { output, bar: Mutex::new(ProgressBar::hidden()) }
+    }
+
+    fn bar(&self) -> MutexGuard<'_, ProgressBar> {
+        self.bar.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Observer for Reporter {
+    fn start(&self, stage: Stage, total: usize) {
+        let label = match stage {
+            Stage::Hashing => "hashing",
+            Stage::Reading => "reading",
+            Stage::Writing(Status::Trusted) => "notarizing",
+            Stage::Writing(_) => "recording",
+        };
+        *self.bar() = self.output.progress_bar(label, total);
+    }
+
+    fn advance(&self, count: usize) {
+        self.bar().inc(count as u64);
+    }
+
+    fn finish(&self) {
+        self.bar().finish_and_clear();
+    }
+
+    fn notice(&self, notice: &Notice) {
+        if is_warning(notice) {
+            self.output.warn(&message(notice))
+        } else {
+            self.output.hint(&message(notice))
+        }
+    }
+}
+
+/// The `warnings` field of a JSON or YAML result.
+pub(crate) fn warnings(artifacts: &Artifacts) -> Vec<String> {
+    artifacts.notices().iter().filter(|notice| is_warning(notice)).map(message).collect()
+}
+
+fn is_warning(notice: &Notice) -> bool {
+    !matches!(notice, Notice::Skipped(_) | Notice::ComponentsKept(_))
+}
+
+fn message(notice: &Notice) -> String {
+    match notice {
+        Notice::AmbiguousRevision { repository, message } => format!(
+            "git in {}: {message} Write refs/tags/NAME for the tag, refs/heads/NAME for the branch.",
+            repository.display()
+        ),
+        Notice::UnversionedPackage(url) => format!("{url} does not stand for all versions: add @VERSION"),
+        Notice::UnusedExclude(pattern) => format!(
+            "--exclude '{pattern}' left nothing out: no file or folder that was found has this name or path"
+        ),
+        Notice::NotExcluded(path) => format!(
+            "{} is not left out: it was named itself, perhaps by the shell for a *; --exclude applies below directories",
+            path.display()
+        ),
+        Notice::Skipped(skipped) => skipped.to_string(),
+        Notice::EmptySbom(path) => format!("the SBOM {} lists no component", path.display()),
+        Notice::ComponentsKept(count) => {
+            format!("recorded before, and left so: {}", text::count(*count, "component"))
+        }
+        Notice::ComponentNotTrusted { component, status } => format!(
+            "{} stays {}; `quorate notarize hash:{}` trusts it again",
+            text::line(&component.name),
+            status.map_or("without a valid record", Status::word),
+            component.key()
+        ),
+    }
+}
+
+impl json::Artifact {
+    /// A record, with the position at which it was written.
+    pub(crate) fn of_record(record: &Record, index: LogIndex, revision: Revision) -> Self {
+        Self {
+            name: record.name.clone(),
+            artifact: Kind::from_word(&record.kind).map_or("other", Kind::word),
+            sha256: record.hash.clone(),
+            status: record.status.word(),
+            claimed_signer: record.claimed_signer().map(str::to_owned),
+            index: Some(index.to_string()),
+            revision: Some(revision.to_string()),
+            receipt: None,
+        }
+    }
+}
+
+/// The author, and what that rests on, for people.
+pub(crate) fn author(author: Option<&str>, signed_by: Option<&str>) -> String {
+    let author = author.map_or_else(|| "not shown".to_owned(), text::line);
+    match signed_by {
+        Some(key) => format!("{author} (signed with the key {key})"),
+        None => format!("{author} (unverified, reported by the leader)"),
+    }
+}
