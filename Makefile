@@ -1,23 +1,31 @@
-# `make demo` shows the product, `make test` checks everything. Both install what they need on a bare Debian 12 with Rust.
-# There is one build profile (see Cargo.toml), so RocksDB, which takes many minutes to compile, is compiled once.
+# `make demo` shows the product and `make test` tests it. Both install what they need on a bare Debian 12 with Rust.
+# CONTRIBUTING.md describes the three tiers of tests.
 SHELL := /bin/bash
+MAKEFLAGS += --no-print-directory
 CARGO_TARGET_DIR ?= $(CURDIR)/target
 export CARGO_TARGET_DIR
-# The compilers in this folder take a fraction of the time for RocksDB and for tests, and say how.
-export PATH := $(CURDIR)/tools/compilers:$(PATH)
-QUORATE := $(CARGO_TARGET_DIR)/debug/quorate
+DEBUG := $(CARGO_TARGET_DIR)/debug
+RELEASE := $(CARGO_TARGET_DIR)/release
+QUORATE := $(RELEASE)/quorate
+# Always the whole workspace: cargo selects features by the packages it is given, and other features compile dependencies again.
+TEST := cargo test --locked --workspace
 
-.PHONY: help setup build build-all demo lies drills life hostile test fmt lint doc unit audit deploy-test python bench compare curves audit-figures completeness jepsen sick-nodes package package-test clean
-
+.PHONY: help
 help:
 	@echo 'make demo            three nodes, real files, a killed leader, every answer proven'
-	@echo 'make test            every check; its parts: fmt lint doc audit deploy-test python web operator fuzz-short simulation-short unit'
 	@echo 'make build           the quorate binary: $(QUORATE)'
-	@echo 'make package         a Debian package of it (docs/install.md); package-test runs a cluster from it, as root'
-	@echo 'make archive         a tar archive for any Linux with glibc 2.28; archive-test runs it on Debian 11, as root'
-	@echo 'make monitoring      deploy/monitoring anew, after a change of metrics or of tools/monitoring'
-	@echo 'make traces-test     nodes with the feature otel send to a real receiver (docs/operations/traces.md)'
 	@echo 'make page            the page for browsers, which the next build contains, and the npm package (docs/web.md)'
+	@echo 'make monitoring      regenerates deploy/monitoring after a change of metrics or of tools/monitoring'
+	@echo 'packaging (docs/install.md):'
+	@echo 'make package         a Debian package; package-test runs a cluster from it, as root'
+	@echo 'make archive         a tar archive for any Linux with glibc 2.28; archive-test runs it on Debian 11, as root'
+	@echo 'make wheel           the client-only command, for pip and pipx; wheel-test uses it against a cluster'
+	@echo 'testing (CONTRIBUTING.md):'
+	@echo 'make check           format, lints and unit tests'
+	@echo 'make test            that, and every feature end to end'
+	@echo 'make test-long       takes hours and needs root: $(LONG_TESTS)'
+	@echo 'make release-test    the cluster tests against the release build'
+	@echo 'make traces-test     nodes with the feature otel send to a real receiver (docs/operations/traces.md)'
 	@echo 'make life            the whole life of a cluster with a million keys (KEYS=20000: fewer)'
 	@echo 'make hostile         ten minutes of hostile input while an honest client writes (SECONDS_OF_INPUT=60: less)'
 	@echo 'make drills          each fault of the runbook and each task of an operator; is all true that the nodes say?'
@@ -37,56 +45,73 @@ help:
 	@echo 'make audit-figures   what an auditor costs'
 	@echo 'make sick-nodes      what one sick node costs everybody; needs root (docs/reliability.md)'
 
+# Building
+
+.PHONY: setup setup-tests page build build-all build-tools build-examples demo monitoring clean
 setup:
 	@tools/setup
 
-# Always the whole workspace: cargo chooses features by the packages it is given, and other features would compile the
-# dependencies again.
-build: setup page
-	cargo build --locked --workspace
+setup-tests: setup
+	@tools/setup --tests
 
-# Not the benchmarks: only `make bench` runs them, and the lints check them.
-build-all: setup page
+# Before cargo, which embeds the page: otherwise the program would be compiled twice.
+page: setup
+	client/web/build
+
+build: page
+	cargo build --locked --release
+
+# Everything that `make test` runs. Benchmarks are only linted.
+build-all: page
 	cargo build --locked --workspace --bins --tests --examples
 
-# Only what it shows: without the page and the other programs.
+# Optimised drivers of the long tests.
+build-tools: build
+	cargo build --locked --release -p quorate-cli -p quorate-jepsen -p quorate-liar
+
+build-examples: build
+	cargo build --locked --release --workspace --examples
+
+# A debug build, which is ready sooner. The example selects the features of the tests, so that `make test` reuses this build.
 demo: setup
-	cargo build --locked --workspace --bin quorate --bin quorate-liar
-	tools/demo $(QUORATE) $(CARGO_TARGET_DIR)/debug/quorate-liar
+	cargo build --locked --workspace --bin quorate --bin quorate-liar --example notarize
+	tools/demo $(DEBUG)/quorate $(DEBUG)/quorate-liar
+	@echo "These are the times of a debug build. 'make build' builds the optimised program."
 
-# Tests print these tables; `make test` runs them too. One at a time, so that their lines do not mix.
-lies: build-all
-	QUORATE_BIN=$(QUORATE) cargo test --locked --workspace --test lies -- --nocapture --test-threads 1 table
+monitoring: build-all
+	tools/monitoring/generate.py $(DEBUG)/quorate deploy/monitoring
 
-# One at a time, so that no drill is slowed down by another.
-drills: build-all
-	QUORATE_BIN=$(QUORATE) cargo test --locked --workspace --test cluster -- --nocapture --test-threads 1 \
-		runbook:: drills:: disk_full:: missing_data:: upgrade::
-	QUORATE_BIN=$(QUORATE) cargo test --locked --workspace --test drills -- --nocapture --test-threads 1
-	QUORATE_BIN=$(QUORATE) $(CARGO_TARGET_DIR)/debug/examples/drills
+clean:
+	cargo clean
 
-KEYS ?= 1000000
+# Packaging
 
-life: setup
-	cargo build --locked --workspace --bins --examples
-	QUORATE_BIN=$(QUORATE) $(CARGO_TARGET_DIR)/debug/examples/life --keys $(KEYS)
+.PHONY: package portable archive wheel
+PORTABLE := $(CARGO_TARGET_DIR)/portable/bin/quorate
 
-SECONDS_OF_INPUT ?= 600
-SEED ?= 1
+package: build
+	rm -f $(CARGO_TARGET_DIR)/package/{*.deb*,SHA256SUMS*}
+	tools/package $(QUORATE) $(CARGO_TARGET_DIR)/package
 
-hostile: setup
-	cargo build --locked --workspace --bins --examples
-	QUORATE_BIN=$(QUORATE) $(CARGO_TARGET_DIR)/debug/examples/hostile --seconds $(SECONDS_OF_INPUT) --seed $(SEED)
+# Builds the last commit with the command that docs/install.md gives to users without a clone.
+portable: page
+	@git diff --quiet HEAD || { echo 'the archive is built from the last commit: commit or stash your changes' >&2; exit 1; }
+	QUORATE_PAGE=$(CURDIR)/client/web/embedded tools/portable cargo install --locked --git file://$(CURDIR) --rev $$(git rev-parse HEAD) \
+		--config .cargo/config.toml --root $(CARGO_TARGET_DIR)/portable quorate-cli
 
-# The tests leave the processors idle half of the time, so what only compiles is done meanwhile. That and the fuzzer say nothing
-# unless they fail, so that the output ends with the tests' summary.
-test: setup page fmt lint audit deploy-test python web operator simulation-short
-	@$(MAKE) --no-print-directory -j --assume-old=build-all unit meanwhile
-	@$(MAKE) fuzz-short >/dev/null
+archive: portable
+	tools/archive $(PORTABLE) $(CARGO_TARGET_DIR)/package
 
-.PHONY: meanwhile
-meanwhile:
-	@said="$$(nice $(MAKE) -j1 doc fuzz-build 2>&1)" || { echo "$$said" >&2; exit 1; }
+wheel: page
+	tools/wheel $(CARGO_TARGET_DIR)/package
+
+# make check
+
+.PHONY: check fmt lint unit
+# Many unit tests wait for timers or the disk, so the lints run at the same time.
+check: setup fmt
+	$(TEST) --lib --bins --no-run --quiet
+	@$(MAKE) -j unit background-lint
 
 fmt:
 	cargo fmt --all --check
@@ -94,79 +119,156 @@ fmt:
 lint: setup
 	cargo clippy --locked --workspace --all-targets --features otel,fuzzing -- -D warnings
 
-doc: setup
-	RUSTDOCFLAGS='-D warnings -A rustdoc::private_intra_doc_links' cargo doc --locked --workspace --features otel --no-deps --document-private-items
+unit: setup
+	$(TEST) --lib --bins --quiet
 
-unit: build-all
-	@tools/setup --tests
-	QUORATE_BIN=$(QUORATE) cargo test --locked --workspace
+# Runs a target at the lowest priority, and prints its output only if it fails. The pause lets the tests take cargo's lock first.
+background-%:
+	@sleep 3; output="$$(nice -n 19 $(MAKE) -j1 --assume-old=build-all $* 2>&1)" || { echo "$$output" >&2; exit 1; }
 
-audit: setup
-	tools/audit
+# make test
+
+.PHONY: test end-to-end rust deploy-test web python cpu-bound lint-client doc audit python-build operator simulation-short
+# Tests of clusters often leave the CPUs idle, so the checks that do not depend on timing run at the same time.
+test: setup-tests fmt build-all
+	@$(MAKE) -j end-to-end background-cpu-bound
+
+end-to-end:
+	@$(MAKE) -j1 --assume-old=build-all rust deploy-test web python
+
+cpu-bound: python-build lint lint-client doc audit operator simulation-short
+
+rust: setup-tests build-all
+	$(TEST) --no-fail-fast
 
 deploy-test: build-all
-	tools/deploy-test $(QUORATE)
+	tools/deploy-test $(DEBUG)/quorate
 
-package: build
-	rm -f $(CARGO_TARGET_DIR)/package/{*.deb*,SHA256SUMS*}
-	tools/package $(QUORATE) $(CARGO_TARGET_DIR)/package
+# The page and the npm package, in Chromium.
+web: setup-tests build-all
+	client/web/check $(DEBUG)/quorate
+
+python: build-all
+	client/python/check $(DEBUG)/quorate
+
+python-build:
+	client/python/check --build
+
+# With the options of `lint`, so that no dependency is checked again.
+lint-client: setup
+	cargo clippy --locked --workspace --all-targets --no-default-features --features quorate-node/otel,fuzzing -- -D warnings
+
+# The examples and features are there for the same reason.
+doc: setup
+	RUSTDOCFLAGS='-D warnings -A rustdoc::private_intra_doc_links' \
+		cargo doc --locked --workspace --lib --bins --example notarize --features otel,fuzzing --no-deps --document-private-items
+
+audit:
+	tools/audit
+
+operator:
+	deploy/operator/check
+
+# Only short runs are compared: long ones might diverge (docs/reliability.md).
+simulation-short: build-all
+	$(DEBUG)/examples/simulate --runs 4 --seconds 150
+	$(DEBUG)/examples/simulate --runs 4 --seconds 30 --twice
+
+# make test-long
+
+LONG_TESTS := release-test fuzz-short wheel-test package-test archive-test traces-test import kubernetes completeness life hostile \
+	network-matrix simulation jepsen
+.PHONY: test-long $(LONG_TESTS) fuzz planted-bugs lies drills
+KEYS ?= 1000000
+SEED ?= 1
+SEEDS ?= 2000
+RUNS ?= 12
+SECONDS_EACH ?= 900
+SECONDS_OF_INPUT ?= 600
+IDLE_SECONDS ?= 300
+JEPSEN := $(RELEASE)/quorate-jepsen --quorate $(QUORATE)
+
+# One hour of faults and ten simulated hours. On their own, `make jepsen` and `make simulation` run longer.
+test-long:
+	@$(MAKE) -j1 --keep-going $(LONG_TESTS) RUNS=4 SEEDS=200
+
+release-test: setup-tests build-tools build-examples build-all
+	QUORATE_BIN=$(QUORATE) $(TEST) --test cluster
+
+fuzz-short: setup
+	tests/fuzz/run short
+
+fuzz: setup
+	tests/fuzz/run long
+
+wheel-test: build
+	tools/deploy-test $(QUORATE) wheel
 
 package-test: build
 	tools/deploy-test $(QUORATE) package debian
 
-.PHONY: portable archive archive-test monitoring traces-test
-PORTABLE := $(CARGO_TARGET_DIR)/portable/bin/quorate
-
-# Of the last commit, by the command that docs/install.md gives to those without a clone.
-portable: setup page
-	@git diff --quiet HEAD || { echo 'the archive is built from the last commit: commit or stash your changes' >&2; exit 1; }
-	QUORATE_PAGE=$(CURDIR)/client/web/embedded tools/portable cargo install --locked --profile dev --git file://$(CURDIR) --rev $$(git rev-parse HEAD) \
-		--config .cargo/config.toml --root $(CARGO_TARGET_DIR)/portable quorate-cli
-
-archive: portable
-	tools/archive $(PORTABLE) $(CARGO_TARGET_DIR)/package
-
 archive-test: portable
 	tools/deploy-test $(PORTABLE) archive
 
-monitoring: build
-	tools/monitoring/generate.py $(QUORATE) deploy/monitoring
-
 traces-test: setup
-	cargo build --locked --workspace --features otel
-	tools/deploy-test $(QUORATE) traces
+	cargo build --locked --features otel
+	tools/deploy-test $(DEBUG)/quorate traces
 
-# The Python package, in a virtual environment of its own.
-python: build-all
-	client/python/check $(QUORATE)
+# Builds immudb the first time, which takes minutes. From then on `make test` imports a small one too.
+import: build
+	tests/compare/import --quorate $(QUORATE) --programs $(CARGO_TARGET_DIR)/immudb
 
-# Before cargo, which puts the page into the program: afterwards, the command line would be compiled twice.
-.PHONY: page web
-page: setup
-	client/web/build
-
-# The page and the npm package, in Chromium.
-web: build-all
-	@tools/setup --tests
-	client/web/check $(QUORATE)
-
-# The scenarios are skipped until `make kubernetes` has installed their programs.
-.PHONY: operator kubernetes
-operator: build-all
-	deploy/operator/check
-	tests/kubernetes/run manifests newcomer
-
-kubernetes: build
+kubernetes: build-tools operator
 	tests/kubernetes/install $(CARGO_TARGET_DIR)/kubernetes
-	deploy/operator/check
 	QUORATE_NEED_KUBERNETES=1 tests/kubernetes/run
 	QUORATE_OPERATOR_BIN=$(CARGO_TARGET_DIR)/operator/debug/quorate-operator tools/deploy-test $(QUORATE) operator_image
 
-# With the profile of the shipped binary, so that its dependencies are not compiled again.
-bench: setup
-	cargo bench --locked --profile dev -p quorate-core -p quorate-ledger --benches
+# The test of the same name, with a million keys instead of 4,000.
+completeness: build
+	QUORATE_BIN=$(QUORATE) QUORATE_TEST_KEYS=1000000 cargo test --locked --release --workspace --test cluster -- --nocapture completeness::
 
-compare: build-all
+life: build-examples
+	QUORATE_BIN=$(QUORATE) $(RELEASE)/examples/life --keys $(KEYS)
+
+hostile: build-examples
+	QUORATE_BIN=$(QUORATE) $(RELEASE)/examples/hostile --seconds $(SECONDS_OF_INPUT) --seed $(SEED)
+
+network-matrix: build-tools
+	$(JEPSEN) matrix --idle-seconds $(IDLE_SECONDS) --out $(CARGO_TARGET_DIR)/network-matrix
+
+# These two skip the runs that are recorded for this commit, so they can be interrupted and resumed.
+COMMIT = $(shell git describe --always --dirty)
+
+simulation: build-examples
+	$(RELEASE)/examples/simulate --seed $(SEED) --runs $(SEEDS) --record $(CARGO_TARGET_DIR)/simulation-$(COMMIT).jsonl
+
+jepsen: build-tools
+	$(JEPSEN) run --seconds $(SECONDS_EACH) --seed $(SEED) --runs $(RUNS) --out $(CARGO_TARGET_DIR)/jepsen/$(COMMIT)
+	$(JEPSEN) summary $(CARGO_TARGET_DIR)/jepsen/$(COMMIT)
+
+# Compiles a copy of everything the first time.
+planted-bugs: build-tools
+	jepsen/planted-bugs --judge $(RELEASE)/quorate-jepsen --folder $(CARGO_TARGET_DIR)/planted-bugs
+	jepsen/planted-bugs --simulation --folder $(CARGO_TARGET_DIR)/planted-bugs
+
+# Tests print these tables; `make test` runs them too. One at a time, so that their lines do not mix.
+lies: build-all
+	$(TEST) --test lies -- --nocapture --test-threads 1 table
+
+# One at a time, so that no drill is slowed down by another.
+drills: build build-all
+	QUORATE_BIN=$(QUORATE) $(TEST) --test cluster -- --nocapture --test-threads 1 \
+		runbook:: drills:: disk_full:: missing_data:: upgrade::
+	QUORATE_BIN=$(QUORATE) $(TEST) --test drills -- --nocapture --test-threads 1
+	QUORATE_BIN=$(QUORATE) $(DEBUG)/examples/drills
+
+# Measuring
+
+.PHONY: bench compare curves audit-figures sick-nodes
+bench: setup
+	cargo bench --locked -p quorate-core -p quorate-ledger --benches
+
+compare: build-examples
 	tests/compare/run --quorate $(QUORATE)
 
 # Takes about twenty minutes; `tests/compare/curves --help` shows how to measure less or more.
@@ -177,60 +279,5 @@ curves: build
 audit-figures: build
 	tests/compare/auditor --quorate $(QUORATE)
 
-# Builds immudb the first time, which takes minutes. From then on `make test` imports a small one too.
-.PHONY: import
-import: build
-	tests/compare/import --quorate $(QUORATE) --programs $(CARGO_TARGET_DIR)/immudb
-
-# The test of the same name, with a million keys instead of 4,000.
-completeness: build
-	QUORATE_BIN=$(QUORATE) QUORATE_TEST_KEYS=1000000 cargo test --locked --workspace --test cluster -- --nocapture completeness::
-
-JEPSEN := $(CARGO_TARGET_DIR)/debug/quorate-jepsen --quorate $(QUORATE)
-SECONDS_EACH ?= 900
-RUNS ?= 12
-
-# Runs that are recorded already are left out, so it can be interrupted and goes on where it was.
-jepsen: build
-	$(JEPSEN) run --seconds $(SECONDS_EACH) --seed $(SEED) --runs $(RUNS) --out $(CARGO_TARGET_DIR)/jepsen
-	$(JEPSEN) summary $(CARGO_TARGET_DIR)/jepsen
-
-.PHONY: network-matrix
-IDLE_SECONDS ?= 300
-
-network-matrix: build
-	$(JEPSEN) matrix --idle-seconds $(IDLE_SECONDS) --out $(CARGO_TARGET_DIR)/network-matrix
-
-.PHONY: simulation simulation-short
-SIMULATE := $(CARGO_TARGET_DIR)/debug/examples/simulate
-SEEDS ?= 2000
-
-# Goes on where it was, as long as the commit is the same.
-simulation: build-all
-	$(SIMULATE) --seed $(SEED) --runs $(SEEDS) --record $(CARGO_TARGET_DIR)/simulation-$$(git describe --always --dirty).jsonl
-
-# Only short runs are compared: long ones might part (docs/reliability.md).
-simulation-short: build-all
-	$(SIMULATE) --runs 4 --seconds 150
-	$(SIMULATE) --runs 4 --seconds 30 --twice
-
-# Compiles a copy of everything the first time.
-.PHONY: planted-bugs fuzz fuzz-build fuzz-short
-planted-bugs: build
-	jepsen/planted-bugs --judge $(CARGO_TARGET_DIR)/debug/quorate-jepsen --folder $(CARGO_TARGET_DIR)/planted-bugs
-	jepsen/planted-bugs --simulation --folder $(CARGO_TARGET_DIR)/planted-bugs
-
-fuzz: setup
-	tests/fuzz/run long
-
-fuzz-build: setup
-	tests/fuzz/run build
-
-fuzz-short: setup
-	tests/fuzz/run short
-
-sick-nodes: build
+sick-nodes: build-tools
 	$(JEPSEN) sick
-
-clean:
-	cargo clean

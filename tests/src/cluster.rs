@@ -37,7 +37,13 @@ pub fn binary() -> PathBuf {
     }
     let test = std::env::current_exe().unwrap_or_default();
     let folder = test.parent().and_then(Path::parent).unwrap_or(Path::new("."));
-    folder.join("quorate")
+    let binary = folder.join("quorate");
+    assert!(
+        binary.exists(),
+        "{} does not exist: run `cargo build` first, or set QUORATE_BIN",
+        binary.display()
+    );
+    binary
 }
 
 /// One node.

@@ -122,7 +122,7 @@ const RUN_ELSEWHERE: [(&str, &str); 4] = [
     ("docs/notarizing.md", "tests/tests/notarizing.rs"),
     ("docs/operations/runbook/", "tests/tests/runbook.rs"),
     ("docs/performance.md", "tests/tests/bench.rs"),
-    ("docs/reliability.md", "jepsen/tests/short.rs"),
+    ("docs/reliability.md", "jepsen/tests/integration/short.rs"),
 ];
 
 fn targets(makefile: &str) -> BTreeSet<&str> {

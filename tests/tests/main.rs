@@ -68,8 +68,8 @@ mod planted_faults;
 mod witness;
 
 // The documents do what they say, and the sources keep the rules.
+mod build;
 mod compare;
-mod compilers;
 mod documents;
 mod drills;
 mod house;

@@ -8,6 +8,7 @@
 pub(crate) mod golden;
 pub(crate) mod json;
 pub(crate) mod listing;
+pub(crate) mod notary;
 mod printer;
 mod table;
 pub(crate) mod text;

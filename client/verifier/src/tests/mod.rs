@@ -1,7 +1,6 @@
-//! Showings of one transaction become one, and verification costs what it may cost.
+//! Showings of one transaction become one, and a note is verified only once. `core/benches/verify.rs` measures speed.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use quorate_core::answer::{Contents, Direction, KeyRange};
 use quorate_core::position::LogIndex;
@@ -113,19 +112,8 @@ fn opened_notes_are_remembered_and_bounded() {
     assert!(notes.open(&bad).is_err() && notes.open(&bad).is_err());
 }
 
-/// The time one call takes, the best of several rounds: other work on the machine is not what is measured.
-fn best_of(rounds: u32, calls: u32, mut call: impl FnMut()) -> Duration {
-    #[expect(clippy::disallowed_methods, reason = "a measurement")]
-    let mut round = || {
-        let begun = Instant::now();
-        (0..calls).for_each(|_| call());
-        begun.elapsed() / calls
-    };
-    (0..rounds).map(|_| round()).min().unwrap()
-}
-
 #[test]
-fn verifying_under_an_opened_checkpoint_is_cheap() {
+fn a_get_and_a_scan_of_a_large_ledger_verify_under_one_checkpoint() {
     let mut ledger = Ledger::new(7);
     for block in 0..200_u64 {
         let puts = (0..50).map(|number| put(format!("key/{block}/{number}"), [7; 100]));
@@ -137,12 +125,8 @@ fn verifying_under_an_opened_checkpoint_is_cheap() {
     let key = b"key/77/13";
     let proof = ledger.state.prove(&Query::Key(key.to_vec()));
     let item = item(&ledger, key);
-    let once = best_of(20, 200, || {
-        notes.open(&note).unwrap();
-        get(&checkpoint, None, key, proof.clone(), item.clone()).unwrap();
-    });
-    println!("a verified read of 10,000 keys under an opened checkpoint: {once:?}");
-    assert!(once < Duration::from_micros(60), "{once:?}");
+    assert!(Arc::ptr_eq(&checkpoint.certified, &notes.open(&note).unwrap()), "the note was verified again");
+    get(&checkpoint, None, key, proof, item).unwrap();
 
     let range = KeyRange::prefix(b"key/77/");
     let (bundle, covered) = ledger.answer_scan(&range, Direction::Ascending, 1_000);
@@ -154,10 +138,6 @@ fn verifying_under_an_opened_checkpoint_is_cheap() {
         at: ledger.last_index(),
         ..v1::ScanResponse::default()
     };
-    let page = best_of(5, 50, || {
-        let mut place = ScanPosition::new(range.clone(), Direction::Ascending, None);
-        assert_eq!(scan(&checkpoint, None, &mut place, response.clone()).unwrap().len(), 50);
-    });
-    println!("a verified page of 50 keys: {page:?}");
-    assert!(page < Duration::from_micros(1_000), "{page:?}");
+    let mut place = ScanPosition::new(range, Direction::Ascending, None);
+    assert_eq!(scan(&checkpoint, None, &mut place, response).unwrap().len(), 50);
 }
