@@ -7,7 +7,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use quorate_core::access::{check_principal, credential_id};
+use quorate_core::access::{credential_id, validate_principal};
 use quorate_core::authorship::AuthorKey;
 use quorate_core::hash::{Hash, sha256};
 use rcgen::{CertificateParams, DnType, KeyPair, PKCS_ED25519, PublicKeyData as _};
@@ -65,7 +65,7 @@ impl ApiKey {
     /// # Errors
     /// [`Error::InvalidArgument`] if no principal can have this name.
     pub fn signing_as(self, principal: &str) -> Result<Self, Error> {
-        check_principal(principal).map_err(|problem| Error::invalid("principal", problem))?;
+        validate_principal(principal).map_err(|problem| Error::invalid("principal", problem.to_string()))?;
         Ok(Self { signs_as: Some(principal.to_owned()), ..self })
     }
 

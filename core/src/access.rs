@@ -237,7 +237,7 @@ impl Grant {
     ///
     /// # Errors
     /// What is wrong with it.
-    pub fn check(&self) -> Result<(), AccessError> {
+    pub fn validate(&self) -> Result<(), AccessError> {
         let role = Role::try_from(self.role).unwrap_or_default();
         if role == Role::Unspecified {
             return Err(AccessError::UnknownRole { number: self.role });
@@ -262,6 +262,12 @@ impl Grant {
         }
         Ok(())
     }
+
+    /// Like [`Self::validate`], with the error as text.
+    #[deprecated = "use `validate`"]
+    pub fn check(&self) -> Result<(), String> {
+        self.validate().map_err(|error| error.to_string())
+    }
 }
 
 impl PrincipalRecord {
@@ -269,18 +275,24 @@ impl PrincipalRecord {
     ///
     /// # Errors
     /// What is wrong with it.
-    pub fn check(&self) -> Result<(), AccessError> {
-        check_principal(&self.name)?;
+    pub fn validate(&self) -> Result<(), AccessError> {
+        validate_principal(&self.name)?;
         if self.grants.len() > MAX_GRANTS {
             return Err(AccessError::TooManyGrants { count: self.grants.len() });
         }
         for grant in &self.grants {
-            grant.check()?;
+            grant.validate()?;
             if self.name == ANONYMOUS && grant.role().is_of_cluster() {
                 return Err(AccessError::AnonymousClusterRole { role: grant.role().name() });
             }
         }
         Ok(())
+    }
+
+    /// Like [`Self::validate`], with the error as text.
+    #[deprecated = "use `validate`"]
+    pub fn check(&self) -> Result<(), String> {
+        self.validate().map_err(|error| error.to_string())
     }
 }
 
@@ -301,8 +313,8 @@ impl CredentialRecord {
     ///
     /// # Errors
     /// What is wrong with it.
-    pub fn check(&self, cluster: &ClusterId) -> Result<(), AccessError> {
-        check_principal(&self.principal)?;
+    pub fn validate(&self, cluster: &ClusterId) -> Result<(), AccessError> {
+        validate_principal(&self.principal)?;
         if self.principal == ANONYMOUS {
             return Err(AccessError::AnonymousCredential);
         }
@@ -320,6 +332,12 @@ impl CredentialRecord {
         }
         Ok(())
     }
+
+    /// Like [`Self::validate`], with the error as text.
+    #[deprecated = "use `validate`"]
+    pub fn check(&self, cluster: &ClusterId) -> Result<(), String> {
+        self.validate(cluster).map_err(|error| error.to_string())
+    }
 }
 
 /// Checks that a name can be a principal's: letters, digits and `. _ : / -`, the first a letter or a digit. Mail addresses are
@@ -327,7 +345,7 @@ impl CredentialRecord {
 ///
 /// # Errors
 /// What is wrong with it.
-pub fn check_principal(name: &str) -> Result<(), AccessError> {
+pub fn validate_principal(name: &str) -> Result<(), AccessError> {
     let starts = name.starts_with(|first: char| first.is_ascii_alphanumeric());
     let is_word = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._:/-".contains(&byte));
     if !starts || !is_word || name.len() > MAX_PRINCIPAL {
@@ -337,6 +355,12 @@ pub fn check_principal(name: &str) -> Result<(), AccessError> {
         return Err(AccessError::ReservedName { name: name.to_owned() });
     }
     Ok(())
+}
+
+/// Like [`validate_principal`], with the error as text.
+#[deprecated = "use `validate_principal`"]
+pub fn check_principal(name: &str) -> Result<(), String> {
+    validate_principal(name).map_err(|error| error.to_string())
 }
 
 /// Why a principal, a grant or a credential is invalid.
@@ -377,13 +401,6 @@ pub enum AccessError {
     LedgerName(#[from] NameError),
 }
 
-/// Lets applications that report errors as text use `?`.
-impl From<AccessError> for String {
-    fn from(error: AccessError) -> Self {
-        error.to_string()
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -418,7 +435,7 @@ mod tests {
             ),
             of(ANONYMOUS, &[Grant::new(Role::Verifier, "packages"), Grant::new(Role::Reader, "_system")]),
         ] {
-            assert_eq!(good.check(), Ok(()), "{good:?}");
+            assert_eq!(good.validate(), Ok(()), "{good:?}");
         }
         for (bad, word) in [
             (of("", &[]), "expected"),
@@ -432,7 +449,7 @@ mod tests {
             (of("a", &[prefix(Role::Notary)]), "neighbouring"),
             (of(ANONYMOUS, &[Grant::new(Role::Administrator, "")]), "everybody"),
         ] {
-            let problem = bad.check().unwrap_err().to_string();
+            let problem = bad.validate().unwrap_err().to_string();
             assert!(problem.contains(word), "{problem}");
         }
     }

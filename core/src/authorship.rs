@@ -14,7 +14,7 @@ use crate::answer::IncludedTransaction;
 use crate::entry::{OpKind, Operation, Salt, TransactionLeaf, value_digest};
 use crate::hash::{Hash, PRECONDITIONS_PREFIX, WRITE_PREFIX, sha256};
 use crate::name::{LedgerName, Origin};
-use crate::position::{Micros, Revision};
+use crate::position::{LogIndex, Micros, Revision};
 use crate::precondition::Precondition;
 
 const CONTEXT: &[u8] = b"quorate-request/v1\n";
@@ -65,7 +65,7 @@ impl WriteDigest {
 /// H(0x08 ‖ for each: kind u8 ‖ number u64 ‖ H(key))
 /// ```
 #[must_use]
-pub fn preconditions_digest<'a>(preconditions: impl IntoIterator<Item = &'a Precondition>) -> Hash {
+pub fn hash_preconditions<'a>(preconditions: impl IntoIterator<Item = &'a Precondition>) -> Hash {
     let mut bytes = vec![PRECONDITIONS_PREFIX];
     for precondition in preconditions {
         let (kind, number) = match precondition {
@@ -81,6 +81,36 @@ pub fn preconditions_digest<'a>(preconditions: impl IntoIterator<Item = &'a Prec
     sha256(&[&bytes])
 }
 
+/// A [`Precondition`] without its key. Only [`preconditions_digest`] uses it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Condition {
+    /// [`Precondition::Exists`].
+    MustExist,
+    /// [`Precondition::Absent`].
+    MustNotExist,
+    /// [`Precondition::at_revision`].
+    RevisionEquals(u64),
+    /// [`Precondition::NotModifiedAfter`].
+    NotModifiedAfter(u64),
+}
+
+/// Like [`hash_preconditions`], for pairs of a key and a condition.
+#[deprecated = "use `hash_preconditions`"]
+#[must_use]
+pub fn preconditions_digest<'a>(preconditions: impl IntoIterator<Item = (&'a [u8], Condition)>) -> Hash {
+    let convert = |(key, condition): (&[u8], Condition)| {
+        let key = key.to_vec().into();
+        match condition {
+            Condition::MustExist => Precondition::Exists(key),
+            Condition::MustNotExist => Precondition::Absent(key),
+            Condition::RevisionEquals(revision) => Precondition::at_revision(key, revision),
+            Condition::NotModifiedAfter(index) => Precondition::NotModifiedAfter(key, LogIndex::new(index)),
+        }
+    };
+    hash_preconditions(&preconditions.into_iter().map(convert).collect::<Vec<_>>())
+}
+
 /// What an author signs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Statement<'a> {
@@ -92,7 +122,7 @@ pub struct Statement<'a> {
     pub request_id: Hash,
     /// The request is not executed after this time.
     pub not_after: Micros,
-    /// [`preconditions_digest`].
+    /// [`hash_preconditions`].
     pub preconditions: Hash,
     /// The writes, in order.
     pub writes: Vec<WriteDigest>,
@@ -191,7 +221,7 @@ pub struct RequestSignature {
     /// The ledger's origin at that time.
     #[prost(string, tag = "1")]
     pub origin: String,
-    /// [`preconditions_digest`], 32 bytes.
+    /// [`hash_preconditions`], 32 bytes.
     #[prost(bytes = "vec", tag = "2")]
     pub preconditions: Vec<u8>,
     /// One [`WriteDigest`] after the other, 32 bytes each.
@@ -316,7 +346,6 @@ mod tests {
     use super::*;
     use crate::access::ed25519_key;
     use crate::entry::request_id;
-    use crate::position::LogIndex;
 
     /// The example of `docs/formats.md`, and what the log holds of it.
     fn example() -> (SignedMeta, TransactionLeaf, [Operation; 3]) {
@@ -327,12 +356,21 @@ mod tests {
             Precondition::at_revision("k", 6),
             Precondition::NotModifiedAfter("k".into(), LogIndex::new(7)),
         ];
+        let pairs = [
+            Condition::MustExist,
+            Condition::MustNotExist,
+            Condition::RevisionEquals(6),
+            Condition::NotModifiedAfter(7),
+        ];
+        #[expect(deprecated, reason = "the released function must give the same digest")]
+        let released = preconditions_digest(pairs.map(|condition| (&b"k"[..], condition)));
+        assert_eq!(released, hash_preconditions(&conditions));
         let statement = Statement {
             origin: Origin::parse("test.example/a/07070707/builds").unwrap(),
             author: "ci",
             request_id,
             not_after,
-            preconditions: preconditions_digest(&conditions),
+            preconditions: hash_preconditions(&conditions),
             writes: vec![
                 WriteDigest::put(b"p", &[2; 16], b"a", b"v", 9),
                 WriteDigest::delete(b"d"),

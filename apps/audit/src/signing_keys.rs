@@ -124,7 +124,7 @@ impl SigningKeys {
 mod tests {
     use prost::Message as _;
     use quorate_core::access::ed25519_key;
-    use quorate_core::authorship::{AuthorKey, Statement, WriteDigest, preconditions_digest};
+    use quorate_core::authorship::{AuthorKey, Statement, WriteDigest, hash_preconditions};
     use quorate_core::entry::{OpKind, TransactionLeaf};
     use quorate_core::name::ClusterOrigin;
     use quorate_core::position::{LogIndex, Revision};
@@ -152,7 +152,7 @@ mod tests {
     fn transaction(author: &str, seed: Option<u8>, deleted: &str, time: u64) -> (LogLeaf, Meta) {
         let (time, request_id) = (Micros::new(time), Hash::new([1; 32]));
         let origin = ClusterOrigin::new("test.example/a", &CLUSTER).unwrap().ledger(&ledger());
-        let (preconditions, writes) = (preconditions_digest([]), vec![WriteDigest::delete(b"a")]);
+        let (preconditions, writes) = (hash_preconditions([]), vec![WriteDigest::delete(b"a")]);
         let statement = Statement { origin, author, request_id, not_after: time, preconditions, writes };
         let meta = match seed.map(|seed| AuthorKey::from_seed(&[seed; 32])) {
             Some(key) => statement.meta(&ed25519_key(&key.public_key()).unwrap(), &key.sign(&statement)),

@@ -14,4 +14,4 @@ mod holder;
 mod location;
 
 pub use bucket::{Bucket, BucketError};
-pub use location::{Location, LocationError};
+pub use location::Location;

@@ -32,25 +32,16 @@ impl Location {
     }
 }
 
-/// The text is neither a directory nor an S3 URL.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum LocationError {
-    #[error("give a directory, or s3://BUCKET/PREFIX")]
-    Empty,
-    #[error("give s3://BUCKET/PREFIX: a backup has a prefix of its own, without empty parts")]
-    BucketOrPrefix,
-    #[error("{0}:// is not known here: give a directory, or s3://BUCKET/PREFIX")]
-    Scheme(String),
-}
-
 impl FromStr for Location {
-    type Err = LocationError;
+    type Err = String;
 
-    fn from_str(text: &str) -> Result<Self, LocationError> {
+    fn from_str(text: &str) -> Result<Self, String> {
         let Some(rest) = text.strip_prefix("s3://") else {
             return match text.split_once("://") {
-                Some((scheme, _)) => Err(LocationError::Scheme(scheme.to_owned())),
-                None if text.is_empty() => Err(LocationError::Empty),
+                Some((scheme, _)) => {
+                    Err(format!("{scheme}:// is not known here: give a directory, or s3://BUCKET/PREFIX"))
+                }
+                None if text.is_empty() => Err("give a directory, or s3://BUCKET/PREFIX".to_owned()),
                 None => Ok(Self::Directory(PathBuf::from(text))),
             };
         };
@@ -58,7 +49,9 @@ impl FromStr for Location {
         let prefix = prefix.trim_end_matches('/');
         let well_formed = prefix.split('/').all(|part| !["", ".", ".."].contains(&part));
         if bucket.is_empty() || prefix.is_empty() || !well_formed {
-            return Err(LocationError::BucketOrPrefix);
+            return Err(
+                "give s3://BUCKET/PREFIX: a backup has a prefix of its own, without empty parts".to_owned()
+            );
         }
         Ok(Self::S3 { bucket: bucket.to_owned(), prefix: prefix.to_owned() })
     }
@@ -89,8 +82,6 @@ mod tests {
         for text in ["", "s3://", "s3://bucket", "s3://bucket/", "s3:///prod", "s3://b/a//c", "s3://b/../c"] {
             assert!(text.parse::<Location>().is_err(), "{text}");
         }
-        assert!(
-            "gs://bucket/prod".parse::<Location>().is_err_and(|error| error.to_string().contains("gs://"))
-        );
+        assert!("gs://bucket/prod".parse::<Location>().is_err_and(|error| error.contains("gs://")));
     }
 }

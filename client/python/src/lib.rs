@@ -8,7 +8,6 @@ mod answers;
 mod calls;
 mod client;
 mod connection;
-mod contexts;
 mod errors;
 mod ledger;
 mod notary;
@@ -25,7 +24,6 @@ mod _native {
     use crate::{
         calls::Call,
         client::Client,
-        contexts::{endpoint_list, load_contexts},
         ledger::Ledger,
         notary::{Commit, check_record, file_record},
         receipts::verify_receipt,

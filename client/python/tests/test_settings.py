@@ -55,16 +55,3 @@ def test_wrong_settings_are_named(cluster: Cluster, tmp_path: Path) -> None:
         quorate.Client(endpoints=endpoints, policy=policy, api_key="secret")
     with pytest.raises(quorate.ConfigError, match="go together"):
         quorate.Client(endpoints=endpoints, policy=policy, cert=policy / "authority.crt")
-
-
-def test_an_unknown_key_in_a_context_is_an_error(tmp_path: Path) -> None:
-    (tmp_path / "quorate").mkdir()
-    (tmp_path / "quorate/contexts.toml").write_text('[contexts.try]\ntrust_dri = "trust"\n')
-    with pytest.raises(quorate.ConfigError, match="unknown field `trust_dri`"):
-        quorate.Client("try")
-
-
-def test_endpoints_may_be_quoted(cluster: Cluster) -> None:
-    endpoints = cluster.variables()["QUORATE_ENDPOINTS"]
-    with quorate.Client(endpoints=f'"{endpoints}"', policy=cluster.folder / "client") as client:
-        assert "default" in client.ledgers()

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::answer::{AnswerError, SentRequest, TransactionProof};
-use quorate_core::authorship::{Statement, preconditions_digest};
+use quorate_core::authorship::{Statement, hash_preconditions};
 use quorate_core::entry::{Salt, request_id};
 use quorate_core::position::{LogIndex, Micros, TreeSize};
 use quorate_proto::v1;
@@ -159,7 +159,7 @@ impl Sent<'_> {
             author,
             request_id: request_id.map_err(|error| Error::invalid("idempotency_key", error.to_string()))?,
             not_after: self.not_after,
-            preconditions: preconditions_digest(&self.transaction.preconditions),
+            preconditions: hash_preconditions(&self.transaction.preconditions),
             writes: self.transaction.writes.iter().map(Write::signed).collect(),
         };
         Ok(Bytes::copy_from_slice(&key.sign(&statement)))

@@ -8,13 +8,12 @@
 use super::bundle::Proven;
 use super::error::{AnswerError, key_text};
 use super::history::previous;
-use super::range::Direction;
+use super::range::{Direction, KeyRange};
 use super::reading::{Absent, Reading};
 use super::scan::Page;
 use super::transaction::{ProvenWrite, include};
 use crate::entry::Leaf;
 use crate::position::{LogIndex, Micros};
-use crate::state_tree::KeyRange;
 
 /// An answer, read as of an earlier log index. Made by [`Proven::as_of`].
 #[derive(Debug, Clone)]

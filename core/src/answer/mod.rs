@@ -39,14 +39,13 @@ mod scan;
 mod state;
 mod transaction;
 
-pub use crate::state_tree::KeyRange;
 pub use as_of::AsOf;
 pub use bundle::{Bundle, Proven};
 pub use commit::{AddedToOperation, CommitAnswer, RebuiltTransaction, SentOperation, SentRequest};
 pub use contents::{Content, Contents};
 pub use error::AnswerError;
 pub use history::{HistoryCursor, HistoryEntry, HistoryPage};
-pub use range::Direction;
+pub use range::{Direction, KeyRange};
 pub use reading::{Absent, Erased, Reading, Value};
 pub use scan::{Page, Scan};
 pub use state::CertifiedState;

@@ -2,12 +2,11 @@
 
 use super::bundle::{Proven, state_write};
 use super::error::AnswerError;
-use super::range::Direction;
+use super::range::{Direction, KeyRange};
 use super::reading::Reading;
 use super::transaction::ProvenWrite;
 use crate::hash::Hash;
 use crate::position::TreeSize;
-use crate::state_tree::KeyRange;
 
 /// One page of a scan: all keys of the range it covers.
 #[derive(Debug, Clone)]

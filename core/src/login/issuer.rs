@@ -4,7 +4,7 @@ use prost::{Message, bytes::Bytes};
 
 use super::token::{Token, TokenError, audience_for};
 use crate::{
-    access::{ANONYMOUS, AccessError, check_principal},
+    access::{ANONYMOUS, AccessError, validate_principal},
     hash::Hash,
     name::ClusterId,
     position::Micros,
@@ -114,14 +114,14 @@ impl IssuerRecord {
     ///
     /// # Errors
     /// What is wrong with it.
-    pub fn check(&self, cluster: &ClusterId) -> Result<(), IssuerError> {
+    pub fn validate(&self, cluster: &ClusterId) -> Result<(), IssuerError> {
         if *self.cluster_id != *cluster.as_bytes() {
             return Err(IssuerError::WrongCluster { cluster: *cluster });
         }
-        check_principal(&self.name).map_err(IssuerError::Name)?;
-        check_url(&self.url).map_err(IssuerError::Url)?;
+        validate_principal(&self.name).map_err(IssuerError::Name)?;
+        validate_url(&self.url).map_err(IssuerError::Url)?;
         if !self.keys_url.is_empty() {
-            check_url(&self.keys_url).map_err(IssuerError::KeysUrl)?;
+            validate_url(&self.keys_url).map_err(IssuerError::KeysUrl)?;
         }
         if self.audience.is_empty() || self.audience.len() > MAX_TEXT || self.audience.contains('#') {
             return Err(IssuerError::Audience);
@@ -132,25 +132,31 @@ impl IssuerRecord {
         if self.rules.len() > MAX_RULES {
             return Err(IssuerError::TooManyRules { count: self.rules.len() });
         }
-        self.rules.iter().try_for_each(LoginRule::check)
+        self.rules.iter().try_for_each(LoginRule::validate)
+    }
+
+    /// Like [`Self::validate`], with the error as text.
+    #[deprecated = "use `validate`"]
+    pub fn check(&self, cluster: &ClusterId) -> Result<(), String> {
+        self.validate(cluster).map_err(|error| error.to_string())
     }
 }
 
 impl LoginRule {
-    fn check(&self) -> Result<(), IssuerError> {
-        check_principal(&self.principal)?;
+    fn validate(&self) -> Result<(), IssuerError> {
+        validate_principal(&self.principal)?;
         if self.principal == ANONYMOUS {
             return Err(IssuerError::AnonymousRule);
         }
         if !(1..=MAX_RULES).contains(&self.claims.len()) {
             return Err(IssuerError::ClaimCount { principal: self.principal.clone() });
         }
-        self.claims.iter().try_for_each(ClaimPattern::check)
+        self.claims.iter().try_for_each(ClaimPattern::validate)
     }
 }
 
 impl ClaimPattern {
-    fn check(&self) -> Result<(), IssuerError> {
+    fn validate(&self) -> Result<(), IssuerError> {
         let Self { name, value } = self;
         let beginning = value.strip_suffix('*').unwrap_or(value);
         let is_good = !name.is_empty() && !beginning.is_empty() && !beginning.contains('*');
@@ -172,7 +178,7 @@ impl ClaimPattern {
 ///
 /// # Errors
 /// What is wrong with it.
-pub fn check_url(url: &str) -> Result<(), UrlError> {
+pub fn validate_url(url: &str) -> Result<(), UrlError> {
     let is_secure = url.starts_with("https://");
     let rest = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://")).unwrap_or_default();
     let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
@@ -186,6 +192,12 @@ pub fn check_url(url: &str) -> Result<(), UrlError> {
         return Ok(());
     }
     Err(UrlError { url: url.to_owned() })
+}
+
+/// Like [`validate_url`], with the error as text.
+#[deprecated = "use `validate_url`"]
+pub fn check_url(url: &str) -> Result<(), String> {
+    validate_url(url).map_err(|error| error.to_string())
 }
 
 /// Why an [`IssuerRecord`] is invalid.
@@ -217,23 +229,9 @@ pub enum IssuerError {
     ClaimPattern { name: String, value: String },
 }
 
-/// Lets applications that report errors as text use `?`.
-impl From<IssuerError> for String {
-    fn from(error: IssuerError) -> Self {
-        error.to_string()
-    }
-}
-
 /// A URL from which keys must not be fetched.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{url:?}: expected https://host[:port][/path]; http:// only for a server on this machine")]
 pub struct UrlError {
     url: String,
-}
-
-/// Lets applications that report errors as text use `?`.
-impl From<UrlError> for String {
-    fn from(error: UrlError) -> Self {
-        error.to_string()
-    }
 }

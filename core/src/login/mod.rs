@@ -11,9 +11,11 @@ mod record;
 mod tests;
 mod token;
 
+#[expect(deprecated, reason = "released applications use it")]
+pub use issuer::check_url;
 pub use issuer::{
-    ClaimPattern, ISSUER_PREFIX, IssuerError, IssuerRecord, LoginRule, MAX_KEYS, UrlError, check_url,
-    issuer_key,
+    ClaimPattern, ISSUER_PREFIX, IssuerError, IssuerRecord, LoginRule, MAX_KEYS, UrlError, issuer_key,
+    validate_url,
 };
 pub use record::{LoginError, LoginRecord, MAX_LOGIN};
 pub use token::{LOGIN_PREFIX, Token, TokenError, TokenId, audience_for};

@@ -4,7 +4,7 @@ use prost::{Message, bytes::Bytes};
 
 use super::token::TokenId;
 use crate::{
-    access::{ANONYMOUS, AccessError, check_principal, credential_id},
+    access::{ANONYMOUS, AccessError, credential_id, validate_principal},
     hash::Hash,
     name::ClusterId,
     position::Micros,
@@ -57,7 +57,7 @@ impl LoginRecord {
     ///
     /// # Errors
     /// What is wrong with it.
-    pub fn check(&self, cluster: &ClusterId, token: &TokenId, time: Micros) -> Result<(), LoginError> {
+    pub fn validate(&self, cluster: &ClusterId, token: &TokenId, time: Micros) -> Result<(), LoginError> {
         if !(1..=MAX_PUBLIC_KEY).contains(&self.public_key.len()) {
             return Err(LoginError::PublicKeyLength { len: self.public_key.len() });
         }
@@ -71,11 +71,17 @@ impl LoginRecord {
         if *self.cluster_id != *cluster.as_bytes() {
             return Err(LoginError::WrongCluster { cluster: *cluster });
         }
-        check_principal(&self.principal)?;
+        validate_principal(&self.principal)?;
         if self.principal == ANONYMOUS || self.expires_at == 0 || self.expires_at > ends.get() {
             return Err(LoginError::Scope);
         }
         Ok(())
+    }
+
+    /// Like [`Self::validate`], with the error as text.
+    #[deprecated = "use `validate`"]
+    pub fn check(&self, cluster: &ClusterId, token: &TokenId, time: Micros) -> Result<(), String> {
+        self.validate(cluster, token, time).map_err(|error| error.to_string())
     }
 }
 
@@ -94,11 +100,4 @@ pub enum LoginError {
     Scope,
     #[error(transparent)]
     Principal(#[from] AccessError),
-}
-
-/// Lets applications that report errors as text use `?`.
-impl From<LoginError> for String {
-    fn from(error: LoginError) -> Self {
-        error.to_string()
-    }
 }

@@ -120,8 +120,8 @@ fn a_token_has_one_name_however_its_signature_is_written() {
 
 #[test]
 fn what_an_issuer_may_not_be_is_refused() {
-    assert_eq!(issuer().check(&CLUSTER), Ok(()));
-    assert!(issuer().check(&ClusterId::new([8; 16])).unwrap_err().to_string().contains("cluster_id"));
+    assert_eq!(issuer().validate(&CLUSTER), Ok(()));
+    assert!(issuer().validate(&ClusterId::new([8; 16])).unwrap_err().to_string().contains("cluster_id"));
     let with = |rules: Vec<LoginRule>| IssuerRecord { rules, ..issuer() };
     for (wrong, word) in [
         (IssuerRecord { name: "a b".into(), ..issuer() }, "name"),
@@ -135,7 +135,7 @@ fn what_an_issuer_may_not_be_is_refused() {
         (with(vec![rule("anonymous", &[("sub", "a")])]), "anonymous"),
         (with(vec![rule("operator", &[("sub", "a")])]), "operator"),
     ] {
-        let problem = wrong.check(&CLUSTER).unwrap_err().to_string();
+        let problem = wrong.validate(&CLUSTER).unwrap_err().to_string();
         assert!(problem.contains(word), "{problem}");
     }
 }
@@ -149,7 +149,7 @@ fn keys_come_over_tls_or_from_this_machine() {
         "http://[::1]:1",
         "http://localhost",
     ] {
-        assert_eq!(check_url(good), Ok(()));
+        assert_eq!(validate_url(good), Ok(()));
     }
     for bad in [
         "",
@@ -161,7 +161,7 @@ fn keys_come_over_tls_or_from_this_machine() {
         "https://a@ci.example",
         "https://ci.example/a b",
     ] {
-        assert!(check_url(bad).is_err(), "{bad}");
+        assert!(validate_url(bad).is_err(), "{bad}");
     }
 }
 
@@ -180,11 +180,11 @@ fn a_login_ends_with_its_token() {
     assert!(announced.is_announcement() && !done.is_announcement());
     assert_eq!(announced.credential(), key());
     for good in [&announced, &done] {
-        assert_eq!(good.check(&CLUSTER, &id, now()), Ok(()));
-        assert!(good.check(&CLUSTER, &id, id.expires_at()).is_err());
-        assert!(good.check(&CLUSTER, &id, Micros::from_secs(NOW_S - 86_400).unwrap()).is_err());
+        assert_eq!(good.validate(&CLUSTER, &id, now()), Ok(()));
+        assert!(good.validate(&CLUSTER, &id, id.expires_at()).is_err());
+        assert!(good.validate(&CLUSTER, &id, Micros::from_secs(NOW_S - 86_400).unwrap()).is_err());
     }
-    assert!(done.check(&ClusterId::new([8; 16]), &id, now()).is_err());
+    assert!(done.validate(&ClusterId::new([8; 16]), &id, now()).is_err());
     for wrong in [
         LoginRecord { expires_at: done.expires_at + 1, ..done.clone() },
         LoginRecord { expires_at: 0, ..done.clone() },
@@ -192,6 +192,6 @@ fn a_login_ends_with_its_token() {
         LoginRecord { principal: String::new(), ..done.clone() },
         LoginRecord { public_key: vec![0; 161].into(), ..announced },
     ] {
-        assert!(wrong.check(&CLUSTER, &id, now()).is_err(), "{wrong:?}");
+        assert!(wrong.validate(&CLUSTER, &id, now()).is_err(), "{wrong:?}");
     }
 }

@@ -6,8 +6,6 @@
 
 use std::cmp::Ordering;
 
-use super::range::KeyRange;
-
 /// Bits per byte of a key: a 1, and the byte.
 const GROUP: usize = 9;
 
@@ -193,7 +191,7 @@ impl<'a> BitPrefix<'a> {
         let extended = |byte: u8| [bytes, &[byte]].concat();
         match self.bit(start) {
             None => {
-                return KeyRange::prefix(bytes);
+                return KeyRange { first: bytes.to_vec(), end: successor(bytes) };
             }
             // The final 0: only one key, and its first extension is the next possible key.
             Some(false) => {
@@ -214,8 +212,33 @@ impl<'a> BitPrefix<'a> {
             }
             unit /= 2;
         }
-        let end =
-            highest.checked_add(1).map_or_else(|| KeyRange::prefix(bytes).end, |after| Some(extended(after)));
+        let end = highest.checked_add(1).map_or_else(|| successor(bytes), |after| Some(extended(after)));
         KeyRange { first: extended(lowest), end }
+    }
+}
+
+/// The first byte string above all that begin with `bytes`; `None` if there is none.
+fn successor(bytes: &[u8]) -> Option<Vec<u8>> {
+    let last = bytes.iter().rposition(|byte| *byte != u8::MAX)?;
+    let mut next = bytes.get(..=last)?.to_vec();
+    let byte = next.last_mut()?;
+    *byte = byte.checked_add(1)?;
+    Some(next)
+}
+
+/// Keys from `first` (included) to `end` (not included), in byte order.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct KeyRange {
+    /// The lowest byte string that may be a key of the range.
+    pub first: Vec<u8>,
+    /// The lowest byte string above the range; `None`: nothing is above it.
+    pub end: Option<Vec<u8>>,
+}
+
+impl KeyRange {
+    /// Whether this key lies in the range.
+    #[must_use]
+    pub fn contains(&self, key: &[u8]) -> bool {
+        self.first.as_slice() <= key && self.end.as_ref().is_none_or(|end| key < end.as_slice())
     }
 }

@@ -36,11 +36,10 @@ mod leaf;
 mod memory;
 mod prove;
 mod query;
-mod range;
 mod sorted;
 mod verify;
 
-pub use bits::{BitPrefix, Bits, first_difference};
+pub use bits::{BitPrefix, Bits, KeyRange, first_difference};
 #[doc(hidden)]
 pub use crit_tree::Located as Place;
 pub use crit_tree::{CritTree, Located, NodeRef, OpenedRef, StateTip, Tip};
@@ -50,7 +49,6 @@ pub use leaf::{StateLeaf, StateLeafError, StateTreeError, branch_hash, leaf_hash
 pub use memory::MemoryStateTree;
 pub use prove::{Opened, Walk, prove};
 pub use query::{Query, QueryBits};
-pub use range::KeyRange;
 pub use sorted::{SortedBuilder, build_sorted, root_of_sorted};
 pub use verify::{OutsideQuery, StateProofError, VerifiedAnswer, VerifiedStateLeaf, verify};
 

@@ -2,8 +2,7 @@
 
 use std::cmp::Ordering;
 
-use super::bits::{BitPrefix, Bits};
-use super::range::KeyRange;
+use super::bits::{BitPrefix, Bits, KeyRange};
 
 /// Which keys of the state tree are asked for. Every answer is complete, and proven to be.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -53,13 +52,12 @@ impl Query {
     }
 
     /// The keys asked for, as a range in byte order, to read from a store that is sorted by key.
-    /// Returns `None` if the query matches no key.
     #[must_use]
-    pub fn key_range(&self) -> Option<KeyRange> {
+    pub fn key_range(&self) -> KeyRange {
         match self {
-            Self::Key(key) => Some(BitPrefix::of(key, Bits::of_key(key).len()).key_range()),
-            Self::Prefix(prefix) => Some(BitPrefix::of(prefix, Bits::of_prefix(prefix).len()).key_range()),
-            Self::Range { first, end } => KeyRange::between(first.clone(), end.clone()),
+            Self::Key(key) => BitPrefix::of(key, Bits::of_key(key).len()).key_range(),
+            Self::Prefix(prefix) => BitPrefix::of(prefix, Bits::of_prefix(prefix).len()).key_range(),
+            Self::Range { first, end } => KeyRange { first: first.clone(), end: end.clone() },
         }
     }
 }

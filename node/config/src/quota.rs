@@ -6,7 +6,7 @@ use std::{
     sync::{Arc, PoisonError, RwLock},
 };
 
-use quorate_core::access::{ANONYMOUS, OPERATOR, check_principal};
+use quorate_core::access::{ANONYMOUS, OPERATOR, validate_principal};
 use serde::{Deserialize, Serialize};
 
 use crate::ValidationError;
@@ -56,7 +56,7 @@ impl Quotas {
     pub(super) fn check(&self) -> Result<(), ValidationError> {
         let mut chosen = self.principal.keys().filter(|name| ![ANONYMOUS, OPERATOR].contains(&name.as_str()));
         chosen
-            .try_for_each(|name| check_principal(name))
+            .try_for_each(|name| validate_principal(name))
             .map_err(|problem| ValidationError::rule(format!("quota.{problem}")))
     }
 }

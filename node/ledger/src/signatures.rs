@@ -6,7 +6,7 @@
 use prost::Message;
 use quorate_core::{
     access::{CREDENTIAL_PREFIX, CredentialRecord},
-    authorship::{RequestSignature, SignatureError, Signer, Statement, WriteDigest, preconditions_digest},
+    authorship::{RequestSignature, SignatureError, Signer, Statement, WriteDigest, hash_preconditions},
     entry::request_id,
     name::{LedgerName, Origin},
     position::Micros,
@@ -24,7 +24,7 @@ pub fn statement(request: &Request, origin: Origin) -> Option<Statement<'_>> {
         author: &request.author,
         request_id: request_id(&request.author, &request.idempotency_key).ok()?,
         not_after: Micros::new(request.not_after),
-        preconditions: preconditions_digest(&preconditions),
+        preconditions: hash_preconditions(&preconditions),
         writes: request.writes.iter().map(digest).collect::<Option<_>>()?,
     })
 }

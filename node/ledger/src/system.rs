@@ -281,7 +281,7 @@ fn change_of(
         ACCESS_KEY => Ok(Some(SystemChange::Closed(write.document::<AccessRecord>()?.closed))),
         key if key.starts_with(PRINCIPAL_PREFIX) => {
             let record: PrincipalRecord = write.document()?;
-            record.check().map_err(|error| write.invalid(error))?;
+            record.validate().map_err(|error| write.invalid(error))?;
             if key != principal_key(&record.name) {
                 return Err(write.invalid(format!("name is {:?}, which is not in the key", record.name)));
             }
@@ -289,7 +289,7 @@ fn change_of(
         }
         key if key.starts_with(CREDENTIAL_PREFIX) => {
             let record: CredentialRecord = write.document()?;
-            record.check(write.cluster(rules)?).map_err(|error| write.invalid(error))?;
+            record.validate(write.cluster(rules)?).map_err(|error| write.invalid(error))?;
             if key != credential_key(&record.id()) {
                 return Err(
                     write.invalid(format!("the key names another public key than this one, {}", record.id()))
@@ -332,7 +332,7 @@ fn check_features(record: &FeaturesRecord, known: Features) -> Result<(), Unread
 
 fn issuer(write: &DocumentWrite<'_>, rules: &SystemRules<'_>) -> Result<SystemChange, NotCommitted> {
     let record: IssuerRecord = write.document()?;
-    record.check(write.cluster(rules)?).map_err(|problem| write.invalid(problem))?;
+    record.validate(write.cluster(rules)?).map_err(|problem| write.invalid(problem))?;
     if write.key != issuer_key(&record.name) {
         return Err(write.invalid(format!("name is {:?}, which is not in the key", record.name)));
     }
@@ -348,7 +348,7 @@ fn issuer(write: &DocumentWrite<'_>, rules: &SystemRules<'_>) -> Result<SystemCh
 fn login(write: &DocumentWrite<'_>, rules: &SystemRules<'_>) -> Result<SystemChange, NotCommitted> {
     let token = TokenId::of_key(write.key).ok_or_else(|| write.wrong("key", "it names no token"))?;
     let record: LoginRecord = write.document()?;
-    record.check(write.cluster(rules)?, &token, rules.time).map_err(|problem| write.invalid(problem))?;
+    record.validate(write.cluster(rules)?, &token, rules.time).map_err(|problem| write.invalid(problem))?;
     if write.exists && record.is_announcement() {
         return Err(write.wrong("key", "this token was announced already: the first key counts"));
     }

@@ -10,7 +10,7 @@ use jsonwebtoken::{
     decode_header,
     jwk::{Jwk, JwkSet, PublicKeyUse},
 };
-use quorate_core::login::{IssuerRecord, UrlError, check_url};
+use quorate_core::login::{IssuerRecord, UrlError, validate_url};
 use serde::{Deserialize, de::DeserializeOwned};
 
 use super::signatures;
@@ -180,7 +180,7 @@ async fn fetch(issuer: &IssuerRecord) -> Result<JwkSet, FetchError> {
 
 /// Reads a small JSON document. Redirections are not followed.
 async fn get<T: DeserializeOwned>(url: &str) -> Result<T, FetchError> {
-    check_url(url)?;
+    validate_url(url)?;
     // Only the first call has an effect.
     rustls::crypto::ring::default_provider().install_default().ok();
     let client = reqwest::Client::builder()

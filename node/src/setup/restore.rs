@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use quorate_archive::{Archive, ArchivedLedger, Block, Transaction};
-use quorate_core::state_tree::KeyRange;
+use quorate_core::answer::KeyRange;
 use quorate_core::{name::LedgerName, policy::Policy, position::Micros};
 use quorate_ledger::{
     effects::{Content, TransactionRecord},

@@ -80,7 +80,7 @@ fn grant_of(global: &Global, role: &str, prefix: &str) -> Result<Grant, CliError
     let prefix = Bytes::copy_from_slice(prefix.as_bytes());
     let wanted = access::Grant { key_prefix: prefix.clone(), ..access::Grant::new(named, ledger.clone()) };
     wanted
-        .check()
+        .validate()
         .map_err(|problem| CliError::usage(problem, "`quorate access --help` explains the roles"))?;
     Ok(Grant { role: role.to_owned(), ledger, key_prefix: prefix })
 }

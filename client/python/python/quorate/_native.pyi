@@ -1,6 +1,5 @@
 from collections.abc import Sequence
-from pathlib import Path
-from typing import Any, Generic, TypeVar, final
+from typing import Generic, TypeVar, final
 
 from quorate._shapes import (
     CommittedAnswer,
@@ -19,9 +18,7 @@ __all__ = [
     "Stream",
     "Transaction",
     "check_record",
-    "endpoint_list",
     "file_record",
-    "load_contexts",
     "verify_receipt",
 ]
 
@@ -103,8 +100,6 @@ class Commit:
 
 def file_record(name: str, size: str, key: str, signer: str) -> str: ...
 def check_record(key: str, hash: str | None, status: str | None, signer: str) -> str | None: ...
-def load_contexts(path: Path) -> tuple[str | None, dict[str, dict[str, Any]]]: ...
-def endpoint_list(written: Sequence[str]) -> list[str]: ...
 def verify_receipt(
     receipt: str, policies: list[bytes], key: bytes | None
 ) -> tuple[int, int, str | None, list[tuple[bytes, bytes | None]]]: ...

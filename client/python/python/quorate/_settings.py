@@ -7,11 +7,16 @@ variables are not looked at if a context is named as an argument.
 from __future__ import annotations
 
 import os
+import sys
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Union
 
-from quorate import _native
 from quorate._errors import ConfigError
+
+if sys.version_info >= (3, 11):
+    import tomllib
+else:
+    import tomli as tomllib
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -75,7 +80,7 @@ def _identity(
     for key, key_file, certificate, private in (
         arguments,
         tuple(variables.get(name) for name in ("API_KEY", "API_KEY_FILE", "CERT", "CERT_KEY")),
-        (None, saved.get("api_key_file"), saved.get("cert"), saved.get("cert_key")),
+        tuple(saved.get(name) for name in ("api_key", "api_key_file", "cert", "cert_key")),
     ):
         if key:
             return key, None
@@ -106,7 +111,7 @@ def _policy_files(policy: PathLike | Iterable[PathLike]) -> list[Path]:
 
 
 def _words(endpoints: str | Iterable[str]) -> list[str]:
-    return _native.endpoint_list([endpoints] if isinstance(endpoints, str) else list(endpoints))
+    return (endpoints if isinstance(endpoints, str) else " ".join(endpoints)).replace(",", " ").split()
 
 
 def _variables() -> dict[str, str]:
@@ -129,7 +134,6 @@ def _read(path: PathLike) -> bytes:
 
 def _user_folder(variable: str, below_home: str) -> Path:
     """Find a base directory of the XDG specification, by which a relative one counts as unset."""
-    # Unlike the command line, this works without HOME, which system services often lack.
     base = Path(os.environ.get(variable) or "")
     return (base if base.is_absolute() else Path.home() / below_home) / "quorate"
 
@@ -143,14 +147,18 @@ def _context(name: str | None) -> dict[str, Any]:
     """Read a context that ``quorate context add`` or ``quorate dev`` saved; without a name, the default one."""
     path = Path(os.environ.get("QUORATE_CONFIG") or _user_folder("XDG_CONFIG_HOME", ".config") / "contexts.toml")
     try:
-        default, contexts = _native.load_contexts(path)
-    except ValueError as error:
-        raise ConfigError(str(error)) from error
-    name = name or default
+        saved = tomllib.loads(path.read_text("utf-8-sig"))
+    except FileNotFoundError:
+        saved = {}
+    except (OSError, ValueError) as error:
+        raise ConfigError(f"cannot read the contexts in {path}: {error}") from error
+    name = name or saved.get("default")
     if name is None:
         raise ConfigError(
             "no cluster is named: give endpoints=, set QUORATE_ENDPOINTS, or save a context with `quorate context add`"
         )
+    contexts: dict[str, Any] = saved.get("contexts", {})
     if name not in contexts:
         raise ConfigError(f"there is no context {name!r} in {path}; known: {', '.join(contexts) or 'none'}")
-    return contexts[name]
+    found: dict[str, Any] = contexts[name]
+    return found

@@ -102,7 +102,7 @@ proptest! {
                 let expected = query.contains(key).then_some(leaf.index);
                 let found = answer.get(key).map(|found| found.map(|leaf| leaf.index().get()));
                 prop_assert_eq!(found, expected.map(Some).ok_or(OutsideQuery));
-                prop_assert_eq!(query.key_range().is_some_and(|range| range.contains(key)), query.contains(key));
+                prop_assert_eq!(query.key_range().contains(key), query.contains(key));
             }
         }
     }

@@ -126,7 +126,7 @@ impl Api {
             note: credential.note,
             signs: credential.signs,
         };
-        match record.check(&cluster) {
+        match record.validate(&cluster) {
             Ok(()) => Ok(record),
             Err(problem) => Err(Reason::AccessInvalid.of(format!("credentials[{position}]"), problem).into()),
         }
@@ -153,7 +153,7 @@ impl Api {
             rules: issuer.rules.into_iter().map(rule).collect(),
         };
         let field = || format!("issuers[{position}]");
-        record.check(&cluster.id).map_err(|error| Reason::AccessInvalid.of(field(), error))?;
+        record.validate(&cluster.id).map_err(|error| Reason::AccessInvalid.of(field(), error))?;
         check_keys(&record.keys).map_err(|error| Reason::AccessInvalid.of(field(), error))?;
         Ok(record)
     }
@@ -175,7 +175,7 @@ fn principal_record(principal: v1::Principal, position: usize) -> Result<Princip
     };
     let grants = principal.grants.into_iter().map(grant).collect::<Result<_, Problem>>()?;
     let record = PrincipalRecord { name: principal.name, grants };
-    record.check().map_err(|error| wrong(error.to_string()))?;
+    record.validate().map_err(|error| wrong(error.to_string()))?;
     Ok(record)
 }
 

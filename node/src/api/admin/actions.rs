@@ -6,7 +6,7 @@
 
 use std::future::Future;
 
-use quorate_core::access::{check_principal, credential_id};
+use quorate_core::access::{credential_id, validate_principal};
 use quorate_proto::{convert, v1};
 use serde_json::{Value, json};
 
@@ -98,7 +98,7 @@ fn access(change: &v1::ChangeAccessRequest) -> Value {
 
 /// A mail address is refused as a name so that it is not kept permanently. The record of that refusal must not keep it either.
 fn name(principal: &str) -> Option<&str> {
-    check_principal(principal).is_ok().then_some(principal)
+    validate_principal(principal).is_ok().then_some(principal)
 }
 
 impl Api {

@@ -7,9 +7,10 @@ use std::collections::BTreeMap;
 
 use prost::Message;
 use quorate_core::{
+    answer::KeyRange,
     name::LedgerName,
     position::{Micros, Revision},
-    state_tree::{KeyRange, StateLeaf},
+    state_tree::StateLeaf,
 };
 use quorate_ledger::{
     access::{Access, AccessDocuments},
@@ -108,7 +109,7 @@ pub(super) fn access(view: &ReadView) -> Result<Access, StoreFault> {
 
 /// What was written about the tokens that had not expired at `time`.
 fn logins(system: &LedgerView, time: Micros) -> Result<Vec<(TokenId, LoginRecord)>, StoreFault> {
-    let Some(range) = KeyRange::between(TokenId::first_key(time), after_prefix(LOGIN_PREFIX)) else {
+    let Ok(range) = KeyRange::new(TokenId::first_key(time), after_prefix(LOGIN_PREFIX)) else {
         return Ok(Vec::new());
     };
     let named = |write: StateLeaf| {
@@ -158,8 +159,8 @@ pub(super) fn check(view: &ReadView) -> Result<(), StoreFault> {
     let Some(system) = view.system() else {
         return Ok(());
     };
-    let before = KeyRange::between(Vec::new(), Some(LOGIN_PREFIX.to_vec()));
-    let after = KeyRange::between(TokenId::first_key(system.head().time), None);
+    let before = KeyRange::new(Vec::new(), Some(LOGIN_PREFIX.to_vec())).ok();
+    let after = KeyRange::new(TokenId::first_key(system.head().time), None).ok();
     let leaves = |range| system.state_leaves(range, Direction::Ascending, system.size());
     let scans: Vec<_> = before.iter().chain(&after).map(leaves).collect::<Result<_, _>>()?;
     for write in scans.into_iter().flatten() {

@@ -7,9 +7,10 @@
 use std::cmp::Ordering;
 
 use quorate_core::{
+    answer::KeyRange,
     entry::Operation,
     position::{LogIndex, Revision, TreeSize},
-    state_tree::{KeyRange, StateLeaf},
+    state_tree::StateLeaf,
 };
 use quorate_ledger::{
     state_tree::InMemory,

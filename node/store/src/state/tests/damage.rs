@@ -3,8 +3,9 @@
 use std::{fs, path::Path};
 
 use quorate_core::{
+    answer::KeyRange,
     position::{LogIndex, TreeSize},
-    state_tree::{KeyRange, Query, StateLeaf},
+    state_tree::{Query, StateLeaf},
 };
 
 use super::super::{Direction, LogRecord, StateStore, StoredContent, ledger::LedgerView, scrub::scrub};

@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 
 use proptest::{collection::vec, prelude::*, sample::select};
 use quorate_core::{
+    answer::KeyRange,
     entry::{Leaf, Operation},
     hash::{Hash, leaf_hash},
     position::{LogIndex, Revision, TreeSize},
     proof::{consistency, inclusion},
-    state_tree::{KeyRange, Query, StateLeaf, verify},
+    state_tree::{Query, StateLeaf, verify},
     tree::{
         MemoryTree, NodeReader, inclusion_path,
         tile::{TileKind, TilePath},
@@ -168,7 +169,7 @@ fn check_scans(view: &LedgerView, model: &Model, pool: &[Vec<u8>]) {
     for size in sizes(view).step_by(5) {
         let keys = model.keys(size);
         for (first, end) in pool.iter().zip(pool.iter().rev().map(Some).chain([None])) {
-            let Some(range) = KeyRange::between(first.clone(), end.cloned()) else {
+            let Ok(range) = KeyRange::new(first.clone(), end.cloned()) else {
                 assert!(end.is_some_and(|end| end <= first));
                 continue;
             };
