@@ -1,6 +1,7 @@
 /** The package reads records by the rules of the command line. These tests need no cluster. */
 
 import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { pathToFileURL } from 'node:url'
@@ -13,6 +14,13 @@ useWasm(readFileSync('dist/quorate.wasm'))
 const KEY = 'a'.repeat(64)
 const stored = (value: string) => ({ key: toBytes(KEY), value: toBytes(value) })
 const record = (fields: string) => stored(`{"Name":"app","Kind":"git","Hash":"${KEY}",${fields}}`)
+
+test('recordOf works in versions of Node.js without getBuiltinModule', () => {
+  const script = `delete process.getBuiltinModule
+    const { recordOf } = await import('quorate-web')
+    console.log(recordOf({ key: Buffer.from('${KEY}'), value: Buffer.from([${record('"Size":3').value}]) }).name)`
+  assert.equal(execFileSync(process.execPath, ['--input-type=module', '--eval', script], { encoding: 'utf8' }), 'app\n')
+})
 
 test('recordOf works before anything has loaded the verifier', async () => {
   const fresh = await import(pathToFileURL('dist/index.js').href)
