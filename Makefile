@@ -108,7 +108,6 @@ wheel: page
 # make check
 
 .PHONY: check fmt lint unit
-# Many unit tests wait for timers or the disk, so the lints run at the same time.
 check: setup fmt
 	$(TEST) --lib --bins --no-run --quiet
 	@$(MAKE) -j unit background-lint
@@ -119,8 +118,9 @@ fmt:
 lint: setup
 	cargo clippy --locked --workspace --all-targets --features otel,fuzzing -- -D warnings
 
+# Many of them wait for timers or the disk, so two run on each CPU.
 unit: setup
-	$(TEST) --lib --bins --quiet
+	$(TEST) --lib --bins --quiet -- --test-threads $$((2 * $$(nproc)))
 
 # Runs a target at the lowest priority, and prints its output only if it fails. The pause lets the tests take cargo's lock first.
 background-%:
@@ -128,18 +128,18 @@ background-%:
 
 # make test
 
-.PHONY: test end-to-end rust deploy-test web python cpu-bound lint-client doc audit python-build operator simulation-short
+.PHONY: test end-to-end integration deploy-test web python cpu-bound lint-client doc doc-test audit python-build operator simulation-short
 # Tests of clusters often leave the CPUs idle, so the checks that do not depend on timing run at the same time.
 test: setup-tests fmt build-all
 	@$(MAKE) -j end-to-end background-cpu-bound
 
 end-to-end:
-	@$(MAKE) -j1 --assume-old=build-all rust deploy-test web python
+	@$(MAKE) -j1 --assume-old=build-all unit integration deploy-test web python
 
-cpu-bound: python-build lint lint-client doc audit operator simulation-short
+cpu-bound: python-build lint lint-client doc doc-test audit operator simulation-short
 
-rust: setup-tests build-all
-	$(TEST) --no-fail-fast
+integration: setup-tests build-all
+	$(TEST) --no-fail-fast --test '*'
 
 deploy-test: build-all
 	tools/deploy-test $(DEBUG)/quorate
@@ -162,6 +162,9 @@ lint-client: setup
 doc: setup
 	RUSTDOCFLAGS='-D warnings -A rustdoc::private_intra_doc_links' \
 		cargo doc --locked --workspace --lib --bins --example notarize --features otel,fuzzing --no-deps --document-private-items
+
+doc-test: build-all
+	$(TEST) --doc
 
 audit:
 	tools/audit
