@@ -196,7 +196,7 @@ test-long:
 	@$(MAKE) -j1 --keep-going $(LONG_TESTS) RUNS=4 SEEDS=200
 
 release-test: setup-tests build-tools build-examples build-all
-	QUORATE_BIN=$(QUORATE) $(TEST) --test cluster
+	QUORATE_BIN=$(QUORATE) $(TEST) --test cluster -- --include-ignored
 
 fuzz-short: setup
 	tests/fuzz/run short

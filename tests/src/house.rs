@@ -87,6 +87,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     (
         "cli/Cargo.toml",
         &[
+            "quorate-allocator",
             "quorate-core",
             "quorate-proto",
             "quorate-archive",
@@ -212,7 +213,7 @@ pub fn manifest_problems(path: &str, text: &str) -> Vec<String> {
     };
     let mut problems: Vec<String> = text
         .lines()
-        .take_while(|line| *line != "[dev-dependencies]")
+        .take_while(|line| *line != "[dev-dependencies]" && !line.starts_with("[profile"))
         .filter_map(|line| line.split(['.', ' ', '=']).next())
         .filter(|name| name.starts_with("quorate-") && !allowed.contains(name))
         .map(|name| format!("{path} depends on {name}, which ARCHITECTURE.md does not allow"))

@@ -44,6 +44,7 @@ fn with_scripts(program: &str) {
 
 /// Every curve at its smallest, on real nodes: there are tables and pictures of all of them.
 #[test]
+#[ignore = "runs 13 benchmarks, which suit the release build: make release-test"]
 fn the_curves_are_drawn() {
     if !has_python() {
         return;

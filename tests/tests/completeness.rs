@@ -24,8 +24,11 @@ fn keys() -> u64 {
     std::env::var("QUORATE_TEST_KEYS").map_or(4_000, |keys| keys.parse().unwrap())
 }
 
-/// Between two transactions of the writer where there are many keys.
-const REST: Duration = Duration::from_millis(500);
+/// The writer's pause between transactions. Without it, every page would contain only rewritten keys, and the history would grow
+/// almost as fast as it is read.
+fn pause() -> Duration {
+    Duration::from_millis(if keys() < MANY { 50 } else { 500 })
+}
 
 /// Keys that a transaction writes, besides the one that all of them write.
 fn batch_keys() -> u64 {
@@ -151,10 +154,7 @@ async fn no_key_and_no_write_is_missing_while_writes_go_on() {
             while !*stopped.borrow() {
                 write(&writer, &acknowledged, batch).await;
                 batch += 1;
-                if keys() >= MANY {
-                    // So that a scan of many pages meets keys that were written since, and not only those.
-                    tokio::time::sleep(REST).await;
-                }
+                tokio::time::sleep(pause()).await;
             }
             batch - load
         })
