@@ -128,7 +128,7 @@ background-%:
 
 # make test
 
-.PHONY: test end-to-end integration deploy-test web python cpu-bound lint-client doc doc-test audit python-build operator simulation-short
+.PHONY: test end-to-end integration deploy-test web python cpu-bound lint-client doc-test audit python-build operator simulation-short
 # Tests of clusters often leave the CPUs idle, so the checks that do not depend on timing run at the same time.
 test: setup-tests fmt build-all
 	@$(MAKE) -j end-to-end background-cpu-bound
@@ -136,7 +136,7 @@ test: setup-tests fmt build-all
 end-to-end:
 	@$(MAKE) -j1 --assume-old=build-all unit integration deploy-test web python
 
-cpu-bound: python-build lint lint-client doc doc-test audit operator simulation-short
+cpu-bound: python-build lint lint-client doc-test audit operator simulation-short
 
 integration: setup-tests build-all
 	$(TEST) --no-fail-fast --test '*'
@@ -158,11 +158,6 @@ python-build:
 lint-client: setup
 	cargo clippy --locked --workspace --all-targets --no-default-features --features quorate-node/otel,fuzzing -- -D warnings
 
-# The examples and features are there for the same reason.
-doc: setup
-	RUSTDOCFLAGS='-D warnings -A rustdoc::private_intra_doc_links' \
-		cargo doc --locked --workspace --lib --bins --example notarize --features otel,fuzzing --no-deps --document-private-items
-
 doc-test: build-all
 	$(TEST) --doc
 
@@ -179,7 +174,7 @@ simulation-short: build-all
 
 # make test-long
 
-LONG_TESTS := release-test fuzz-short wheel-test package-test archive-test traces-test import kubernetes completeness life hostile \
+LONG_TESTS := doc lint-features release-test fuzz-short wheel-test package-test archive-test traces-test import kubernetes completeness life hostile \
 	network-matrix simulation jepsen
 .PHONY: test-long $(LONG_TESTS) fuzz planted-bugs lies drills
 KEYS ?= 1000000
@@ -194,6 +189,15 @@ JEPSEN := $(RELEASE)/quorate-jepsen --quorate $(QUORATE)
 # One hour of faults and ten simulated hours. On their own, `make jepsen` and `make simulation` run longer.
 test-long:
 	@$(MAKE) -j1 --keep-going $(LONG_TESTS) RUNS=4 SEEDS=200
+
+# The example and the features select the dependencies that `lint` has checked.
+doc: setup
+	RUSTDOCFLAGS='-D warnings -A rustdoc::private_intra_doc_links' \
+		cargo doc --locked --workspace --lib --bins --example notarize --features otel,fuzzing --no-deps --document-private-items
+
+# In the workspace, other crates enable features that could hide a missing one.
+lint-features:
+	cargo clippy --locked -p quorate-notary --no-default-features --features client -- -D warnings
 
 release-test: setup-tests build-tools build-examples build-all
 	QUORATE_BIN=$(QUORATE) $(TEST) --test cluster -- --include-ignored
