@@ -120,7 +120,7 @@ lint: setup
 
 # Many of them wait for timers or the disk, so two run on each CPU.
 unit: setup
-	$(TEST) --lib --bins --quiet -- --test-threads $$((2 * $$(nproc)))
+	$(TEST) --lib --bins --no-fail-fast --quiet -- --test-threads $$((2 * $$(nproc)))
 
 # Runs a target at the lowest priority, and prints its output only if it fails. The pause lets the tests take cargo's lock first.
 background-%:

@@ -153,33 +153,33 @@ impl Drop for WritePermit<'_> {
 
 #[cfg(test)]
 mod tests {
+    use futures::FutureExt as _;
+
     use super::*;
 
-    fn soon() -> Deadline {
-        Deadline::after(Duration::from_millis(1))
+    /// A permit, if one is free. A short deadline would also expire whenever the thread is preempted.
+    fn free(limit: &WriteLimit) -> Option<WritePermit<'_>> {
+        limit.acquire(Deadline::after(Duration::from_secs(600))).now_or_never().flatten()
     }
 
     /// As many permits as there are.
-    async fn all(limit: &WriteLimit) -> Vec<WritePermit<'_>> {
-        let mut permits = Vec::new();
-        while let Some(permit) = limit.acquire(soon()).await {
-            permits.push(permit);
-        }
-        permits
+    fn all(limit: &WriteLimit) -> Vec<WritePermit<'_>> {
+        std::iter::from_fn(|| free(limit)).collect()
     }
 
     #[tokio::test]
     async fn refusals_of_one_moment_shrink_it_once_and_what_is_under_way_ends_first() {
         let limit = WriteLimit::new();
-        let mut permits = all(&limit).await;
+        let mut permits = all(&limit);
         assert_eq!(permits.len(), INITIAL);
         (0..100).for_each(|_| limit.refused());
         let small = INITIAL * 2 / 3;
         assert_eq!(limit.state().limit, small);
         permits.truncate(small);
-        assert!(limit.acquire(soon()).await.is_none(), "permits that are given back are gone");
+        let soon = Deadline::after(Duration::from_millis(1));
+        assert!(limit.acquire(soon).await.is_none(), "permits that are given back are gone");
         permits.truncate(small - 1);
-        assert!(limit.acquire(soon()).await.is_some());
+        assert!(free(&limit).is_some());
     }
 
     #[tokio::test]
@@ -187,7 +187,7 @@ mod tests {
         let limit = WriteLimit::new();
         let mut used = Vec::new();
         for _ in 0..300 {
-            used.extend(limit.acquire(soon()).await);
+            used.extend(free(&limit));
         }
         limit.refused();
         assert_eq!(limit.state().limit, 200);
@@ -197,24 +197,24 @@ mod tests {
         }
         assert_eq!(limit.state().limit, MIN);
         drop(used);
-        assert_eq!(all(&limit).await.len(), MIN);
+        assert_eq!(all(&limit).len(), MIN);
     }
 
     #[tokio::test]
     async fn it_grows_with_what_is_accepted() {
         let limit = WriteLimit::new();
-        drop(limit.acquire(soon()).await);
+        drop(free(&limit));
         limit.refused();
         let before = limit.state().limit;
         (0..10 * ACCEPTED_TO_GROW).for_each(|_| limit.accepted(Duration::ZERO));
         assert_eq!(limit.state().limit, before + 10);
-        assert_eq!(all(&limit).await.len(), before + 10);
+        assert_eq!(all(&limit).len(), before + 10);
     }
 
     #[tokio::test]
     async fn what_is_too_late_to_be_answered_is_not_sent() {
         let limit = WriteLimit::new();
-        let permits = all(&limit).await;
+        let permits = all(&limit);
         (0..100).for_each(|_| limit.unanswered(Duration::from_secs(60)));
         let (late, in_time) = (Duration::from_secs(30), Duration::from_secs(600));
         let (late, in_time) = (limit.acquire(Deadline::after(late)), limit.acquire(Deadline::after(in_time)));
@@ -231,7 +231,7 @@ mod tests {
     #[tokio::test]
     async fn whoever_waits_gets_the_permit_that_is_given_back() {
         let limit = WriteLimit::new();
-        let permits = all(&limit).await;
+        let permits = all(&limit);
         let wait = limit.acquire(Deadline::after(Duration::from_secs(30)));
         let (permit, ()) = tokio::join!(wait, async { drop(permits) });
         assert!(permit.is_some());
