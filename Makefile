@@ -129,7 +129,7 @@ background-%:
 # make test
 
 .PHONY: test end-to-end integration deploy-test web python cpu-bound lint-client doc-test audit python-build operator simulation-short
-# Tests of clusters often leave the CPUs idle, so the checks that do not depend on timing run at the same time.
+# Tests of clusters sometimes leave the CPUs idle, so the checks that do not depend on timing run at the same time.
 test: setup-tests fmt build-all
 	@$(MAKE) -j end-to-end background-cpu-bound
 
