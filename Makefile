@@ -129,12 +129,14 @@ background-%:
 # make test
 
 .PHONY: test end-to-end integration deploy-test web python cpu-bound lint-client doc-test audit python-build operator simulation-short
-# Tests of clusters sometimes leave the CPUs idle, so the checks that do not depend on timing run at the same time.
+# Tests of clusters sometimes leave the CPUs idle, so the checks that do not depend on timing run at the same time. The Python
+# tests come last, because python-build writes to their virtual environment.
 test: setup-tests fmt build-all
 	@$(MAKE) -j end-to-end background-cpu-bound
+	@$(MAKE) --assume-old=build-all python
 
 end-to-end:
-	@$(MAKE) -j1 --assume-old=build-all unit integration deploy-test web python
+	@$(MAKE) -j1 --assume-old=build-all unit integration deploy-test web
 
 cpu-bound: python-build lint lint-client doc-test audit operator simulation-short
 
