@@ -4,6 +4,12 @@ use std::collections::BTreeMap;
 
 use quorate_core::hash::Hash;
 
+use crate::identity::Identity;
+use crate::package::Package;
+
+/// The metadata that holds the package URL of a component that is identified by its SHA-256.
+pub(crate) const PURL: &str = "purl";
+
 /// The type of an artifact, which determines what is hashed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
@@ -55,16 +61,34 @@ pub struct Artifact {
     pub kind: Kind,
     /// Bytes; 0 for a bare hash.
     pub size: u64,
-    /// The digest that identifies the artifact.
+    /// The key of the artifact's record. Only this identity can confer trust.
     pub sha256: Hash,
+    /// The other identities of the artifact. It fails if any of them is untrusted.
+    pub aliases: Vec<Identity>,
     /// What is recorded about it without being asked for: the id and the subject of a commit.
     pub metadata: BTreeMap<String, String>,
 }
 
 impl Artifact {
+    /// Creates an artifact without a size, aliases or metadata.
+    pub fn new(name: String, kind: Kind, sha256: Hash) -> Self {
+        Self { name, kind, size: 0, sha256, aliases: Vec::new(), metadata: BTreeMap::new() }
+    }
+
     /// Creates an artifact of which only the digest is known.
     pub fn from_hash(sha256: Hash) -> Self {
-        Self { name: sha256.to_string(), kind: Kind::Hash, size: 0, sha256, metadata: BTreeMap::new() }
+        Self::new(sha256.to_string(), Kind::Hash, sha256)
+    }
+
+    /// Creates the artifact for a package. `kind` is [`Kind::Package`] or [`Kind::Component`], and does not affect the key.
+    pub fn from_package(package: Package, kind: Kind) -> Self {
+        let artifact = Self::new(package.to_string(), kind, package.key());
+        Self { aliases: vec![Identity::Package(package)], ..artifact }
+    }
+
+    /// The package of a component that is known by its SHA-256: it may be untrusted by its name.
+    pub fn package(&self) -> Option<Self> {
+        Some(Self::from_package(Package::parse(self.metadata.get(PURL)?)?, Kind::Component))
     }
 
     /// Its key in a ledger: 64 lowercase hex digits.

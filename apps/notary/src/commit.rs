@@ -4,6 +4,7 @@ use quorate_core::hash::sha256;
 use sha1::{Digest as _, Sha1};
 
 use crate::artifact::{Artifact, Kind};
+use crate::identity::Identity;
 
 /// The id of a commit with these bytes, in a repository whose ids have so many digits. It only checks what git gave; the
 /// ledger knows an artifact by its SHA-256.
@@ -25,6 +26,7 @@ pub fn artifact(id: &str, object: &[u8]) -> Artifact {
         kind: Kind::Git,
         size: u64::try_from(object.len()).unwrap_or(u64::MAX),
         sha256: sha256(&[object]),
+        aliases: Identity::commit(id).into_iter().collect(),
         metadata: metadata.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
     }
 }

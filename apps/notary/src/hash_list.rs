@@ -52,7 +52,7 @@ fn parse_line(line: &str) -> Option<Artifact> {
         name if is_escaped => unescape(name),
         name => name.to_owned(),
     };
-    Some(Artifact { name, kind: Kind::Hash, size: 0, sha256, metadata: [].into() })
+    Some(Artifact::new(name, Kind::Hash, sha256))
 }
 
 fn tagged(line: &str) -> Option<(&str, &str)> {

@@ -27,6 +27,7 @@ pub mod commit;
 #[cfg(feature = "client")]
 mod error;
 pub mod hash_list;
+mod identity;
 #[cfg(feature = "client")]
 mod notary;
 #[cfg(feature = "client")]
@@ -41,6 +42,7 @@ mod verdict;
 pub mod wrapper;
 
 pub use artifact::{Artifact, Kind};
+pub use identity::Identity;
 pub use package::Package;
 pub use record::{Record, Size, Status};
 #[cfg(feature = "sbom")]

@@ -3,13 +3,13 @@
 //! Contract: the digest is the SHA-256 of `quorate package v1\n` and the URL in one spelling, `pkg:type/name@version#subpath`.
 //! Qualifiers are dropped: each tool writes others, and a version that is untrusted must be found whichever wrote the SBOM.
 
-use percent_encoding::percent_decode_str;
-use quorate_core::hash::sha256;
+use std::fmt;
 
-use crate::artifact::{Artifact, Kind};
+use percent_encoding::percent_decode_str;
+use quorate_core::hash::{Hash, sha256};
 
 /// A normalized package URL.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Package {
     /// Type, namespace and name, with slashes between them.
     path: String,
@@ -44,38 +44,34 @@ impl Package {
         Self { path: format!("generic/{name}"), version: version.to_owned(), subpath: String::new() }
     }
 
-    /// The artifact for this package. `kind` is [`Kind::Package`] or [`Kind::Component`], and does not affect the key.
-    pub fn artifact(&self, kind: Kind) -> Artifact {
-        let mut name = String::new();
+    /// The key of the package's record.
+    pub fn key(&self) -> Hash {
+        sha256(&[b"quorate package v1\n", self.to_string().as_bytes()])
+    }
+}
+
+/// The spelling that is hashed. [`Package::parse`] reads it back.
+impl fmt::Display for Package {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (mark, part) in [("pkg:", &self.path), ("@", &self.version), ("#", &self.subpath)] {
             if !part.is_empty() {
                 // Only what would be read as something else is escaped.
                 let part =
                     part.replace('%', "%25").replace('?', "%3F").replace('#', "%23").replace('@', "%40");
-                name.extend([mark, &part]);
+                write!(f, "{mark}{part}")?;
             }
         }
-        let sha256 = sha256(&[b"quorate package v1\n", name.as_bytes()]);
-        Artifact { name, kind, size: 0, sha256, metadata: [].into() }
-    }
-}
-
-/// The metadata that holds the package URL of a component that is identified by its SHA-256.
-pub(crate) const PURL: &str = "purl";
-
-impl Artifact {
-    /// The package of a component that is known by its SHA-256: it may be untrusted by its name.
-    pub fn package(&self) -> Option<Self> {
-        Some(Package::parse(self.metadata.get(PURL)?)?.artifact(Kind::Component))
+        Ok(())
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::artifact::{Artifact, Kind};
 
     fn artifact(url: &str) -> Artifact {
-        Package::parse(url).unwrap().artifact(Kind::Package)
+        Artifact::from_package(Package::parse(url).unwrap(), Kind::Package)
     }
 
     #[test]

@@ -172,6 +172,7 @@ mod tests {
             kind: Kind::File,
             size: 3,
             sha256: Hash::new([0xab; 32]),
+            aliases: Vec::new(),
             metadata: [("found".to_owned(), "1".to_owned()), ("both".to_owned(), "found".to_owned())].into(),
         }
     }

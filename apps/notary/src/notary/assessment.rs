@@ -90,7 +90,7 @@ mod tests {
 
     fn artifact() -> Artifact {
         let sha256 = Hash::new([0xab; 32]);
-        Artifact { name: "a".into(), kind: Kind::File, size: 1, sha256, metadata: [].into() }
+        Artifact::new("a".into(), Kind::File, sha256)
     }
 
     fn read(value: Option<Vec<u8>>, state: KeyState) -> Read<Option<Value>> {

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use quorate_core::hash::Hash;
 
 use super::error::SbomError;
-use crate::artifact::{Artifact, Kind};
-use crate::package::{PURL, Package};
+use crate::artifact::{Artifact, Kind, PURL};
+use crate::package::Package;
 
 /// What an SBOM does not give is empty.
 #[derive(Debug, Default)]
@@ -29,7 +29,7 @@ impl Component {
         if let Some(package) = package.as_mut().filter(|package| package.version.is_empty()) {
             version.clone_into(&mut package.version);
         }
-        let package = package.map(|package| package.artifact(Kind::Component));
+        let package = package.map(|package| Artifact::from_package(package, Kind::Component));
         let hashes = self.hashes();
         if let Some(hex) = hashes.iter().find_map(|hash| hash.strip_prefix("sha256:")) {
             let sha256 = Hash::from_hex(hex)
@@ -37,14 +37,14 @@ impl Component {
             let purl = package.map(|package| package.name);
             let name = purl.clone().unwrap_or_else(|| format!("{name} {version}").trim().to_owned());
             let metadata = purl.map(|purl| (PURL.to_owned(), purl)).into_iter().collect();
-            return Ok(Artifact { name, kind: Kind::Component, size: 0, sha256, metadata });
+            return Ok(Artifact { metadata, ..Artifact::new(name, Kind::Component, sha256) });
         }
         if package.is_none() && name.is_empty() {
             return Err(SbomError::UnidentifiedComponent);
         }
         // A file has no version. Without its checksum, any file of that name would be the same.
         let version = hashes.last().filter(|_| version.is_empty()).map_or(version, String::as_str);
-        Ok(package.unwrap_or_else(|| Package::generic(&name, version).artifact(Kind::Component)))
+        Ok(package.unwrap_or_else(|| Artifact::from_package(Package::generic(&name, version), Kind::Component)))
     }
 
     /// As `sha256:HEX`. Tools write zeros where a format demands a checksum that they have not computed.

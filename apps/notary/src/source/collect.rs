@@ -56,7 +56,7 @@ pub(crate) fn collect(sources: &[Source], excluded: &[String]) -> Result<Collect
             #[cfg(feature = "images")]
             Source::Image(place) => collected.found.extend(place.read()?.into_iter().map(Found::Ready)),
             Source::Package(package) => {
-                let artifact = package.artifact(Kind::Package);
+                let artifact = Artifact::from_package(package.clone(), Kind::Package);
                 if package.version.is_empty() {
                     collected.warnings.push(Notice::UnversionedPackage(artifact.name.clone()));
                 }

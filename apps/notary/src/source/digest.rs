@@ -53,6 +53,7 @@ pub(super) fn file(path: PathBuf) -> Result<Artifact, Error> {
         kind: Kind::File,
         size,
         sha256,
+        aliases: Vec::new(),
         metadata: [].into(),
     })
 }

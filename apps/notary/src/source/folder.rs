@@ -41,6 +41,7 @@ pub(super) fn artifact(root: &Path, mut paths: Vec<PathBuf>) -> Result<Artifact,
         kind: Kind::Folder,
         size,
         sha256: Hash::new(hasher.finalize().into()),
+        aliases: Vec::new(),
         metadata: [("folder.files".to_owned(), paths.len().to_string())].into(),
     })
 }

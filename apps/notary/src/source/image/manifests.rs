@@ -216,6 +216,7 @@ impl Reader<'_> {
             kind: Kind::Image,
             size,
             sha256: self.blob(&image.config)?.stored,
+            aliases: Vec::new(),
             metadata: metadata
                 .into_iter()
                 .filter_map(|(name, value)| Some((name.to_owned(), value?)))

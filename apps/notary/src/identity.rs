@@ -1,0 +1,54 @@
+//! The ways in which an artifact can be named.
+
+use std::fmt;
+
+use quorate_core::hash::Hash;
+
+use crate::package::Package;
+
+/// One identity of an artifact.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Identity {
+    /// A SHA-256: of a file or a commit, or of an image's configuration, manifest or index.
+    Digest(Hash),
+    /// A package URL.
+    Package(Package),
+    /// The id of a git commit, in lowercase hex digits.
+    Commit(String),
+}
+
+impl Identity {
+    /// Returns `None` unless `id` is a complete commit id.
+    pub fn commit(id: &str) -> Option<Self> {
+        let is_id = matches!(id.len(), 40 | 64) && id.bytes().all(|digit| digit.is_ascii_hexdigit());
+        is_id.then(|| Self::Commit(id.to_ascii_lowercase()))
+    }
+
+    /// The inverse of the `Display` implementation.
+    pub fn parse(text: &str) -> Option<Self> {
+        match text.split_once(':')? {
+            ("hash", hex) => Hash::from_hex(hex).ok().map(Self::Digest),
+            ("git", id) => Self::commit(id),
+            _ => Package::parse(text).map(Self::Package),
+        }
+    }
+
+    /// The key under which this identity can have a record. A commit id has none.
+    pub fn key(&self) -> Option<Hash> {
+        match self {
+            Self::Digest(digest) => Some(*digest),
+            Self::Package(package) => Some(package.key()),
+            Self::Commit(_) => None,
+        }
+    }
+}
+
+impl fmt::Display for Identity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Digest(digest) => write!(f, "hash:{digest}"),
+            Self::Package(package) => package.fmt(f),
+            Self::Commit(id) => write!(f, "git:{id}"),
+        }
+    }
+}
