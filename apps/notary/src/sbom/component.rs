@@ -44,7 +44,8 @@ impl Component {
         }
         // A file has no version. Without its checksum, any file of that name would be the same.
         let version = hashes.last().filter(|_| version.is_empty()).map_or(version, String::as_str);
-        Ok(package.unwrap_or_else(|| Artifact::from_package(Package::generic(&name, version), Kind::Component)))
+        Ok(package
+            .unwrap_or_else(|| Artifact::from_package(Package::generic(&name, version), Kind::Component)))
     }
 
     /// As `sha256:HEX`. Tools write zeros where a format demands a checksum that they have not computed.

@@ -1,4 +1,4 @@
-//! Packages that are known by name: package URLs (<https://github.com/package-url/purl-spec>).
+//! Parses package URLs and derives the keys of their records.
 //!
 //! Contract: the digest is the SHA-256 of `quorate package v1\n` and the URL in one spelling, `pkg:type/name@version#subpath`.
 //! Qualifiers are dropped: each tool writes others, and a version that is untrusted must be found whichever wrote the SBOM.
@@ -12,16 +12,20 @@ use quorate_core::hash::{Hash, sha256};
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Package {
     /// Type, namespace and name, with slashes between them.
-    path: String,
+    pub(super) path: String,
     pub(crate) version: String,
-    subpath: String,
+    pub(super) subpath: String,
+    /// The `epoch` qualifier. It is not part of the spelling or the key; only [`Package::matches`] and comparisons use it.
+    pub(super) epoch: Option<u64>,
 }
 
 impl Package {
     /// Returns `None` if `url` is not a package URL with a type and a name.
     pub fn parse(url: &str) -> Option<Self> {
         let decode = |text| percent_decode_str(text).decode_utf8_lossy().into_owned();
-        let rest = url.trim().strip_prefix("pkg:")?.trim_start_matches('/');
+        let (_, rest) =
+            url.trim().split_once(':').filter(|(scheme, _)| scheme.eq_ignore_ascii_case("pkg"))?;
+        let rest = rest.trim_start_matches('/');
         let (rest, subpath) = rest.split_once('#').unwrap_or((rest, ""));
         let rest = rest.split_once('?').map_or(rest, |(rest, _)| rest);
         // After a slash, an @ begins a scope of npm.
@@ -36,12 +40,31 @@ impl Package {
             }
             _ => name,
         };
-        Some(Self { path: format!("{kind}/{name}"), version: decode(version), subpath: decode(subpath) })
+        let epoch = Self::qualifier(url, "epoch").and_then(|epoch| epoch.parse().ok());
+        Some(Self {
+            path: format!("{kind}/{name}"),
+            version: decode(version),
+            subpath: decode(subpath),
+            epoch,
+        })
+    }
+
+    /// Returns the decoded value of a qualifier of `url`.
+    pub(crate) fn qualifier(url: &str, key: &str) -> Option<String> {
+        let (_, qualifiers) = url.trim().split('#').next()?.split_once('?')?;
+        let mut pairs = qualifiers.split('&').filter_map(|pair| pair.split_once('='));
+        let (_, value) = pairs.find(|(name, _)| name.eq_ignore_ascii_case(key))?;
+        Some(percent_decode_str(value).decode_utf8_lossy().into_owned())
     }
 
     /// A package of no known ecosystem.
     pub fn generic(name: &str, version: &str) -> Self {
-        Self { path: format!("generic/{name}"), version: version.to_owned(), subpath: String::new() }
+        Self {
+            path: format!("generic/{name}"),
+            version: version.to_owned(),
+            subpath: String::new(),
+            epoch: None,
+        }
     }
 
     /// The key of the package's record.
@@ -82,6 +105,7 @@ mod tests {
             ("pkg:npm/@babel/core@7.0.0", "pkg:npm/%40babel/core@7.0.0"),
             ("pkg:npm/@babel/core", "pkg:npm/%40babel/core"),
             ("pkg:golang/a.org/b@v1?type=module#c/d", "pkg:golang/a.org/b@v1#c/d"),
+            ("PKG:npm/a@1", "pkg:npm/a@1"),
             ("pkg:generic/C%23%2541@1", "pkg:generic/C%23%2541@1"),
         ] {
             assert_eq!(artifact(written).name, spelling);
