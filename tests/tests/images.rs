@@ -5,7 +5,11 @@
 
 use std::process::{Child, Command, Stdio};
 
-use quorate_tests::{cluster::Cluster, shell::Shell, skip::skip};
+use quorate_tests::{
+    cluster::{Cluster, free_ports},
+    shell::Shell,
+    skip::{NO_SKIP, skip},
+};
 
 use crate::artifacts::run;
 
@@ -56,6 +60,59 @@ fn an_image_is_known_by_its_id_and_its_layers_are_checked() {
     saved_images_are_the_same(&shell);
     what_cannot_run_is_left_out(&shell);
     changed_images_are_refused(&shell);
+}
+
+#[test]
+fn untrusting_any_digest_of_an_image_fails_it_in_a_registry_and_in_a_layout() {
+    let dir = tempfile::tempdir_in("/tmp").unwrap();
+    let [port] = free_ports();
+    let address = format!("127.0.0.1:{port}");
+    let config = serde_json::json!({
+        "version": "0.1",
+        "http": {"addr": address},
+        "storage": {"filesystem": {"rootdirectory": dir.path().join("registry")}},
+    });
+    std::fs::write(dir.path().join("registry.yml"), config.to_string()).unwrap();
+    let mut registry = Command::new("docker-registry");
+    registry.arg("serve").arg(dir.path().join("registry.yml")).stdout(Stdio::null()).stderr(Stdio::null());
+    let Ok(_registry) = registry.spawn().map(Service) else {
+        return skip("docker-registry is not installed", &[NO_SKIP]);
+    };
+    let cluster = Cluster::start(1);
+    let shell = Shell::of(&cluster).with("P", dir.path()).with("R", &address);
+    let listed = shell.script(&format!("{PODMAN} images"));
+    if listed.code != 0 {
+        return skip(&format!("podman does not run here: {}", listed.stderr), &["QUORATE_NEED_PODMAN"]);
+    }
+    run(&shell, 0, &format!("until (: < /dev/tcp/127.0.0.1/{port}); do sleep 0.1; done"));
+
+    // Each digest gets an image of its own, so that an earlier untrust cannot cause the failure.
+    for (name, failing) in [("index", "2 of 2"), ("manifest", "1 of 2"), ("config", "1 of 2")] {
+        let build = format!(
+            "set -e; {PODMAN} manifest create localhost/{name}
+            for arch in amd64 arm64; do
+                echo {name} $arch > file && tar -cf layer.tar file
+                {PODMAN} import -q --arch $arch layer.tar localhost/{name}:$arch > config.digest
+                {PODMAN} push -q --digestfile manifest.digest localhost/{name}:$arch oci:parts:$arch
+                {PODMAN} manifest add localhost/{name} oci:$PWD/parts:$arch
+            done
+            {PODMAN} manifest push -q --all --digestfile index.digest localhost/{name} oci:{name}
+            {PODMAN} manifest push -q --all --tls-verify=false localhost/{name} docker://$R/{name}"
+        );
+        run(&shell, 0, &build);
+        run(
+            &shell,
+            0,
+            &format!("quorate notarize registry://$R/{name} && quorate authenticate oci://{name}"),
+        );
+        run(&shell, 0, &format!("quorate untrust hash:$(cut -d: -f2 {name}.digest)"));
+        for source in [format!("registry://$R/{name}"), format!("oci://{name}")] {
+            let ran = run(&shell, 4, &format!("quorate authenticate {source}"));
+            assert!(ran.stdout.contains(failing), "{source}: {}", ran.stdout);
+        }
+    }
+    let ran = run(&shell, 1, "quorate authenticate registry://$R/index:gone");
+    assert!(ran.stderr.contains("has no image"), "{}", ran.stderr);
 }
 
 fn saved_images_are_the_same(shell: &Shell) {

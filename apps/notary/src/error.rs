@@ -199,6 +199,41 @@ pub enum ImageError {
         /// The root cause.
         cause: String,
     },
+    /// A `registry://` source is malformed.
+    #[error("invalid image reference: {0}")]
+    InvalidReference(String),
+    /// The registry has no such repository, tag or digest.
+    #[error("the registry has no image {0}")]
+    NotInRegistry(String),
+    /// The registry refused access. Many registries also do so if the repository does not exist.
+    #[error(
+        "access to {image} was denied {}, or the repository does not exist",
+        if *has_credential { "with the stored credentials" } else { "without credentials" }
+    )]
+    Denied {
+        /// The resolved reference.
+        image: String,
+        /// The host and the optional port.
+        registry: String,
+        /// Whether credentials for the registry were found.
+        has_credential: bool,
+    },
+    /// The registry is unreachable, or its response is unusable.
+    #[error("cannot read {image} from its registry: {cause}")]
+    Registry {
+        /// The resolved reference.
+        image: String,
+        /// The root cause.
+        cause: String,
+    },
+    /// A credential file, a credential helper or a certificate is unusable.
+    #[error("{}: {problem}", path.display())]
+    RegistrySettings {
+        /// The file that is unusable, or that names the helper.
+        path: PathBuf,
+        /// What is wrong. It never quotes a secret.
+        problem: String,
+    },
     /// The archive is malformed or truncated.
     #[error("{place}: it cannot be read as an archive of images: {source}")]
     Archive {

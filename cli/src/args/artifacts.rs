@@ -15,8 +15,9 @@ pub(crate) struct ArtifactArgs {
     /// PATH              a file, or each file below a directory
     /// dir://PATH        a directory as one artifact
     /// git://PATH@REV    a commit
+    /// registry://IMAGE  an image in a registry, with all its platforms: HOST/NAME:TAG or @sha256:HEX
     /// docker://IMAGE    an image that Docker has; also podman://IMAGE
-    /// oci://PATH        the images in an OCI layout or a saved archive; :TAG takes one
+    /// oci://PATH        the images in an OCI layout, a skopeo directory or a saved archive; :TAG takes one
     /// sbom://FILE       each component of an SBOM
     /// pkg:TYPE/NAME@V   a package, by its package URL
     /// hash:HEX          a SHA-256 alone

@@ -120,16 +120,40 @@ fn image_error(error: &ImageError) -> CliError {
             );
             CliError::message(Exit::Error, error, next)
         }
+        ImageError::InvalidReference(_) => CliError::usage(
+            error,
+            "write registry://HOST/NAME:TAG or registry://HOST/NAME@sha256:HEX; credentials come from `docker login`",
+        ),
+        ImageError::NotInRegistry(_) => {
+            CliError::message(Exit::Error, error, "check the name and the tag, and that the image was pushed")
+        }
+        ImageError::Denied { registry, .. } => {
+            let next =
+                format!("check the name, and run `docker login {registry}` or `podman login {registry}`");
+            CliError::message(Exit::Error, error, next)
+        }
+        ImageError::Registry { .. } => CliError::message(
+            Exit::Error,
+            error,
+            "check the host, the port and HTTPS_PROXY; a private certificate authority belongs in \
+             /etc/docker/certs.d/HOST/ca.crt or SSL_CERT_FILE",
+        ),
+        ImageError::RegistrySettings { .. } => CliError::message(
+            Exit::Error,
+            error,
+            "correct the file; DOCKER_CONFIG and REGISTRY_AUTH_FILE select other credential files",
+        ),
         ImageError::Archive { .. } => CliError::usage(
             error,
-            "`docker save` and `podman save` write one; it may be compressed with gzip or zstd",
+            "`docker save` and `podman save` write one; it may be compressed with gzip, zstd, xz or bzip2",
         ),
         ImageError::NotFound { .. } => {
             CliError::usage(error, "write oci://PATH:TAG or oci://PATH@sha256:HEX; oci://PATH means all")
         }
         ImageError::Malformed { .. } => CliError::usage(
             error,
-            "name an OCI layout, or an archive that `docker save` or `podman save` wrote; oci://PATH:TAG takes one image of it",
+            "name a container image: in a registry, an OCI layout, a skopeo directory, or an archive that \
+             `docker save` or `podman save` wrote; oci://PATH:TAG takes one image of a layout",
         ),
         ImageError::Corrupt { .. } => {
             CliError::unverified(error, "do not run it; get it again from where it came from")

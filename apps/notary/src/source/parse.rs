@@ -83,7 +83,7 @@ impl Source {
             #[cfg(feature = "images")]
             _ if let Some(place) = ImagePlace::parse(text) => Ok(Self::Image(place)),
             #[cfg(not(feature = "images"))]
-            Some(("docker" | "podman" | "oci", _)) => Err(Error::FeatureDisabled("images")),
+            Some(("docker" | "podman" | "oci" | "registry", _)) => Err(Error::FeatureDisabled("images")),
             _ => Ok(Self::Path(text.into())),
         }
     }

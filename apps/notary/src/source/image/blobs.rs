@@ -9,23 +9,32 @@ use std::io::{self, BufReader, Read};
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
-use flate2::bufread::MultiGzDecoder;
-use quorate_core::hash::Hash;
+use quorate_core::hash::{Hash, sha256};
 use sha2::{Digest as _, Sha256};
 use tar::EntryType;
+
+use super::compression::{BUFFER, is_compressed, unpack};
 
 /// The longest manifest or configuration, bytes. Registries take manifests of 4 MiB.
 const MAX_JSON: u64 = 16 << 20;
 /// All of them in an archive, bytes.
 const MAX_ALL_JSON: usize = 512 << 20;
-const BUFFER: usize = 256 << 10;
+const TAR_HEADER: usize = 512;
 
 pub(super) struct Blob {
     pub(super) stored: Hash,
-    /// Digest and length without compression; `None` if it cannot be unpacked.
-    pub(super) unpacked: Option<(Hash, u64)>,
+    /// `None` if it cannot be unpacked.
+    pub(super) unpacked: Option<Content>,
     /// Empty unless it begins like JSON.
     pub(super) json: Vec<u8>,
+}
+
+/// A blob without its compression.
+#[derive(Clone, Copy)]
+pub(super) struct Content {
+    pub(super) digest: Hash,
+    pub(super) len: u64,
+    pub(super) is_tar: bool,
 }
 
 #[derive(Default)]
@@ -106,42 +115,64 @@ impl Blobs {
 }
 
 impl Blob {
+    /// A manifest or a configuration, which is never unpacked.
+    pub(super) fn of_document(json: Vec<u8>) -> Self {
+        Self { stored: sha256(&[&json]), unpacked: None, json }
+    }
+
     fn read(from: impl Read, size: u64) -> io::Result<Self> {
         let mut stored = Hashing::new(from);
-        let mut head = Vec::new();
-        stored.by_ref().take(512).read_to_end(&mut head)?;
-        let unpacked = is_compressed(&head)
-            .then(|| Hashing::new(unpack(head.as_slice().chain(&mut stored)).ok()?).finish().ok());
+        let mut head = read_head(&mut stored)?;
+        let unpacked = is_compressed(&head).then(|| Content::unpack(head.as_slice().chain(&mut stored)).ok());
+        let is_tar = is_tar(&head);
         if size <= MAX_JSON && matches!(head.trim_ascii_start(), [b'{' | b'[', ..]) {
             stored.read_to_end(&mut head)?;
         } else {
             head = Vec::new();
         }
-        let (stored, read) = stored.finish()?;
-        if read != size {
+        let (stored, len) = stored.finish()?;
+        if len != size {
             return Err(io::Error::other("it ends in the middle of a file"));
         }
-        Ok(Self { stored, unpacked: unpacked.unwrap_or(Some((stored, size))), json: head })
+        Ok(Self {
+            stored,
+            unpacked: unpacked.unwrap_or(Some(Content { digest: stored, len, is_tar })),
+            json: head,
+        })
     }
 }
 
-const GZIP: &[u8] = b"\x1f\x8b\x08";
-const ZSTD: &[u8] = b"\x28\xb5\x2f\xfd";
-
-fn is_compressed(head: &[u8]) -> bool {
-    head.starts_with(GZIP) || head.starts_with(ZSTD)
+impl Content {
+    fn unpack(from: impl Read) -> io::Result<Self> {
+        let mut unpacked = Hashing::new(unpack(from)?);
+        let head = read_head(&mut unpacked)?;
+        let (digest, len) = unpacked.finish()?;
+        // A runtime may decompress a layer once when it fetches it, and again when it applies it.
+        Ok(Self { digest, len, is_tar: is_tar(&head) || is_compressed(&head) })
+    }
 }
 
-/// Goes by the first bytes, as Docker and Podman do, and not by a media type.
-fn unpack<'a>(mut from: impl Read + 'a) -> io::Result<Box<dyn Read + 'a>> {
+fn read_head(from: &mut impl Read) -> io::Result<Vec<u8>> {
     let mut head = Vec::new();
-    from.by_ref().take(4).read_to_end(&mut head)?;
-    let whole = BufReader::with_capacity(BUFFER, io::Cursor::new(head.clone()).chain(from));
-    Ok(match head.as_slice() {
-        ZSTD => Box::new(super::zstd::Frames::new(whole)),
-        head if head.starts_with(GZIP) => Box::new(MultiGzDecoder::new(whole)),
-        _ => Box::new(whole),
-    })
+    from.take(TAR_HEADER as u64).read_to_end(&mut head)?;
+    Ok(head)
+}
+
+/// Whether Go's tar reader could accept these first bytes: an empty archive, or a header with a signed or unsigned checksum.
+fn is_tar(head: &[u8]) -> bool {
+    const CHECKSUM: std::ops::Range<usize> = 148..156;
+    if head.iter().all(|byte| *byte == 0) {
+        return true;
+    }
+    let Ok(mut header) = <[u8; TAR_HEADER]>::try_from(head) else { return false };
+    let digits = head[CHECKSUM]
+        .iter()
+        .skip_while(|byte| !byte.is_ascii_digit())
+        .take_while(|byte| byte.is_ascii_digit());
+    let stated = digits.fold(0, |sum, digit| sum * 8 + i64::from(digit - b'0'));
+    header[CHECKSUM].fill(b' ');
+    stated == header.iter().map(|byte| i64::from(*byte)).sum::<i64>()
+        || stated == header.iter().map(|byte| i64::from(byte.cast_signed())).sum::<i64>()
 }
 
 /// The one spelling of a path that stays inside.

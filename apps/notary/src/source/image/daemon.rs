@@ -1,8 +1,10 @@
 //! Docker and Podman, asked for an image through their Unix socket. Both speak the Docker Engine API.
 //!
 //! The image is exported, as by `docker save`. What a daemon calls its ID would not do: with containerd's image store that is
-//! the digest of a manifest or an index.
+//! the digest of a manifest or an index. An export may lack the manifest that was pulled, so the digests that the daemon reports
+//! become aliases. They need no verification, because an alias can only withdraw trust.
 
+use std::collections::BTreeSet;
 use std::env;
 use std::error::Error;
 use std::io::{self, Read};
@@ -10,10 +12,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytes::{Buf as _, Bytes};
+use quorate_core::hash::Hash;
 use reqwest::{Client, Response};
+use serde::Deserialize;
 use tokio::runtime::{Builder, Runtime};
 
 use super::blobs::Blobs;
+use super::documents::parse_digest;
 use crate::error::ImageError;
 
 /// How long a daemon may take to say which image has a name.
@@ -22,6 +27,26 @@ const LOOKUP: Duration = Duration::from_secs(30);
 const SILENCE: Duration = Duration::from_secs(15 * 60);
 
 type Failure = Box<dyn Error + Send + Sync>;
+
+pub(super) struct Export {
+    pub(super) blobs: Blobs,
+    /// The digests by which the daemon knows the image.
+    pub(super) digests: BTreeSet<Hash>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Inspection {
+    id: String,
+    repo_digests: Option<Vec<String>>,
+}
+
+impl Inspection {
+    fn digests(&self, reference: &str) -> BTreeSet<Hash> {
+        let references = self.repo_digests.iter().flatten().map(String::as_str).chain([reference, &self.id]);
+        references.filter_map(|text| parse_digest(text.rsplit('@').next()?)).collect()
+    }
+}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Daemon {
@@ -38,7 +63,8 @@ impl Daemon {
         }
     }
 
-    pub(super) fn export(self, image: &str) -> Result<Blobs, ImageError> {
+    /// Blocks, and must not be called within a runtime.
+    pub(super) fn export(self, image: &str) -> Result<Export, ImageError> {
         let (program, variable) = self.names();
         if !is_reference(image) {
             return Err(ImageError::InvalidName { program, image: image.to_owned() });
@@ -48,9 +74,7 @@ impl Daemon {
         let socket = self
             .socket(&host.to_string_lossy(), user_dir.map(PathBuf::from))
             .ok_or_else(|| ImageError::UnsupportedHost { program, variable, image: image.to_owned() })?;
-        // On a thread of its own, because the caller may be within a runtime.
-        let fetched = std::thread::scope(|scope| scope.spawn(|| fetch(&socket, image)).join());
-        fetched.unwrap_or_else(|panic| std::panic::resume_unwind(panic)).map_err(|error| {
+        fetch(&socket, image).map_err(|error| {
             let mut cause: &dyn Error = &*error;
             while let Some(deeper) = cause.source() {
                 cause = deeper;
@@ -81,34 +105,42 @@ fn is_reference(text: &str) -> bool {
     text.split('/').all(|part| part.starts_with(char::is_alphanumeric) && part.chars().all(is_allowed))
 }
 
-fn fetch(socket: &Path, image: &str) -> Result<Blobs, Failure> {
+fn fetch(socket: &Path, image: &str) -> Result<Export, Failure> {
     // Only the first call has an effect.
     rustls::crypto::ring::default_provider().install_default().ok();
     let runtime = Builder::new_current_thread().enable_all().build()?;
-    let response = runtime.block_on(async {
+    let (response, digests) = runtime.block_on(async {
         // There is no TLS, so the machine needs no certificates of authorities.
         let client = Client::builder().unix_socket(socket).no_proxy().tls_certs_only([]);
         let client = client.read_timeout(SILENCE).build()?;
         // By its ID, because the export of a name without a tag has the images of all tags.
-        let lookup = async { field(get(&client, image, "json").await?, "Id").await };
-        let id = tokio::time::timeout(LOOKUP, lookup).await;
-        let id = id.map_err(|_| format!("no answer in {} s", LOOKUP.as_secs()))??;
-        get(&client, &id, "get").await
+        let found = tokio::time::timeout(LOOKUP, inspect(&client, image)).await;
+        let found = found.map_err(|_| format!("no answer in {} s", LOOKUP.as_secs()))??;
+        Ok::<_, Failure>((get(&client, &found.id, "get").await?, found.digests(image)))
     })?;
-    Ok(Blobs::of_archive(Body { response, piece: Bytes::new(), runtime: &runtime })?)
+    Ok(Export {
+        blobs: Blobs::of_archive(Body { response, piece: Bytes::new(), runtime: &runtime })?,
+        digests,
+    })
+}
+
+async fn inspect(client: &Client, image: &str) -> Result<Inspection, Failure> {
+    let body = get(client, image, "json").await?.bytes().await?;
+    Ok(serde_json::from_slice(&body)
+        .map_err(|_| "what answers there does not speak the Docker Engine API")?)
 }
 
 async fn get(client: &Client, image: &str, call: &str) -> Result<Response, Failure> {
     let response = client.get(format!("http://localhost/images/{image}/{call}")).send().await?;
     match response.status() {
         status if status.is_success() => Ok(response),
-        status => Err(field(response, "message").await.unwrap_or_else(|_| status.to_string()).into()),
+        status => Err(message(response).await.unwrap_or_else(|| status.to_string()).into()),
     }
 }
 
-async fn field(response: Response, name: &str) -> Result<String, Failure> {
-    let answer: serde_json::Value = serde_json::from_slice(&response.bytes().await?).unwrap_or_default();
-    Ok(answer[name].as_str().ok_or("what answers there does not speak the Docker Engine API")?.to_owned())
+async fn message(response: Response) -> Option<String> {
+    let body: serde_json::Value = serde_json::from_slice(&response.bytes().await.ok()?).ok()?;
+    Some(body["message"].as_str()?.to_owned())
 }
 
 struct Body<'a> {
@@ -139,6 +171,15 @@ mod tests {
         assert_eq!(Daemon::Docker.socket("unix:///a/b.sock", None), Some("/a/b.sock".into()));
         assert_eq!(Daemon::Docker.socket("tcp://build.example:2376", None), None);
         assert_eq!(Daemon::Podman.socket("", Some("/a".into())), Some("/a/podman/podman.sock".into()));
+    }
+
+    #[test]
+    fn the_id_the_repository_digests_and_the_reference_all_name_the_image() {
+        let [id, pulled, named] = [1, 2, 3].map(|byte| Hash::new([byte; 32]));
+        let body = format!(r#"{{"Id":"sha256:{id}","RepoDigests":["r.example:5000/app@sha256:{pulled}"]}}"#);
+        let found: Inspection = serde_json::from_str(&body).unwrap();
+        assert_eq!(found.digests(&format!("app:1@sha256:{named}")), [id, pulled, named].into());
+        assert_eq!(found.digests("app:1"), [id, pulled].into());
     }
 
     #[test]

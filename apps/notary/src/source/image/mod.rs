@@ -1,13 +1,27 @@
-//! Container images: in a daemon, an OCI layout, or an archive that `docker save` or `podman save` wrote.
+//! Container images: in a registry, a daemon, an OCI layout, a skopeo directory, or an archive of `docker save` or `podman save`.
 //!
-//! Contract: the digest of an image is the SHA-256 of its configuration, the *image ID*. The configuration names the digest of
-//! each layer before compression, so the ID stays when an image is pushed, pulled or saved; the digest of a manifest does not.
-//! No digest is taken from a name or from a daemon: every layer is unpacked and hashed. No registry is asked.
+//! Contract: the key of an image is the SHA-256 of its configuration, the *image ID*. The configuration names the digest of each
+//! layer before compression, so the ID stays when an image is pushed, pulled or saved; the digest of a manifest does not. The
+//! digests of the manifests and indexes that lead to the configuration are aliases, which can only withdraw trust.
+//!
+//! The key is never taken from a name, a header or a daemon's response. Local layers are unpacked and hashed; layers in a registry
+//! are not downloaded.
 
+mod attachment;
 mod blobs;
+mod compression;
 mod daemon;
+mod documents;
+#[cfg(test)]
+mod fixture;
+mod layout;
+mod listing;
 mod manifests;
 mod place;
+mod registry;
+mod store;
+#[cfg(test)]
+mod tests;
 mod zstd;
 
 pub use place::ImagePlace;

@@ -1,0 +1,69 @@
+//! Distinguishes signatures, attestations and other attachments from images.
+//!
+//! Contract: a manifest is an attachment only if no runtime can start it. A `subject`, an `artifactType`, a tag or an annotation
+//! is never enough, because runtimes ignore them. In case of doubt the manifest is treated as an image, and must pass as one.
+
+use super::documents::{Descriptor, Manifest};
+use super::store::{Part, Reader};
+use crate::error::ImageError;
+
+const OCI_MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
+const IN_TOTO: &str = "application/vnd.in-toto+json";
+/// The digest of `{}`.
+const EMPTY_JSON: &str = "sha256:44136fa355b3678a1146ad16f7e8649e94fb4fc21fe77e8310c060f61caaff8a";
+
+/// `entry` is the descriptor that lists `manifest`. It `is_nested` if it is in an index that a runtime selects a platform from.
+pub(super) fn is_attachment(
+    reader: &mut Reader,
+    entry: &Descriptor,
+    manifest: &Manifest,
+    is_nested: bool,
+) -> Result<bool, ImageError> {
+    let os = entry.platform.as_ref().map(|platform| platform.os.as_deref());
+    if manifest.manifests.is_some() || os.is_some_and(|os| os != Some("unknown")) {
+        return Ok(false);
+    }
+    if is_referrer(entry, manifest) {
+        return Ok(true);
+    }
+    // cosign and BuildKit write an image configuration, with documents in place of layers.
+    let layers = manifest.layers.as_deref().unwrap_or_default();
+    if layers.is_empty() || !layers.iter().all(is_labelled_as_document) {
+        return Ok(false);
+    }
+    let is_selectable = os.is_none() && (is_nested || !entry.tags().is_empty());
+    for layer in layers {
+        let pointer = reader.pointer(Part::Blob, layer);
+        let blob = if reader.store.has_layers() { reader.find(&pointer)? } else { None };
+        let is_document = match blob {
+            // Some runtimes unpack a layer whatever its media type is.
+            Some(blob) => blob.unpacked.is_some_and(|content| !content.is_tar),
+            None => !is_selectable && layer.media_type.as_deref() == Some(IN_TOTO),
+        };
+        if !is_document {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// A referrer of OCI 1.1, as oras, notation and cosign 3 write it. Its layers may be anything, even tar files: runtimes refuse an
+/// OCI manifest whose configuration has another type. They do not all check that type in a Docker manifest.
+fn is_referrer(entry: &Descriptor, manifest: &Manifest) -> bool {
+    let mut types = [&entry.media_type, &manifest.media_type].into_iter().flatten().peekable();
+    let is_oci = types.peek().is_some() && types.all(|media_type| media_type == OCI_MANIFEST);
+    let is_artifact = |config: &Descriptor| {
+        let media_type = config.media_type.as_deref().unwrap_or_default().to_ascii_lowercase();
+        let runnable = ["application/vnd.oci.image.", "application/vnd.docker."];
+        config.digest == EMPTY_JSON
+            && media_type.starts_with("application/vnd.")
+            && !runnable.iter().any(|prefix| media_type.starts_with(prefix))
+    };
+    is_oci && manifest.subject.is_some() && manifest.config.as_ref().is_some_and(is_artifact)
+}
+
+fn is_labelled_as_document(layer: &Descriptor) -> bool {
+    let media_type = layer.media_type.as_deref().unwrap_or_default();
+    (media_type.ends_with("json") || media_type.ends_with("xml") || media_type.starts_with("text/"))
+        && !media_type.contains(".image.")
+}

@@ -1,0 +1,228 @@
+//! Finds credentials in the files that `docker login` and `podman login` write, and in the credential helpers that they name.
+//!
+//! Contract: no error quotes a file or the output of a helper.
+
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+use std::path::Path;
+use std::process::Stdio;
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD_NO_PAD;
+use serde::Deserialize;
+use tokio::io::AsyncWriteExt as _;
+use tokio::process::Command;
+
+use super::credential::Credential;
+use super::reference::{DOCKER_HUB, Reference, canonical_host};
+use super::settings::{Settings, unusable};
+use crate::error::ImageError;
+
+/// A helper may ask the user to unlock a keychain.
+const HELPER_TIMEOUT: Duration = Duration::from_secs(60);
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct AuthFile {
+    auths: Option<BTreeMap<String, Entry>>,
+    cred_helpers: Option<BTreeMap<String, String>>,
+    creds_store: Option<String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Entry {
+    auth: String,
+    username: String,
+    password: String,
+    identitytoken: String,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct HelperResponse {
+    username: String,
+    secret: String,
+}
+
+/// Returns the credential from the first file that has one for the repository.
+pub(super) async fn find(settings: &Settings, image: &Reference) -> Result<Option<Credential>, ImageError> {
+    for path in &settings.auth_files {
+        let Some(file) = read(path)? else { continue };
+        let helper = best_match(file.cred_helpers.as_ref(), image).or(file.creds_store.as_ref());
+        if let Some(helper) = helper.filter(|name| !name.is_empty()) {
+            let program = format!("docker-credential-{helper}");
+            let found = ask_helper(&program, settings, &image.registry).await;
+            if let Some(found) = found.map_err(|problem| unusable(path, format!("{program} {problem}")))? {
+                return Ok(Some(found));
+            }
+        }
+        if let Some(entry) = best_match(file.auths.as_ref(), image)
+            && let Some(found) = entry.credential().map_err(|problem| unusable(path, problem))?
+        {
+            return Ok(Some(found));
+        }
+    }
+    Ok(None)
+}
+
+fn read(path: &Path) -> Result<Option<AuthFile>, ImageError> {
+    match std::fs::read(path) {
+        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => Ok(None),
+        Err(error) => Err(unusable(path, error)),
+        Ok(bytes) if bytes.trim_ascii().is_empty() => Ok(None),
+        Ok(bytes) => serde_json::from_slice(&bytes).map_err(|error| {
+            unusable(path, format!("it is malformed at line {}, column {}", error.line(), error.column()))
+        }),
+    }
+}
+
+/// A key is a host, a URL whose path is ignored, or, for Podman, a host with a namespace. The longest namespace wins.
+fn best_match<'a, T>(entries: Option<&'a BTreeMap<String, T>>, image: &Reference) -> Option<&'a T> {
+    let rank = |key: &str| {
+        let url = key.strip_prefix("https://").or(key.strip_prefix("http://"));
+        let key = url.unwrap_or(key).trim_end_matches('/');
+        let (host, path) = key.split_once('/').unwrap_or((key, ""));
+        let namespace = if url.is_some() { "" } else { path };
+        let applies =
+            canonical_host(host) == image.registry && Path::new(&image.repository).starts_with(namespace);
+        applies.then_some((namespace.len(), url.is_none()))
+    };
+    let ranked = entries?.iter().filter_map(|(key, entry)| Some((rank(key)?, entry)));
+    ranked.max_by_key(|(rank, _)| *rank).map(|(_, entry)| entry)
+}
+
+impl Entry {
+    fn credential(&self) -> Result<Option<Credential>, &'static str> {
+        let password = |username: &str, password: &str| Credential::Password {
+            username: username.to_owned(),
+            password: password.to_owned(),
+        };
+        if !self.identitytoken.is_empty() {
+            return Ok(Some(Credential::IdentityToken(self.identitytoken.clone())));
+        }
+        if self.auth.is_empty() {
+            return Ok((!self.username.is_empty()).then(|| password(&self.username, &self.password)));
+        }
+        let encoded: String = self.auth.trim_end().trim_end_matches('=').split_ascii_whitespace().collect();
+        let decoded = STANDARD_NO_PAD.decode(encoded).ok().and_then(|bytes| String::from_utf8(bytes).ok());
+        let pair = decoded.as_deref().and_then(|text| text.split_once(':'));
+        let (username, secret) = pair.ok_or("its \"auth\" field is not USER:PASSWORD in Base64")?;
+        Ok(Some(password(username, secret)))
+    }
+}
+
+async fn ask_helper(
+    program: &str,
+    settings: &Settings,
+    registry: &str,
+) -> Result<Option<Credential>, String> {
+    if program.contains('/') {
+        return Err("is not the name of a credential helper".to_owned());
+    }
+    // Docker stores its login to Docker Hub under this name.
+    let server = if registry == DOCKER_HUB { "https://index.docker.io/v1/" } else { registry };
+    let mut command = Command::new(program);
+    command.arg("get").envs(settings.path.iter().map(|path| ("PATH", path))).kill_on_drop(true);
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
+    let run = async {
+        let mut child = command.spawn()?;
+        if let Some(mut stdin) = child.stdin.take() {
+            // A helper may exit without reading. Its exit status decides.
+            stdin.write_all(server.as_bytes()).await.ok();
+        }
+        child.wait_with_output().await
+    };
+    let output = tokio::time::timeout(HELPER_TIMEOUT, run).await;
+    let output = output.map_err(|_| format!("did not finish within {} s", HELPER_TIMEOUT.as_secs()))?;
+    let output = output.map_err(|error| format!("cannot be run: {error}"))?;
+    if !output.status.success() {
+        let has_none = String::from_utf8_lossy(&output.stdout).contains("credentials not found");
+        return if has_none { Ok(None) } else { Err(format!("failed ({})", output.status)) };
+    }
+    let HelperResponse { username, secret } =
+        serde_json::from_slice(&output.stdout).map_err(|_| "printed a malformed response")?;
+    Ok(match username.as_str() {
+        _ if secret.is_empty() => None,
+        "<token>" => Some(Credential::IdentityToken(secret)),
+        _ => Some(Credential::Password { username, password: secret }),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::symlink;
+
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    /// Returns the user name or the identity token. The helper `sh` is a shell, which runs the script `get` on its `PATH`.
+    async fn found(files: &[Value], image: &str) -> Result<Option<String>, String> {
+        let dir = tempfile::tempdir().unwrap();
+        symlink("/bin/bash", dir.path().join("docker-credential-sh")).unwrap();
+        let script = r#"read -r server; case $server in
+            https://index.docker.io/v1/) echo '{"Username":"hub","Secret":"secret"}';;
+            token.example) echo '{"Username":"<token>","Secret":"refresh"}';;
+            broken.example) echo secret; exit 3;;
+            *) echo 'credentials not found in native keychain'; exit 1;; esac"#;
+        std::fs::write(dir.path().join("get"), script).unwrap();
+        let mut settings = Settings { path: Some(dir.path().into()), ..Settings::default() };
+        settings.auth_files.push(dir.path().join("absent"));
+        for (number, file) in files.iter().enumerate() {
+            settings.auth_files.push(dir.path().join(number.to_string()));
+            std::fs::write(dir.path().join(number.to_string()), file.to_string()).unwrap();
+        }
+        let found =
+            find(&settings, &Reference::parse(image).unwrap()).await.map_err(|error| error.to_string())?;
+        Ok(found.map(|(Credential::Password { username: text, .. } | Credential::IdentityToken(text))| text))
+    }
+
+    fn login(user: &str) -> Value {
+        json!({"auth": base64::engine::general_purpose::STANDARD.encode(format!("{user}:se:cret"))})
+    }
+
+    #[tokio::test]
+    async fn the_most_specific_entry_of_the_first_matching_file_is_used() {
+        let files = [
+            json!({"auths": {"r.example": login("host"), "r.example/team": login("team"), "s.example": {}}}),
+            json!({"auths": {"https://index.docker.io/v1/": login("hub"), "r.example": login("late"),
+                "s.example": {"auth": "MDo=", "identitytoken": "refresh"}}}),
+        ];
+        for (image, expected) in [
+            ("r.example/team/app", Some("team")),
+            ("r.example/teammate/app", Some("host")),
+            ("alpine", Some("hub")),
+            ("s.example/app", Some("refresh")),
+            ("r.example:5000/app", None),
+            ("r.example.org/app", None),
+        ] {
+            assert_eq!(found(&files, image).await.unwrap().as_deref(), expected, "{image}");
+        }
+    }
+
+    #[tokio::test]
+    async fn helpers_are_asked() {
+        let files = [json!({"credsStore": "sh", "credHelpers": {"gone.example": "gone"}})];
+        for (image, expected) in
+            [("alpine", Some("hub")), ("token.example/a", Some("refresh")), ("r.example/a", None)]
+        {
+            assert_eq!(found(&files, image).await.unwrap().as_deref(), expected, "{image}");
+        }
+        let error = found(&files, "gone.example/a").await.unwrap_err();
+        assert!(error.contains("docker-credential-gone cannot be run"), "{error}");
+    }
+
+    #[tokio::test]
+    async fn errors_do_not_quote_secrets() {
+        for file in [
+            json!({"credsStore": "sh"}),
+            json!({"auths": {"broken.example": "secret"}}),
+            json!({"auths": {"broken.example": {"auth": "secret"}}}),
+        ] {
+            let error = found(&[file], "broken.example/a").await.unwrap_err();
+            assert!(!error.contains("secret"), "{error}");
+        }
+    }
+}

@@ -1,0 +1,20 @@
+//! Images in a registry, read with the OCI distribution protocol.
+//!
+//! Contract: manifests, indexes and configurations are hashed here, and no digest is taken from a header. Layers are not
+//! downloaded. Credentials go only to the registry and to the token service that it names, over TLS unless both are on the
+//! loopback interface, and they never appear in an error.
+//!
+//! The protocol (`client`, `transport`) does not know where credentials and certificates come from (`auth_files`, `settings`).
+
+mod auth_files;
+mod client;
+mod credential;
+mod reference;
+mod repository;
+mod settings;
+#[cfg(test)]
+mod tests;
+mod transport;
+
+pub(super) use repository::read;
+pub(super) use settings::Settings;

@@ -1,0 +1,191 @@
+//! HTTP for a registry: TLS, proxies, redirects, retries, and limits on time and size.
+//!
+//! Contract: the secrets of a request are sent only to the origin of its URL. Plain HTTP is used only if the registry and the URL
+//! are both on the loopback interface. Errors name origins, never URLs, whose queries may hold signatures.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::error::Error;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use reqwest::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue, LOCATION, RETRY_AFTER};
+use reqwest::{Certificate, Client, Identity, Response, StatusCode, Url, redirect};
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// For one request, including its response body.
+const TIMEOUT: Duration = Duration::from_secs(60);
+const MAX_REDIRECTS: usize = 5;
+const RETRY_DELAYS: [Duration; 3] =
+    [Duration::from_millis(200), Duration::from_secs(1), Duration::from_secs(3)];
+/// A server that asks for a longer delay is not retried.
+const MAX_RETRY_AFTER: Duration = Duration::from_secs(20);
+
+/// What a registry needs in addition to the system's authorities.
+#[derive(Default)]
+pub(super) struct Tls {
+    pub(super) roots: Vec<Certificate>,
+    pub(super) identity: Option<Identity>,
+}
+
+pub(super) struct Request<'a> {
+    pub(super) url: Url,
+    pub(super) accept: &'a str,
+    pub(super) authorization: Option<HeaderValue>,
+    /// A form to post.
+    pub(super) form: Option<String>,
+    /// The largest response body, in bytes.
+    pub(super) limit: usize,
+}
+
+impl Request<'_> {
+    pub(super) fn get(url: Url) -> Self {
+        Self { url, accept: "*/*", authorization: None, form: None, limit: 1 << 20 }
+    }
+}
+
+pub(super) struct Reply {
+    pub(super) status: StatusCode,
+    pub(super) headers: HeaderMap,
+    /// Empty unless the status is a success.
+    pub(super) body: Vec<u8>,
+    /// Whether a redirect led to another origin.
+    pub(super) is_foreign: bool,
+}
+
+pub(super) struct Transport {
+    tls: Tls,
+    allows_http: bool,
+    /// Keyed by whether the URL uses TLS, and whether it is on the loopback interface.
+    clients: BTreeMap<(bool, bool), Client>,
+}
+
+impl Transport {
+    pub(super) fn new(registry: &Url, tls: Tls) -> Self {
+        // Only the first call has an effect.
+        rustls::crypto::ring::default_provider().install_default().ok();
+        Self { tls, allows_http: is_loopback(registry), clients: BTreeMap::new() }
+    }
+
+    /// Sends a request, and repeats it while the server reports overload or an internal error.
+    pub(super) async fn send(&mut self, request: &Request<'_>) -> Result<Reply, String> {
+        let mut delays = RETRY_DELAYS.into_iter();
+        loop {
+            let reply = self.follow(request).await?;
+            let is_transient =
+                reply.status == StatusCode::TOO_MANY_REQUESTS || reply.status.is_server_error();
+            let asked = reply.headers.get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
+            match delays.next().map(|delay| asked.map_or(delay, Duration::from_secs)) {
+                Some(delay) if is_transient && delay <= MAX_RETRY_AFTER => tokio::time::sleep(delay).await,
+                _ => return Ok(reply),
+            }
+        }
+    }
+
+    async fn follow(&mut self, request: &Request<'_>) -> Result<Reply, String> {
+        let (mut url, mut is_foreign) = (request.url.clone(), false);
+        for _ in 0..=MAX_REDIRECTS {
+            // It stays set, so that another host cannot direct an authenticated request back to the registry.
+            is_foreign |= url.origin() != request.url.origin();
+            let origin = url.origin().ascii_serialization();
+            let failed = |cause: String| format!("{origin}: {cause}");
+            let client = self.client(&url).map_err(failed)?;
+            let mut builder = match request.form.clone().filter(|_| !is_foreign) {
+                Some(form) => client
+                    .post(url.clone())
+                    .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
+                    .body(form),
+                None => client.get(url.clone()),
+            };
+            if let Some(authorization) = request.authorization.as_ref().filter(|_| !is_foreign) {
+                builder = builder.header(AUTHORIZATION, authorization);
+            }
+            let response =
+                builder.header(ACCEPT, request.accept).send().await.map_err(root_cause).map_err(failed)?;
+            let (status, headers) = (response.status(), response.headers().clone());
+            if !status.is_redirection() {
+                let body = read_body(response, request.limit).await.map_err(failed)?;
+                return Ok(Reply { status, headers, body, is_foreign });
+            }
+            let target = headers.get(LOCATION).and_then(|location| url.join(location.to_str().ok()?).ok());
+            url = target.ok_or_else(|| failed("a redirect has no valid target".to_owned()))?;
+        }
+        Err(format!("there are more than {MAX_REDIRECTS} redirects"))
+    }
+
+    fn client(&mut self, url: &Url) -> Result<&Client, String> {
+        let (is_tls, is_local) = (url.scheme() == "https", is_loopback(url));
+        if !(is_tls || (url.scheme() == "http" && is_local && self.allows_http)) {
+            return Err("HTTPS is required, except for a registry on the loopback interface".to_owned());
+        }
+        let vacant = match self.clients.entry((is_tls, is_local)) {
+            Entry::Occupied(known) => return Ok(known.into_mut()),
+            Entry::Vacant(vacant) => vacant,
+        };
+        let mut builder = Client::builder()
+            .user_agent(concat!("quorate/", env!("CARGO_PKG_VERSION")))
+            .redirect(redirect::Policy::none())
+            .connect_timeout(CONNECT_TIMEOUT)
+            .timeout(TIMEOUT);
+        // Without TLS, the machine needs no certificates of authorities.
+        builder =
+            if is_tls { builder.tls_certs_merge(self.tls.roots.clone()) } else { builder.tls_certs_only([]) };
+        if let Some(identity) = self.tls.identity.clone() {
+            builder = builder.identity(identity);
+        }
+        // A proxy would reach its own loopback interface, and could read credentials.
+        if is_local {
+            builder = builder.no_proxy();
+        }
+        Ok(vacant.insert(builder.build().map_err(root_cause)?))
+    }
+}
+
+async fn read_body(mut response: Response, limit: usize) -> Result<Vec<u8>, String> {
+    let mut body = Vec::new();
+    while response.status().is_success()
+        && let Some(chunk) = response.chunk().await.map_err(root_cause)?
+    {
+        if body.len() + chunk.len() > limit {
+            return Err(format!("a response is larger than {} MiB", limit >> 20));
+        }
+        body.extend_from_slice(&chunk);
+    }
+    Ok(body)
+}
+
+pub(super) fn is_loopback(url: &Url) -> bool {
+    let host = url.host_str().unwrap_or_default();
+    host == "localhost" || host.trim_matches(['[', ']']).parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
+}
+
+fn root_cause(error: reqwest::Error) -> String {
+    let error = error.without_url();
+    let mut cause: &dyn Error = &error;
+    while let Some(deeper) = cause.source() {
+        cause = deeper;
+    }
+    cause.to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Only selects a client. No request is sent.
+    #[test]
+    fn plain_http_is_only_for_a_local_registry_and_a_local_url() {
+        for (registry, url, is_allowed) in [
+            ("https://localhost", "http://127.0.0.2:5000", true),
+            ("https://[::1]", "http://localhost", true),
+            ("https://localhost", "http://r.example", false),
+            ("https://localhost", "http://localhost.r.example", false),
+            ("https://localhost", "ftp://localhost", false),
+            ("https://r.example", "http://r.example", false),
+            ("https://r.example", "http://127.0.0.1", false),
+        ] {
+            let mut transport = Transport::new(&registry.parse().unwrap(), Tls::default());
+            assert_eq!(transport.client(&url.parse().unwrap()).is_ok(), is_allowed, "{registry}, {url}");
+        }
+    }
+}
