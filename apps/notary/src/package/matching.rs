@@ -23,7 +23,7 @@ impl Package {
             (self.normalized(), untrusted.normalized());
         name.index() == untrusted_name.index()
             && name.is_covered_by(&untrusted_name, version.major())
-            && (untrusted.version.is_empty() || version.matches(&untrusted_version))
+            && (untrusted_version.is_absent || version.matches(&untrusted_version))
     }
 
     /// The digest of the image, if this is a `pkg:oci` or `pkg:docker` URL whose version is `sha256:HEX`.
