@@ -124,6 +124,7 @@ pub const LICENCES: &[&str] = &[
     "Apache-2.0",
     "Apache-2.0 WITH LLVM-exception",
     "BSD-2-Clause",
+    "bzip2-1.0.6",
     "BSD-3-Clause",
     "ISC",
     "Zlib",

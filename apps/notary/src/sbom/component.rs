@@ -1,4 +1,7 @@
-//! A component in any format of SBOM, and the artifact that stands for it.
+//! A component in any format of SBOM, and the key of the artifact that stands for it.
+//!
+//! Contract: the key depends only on `group`, `name`, `version`, `purl` and `hashes`, by rules that never change, because
+//! records are stored under it. The other fields only give aliases, or identify a component that has none of these.
 
 use std::collections::BTreeSet;
 
@@ -6,6 +9,7 @@ use quorate_core::hash::Hash;
 
 use super::error::SbomError;
 use crate::artifact::{Artifact, Kind, PURL};
+use crate::identity::Identity;
 use crate::package::Package;
 
 /// What an SBOM does not give is empty.
@@ -13,39 +17,105 @@ use crate::package::Package;
 pub(super) struct Component {
     /// By which an SPDX document refers to it.
     pub(super) id: String,
+    /// By which another format refers to it, such as the `bom-ref` of CycloneDX.
+    pub(super) other_id: String,
     pub(super) group: String,
     pub(super) name: String,
     pub(super) version: String,
     pub(super) purl: String,
     /// Algorithm and value.
     pub(super) hashes: Vec<(String, String)>,
+
+    /// Further identifiers of any type, such as package URLs and gitoids.
+    pub(super) references: Vec<String>,
+    /// The URLs from which it was obtained.
+    pub(super) downloads: Vec<String>,
+    /// Algorithm and value for the files in which it is distributed.
+    pub(super) download_hashes: Vec<(String, String)>,
+    /// The URLs of its source repositories.
+    pub(super) repositories: Vec<String>,
+    /// Whether the SBOM gives it the type of a container image.
+    pub(super) is_container: bool,
+    /// As `name: value`. Only those of an image are used, so parsers may skip the others.
+    pub(super) properties: Vec<String>,
+}
+
+/// An external reference of CycloneDX.
+#[derive(Debug, Default)]
+pub(super) struct ExternalReference {
+    pub(super) kind: String,
+    pub(super) url: String,
+    pub(super) hashes: Vec<(String, String)>,
 }
 
 impl Component {
-    pub(super) fn artifact(&self) -> Result<Artifact, SbomError> {
-        let (group, version) = (self.group.trim(), self.version.trim());
-        let name = format!("{group}{}{}", if group.is_empty() { "" } else { "/" }, self.name.trim());
-        let mut package = Package::parse(&self.purl);
-        if let Some(package) = package.as_mut().filter(|package| package.version.is_empty()) {
-            version.clone_into(&mut package.version);
-        }
-        let package = package.map(|package| Artifact::from_package(package, Kind::Component));
+    /// Returns `None` if the component has no name, no package URL and no SHA-256.
+    pub(super) fn artifact(&self) -> Result<Option<Artifact>, SbomError> {
+        let version = self.version.trim();
+        // A URL with an uppercase scheme has never been the key, so it is only an alias.
+        let package = self.package(&self.purl).filter(|_| self.purl.trim_start().starts_with("pkg:"));
         let hashes = self.hashes();
         if let Some(hex) = hashes.iter().find_map(|hash| hash.strip_prefix("sha256:")) {
             let sha256 = Hash::from_hex(hex)
-                .map_err(|_| SbomError::InvalidDigest { name: name.clone(), hex: hex.to_owned() })?;
-            let purl = package.map(|package| package.name);
-            let name = purl.clone().unwrap_or_else(|| format!("{name} {version}").trim().to_owned());
+                .map_err(|_| SbomError::InvalidDigest { name: self.full_name(), hex: hex.to_owned() })?;
+            let purl = package.map(|package| package.to_string());
+            let name =
+                purl.clone().unwrap_or_else(|| format!("{} {version}", self.full_name()).trim().to_owned());
             let metadata = purl.map(|purl| (PURL.to_owned(), purl)).into_iter().collect();
-            return Ok(Artifact { metadata, ..Artifact::new(name, Kind::Component, sha256) });
-        }
-        if package.is_none() && name.is_empty() {
-            return Err(SbomError::UnidentifiedComponent);
+            return Ok(Some(Artifact { metadata, ..Artifact::new(name, Kind::Component, sha256) }));
         }
         // A file has no version. Without its checksum, any file of that name would be the same.
         let version = hashes.last().filter(|_| version.is_empty()).map_or(version, String::as_str);
-        Ok(package
-            .unwrap_or_else(|| Artifact::from_package(Package::generic(&name, version), Kind::Component)))
+        let package = package.or_else(|| {
+            let name = self.full_name();
+            (!name.is_empty()).then(|| Package::generic(&name, version))
+        });
+        Ok(package.map(|package| Artifact::from_package(package, Kind::Component)))
+    }
+
+    /// The artifact for a component for which [`Component::artifact`] has none. Returns `None` if nothing identifies it.
+    pub(super) fn unnamed_artifact(&self, aliases: &[Identity]) -> Option<Artifact> {
+        let id = || Some(self.label().to_owned()).filter(|id| !id.is_empty());
+        let version = self.hashes().pop_last().or_else(id).or_else(|| Some(aliases.first()?.to_string()))?;
+        Some(Artifact::from_package(Package::generic("unnamed", &version), Kind::Component))
+    }
+
+    /// Its id in the document.
+    pub(super) fn label(&self) -> &str {
+        if self.id.is_empty() { self.other_id.trim() } else { self.id.trim() }
+    }
+
+    /// The name with its group.
+    pub(super) fn full_name(&self) -> String {
+        let group = self.group.trim();
+        format!("{group}{}{}", if group.is_empty() { "" } else { "/" }, self.name.trim())
+    }
+
+    /// Parses one of its package URLs. A URL without a version gets that of the component.
+    pub(super) fn package(&self, url: &str) -> Option<Package> {
+        let mut package = Package::parse(url)?;
+        if package.version.is_empty() {
+            self.version.trim().clone_into(&mut package.version);
+        }
+        Some(package)
+    }
+
+    pub(super) fn is_image(&self) -> bool {
+        self.is_container || self.purl.starts_with("pkg:oci/") || self.purl.starts_with("pkg:docker/")
+    }
+
+    /// Keeps a reference to the component itself. The hashes of a website or a licence do not identify it.
+    pub(super) fn add_external_reference(
+        &mut self,
+        ExternalReference { kind, url, hashes }: ExternalReference,
+    ) {
+        // Syft writes the digests of a jar as build metadata without a URL.
+        if kind.contains("distribution") || (kind == "build-meta" && url.is_empty()) {
+            self.downloads.push(url);
+            self.download_hashes.extend(hashes);
+        } else if kind == "vcs" {
+            self.repositories.push(url);
+        }
     }
 
     /// As `sha256:HEX`. Tools write zeros where a format demands a checksum that they have not computed.
@@ -57,24 +127,7 @@ impl Component {
     }
 }
 
-/// SPDX lists what it describes among the components. A document that describes several is a plain list of them.
-pub(super) fn without_subject(
-    mut components: Vec<Component>,
-    described: &BTreeSet<String>,
-) -> Vec<Component> {
-    let is_described = |component: &Component| described.contains(&component.id);
-    if components.len() > 1 && components.iter().filter(|component| is_described(component)).count() == 1 {
-        components.retain(|component| !is_described(component));
-    }
-    components
-}
-
-/// What a relationship of SPDX 2 says that the document describes.
-pub(super) fn described_in(from: &str, relationship: &str, to: &str) -> Option<String> {
-    match (from, relationship, to) {
-        ("SPDXRef-DOCUMENT", "DESCRIBES", id) | (id, "DESCRIBED_BY", "SPDXRef-DOCUMENT") => {
-            Some(id.to_owned())
-        }
-        _ => None,
-    }
+/// Whether a CycloneDX type or an SPDX purpose is that of a container image.
+pub(super) fn is_container(kind: &str) -> bool {
+    kind.eq_ignore_ascii_case("container")
 }

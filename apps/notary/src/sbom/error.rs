@@ -2,6 +2,8 @@
 
 use quorate_core::text::NotUtf8;
 
+const HOW_TO_WRITE: &str = "write an SBOM with `syft -o cyclonedx-json` or `trivy --format cyclonedx`";
+
 /// Why a document cannot be parsed as an SBOM. Line numbers start at 1.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -13,14 +15,47 @@ pub enum SbomError {
     #[error("it is empty")]
     Empty,
     /// The syntax is not supported.
-    #[error("it is no JSON object, no XML, and has no line SPDXVersion")]
+    #[error(
+        "it is not JSON, XML with <bom>, SPDX as tag-value or YAML, or a list of package URLs; {HOW_TO_WRITE}"
+    )]
     UnknownFormat,
     /// The JSON is malformed, or a field has the wrong type.
     #[error(transparent)]
     Json(#[from] serde_json::Error),
-    /// The JSON is neither CycloneDX nor SPDX.
-    #[error("it is JSON without bomFormat, spdxVersion or @graph")]
+    /// The JSON is not an SBOM and does not wrap one.
+    #[error("it is JSON without bomFormat, spdxVersion or @graph; {HOW_TO_WRITE}")]
     UnknownJson,
+    /// The document is a SARIF report.
+    #[error("it is a SARIF report, which lists findings instead of components; {HOW_TO_WRITE}")]
+    Sarif,
+    /// A report of Trivy does not list every package.
+    #[error(
+        "it is a Trivy report without a package list; run Trivy with `--list-all-pkgs` or `--format cyclonedx`"
+    )]
+    NoPackageList,
+    /// The document contains only signatures or attestations of other types.
+    #[error("none of its attestations is an SBOM; download one whose predicate type is CycloneDX or SPDX")]
+    NoAttestedSbom,
+    /// The payload of an envelope cannot be decoded.
+    #[error("the payload of a DSSE envelope is not base64: {0}")]
+    Payload(String),
+    /// An attestation contains an SBOM that cannot be parsed. Line numbers refer to the attested document.
+    #[error("in an attestation: {0}")]
+    Attested(Box<SbomError>),
+    /// The SBOM is wrapped more often than any tool wraps it.
+    #[error("it has more than {0} levels of envelopes and wrappers")]
+    TooDeep(usize),
+    /// The YAML is malformed or uses a feature that is not supported.
+    #[error("line {line}: {problem}")]
+    Yaml {
+        /// The line at which parsing stopped.
+        line: usize,
+        /// What the parser found.
+        problem: String,
+    },
+    /// This line of a list of package URLs is something else.
+    #[error("line {0} is not a package URL")]
+    InvalidUrl(usize),
     /// The XML is malformed or is not CycloneDX.
     #[error("line {line}: {problem}")]
     Xml {
@@ -46,7 +81,4 @@ pub enum SbomError {
         /// The digest in the document.
         hex: String,
     },
-    /// No key can be derived for a component.
-    #[error("a component has no name, no package URL and no SHA-256")]
-    UnidentifiedComponent,
 }

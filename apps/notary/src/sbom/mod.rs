@@ -1,14 +1,24 @@
-//! Software bills of materials: CycloneDX as JSON or XML, SPDX 2 as JSON or tag-value, SPDX 3 as JSON.
+//! Software bills of materials: CycloneDX as JSON or XML, SPDX 2 as JSON, YAML or tag-value, SPDX 3 as JSON, and the package
+//! lists of Syft, Trivy and GitHub. They may be wrapped in attestations, whose signatures are not verified.
 //!
-//! Contract: every component becomes an artifact, and none is passed over. It is known by its SHA-256 if the SBOM gives one,
-//! otherwise by its package URL, otherwise by name and version. What the SBOM describes is not a component of itself.
+//! Contract: every component that has any identity becomes an artifact. Its key is its SHA-256 if the SBOM gives one, otherwise
+//! its package URL, otherwise its name and version. Every other identity that the SBOM gives becomes an alias. What the SBOM
+//! describes is not a component of itself.
 
+mod aliases;
 mod component;
+mod detect;
 mod document;
 mod error;
 mod json;
+mod lenient;
+mod listing;
+mod scanners;
 mod tag_value;
+#[cfg(test)]
+mod tests;
 mod xml;
+mod yaml;
 
 pub use document::Sbom;
 pub use error::SbomError;

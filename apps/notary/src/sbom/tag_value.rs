@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::component::{Component, described_in, without_subject};
+use super::component::{Component, is_container};
 use super::error::SbomError;
+use super::listing::{Listing, described_in};
 
-pub(super) fn read(text: &str) -> Result<Vec<Component>, SbomError> {
+pub(super) fn read(text: &str) -> Result<Listing, SbomError> {
     let (mut components, mut described) = (Vec::<Component>::new(), BTreeSet::new());
     let mut lines = (1..).zip(text.lines().map(str::trim));
     while let Some((number, line)) = lines.next() {
@@ -31,6 +32,10 @@ pub(super) fn read(text: &str) -> Result<Vec<Component>, SbomError> {
             ("ExternalRef", [_, "purl", purl], Some(last)) if last.purl.is_empty() => {
                 last.purl.push_str(purl)
             }
+            ("ExternalRef", [_, _, locator, ..], Some(last)) => last.references.push((*locator).to_owned()),
+            ("PackageDownloadLocation", _, Some(last)) => last.downloads.push(value),
+            ("PrimaryPackagePurpose", _, Some(last)) => last.is_container = is_container(&value),
+            ("PackageAttributionText", _, Some(last)) => last.properties.push(value),
             ("PackageChecksum" | "FileChecksum", _, Some(last)) => {
                 let (algorithm, hex) = value.split_once(':').ok_or(SbomError::MissingAlgorithm(number))?;
                 last.hashes.push((algorithm.to_owned(), hex.to_owned()));
@@ -38,5 +43,5 @@ pub(super) fn read(text: &str) -> Result<Vec<Component>, SbomError> {
             _ => {}
         }
     }
-    Ok(without_subject(components, &described))
+    Ok(Listing::spdx(components, &described))
 }

@@ -6,82 +6,159 @@ use quick_xml::Reader;
 use quick_xml::escape::unescape;
 use quick_xml::events::{BytesStart, Event};
 
-use super::component::Component;
+use super::component::{Component, ExternalReference, is_container};
 use super::error::SbomError;
+use super::listing::Listing;
 
 /// What an open element is. The numbers are places in the list of components.
 #[derive(Clone, Copy)]
 enum Open {
     Bom,
     Metadata,
-    Subject,
     Components,
     Component(usize),
-    Field(usize, fn(&mut Component) -> Option<&mut String>),
+    /// An element whose text is passed to the function when it ends.
+    Field(usize, fn(&mut Component, &mut ExternalReference, String)),
     Hashes(usize),
+    References(usize),
+    Reference(usize),
+    ReferenceHashes(usize),
+    Evidence(usize),
+    Identity(usize),
+    Properties(usize),
     Other,
 }
 
-pub(super) fn read(text: &str) -> Result<Vec<Component>, SbomError> {
+#[derive(Default)]
+struct Bom {
+    components: Vec<Component>,
+    /// The places of the components that are subjects. There are several if documents were concatenated.
+    subjects: Vec<usize>,
+    /// The external reference that is open.
+    reference: ExternalReference,
+}
+
+pub(super) fn read(text: &str) -> Result<Listing, SbomError> {
     let mut reader = Reader::from_str(text);
     reader.config_mut().expand_empty_elements = true;
-    components(&mut reader).map_err(|error| {
+    let Bom { mut components, subjects, .. } = parse(&mut reader).map_err(|error| {
         let read =
             text.trim_end().bytes().take(usize::try_from(reader.buffer_position()).unwrap_or(usize::MAX));
         SbomError::Xml { line: read.filter(|byte| *byte == b'\n').count() + 1, problem: error.to_string() }
-    })
+    })?;
+    let mut places = 0_usize..;
+    let is_subject =
+        |_: &mut Component| places.next().is_some_and(|place| subjects.binary_search(&place).is_ok());
+    let subjects = components.extract_if(.., is_subject).collect();
+    Ok(Listing { format: "CycloneDX", components, subjects })
 }
 
-fn components(reader: &mut Reader<&[u8]>) -> Result<Vec<Component>, Box<dyn Error>> {
-    let (mut components, mut open, mut has_ended) = (Vec::new(), Vec::new(), false);
+fn parse(reader: &mut Reader<&[u8]>) -> Result<Bom, Box<dyn Error>> {
+    let (mut bom, mut open, mut has_ended, mut field) = (Bom::default(), Vec::new(), false, String::new());
     loop {
-        let event = reader.read_event()?;
-        let field = match open.last() {
-            Some(Open::Field(place, field)) => field(&mut components[*place]),
-            _ => None,
-        };
-        match (event, field) {
-            (Event::Start(element), _) => open.push(begin(open.last().copied(), &element, &mut components)?),
-            (Event::End(_), _) => has_ended = matches!(open.pop(), Some(Open::Bom)),
-            (Event::Text(text), Some(field)) => field.push_str(&text.decode()?),
-            (Event::CData(text), Some(field)) => field.push_str(&text.decode()?),
-            (Event::GeneralRef(name), Some(field)) => {
+        let is_in_field = matches!(open.last(), Some(Open::Field(..)));
+        match reader.read_event()? {
+            Event::Start(element) => open.push(bom.begin(open.last().copied(), &element)?),
+            Event::End(_) => {
+                let ended = open.pop();
+                has_ended = matches!(ended, Some(Open::Bom));
+                match ended {
+                    Some(Open::Field(place, set)) => {
+                        set(&mut bom.components[place], &mut bom.reference, std::mem::take(&mut field));
+                    }
+                    Some(Open::Reference(place)) => {
+                        bom.components[place].add_external_reference(std::mem::take(&mut bom.reference));
+                    }
+                    _ => {}
+                }
+            }
+            Event::Text(text) if is_in_field => field.push_str(&text.decode()?),
+            Event::CData(text) if is_in_field => field.push_str(&text.decode()?),
+            Event::GeneralRef(name) if is_in_field => {
                 field.push_str(&unescape(&format!("&{};", name.decode()?))?)
             }
-            (Event::Eof, _) if has_ended && open.is_empty() => return Ok(components),
-            (Event::Eof, _) => return Err("it ends before </bom>".into()),
+            Event::Eof if has_ended && open.is_empty() => return Ok(bom),
+            Event::Eof => return Err("it ends before </bom>".into()),
             _ => {}
         }
     }
 }
 
-fn begin(
-    parent: Option<Open>,
-    element: &BytesStart<'_>,
-    components: &mut Vec<Component>,
-) -> Result<Open, Box<dyn Error>> {
-    Ok(match (parent, element.local_name().as_ref()) {
-        (None, b"bom") => Open::Bom,
-        (None, _) => return Err("it is XML that does not begin with <bom>".into()),
-        (Some(Open::Bom), b"metadata") => Open::Metadata,
-        (Some(Open::Metadata), b"component") => Open::Subject,
-        (Some(Open::Bom | Open::Subject | Open::Component(_)), b"components") => Open::Components,
-        (Some(Open::Components), b"component") => {
-            components.push(Component::default());
-            Open::Component(components.len() - 1)
-        }
-        (Some(Open::Component(place)), b"group") => Open::Field(place, |it| Some(&mut it.group)),
-        (Some(Open::Component(place)), b"name") => Open::Field(place, |it| Some(&mut it.name)),
-        (Some(Open::Component(place)), b"version") => Open::Field(place, |it| Some(&mut it.version)),
-        (Some(Open::Component(place)), b"purl") => Open::Field(place, |it| Some(&mut it.purl)),
-        (Some(Open::Component(place)), b"hashes") => Open::Hashes(place),
-        (Some(Open::Hashes(place)), b"hash") => {
-            let algorithm = element.try_get_attribute("alg")?.ok_or("a hash names no algorithm")?;
-            components[place]
-                .hashes
-                .push((String::from_utf8_lossy(&algorithm.value).into_owned(), String::new()));
-            Open::Field(place, |it| it.hashes.last_mut().map(|(_, value)| value))
-        }
+impl Bom {
+    fn begin(&mut self, parent: Option<Open>, element: &BytesStart<'_>) -> Result<Open, Box<dyn Error>> {
+        Ok(match (parent, element.local_name().as_ref()) {
+            (None, b"bom") => Open::Bom,
+            (None, _) => return Err("it is XML that does not begin with <bom>".into()),
+            (Some(Open::Bom), b"metadata") => Open::Metadata,
+            (Some(Open::Bom | Open::Component(_)), b"components") => Open::Components,
+            (Some(Open::Metadata | Open::Components), b"component") => {
+                let place = self.components.len();
+                self.subjects.extend(matches!(parent, Some(Open::Metadata)).then_some(place));
+                self.components.push(Component {
+                    other_id: attribute(element, "bom-ref").unwrap_or_default(),
+                    is_container: attribute(element, "type").is_some_and(|kind| is_container(&kind)),
+                    ..Component::default()
+                });
+                Open::Component(place)
+            }
+            (Some(Open::Component(place)), name) => in_component(place, name),
+            (Some(Open::Hashes(place)), b"hash") => {
+                let algorithm = element.try_get_attribute("alg")?.ok_or("a hash names no algorithm")?;
+                let algorithm = String::from_utf8_lossy(&algorithm.value).into_owned();
+                self.components[place].hashes.push((algorithm, String::new()));
+                Open::Field(place, |it, _, text| set_last_hash(&mut it.hashes, text))
+            }
+            (Some(Open::References(place)), b"reference") => {
+                self.reference.kind = attribute(element, "type").unwrap_or_default();
+                Open::Reference(place)
+            }
+            (Some(Open::Reference(place)), b"url") => Open::Field(place, |_, it, text| it.url = text),
+            (Some(Open::Reference(place)), b"hashes") => Open::ReferenceHashes(place),
+            (Some(Open::ReferenceHashes(place)), b"hash") => {
+                self.reference.hashes.push((attribute(element, "alg").unwrap_or_default(), String::new()));
+                Open::Field(place, |_, it, text| set_last_hash(&mut it.hashes, text))
+            }
+            (Some(Open::Evidence(place)), b"identity") => Open::Identity(place),
+            (Some(Open::Identity(place)), b"concludedValue") => {
+                Open::Field(place, |it, _, text| it.references.push(text))
+            }
+            (Some(Open::Properties(place)), b"property") if self.components[place].is_image() => {
+                self.components[place].properties.push(attribute(element, "name").unwrap_or_default() + ": ");
+                Open::Field(place, |it, _, text| {
+                    it.properties.last_mut().into_iter().for_each(|it| *it += &text)
+                })
+            }
+            _ => Open::Other,
+        })
+    }
+}
+
+fn in_component(place: usize, name: &[u8]) -> Open {
+    match name {
+        b"group" => Open::Field(place, |it, _, text| it.group += &text),
+        b"name" => Open::Field(place, |it, _, text| it.name += &text),
+        b"version" => Open::Field(place, |it, _, text| it.version += &text),
+        b"purl" => Open::Field(place, |it, _, text| {
+            it.purl += &text;
+            it.references.push(text);
+        }),
+        b"omniborId" | b"swhid" => Open::Field(place, |it, _, text| it.references.push(text)),
+        b"hashes" => Open::Hashes(place),
+        b"externalReferences" => Open::References(place),
+        b"evidence" => Open::Evidence(place),
+        b"properties" => Open::Properties(place),
         _ => Open::Other,
-    })
+    }
+}
+
+fn set_last_hash(hashes: &mut [(String, String)], text: String) {
+    if let Some((_, value)) = hashes.last_mut() {
+        *value = text;
+    }
+}
+
+/// Returns `None` if the attribute is absent or malformed.
+fn attribute(element: &BytesStart<'_>, name: &str) -> Option<String> {
+    let value = element.try_get_attribute(name).ok()??.value;
+    Some(unescape(str::from_utf8(&value).ok()?).ok()?.into_owned())
 }
