@@ -28,7 +28,7 @@ impl Package {
 
     /// The digest of the image, if this is a `pkg:oci` or `pkg:docker` URL whose version is `sha256:HEX`.
     pub fn digest(&self) -> Option<Hash> {
-        if !matches!(self.kind(), "oci" | "docker") {
+        if !self.path.starts_with("oci/") && !self.path.starts_with("docker/") {
             return None;
         }
         Hash::from_hex(fold(&self.version).strip_prefix("sha256:")?).ok()
@@ -36,13 +36,9 @@ impl Package {
 
     /// The commit id as it was written, if this URL names a git repository at a complete commit id.
     pub fn commit_id(&self) -> Option<&str> {
+        let is_git = |(kind, _)| is_repository(kind) || matches!(kind, "githubactions" | "golang");
         let is_id = matches!(self.version.len(), 40 | 64) && is_hex(&self.version, 40);
-        let is_git = is_repository(self.kind()) || matches!(self.kind(), "githubactions" | "golang");
-        (is_id && is_git).then_some(&self.version)
-    }
-
-    fn kind(&self) -> &str {
-        self.path.split('/').next().unwrap_or_default()
+        (is_id && self.path.split_once('/').is_some_and(is_git)).then_some(&self.version)
     }
 
     fn normalized(&self) -> (Name, Version) {

@@ -40,7 +40,10 @@ impl Package {
             }
             _ => name,
         };
-        let epoch = Self::qualifier(url, "epoch").and_then(|epoch| epoch.parse().ok());
+        let has_epochs = matches!(kind.as_str(), "alpm" | "deb" | "rpm");
+        let epoch =
+            has_epochs.then(|| Self::qualifiers(url).find(|(key, _)| key.eq_ignore_ascii_case("epoch")));
+        let epoch = epoch.flatten().and_then(|(_, epoch)| epoch.parse().ok());
         Some(Self {
             path: format!("{kind}/{name}"),
             version: decode(version),
@@ -49,12 +52,12 @@ impl Package {
         })
     }
 
-    /// Returns the decoded value of a qualifier of `url`.
-    pub(crate) fn qualifier(url: &str, key: &str) -> Option<String> {
-        let (_, qualifiers) = url.trim().split('#').next()?.split_once('?')?;
-        let mut pairs = qualifiers.split('&').filter_map(|pair| pair.split_once('='));
-        let (_, value) = pairs.find(|(name, _)| name.eq_ignore_ascii_case(key))?;
-        Some(percent_decode_str(value).decode_utf8_lossy().into_owned())
+    /// The keys and the encoded values of the qualifiers of `url`.
+    pub(crate) fn qualifiers(url: &str) -> impl Iterator<Item = (&str, &str)> {
+        let list =
+            url.split_once('?').filter(|(before, _)| !before.contains('#')).map_or("", |(_, list)| list);
+        let list = list.split_once('#').map_or(list, |(list, _)| list);
+        list.trim_end().split_terminator('&').filter_map(|pair| pair.split_once('='))
     }
 
     /// A package of no known ecosystem.
@@ -79,9 +82,14 @@ impl fmt::Display for Package {
         for (mark, part) in [("pkg:", &self.path), ("@", &self.version), ("#", &self.subpath)] {
             if !part.is_empty() {
                 // Only what would be read as something else is escaped.
-                let part =
-                    part.replace('%', "%25").replace('?', "%3F").replace('#', "%23").replace('@', "%40");
-                write!(f, "{mark}{part}")?;
+                f.write_str(mark)?;
+                if part.bytes().any(|byte| matches!(byte, b'%' | b'?' | b'#' | b'@')) {
+                    f.write_str(
+                        &part.replace('%', "%25").replace('?', "%3F").replace('#', "%23").replace('@', "%40"),
+                    )?;
+                } else {
+                    f.write_str(part)?;
+                }
             }
         }
         Ok(())

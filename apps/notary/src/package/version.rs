@@ -48,7 +48,7 @@ impl Version {
         let version = fold(version);
         let is_absent = version.is_empty();
         let mut version = if PLACEHOLDERS.contains(&version.as_str()) { "" } else { &version };
-        if matches!(ecosystem, "deb" | "rpm" | "alpm" | "apk")
+        if matches!(ecosystem, "alpm" | "deb" | "rpm")
             && let Some((number, rest)) = version.split_once(':')
             && let Ok(number) = number.parse()
         {

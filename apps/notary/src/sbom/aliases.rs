@@ -2,6 +2,7 @@
 //!
 //! Contract: an alias can only make a component fail, so a value that is not a valid identity is ignored, not an error.
 
+use percent_encoding::percent_decode_str;
 use quorate_core::hash::Hash;
 
 use super::component::Component;
@@ -15,16 +16,20 @@ const IMAGE_PROPERTIES: [&str; 7] =
 /// The length to which git abbreviates a commit id by default.
 const SHORT_COMMIT_DIGITS: usize = 7;
 
-/// The identities of the component, including its key. The list may contain duplicates.
-pub(super) fn of(component: &Component) -> Vec<Identity> {
-    let mut found = Vec::new();
-    // Many tools use the package URL as the `bom-ref`.
-    let url = if component.purl.is_empty() { &component.other_id } else { &component.purl };
-    add_package(component, url, &mut found);
-    let has_url = !component.purl.is_empty() && !found.is_empty();
-    for reference in component.references.iter().filter(|reference| *reference != url) {
-        add_package(component, reference, &mut found);
-        found.extend(content_identifier(reference.trim()));
+/// The identities of the component, including its key. The list may contain duplicates. `package` is the parsed `purl`.
+pub(super) fn of(component: &Component, package: Option<Package>) -> Vec<Identity> {
+    let (mut found, has_url) = (Vec::new(), package.is_some());
+    match package {
+        Some(package) => add_package(Some(package), &component.purl, &mut found),
+        // Many tools use the package URL as the `bom-ref`.
+        None => add_package(component.package(&component.other_id), &component.other_id, &mut found),
+    }
+    for reference in &component.references {
+        // Syft lists many CPEs for each package, and none of them is an identity.
+        if *reference != component.purl && !reference.starts_with("cpe:") {
+            add_package(component.package(reference), reference, &mut found);
+            found.extend(content_identifier(reference.trim()));
+        }
     }
     let version = component.version.trim();
     if !has_url && !component.name.trim().is_empty() && !version.is_empty() {
@@ -54,16 +59,21 @@ pub(super) fn of(component: &Component) -> Vec<Identity> {
 }
 
 /// Adds a package URL and the identities in its version and qualifiers.
-fn add_package(component: &Component, url: &str, found: &mut Vec<Identity>) {
-    let Some(package) = component.package(url) else { return };
+fn add_package(package: Option<Package>, url: &str, found: &mut Vec<Identity>) {
+    let Some(package) = package else { return };
     let (image, commit) = (package.digest(), package.commit_id().and_then(Identity::commit));
     found.push(Identity::Package(package));
     found.extend(image.map(Identity::Digest).into_iter().chain(commit));
-    for list in ["checksum", "checksums"].into_iter().filter_map(|key| Package::qualifier(url, key)) {
-        let checksums = list.split(',').filter_map(|checksum| checksum.split_once(':'));
-        found.extend(checksums.filter_map(|(algorithm, hex)| checksum(algorithm, hex)));
+    for (key, value) in Package::qualifiers(url) {
+        let value = || percent_decode_str(value).decode_utf8_lossy();
+        if key.eq_ignore_ascii_case("checksum") || key.eq_ignore_ascii_case("checksums") {
+            let checksum =
+                |text: &str| text.split_once(':').and_then(|(algorithm, hex)| checksum(algorithm, hex));
+            found.extend(value().split(',').filter_map(checksum));
+        } else if key.eq_ignore_ascii_case("vcs_url") {
+            found.extend(pinned_commit(&value()));
+        }
     }
-    found.extend(Package::qualifier(url, "vcs_url").and_then(|url| pinned_commit(&url)));
 }
 
 fn checksum(algorithm: &str, hex: &str) -> Option<Identity> {

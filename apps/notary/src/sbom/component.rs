@@ -49,11 +49,11 @@ pub(super) struct ExternalReference {
 }
 
 impl Component {
-    /// Returns `None` if the component has no name, no package URL and no SHA-256.
-    pub(super) fn artifact(&self) -> Result<Option<Artifact>, SbomError> {
+    /// Returns `None` if the component has no name, no package URL and no SHA-256. `package` is the parsed `purl`.
+    pub(super) fn artifact(&self, package: Option<Package>) -> Result<Option<Artifact>, SbomError> {
         let version = self.version.trim();
         // A URL with an uppercase scheme has never been the key, so it is only an alias.
-        let package = self.package(&self.purl).filter(|_| self.purl.trim_start().starts_with("pkg:"));
+        let package = package.filter(|_| self.purl.trim_start().starts_with("pkg:"));
         let hashes = self.hashes();
         if let Some(hex) = hashes.iter().find_map(|hash| hash.strip_prefix("sha256:")) {
             let sha256 = Hash::from_hex(hex)

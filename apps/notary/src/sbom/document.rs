@@ -1,8 +1,7 @@
 //! An SBOM as a whole: the components of all the documents in a file, each listed once.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::text;
 
@@ -29,12 +28,17 @@ impl Sbom {
     pub fn parse(bytes: &[u8]) -> Result<Self, SbomError> {
         let listings = detect::read(&text::read(bytes)?)?;
         let format = listings.first().ok_or(SbomError::NoAttestedSbom)?.format;
-        let mut subject: Vec<_> = listings.iter().flat_map(|it| &it.subjects).flat_map(aliases::of).collect();
+        let mut subject: Vec<_> = listings
+            .iter()
+            .flat_map(|it| &it.subjects)
+            .flat_map(|it| aliases::of(it, it.package(&it.purl)))
+            .collect();
         deduplicate(&mut subject);
         let (mut components, mut unnamed, mut places) = (Vec::<Artifact>::new(), Vec::new(), BTreeMap::new());
         for (position, component) in (1_usize..).zip(listings.iter().flat_map(|it| &it.components)) {
-            let aliases = aliases::of(component);
-            let artifact = match component.artifact()? {
+            let package = component.package(&component.purl);
+            let aliases = aliases::of(component, package.clone());
+            let artifact = match component.artifact(package)? {
                 Some(artifact) => artifact,
                 None => {
                     let Some(artifact) = component.unnamed_artifact(&aliases) else {

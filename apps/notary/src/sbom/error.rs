@@ -46,7 +46,7 @@ pub enum SbomError {
     #[error("it has more than {0} levels of envelopes and wrappers")]
     TooDeep(usize),
     /// The YAML is malformed or uses a feature that is not supported.
-    #[error("line {line}: {problem}")]
+    #[error("line {line} of the YAML: {problem}")]
     Yaml {
         /// The line at which parsing stopped.
         line: usize,
