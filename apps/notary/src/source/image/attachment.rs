@@ -33,11 +33,10 @@ pub(super) fn is_attachment(
     }
     let is_selectable = os.is_none() && (is_nested || !entry.tags().is_empty());
     for layer in layers {
-        let pointer = reader.pointer(Part::Blob, layer);
-        let blob = if reader.store.has_layers() { reader.find(&pointer)? } else { None };
-        let is_document = match blob {
+        let is_document = match reader.find(&reader.pointer(Part::Layer, layer))? {
             // Some runtimes unpack a layer whatever its media type is.
             Some(blob) => blob.unpacked.is_some_and(|content| !content.is_tar),
+            // An archive may list an attestation without containing it. In a registry, a missing layer is an error.
             None => !is_selectable && layer.media_type.as_deref() == Some(IN_TOTO),
         };
         if !is_document {

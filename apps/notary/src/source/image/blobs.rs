@@ -120,7 +120,8 @@ impl Blob {
         Self { stored: sha256(&[&json]), unpacked: None, json }
     }
 
-    fn read(from: impl Read, size: u64) -> io::Result<Self> {
+    /// Fails only if `from` fails or does not have exactly `size` bytes.
+    pub(super) fn read(from: impl Read, size: u64) -> io::Result<Self> {
         let mut stored = Hashing::new(from);
         let mut head = read_head(&mut stored)?;
         let unpacked = is_compressed(&head).then(|| Content::unpack(head.as_slice().chain(&mut stored)).ok());

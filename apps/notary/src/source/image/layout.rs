@@ -9,7 +9,7 @@ use super::blobs::{Blob, Blobs};
 use super::documents::{Descriptor, Saved};
 use super::listing::Listing;
 use super::manifests::images;
-use super::store::{Part, Reader, Store};
+use super::store::{Part, Pointer, Reader, Store};
 use crate::artifact::Artifact;
 use crate::error::ImageError;
 
@@ -19,11 +19,11 @@ const MANIFEST: &str = "manifest.json";
 /// The images with a tag or a digest, or all. `place` is the source as it was given.
 pub(super) fn read(place: &str, blobs: Blobs, wanted: Option<&str>) -> Result<Vec<Artifact>, ImageError> {
     let mut layout = Layout { place, blobs, skopeo_top: None };
-    let (index, manifest) = (layout.get(INDEX)?, layout.get(MANIFEST)?);
+    let (index, manifest) = (layout.file(INDEX)?, layout.file(MANIFEST)?);
     // In skopeo's format, manifest.json is a real manifest or index instead of a list.
     let object = manifest.as_ref().filter(|blob| blob.json.trim_ascii_start().starts_with(b"{"));
     let skopeo_top = match object {
-        Some(blob) if index.is_none() && layout.get("version")?.is_some() => {
+        Some(blob) if index.is_none() && layout.file("version")?.is_some() => {
             Some(Descriptor::of(blob.stored))
         }
         _ => None,
@@ -63,18 +63,20 @@ impl Store for Layout<'_> {
             (None, _) => format!("blobs/{}", digest.replace(':', "/")),
             (Some(top), Part::Manifest) if top == digest => MANIFEST.to_owned(),
             (Some(_), Part::Manifest) => format!("{hex}.{MANIFEST}"),
-            (Some(_), Part::Blob) => hex.to_owned(),
+            (Some(_), Part::Configuration | Part::Layer) => hex.to_owned(),
         }
     }
 
-    fn get(&mut self, name: &str) -> Result<Option<Arc<Blob>>, ImageError> {
+    fn get(&mut self, pointer: &Pointer) -> Result<Option<Arc<Blob>>, ImageError> {
+        self.file(&pointer.name)
+    }
+}
+
+impl Layout<'_> {
+    fn file(&mut self, name: &str) -> Result<Option<Arc<Blob>>, ImageError> {
         self.blobs.get(name).map_err(|error| ImageError::Malformed {
             place: self.place.to_owned(),
             problem: format!("{name}: {error}"),
         })
-    }
-
-    fn has_layers(&self) -> bool {
-        true
     }
 }

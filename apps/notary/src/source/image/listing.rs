@@ -33,8 +33,8 @@ impl Listing {
             tags: saved.repo_tags.unwrap_or_default(),
             top: None,
             manifest: None,
-            config: Pointer::file(&saved.config),
-            layers: saved.layers.iter().flatten().map(|name| Pointer::file(name)).collect(),
+            config: Pointer::file(Part::Configuration, &saved.config),
+            layers: saved.layers.iter().flatten().map(|name| Pointer::file(Part::Layer, name)).collect(),
         });
     }
 
@@ -68,12 +68,12 @@ impl Listing {
                     tags: tags.clone(),
                     top: Some(top_digest.clone()),
                     manifest: Some(entry.digest.clone()),
-                    config: reader.pointer(Part::Blob, &config),
+                    config: reader.pointer(Part::Configuration, &config),
                     layers: manifest
                         .layers
                         .iter()
                         .flatten()
-                        .map(|one| reader.pointer(Part::Blob, one))
+                        .map(|one| reader.pointer(Part::Layer, one))
                         .collect(),
                 }),
                 _ => {

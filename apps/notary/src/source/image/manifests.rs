@@ -51,8 +51,7 @@ fn check(reader: &mut Reader, image: &Listed) -> Result<Artifact, ImageError> {
     }
     let mut size = 0_u64;
     for (layer, expected) in image.layers.iter().zip(expected) {
-        let len = if reader.store.has_layers() { check_layer(reader, layer, &expected)? } else { layer.size };
-        size = size.saturating_add(len);
+        size = size.saturating_add(check_layer(reader, layer, &expected)?);
     }
     let platform: Vec<String> =
         [platform.os, platform.architecture, platform.variant].into_iter().flatten().collect();

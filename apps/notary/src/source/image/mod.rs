@@ -4,8 +4,8 @@
 //! layer before compression, so the ID stays when an image is pushed, pulled or saved; the digest of a manifest does not. The
 //! digests of the manifests and indexes that lead to the configuration are aliases, which can only withdraw trust.
 //!
-//! The key is never taken from a name, a header or a daemon's response. Local layers are unpacked and hashed; layers in a registry
-//! are not downloaded.
+//! The key is never taken from a name, a header or a daemon's response. Every layer is unpacked, hashed and compared with the
+//! configuration, because some runtimes omit that comparison when they pull.
 
 mod attachment;
 mod blobs;

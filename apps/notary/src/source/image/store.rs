@@ -14,8 +14,8 @@ use crate::error::ImageError;
 pub(super) enum Part {
     /// A manifest or an index.
     Manifest,
-    /// A configuration or a layer.
-    Blob,
+    Configuration,
+    Layer,
 }
 
 /// Unverified content.
@@ -24,26 +24,25 @@ pub(super) trait Store {
     fn name(&self, part: Part, digest: &str) -> String;
 
     /// Returns `None` if nothing has this name and the store may be incomplete.
-    fn get(&mut self, name: &str) -> Result<Option<Arc<Blob>>, ImageError>;
-
-    /// Whether layers are read from this store.
-    fn has_layers(&self) -> bool;
+    fn get(&mut self, pointer: &Pointer) -> Result<Option<Arc<Blob>>, ImageError>;
 }
 
 /// A name in a store, and what the referring document says about the content.
 pub(super) struct Pointer {
+    pub(super) part: Part,
     pub(super) name: String,
     pub(super) digest: Option<String>,
+    /// Limits the download of a layer.
     pub(super) size: u64,
 }
 
 impl Pointer {
     /// A file of a layout. The name of a blob or of a saved configuration promises a digest.
-    pub(super) fn file(name: &str) -> Self {
+    pub(super) fn file(part: Part, name: &str) -> Self {
         let of_blob = name.strip_prefix("blobs/").map(|rest| rest.replacen('/', ":", 1));
         let of_config = name.strip_suffix(".json").map(|hex| format!("sha256:{hex}"));
         let digest = of_blob.or(of_config.filter(|digest| parse_digest(digest).is_some()));
-        Self { name: name.to_owned(), digest, size: 0 }
+        Self { part, name: name.to_owned(), digest, size: 0 }
     }
 }
 
@@ -56,6 +55,7 @@ pub(super) struct Reader<'a> {
 impl Reader<'_> {
     pub(super) fn pointer(&self, part: Part, descriptor: &Descriptor) -> Pointer {
         Pointer {
+            part,
             name: self.store.name(part, &descriptor.digest),
             digest: Some(descriptor.digest.clone()),
             size: descriptor.size.and_then(|size| size.try_into().ok()).unwrap_or_default(),
@@ -63,7 +63,7 @@ impl Reader<'_> {
     }
 
     pub(super) fn find(&mut self, pointer: &Pointer) -> Result<Option<Arc<Blob>>, ImageError> {
-        let (name, found) = (&pointer.name, self.store.get(&pointer.name)?);
+        let (name, found) = (&pointer.name, self.store.get(pointer)?);
         let (Some(blob), Some(digest)) = (&found, &pointer.digest) else {
             return Ok(found);
         };

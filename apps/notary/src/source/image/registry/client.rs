@@ -17,10 +17,8 @@ use crate::error::ImageError;
 
 const MANIFEST_TYPES: &str = "application/vnd.oci.image.index.v1+json, application/vnd.oci.image.manifest.v1+json, \
     application/vnd.docker.distribution.manifest.list.v2+json, application/vnd.docker.distribution.manifest.v2+json";
-/// The limit of the distribution specification, in bytes.
-const MAX_MANIFEST: usize = 4 << 20;
-/// The largest configuration, in bytes.
-const MAX_BLOB: usize = 16 << 20;
+/// The largest response of a token service, in bytes.
+const MAX_TOKEN: usize = 1 << 20;
 
 /// `C` looks up the credential for the repository.
 pub(super) struct Client<'a, C> {
@@ -48,12 +46,12 @@ impl<'a, C: AsyncFn() -> Result<Option<Credential>, ImageError>> Client<'a, C> {
         Self { image, api, transport, credential, has_credential: false, authorization: None }
     }
 
-    /// Fetches `manifests/TAG`, `manifests/DIGEST` or `blobs/DIGEST`. Returns `None` if the registry does not have it.
-    pub(super) async fn get(&mut self, name: &str) -> Result<Option<Vec<u8>>, ImageError> {
-        let mut request = Request { limit: MAX_BLOB, ..Request::get(self.api.clone()) };
+    /// Requests `manifests/TAG`, `manifests/DIGEST` or `blobs/DIGEST`. Returns `None` if the registry does not have it.
+    pub(super) async fn get(&mut self, name: &str) -> Result<Option<Reply>, ImageError> {
+        let mut request = Request::get(self.api.clone());
         request.url.set_path(&format!("/v2/{}/{name}", self.image.repository));
         if name.starts_with("manifests/") {
-            (request.accept, request.limit) = (MANIFEST_TYPES, MAX_MANIFEST);
+            request.accept = MANIFEST_TYPES;
         }
         request.authorization = self.authorization.clone();
         let mut reply = self.send(&request).await?;
@@ -64,7 +62,7 @@ impl<'a, C: AsyncFn() -> Result<Option<Credential>, ImageError>> Client<'a, C> {
             reply = self.send(&request).await?;
         }
         match reply.status {
-            StatusCode::OK => Ok(Some(reply.body)),
+            StatusCode::OK => Ok(Some(reply)),
             StatusCode::NOT_FOUND => Ok(None),
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Err(self.denied()),
             status => Err(self.failed(format!("the registry responded with status {status}"))),
@@ -122,7 +120,8 @@ impl<'a, C: AsyncFn() -> Result<Option<Credential>, ImageError>> Client<'a, C> {
             }
             status => return Err(self.failed(format!("the token service responded with status {status}"))),
         }
-        let body: Value = serde_json::from_slice(&reply.body).unwrap_or_default();
+        let body = reply.body(MAX_TOKEN).await.map_err(|cause| self.failed(cause))?;
+        let body: Value = serde_json::from_slice(&body).unwrap_or_default();
         let mut tokens = ["token", "access_token"].into_iter().filter_map(|name| body[name].as_str());
         let header =
             tokens.find(|token| !token.is_empty()).and_then(|token| sensitive(format!("Bearer {token}")));

@@ -14,7 +14,9 @@ use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair};
 use serde_json::{Value, json};
 
-use super::super::fixture::{Fixture, Identities, Image, MANIFEST, digest, identities, is_installed, with};
+use super::super::fixture::{
+    Fixture, Identities, Image, LAYER, MANIFEST, digest, identities, is_installed, tar, with,
+};
 use super::repository::read;
 use super::settings::Settings;
 use crate::error::ImageError;
@@ -110,6 +112,11 @@ impl Setup {
         assert!(response.status().is_success(), "{}", response.text().await.unwrap());
     }
 
+    /// Uploads a manifest with these fields under `tag`.
+    fn push_manifest(&self, registry: &Registry, tag: &str, fields: Value) {
+        self.push(registry, &self.layout.document(MANIFEST, fields), Some(tag));
+    }
+
     /// The file in which the registry stores a blob.
     fn stored(&self, descriptor: &Value) -> PathBuf {
         let hex = digest(descriptor).to_string();
@@ -132,6 +139,15 @@ impl Setup {
     fn assert_fails(&self, registry: &Registry, name: &str, problem: &str) {
         let error = self.read(registry, name).unwrap_err().to_string();
         assert!(error.contains(problem) && !error.contains("secret"), "{error}");
+    }
+
+    #[track_caller]
+    fn assert_corrupt(&self, registry: &Registry, name: &str, problem: &str) {
+        let error = self.read(registry, name).unwrap_err();
+        assert!(
+            matches!(error, ImageError::Corrupt { .. }) && error.to_string().contains(problem),
+            "{error}"
+        );
     }
 
     fn log_in(&self, registry: &Registry, entry: Value) {
@@ -177,14 +193,13 @@ fn serve(mut respond: impl FnMut(&str) -> (String, Vec<u8>) + Send + 'static) ->
 #[test]
 fn all_platforms_are_read_and_every_document_is_verified() {
     let Some(setup) = Setup::new() else { return };
-    let (registry, [amd, arm]) = (setup.start(json!({})), &setup.images);
+    let (registry, arm) = (setup.start(json!({})), &setup.images[1]);
     let at = |descriptor| format!("app@sha256:{}", digest(descriptor));
     let artifacts = read("image", &format!("{}/app", registry.host), &setup.settings).unwrap();
     assert_eq!(
         (artifacts[1].size, &*artifacts[1].metadata["image.platform"]),
-        (arm.layer["size"].as_u64().unwrap(), "linux/arm64")
+        (tar("arm64").len() as u64, "linux/arm64")
     );
-    fs::remove_file(setup.stored(&amd.layer)).unwrap();
     setup.assert_readable(&registry);
     assert_eq!(setup.read(&registry, &at(&setup.index)).unwrap().len(), 2);
     assert_eq!(
@@ -202,6 +217,85 @@ fn all_platforms_are_read_and_every_document_is_verified() {
     }
     fs::remove_file(setup.stored(&arm.manifest)).unwrap();
     setup.assert_fails(&registry, "app", "is missing");
+}
+
+#[test]
+fn a_trusted_configuration_with_other_layers_is_corrupt() {
+    let Some(setup) = Setup::new() else { return };
+    let (registry, [amd, arm]) = (setup.start(json!({})), &setup.images);
+    setup.push_manifest(&registry, "mixed", json!({"config": amd.config, "layers": [arm.layer]}));
+    setup.assert_corrupt(&registry, "app:mixed", "does not unpack to the layer");
+
+    // The same layer, labelled as an attestation.
+    let layer = with(&arm.layer, json!({"mediaType": "application/vnd.in-toto+json"}));
+    let hidden = setup.layout.document(MANIFEST, json!({"config": amd.config, "layers": [layer]}));
+    setup.push(&registry, &hidden, Some("hidden"));
+    let index = setup.layout.index(&[&amd.manifest, &with(&hidden, json!({"platform": {"os": "unknown"}}))]);
+    setup.push(&registry, &index, Some("index"));
+    setup.assert_corrupt(&registry, "app:index", "does not unpack to the layer");
+
+    // Byte 4 is in the timestamp of the gzip header, so the layer still unpacks to the same content.
+    let mut changed = fs::read(setup.stored(&arm.layer)).unwrap();
+    changed[4] ^= 1;
+    fs::write(setup.stored(&arm.layer), &changed).unwrap();
+    setup.assert_corrupt(&registry, "app", &format!("{} has the SHA-256", digest(&arm.layer)));
+    for len in [changed.len() - 1, 1 << 20] {
+        changed.resize(len, 0);
+        fs::write(setup.stored(&arm.layer), &changed).unwrap();
+        setup.assert_corrupt(&registry, "app", "bytes that its manifest states");
+    }
+}
+
+#[test]
+fn a_foreign_layer_is_not_fetched_from_its_urls() {
+    let Some(setup) = Setup::new() else { return };
+    let (registry, amd) = (setup.start(json!({"validation": {"disabled": true}})), &setup.images[0]);
+    let content = fs::read(setup.stored(&amd.layer)).unwrap();
+    let (host, requests) = serve(move |_| ("200 OK".into(), content.clone()));
+    let foreign = json!({"mediaType": "application/vnd.oci.image.layer.nondistributable.v1.tar+gzip",
+        "urls": [format!("http://{host}/layer")]});
+    setup.push_manifest(
+        &registry,
+        "foreign",
+        json!({"config": amd.config, "layers": [with(&amd.layer, foreign)]}),
+    );
+    setup.read(&registry, "app:foreign").unwrap();
+    fs::remove_file(setup.stored(&amd.layer)).unwrap();
+    setup.assert_fails(&registry, "app:foreign", &format!("{} is missing", digest(&amd.layer)));
+    assert_eq!(requests.try_iter().count(), 0);
+}
+
+#[test]
+fn a_layer_is_downloaded_once_and_a_broken_connection_is_not_corruption() {
+    let layout = Fixture::new();
+    let amd = layout.image("amd64");
+    // This layer is long enough for the connection to break while it is being unpacked.
+    let content = fs::read(layout.file(&amd.layer)).unwrap().repeat(99);
+    let layer = layout.blob(LAYER, &content);
+    let images = ["a", "b"].map(|name| layout.image_with(name, &tar("amd64").repeat(99), layer.clone()));
+    let index = layout.index(&[&images[0].manifest, &images[1].manifest]);
+    let (blobs, hex) = (layout.path().join("blobs/sha256"), digest(&layer).to_string());
+    let mut is_broken = false;
+    let (host, requests) = serve(move |request| {
+        let name = request.split(' ').nth(1).unwrap().rsplit(':').next().unwrap();
+        if name == hex && std::mem::replace(&mut is_broken, true) {
+            let chunk =
+                [format!("{:x}\r\n", content.len()).as_bytes(), &content[..content.len() / 2]].concat();
+            return ("200 OK\r\ntransfer-encoding: chunked".into(), chunk);
+        }
+        ("200 OK".into(), if name == "/v2/" { Vec::new() } else { fs::read(blobs.join(name)).unwrap() })
+    });
+    let read = || read("image", &format!("{host}/app@sha256:{}", digest(&index)), &Settings::default());
+    assert_eq!(read().unwrap().len(), 2);
+    assert_eq!(
+        requests.try_iter().filter(|request| request.contains(&digest(&layer).to_string())).count(),
+        1
+    );
+    let error = read().unwrap_err();
+    assert!(
+        matches!(error, ImageError::Registry { .. }) && error.to_string().contains("download"),
+        "{error}"
+    );
 }
 
 #[test]
@@ -243,7 +337,7 @@ fn a_password_is_sent_to_the_registry_and_not_to_its_storage() {
     fs::write(challenge, format!("www-authenticate: Bearer realm=\"http://{storage}/challenge\"")).unwrap();
     setup.assert_fails(&registry, "app", "denied");
     let requests: Vec<String> = requests.try_iter().collect();
-    assert!(requests.len() == 3 && !requests.concat().contains("authorization"), "{requests:?}");
+    assert!(requests.len() == 6 && !requests.concat().contains("authorization"), "{requests:?}");
 }
 
 /// A token that permits pulling `app`, and the certificate that verifies it.

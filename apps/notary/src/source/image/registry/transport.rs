@@ -9,11 +9,12 @@ use std::error::Error;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use bytes::Bytes;
 use reqwest::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue, LOCATION, RETRY_AFTER};
 use reqwest::{Certificate, Client, Identity, Response, StatusCode, Url, redirect};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// For one request, including its response body.
+/// The longest wait for the headers of a response, for the next chunk of a layer, or for the whole body of a document.
 const TIMEOUT: Duration = Duration::from_secs(60);
 const MAX_REDIRECTS: usize = 5;
 const RETRY_DELAYS: [Duration; 3] =
@@ -34,23 +35,44 @@ pub(super) struct Request<'a> {
     pub(super) authorization: Option<HeaderValue>,
     /// A form to post.
     pub(super) form: Option<String>,
-    /// The largest response body, in bytes.
-    pub(super) limit: usize,
 }
 
 impl Request<'_> {
     pub(super) fn get(url: Url) -> Self {
-        Self { url, accept: "*/*", authorization: None, form: None, limit: 1 << 20 }
+        Self { url, accept: "*/*", authorization: None, form: None }
     }
 }
 
 pub(super) struct Reply {
     pub(super) status: StatusCode,
     pub(super) headers: HeaderMap,
-    /// Empty unless the status is a success.
-    pub(super) body: Vec<u8>,
     /// Whether a redirect led to another origin.
     pub(super) is_foreign: bool,
+    origin: String,
+    response: Response,
+}
+
+impl Reply {
+    /// The next part of the body, or `None` at its end.
+    pub(super) async fn chunk(&mut self) -> Result<Option<Bytes>, String> {
+        self.response.chunk().await.map_err(|error| format!("{}: {}", self.origin, root_cause(error)))
+    }
+
+    /// The whole body, if it has at most `limit` bytes.
+    pub(super) async fn body(mut self, limit: usize) -> Result<Vec<u8>, String> {
+        let read = async {
+            let mut body = Vec::new();
+            while let Some(chunk) = self.chunk().await? {
+                if body.len() + chunk.len() > limit {
+                    return Err(format!("{}: a response is larger than {} MiB", self.origin, limit >> 20));
+                }
+                body.extend_from_slice(&chunk);
+            }
+            Ok(body)
+        };
+        let body = tokio::time::timeout(TIMEOUT, read).await;
+        body.map_err(|_| format!("{}: a response timed out", self.origin))?
+    }
 }
 
 pub(super) struct Transport {
@@ -104,8 +126,7 @@ impl Transport {
                 builder.header(ACCEPT, request.accept).send().await.map_err(root_cause).map_err(failed)?;
             let (status, headers) = (response.status(), response.headers().clone());
             if !status.is_redirection() {
-                let body = read_body(response, request.limit).await.map_err(failed)?;
-                return Ok(Reply { status, headers, body, is_foreign });
+                return Ok(Reply { status, headers, is_foreign, origin, response });
             }
             let target = headers.get(LOCATION).and_then(|location| url.join(location.to_str().ok()?).ok());
             url = target.ok_or_else(|| failed("a redirect has no valid target".to_owned()))?;
@@ -126,7 +147,7 @@ impl Transport {
             .user_agent(concat!("quorate/", env!("CARGO_PKG_VERSION")))
             .redirect(redirect::Policy::none())
             .connect_timeout(CONNECT_TIMEOUT)
-            .timeout(TIMEOUT);
+            .read_timeout(TIMEOUT);
         // Without TLS, the machine needs no certificates of authorities.
         builder =
             if is_tls { builder.tls_certs_merge(self.tls.roots.clone()) } else { builder.tls_certs_only([]) };
@@ -139,19 +160,6 @@ impl Transport {
         }
         Ok(vacant.insert(builder.build().map_err(root_cause)?))
     }
-}
-
-async fn read_body(mut response: Response, limit: usize) -> Result<Vec<u8>, String> {
-    let mut body = Vec::new();
-    while response.status().is_success()
-        && let Some(chunk) = response.chunk().await.map_err(root_cause)?
-    {
-        if body.len() + chunk.len() > limit {
-            return Err(format!("a response is larger than {} MiB", limit >> 20));
-        }
-        body.extend_from_slice(&chunk);
-    }
-    Ok(body)
 }
 
 pub(super) fn is_loopback(url: &Url) -> bool {
