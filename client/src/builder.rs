@@ -222,7 +222,12 @@ impl ClientBuilder {
         let dialling = Dialling { tls: client_tls(&self.tls)?, connector: self.connector };
         Ok(Client::new(Shared {
             replicas: Replicas::new(addresses, dialling, learnt.as_deref())?,
-            membership: MembershipTracker::new(Arc::new(policy), &cluster, Arc::clone(&trust)),
+            membership: MembershipTracker::new(
+                Arc::new(policy),
+                &cluster,
+                Arc::clone(&trust),
+                self.settings.timeout,
+            ),
             cluster,
             trust,
             settings: Settings { signing, ..self.settings },

@@ -59,7 +59,7 @@
 //! | read the past | [`ReadOptions::at`], [`Ledger::history`] |
 //! | follow the log | [`Ledger::subscribe`], [`Ledger::transaction`], [`Ledger::transactions`] |
 //! | prove something to others | [`Committed::receipt`], [`Ledger::receipt_for`], [`Ledger::state_receipt`], [`Receipt`] |
-//! | remember what was trusted | [`FileTrust`], [`MemoryTrust`], or a [`TrustStore`] of your own |
+//! | remember what was trusted | [`FileTrust`], [`ReadOnlyTrust`], [`MemoryTrust`], or a [`TrustStore`] of your own |
 //! | compare the replicas | [`Ledger::compare_replicas`], [`ClientBuilder::agreement`] |
 //! | say who is calling | [`ClientBuilder::api_key`], [`ApiKey`], [`ClientBuilder::identity_pem`] |
 //! | log in with a token of an identity provider | [`Client::login`] |
@@ -123,7 +123,7 @@ pub use options::{Agreement, CheckpointOptions, Consistency, ReadOptions};
 pub use quorate_core::precondition::Precondition;
 pub use time::{to_micros, to_system_time};
 pub use transaction::{PutOptions, Transaction, Wait};
-pub use trust::{FileTrust, MemoryTrust, Swap, TrustStore};
+pub use trust::{Attempt, FileTrust, ForkGuard, MemoryTrust, ReadOnlyTrust, Swap, TrustStore};
 pub use values::{
     CommitRecord, Committed, Comparison, Delivery, Entry, HistoryEntry, KeyState, LogLeaf, LogRecord,
     OperationRecord, ProvenInclusion, Read, ReplicaCheckpoint, Segment, Standing, TransactionId,

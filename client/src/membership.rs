@@ -10,6 +10,7 @@
 //! do not satisfy the old policy.
 
 use std::collections::BTreeSet;
+use std::future::ready;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::Duration;
 
@@ -25,7 +26,7 @@ use quorate_verifier as verify;
 use crate::clock::{Deadline, Stopwatch};
 use crate::error::{Distrust, Error, TrustError};
 use crate::routing::Replicas;
-use crate::trust::TrustStore;
+use crate::trust::{LockWait, TrustStore};
 
 /// How often the cluster is asked for changes.
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
@@ -60,6 +61,9 @@ pub(crate) struct MembershipTracker {
     cluster: ClusterOrigin,
     system: String,
     store: Arc<dyn TrustStore>,
+    lock_wait: LockWait,
+    /// How long a call waits for the lock of the store.
+    lock_timeout: Duration,
 }
 
 #[derive(Debug)]
@@ -80,7 +84,12 @@ struct KnownEpochs {
 }
 
 impl MembershipTracker {
-    pub(crate) fn new(policy: Arc<Policy>, cluster: &ClusterOrigin, store: Arc<dyn TrustStore>) -> Self {
+    pub(crate) fn new(
+        policy: Arc<Policy>,
+        cluster: &ClusterOrigin,
+        store: Arc<dyn TrustStore>,
+        lock_timeout: Duration,
+    ) -> Self {
         let system = cluster.ledger(&LedgerName::system()).to_string();
         let knows_system = policy.log(&system).is_some();
         let chain = EpochChain::begin(Policy::clone(&policy), cluster.clone()).ok();
@@ -100,6 +109,8 @@ impl MembershipTracker {
             cluster: cluster.clone(),
             system,
             store,
+            lock_wait: LockWait::default(),
+            lock_timeout,
         }
     }
 
@@ -121,6 +132,11 @@ impl MembershipTracker {
         if self.is_up_to_date() {
             return Ok(());
         }
+        // Boxed to keep the future of every call small.
+        Box::pin(self.lock_wait.limit(Deadline::after(self.lock_timeout), self.check(replicas))).await
+    }
+
+    async fn check(&self, replicas: &Replicas) -> Result<(), Error> {
         let mut epochs = self.epochs.lock().await;
         if self.is_up_to_date() {
             return Ok(());
@@ -160,7 +176,7 @@ impl MembershipTracker {
     async fn fetch(&self, epochs: &mut KnownEpochs, replicas: &Replicas) -> Result<bool, Error> {
         let answered = epochs.ask(replicas).await;
         if epochs.has_news {
-            self.save(epochs)?;
+            self.save(epochs).await?;
             self.use_newest(epochs, replicas);
             epochs.has_news = false;
         }
@@ -217,13 +233,15 @@ impl MembershipTracker {
     }
 
     /// Stores the proofs, unless another process has stored later ones.
-    fn save(&self, epochs: &KnownEpochs) -> Result<(), TrustError> {
+    async fn save(&self, epochs: &KnownEpochs) -> Result<(), TrustError> {
         let last_epoch = |bytes: &[u8]| {
             v1::ListEpochsResponse::decode(bytes).ok().and_then(|stored| Some(stored.epochs.last()?.epoch))
         };
         let new = v1::ListEpochsResponse { epochs: epochs.proofs.clone() }.encode_to_vec();
         let newest = epochs.proofs.last().map(|proof| proof.epoch);
-        self.store.swap_epochs(&self.system, &new, &|stored| last_epoch(stored) < newest)
+        let attempt =
+            || ready(self.store.try_swap_epochs(&self.system, &new, &|stored| last_epoch(stored) < newest));
+        self.lock_wait.retry(attempt).await
     }
 
     fn is_up_to_date(&self) -> bool {

@@ -158,7 +158,9 @@ impl LedgerState {
     pub(crate) async fn flush(&self) -> Result<(), Error> {
         let linked = self.trust.link(self).await;
         let stored = match (linked, self.trust.newest()) {
-            (Ok(()), Some(newest)) => self.trust.save(newest.size, self).await,
+            (Ok(()), Some(newest)) => {
+                self.trust.save(newest.size, self, Deadline::after(self.shared.settings.timeout)).await
+            }
             (linked, _) => linked,
         };
         stored.inspect_err(|error| self.keep_evidence(error))
@@ -455,7 +457,7 @@ impl Session {
         let state = &self.state;
         if accepted.position != ChainPosition::Unlinked {
             let size = accepted.checkpoint.certified.checkpoint().size;
-            let saved = state.trust.save(size, state.as_ref()).await;
+            let saved = state.trust.save(size, state.as_ref(), self.deadline).await;
             return saved.inspect_err(|error| state.keep_evidence(error));
         }
         if state.trust.has_too_many_unlinked() {

@@ -169,9 +169,10 @@ impl Scan {
             || (options.at.is_none() && asked_at == certified.checkpoint().size.last_index());
         let as_of = session.as_of(&accepted.checkpoint, asked_at.filter(|_| !is_present)).await?;
         let readings = verify::scan(&accepted.checkpoint, as_of.as_ref(), position, response);
-        self.is_done = position.is_done();
         let readings = session.or_reject(&replica, readings)?;
         session.finish(&accepted).await?;
+        // Only now: after an error, the next call must read this page again.
+        self.is_done = position.is_done();
         let entries = readings.into_iter().map(Entry::from);
         Ok(ScanPage {
             entries: self.shown(entries),

@@ -344,6 +344,8 @@ impl FeedReader {
         let proven = self.prove(&checkpoint, message.entries, &message.edge, &message.path);
         let entries = session.or_reject(replica, proven)?;
         if let Some(accepted) = accepted {
+            // The stream outlives the call that opened it, so each message gets its own time to store its checkpoint.
+            session.deadline = Deadline::after(session.state.shared.settings.timeout);
             session.finish(&accepted).await?;
             session.continue_from(&checkpoint);
         }

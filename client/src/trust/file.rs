@@ -22,7 +22,8 @@ use quorate_core::checkpoint::Checkpoint;
 use quorate_core::hash::sha256;
 use quorate_core::note::SignedNote;
 
-use super::store::{Swap, TrustStore, may_replace};
+use super::lock::{FileLock, retry_blocking};
+use super::store::{Attempt, Swap, TrustStore, may_replace};
 use crate::error::TrustError;
 use crate::random;
 
@@ -57,6 +58,11 @@ impl FileTrust {
         Ok(Self { directory })
     }
 
+    /// The store in this directory, which is not created.
+    pub(super) const fn at(directory: PathBuf) -> Self {
+        Self { directory }
+    }
+
     /// The file with the checkpoint of the log with this origin.
     #[must_use]
     pub fn path_of(&self, origin: &str) -> PathBuf {
@@ -78,13 +84,17 @@ impl FileTrust {
         self.directory.join(format!("{stem}.{extension}"))
     }
 
-    /// Waits for the lock of a log. Dropping the file releases it.
-    fn lock(&self, origin: &str) -> Result<File, TrustError> {
+    /// Runs `change` with the lock of a log, unless another process holds it.
+    fn with_lock<T>(
+        &self,
+        origin: &str,
+        change: impl FnOnce() -> Result<T, TrustError>,
+    ) -> Result<Attempt<T>, TrustError> {
         let path = self.path(origin, "lock");
-        let opened = OpenOptions::new().create(true).truncate(false).write(true).mode(0o600).open(&path);
-        let file = opened.map_err(|error| io_error("open", &path, &error))?;
-        file.lock().map_err(|error| io_error("lock", &path, &error))?;
-        Ok(file)
+        match FileLock::try_acquire(&path)? {
+            Some(_lock) => change().map(Attempt::Done),
+            None => Ok(Attempt::Locked(path)),
+        }
     }
 
     /// Writes another file and renames it. If this process dies before, the old file is still complete.
@@ -118,16 +128,24 @@ impl TrustStore for FileTrust {
     }
 
     fn compare_and_swap(&self, expected: Option<&Checkpoint>, new: &SignedNote) -> Result<Swap, TrustError> {
+        retry_blocking(|| self.try_compare_and_swap(expected, new))
+    }
+
+    fn try_compare_and_swap(
+        &self,
+        expected: Option<&Checkpoint>,
+        new: &SignedNote,
+    ) -> Result<Attempt<Swap>, TrustError> {
         let origin = &new.checkpoint().origin;
-        let lock = self.lock(origin)?;
-        let stored = self.load(origin)?;
-        if !may_replace(stored.as_ref(), expected, new)? {
-            return Ok(Swap::Changed(stored));
-        }
-        let file = with_checksum(HEADER, new.to_string().as_bytes());
-        self.replace(origin, &self.path_of(origin), &file)?;
-        drop(lock);
-        Ok(Swap::Done)
+        self.with_lock(origin, || {
+            let stored = self.load(origin)?;
+            if !may_replace(stored.as_ref(), expected, new)? {
+                return Ok(Swap::Changed(stored));
+            }
+            let file = with_checksum(HEADER, new.to_string().as_bytes());
+            self.replace(origin, &self.path_of(origin), &file)?;
+            Ok(Swap::Done)
+        })
     }
 
     fn load_epochs(&self, origin: &str) -> Result<Option<Vec<u8>>, TrustError> {
@@ -140,12 +158,21 @@ impl TrustStore for FileTrust {
         new: &[u8],
         is_older: &dyn Fn(&[u8]) -> bool,
     ) -> Result<(), TrustError> {
-        let lock = self.lock(origin)?;
-        if self.load_epochs(origin)?.is_none_or(|stored| is_older(&stored)) {
-            self.replace(origin, &self.path(origin, "epochs"), &with_checksum(EPOCHS_HEADER, new))?;
-        }
-        drop(lock);
-        Ok(())
+        retry_blocking(|| self.try_swap_epochs(origin, new, is_older))
+    }
+
+    fn try_swap_epochs(
+        &self,
+        origin: &str,
+        new: &[u8],
+        is_older: &dyn Fn(&[u8]) -> bool,
+    ) -> Result<Attempt<()>, TrustError> {
+        self.with_lock(origin, || {
+            if self.load_epochs(origin)?.is_none_or(|stored| is_older(&stored)) {
+                self.replace(origin, &self.path(origin, "epochs"), &with_checksum(EPOCHS_HEADER, new))?;
+            }
+            Ok(())
+        })
     }
 
     fn load_routes(&self, cluster: &str) -> Option<String> {

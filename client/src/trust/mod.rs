@@ -4,9 +4,9 @@
 //! is stored by compare-and-swap. A stored checkpoint that cannot be read is an error
 //! ([`TrustError`](crate::error::TrustError)), never a reason to start over.
 //!
-//! [`TrustStore`] is where checkpoints are kept: [`FileTrust`] on disk, shared by all processes of a user, or
-//! [`MemoryTrust`] for the life of the process. In front of it, [`TrustState`] keeps the checkpoints of one log in
-//! memory:
+//! [`TrustStore`] is where checkpoints are kept: [`FileTrust`] on disk, shared by all processes of a user,
+//! [`MemoryTrust`] for the life of the process, or [`ReadOnlyTrust`], which reads the first and writes to the second. In
+//! front of it, [`TrustState`] keeps the checkpoints of one log in memory:
 //!
 //! - *Linked* checkpoints are proven consistent with the newest one. If one of them comes again, it is only compared.
 //! - *Unlinked* checkpoints are proven consistent with what was trusted when their request was sent, but a concurrent
@@ -20,6 +20,9 @@
 
 mod chain;
 mod file;
+mod fork;
+mod lock;
+mod read_only;
 mod state;
 mod store;
 #[cfg(test)]
@@ -27,5 +30,8 @@ mod tests;
 
 pub(crate) use chain::ChainPosition;
 pub use file::FileTrust;
+pub use fork::ForkGuard;
+pub(crate) use lock::LockWait;
+pub use read_only::ReadOnlyTrust;
 pub(crate) use state::{Prover, TrustState};
-pub use store::{MemoryTrust, Swap, TrustStore};
+pub use store::{Attempt, MemoryTrust, Swap, TrustStore};

@@ -15,7 +15,9 @@ use quorate_core::position::TreeSize;
 use tokio::sync::{Mutex as AsyncMutex, OnceCell};
 
 use super::chain::{ChainPosition, CheckpointChain};
+use super::lock::LockWait;
 use super::{Swap, TrustStore};
+use crate::clock::Deadline;
 use crate::error::{Error, OrUntrusted as _, TrustError};
 
 /// How often a compare-and-swap is tried while other processes keep changing the store.
@@ -49,6 +51,7 @@ pub(crate) struct TrustState {
     /// The checkpoint that is stored, as far as this client knows. Locked while it is replaced, so that of many calls
     /// that move forward at the same time one writes for all.
     writer: AsyncMutex<Option<Checkpoint>>,
+    lock_wait: LockWait,
     /// The size of the stored checkpoint, for calls that need not wait for the lock. Never ahead of the store.
     stored_size: AtomicU64,
     /// Locked while checkpoints are linked.
@@ -75,6 +78,7 @@ impl TrustState {
             allows_first_contact,
             is_first_contact: AtomicBool::new(false),
             writer: AsyncMutex::default(),
+            lock_wait: LockWait::default(),
             stored_size: AtomicU64::new(0),
             linker: AsyncMutex::default(),
             is_linking: AtomicBool::new(false),
@@ -116,11 +120,22 @@ impl TrustState {
     /// Returns once a linked checkpoint of this size or larger is in the store.
     ///
     /// # Errors
-    /// [`TrustError`]; [`Error::Untrusted`] if another process trusted a checkpoint that contradicts this one.
-    pub(crate) async fn save(&self, size: TreeSize, prover: &impl Prover) -> Result<(), Error> {
+    /// [`TrustError`], also if another process still holds the lock of the store at the deadline; [`Error::Untrusted`] if
+    /// another process trusted a checkpoint that contradicts this one.
+    pub(crate) async fn save(
+        &self,
+        size: TreeSize,
+        prover: &impl Prover,
+        deadline: Deadline,
+    ) -> Result<(), Error> {
         if self.is_stored(size) {
             return Ok(());
         }
+        // Boxed to keep the future of every call small.
+        Box::pin(self.lock_wait.limit(deadline, self.write(size, prover))).await
+    }
+
+    async fn write(&self, size: TreeSize, prover: &impl Prover) -> Result<(), Error> {
         let mut stored = self.writer.lock().await;
         for _ in 0..MAX_SWAPS {
             if self.is_stored(size) {
@@ -246,8 +261,11 @@ impl TrustState {
     }
 
     async fn swap(&self, expected: Option<Checkpoint>, new: SignedNote) -> Result<Swap, TrustError> {
-        let store = Arc::clone(&self.store);
-        self.blocking(move || store.compare_and_swap(expected.as_ref(), &new)).await
+        let attempt = || {
+            let (store, expected, new) = (Arc::clone(&self.store), expected.clone(), new.clone());
+            self.blocking(move || store.try_compare_and_swap(expected.as_ref(), &new))
+        };
+        self.lock_wait.retry(attempt).await
     }
 
     /// Calls the store on a thread that may block.

@@ -1,6 +1,7 @@
 //! Where trusted checkpoints are kept, and the store that keeps them in memory.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 
 use quorate_core::checkpoint::Checkpoint;
@@ -28,6 +29,18 @@ pub trait TrustStore: std::fmt::Debug + Send + Sync {
     /// [`TrustError`]. A size smaller than the stored one is [`TrustError::Backwards`], whatever was expected.
     fn compare_and_swap(&self, expected: Option<&Checkpoint>, new: &SignedNote) -> Result<Swap, TrustError>;
 
+    /// The same, but without waiting for a lock. The client calls this method, and repeats it until the call's timeout.
+    ///
+    /// # Errors
+    /// As [`TrustStore::compare_and_swap`].
+    fn try_compare_and_swap(
+        &self,
+        expected: Option<&Checkpoint>,
+        new: &SignedNote,
+    ) -> Result<Attempt<Swap>, TrustError> {
+        self.compare_and_swap(expected, new).map(Attempt::Done)
+    }
+
     /// Returns the stored changes of the cosigner set, with their proofs, for the ledger with this origin (`_system`).
     /// `None` if none were stored.
     ///
@@ -53,6 +66,19 @@ pub trait TrustStore: std::fmt::Debug + Send + Sync {
         Ok(())
     }
 
+    /// The same, but without waiting for a lock. The client calls this method, and repeats it until its timeout.
+    ///
+    /// # Errors
+    /// [`TrustError`].
+    fn try_swap_epochs(
+        &self,
+        origin: &str,
+        new: &[u8],
+        is_older: &dyn Fn(&[u8]) -> bool,
+    ) -> Result<Attempt<()>, TrustError> {
+        self.swap_epochs(origin, new, is_older).map(Attempt::Done)
+    }
+
     /// Returns the text that was last [stored](TrustStore::store_routes) for this cluster. `None` if there is none, or if it
     /// cannot be read.
     fn load_routes(&self, _cluster: &str) -> Option<String> {
@@ -67,6 +93,15 @@ pub trait TrustStore: std::fmt::Debug + Send + Sync {
     fn is_instant(&self) -> bool {
         false
     }
+}
+
+/// The result of an operation that does not wait for a lock.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Attempt<T> {
+    /// The operation was carried out.
+    Done(T),
+    /// Nothing was done, because this file is locked.
+    Locked(PathBuf),
 }
 
 /// The result of a compare-and-swap.

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 use std::{env, fs, thread};
 
 use quorate_core::agreement::AgreementError;
@@ -21,6 +22,7 @@ use quorate_core::tree::{MemoryTree, consistency_path, root_at};
 
 use super::state::MAX_UNLINKED;
 use super::*;
+use crate::clock::Deadline;
 use crate::error::{Distrust, Error, TrustError};
 
 /// A log whose leaves are numbers, and a fork of it that differs from `fork_at` on.
@@ -93,6 +95,10 @@ fn prover(log: Log) -> LogProver {
 
 fn trust(store: Arc<dyn TrustStore>) -> TrustState {
     TrustState::new(origin().to_string(), policy().keys().to_vec(), store, true)
+}
+
+fn no_deadline() -> Deadline {
+    Deadline::after(Duration::MAX)
 }
 
 fn who() -> Arc<str> {
@@ -290,7 +296,7 @@ fn processes_that_are_killed_at_any_moment_lose_and_repeat_nothing() {
     let (mut processes, mut before) = (Vec::new(), TreeSize::ZERO);
     for number in 0..40 {
         processes.push(start(number));
-        thread::sleep(std::time::Duration::from_millis(60));
+        thread::sleep(Duration::from_millis(60));
         // Readers see a complete note at any time, and never an older one.
         let seen =
             store.load(origin().as_ref()).unwrap().map_or(TreeSize::ZERO, |note| note.checkpoint().size);
@@ -338,7 +344,7 @@ async fn answers_one_after_the_other_are_linked_at_once() {
         let path = log.path(trusted.min(size), trusted.max(size));
         let got = trust.accept(&who(), before.as_ref(), &log.certified(size), &path).unwrap();
         assert_eq!(got, position, "{size}");
-        trust.save(TreeSize::new(size), &prover).await.unwrap();
+        trust.save(TreeSize::new(size), &prover, no_deadline()).await.unwrap();
     }
     assert_eq!(prover.asked.load(Ordering::Relaxed), 0);
     let stored = store.load(origin().as_ref()).unwrap().unwrap();
@@ -418,7 +424,7 @@ async fn what_another_process_believed_meanwhile_is_linked_or_refused() {
         assert!(trust.load_newest().await.unwrap().is_none());
         store.compare_and_swap(None, &theirs.note(40)).unwrap();
         trust.accept(&who(), None, &log.certified(20), &[]).unwrap();
-        let saved = trust.save(TreeSize::new(20), &prover(Log::new(60, 60))).await;
+        let saved = trust.save(TreeSize::new(20), &prover(Log::new(60, 60)), no_deadline()).await;
         match is_fine {
             true => {
                 saved.unwrap();
@@ -458,7 +464,7 @@ impl TrustStore for SlowStore {
 
     fn compare_and_swap(&self, expected: Option<&Checkpoint>, new: &SignedNote) -> Result<Swap, TrustError> {
         *self.writes.lock().unwrap() += 1;
-        thread::sleep(std::time::Duration::from_millis(20));
+        thread::sleep(Duration::from_millis(20));
         self.inner.compare_and_swap(expected, new)
     }
 }
@@ -474,7 +480,54 @@ async fn many_calls_share_one_write_of_the_store() {
         let path = log.path(size.max(2) - 1, size);
         trust.accept(&who(), before.as_ref(), &log.certified(size), &path).unwrap();
     }
-    let saves = (1..=40).map(|size| trust.save(TreeSize::new(size), &prover));
+    let saves = (1..=40).map(|size| trust.save(TreeSize::new(size), &prover, no_deadline()));
     futures::future::try_join_all(saves).await.unwrap();
     assert_eq!(*store.writes.lock().unwrap(), 1);
+}
+
+#[tokio::test]
+async fn each_call_waits_for_a_foreign_lock_until_its_own_deadline() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = Arc::new(FileTrust::open(directory.path()).unwrap());
+    // This is how earlier releases lock the store.
+    let path = store.path_of(origin().as_ref()).with_extension("lock");
+    let foreign = fs::File::create(&path).unwrap();
+    foreign.lock().unwrap();
+    let (trust, log, prover) = (trust(store.clone()), Log::new(9, 9), prover(Log::new(9, 9)));
+    trust.load_newest().await.unwrap();
+    trust.accept(&who(), None, &log.certified(5), &[]).unwrap();
+    let size = TreeSize::new(5);
+    let queued_behind = async {
+        let error = trust.save(size, &prover, Deadline::after(Duration::ZERO)).await.unwrap_err();
+        assert!(error.to_string().contains(&format!("cannot lock {}", path.display())), "{error}");
+        foreign.unlock().unwrap();
+    };
+    let (first, ()) = futures::join!(trust.save(size, &prover, no_deadline()), queued_behind);
+    first.unwrap();
+    assert_eq!(store.load(origin().as_ref()), Ok(Some(log.note(5))));
+}
+
+#[test]
+fn a_read_only_store_continues_the_files_and_leaves_them_unchanged() {
+    let directory = tempfile::tempdir().unwrap();
+    let (log, name) = (Log::new(9, 9), origin().to_string());
+    let files = FileTrust::open(directory.path()).unwrap();
+    files.compare_and_swap(None, &log.note(3)).unwrap();
+    files.swap_epochs(&name, b"2", &|_| true).unwrap();
+    let store = ReadOnlyTrust::new(Some(directory.path().to_owned()));
+    let swap = |from, to| store.compare_and_swap(Some(log.note(from).checkpoint()), &log.note(to));
+    assert_eq!(store.compare_and_swap(None, &log.note(5)), Ok(Swap::Changed(Some(log.note(3)))));
+    assert!(matches!(swap(3, 2), Err(TrustError::Backwards { .. })));
+    assert_eq!(swap(3, 5), Ok(Swap::Done));
+    assert_eq!((store.load(&name), files.load(&name)), (Ok(Some(log.note(5))), Ok(Some(log.note(3)))));
+
+    files.compare_and_swap(Some(log.note(3).checkpoint()), &log.note(7)).unwrap();
+    assert_eq!(swap(5, 8), Ok(Swap::Changed(Some(log.note(7)))));
+    assert_eq!(swap(7, 8), Ok(Swap::Done));
+
+    for (new, kept) in [(b"1", b"2"), (b"3", b"3")] {
+        store.swap_epochs(&name, new, &|stored| stored < new.as_slice()).unwrap();
+        assert_eq!(store.load_epochs(&name), Ok(Some(kept.to_vec())));
+    }
+    assert_eq!(files.load_epochs(&name), Ok(Some(b"2".to_vec())));
 }
