@@ -9,6 +9,9 @@ use quorate_core::{name::LedgerName, policy::PolicyError, position::LogIndex, po
 pub enum ArchiveError {
     #[error("{}: cannot {action}: {source}", path.display())]
     Io { action: &'static str, path: PathBuf, source: io::Error },
+    /// The place holds no part of what was to be read.
+    #[error("there is no {what} in {}: {why}", path.display())]
+    Absent { what: &'static str, path: PathBuf, why: &'static str },
     /// A file is not what was written, is missing, or does not belong here.
     #[error("{}: {problem}", path.display())]
     File { path: PathBuf, problem: String },
@@ -65,9 +68,15 @@ impl ArchiveError {
         Self::File { path: path.into(), problem: problem.to_string() }
     }
 
+    /// A place without any part of a backup or an export. `is_empty` says whether it holds nothing else either.
+    pub(crate) fn absent(what: &'static str, path: impl Into<PathBuf>, is_empty: bool) -> Self {
+        let why = if is_empty { "it is empty or does not exist" } else { "it holds only other files" };
+        Self::Absent { what, path: path.into(), why }
+    }
+
     /// Whether the archive itself is wrong, and not the disk, the directory or the moment.
     #[must_use]
     pub fn is_refusal(&self) -> bool {
-        !matches!(self, Self::Io { .. } | Self::Busy { .. } | Self::NotAnArchive { .. })
+        !matches!(self, Self::Io { .. } | Self::Absent { .. } | Self::Busy { .. } | Self::NotAnArchive { .. })
     }
 }

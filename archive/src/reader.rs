@@ -54,15 +54,18 @@ impl Archive {
     /// Opens the archive in this storage. Changes nothing.
     ///
     /// # Errors
-    /// [`ArchiveError`] if there is none, if its manifest is not as it was written, or if a file is missing,
-    /// has another length or does not belong there.
+    /// [`ArchiveError::Absent`] if there is none. Another [`ArchiveError`] if its manifest is not as it was written, or if a
+    /// file is missing, has another length or does not belong there.
     pub fn open_in(storage: Arc<dyn Storage>) -> Result<Self, ArchiveError> {
-        let missing = || {
-            let problem = "there is no manifest: this is no archive, or none was completed";
-            ArchiveError::file(storage.path(MANIFEST), problem)
-        };
-        let manifest = Manifest::load(&*storage)?.ok_or_else(missing)?;
+        let manifest = Manifest::load(&*storage)?;
         let top = storage.list("")?;
+        let Some(manifest) = manifest else {
+            if !top.iter().any(|item| item.name == storage::LEDGERS) {
+                return Err(ArchiveError::absent("backup", storage.path(""), top.is_empty()));
+            }
+            let problem = "there is no manifest: it was lost, or no backup was completed";
+            return Err(ArchiveError::file(storage.path(MANIFEST), problem));
+        };
         let unfinished = top.iter().any(|item| item.name == storage::UNFINISHED);
         let archive = Self { storage, manifest, unfinished };
         archive.check_files(&top)?;

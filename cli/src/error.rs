@@ -198,7 +198,7 @@ impl CliError {
         match self {
             Self::Partly { source, .. } | Self::Proven { source, .. } => source.reason(),
             Self::Client(error) => client_reason(error),
-            Self::Io { .. } | Self::Archive(ArchiveError::Io { .. }) => "file",
+            Self::Io { .. } | Self::Archive(ArchiveError::Io { .. } | ArchiveError::Absent { .. }) => "file",
             error => error.exit().0.reason(),
         }
     }
@@ -246,6 +246,7 @@ fn archive_advice(error: &ArchiveError) -> (Exit, &'static str) {
         ArchiveError::Io { .. } | ArchiveError::Busy { .. } | ArchiveError::Behind { .. } => {
             (Exit::Error, "")
         }
+        ArchiveError::Absent { .. } => (Exit::Error, "check the path, and that its file system is mounted"),
         ArchiveError::Policy { .. } => (
             Exit::Unverified,
             "a backup needs the policy of its own cluster; `quorate policy show` shows whose signatures yours requires",
@@ -505,6 +506,12 @@ mod tests {
         assert_eq!(CliError::io("open", "f")(io::ErrorKind::NotFound.into()).reason(), "file");
         assert_eq!(CliError::usage("a", "b").reason(), "usage");
         assert_eq!(CliError::other("a").reason(), "failed");
+    }
+
+    #[test]
+    fn a_backup_that_is_not_there_is_a_missing_file() {
+        let error = CliError::from(quorate_archive::Archive::open("/nonexistent".as_ref()).unwrap_err());
+        assert_eq!((error.exit().0.code(), error.reason()), (1, "file"));
     }
 
     #[test]

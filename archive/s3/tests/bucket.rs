@@ -203,7 +203,9 @@ fn a_store_that_refuses_or_is_not_there_is_named_with_what_it_said() {
     assert!(matches!(&error, ArchiveError::Io { .. }), "{error}");
     assert!(error.to_string().contains("s3://backups/prod/manifest.json: cannot read"), "{error}");
     let missing = Bucket::at(&store.endpoint, ACCESS_KEY, SECRET_KEY, "not-there", "prod").unwrap();
-    assert!(storied().backup_in(Arc::new(missing)).is_err());
+    assert!(storied().backup_in(Arc::new(missing.clone())).is_err());
+    assert!(!Archive::open_in(Arc::new(missing)).unwrap_err().is_refusal());
+    assert!(matches!(Archive::open_in(prefix(&store, "mistyped")), Err(ArchiveError::Absent { .. })));
     let encrypted = Bucket::at("ftp://127.0.0.1:1", ACCESS_KEY, SECRET_KEY, "backups", "prod");
     assert!(encrypted.is_err() || storied().backup_in(Arc::new(encrypted.unwrap())).is_err());
 }

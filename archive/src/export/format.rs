@@ -62,6 +62,7 @@ pub(crate) fn read_index(
     export: &Path,
 ) -> Result<(PathBuf, ExportIndex, ClusterOrigin, Policy), ArchiveError> {
     let path = export.join(INDEX);
+    refuse_absent(export)?;
     let index: ExportIndex =
         serde_json::from_slice(&must_read(&path)?).map_err(|e| ArchiveError::file(&path, e))?;
     if index.format != EXPORT_FORMAT {
@@ -72,6 +73,20 @@ pub(crate) fn read_index(
     let policy_path = export.join(POLICY);
     let policy = Policy::parse(must_read(&policy_path)?).map_err(|e| ArchiveError::file(&policy_path, e))?;
     Ok((path, index, cluster, policy))
+}
+
+/// Distinguishes a place without an export from an export that has lost files.
+fn refuse_absent(export: &Path) -> Result<(), ArchiveError> {
+    if export.join(INDEX).exists() {
+        return Ok(());
+    }
+    let items = durable::list(export)?;
+    let is_ledger =
+        |name: &str| [CHECKPOINT, LEAVES].iter().any(|file| export.join(name).join(file).exists());
+    if items.iter().any(|item| item.name == POLICY || is_ledger(&item.name)) {
+        return Ok(());
+    }
+    Err(ArchiveError::absent("export or archived ledger", export, items.is_empty()))
 }
 
 pub(crate) fn must_read(path: &Path) -> Result<Vec<u8>, ArchiveError> {

@@ -40,7 +40,7 @@ impl Export {
     /// Opens the export in a folder. Changes nothing.
     ///
     /// # Errors
-    /// [`ArchiveError`] if there is none, or its index is malformed.
+    /// [`ArchiveError::Absent`] if there is none. Another [`ArchiveError`] if its index is missing or malformed.
     pub fn open(folder: &Path) -> Result<Self, ArchiveError> {
         let (path, index, cluster, policy) = read_index(folder)?;
         let names = index.ledgers.iter().map(|name| LedgerName::new(name));

@@ -6,7 +6,7 @@ use std::{
     sync::Arc,
 };
 
-use quorate_archive::{Archive, Export, Folder, STATEMENT, import};
+use quorate_archive::{Archive, ArchiveError, Export, Folder, STATEMENT, import};
 use quorate_core::frozen::FreezeState;
 use quorate_fixtures::archive::Cluster;
 use quorate_model::{Op, put};
@@ -137,4 +137,27 @@ fn an_export_of_a_frozen_ledger_states_what_it_proves_and_nothing_else() {
     }
     let strangers = export.frozen(&Cluster::new(4).policy(), |_, _| {});
     assert!(strangers.is_err());
+}
+
+#[test]
+fn what_is_not_there_is_absent_and_what_lost_its_index_is_refused() {
+    let dir = tempfile::tempdir().unwrap();
+    let at = |name: &str| dir.path().join(name);
+    fs::create_dir_all(at("unmounted")).unwrap();
+    fs::create_dir_all(at("new-disk/lost+found")).unwrap();
+    fs::create_dir_all(at("parent/prod")).unwrap();
+    for name in ["mistyped", "unmounted", "new-disk", "parent"] {
+        let imported = import(&at(name), folder(&at("imported")), |_| {}).map(drop);
+        for opened in [Archive::open(&at(name)).map(drop), Export::open(&at(name)).map(drop), imported] {
+            let error = opened.unwrap_err();
+            assert!(matches!(error, ArchiveError::Absent { .. }) && !error.is_refusal(), "{name}: {error}");
+        }
+    }
+    let (export, _) = exported(&Cluster::new(3), dir.path());
+    fs::remove_file(at("archive/manifest.json")).unwrap();
+    assert!(Archive::open(&at("archive")).unwrap_err().is_refusal());
+    for lost in ["export.json", "policy"] {
+        fs::remove_file(export.join(lost)).unwrap();
+        assert!(Export::open(&export).unwrap_err().is_refusal(), "{lost}");
+    }
 }

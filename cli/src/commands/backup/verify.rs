@@ -15,7 +15,7 @@ use crate::output::{Table, time};
 Recomputes everything: file digests, log roots from the leaves, state roots from the operations, and
 values against their digests; all of it must match the cosigned checkpoints. Without --policy it
 uses the policy inside the backup, which shows that nothing was changed, but not who signed. Exit
-code 10 if verification fails.
+code 10 if verification fails, and 1 if there is no backup in that place.
 
   quorate backup verify /backup/prod --policy default.policy")]
 pub(super) struct Args {
