@@ -50,7 +50,7 @@ pub(crate) fn commits(
     all: bool,
     warnings: &mut Vec<Notice>,
 ) -> Result<Vec<Artifact>, GitError> {
-    refuse_missing_submodule(repository)?;
+    refuse_foreign_folder(repository)?;
     let answer = if all {
         run(repository, &["rev-list", "--reverse", "--end-of-options", revision, "--"])
     } else {
@@ -90,17 +90,29 @@ pub(super) fn place_in_repository(folder: &Path) -> Result<String, GitError> {
     Ok(run(folder, &["rev-parse", "--show-prefix"])?.0.trim_end_matches('\n').to_owned())
 }
 
-/// In the folder of a submodule that is not checked out, git answers about the repository around it.
-fn refuse_missing_submodule(folder: &Path) -> Result<(), GitError> {
+/// Git answers about the enclosing repository in any folder, even if no commit of it says anything about that folder: one
+/// that is untracked or ignored, or a submodule that is not checked out.
+fn refuse_foreign_folder(folder: &Path) -> Result<(), GitError> {
     let place = place_in_repository(folder)?;
-    let Some(place) = place.strip_suffix('/') else {
-        return Ok(());
+    let belongs = match place.strip_suffix('/') {
+        // The place is also empty in the subdirectories of a bare repository and of `.git`.
+        None => {
+            run(folder, &["rev-parse", "--git-dir"])?.0 == ".\n"
+                || run(folder, &["rev-parse", "--resolve-git-dir", ".git"]).is_ok()
+        }
+        // The index has entries for files and submodules, never for folders.
+        Some(place) if run(folder, &["rev-parse", "--verify", "--quiet", &format!(":0:{place}")]).is_ok() => {
+            return Err(GitError::MissingSubmodule(folder.to_owned()));
+        }
+        // Below a submodule, git lists the submodule as `../`.
+        Some(_) => run(folder, &["ls-files"])?.0.lines().any(|file| !file.starts_with("../")),
     };
-    // The index has entries for files and submodules, never for folders.
-    if run(folder, &["rev-parse", "--verify", "--quiet", &format!(":{place}")]).is_err() {
+    if belongs {
         return Ok(());
     }
-    Err(GitError::MissingSubmodule(folder.to_owned()))
+    let message = "this directory is not a repository, and the repository around it tracks no file in it; name the \
+                   top directory of the repository that you mean";
+    Err(GitError::failed(folder, message))
 }
 
 /// A range that reaches beyond the commits of a shallow clone has no answer; git would leave the others out.
@@ -342,6 +354,38 @@ mod tests {
         let error = commits(&dir.path().join("lib/sub"), "HEAD", false, &mut Vec::new()).unwrap_err();
         assert!(error.to_string().contains("not checked out"), "{error}");
         assert_eq!(one(&dir.path().join("lib"), "HEAD"), one(dir.path(), "HEAD"));
+    }
+
+    #[test]
+    fn a_folder_stands_for_a_commit_only_if_the_repository_tracks_it() {
+        let dir = repository(0);
+        let at = |name: &str| dir.path().join(name);
+        for file in ["src/deep/a", "src/new/a", "untracked/a", "ignored/a", "fake/.git/a"] {
+            std::fs::create_dir_all(at(file).parent().unwrap()).unwrap();
+            std::fs::write(at(file), "a").unwrap();
+        }
+        std::fs::write(at(".gitignore"), "ignored\n").unwrap();
+        git_in(dir.path(), &["add", "src/deep"]);
+        git_in(dir.path(), &["commit", "-q", "-m", "one"]);
+        git_in(dir.path(), &["worktree", "add", "-q", "--detach", "tree"]);
+        git_in(dir.path(), &["init", "-q", "--bare", "bare.git"]);
+        std::fs::write(at("bare.git/objects/info/alternates"), "../../.git/objects\n").unwrap();
+        git_in(&at("bare.git"), &["update-ref", "HEAD", &id(dir.path(), "HEAD")]);
+        let link = format!("160000,{},sub", id(dir.path(), "HEAD"));
+        git_in(dir.path(), &["update-index", "--add", "--cacheinfo", &link]);
+        std::fs::create_dir_all(at("sub/below")).unwrap();
+        for (link, target) in [("to-src", "src"), ("src/to-untracked", "../untracked")] {
+            std::os::unix::fs::symlink(target, at(link)).unwrap();
+        }
+        for name in ["src", "src/deep", "to-src", "tree", "tree/src", ".git", "bare.git"] {
+            assert_eq!(one(&at(name), "HEAD"), one(dir.path(), "HEAD"), "{name}");
+        }
+        for name in
+            ["untracked", "ignored", "src/new", "src/to-untracked", "fake", "sub/below", "bare.git/refs"]
+        {
+            let error = commits(&at(name), "HEAD", false, &mut Vec::new()).unwrap_err();
+            assert!(error.to_string().contains("tracks no file in it"), "{name}: {error}");
+        }
     }
 
     #[test]

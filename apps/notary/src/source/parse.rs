@@ -19,7 +19,7 @@ pub enum Source {
     Path(PathBuf),
     /// Commits of the repository at a path: one, or those of a range.
     Commits {
-        /// Any folder of the repository.
+        /// The repository, or a folder in which it tracks files.
         repository: PathBuf,
         /// A revision, or a range as `git rev-list` takes it.
         revision: String,
