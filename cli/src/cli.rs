@@ -3,9 +3,10 @@
 use std::env;
 
 use clap::error::ErrorKind;
-use clap::{CommandFactory as _, Parser, Subcommand, ValueEnum as _};
+use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand, ValueEnum as _};
+use quorate_context::variables::Variable;
 
-use crate::args::Global;
+use crate::args::{Global, without_empty_variables};
 use crate::commands::{
     access, audit, authenticate, backup, bench, certificates, checkpoint, completions, console, context,
     delete, doctor, erase, evidence, get, health, history, import, init, inspect, ledger, list, login,
@@ -105,6 +106,17 @@ enum Command {
 }
 
 impl Cli {
+    /// Parses the arguments and the environment variables of this process.
+    pub(crate) fn from_process() -> Result<Self, clap::Error> {
+        let mut command = without_empty_variables(Self::command(), &Variable::is_empty);
+        let mut matches = match command.try_get_matches_from_mut(env::args_os()) {
+            // The help lists the empty variables too.
+            Err(error) if error.kind() == ErrorKind::DisplayHelp => Self::command().try_get_matches()?,
+            matches => matches?,
+        };
+        Self::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))
+    }
+
     pub(crate) fn run(&self) -> Result<Exit, CliError> {
         let global = &self.global;
         match &self.command {

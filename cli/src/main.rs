@@ -38,7 +38,6 @@ mod session;
 
 use std::process::ExitCode;
 
-use clap::Parser as _;
 #[cfg(feature = "server")]
 use quorate_allocator as _;
 
@@ -47,7 +46,7 @@ use crate::error::CliError;
 use crate::output::json::Failure;
 
 fn main() -> ExitCode {
-    let cli = Cli::try_parse().unwrap_or_else(|error| cli::refuse(&error));
+    let cli = Cli::from_process().unwrap_or_else(|error| cli::refuse(&error));
     let output = cli.global.output();
     let exit = cli.run().unwrap_or_else(|error| {
         let (exit, next) = error.exit();

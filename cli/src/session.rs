@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate_client::{ApiKey, Client, ClientBuilder, Error, Ledger, LogIndex, ReadOptions};
+use quorate_client::{ApiKey, Client, ClientBuilder, Error, Ledger, LogIndex, ReadOptions, TrustStore};
 use quorate_context::Context;
 use quorate_context::identity::identify;
 use quorate_notary::Notary;
@@ -16,6 +16,7 @@ use crate::{evidence, process};
 /// What a command that talks to the cluster works with.
 pub(crate) struct Session {
     pub(crate) client: Client,
+    pub(crate) trust: Arc<dyn TrustStore>,
     /// The ledger that `--ledger` names.
     pub(crate) ledger: Ledger,
     pub(crate) ledger_name: String,
@@ -40,6 +41,10 @@ where
     let ended = process::block_on(async {
         let session = Session::open_as(global, key)?;
         let ended = command(&session).await;
+        // Closing would wait for the lock of the trust store a second time.
+        if ended.as_ref().is_err_and(|error| error.reason() == "trust_store") {
+            return ended;
+        }
         let closed = session.close().await;
         ended.and_then(|result| closed.map(|()| result))
     });
@@ -106,7 +111,11 @@ impl Session {
         let builder = client_builder(global, &settings)?;
         let builder = key.into_iter().fold(builder, ClientBuilder::api_key);
         let builder = if global.known_only { builder.known_only() } else { builder };
-        let client = builder.trust(Arc::new(settings.trust_store()?)).build()?;
+        let trust = settings.trust(global.known_only)?;
+        let client = builder.trust(Arc::clone(&trust.store)).build()?;
+        if let Some(warning) = &trust.warning {
+            output.warn(warning);
+        }
         if global.no_verify {
             output
                 .warn("--no-verify: answers are shown as one node gives them, without checking their proofs");
@@ -116,7 +125,7 @@ impl Session {
         }
         let ledger_name = global.ledger_name()?.to_string();
         let ledger = client.ledger(&ledger_name);
-        Ok(Self { client, ledger, ledger_name, output, verify: !global.no_verify })
+        Ok(Self { client, trust: trust.store, ledger, ledger_name, output, verify: !global.no_verify })
     }
 
     /// How this session reads: now, or as of a log index.
@@ -150,10 +159,12 @@ pub(crate) fn client_builder(global: &Global, settings: &Context) -> Result<Clie
             "name the nodes as https://HOST:PORT, or leave it out to use the context's",
         ));
     }
-    let builder = settings
-        .anonymous_builder()?
-        .evidence_dir(evidence::directory(global, settings)?.path())
-        .timeout(global.timeout);
+    global.check_trust_variables()?;
+    let mut builder = settings.anonymous_builder()?.timeout(global.timeout);
+    // Without a home there is no default directory, and evidence is printed instead.
+    if let Ok(directory) = evidence::directory(global, settings) {
+        builder = builder.evidence_dir(directory.path());
+    }
     Ok(identify(builder, settings, |key, error| {
         global.output().hint(&format!("{} is not used: {error}", key.display()));
     })?)

@@ -78,11 +78,28 @@ fn without_a_home_everything_can_be_given() {
     let state = cluster.path().join("state").display().to_string();
     assert_eq!(run(&cluster, &[("XDG_STATE_HOME", state.as_str())], &get).code, 0);
 
-    // Where a place is needed, the error names what gives one.
+    // Without a place for the trust store, a command works with a warning, unless it must know the ledger.
+    let known_only = [&get[..], &["--known-only"]].concat();
     for unset in ["", "relative"] {
-        let ran = run(&cluster, &[("HOME", ""), ("XDG_STATE_HOME", unset)], &get);
-        assert_says(&ran, 2, &["--trust-dir", "QUORATE_TRUST_DIR"]);
+        let variables = [("HOME", ""), ("XDG_STATE_HOME", unset)];
+        assert_says(&run(&cluster, &variables, &get), 0, &["no home directory", "QUORATE_TRUST_DIR"]);
+        assert_says(&run(&cluster, &variables, &known_only), 2, &["--trust-dir", "QUORATE_TRUST_DIR"]);
     }
+
+    // An empty variable counts as unset, unless that would weaken a check.
+    let empty =
+        ["QUORATE_CONTEXT", "QUORATE_LEDGER", "QUORATE_TIMEOUT", "QUORATE_TRUST_DIR"].map(|name| (name, ""));
+    assert_says(&run(&cluster, &empty, &with_trust), 0, &[]);
+    for name in ["QUORATE_TRUST_DIR", "QUORATE_KNOWN_ONLY"] {
+        assert_says(&run(&cluster, &[(name, "")], &get), 2, &[name]);
+    }
+    assert_says(
+        &run(&cluster, &[("QUORATE_POLICY", "")], &["verify", "--receipt", "r"]),
+        2,
+        &["QUORATE_POLICY"],
+    );
+
+    // Where a place is needed, the error names what gives one.
     assert_says(&run(&cluster, &[], &["context", "list"]), 2, &["QUORATE_CONFIG"]);
     assert_says(&run(&cluster, &[], &["--context", "prod", "get", "k"]), 2, &["QUORATE_CONFIG"]);
     assert_says(&run(&cluster, &[], &["dev"]), 2, &["--dir"]);

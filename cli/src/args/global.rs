@@ -8,11 +8,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::builder::{OsStringValueParser, TypedValueParser as _};
-use quorate_context::{Context, Overrides, path_in_list, policy_files};
+use quorate_context::variables::{self, DEFAULT_LEDGER};
+use quorate_context::{Context, Overrides, parse_nonzero_duration, path_in_list, policy_files};
 use quorate_core::name::{LedgerName, NameError};
 use quorate_core::policy::{Policy, PolicyFileError};
 
-use super::duration::parse_nonzero_duration;
 use crate::error::CliError;
 use crate::output::{Format, Output};
 
@@ -113,9 +113,6 @@ pub(crate) struct Global {
     pub(crate) plaintext: bool,
 }
 
-/// The ledger of commands that name none.
-const DEFAULT_LEDGER: &str = "default";
-
 /// A name; or the beginning of names and `*`, where a command is about several ledgers.
 fn parse_ledger(text: &str) -> Result<String, NameError> {
     let name = text.strip_suffix('*').unwrap_or(text);
@@ -147,6 +144,17 @@ impl Global {
     /// The settings in use, and the name of the context that they are based on.
     pub(crate) fn settings_and_context(&self) -> Result<(Context, Option<String>), CliError> {
         Ok(self.overrides().resolve()?)
+    }
+
+    /// Refuses an empty variable that would weaken the checks of a client, unless its flag is given.
+    pub(crate) fn check_trust_variables(&self) -> Result<(), CliError> {
+        if self.trust_dir.is_none() {
+            variables::TRUST_DIR.read()?;
+        }
+        if !self.known_only {
+            variables::KNOWN_ONLY.read()?;
+        }
+        Ok(())
     }
 
     /// What flags and variables set.
@@ -187,6 +195,9 @@ impl Global {
             plaintext,
             ..
         } = self.clone();
+        // Commands that need a policy refuse the empty path, and name the variable. The others are not affected.
+        let is_empty = policy.is_empty() && variables::POLICY.read().is_err();
+        let policy = if is_empty { vec![PathBuf::new()] } else { policy };
         Overrides { context, endpoints, policy, cacert, api_key_file, cert, cert_key, trust_dir, plaintext }
     }
 }

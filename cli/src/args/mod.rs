@@ -1,17 +1,18 @@
 //! Options that several commands take.
 
 mod artifacts;
-mod duration;
 mod global;
 mod key;
 mod nodes;
 mod time_range;
+mod variables;
 mod write;
 
 pub(crate) use artifacts::{ArtifactArgs, RecordArgs, parse_attribute, parse_key_id};
-pub(crate) use duration::{DurationError, parse_duration, parse_nonzero_duration};
 pub(crate) use global::Global;
 pub(crate) use key::{KeyArgs, KeyAs};
 pub(crate) use nodes::{NodeSpec, NodeSpecError, NodesArgs};
+pub(crate) use quorate_context::{DurationError, parse_duration, parse_nonzero_duration};
 pub(crate) use time_range::TimeRangeArgs;
+pub(crate) use variables::without_empty_variables;
 pub(crate) use write::{WaitFor, WriteArgs};

@@ -2,6 +2,7 @@
 
 use clap::error::ErrorKind;
 use clap::{CommandFactory as _, Parser as _};
+use quorate_context::variables::Variable;
 
 use super::{Cli, asked_format, parts};
 use crate::output::Format;
@@ -284,4 +285,16 @@ fn what_clap_says_is_a_message_and_what_to_try_next() {
     assert!(message.contains("'sacn'") && next.contains("'scan'"), "{message}; {next}");
     let (message, next) = parts(&parse("ledger").unwrap_err());
     assert!(!message.contains('\n') && next.contains("--help"), "{message}; {next}");
+}
+
+/// A variable that is missing from the list would be an error when it is empty.
+#[test]
+fn every_variable_is_in_the_shared_list() {
+    fn check(command: &clap::Command) {
+        for name in command.get_arguments().filter_map(clap::Arg::get_env) {
+            assert!(name.to_str().and_then(Variable::named).is_some(), "{name:?}");
+        }
+        command.get_subcommands().for_each(check);
+    }
+    check(&Cli::command());
 }

@@ -41,6 +41,9 @@ impl From<ContextError> for CliError {
                 UserDirectory::Trust => "give --trust-dir DIR (or QUORATE_TRUST_DIR), or set HOME",
                 UserDirectory::DevCluster => "give --dir DIR, or set HOME",
             }),
+            ContextError::EmptyVariable { .. } | ContextError::InvalidVariable { .. } => {
+                usage("give the variable a valid value, or unset it")
+            }
             ContextError::Malformed { .. } => {
                 usage("correct the file, or move it away and use `quorate dev` or flags")
             }

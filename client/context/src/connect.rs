@@ -2,17 +2,17 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use quorate_client::files::FileError;
-use quorate_client::{Client, ClientBuilder, Error, EvidenceDir, FileTrust};
+use quorate_client::{Client, ClientBuilder, EvidenceDir};
 use quorate_core::text::restore;
 
 use crate::context::Context;
-use crate::directories::default_trust_dir;
+use crate::directories::{default_trust_dir, trust_dir_of_account};
 use crate::error::ContextError;
 use crate::identity::identify;
 use crate::policy_files;
+use crate::trust::Trust;
 
 impl Context {
     /// Builds a client, which connects on its first call. This must run within a Tokio runtime.
@@ -23,10 +23,11 @@ impl Context {
     /// A builder with all settings of this context. If they name no identity, `QUORATE_API_KEY` is used.
     ///
     /// Options that are not part of a context, such as [`ClientBuilder::timeout`] and [`ClientBuilder::known_only`], are
-    /// not read from the environment. Set them on the builder.
+    /// not read from the environment. Set them on the builder. The trust store must be writable, because there is no way to
+    /// show a warning here; [`Context::trust`] also opens a read-only one.
     pub fn builder(&self) -> Result<ClientBuilder, ContextError> {
         let builder = identify(self.anonymous_builder()?, self, |_, _| {})?;
-        Ok(builder.evidence_dir(self.evidence_dir()?.path()).trust(Arc::new(self.trust_store()?)))
+        Ok(builder.evidence_dir(self.evidence_dir()?.path()).trust(Trust::named(&self.trust_path()?)?.store))
     }
 
     /// A builder with only the endpoints, the policy and the transport security. It has no identity, and writes no files.
@@ -45,9 +46,13 @@ impl Context {
         Ok(if self.plaintext { builder.plaintext() } else { builder })
     }
 
-    /// Opens the trust store.
-    pub fn trust_store(&self) -> Result<FileTrust, ContextError> {
-        Ok(FileTrust::open(self.trust_path()?).map_err(Error::from)?)
+    /// Opens the trust store. Unless `known_only` is set, the default store need not be writable.
+    pub fn trust(&self, known_only: bool) -> Result<Trust, ContextError> {
+        match (&self.trust_dir, default_trust_dir()) {
+            (Some(named), _) => Trust::named(named),
+            (None, Ok(default)) => Trust::by_default(&default, known_only),
+            (None, Err(_)) => Trust::without_home(trust_dir_of_account(), known_only),
+        }
     }
 
     /// The directory `evidence` beside the trust store.

@@ -4,11 +4,12 @@ use std::env;
 use std::path::PathBuf;
 
 use crate::error::{ContextError, UserDirectory};
+use crate::variables;
 
 /// The contexts file: `$QUORATE_CONFIG`, or `quorate/contexts.toml` in `$XDG_CONFIG_HOME` or `~/.config`.
 pub fn contexts_file() -> Result<PathBuf, ContextError> {
-    match variable("QUORATE_CONFIG") {
-        Some(path) => Ok(path),
+    match variables::CONFIG.read()? {
+        Some(path) => Ok(path.into()),
         None => Ok(user_directory(UserDirectory::Contexts, ".config")?.join("quorate/contexts.toml")),
     }
 }
@@ -16,6 +17,11 @@ pub fn contexts_file() -> Result<PathBuf, ContextError> {
 /// The default trust store: `quorate/trust` in `$XDG_STATE_HOME` or `~/.local/state`.
 pub fn default_trust_dir() -> Result<PathBuf, ContextError> {
     Ok(user_directory(UserDirectory::Trust, ".local/state")?.join("quorate/trust"))
+}
+
+/// The default trust store in the home directory that the user database has for this user.
+pub(crate) fn trust_dir_of_account() -> Option<PathBuf> {
+    env::home_dir().filter(|home| home.is_absolute()).map(|home| home.join(".local/state/quorate/trust"))
 }
 
 /// The default directory of `quorate dev`: `quorate/dev` in `$XDG_DATA_HOME` or `~/.local/share`.

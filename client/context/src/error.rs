@@ -17,6 +17,10 @@ pub enum ContextError {
     Client(#[from] quorate_client::Error),
     #[error("there is no directory for {0}: neither HOME nor {variable} is set", variable = .0.variable())]
     NoHome(UserDirectory),
+    #[error("{name} is set, but empty; it does not count as unset, because {risk}")]
+    EmptyVariable { name: &'static str, risk: &'static str },
+    #[error("{name}: {problem}")]
+    InvalidVariable { name: &'static str, problem: String },
     /// Permission to read the contexts file was denied.
     #[error("cannot read {}: {source}", path.display())]
     Forbidden { path: PathBuf, source: std::io::Error },

@@ -15,6 +15,7 @@ use zeroize::Zeroizing;
 
 use crate::context::{Context, Contexts};
 use crate::error::ContextError;
+use crate::variables;
 
 /// File name of the client certificate that `quorate init` writes beside the policies.
 pub const CERTIFICATE: &str = "client.crt";
@@ -61,7 +62,7 @@ pub fn key_in_use(settings: &Context) -> Result<Option<ApiKey>, ContextError> {
         return read_key(path).map(Some);
     }
     let variable = api_key_variable().filter(|_| settings.cert.is_none() && settings.cert_key.is_none());
-    variable.map(|key| parse(&key, "QUORATE_API_KEY")).transpose()
+    variable.map(|key| parse(&key, variables::API_KEY.name)).transpose()
 }
 
 /// The certificate and the key of a cluster's first client, if they are where they were made.
@@ -94,8 +95,7 @@ pub fn keep(key: &ApiKey, contexts: &Path) -> Result<PathBuf, ContextError> {
 
 /// The API key in `QUORATE_API_KEY`. An empty variable counts as unset: so CI systems give a secret that does not exist.
 pub(crate) fn api_key_variable() -> Option<Zeroizing<String>> {
-    let key = std::env::var("QUORATE_API_KEY").map(Zeroizing::new).ok()?;
-    Some(key).filter(|key| !key.trim().is_empty())
+    variables::API_KEY.read().ok()??.into_string().ok().map(Zeroizing::new)
 }
 
 pub(crate) fn write_key(key: &ApiKey, path: &Path) -> Result<(), FileError> {

@@ -13,6 +13,7 @@ use zeroize::Zeroizing;
 
 use crate::error::ContextError;
 use crate::identity::{KEPT, keep, read_key, write_key};
+use crate::variables;
 
 /// Longest time that the build server may take to make a token.
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -87,7 +88,7 @@ impl JobLogin {
     pub fn from_env(contexts: &Path) -> Result<Option<Self>, LoginError> {
         let variable =
             |name| env::var(name).ok().filter(|value| !value.trim().is_empty()).map(Zeroizing::new);
-        if let Some(token) = variable("QUORATE_ID_TOKEN") {
+        if let Some(token) = variable(variables::ID_TOKEN.name) {
             return Self::with_token(&token, contexts).map(Some);
         }
         let github = variable("ACTIONS_ID_TOKEN_REQUEST_URL").zip(variable("ACTIONS_ID_TOKEN_REQUEST_TOKEN"));

@@ -8,6 +8,8 @@
 //! | connect | [`Context::current`], [`Context::connect`], [`Context::builder`] |
 //! | select a context by name, or override some of its settings | [`Overrides`] |
 //! | list, add and remove contexts | [`Contexts`], [`contexts_file`] |
+//! | read an environment variable as the command line does | [`variables`] |
+//! | open the trust store | [`Context::trust`], [`Trust`] |
 //! | read and store API keys | [`identity`] |
 //! | find out whose key it is | [`Account`] |
 //! | log in from a CI job | `job::JobLogin`, with the feature `job-login` |
@@ -18,15 +20,20 @@ mod account;
 mod connect;
 mod context;
 mod directories;
+mod duration;
 mod error;
 pub mod identity;
 #[cfg(feature = "job-login")]
 pub mod job;
 mod overrides;
 pub mod policy_files;
+mod trust;
+pub mod variables;
 
 pub use account::{Account, AccountError};
 pub use context::{Context, Contexts, endpoint_list};
 pub use directories::{contexts_file, default_dev_dir, default_trust_dir};
+pub use duration::{DurationError, parse_duration, parse_nonzero_duration};
 pub use error::{ContextError, UserDirectory};
 pub use overrides::{Overrides, path_in_list};
+pub use trust::Trust;

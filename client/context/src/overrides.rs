@@ -8,6 +8,7 @@ use crate::context::{Context, Contexts, endpoint_list};
 use crate::directories::contexts_file;
 use crate::error::ContextError;
 use crate::identity::api_key_variable;
+use crate::variables::{self, Variable};
 
 /// Settings that replace those of a saved [`Context`]. A field with its default value replaces nothing.
 ///
@@ -38,32 +39,33 @@ pub struct Overrides {
 impl Context {
     /// The default context, overridden by the environment variables that [`Overrides`] lists.
     pub fn current() -> Result<Self, ContextError> {
-        Ok(Overrides::from_env().resolve()?.0)
+        Ok(Overrides::from_env()?.resolve()?.0)
     }
 }
 
 impl Overrides {
-    /// Reads the environment variables. An empty variable counts as set, so that a mistake in a script causes an error
-    /// and does not select the cluster of the default context.
-    pub fn from_env() -> Self {
+    /// Reads the environment variables. [`variables`] says what an empty one means.
+    pub fn from_env() -> Result<Self, ContextError> {
         Self::from_variables(|name| env::var_os(name))
     }
 
-    fn from_variables(variable: impl Fn(&str) -> Option<OsString>) -> Self {
-        let text = |name| variable(name).map(|value| value.to_string_lossy().into_owned());
-        let path = |name| variable(name).map(PathBuf::from);
+    fn from_variables(value_of: impl Fn(&str) -> Option<OsString>) -> Result<Self, ContextError> {
+        let read = |variable: Variable| variable.interpret(value_of(variable.name));
+        let text =
+            |variable| read(variable).map(|value| value.map(|value| value.to_string_lossy().into_owned()));
+        let path = |variable| read(variable).map(|value| value.map(PathBuf::from));
         let paths = |list: String| list.split(',').map(|path| path_in_list(path.into())).collect();
-        Self {
-            context: text("QUORATE_CONTEXT"),
-            endpoints: text("QUORATE_ENDPOINTS").into_iter().collect(),
-            policy: text("QUORATE_POLICY").map_or_else(Vec::new, paths),
-            cacert: path("QUORATE_CACERT"),
-            api_key_file: path("QUORATE_API_KEY_FILE"),
-            cert: path("QUORATE_CERT"),
-            cert_key: path("QUORATE_CERT_KEY"),
-            trust_dir: path("QUORATE_TRUST_DIR"),
+        Ok(Self {
+            context: text(variables::CONTEXT)?,
+            endpoints: text(variables::ENDPOINTS)?.into_iter().collect(),
+            policy: text(variables::POLICY)?.map_or_else(Vec::new, paths),
+            cacert: path(variables::CACERT)?,
+            api_key_file: path(variables::API_KEY_FILE)?,
+            cert: path(variables::CERT)?,
+            cert_key: path(variables::CERT_KEY)?,
+            trust_dir: path(variables::TRUST_DIR)?,
             plaintext: false,
-        }
+        })
     }
 
     /// The settings in use, and the name of the context that they are based on.
@@ -74,15 +76,21 @@ impl Overrides {
             // Without a home there are no contexts, but everything can be given.
             Err(_) => Contexts::default(),
         };
+        let (base, name) = self.base(&contexts)?;
+        Ok((self.over(base), name))
+    }
+
+    /// The saved settings that these overrides apply to, and the name of their context.
+    pub fn base(&self, contexts: &Contexts) -> Result<(Context, Option<String>), ContextError> {
         let Some((name, context)) = contexts.select(self.context.as_deref())? else {
-            return Ok((self.over(Context::default()), None));
+            return Ok((Context::default(), None));
         };
         if !self.endpoints.is_empty() && context.is_of_another_cluster(&self.policy, self.cacert.as_deref()) {
             // A trust store holds any number of clusters, and clusters may share an authority. Neither says who the caller is.
             let Context { trust_dir, cacert, .. } = context.clone();
-            return Ok((self.over(Context { trust_dir, cacert, ..Context::default() }), None));
+            return Ok((Context { trust_dir, cacert, ..Context::default() }, None));
         }
-        Ok((self.over(context.clone()), Some(name.to_owned())))
+        Ok((context.clone(), Some(name.to_owned())))
     }
 
     /// Applies the overrides to `base`.
@@ -143,11 +151,13 @@ mod tests {
         let saved =
             Context { endpoints: vec!["a:1".into()], cacert: Some("a.crt".into()), ..Context::default() };
         let with = |set: &str, value: &str| {
-            Overrides::from_variables(|name| (name == set).then(|| value.into())).over(saved.clone())
+            Overrides::from_variables(|name| (name == set).then(|| value.into())).unwrap().over(saved.clone())
         };
         let policy = vec!["a.policy".into(), "b.policy".into()];
         assert_eq!(with("QUORATE_POLICY", "a.policy, b.policy,"), Context { policy, ..saved.clone() });
         assert_eq!(with("QUORATE_ENDPOINTS", "b:1, c:1").endpoints, ["b:1", "c:1"]);
-        assert!(with("QUORATE_ENDPOINTS", "").endpoints.is_empty());
+        for empty in ["QUORATE_ENDPOINTS", "QUORATE_CACERT", "QUORATE_CERT"] {
+            assert_eq!(with(empty, ""), saved, "{empty}");
+        }
     }
 }

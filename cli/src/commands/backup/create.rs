@@ -78,7 +78,7 @@ async fn create(global: &Global, session: &Session, args: &Args) -> Result<Exit,
     };
     let writer = Writer::open_in(args.to.open()?, client.cluster())?;
     let bar = session.output.progress_bar("backing up", 0);
-    let epochs = backup::epoch_proofs(&session.client, &global.settings()?.trust_store()?).await?;
+    let epochs = backup::epoch_proofs(&session.client, session.trust.as_ref()).await?;
     let Backup { published, ledgers } = backup::create(&client, writer, epochs, show_progress(&bar)).await?;
     bar.finish_and_clear();
     let ledger = |copy: &LedgerCopy| Ledger {

@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+/// A text is not a usable duration.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum DurationError {
+#[expect(missing_docs, reason = "the messages describe the variants")]
+pub enum DurationError {
     #[error("{0:?} is not a duration: write 500ms, 10s, 5m, 12h, 30d or 1h30m")]
     Invalid(String),
     #[error("it must be longer than nothing")]
@@ -11,7 +13,7 @@ pub(crate) enum DurationError {
 }
 
 /// Reads a duration. A number without a unit is refused: nobody should have to guess it.
-pub(crate) fn parse_duration(text: &str) -> Result<Duration, DurationError> {
+pub fn parse_duration(text: &str) -> Result<Duration, DurationError> {
     // The terms are added here because humantime can panic when a sum overflows.
     let mut terms = text.as_bytes().chunk_by(|left, right| left.is_ascii_digit() || !right.is_ascii_digit());
     let total = terms.try_fold(0_u64, |total, term| total.checked_add(term_ms(str::from_utf8(term).ok()?)?));
@@ -31,7 +33,7 @@ fn term_ms(term: &str) -> Option<u64> {
 }
 
 /// Reads a duration that is longer than 0: a time to wait.
-pub(crate) fn parse_nonzero_duration(text: &str) -> Result<Duration, DurationError> {
+pub fn parse_nonzero_duration(text: &str) -> Result<Duration, DurationError> {
     match parse_duration(text)? {
         Duration::ZERO => Err(DurationError::Zero),
         duration => Ok(duration),

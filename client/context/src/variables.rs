@@ -1,0 +1,149 @@
+//! The environment variables of the command line and of the Python package, and what an empty one means.
+//!
+//! Contract: CI systems set a variable to the empty string if its value is not defined. Such a variable counts as unset,
+//! and so does one that holds only white space. The exceptions are the variables without which responses would be checked
+//! less strictly: [`Variable::read`] returns an error that names them. `docs/programs.md` has the same list.
+
+use std::env;
+use std::ffi::OsString;
+use std::time::Duration;
+
+use quorate_core::name::LedgerName;
+
+use crate::duration::parse_nonzero_duration;
+use crate::error::ContextError;
+
+/// The ledger that is used if none is named.
+pub const DEFAULT_LEDGER: &str = "default";
+
+/// An environment variable.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Variable {
+    /// Its name, such as `QUORATE_LEDGER`.
+    pub name: &'static str,
+    /// What would be lost if an empty value counted as unset. `None` if it does count as unset.
+    pub risk_if_empty: Option<&'static str>,
+}
+
+macro_rules! variables {
+    ($($constant:ident: $risk:expr,)*) => {
+        $(
+            #[doc = concat!("`QUORATE_", stringify!($constant), "`.")]
+            pub const $constant: Variable =
+                Variable { name: concat!("QUORATE_", stringify!($constant)), risk_if_empty: $risk };
+        )*
+
+        /// All variables, except those that override the configuration of a node.
+        pub const ALL: &[Variable] = &[$($constant),*];
+    };
+}
+
+variables! {
+    POLICY: Some("another trust policy would be used, or none"),
+    TRUST_DIR: Some("another trust store would be used, which may not know the ledger's history"),
+    KNOWN_ONLY: Some("ledgers that the trust store does not know would be accepted"),
+    CONFIG: None,
+    CONTEXT: None,
+    ENDPOINTS: None,
+    CACERT: None,
+    API_KEY: None,
+    API_KEY_FILE: None,
+    CERT: None,
+    CERT_KEY: None,
+    ID_TOKEN: None,
+    EVIDENCE_DIR: None,
+    LEDGER: None,
+    OUTPUT: None,
+    TIMEOUT: None,
+    SIGNER: None,
+    PKCS11_MODULE: None,
+    PKCS11_TOKEN: None,
+    PKCS11_PIN_FILE: None,
+    PKCS11_KEY: None,
+}
+
+impl Variable {
+    /// The variable with this name.
+    #[must_use]
+    pub fn named(name: &str) -> Option<Self> {
+        ALL.iter().copied().find(|variable| variable.name == name)
+    }
+
+    /// Whether it is set, but empty.
+    #[must_use]
+    pub fn is_empty(self) -> bool {
+        env::var_os(self.name).is_some_and(|value| is_blank(&value))
+    }
+
+    /// Its value, or `None` if it is unset or counts as unset. Call this only if no flag or argument replaces it.
+    pub fn read(self) -> Result<Option<OsString>, ContextError> {
+        self.interpret(env::var_os(self.name))
+    }
+
+    pub(crate) fn interpret(self, value: Option<OsString>) -> Result<Option<OsString>, ContextError> {
+        match (value, self.risk_if_empty) {
+            (Some(value), _) if !is_blank(&value) => Ok(Some(value)),
+            (Some(_), Some(risk)) => Err(ContextError::EmptyVariable { name: self.name, risk }),
+            _ => Ok(None),
+        }
+    }
+
+    fn parse<T, E: ToString>(
+        self,
+        parse: impl FnOnce(&str) -> Result<T, E>,
+    ) -> Result<Option<T>, ContextError> {
+        let invalid =
+            |error: E| ContextError::InvalidVariable { name: self.name, problem: error.to_string() };
+        self.read()?.map(|value| parse(&value.to_string_lossy()).map_err(invalid)).transpose()
+    }
+}
+
+fn is_blank(value: &OsString) -> bool {
+    value.as_encoded_bytes().trim_ascii().is_empty()
+}
+
+/// The ledger that [`LEDGER`] names.
+pub fn ledger() -> Result<Option<LedgerName>, ContextError> {
+    LEDGER.parse(LedgerName::new)
+}
+
+/// The duration in [`TIMEOUT`], such as `30s`.
+pub fn timeout() -> Result<Option<Duration>, ContextError> {
+    TIMEOUT.parse(parse_nonzero_duration)
+}
+
+/// Whether [`KNOWN_ONLY`] is `true`.
+pub fn known_only() -> Result<bool, ContextError> {
+    Ok(KNOWN_ONLY.parse(str::parse::<bool>)?.unwrap_or(false))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_empty_variable_is_unset_unless_that_weakens_a_check() {
+        for variable in ALL {
+            assert_eq!(variable.interpret(None).unwrap(), None);
+            assert_eq!(variable.interpret(Some(" x".into())).unwrap(), Some(" x".into()));
+            for empty in ["", " ", "\r\n"] {
+                let read = variable.interpret(Some(empty.into()));
+                if [POLICY, TRUST_DIR, KNOWN_ONLY].contains(variable) {
+                    assert!(read.unwrap_err().to_string().contains(variable.name));
+                } else {
+                    assert_eq!(read.unwrap(), None, "{}", variable.name);
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn the_manual_says_what_each_empty_variable_means() {
+        let page = include_str!("../../../docs/programs.md");
+        for variable in ALL {
+            let name = format!("`{}`", variable.name);
+            let meaning = if variable.risk_if_empty.is_some() { "| an error" } else { "| unset" };
+            assert!(page.lines().any(|row| row.contains(&name) && row.contains(meaning)), "{name}");
+        }
+    }
+}
