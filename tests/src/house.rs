@@ -83,7 +83,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     ("client/verifier/Cargo.toml", &["quorate-core", "quorate-proto"]),
     ("client/Cargo.toml", &["quorate-core", "quorate-proto", "quorate-verifier"]),
     ("client/web/wasm/Cargo.toml", &["quorate-core", "quorate-proto", "quorate-verifier", "quorate-notary"]),
-    ("client/python/Cargo.toml", &["quorate-client", "quorate-notary"]),
+    ("client/python/Cargo.toml", &["quorate-client", "quorate-context", "quorate-notary"]),
     (
         "cli/Cargo.toml",
         &[

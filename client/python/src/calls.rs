@@ -54,6 +54,24 @@ impl<T: Clone> PerProcess<T> {
     }
 }
 
+impl<T> PerProcess<T> {
+    /// Removes the value, and returns it if this process made it.
+    pub(crate) fn take(&self) -> Option<T> {
+        let (of, value) = self.0.lock().unwrap_or_else(PoisonError::into_inner).take()?;
+        if of == process::id() {
+            return Some(value);
+        }
+        std::mem::forget(value);
+        None
+    }
+}
+
+impl<T> Drop for PerProcess<T> {
+    fn drop(&mut self) {
+        self.take();
+    }
+}
+
 /// The threads that all clients of this process share.
 pub(crate) fn runtime() -> PyResult<&'static Runtime> {
     static RUNTIME: PerProcess<&Runtime> = PerProcess::new();
@@ -100,7 +118,7 @@ impl Call {
 #[pymethods]
 impl Call {
     /// Runs the call in the background, and waits for it. On this thread, it would be woken for each step of the call.
-    fn wait(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
+    pub(crate) fn wait(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         static TURNS: PerProcess<&Turns<Answer>> = PerProcess::new();
         let turns = TURNS.get(|| runtime().map(|runtime| &*Box::leak(Box::new(Turns::new(runtime)))))?;
         let ((done, mut ended), (work, abort)) = (mpsc::sync_channel(1), abortable(self.take()?));

@@ -33,6 +33,28 @@ impl Client {
         Ok(Call::new(async move { client.flush().await }))
     }
 
+    /// What to tell the user if the trust store is read-only.
+    fn warning(&self) -> Option<&str> {
+        self.0.warning.as_deref()
+    }
+
+    /// Releases the connections; the next call makes new ones. They end when the returned flush is done or dropped.
+    fn disconnect(&self) -> Call {
+        let client = self.0.disconnect();
+        Call::new(async move {
+            match client {
+                Some(client) => client.flush().await,
+                None => Ok(()),
+            }
+        })
+    }
+
+    /// The same, but permanently.
+    fn close(&self) -> Call {
+        self.0.close();
+        self.disconnect()
+    }
+
     fn create_ledger(&self, py: Python<'_>, name: String) -> PyResult<Call> {
         let client = self.0.client(py)?;
         Ok(Call::new(async move { Ok(client.create_ledger(&name).await?.name) }))

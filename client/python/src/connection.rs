@@ -1,17 +1,22 @@
-//! Setting up a client, once in each process.
+//! Setting up a client, once in each process, and closing it.
 
+use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use quorate_client::quorate_core::text::restore;
-use quorate_client::{ApiKey, ApiKeyError, Client, ClientBuilder, Error, FileTrust, Policy};
+use quorate_client::{ApiKey, ApiKeyError, Client, ClientBuilder, Ledger, Policy};
+use quorate_context::{ContextError, Trust, endpoint_list, variables};
+use tokio::sync::watch;
 
 use crate::calls::{PerProcess, runtime};
-use crate::errors::{seconds, to_python};
+use crate::errors::{closed, config_error, seconds, to_python};
 
-/// The settings, all of them given. Certificates, keys and policies are the contents of files.
+/// The settings. Certificates, keys and policies are the contents of files.
 #[derive(FromPyObject)]
 #[pyo3(from_item_all)]
 pub(crate) struct Settings {
@@ -19,41 +24,121 @@ pub(crate) struct Settings {
     policies: Vec<Vec<u8>>,
     cacert: Option<Vec<u8>>,
     identity: Option<(Vec<u8>, Vec<u8>)>,
-    api_key: Option<String>,
+    api_key: Option<Vec<u8>>,
+    /// `None` if there is no home directory.
     trust_dir: Option<PathBuf>,
+    /// Whether `trust_dir` is the default one, which need not be writable.
+    trust_dir_is_default: bool,
     evidence_dir: Option<PathBuf>,
-    timeout: f64,
+    /// `None` leaves it to the variable.
+    timeout: Option<f64>,
     plaintext: bool,
+    /// `false` leaves it to the variable.
     known_only: bool,
 }
 
 /// A client, which each process makes for itself.
 pub(crate) struct Connection {
     builder: ClientBuilder,
-    made: PerProcess<Client>,
+    /// What to tell the user if the trust store is read-only.
+    pub(crate) warning: Option<String>,
+    made: PerProcess<Arc<Made>>,
+    is_closed: AtomicBool,
+    /// Ends the background tasks of iterators.
+    closing: PerProcess<watch::Sender<bool>>,
+}
+
+/// Everything that keeps network connections open.
+struct Made {
+    client: Client,
+    ledgers: Mutex<BTreeMap<String, Ledger>>,
 }
 
 impl Connection {
     /// What is wrong with the settings is said here, and not by the first call.
     pub(crate) fn new(py: Python<'_>, settings: Settings) -> PyResult<Self> {
-        let connection = Self { builder: builder(py, settings)?, made: PerProcess::new() };
+        let (trust, known_only) = trust(&settings).map_err(|error| config_error(py, error))?;
+        let builder = builder(py, settings)?.trust(trust.store);
+        let connection = Self {
+            builder: if known_only { builder.known_only() } else { builder },
+            warning: trust.warning,
+            made: PerProcess::new(),
+            is_closed: AtomicBool::new(false),
+            closing: PerProcess::new(),
+        };
         connection.client(py)?;
         Ok(connection)
     }
 
     pub(crate) fn client(&self, py: Python<'_>) -> PyResult<Client> {
+        Ok(self.made(py)?.client.clone())
+    }
+
+    pub(crate) fn ledger(&self, py: Python<'_>, name: &str) -> PyResult<Ledger> {
+        let made = self.made(py)?;
+        let mut ledgers = made.ledgers.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(ledger) = ledgers.get(name) {
+            return Ok(ledger.clone());
+        }
+        Ok(ledgers.entry(name.to_owned()).or_insert(made.client.ledger(name)).clone())
+    }
+
+    fn made(&self, py: Python<'_>) -> PyResult<Arc<Made>> {
+        self.check_open(py)?;
         let _entered = runtime()?.enter();
-        self.made.get(|| self.builder.clone().build()).map_err(|error| to_python(py, &error))
+        let make = || {
+            let client = self.builder.clone().build();
+            client.map(|client| Arc::new(Made { client, ledgers: Mutex::default() }))
+        };
+        self.made.get(make).map_err(|error| to_python(py, &error))
+    }
+
+    /// Gives up the client of this process, whose connections end with its last call. The next call makes a new one.
+    pub(crate) fn disconnect(&self) -> Option<Client> {
+        self.made.take().map(|made| made.client.clone())
+    }
+
+    /// Ends the iterators, and refuses all later calls.
+    pub(crate) fn close(&self) {
+        self.is_closed.store(true, Ordering::Release);
+        self.closing().send_replace(true);
+    }
+
+    pub(crate) fn check_open(&self, py: Python<'_>) -> PyResult<()> {
+        if self.is_closed.load(Ordering::Acquire) {
+            return Err(closed(py, "the client is closed: create a new one"));
+        }
+        Ok(())
+    }
+
+    /// Becomes true when the client is closed.
+    pub(crate) fn closing(&self) -> watch::Sender<bool> {
+        let Ok(closing) = self.closing.get(|| Ok::<_, Infallible>(watch::Sender::new(false)));
+        closing
     }
 }
 
+/// The trust store, and whether it must know a ledger already.
+fn trust(settings: &Settings) -> Result<(Trust, bool), ContextError> {
+    let known_only = settings.known_only || variables::known_only()?;
+    let trust = match &settings.trust_dir {
+        Some(directory) if settings.trust_dir_is_default => Trust::by_default(directory, known_only),
+        Some(directory) => Trust::named(directory),
+        None => Trust::without_home(None, known_only),
+    };
+    Ok((trust?, known_only))
+}
+
 fn builder(py: Python<'_>, settings: Settings) -> PyResult<ClientBuilder> {
-    let error = |error: Error| to_python(py, &error);
     let policies = settings.policies.into_iter().map(policy).collect::<PyResult<Vec<_>>>()?;
-    let mut builder = Client::builder()
-        .endpoints(settings.endpoints)
-        .policies(policies)
-        .timeout(seconds(settings.timeout)?);
+    let mut builder = Client::builder().endpoints(endpoint_list(&settings.endpoints)).policies(policies);
+    let timeout = match settings.timeout {
+        Some(given) => Some(seconds(given)?),
+        None => variables::timeout().map_err(|error| config_error(py, error))?,
+    };
+    if let Some(timeout) = timeout {
+        builder = builder.timeout(timeout);
+    }
     if let Some(pem) = settings.cacert {
         builder = builder.ca_pem(restore(&pem));
     }
@@ -61,22 +146,16 @@ fn builder(py: Python<'_>, settings: Settings) -> PyResult<ClientBuilder> {
         builder = builder.identity_pem(restore(&chain), restore(&key));
     }
     if let Some(key) = settings.api_key {
-        let key: ApiKey =
-            key.parse().map_err(|error: ApiKeyError| PyValueError::new_err(error.to_string()))?;
+        let key: ApiKey = String::from_utf8_lossy(&restore(&key))
+            .parse()
+            .map_err(|error: ApiKeyError| PyValueError::new_err(error.to_string()))?;
         builder = builder.api_key(key);
-    }
-    if let Some(directory) = settings.trust_dir {
-        let trust = FileTrust::open(directory).map_err(|problem| error(problem.into()))?;
-        builder = builder.trust(Arc::new(trust));
     }
     if let Some(directory) = settings.evidence_dir {
         builder = builder.evidence_dir(directory);
     }
     if settings.plaintext {
         builder = builder.plaintext();
-    }
-    if settings.known_only {
-        builder = builder.known_only();
     }
     Ok(builder)
 }

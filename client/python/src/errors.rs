@@ -6,6 +6,7 @@ use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
 use quorate_client::{Error, FailedPrecondition, LogIndex, Outcome, Revision};
+use quorate_context::ContextError;
 
 /// The exception for an error.
 pub(crate) fn to_python(py: Python<'_>, error: &Error) -> PyErr {
@@ -75,6 +76,23 @@ pub(crate) fn untrusted(py: Python<'_>, message: &str) -> PyErr {
     let fields = PyDict::new(py);
     let raised = ["endpoint", "evidence"].iter().try_for_each(|field| fields.set_item(field, py.None()));
     raised.and_then(|()| raise(py, "UntrustedError", message, &fields)).unwrap_or_else(|failed| failed)
+}
+
+/// The exception for settings that cannot be used.
+pub(crate) fn config_error(py: Python<'_>, error: ContextError) -> PyErr {
+    match error {
+        ContextError::Client(error) => to_python(py, &error),
+        error => without_fields(py, "ConfigError", &error.to_string()),
+    }
+}
+
+/// The exception for a client or an iterator that can no longer be used.
+pub(crate) fn closed(py: Python<'_>, message: &str) -> PyErr {
+    without_fields(py, "ClosedError", message)
+}
+
+fn without_fields(py: Python<'_>, class: &str, message: &str) -> PyErr {
+    raise(py, class, message, &PyDict::new(py)).unwrap_or_else(|failed| failed)
 }
 
 /// Makes an exception of `quorate._errors`.

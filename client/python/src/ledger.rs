@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
-use futures::{StreamExt as _, future};
 use pyo3::prelude::*;
 use quorate_client::quorate_core::state_tree::Query;
-use quorate_client::{Bytes, Delivery, Ledger as Inner, LogIndex, ReadOptions, Wait};
+use quorate_client::{Bytes, Ledger as Inner, LogIndex, ReadOptions, Wait};
 
 use crate::answers;
-use crate::calls::{Call, PerProcess};
+use crate::calls::Call;
 use crate::connection::Connection;
 use crate::errors::seconds;
+use crate::resume;
 use crate::streams::Stream;
 use crate::transaction::Transaction;
 
@@ -18,7 +18,6 @@ use crate::transaction::Transaction;
 pub(crate) struct Ledger {
     connection: Arc<Connection>,
     name: String,
-    opened: PerProcess<Inner>,
 }
 
 /// As of which log index, how old the answer may be, how long the call may take.
@@ -40,11 +39,11 @@ fn options((at, max_staleness, timeout): Reading) -> PyResult<ReadOptions> {
 
 impl Ledger {
     pub(crate) const fn new(connection: Arc<Connection>, name: String) -> Self {
-        Self { connection, name, opened: PerProcess::new() }
+        Self { connection, name }
     }
 
     fn open(&self, py: Python<'_>) -> PyResult<Inner> {
-        self.opened.get(|| Ok(self.connection.client(py)?.ledger(self.name.as_str())))
+        self.connection.ledger(py, &self.name)
     }
 }
 
@@ -92,7 +91,7 @@ impl Ledger {
     /// Lists the keys with a prefix; with `range`, those from the first of two keys up to the second.
     fn scan(
         &self,
-        py: Python<'_>,
+        convert: Bound<'_, PyAny>,
         prefix: Vec<u8>,
         range: Option<(Vec<u8>, Option<Vec<u8>>)>,
         reverse: bool,
@@ -100,37 +99,43 @@ impl Ledger {
         reading: Reading,
     ) -> PyResult<Stream> {
         let query = range.map_or(Query::Prefix(prefix), |(first, end)| Query::Range { first, end });
-        let mut scan = self.open(py)?.scan(query, options(reading)?).page_size(PAGE);
+        let mut scan = self.open(convert.py())?.scan(query, options(reading)?).page_size(PAGE);
         if reverse {
             scan = scan.reverse();
         }
         if keys_only {
             scan = scan.keys_only();
         }
-        Stream::new(scan.stream(), answers::entry)
+        Stream::new(&self.connection, resume::scan(scan), answers::entry, convert.unbind())
     }
 
-    fn history(&self, py: Python<'_>, key: &[u8], oldest_first: bool, reading: Reading) -> PyResult<Stream> {
-        let mut history = self.open(py)?.history(key).options(options(reading)?).page_size(PAGE);
+    fn history(
+        &self,
+        convert: Bound<'_, PyAny>,
+        key: &[u8],
+        oldest_first: bool,
+        reading: Reading,
+    ) -> PyResult<Stream> {
+        let mut history = self.open(convert.py())?.history(key).options(options(reading)?).page_size(PAGE);
         if oldest_first {
             history = history.oldest_first();
         }
-        Stream::new(history.stream(), answers::history)
+        Stream::new(&self.connection, resume::history(history), answers::history, convert.unbind())
     }
 
-    fn subscribe(&self, py: Python<'_>, start: u64, prefix: Vec<u8>, values: bool) -> PyResult<Stream> {
-        let mut subscription = self.open(py)?.subscribe(LogIndex::new(start)).prefix(prefix);
-        if !values {
-            subscription = subscription.without_contents();
-        }
-        let transactions = subscription.stream().filter_map(|delivered| {
-            future::ready(match delivered {
-                Ok(Delivery::Transaction(record)) => Some(Ok(record)),
-                Ok(Delivery::UpTo { .. }) => None,
-                Err(error) => Some(Err(error)),
-            })
+    fn subscribe(
+        &self,
+        convert: Bound<'_, PyAny>,
+        start: u64,
+        prefix: Vec<u8>,
+        values: bool,
+    ) -> PyResult<Stream> {
+        let ledger = self.open(convert.py())?;
+        let transactions = resume::subscription(LogIndex::new(start), move |from| {
+            let subscription = ledger.subscribe(from).prefix(prefix.clone());
+            if values { subscription } else { subscription.without_contents() }
         });
-        Stream::new(transactions.boxed(), answers::transaction)
+        Stream::new(&self.connection, transactions, answers::transaction, convert.unbind())
     }
 
     fn transaction(&self, py: Python<'_>, index: u64) -> PyResult<Call> {

@@ -9,9 +9,12 @@ mod calls;
 mod client;
 mod connection;
 mod errors;
+mod fork;
 mod ledger;
 mod notary;
 mod receipts;
+mod resume;
+mod settings;
 mod streams;
 mod transaction;
 mod turns;
@@ -24,10 +27,15 @@ mod _native {
     use crate::{
         calls::Call,
         client::Client,
+        fork::{after_fork, before_fork},
         ledger::Ledger,
         notary::{Commit, check_record, file_record},
         receipts::verify_receipt,
+        settings::{default_ledger, saved_context, variable},
         streams::Stream,
         transaction::Transaction,
     };
+
+    #[pymodule_export]
+    const VERSION: &str = env!("CARGO_PKG_VERSION");
 }

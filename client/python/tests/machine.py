@@ -9,6 +9,7 @@ import tempfile
 from functools import partial
 from typing import Any, Callable
 
+from quorate import DeniedError
 from quorate.notary import ImmudbWrapper
 
 Answer = dict[str, Any]
@@ -34,7 +35,11 @@ def main(task: str, *arguments: str) -> None:
         "notarize": wrapper.notarize_file,
         "authenticate": wrapper.authenticate_file,
     }
-    print(json.dumps(tasks[task](*arguments)))  # noqa: T201  # the answer
+    try:
+        answer = tasks[task](*arguments)
+    except DeniedError as error:
+        answer = {"denied": str(error)}
+    print(json.dumps(answer))  # noqa: T201  # the answer
 
 
 if __name__ == "__main__":

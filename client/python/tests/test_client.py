@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import asyncio
 import os
 import pickle
 import signal
@@ -7,7 +8,7 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta, timezone
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import pytest
 import quorate
@@ -92,10 +93,10 @@ def test_errors_have_fields_and_can_be_pickled(ledger: Ledger) -> None:
 
 def test_receipts_are_verified_offline(ledger: Ledger, cluster: Cluster, tmp_path: Path) -> None:
     policy = cluster.folder / "client"
-    written = quorate.Client().ledger().put("app", "1.0", receipt=True)
+    written = quorate.Client().ledger("default").put("app", "1.0", receipt=True)
     assert written.receipt is not None
     assert quorate.verify_receipt(written.receipt, policy).index == written.index
-    absent = quorate.Client().ledger().state_receipt("never")
+    absent = quorate.Client().ledger("default").state_receipt("never")
     assert quorate.verify_receipt(absent, policy, key="never").values == {b"never": None}
     with pytest.raises(quorate.UntrustedError, match="no write of this key"):
         quorate.verify_receipt(written.receipt, policy, key="other")
@@ -144,6 +145,16 @@ def test_ctrl_c_ends_a_wait(ledger: Ledger) -> None:
         next(log)
     interrupt.join()
     assert time.monotonic() - start < 10
+    written = ledger.put("next", "1")
+    assert next(log).index == written.index
+
+
+@pytest.mark.parametrize("keys", ["ab", b"ab", bytearray(b"ab"), ""])
+def test_one_key_is_not_a_list_of_keys(keys: Any, ledger: Ledger) -> None:
+    with pytest.raises(TypeError, match="list of keys"):
+        ledger.get_many(keys)
+    with pytest.raises(TypeError, match="list of keys"):
+        asyncio.run(quorate.aio.Client().ledger().get_many(keys))
 
 
 def test_a_forked_process_has_connections_of_its_own(ledger: Ledger) -> None:

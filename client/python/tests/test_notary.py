@@ -7,14 +7,14 @@ import subprocess
 from typing import TYPE_CHECKING
 
 import pytest
+import quorate
+from git import InvalidGitRepositoryError, Repo
 from quorate.notary import ImmudbWrapper
+
+from tests.cluster import Cluster
 
 if TYPE_CHECKING:
     from pathlib import Path
-
-    import quorate
-
-    from tests.cluster import Cluster
 
 
 def git(repository: Path, *arguments: str) -> str:
@@ -124,7 +124,7 @@ def test_an_imported_record_keeps_its_time(ledger: quorate.Ledger) -> None:
     assert ImmudbWrapper().authenticate("old")["timestamp"] == 1_700_000_000
 
 
-def test_an_outage_is_an_error_after_some_attempts(
+def test_an_outage_is_raised_after_some_attempts(
     ledger_name: str, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     del ledger_name
@@ -132,9 +132,68 @@ def test_an_outage_is_an_error_after_some_attempts(
         # Nobody listens on it, so connections are refused.
         silent.bind(("127.0.0.1", 0))
         monkeypatch.setenv("IMMUDB_ADDRESS", f"127.0.0.1:{silent.getsockname()[1]}")
-        wrapper = ImmudbWrapper(timeout=0.2, max_retries=2, retry_timeout=0)
-        assert "no replica answered" in wrapper.authenticate("ab" * 32)["error"]
-    assert [record.levelname for record in caplog.records] == ["WARNING", "WARNING", "ERROR"]
+        wrapper = ImmudbWrapper(timeout=0.1, max_retries=2, retry_timeout=0)
+        for call in (wrapper.authenticate, wrapper.verified_get):
+            with pytest.raises(quorate.UnavailableError):
+                call("ab" * 32)
+    assert [record.levelname for record in caplog.records] == ["WARNING"] * 4
+
+
+def test_only_a_rejected_request_is_an_error_in_the_result(ledger_name: str, tmp_path: Path) -> None:
+    def assert_raises(wrapper: ImmudbWrapper, error: type[Exception]) -> None:
+        for read in (wrapper.authenticate, wrapper.verified_get):
+            with pytest.raises(error):
+                read("k")
+        for write in (wrapper.notarize, wrapper.verified_set):
+            with pytest.raises(error):
+                write("k", "v")
+
+    assert "key" in ImmudbWrapper().notarize("", "v")["error"]
+    assert_raises(ImmudbWrapper(database="mistyped"), quorate.NotFoundError)
+    assert_raises(ImmudbWrapper(database="No Name"), quorate.InvalidArgumentError)
+
+    # With the policy of another cluster, no response is proven.
+    policy = Cluster(tmp_path / "other").folder / "client/default.policy"
+    forged = ImmudbWrapper(database="default", public_key_file=policy, root_service=tmp_path / ledger_name)
+    for read in (forged.authenticate, forged.verified_get):
+        with pytest.raises(quorate.UntrustedError):
+            read("k")
+
+
+def test_only_the_top_directory_is_a_repository(ledger_name: str, repository: Path, tmp_path: Path) -> None:
+    del ledger_name
+    for name in ("tracked", "untracked", "ignored", "fake/.git"):
+        (repository / name).mkdir(parents=True)
+        (repository / name / "file").write_text("x")
+    (repository / ".gitignore").write_text("ignored")
+    git(repository, "add", "tracked")
+    git(repository, "commit", "-q", "-m", "four")
+    git(repository, "worktree", "add", "-q", "--detach", "worktree")
+    git(repository, "clone", "-q", "--bare", ".", "bare.git")
+    git(repository, "-c", "protocol.file.allow=always", "submodule", "add", "-q", str(repository), "module")
+    (tmp_path / "link").symlink_to(repository)
+    (repository / "inner-link").symlink_to("untracked")
+    wrapper = ImmudbWrapper()
+    written = wrapper.notarize_git_repo(repository)
+    for name in (".git", "worktree", "bare.git", "module", "../link"):
+        assert wrapper.authenticate_git_repo(repository / name) == written, name
+        Repo(repository / name).close()
+    git(repository, "submodule", "deinit", "-q", "-f", "module")
+    for name in (
+        "tracked",
+        "untracked",
+        "ignored",
+        "fake",
+        "inner-link",
+        "module",
+        "bare.git/refs",
+        "worktree/tracked",
+    ):
+        for call in (wrapper.authenticate_git_repo, wrapper.notarize_git_repo):
+            with pytest.raises(ValueError, match="not a git repository"):
+                call(repository / name)
+        with pytest.raises(InvalidGitRepositoryError):
+            Repo(repository / name)
 
 
 def test_settings_answer_for_the_public_ledger(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -18,6 +18,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
+import quorate
+from quorate.notary import ImmudbWrapper
 
 from tests.cluster import Cluster
 from tests.test_notary import git
@@ -111,6 +113,28 @@ def test_only_what_is_notarized_is_built_and_installed(closed_cluster: Cluster, 
     assert "hello_1.0_all.deb" in closed_cluster.run("list", "--since=1h", "--author=builds").stdout
 
 
+def test_a_revoked_key_and_an_outage_are_raised(closed_cluster: Cluster, tmp_path: Path) -> None:
+    def wrapper(key: str | None) -> ImmudbWrapper:
+        address, policy = closed_cluster.variables()["QUORATE_ENDPOINTS"], closed_cluster.folder / "client"
+        return ImmudbWrapper("ci", key, "default", address, tmp_path / "trust", policy, timeout=2, max_retries=0)
+
+    builder, reader = wrapper((tmp_path / "key").read_text()), wrapper(None)
+    assert builder.notarize("k", {}) == reader.authenticate("k")
+    operator = closed_cluster.folder / "operator"
+    closed_cluster.run(
+        "access", "revoke", "builds", "--all", f"--cert={operator}/operator.crt", f"--cert-key={operator}/operator.key"
+    )
+    for write in (builder.notarize, builder.verified_set, reader.notarize):
+        with pytest.raises(quorate.DeniedError):
+            write("k", {})
+    for number in closed_cluster.nodes:
+        closed_cluster.kill(number)
+    # Only this call does not log in again in immudb_wrapper.
+    assert "no replica answered" in reader.verified_get("k")["error"]
+    with pytest.raises(quorate.UnavailableError):
+        reader.authenticate("k")
+
+
 def release(machines: Machines, key: str, source: Path) -> None:
     """Take a new commit through the build system, and then a tampered one."""
     script = f"#!/bin/sh\necho hello {uuid.uuid4()}\n"
@@ -127,7 +151,7 @@ def release(machines: Machines, key: str, source: Path) -> None:
 
     # A reader has no key. It finds the record, and can write none.
     assert machines.run("reader", "authenticate", package) == built
-    assert "not allowed" in str(machines.run("reader", "notarize", package)["error"])
+    assert "not allowed" in str(machines.run("reader", "notarize", package)["denied"])
     with package.open("ab") as file:
         file.write(b"\0")
     assert machines.run("reader", "authenticate", package) == {"error": "it was never notarized"}

@@ -1,5 +1,7 @@
 from __future__ import annotations
 
+import socket
+import time
 from typing import TYPE_CHECKING
 
 import pytest
@@ -55,3 +57,60 @@ def test_wrong_settings_are_named(cluster: Cluster, tmp_path: Path) -> None:
         quorate.Client(endpoints=endpoints, policy=policy, api_key="secret")
     with pytest.raises(quorate.ConfigError, match="go together"):
         quorate.Client(endpoints=endpoints, policy=policy, cert=policy / "authority.crt")
+
+
+@pytest.fixture
+def saved(cluster: Cluster, tmp_path: Path) -> None:
+    """Save a default context with a trust store of its own."""
+    (tmp_path / "quorate").mkdir()
+    (tmp_path / "quorate/contexts.toml").write_text(
+        f'default = "a"\n[contexts.a]\nendpoints = "{cluster.variables()["QUORATE_ENDPOINTS"]}"\n'
+        f'policy = ["{cluster.folder}/client/_system.policy"]\ntrust_dir = "{tmp_path}/saved-trust"\n'
+    )
+
+
+@pytest.mark.usefixtures("saved")
+@pytest.mark.parametrize("context", [None, "a"])
+def test_variables_for_ledger_trust_and_timeout(context: str | None, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("QUORATE_LEDGER", "packages")
+    assert quorate.Client(context).ledger().name == quorate.aio.Client(context).ledger().name == "packages"
+    assert quorate.Client(context).ledger("default").name == "default"
+    monkeypatch.setenv("QUORATE_KNOWN_ONLY", "true")
+    with pytest.raises(quorate.TrustStoreError, match="no checkpoint"):
+        quorate.Client(context).ledger("default").get("k")
+    monkeypatch.setenv("QUORATE_KNOWN_ONLY", "false")
+    quorate.Client(context).ledger("default").get("k")
+    monkeypatch.setenv("QUORATE_TIMEOUT", "100ms")
+    with socket.socket() as refusing:
+        refusing.bind(("127.0.0.1", 0))
+        start = time.monotonic()
+        with pytest.raises(quorate.UnavailableError):
+            quorate.Client("a", endpoints=f"127.0.0.1:{refusing.getsockname()[1]}").ledgers()
+    assert time.monotonic() - start < 9
+
+
+@pytest.mark.usefixtures("saved")
+def test_empty_and_invalid_variables(monkeypatch: pytest.MonkeyPatch, cluster: Cluster, tmp_path: Path) -> None:
+    for name in ("CONFIG", "CONTEXT", "ENDPOINTS", "CACERT", "API_KEY", "API_KEY_FILE", "CERT", "LEDGER", "TIMEOUT"):
+        monkeypatch.setenv(f"QUORATE_{name}", " " if name == "API_KEY" else "")
+    assert quorate.Client().ledger().get("nothing").state == "never_written"
+    refused = {"POLICY": "", "TRUST_DIR": "", "KNOWN_ONLY": "", "TIMEOUT": "5", "LEDGER": "team-*"}
+    for name, value in (*refused.items(), ("KNOWN_ONLY", "yes")):
+        with monkeypatch.context() as patch:
+            patch.setenv(f"QUORATE_{name}", value)
+            with pytest.raises(quorate.ConfigError, match=f"QUORATE_{name}"):
+                quorate.Client().ledger()
+            quorate.Client(policy=cluster.folder / "client", trust_dir=tmp_path, known_only=True, timeout=1).ledger("a")
+
+
+@pytest.mark.usefixtures("saved")
+def test_contexts_are_read_as_by_the_command_line(
+    monkeypatch: pytest.MonkeyPatch, cluster: Cluster, tmp_path: Path
+) -> None:
+    monkeypatch.setenv("QUORATE_ENDPOINTS", f'"{cluster.variables()["QUORATE_ENDPOINTS"]}",\n')
+    quorate.Client().ledger("default").get("k")
+    assert list((tmp_path / "saved-trust").glob("*.trust"))
+    with (tmp_path / "quorate/contexts.toml").open("a") as file:
+        file.write('trust_directory = "mistyped"\n')
+    with pytest.raises(quorate.ConfigError, match="trust_directory"):
+        quorate.Client()

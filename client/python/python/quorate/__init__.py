@@ -11,9 +11,12 @@ An answer that is not proven is an `UntrustedError`. `quorate.aio` has the same 
 interface of ``immudb_wrapper``.
 """
 
-from quorate import aio
+import os as _os
+
+from quorate import _native, aio
 from quorate._client import Client, Ledger
 from quorate._errors import (
+    ClosedError,
     ConfigError,
     DeniedError,
     FrozenError,
@@ -34,6 +37,7 @@ from quorate._values import Committed, Entry, HistoryEntry, Operation, Receipt, 
 
 __all__ = [
     "Client",
+    "ClosedError",
     "Committed",
     "ConfigError",
     "DeniedError",
@@ -58,6 +62,10 @@ __all__ = [
     "aio",
     "verify_receipt",
 ]
+
+__version__: str = _native.VERSION
+
+_os.register_at_fork(before=_native.before_fork, after_in_parent=_native.after_fork, after_in_child=_native.after_fork)
 
 # They are known by the names under which users find them.
 for _name in __all__:

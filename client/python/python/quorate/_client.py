@@ -1,31 +1,27 @@
 """The client for threads."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Callable, TypeVar
+import functools
+import logging
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Optional, Union
 
 from quorate import _native, _settings, _values
 from quorate._transaction import Transaction
-from quorate._values import committing, reading, to_bytes
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping
-
-    from typing_extensions import Self, Unpack
-
-    from quorate._values import (
-        CommitOptions,
-        Committed,
-        Entry,
-        Expiry,
-        HistoryEntry,
-        ReadOptions,
-        Text,
-        TransactionRecord,
-    )
-
-_A = TypeVar("_A")
-_T = TypeVar("_T")
+from quorate._typing import Self, Unpack
+from quorate._values import (
+    CommitOptions,
+    Committed,
+    Entry,
+    Expiry,
+    HistoryEntry,
+    ReadOptions,
+    Text,
+    TransactionRecord,
+    committing,
+    key_list,
+    reading,
+    to_bytes,
+)
 
 
 class Connection:
@@ -33,17 +29,17 @@ class Connection:
 
     def __init__(
         self,
-        context: str | None = None,
+        context: Optional[str] = None,
         *,
-        endpoints: str | Iterable[str] | None = None,
-        policy: _settings.PathLike | Iterable[_settings.PathLike] | None = None,
-        cacert: _settings.PathLike | None = None,
-        api_key: str | None = None,
-        cert: _settings.PathLike | None = None,
-        cert_key: _settings.PathLike | None = None,
-        trust_dir: _settings.PathLike | None = None,
-        evidence_dir: _settings.PathLike | None = None,
-        timeout: float = _settings.DEFAULT_TIMEOUT,
+        endpoints: Union[str, Iterable[str], None] = None,
+        policy: Union[_settings.PathLike, Iterable[_settings.PathLike], None] = None,
+        cacert: Optional[_settings.PathLike] = None,
+        api_key: Optional[str] = None,
+        cert: Optional[_settings.PathLike] = None,
+        cert_key: Optional[_settings.PathLike] = None,
+        trust_dir: Optional[_settings.PathLike] = None,
+        evidence_dir: Optional[_settings.PathLike] = None,
+        timeout: Optional[float] = None,
         plaintext: bool = False,
         known_only: bool = False,
     ) -> None:
@@ -62,6 +58,8 @@ class Connection:
             known_only=known_only,
         )
         self._native = _native.Client(settings)
+        if warning := self._native.warning():
+            _warn_once(warning)
 
     @property
     def cluster(self) -> str:
@@ -88,26 +86,31 @@ class Client(Connection):
             policy.
         api_key: The secret by which the cluster knows this client.
         cert, cert_key: A certificate and its private key in place of an API key.
-        trust_dir: Where the last verified checkpoints are kept. Default: that of the command line.
+        trust_dir: Where the last verified checkpoints are kept. Default: that of the command line; if that
+            cannot be written, it is only read, and a warning is logged.
         evidence_dir: Where the proof is kept if somebody signs a contradiction. Default: beside `trust_dir`.
-        timeout: How many seconds a call may take, with all its attempts.
+        timeout: How many seconds a call may take, with all its attempts. Default: ``QUORATE_TIMEOUT``, or 10.
         plaintext: Connect without TLS to endpoints that name no scheme.
-        known_only: Refuse ledgers that `trust_dir` does not know yet.
+        known_only: Refuse ledgers that `trust_dir` does not know yet. ``QUORATE_KNOWN_ONLY=true`` does too.
+
+    Leaving ``with`` flushes the client and releases its connections. Unlike after `close`, a later call connects again.
     """
 
     def __enter__(self) -> Self:
         return self
 
     def __exit__(self, error: object, *_: object) -> None:
+        flush = self._native.disconnect()
         # After an error, the caller wants to know of that one.
         if error is None:
-            self.flush()
+            flush.wait()
 
-    def ledger(self, name: str = "default") -> Ledger:
-        """Return a ledger of the cluster. The first call on it checks the name."""
+    def ledger(self, name: Optional[str] = None) -> "Ledger":
+        """Return a ledger, by default ``QUORATE_LEDGER`` or ``default``. The first call on it checks the name."""
+        name = _native.default_ledger() if name is None else name
         return Ledger(self._native.ledger(name), name)
 
-    def create_ledger(self, name: str) -> Ledger:
+    def create_ledger(self, name: str) -> "Ledger":
         """Create a ledger.
 
         >>> client.create_ledger("builds").get("x").state
@@ -123,6 +126,10 @@ class Client(Connection):
     def flush(self) -> None:
         """Wait until every answer is proven consistent with what was trusted before, as leaving ``with`` does."""
         self._native.flush().wait()
+
+    def close(self) -> None:
+        """Flush the client, end its iterators and release its connections. Later calls raise `ClosedError`."""
+        self._native.close().wait()
 
 
 class Ledger:
@@ -156,16 +163,15 @@ class Ledger:
 
     def get_many(self, keys: Iterable[Text], **options: Unpack[ReadOptions]) -> list[Entry]:
         """Read up to 1,000 keys as of the same moment, in their order."""
-        wanted = [to_bytes(key) for key in keys]
-        return [_values.entry(answer) for answer in self._native.get_many(wanted, reading(**options)).wait()]
+        return [_values.entry(answer) for answer in self._native.get_many(key_list(keys), reading(**options)).wait()]
 
     def put(
         self,
         key: Text,
         value: Text,
         *,
-        content_type: str | None = None,
-        attributes: Mapping[str, str] | None = None,
+        content_type: Optional[str] = None,
+        attributes: Optional[Mapping[str, str]] = None,
         expires_at: Expiry = None,
         **options: Unpack[CommitOptions],
     ) -> Committed:
@@ -188,8 +194,8 @@ class Ledger:
         self,
         prefix: Text = b"",
         *,
-        start: Text | None = None,
-        end: Text | None = None,
+        start: Optional[Text] = None,
+        end: Optional[Text] = None,
         reverse: bool = False,
         keys_only: bool = False,
         **options: Unpack[ReadOptions],
@@ -203,22 +209,21 @@ class Ledger:
         >>> [entry.text for entry in ledger.scan("user/")]
         ['ada', 'bob']
         """
-        stream = self._native.scan(
-            to_bytes(prefix), key_range(prefix, start, end), reverse, keys_only, reading(**options)
+        return self._native.scan(
+            _values.entry, to_bytes(prefix), key_range(prefix, start, end), reverse, keys_only, reading(**options)
         )
-        return _each(stream, _values.entry)
 
     def history(
         self, key: Text, *, oldest_first: bool = False, **options: Unpack[ReadOptions]
     ) -> Iterator[HistoryEntry]:
         """List every write of a key, the newest first. None is left out: that is proven."""
-        stream = self._native.history(to_bytes(key), oldest_first, reading(**options))
-        return _each(stream, _values.history_entry)
+        return self._native.history(_values.history_entry, to_bytes(key), oldest_first, reading(**options))
 
     def subscribe(self, start: int = 0, *, prefix: Text = b"", values: bool = True) -> Iterator[TransactionRecord]:
         """Follow the log from an index on: first the transactions that are there, then each new one.
 
-        It waits for new ones, and ends only with an error. To go on later, start at the last index plus 1.
+        It waits for new ones and never ends. After Ctrl-C or an error, the same iterator continues where it was. To go
+        on in another process, start at the last index plus 1.
 
         Arguments:
             start: The first log index.
@@ -229,7 +234,7 @@ class Ledger:
         >>> next(ledger.subscribe(written.index)).operations[0].value
         b'yes'
         """
-        return _each(self._native.subscribe(start, to_bytes(prefix), values), _values.transaction_record)
+        return self._native.subscribe(_values.transaction_record, start, to_bytes(prefix), values)
 
     def transaction(self, index: int) -> TransactionRecord:
         """Read the transaction at a log index."""
@@ -244,7 +249,7 @@ class Ledger:
         return self._native.state_receipt(to_bytes(key)).wait()
 
 
-def key_range(prefix: Text, start: Text | None, end: Text | None) -> tuple[bytes, bytes | None] | None:
+def key_range(prefix: Text, start: Optional[Text], end: Optional[Text]) -> Optional[tuple[bytes, Optional[bytes]]]:
     """Make a range of the bounds of a scan, if there are any."""
     if start is None and end is None:
         return None
@@ -253,9 +258,6 @@ def key_range(prefix: Text, start: Text | None, end: Text | None) -> tuple[bytes
     return to_bytes(start or b""), None if end is None else to_bytes(end)
 
 
-def _each(stream: _native.Stream[_A], name: Callable[[_A], _T]) -> Iterator[_T]:
-    while (chunk := stream.next().wait()) is not None:
-        answers, ended_by = chunk
-        yield from map(name, answers)
-        if ended_by is not None:
-            raise ended_by
+@functools.cache
+def _warn_once(message: str) -> None:
+    logging.getLogger("quorate").warning("%s", message)

@@ -1,8 +1,6 @@
 """Everything that can go wrong, grouped by what a caller can do about it."""
 
-from __future__ import annotations
-
-from typing import Any
+from typing import Any, Optional
 
 
 class QuorateError(Exception):
@@ -32,9 +30,9 @@ class RejectedError(QuorateError):
     """A stable word, such as ``precondition_failed``."""
     field: str
     """The part of the request that it is about; may be empty."""
-    precondition: int | None
+    precondition: Optional[int]
     """Which condition of the transaction does not hold, from 0."""
-    revision: int | None
+    revision: Optional[int]
     """The revision that the key of this condition has; 0 if it was never written."""
 
 
@@ -82,9 +80,9 @@ class ServerError(QuorateError):
 class UntrustedError(QuorateError):
     """An answer or a receipt is not proven: do not rely on it, and do not retry."""
 
-    endpoint: str | None
+    endpoint: Optional[str]
     """Which node gave the answer."""
-    evidence: str | None
+    evidence: Optional[str]
     """If somebody signed statements that contradict each other, the proof. Keep it: ``quorate evidence`` reads it."""
 
 
@@ -94,6 +92,10 @@ class NotAgreedError(QuorateError):
 
 class TrustStoreError(QuorateError):
     """What was trusted before cannot be read or written."""
+
+
+class ClosedError(QuorateError, RuntimeError):
+    """The client was closed, or the iterator was created before this process was forked."""
 
 
 class ConfigError(QuorateError, ValueError):

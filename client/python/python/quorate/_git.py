@@ -23,13 +23,28 @@ _SETTINGS = ("core.useReplaceRefs=false", "core.commitGraph=false", "core.fsmoni
 
 
 def head(folder: str | os.PathLike[str]) -> Commit:
-    """Read the commit that is checked out in a folder."""
+    """Read the commit that is checked out in a folder, which must be the top directory of a repository."""
+    _require_repository(folder)
     commit, _, ancestors = _git(folder, "rev-list", "HEAD", "--").decode().partition("\n")
     content = _git(folder, "cat-file", "commit", commit)
     try:
         return Commit(commit, content, ancestors)
     except ValueError as error:
         raise ValueError(f"git in {os.fspath(folder)}: {error}") from None
+
+
+def _require_repository(folder: str | os.PathLike[str]) -> None:
+    """Refuse a subdirectory, as ``immudb_wrapper`` does. Git would answer about the repository around it."""
+    # This is a bare repository, or the directory .git itself.
+    if _git(folder, "rev-parse", "--git-dir") == b".\n":
+        return
+    try:
+        # In worktrees and submodules, .git is a file that names the repository.
+        _git(folder, "rev-parse", "--resolve-git-dir", ".git")
+    except ValueError:
+        raise ValueError(
+            f"{os.fspath(folder)} is not a git repository, but a directory inside one: give its top directory"
+        ) from None
 
 
 def place(folder: str | os.PathLike[str]) -> str:

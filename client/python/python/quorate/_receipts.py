@@ -1,20 +1,14 @@
 """Receipts, verified offline."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Iterable
+from typing import Optional, Union
 
 from quorate import _native
 from quorate._settings import PathLike, policy_bytes
-from quorate._values import Receipt, time_of, to_bytes
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from quorate._values import Text
+from quorate._values import Receipt, Text, time_of, to_bytes
 
 
-def verify_receipt(receipt: str, policy: PathLike | Iterable[PathLike], *, key: Text | None = None) -> Receipt:
+def verify_receipt(receipt: str, policy: Union[PathLike, Iterable[PathLike]], *, key: Optional[Text] = None) -> Receipt:
     """Verify a receipt by a trust policy alone, without any server.
 
     With `key`, the receipt has to be about that key. So it can also prove that there was no value.

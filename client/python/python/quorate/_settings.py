@@ -1,31 +1,25 @@
 """The settings of a client: arguments, then the variables of the command line, then its context.
 
-What belongs to one cluster never meets the endpoints of another. So a context is used as a whole or not at all, and the
-variables are not looked at if a context is named as an argument.
+What belongs to one cluster never meets the endpoints of another. So the default context is not read if the endpoints
+are an argument, and the variables that describe a cluster are not read if a context is an argument. The native part
+reads variables and contexts with the code of the command line, and adds the timeout and known-only variables.
 """
 
 from __future__ import annotations
 
 import os
-import sys
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Union
+from typing import TYPE_CHECKING, Callable, Union
 
+from quorate import _native
 from quorate._errors import ConfigError
-
-if sys.version_info >= (3, 11):
-    import tomllib
-else:
-    import tomli as tomllib
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from quorate._shapes import Settings
+    from quorate._shapes import Saved, Settings
 
-PathLike = Union[str, "os.PathLike[str]"]
-
-DEFAULT_TIMEOUT = 10.0
+PathLike = Union[str, os.PathLike[str]]
 
 
 def resolve(
@@ -39,53 +33,78 @@ def resolve(
     cert_key: PathLike | None = None,
     trust_dir: PathLike | None = None,
     evidence_dir: PathLike | None = None,
-    timeout: float = DEFAULT_TIMEOUT,
+    timeout: float | None = None,
     plaintext: bool = False,
     known_only: bool = False,
 ) -> Settings:
     """Put the settings together and read the files that they name."""
-    variables = {} if context else _variables()
-    endpoints = endpoints or variables.get("ENDPOINTS", [])
-    saved = _context(context or variables.get("CONTEXT")) if context or not endpoints else {}
-    policies = _policy_files(policy or variables.get("POLICY") or saved.get("policy", []))
+
+    def given(name: str) -> str | None:
+        return None if context else variable(name)
+
+    nodes = _texts(endpoints or given("ENDPOINTS") or [])
+    policy = policy or given("POLICY")
+    policies = _policy_files(policy or [])
+    authority = _path(cacert or given("CACERT"))
+    name = context or given("CONTEXT")
+    # Variables that describe a cluster completely do not depend on a contexts file, unless a context is named too.
+    uses_context = context or (not endpoints and (name or not nodes or not policy))
+    file, name = (_contexts_file(), name) if uses_context else (None, None)
+    saved = _native.saved_context(file, name, nodes, policies, authority)
+    nodes = nodes or saved["endpoints"]
+    if not nodes:
+        raise ConfigError(
+            "no cluster is named: give endpoints=, set QUORATE_ENDPOINTS, or save a context with `quorate context add`"
+        )
+    policies = policies if policy else _policy_files(saved["policy"])
     if not policies:
         raise ConfigError(
             "there is no trust policy, so no answer can be verified: give policy=FILE or QUORATE_POLICY; "
             "`quorate init` and `quorate dev` write one"
         )
-    trust_dir = trust_dir or variables.get("TRUST_DIR") or saved.get("trust_dir") or default_trust_dir()
-    cacert = cacert or variables.get("CACERT") or saved.get("cacert") or _beside(policies[0], "authority.crt")
-    key, identity = _identity((api_key, None, cert, cert_key), variables, saved)
-    evidence_dir = evidence_dir or variables.get("EVIDENCE_DIR") or Path(trust_dir).parent / "evidence"
+    named_store = _path(trust_dir or given("TRUST_DIR")) or saved["trust_dir"]
+    store = named_store or _user_file("XDG_STATE_HOME", ".local/state", "trust")
+    authority = authority or saved["cacert"] or _beside(policies[0], "authority.crt")
+    key, identity = _identity(api_key, cert, cert_key, given, saved)
     return {
-        "endpoints": _words(endpoints or saved.get("endpoints", [])),
+        "endpoints": nodes,
         "policies": [_read(path) for path in policies],
-        "cacert": None if cacert is None else _read(cacert),
+        "cacert": None if authority is None else _read(authority),
         "identity": identity,
         "api_key": key,
-        "trust_dir": os.fspath(trust_dir),
-        "evidence_dir": os.fspath(evidence_dir),
+        "trust_dir": store,
+        "trust_dir_is_default": named_store is None,
+        "evidence_dir": _path(evidence_dir or given("EVIDENCE_DIR")) or (store and store.parent / "evidence"),
         "timeout": timeout,
-        "plaintext": plaintext or saved.get("plaintext", False),
+        "plaintext": plaintext or saved["plaintext"],
         "known_only": known_only,
     }
 
 
+def variable(name: str) -> str | None:
+    """Read ``QUORATE_<name>``. An empty one counts as unset, or raises `ConfigError` if that would weaken a check."""
+    return _native.variable(f"QUORATE_{name}")
+
+
 def _identity(
-    arguments: tuple[str | None, PathLike | None, PathLike | None, PathLike | None],
-    variables: dict[str, str],
-    saved: dict[str, Any],
-) -> tuple[str | None, tuple[bytes, bytes] | None]:
-    """Find the API key, or the certificate and its private key."""
+    api_key: str | None,
+    cert: PathLike | None,
+    cert_key: PathLike | None,
+    given: Callable[[str], str | None],
+    saved: Saved,
+) -> tuple[bytes | None, tuple[bytes, bytes] | None]:
+    """Find the API key, or the certificate and its private key. Variables have the order of the command line."""
     for key, key_file, certificate, private in (
-        arguments,
-        tuple(variables.get(name) for name in ("API_KEY", "API_KEY_FILE", "CERT", "CERT_KEY")),
-        tuple(saved.get(name) for name in ("api_key", "api_key_file", "cert", "cert_key")),
+        (api_key, None, cert, cert_key),
+        (None, None, given("CERT"), given("CERT_KEY")),
+        (None, given("API_KEY_FILE"), None, None),
+        (given("API_KEY"), None, None, None),
+        (None, saved["api_key_file"], saved["cert"], saved["cert_key"]),
     ):
         if key:
-            return key, None
+            return key.encode(), None
         if key_file:
-            return _read(key_file).decode(), None
+            return _read(key_file), None
         if certificate and private:
             return None, (_read(certificate), _read(private))
         if certificate or private:
@@ -110,14 +129,12 @@ def _policy_files(policy: PathLike | Iterable[PathLike]) -> list[Path]:
     return files
 
 
-def _words(endpoints: str | Iterable[str]) -> list[str]:
-    return (endpoints if isinstance(endpoints, str) else " ".join(endpoints)).replace(",", " ").split()
+def _texts(endpoints: str | Iterable[str]) -> list[str]:
+    return [endpoints] if isinstance(endpoints, str) else list(endpoints)
 
 
-def _variables() -> dict[str, str]:
-    """Find the variables of the command line. An empty one counts as unset."""
-    prefix = "QUORATE_"
-    return {name[len(prefix) :]: value for name, value in os.environ.items() if name.startswith(prefix) and value}
+def _path(path: PathLike | None) -> Path | None:
+    return None if path is None else Path(path)
 
 
 def _beside(path: Path, name: str) -> Path | None:
@@ -132,33 +149,15 @@ def _read(path: PathLike) -> bytes:
         raise ConfigError(f"cannot read {os.fspath(path)}: {error.strerror}") from error
 
 
-def _user_folder(variable: str, below_home: str) -> Path:
-    """Find a base directory of the XDG specification, by which a relative one counts as unset."""
-    base = Path(os.environ.get(variable) or "")
-    return (base if base.is_absolute() else Path.home() / below_home) / "quorate"
-
-
-def default_trust_dir() -> Path:
-    """Find the trust store that the command line uses, too."""
-    return _user_folder("XDG_STATE_HOME", ".local/state") / "trust"
-
-
-def _context(name: str | None) -> dict[str, Any]:
-    """Read a context that ``quorate context add`` or ``quorate dev`` saved; without a name, the default one."""
-    path = Path(os.environ.get("QUORATE_CONFIG") or _user_folder("XDG_CONFIG_HOME", ".config") / "contexts.toml")
+def _user_file(base_variable: str, below_home: str, name: str) -> Path | None:
+    """Find a file in a base directory of the XDG specification, by which a relative one counts as unset."""
+    base = Path(os.environ.get(base_variable) or "")
     try:
-        saved = tomllib.loads(path.read_text("utf-8-sig"))
-    except FileNotFoundError:
-        saved = {}
-    except (OSError, ValueError) as error:
-        raise ConfigError(f"cannot read the contexts in {path}: {error}") from error
-    name = name or saved.get("default")
-    if name is None:
-        raise ConfigError(
-            "no cluster is named: give endpoints=, set QUORATE_ENDPOINTS, or save a context with `quorate context add`"
-        )
-    contexts: dict[str, Any] = saved.get("contexts", {})
-    if name not in contexts:
-        raise ConfigError(f"there is no context {name!r} in {path}; known: {', '.join(contexts) or 'none'}")
-    found: dict[str, Any] = contexts[name]
-    return found
+        return (base if base.is_absolute() else Path.home() / below_home) / "quorate" / name
+    except (KeyError, RuntimeError):
+        # HOME is not set, and the user is not in the user database, as in many containers.
+        return None
+
+
+def _contexts_file() -> Path | None:
+    return _path(variable("CONFIG")) or _user_file("XDG_CONFIG_HOME", ".config", "contexts.toml")

@@ -1,5 +1,6 @@
 # What passes between Python and the native part. Only type checkers read this.
 
+from pathlib import Path
 from typing import Literal, TypedDict
 
 from quorate._values import KeyState
@@ -18,9 +19,20 @@ class Settings(TypedDict):
     policies: list[bytes]
     cacert: bytes | None
     identity: tuple[bytes, bytes] | None
-    api_key: str | None
-    trust_dir: str | None
-    evidence_dir: str | None
-    timeout: float
+    api_key: bytes | None
+    trust_dir: Path | None
+    trust_dir_is_default: bool
+    evidence_dir: Path | None
+    timeout: float | None
     plaintext: bool
     known_only: bool
+
+class Saved(TypedDict):
+    endpoints: list[str]
+    policy: list[Path]
+    cacert: Path | None
+    cert: Path | None
+    cert_key: Path | None
+    api_key_file: Path | None
+    trust_dir: Path | None
+    plaintext: bool

@@ -1,14 +1,11 @@
 """What calls return, and how their arguments are given."""
 
-from __future__ import annotations
-
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Literal, Optional, TypedDict, Union
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from quorate import _shapes
 
 Text = Union[str, bytes]
@@ -24,24 +21,24 @@ KeyState = Literal["present", "never_written", "deleted", "expired", "erased"]
 class ReadOptions(TypedDict, total=False):
     """How to read."""
 
-    at: int | None
+    at: Optional[int]
     """As of which log index. Default: the present."""
-    max_staleness: float | None
+    max_staleness: Optional[float]
     """By how many seconds the answer may be old, so that any node may give it. Default: it is up to date."""
-    timeout: float | None
+    timeout: Optional[float]
     """How many seconds the call may take."""
 
 
 class CommitOptions(TypedDict, total=False):
     """How to commit."""
 
-    idempotency_key: Text | None
+    idempotency_key: Optional[Text]
     """Names the request, so that it can be repeated, also by another process."""
     receipt: bool
     """Whether to return the proof."""
     certified: bool
     """Whether to wait until enough nodes have signed it. Otherwise the answer is not proven."""
-    timeout: float | None
+    timeout: Optional[float]
     """How many seconds the call may take."""
 
 
@@ -63,19 +60,19 @@ class Entry:
     """
 
     key: bytes
-    value: bytes | None
+    value: Optional[bytes]
     """``None`` if there is none, see `state`; or if only keys were asked for."""
     state: KeyState
-    index: int | None
+    index: Optional[int]
     """The log index of the newest write."""
     revision: int
     """How often the key was written; 0: never."""
-    expires_at: datetime | None
-    content_type: str | None
+    expires_at: Optional[datetime]
+    content_type: Optional[str]
     attributes: Mapping[str, str]
 
     @property
-    def text(self) -> str | None:
+    def text(self) -> Optional[str]:
         """The value as text."""
         return None if self.value is None else self.value.decode()
 
@@ -88,15 +85,15 @@ class HistoryEntry:
     """The log index of the transaction."""
     revision: int
     """The number of the write, from 1."""
-    time: datetime | None
+    time: Optional[datetime]
     deleted: bool
     """Whether it deleted the key."""
-    value: bytes | None
+    value: Optional[bytes]
     """``None`` if the write was a delete, or the value was erased."""
-    erased_at: int | None
+    erased_at: Optional[int]
     """The log index of the transaction that erased the value."""
-    expires_at: datetime | None
-    content_type: str | None
+    expires_at: Optional[datetime]
+    content_type: Optional[str]
     attributes: Mapping[str, str]
 
 
@@ -113,7 +110,7 @@ class Committed:
     """The new revision of each key, in the order of the writes."""
     known: bool
     """Whether it was committed before, by a request with the same idempotency key."""
-    receipt: str | None
+    receipt: Optional[str]
     """The proof, if it was asked for. Anybody can verify it offline, see `quorate.verify_receipt`."""
 
 
@@ -124,9 +121,9 @@ class Operation:
     kind: Literal["put", "delete", "erase"]
     key: bytes
     revision: int
-    value: bytes | None
-    expires_at: datetime | None
-    content_type: str | None
+    value: Optional[bytes]
+    expires_at: Optional[datetime]
+    content_type: Optional[str]
     attributes: Mapping[str, str]
 
 
@@ -136,7 +133,7 @@ class TransactionRecord:
 
     index: int
     time: datetime
-    author: str | None
+    author: Optional[str]
     """Who made the request, according to the leader at that time."""
     operations: tuple[Operation, ...]
 
@@ -148,8 +145,8 @@ class Receipt:
     index: int
     """The log index of the transaction; for a receipt about what a key holds, that of the last leaf before it."""
     time: datetime
-    author: str | None
-    values: Mapping[bytes, bytes | None]
+    author: Optional[str]
+    values: Mapping[bytes, Optional[bytes]]
     """The values by key; ``None`` where there was none, or the receipt does not show it."""
 
 
@@ -158,11 +155,11 @@ def time_of(micros: int) -> datetime:
     return _EPOCH + timedelta(microseconds=micros)
 
 
-def _optional_time(micros: int | None) -> datetime | None:
+def _optional_time(micros: Optional[int]) -> Optional[datetime]:
     return None if micros is None else time_of(micros)
 
 
-def micros_of(expiry: Expiry) -> int | None:
+def micros_of(expiry: Expiry) -> Optional[int]:
     """Make microseconds since 1970 of an expiry."""
     if expiry is None:
         return None
@@ -182,31 +179,38 @@ def to_bytes(text: Text) -> bytes:
     raise TypeError(f"expected str or bytes, not {type(text).__name__}")
 
 
+def key_list(keys: Iterable[Text]) -> list[bytes]:
+    """Encode several keys. A single one is refused, because iterating over it would give its characters."""
+    if isinstance(keys, (str, bytes, bytearray, memoryview)):
+        raise TypeError(f"keys must be a list of keys, not a single {type(keys).__name__}: write [key], or use get")
+    return [to_bytes(key) for key in keys]
+
+
 def reading(
-    *, at: int | None = None, max_staleness: float | None = None, timeout: float | None = None
-) -> tuple[int | None, float | None, float | None]:
+    *, at: Optional[int] = None, max_staleness: Optional[float] = None, timeout: Optional[float] = None
+) -> tuple[Optional[int], Optional[float], Optional[float]]:
     """Put the options of a read in their order."""
     return at, max_staleness, timeout
 
 
 def committing(
     *,
-    idempotency_key: Text | None = None,
+    idempotency_key: Optional[Text] = None,
     receipt: bool = False,
     certified: bool = True,
-    timeout: float | None = None,
-) -> tuple[bytes | None, float | None, bool, bool]:
+    timeout: Optional[float] = None,
+) -> tuple[Optional[bytes], Optional[float], bool, bool]:
     """Put the options of a commit in their order."""
     return None if idempotency_key is None else to_bytes(idempotency_key), timeout, certified, receipt
 
 
-def entry(answer: _shapes.EntryAnswer) -> Entry:
+def entry(answer: "_shapes.EntryAnswer") -> Entry:
     """Name the parts of an answer."""
     key, value, state, index, revision, expires_at, (content_type, attributes) = answer
     return Entry(key, value, state, index, revision, _optional_time(expires_at), content_type, dict(attributes))
 
 
-def history_entry(answer: _shapes.HistoryAnswer) -> HistoryEntry:
+def history_entry(answer: "_shapes.HistoryAnswer") -> HistoryEntry:
     """Name the parts of an answer."""
     index, revision, time, deleted, value, erased_at, expires_at, (content_type, attributes) = answer
     return HistoryEntry(
@@ -222,18 +226,18 @@ def history_entry(answer: _shapes.HistoryAnswer) -> HistoryEntry:
     )
 
 
-def committed(answer: _shapes.CommittedAnswer) -> Committed:
+def committed(answer: "_shapes.CommittedAnswer") -> Committed:
     """Name the parts of an answer."""
     index, size, time, revisions, known, receipt = answer
     return Committed(index, size, time_of(time), tuple(revisions), known, receipt)
 
 
-def transaction_record(answer: _shapes.TransactionAnswer) -> TransactionRecord:
+def transaction_record(answer: "_shapes.TransactionAnswer") -> TransactionRecord:
     """Name the parts of an answer."""
     index, time, author, operations = answer
     return TransactionRecord(index, time_of(time), author, tuple(_operation(each) for each in operations))
 
 
-def _operation(answer: _shapes.OperationAnswer) -> Operation:
+def _operation(answer: "_shapes.OperationAnswer") -> Operation:
     kind, key, revision, value, expires_at, (content_type, attributes) = answer
     return Operation(kind, key, revision, value, _optional_time(expires_at), content_type, dict(attributes))

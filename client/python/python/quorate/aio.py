@@ -1,7 +1,7 @@
 """The client for asyncio: the same calls as in `quorate`, to be awaited.
 
 >>> import asyncio
->>> async def main() -> list[str | None]:
+>>> async def main():
 ...     async with quorate.aio.Client() as client:
 ...         ledger = client.ledger()
 ...         await asyncio.gather(*(ledger.put(f"task/{n}", str(n)) for n in range(3)))
@@ -9,38 +9,34 @@
 >>> asyncio.run(main())
 ['0', '1', '2']
 
-Cancelling a call ends it. A write that was cancelled may have been done all the same.
+Cancelling a call ends it. A write that was cancelled may have been done all the same. An iterator continues
+after a cancelled step, and loses no item.
 """
 
-from __future__ import annotations
+from collections.abc import AsyncIterator, Iterable, Mapping
+from typing import Optional, TypeVar
 
-from typing import TYPE_CHECKING, Callable, TypeVar
-
-from quorate import _values
+from quorate import _native, _values
 from quorate._client import Connection, key_range
 from quorate._transaction import Transaction
-from quorate._values import committing, reading, to_bytes
-
-if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Iterable, Mapping
-
-    from typing_extensions import Self, Unpack
-
-    from quorate import _native
-    from quorate._values import (
-        CommitOptions,
-        Committed,
-        Entry,
-        Expiry,
-        HistoryEntry,
-        ReadOptions,
-        Text,
-        TransactionRecord,
-    )
+from quorate._typing import Self, Unpack
+from quorate._values import (
+    CommitOptions,
+    Committed,
+    Entry,
+    Expiry,
+    HistoryEntry,
+    ReadOptions,
+    Text,
+    TransactionRecord,
+    committing,
+    key_list,
+    reading,
+    to_bytes,
+)
 
 __all__ = ["Client", "Ledger"]
 
-_A = TypeVar("_A")
 _T = TypeVar("_T")
 
 
@@ -51,14 +47,16 @@ class Client(Connection):
         return self
 
     async def __aexit__(self, error: object, *_: object) -> None:
+        flush = self._native.disconnect()
         if error is None:
-            await self.flush()
+            await flush.start()
 
-    def ledger(self, name: str = "default") -> Ledger:
+    def ledger(self, name: Optional[str] = None) -> "Ledger":
         """As `quorate.Client.ledger`."""
+        name = _native.default_ledger() if name is None else name
         return Ledger(self._native.ledger(name), name)
 
-    async def create_ledger(self, name: str) -> Ledger:
+    async def create_ledger(self, name: str) -> "Ledger":
         """As `quorate.Client.create_ledger`."""
         await self._native.create_ledger(name).start()
         return self.ledger(name)
@@ -70,6 +68,10 @@ class Client(Connection):
     async def flush(self) -> None:
         """As `quorate.Client.flush`."""
         await self._native.flush().start()
+
+    async def close(self) -> None:
+        """As `quorate.Client.close`."""
+        await self._native.close().start()
 
 
 class Ledger:
@@ -85,8 +87,7 @@ class Ledger:
 
     async def get_many(self, keys: Iterable[Text], **options: Unpack[ReadOptions]) -> list[Entry]:
         """As `quorate.Ledger.get_many`."""
-        wanted = [to_bytes(key) for key in keys]
-        answers = await self._native.get_many(wanted, reading(**options)).start()
+        answers = await self._native.get_many(key_list(keys), reading(**options)).start()
         return [_values.entry(answer) for answer in answers]
 
     async def put(
@@ -94,8 +95,8 @@ class Ledger:
         key: Text,
         value: Text,
         *,
-        content_type: str | None = None,
-        attributes: Mapping[str, str] | None = None,
+        content_type: Optional[str] = None,
+        attributes: Optional[Mapping[str, str]] = None,
         expires_at: Expiry = None,
         **options: Unpack[CommitOptions],
     ) -> Committed:
@@ -118,28 +119,28 @@ class Ledger:
         self,
         prefix: Text = b"",
         *,
-        start: Text | None = None,
-        end: Text | None = None,
+        start: Optional[Text] = None,
+        end: Optional[Text] = None,
         reverse: bool = False,
         keys_only: bool = False,
         **options: Unpack[ReadOptions],
     ) -> AsyncIterator[Entry]:
         """As `quorate.Ledger.scan`."""
         stream = self._native.scan(
-            to_bytes(prefix), key_range(prefix, start, end), reverse, keys_only, reading(**options)
+            _values.entry, to_bytes(prefix), key_range(prefix, start, end), reverse, keys_only, reading(**options)
         )
-        return _each(stream, _values.entry)
+        return _Items(stream)
 
     def history(
         self, key: Text, *, oldest_first: bool = False, **options: Unpack[ReadOptions]
     ) -> AsyncIterator[HistoryEntry]:
         """As `quorate.Ledger.history`."""
-        stream = self._native.history(to_bytes(key), oldest_first, reading(**options))
-        return _each(stream, _values.history_entry)
+        stream = self._native.history(_values.history_entry, to_bytes(key), oldest_first, reading(**options))
+        return _Items(stream)
 
     def subscribe(self, start: int = 0, *, prefix: Text = b"", values: bool = True) -> AsyncIterator[TransactionRecord]:
         """As `quorate.Ledger.subscribe`."""
-        return _each(self._native.subscribe(start, to_bytes(prefix), values), _values.transaction_record)
+        return _Items(self._native.subscribe(_values.transaction_record, start, to_bytes(prefix), values))
 
     async def transaction(self, index: int) -> TransactionRecord:
         """As `quorate.Ledger.transaction`."""
@@ -154,10 +155,17 @@ class Ledger:
         return await self._native.state_receipt(to_bytes(key)).start()
 
 
-async def _each(stream: _native.Stream[_A], name: Callable[[_A], _T]) -> AsyncIterator[_T]:
-    while (chunk := await stream.next().start()) is not None:
-        answers, ended_by = chunk
-        for answer in answers:
-            yield name(answer)
-        if ended_by is not None:
-            raise ended_by
+class _Items(AsyncIterator[_T]):
+    """The items of a stream. This is not a generator, because the first cancellation would end one."""
+
+    def __init__(self, stream: "_native.Stream[_T]") -> None:
+        self._stream = stream
+
+    async def __anext__(self) -> _T:
+        while (item := self._stream.poll()) is None:
+            await self._stream.ready().start()
+        return item
+
+    async def aclose(self) -> None:
+        """End the iteration and the reading."""
+        self._stream.close()

@@ -23,8 +23,6 @@ True
 `quorate authenticate` and `quorate untrust` know the same records.
 """
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import json
@@ -34,26 +32,29 @@ import re
 import time
 import uuid
 from datetime import datetime
-from importlib.metadata import version
 from pathlib import Path
-from typing import IO, TYPE_CHECKING, Any, Callable, Union
+from typing import IO, Any, Callable, Optional, Union
 
 from quorate import _git, _native
 from quorate._client import Client
-from quorate._errors import QuorateError, UnavailableError
-from quorate._settings import DEFAULT_TIMEOUT
+from quorate._errors import (
+    FrozenError,
+    IdempotencyKeyReusedError,
+    InvalidArgumentError,
+    NotFoundError,
+    QuorateError,
+    RejectedError,
+    ServerError,
+    UnavailableError,
+)
+from quorate._settings import PathLike, variable
 from quorate._transaction import Transaction
-from quorate._values import Text, to_bytes
-
-if TYPE_CHECKING:
-    from quorate._values import Entry
+from quorate._values import Entry, Text, to_bytes
 
 __all__ = ["ImmudbWrapper"]
 
 Answer = dict[str, Any]
 """``id``, ``key``, ``value``, ``timestamp``, ``verified``, ``refkey`` and ``revision``; or ``error``."""
-
-PathLike = Union[str, "os.PathLike[str]"]
 
 _PIECE = 1 << 16
 _JSON = "application/json"
@@ -63,6 +64,9 @@ class ImmudbWrapper:
     """Notarizes files and commits, and authenticates them.
 
     Every answer is verified, and what was verified is remembered for the next one, also by the next process.
+
+    A result has an ``error`` if an artifact is not trusted, or the ledger rejects the request. As in
+    ``immudb_wrapper``, a refused key, an unknown ledger, an outage and a failed proof raise a `quorate.QuorateError`.
 
     Arguments:
         username: The signer in the records.
@@ -80,36 +84,36 @@ class ImmudbWrapper:
 
     def __init__(  # noqa: PLR0917
         self,
-        username: str | None = None,
-        password: str | None = None,
-        database: str | None = None,
-        immudb_address: str | None = None,
+        username: Optional[str] = None,
+        password: Optional[str] = None,
+        database: Optional[str] = None,
+        immudb_address: Optional[str] = None,
         root_service: object = None,
-        public_key_file: PathLike | None = None,
-        timeout: float | None = None,
-        max_grpc_message_length: int | None = None,  # noqa: ARG002
-        logger: logging.Logger | None = None,
+        public_key_file: Optional[PathLike] = None,
+        timeout: Optional[float] = None,
+        max_grpc_message_length: Optional[int] = None,  # noqa: ARG002
+        logger: Optional[logging.Logger] = None,
         max_retries: int = 5,
         retry_timeout: float = 10,
     ) -> None:
-        self.username = username or _setting("USERNAME")
+        self.username = username or _setting("USERNAME") or variable("SIGNER") or ""
         self._logger = logger or logging.getLogger(__name__)
         self._max_retries = max_retries
         self._retry_timeout = retry_timeout
+        self._has_connected = False
         client = Client(
             endpoints=immudb_address or _setting("ADDRESS") or None,
             policy=public_key_file or _setting("PUBLIC_KEY_FILE") or None,
             api_key=password or _setting("PASSWORD") or None,
             trust_dir=root_service if isinstance(root_service, (str, os.PathLike)) else None,
-            timeout=timeout or DEFAULT_TIMEOUT,
+            timeout=timeout or None,
         )
-        ledger = database or _setting("DATABASE") or os.environ.get("QUORATE_LEDGER") or "default"
-        self._ledger = client.ledger(ledger)
+        self._ledger = client.ledger(database or _setting("DATABASE") or None)
 
     @classmethod
     def get_version(cls) -> str:
         """Return the version of this package."""
-        return version("quorate")
+        return _native.VERSION
 
     @classmethod
     def read_only_username(cls) -> str:
@@ -144,17 +148,17 @@ class ImmudbWrapper:
             del units[0]
         return f"{value:.2f} {units[0]}{suffix}"
 
-    def notarize_file(self, file: PathLike, user_metadata: dict[str, Any] | None = None) -> Answer:
+    def notarize_file(self, file: PathLike, user_metadata: Optional[dict[str, Any]] = None) -> Answer:
         """Record a file as trusted, by its SHA-256."""
         digest, size = _hash_file(file)
         record = _native.file_record(_text(Path(file).name), self.get_size_format(size), digest, _text(self.username))
         return self.notarize(digest, _with_metadata(record, user_metadata or {}))
 
-    def authenticate_file(self, file: PathLike | IO[bytes]) -> Answer:
+    def authenticate_file(self, file: Union[PathLike, IO[bytes]]) -> Answer:
         """Return the record of a file, named or open, or an ``error`` if it is not trusted."""
         return self.authenticate(_hash_file(file)[0])
 
-    def notarize_git_repo(self, repo_path: PathLike, user_metadata: dict[str, Any] | None = None) -> Answer:
+    def notarize_git_repo(self, repo_path: PathLike, user_metadata: Optional[dict[str, Any]] = None) -> Answer:
         """Record the commit that is checked out as trusted.
 
         A second record is for ``quorate authenticate git://``, which names commits by another hash.
@@ -194,9 +198,9 @@ class ImmudbWrapper:
 
     def verified_set(self, key: Text, value: Any) -> Answer:
         """Write a value: a text, bytes, or what JSON can hold."""
-        return self._write({key: value})
+        return self._without_login(lambda: self._write({key: value}))
 
-    def verified_get(self, key: Text, revision: int | None = None) -> Answer:
+    def verified_get(self, key: Text, revision: Optional[int] = None) -> Answer:
         """Read a value, whatever it says: the newest, that of a revision from 1 on, or with -1 the one before."""
 
         def read() -> Answer:
@@ -209,7 +213,7 @@ class ImmudbWrapper:
                 entry = self._ledger.get(key, at=index)
             return self._first(_missing, [entry])
 
-        return self._attempt(read)
+        return self._without_login(lambda: self._attempt(read))
 
     def _write(self, values: dict[Any, Any]) -> Answer:
         transaction = Transaction()
@@ -227,7 +231,7 @@ class ImmudbWrapper:
 
         return self._attempt(write)
 
-    def _first(self, problem: Callable[[Entry], str | None], entries: list[Entry]) -> Answer:
+    def _first(self, problem: Callable[[Entry], Optional[str]], entries: list[Entry]) -> Answer:
         """Answer with the first entry that was ever written, if there is no problem with any that was."""
         entries = [entry for entry in entries if entry.revision] or entries[:1]
         problems = [said for entry in entries if (said := problem(entry))]
@@ -239,19 +243,50 @@ class ImmudbWrapper:
         return _answer(entry.key, _parse(entry.value), entry.index, entry.revision, written)
 
     def _attempt(self, call: Callable[[], Answer]) -> Answer:
-        for attempt in range(self._max_retries + 1):
+        """Make a call, and return an ``error`` only if the ledger rejects this request. Other failures are raised."""
+        try:
+            answer = self._retry(call)
+        except QuorateError as error:
+            if not _is_rejection(error):
+                raise
+            answer = self._failure(error)
+        self._has_connected = True
+        return answer
+
+    def _retry(self, call: Callable[[], Answer]) -> Answer:
+        for _ in range(self._max_retries):
             try:
                 return call()
             except UnavailableError as error:
-                failed: QuorateError = error
-                if attempt < self._max_retries:
-                    self._logger.warning("%s; trying again in %s s", error, self._retry_timeout)
-                    time.sleep(self._retry_timeout)
-            except QuorateError as error:
-                failed = error
-                break
-        self._logger.error("%s", failed)
-        return {"error": str(failed)}
+                self._logger.warning("%s; trying again in %s s", error, self._retry_timeout)
+                time.sleep(self._retry_timeout)
+        return call()
+
+    def _without_login(self, call: Callable[[], Answer]) -> Answer:
+        """Make a call for which ``immudb_wrapper`` does not log in again, so that an outage is an ``error``.
+
+        Its constructor logs in, and ours does not connect. So an outage is raised until a node has responded once.
+        """
+        try:
+            return call()
+        except (UnavailableError, ServerError) as error:
+            if not self._has_connected:
+                raise
+            return self._failure(error)
+
+    def _failure(self, error: QuorateError) -> Answer:
+        self._logger.error("%s", error)
+        return {"error": str(error)}
+
+
+def _is_rejection(error: QuorateError) -> bool:
+    """Say whether an error is about one request. In immudb, a wrong database is a failed login instead."""
+    if isinstance(error, (NotFoundError, RejectedError)):
+        return error.reason != "unknown_ledger"
+    if isinstance(error, InvalidArgumentError):
+        # Other fields come from the settings: the name of the ledger, or what the policy requires.
+        return error.field.startswith(("key", "writes"))
+    return isinstance(error, (FrozenError, IdempotencyKeyReusedError))
 
 
 def _setting(name: str) -> str:
@@ -270,7 +305,7 @@ def _answer(key: bytes, value: Any, index: int, revision: int, written: datetime
     }
 
 
-def _parse(value: bytes | None) -> Any:
+def _parse(value: Optional[bytes]) -> Any:
     """Read JSON; what is none stays a text, or bytes."""
     try:
         return json.loads(value or b"")
@@ -282,13 +317,13 @@ def _parse(value: bytes | None) -> Any:
         return value
 
 
-def _missing(entry: Entry) -> str | None:
+def _missing(entry: Entry) -> Optional[str]:
     if entry.value is not None:
         return None
     return "it was never notarized" if entry.state == "never_written" else f"its record is {entry.state}"
 
 
-def _judge(entry: Entry) -> str | None:
+def _judge(entry: Entry) -> Optional[str]:
     """Say why an artifact is not trusted. Records without a status are those of ``immudb_wrapper``, and mean trust."""
     record = _parse(entry.value)
     if entry.value is None or not isinstance(record, dict):
@@ -297,7 +332,7 @@ def _judge(entry: Entry) -> str | None:
     return _native.check_record(entry.key.decode(errors="replace"), digest, status, _text(record.get("Signer") or ""))
 
 
-def _time_in_immudb(entry: Entry) -> datetime | None:
+def _time_in_immudb(entry: Entry) -> Optional[datetime]:
     """Say when an imported record was first written. SBOMs give that as the time of the build."""
     try:
         return datetime.fromisoformat(entry.attributes["immudb.time"].replace("Z", "+00:00"))
@@ -327,7 +362,7 @@ def _folder_size(folder: PathLike) -> int:
     return total
 
 
-def _hash_file(file: PathLike | IO[bytes]) -> tuple[str, int]:
+def _hash_file(file: Union[PathLike, IO[bytes]]) -> tuple[str, int]:
     """Hash a file from its beginning, in pieces, while other threads run."""
     if isinstance(file, (str, os.PathLike)):
         with Path(file).open("rb", buffering=0) as opened:
