@@ -10,7 +10,8 @@ use crate::args::{Global, without_empty_variables};
 use crate::commands::{
     access, audit, authenticate, backup, bench, certificates, checkpoint, completions, console, context,
     delete, doctor, erase, evidence, get, health, history, import, init, inspect, ledger, list, login,
-    manual, member, metrics, notarize, plan, policy, put, scan, signer, status, tx, untrust, verify, watch,
+    manual, member, metrics, notarize, notary, plan, policy, put, scan, signer, status, tx, untrust, verify,
+    watch,
 };
 #[cfg(feature = "server")]
 use crate::commands::{dev, downgrade, join, recover, server};
@@ -77,6 +78,7 @@ enum Command {
     Unsupport(untrust::Args),
     Inspect(inspect::Args),
     List(list::Args),
+    Notary(notary::Args),
 
     Init(init::Args),
     #[cfg(feature = "server")]
@@ -146,6 +148,7 @@ impl Cli {
             Command::Unsupport(args) => untrust::unsupport(global, args),
             Command::Inspect(args) => inspect::run(global, args),
             Command::List(args) => list::run(global, args),
+            Command::Notary(args) => notary::run(global, args),
             Command::Init(args) => init::run(global, args),
             #[cfg(feature = "server")]
             Command::Server(args) => server::run(global, args),

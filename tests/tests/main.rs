@@ -20,6 +20,7 @@ mod signing_keys;
 mod small_files;
 mod streams;
 mod subscribe;
+mod verdicts;
 
 // Nodes that fail.
 mod catch_up;

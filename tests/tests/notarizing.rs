@@ -18,7 +18,7 @@ const CHECK: &str = "quorate authenticate --detailed-exit-codes";
 fn the_commands_of_the_page_work() {
     let cluster = Cluster::start(1);
     let shell = Shell::of(&cluster).with("SBOMS", house::root().join("apps/notary/tests/sboms"));
-    run(&shell, 0, r#"mkdir dist && echo app > dist/app && cp "$SBOMS"/* ."#);
+    run(&shell, 0, r#"mkdir dist && echo app > dist/app && cp "$SBOMS"/app.* ."#);
     let page = fs::read_to_string(house::root().join("docs/notarizing.md")).unwrap();
     for (_, line) in code_lines(&page).into_iter().filter(|(kind, _)| *kind == "sh") {
         run(&shell, line.split_once("exit code ").map_or(0, |(_, code)| code.parse().unwrap()), line);

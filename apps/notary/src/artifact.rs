@@ -86,9 +86,10 @@ impl Artifact {
         Self { aliases: vec![Identity::Package(package)], ..artifact }
     }
 
-    /// The package of a component that is known by its SHA-256: it may be untrusted by its name.
-    pub fn package(&self) -> Option<Self> {
-        Some(Self::from_package(Package::parse(self.metadata.get(PURL)?)?, Kind::Component))
+    /// The identity that [`Artifact::sha256`] is the key of.
+    pub fn identity(&self) -> Identity {
+        let package = self.aliases.iter().find(|alias| alias.key() == Some(self.sha256));
+        package.cloned().unwrap_or(Identity::Digest(self.sha256))
     }
 
     /// Its key in a ledger: 64 lowercase hex digits.

@@ -42,6 +42,22 @@ pub enum Error {
     /// An SBOM was supplied, but all artifacts are components.
     #[error("the SBOM has no artifact to be attached to")]
     SbomWithoutSubject,
+    /// The ledger's [`RetrustPolicy`](crate::RetrustPolicy) forbids the change.
+    #[error(
+        "{name}{} untrusted, and this ledger lifts an untrust only on explicit request",
+        if *others == 0 { " is".to_owned() } else { format!(" and {others} more are") }
+    )]
+    RetrustRequired {
+        /// The name of the first untrusted artifact.
+        name: String,
+        /// The number of further ones.
+        others: usize,
+    },
+    /// The ledger's [`RetrustPolicy`](crate::RetrustPolicy) requires a check that the caller has no permission for.
+    #[error(
+        "this ledger lifts an untrust only on explicit request, and the caller may not read it to check for one"
+    )]
+    CannotCheckUntrusts,
     /// The stored SBOM no longer has this digest.
     #[error("the SBOM under sbom/{0}/ is not the one that was attached: a part was changed or deleted")]
     SbomChanged(String),

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use quorate_core::hash::Hash;
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 use crate::package::Package;
 
@@ -41,6 +42,21 @@ impl Identity {
             Self::Commit(_) => None,
         }
     }
+
+    pub(crate) const fn is_digest(&self) -> bool {
+        matches!(self, Self::Digest(_))
+    }
+
+    /// The identities that this one contains: the version in a package URL can be an image digest or a commit id.
+    pub(crate) fn implied(&self) -> Vec<Self> {
+        let Self::Package(package) = self else { return Vec::new() };
+        package
+            .digest()
+            .map(Self::Digest)
+            .into_iter()
+            .chain(package.commit_id().and_then(Self::commit))
+            .collect()
+    }
 }
 
 impl fmt::Display for Identity {
@@ -50,5 +66,17 @@ impl fmt::Display for Identity {
             Self::Package(package) => package.fmt(f),
             Self::Commit(id) => write!(f, "git:{id}"),
         }
+    }
+}
+
+impl Serialize for Identity {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+impl<'de> Deserialize<'de> for Identity {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Self::parse(&String::deserialize(deserializer)?).ok_or_else(|| de::Error::custom("not an identity"))
     }
 }

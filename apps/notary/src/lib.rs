@@ -1,7 +1,8 @@
 //! Notarizes and authenticates artifacts in a Quorate ledger: files, directories, commits, images and packages.
 //!
 //! An [`Artifact`] is hashed locally. Only its SHA-256 and a [`Record`] are written to the ledger, under a key of 64 lowercase
-//! hex digits, so artifacts with the same bytes share one record. The latest record determines the [`Verdict`].
+//! hex digits, so artifacts with the same bytes share one record. An artifact can have other identities too, and fails if any of
+//! them is untrusted: see [`rule`].
 //!
 //! Start with [`Artifacts`], which finds and hashes artifacts, and pass them to a [`Notary`]. The two steps are separate so that
 //! an unreadable file is reported before anything is written. `examples/notarize.rs` is a complete application.
@@ -33,7 +34,9 @@ mod notary;
 #[cfg(feature = "client")]
 mod observer;
 mod package;
+mod python_json;
 mod record;
+pub mod rule;
 #[cfg(feature = "sbom")]
 mod sbom;
 #[cfg(feature = "client")]
@@ -54,9 +57,9 @@ pub use verdict::{Outcome, Verdict};
 pub use {
     error::{Error, GitError, ImageError, SourceError},
     notary::{
-        Assessment, Authentication, Claim, Filter, Finding, Inspection, ListedRecord, NotarizeOptions,
-        Notary, Recorded, Records, Requirements, receipt_file,
+        Assessment, Authentication, Claim, Filter, Finding, Inspection, ListedRecord, Migration,
+        NotarizeOptions, Notary, Recorded, Records, Requirements, RetrustPolicy, receipt_file,
     },
     observer::{Notice, Observer, Skipped, Stage},
-    source::{Artifacts, Source},
+    source::{Artifacts, Source, Unchecked},
 };

@@ -5,6 +5,8 @@ use std::path::PathBuf;
 
 use crate::artifact::Artifact;
 use crate::record::Status;
+use crate::rule::Withdrawal;
+use crate::verdict::Verdict;
 
 /// Receives reports while an operation runs. The stages of one operation do not overlap. `()` ignores all reports.
 pub trait Observer: Send + Sync {
@@ -54,15 +56,40 @@ pub enum Notice {
     Skipped(Skipped),
     /// The SBOM that is being attached has no components.
     EmptySbom(PathBuf),
-    /// This many components were not notarized because their keys have been written before.
+    /// This many components were not notarized because they have a record already, or are untrusted.
     ComponentsKept(usize),
     /// One of the components that were kept is not trusted.
     ComponentNotTrusted {
         /// The component.
         component: Artifact,
-        /// Its status, if it has a valid record.
-        status: Option<Status>,
+        /// The verdict for its own key.
+        verdict: Verdict,
     },
+    /// An SBOM has a component without a name, a package URL or a SHA-256.
+    UnnamedComponent {
+        /// Where the document came from.
+        sbom: String,
+        /// How to find the component in it.
+        component: String,
+    },
+    /// A record replaced an untrust, although the caller did not ask for that.
+    UntrustLifted {
+        /// The name of the artifact.
+        name: String,
+        /// Its previous verdict.
+        was: Verdict,
+        /// The status that was recorded.
+        now: Status,
+    },
+    /// An artifact does not pass after it was notarized, because another of its identities is withdrawn.
+    StillWithdrawn {
+        /// The name of the artifact.
+        name: String,
+        /// The other identity.
+        withdrawal: Withdrawal,
+    },
+    /// This many records were replaced by a caller that may not read them, so they may have been untrusts.
+    ReplacedUnread(usize),
 }
 
 /// Counts the directory entries that were not hashed.

@@ -15,10 +15,14 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use quorate_core::hash::Hash;
 use quorate_core::receipt::{self, NamedBy};
 use serde::{Deserialize, Serialize};
 
-use crate::artifact::{Artifact, Kind};
+use crate::artifact::{Artifact, Kind, PURL};
+use crate::identity::Identity;
+use crate::package::Package;
+use crate::python_json;
 
 /// The status that a record assigns to its artifact.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -91,6 +95,8 @@ impl Record {
     pub const CONTENT_TYPE: &'static str = "application/json";
     /// Metadata: the name of the artifact that the status was given to, where that is not the record's name.
     const STATUS_NAME: &'static str = "status.name";
+    /// Metadata: see [`Record::wrapper_key`].
+    pub(crate) const WRAPPER_KEY: &'static str = "git.record";
 
     /// A record about this artifact. Attributes that are given replace those that were found.
     pub fn new(artifact: &Artifact, status: Status, signer: &str, attributes: &[(String, String)]) -> Self {
@@ -142,6 +148,25 @@ impl Record {
         id.as_str().filter(|_| self.kind == Kind::Git.word())
     }
 
+    /// The key of the second record that the Python package writes for a commit: see [`crate::wrapper`].
+    pub fn wrapper_key(&self) -> Option<Hash> {
+        let key = self.metadata.get(Self::WRAPPER_KEY).filter(|_| self.kind == Kind::Git.word())?;
+        Hash::from_hex(key.as_str()?).ok()
+    }
+
+    /// The identities that the record states. They are the writer's claim, so they can only withdraw trust.
+    pub fn identities(&self) -> Vec<Identity> {
+        let text = |name| self.metadata.get(name)?.as_str();
+        let mut names = [self.name.as_str(), self.status_name()].into_iter().filter_map(Package::parse);
+        let own = names.find(|package| package.key().to_string() == self.hash);
+        let manifest = text("image.manifest").and_then(|digest| digest.strip_prefix("sha256:"));
+        let digests = [self.wrapper_key(), manifest.and_then(|hex| Hash::from_hex(hex).ok())];
+        let packages =
+            [own, text(PURL).and_then(Package::parse)].into_iter().flatten().map(Identity::Package);
+        let commit = self.commit_id().and_then(Identity::commit);
+        packages.chain(digests.into_iter().flatten().map(Identity::Digest)).chain(commit).collect()
+    }
+
     /// Encodes the record as it is stored in the ledger.
     pub fn to_bytes(&self) -> Vec<u8> {
         serde_json::to_vec(self).expect("a record contains only JSON values under string keys")
@@ -155,15 +180,14 @@ impl Record {
 
     /// Reads a value; `None` if it is not a record about the artifact with this key.
     pub fn read(key: &[u8], value: &[u8]) -> Option<Self> {
-        let record: Self = serde_json::from_slice(value).ok()?;
+        let repaired = || serde_json::from_str(&python_json::repair(value)?).ok();
+        let record: Self = serde_json::from_slice(value).ok().or_else(repaired)?;
         (record.hash.as_bytes() == key).then_some(record)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use quorate_core::hash::Hash;
-
     use super::*;
 
     fn artifact() -> Artifact {

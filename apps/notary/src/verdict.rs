@@ -1,7 +1,6 @@
-//! The rule that decides whether an artifact may be used.
+//! Verdicts, and the verdict for a single record. [`crate::rule`] combines the records of all identities of an artifact.
 //!
-//! Only the current value of the artifact's key counts. Additional requirements can reject a trusted artifact, but never change
-//! any other verdict.
+//! Additional requirements can reject a trusted artifact, but never change any other verdict.
 
 use serde::Serialize;
 
@@ -13,7 +12,7 @@ use crate::record::{Record, Status};
 pub enum Verdict {
     /// The artifact is recorded as trusted and meets all requirements.
     Trusted,
-    /// The artifact is recorded as untrusted.
+    /// The artifact is recorded as untrusted, or its record was erased.
     Untrusted,
     /// The artifact is recorded as no longer maintained.
     Unsupported,
@@ -78,6 +77,11 @@ impl Verdict {
             Self::Untrusted | Self::Invalid => Outcome::Untrusted,
             Self::Unknown | Self::OtherSigner | Self::OtherAuthor | Self::NoSbom => Outcome::Unknown,
         }
+    }
+
+    /// Whether the verdict counts against every other identity of the artifact.
+    pub const fn is_withdrawn(self) -> bool {
+        matches!(self.outcome(), Outcome::Untrusted | Outcome::Unsupported)
     }
 
     /// The stable name that is used in JSON output.

@@ -8,10 +8,6 @@ use quorate_core::hash::{Hash, sha256};
 
 use crate::artifact::{Artifact, Kind};
 use crate::record::{Record, Status};
-use crate::verdict::Verdict;
-
-/// The metadata in a commit's own record that holds the wrapper's key for the commit.
-pub const LINK: &str = "git.record";
 
 /// A record in the wrapper's format, as JSON. `size` is formatted, such as `2.62 KB`. The caller may add metadata.
 pub fn record(name: &str, kind: Kind, size: &str, key: &str, signer: &str) -> String {
@@ -24,18 +20,7 @@ pub fn record(name: &str, kind: Kind, size: &str, key: &str, signer: &str) -> St
 
 /// The commit's own record, linked to the wrapper's record under `key`.
 pub fn linking_record(commit: &Artifact, key: Hash, signer: &str) -> Record {
-    Record::new(commit, Status::Trusted, signer, &[(LINK.to_owned(), key.to_string())])
-}
-
-/// The key that must also be read before a commit with this record is trusted.
-pub fn link(record: &Record) -> Option<Hash> {
-    let key = record.metadata.get(LINK).filter(|_| record.status == Status::Trusted)?;
-    Hash::from_hex(key.as_str()?).ok()
-}
-
-/// Whether the verdict under a [`link`] replaces the commit's own. A deleted record does; a key that was never written does not.
-pub fn overrules(linked: Verdict, was_written: bool) -> bool {
-    was_written && linked != Verdict::Trusted
+    Record::new(commit, Status::Trusted, signer, &[(Record::WRAPPER_KEY.to_owned(), key.to_string())])
 }
 
 /// Why [`check`] does not trust a value.
@@ -54,7 +39,7 @@ pub enum CheckError {
     },
 }
 
-/// The wrapper's rule, which is more lenient than [`Verdict::of`] because the wrapper can notarize any value: a value is
+/// The wrapper's rule, which is more lenient than [`Verdict::of`](crate::Verdict::of) because the wrapper can notarize any value: a value is
 /// trusted unless its `Hash` or `Status` field says otherwise. `None` stands for a missing field.
 ///
 /// The caller extracts the fields. Python writes JSON that `serde_json` rejects, such as `NaN`, and a parse error here would
@@ -140,7 +125,7 @@ fn quote(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::commit;
+    use crate::verdict::Verdict;
 
     const OBJECT: &[u8] =
         b"tree t\nauthor \xc3\x85 <a@b> 0 -0130\ncommitter C <c@d> 1 +0000\ngpgsig x\xff\n y\n\nm\xff\n";
@@ -154,16 +139,6 @@ mod tests {
         );
         assert_eq!(describe_commit("id", OBJECT, "p\nq\n").unwrap(), expected);
         assert_eq!(describe_commit("id", b"tree t\n\nm", ""), None);
-    }
-
-    #[test]
-    fn either_record_of_a_commit_can_withdraw_trust() {
-        let key = commit_key("{}");
-        let own = linking_record(&commit::artifact("id", OBJECT), key, "me");
-        assert_eq!((link(&own), own.commit_id()), (Some(key), Some("id")));
-        assert_eq!(link(&own.with_status(Status::Untrusted, "me", &[])), None);
-        assert!(overrules(Verdict::Untrusted, true) && overrules(Verdict::Unknown, true));
-        assert!(!overrules(Verdict::Trusted, true) && !overrules(Verdict::Unknown, false));
     }
 
     #[test]

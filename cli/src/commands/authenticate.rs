@@ -21,7 +21,9 @@ use crate::session::{Session, online};
 #[command(after_help = "\
 Exit code 0 only if all of them are; otherwise 4, and those that are not are listed with the reason.
 An artifact with one changed bit is another one, and unknown. Files with the same bytes have one
-record; the answer names the file that it was made for.
+record; the result names the file that it was made for. An artifact fails if any of its identities
+is untrusted. A directory fails if it contains a special file, or a symbolic link to something that
+is not checked itself.
 
   quorate authenticate release.tar.gz --author ci
   quorate authenticate dist/ --receipt-dir receipts/
@@ -76,6 +78,8 @@ struct Document {
     demanded_signer: Option<String>,
     demanded_author: Option<String>,
     artifacts: Vec<Answer>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    unchecked: Vec<UncheckedEntry>,
     not_trusted: String,
     seconds: String,
     verified: bool,
@@ -94,6 +98,15 @@ struct Answer {
     /// The artifact whose attached SBOM lists it.
     #[serde(skip_serializing_if = "Option::is_none")]
     component_of: Option<String>,
+    /// The other identity whose record decided the status.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    withdrawn_as: Option<String>,
+}
+
+#[derive(Debug, Serialize)]
+struct UncheckedEntry {
+    name: String,
+    reason: String,
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
@@ -125,9 +138,10 @@ fn report(
     elapsed: Duration,
 ) -> Result<Exit, CliError> {
     let checkpoint = authentication.checkpoint.as_deref();
-    let rows = &authentication.findings;
-    let not_trusted = rows.iter().filter(|row| row.assessment.verdict != Verdict::Trusted).count();
-    let refused = rows.iter().filter(|row| row.outcome != Outcome::Passed).count();
+    let (rows, unchecked) = (&authentication.findings, &authentication.unchecked);
+    let not_trusted =
+        rows.iter().filter(|row| row.assessment.verdict != Verdict::Trusted).count() + unchecked.len();
+    let refused = rows.iter().filter(|row| row.outcome != Outcome::Passed).count() + unchecked.len();
     let verdict = authentication.outcome();
     let document = Document {
         ledger: session.ledger_name.clone(),
@@ -136,6 +150,13 @@ fn report(
         demanded_signer: args.signer.clone(),
         demanded_author: args.author.clone(),
         artifacts: rows.iter().map(|row| entry(row, args)).collect(),
+        unchecked: unchecked
+            .iter()
+            .map(|entry| UncheckedEntry {
+                name: entry.path.display().to_string(),
+                reason: entry.reason.clone(),
+            })
+            .collect(),
         not_trusted: not_trusted.to_string(),
         seconds: time::seconds_exact(elapsed),
         verified: checkpoint.is_some(),
@@ -144,7 +165,7 @@ fn report(
     };
     session.output.result("authentication", &document, |_| {
         let proof = text::proof(checkpoint);
-        let count = text::count(rows.len(), "artifact");
+        let count = text::count(rows.len() + unchecked.len(), "artifact");
         let allowed = text::thousands(not_trusted - refused);
         let summary = match (refused, not_trusted - refused) {
             (0, 0) => format!("authenticated {count}: all trusted"),
@@ -152,8 +173,11 @@ fn report(
             (_, 0) => format!("{} of {count} NOT trusted", text::thousands(refused)),
             _ => format!("{} of {count} NOT trusted, besides {allowed} allowed", text::thousands(refused)),
         };
-        format!("{}{summary}, in {}; {proof}\n", table(rows), time::seconds(elapsed))
+        format!("{}{summary}, in {}; {proof}\n", table(authentication), time::seconds(elapsed))
     })?;
+    if !unchecked.is_empty() {
+        session.output.hint("name a link itself to check its target, or leave it out with --exclude");
+    }
     Ok(match (verdict, args.detailed_exit_codes) {
         (Outcome::Passed, _) => Exit::Done,
         (_, false) => Exit::NotFound,
@@ -174,13 +198,20 @@ fn entry(row: &Finding, args: &Args) -> Answer {
         claimed_signer: assessment.claimed_signer.clone(),
         index: assessment.written.map(|(index, _)| index.to_string()),
         revision: assessment.written.map(|(_, revision)| revision.to_string()),
-        receipt: directory.map(|directory| receipt_file(directory, &artifact.key()).display().to_string()),
+        receipt: directory
+            .map(|directory| receipt_file(directory, &assessment.key.to_string()).display().to_string()),
     };
-    Answer { artifact, recorded_as: assessment.recorded_as.clone(), component_of: row.component_of.clone() }
+    Answer {
+        artifact,
+        recorded_as: assessment.recorded_as.clone(),
+        component_of: row.component_of.clone(),
+        withdrawn_as: assessment.withdrawn_as.as_ref().map(ToString::to_string),
+    }
 }
 
 /// The artifacts that do not pass; if there are few, the others too.
-fn table(rows: &[Finding]) -> String {
+fn table(authentication: &Authentication) -> String {
+    let rows = &authentication.findings;
     let all = rows.len() <= LISTED;
     let mut table = Table::new(["STATUS", "NAME", "SIGNER (CLAIMED)", "WHY", "SHA-256"]);
     for Finding { artifact, assessment, component_of, .. } in
@@ -195,6 +226,9 @@ fn table(rows: &[Finding]) -> String {
             &assessment.reason,
             &artifact.key(),
         ]);
+    }
+    for entry in &authentication.unchecked {
+        table.row(["unchecked", &entry.path.display().to_string(), "", &entry.reason, ""]);
     }
     table.to_string()
 }
@@ -212,7 +246,13 @@ mod tests {
             verdict: Outcome::Passed,
             demanded_signer: None,
             demanded_author: None,
-            artifacts: vec![Answer { artifact: golden::artifact(), recorded_as: None, component_of: None }],
+            artifacts: vec![Answer {
+                artifact: golden::artifact(),
+                recorded_as: None,
+                component_of: None,
+                withdrawn_as: None,
+            }],
+            unchecked: Vec::new(),
             not_trusted: "0".into(),
             seconds: "0.213".into(),
             verified: true,

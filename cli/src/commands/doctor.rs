@@ -17,6 +17,7 @@ use crate::session::Session;
 
 #[cfg(feature = "server")]
 mod node;
+mod untrusts;
 
 /// Find out what is wrong with a node or a cluster
 #[derive(Debug, clap::Args)]
@@ -24,7 +25,7 @@ mod node;
 With --config, run it on the node's machine as the node's user: it checks configuration, keys, data
 directory, disk (file system, space, time of a sync), kernel, certificates and ports, and then the
 cluster. The node may be running or stopped; nothing is changed. Without --config it checks only the
-cluster, as a client sees it.
+cluster, as a client sees it, and whether a ledger that you may read needs `quorate notary migrate`.
 
 Each line is a check: ok, warn or fail; what to do about it follows below. Exit code 0 if nothing
 failed, 1 if something did, 10 if the replicas do not show one history.
@@ -76,7 +77,12 @@ async fn examine(global: &Global, args: &Args) -> Result<Diagnosis, CliError> {
         Some(_) => return Err(crate::client_only::unavailable("doctor --config")),
         None => {
             let session = Session::open(global)?;
-            diagnosis::examine(&session.client, session.ledger_name.as_str(), None).await
+            let mut diagnosis = diagnosis::examine(&session.client, session.ledger_name.as_str(), None).await;
+            // Reads from a failing cluster would only delay the report.
+            if diagnosis.findings.iter().all(|finding| finding.verdict != Verdict::Fail) {
+                diagnosis.findings.extend(untrusts::examine(&session).await);
+            }
+            diagnosis
         }
     };
     diagnosis.findings.extend(operator(global, &clock));

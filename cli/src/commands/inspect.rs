@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use quorate_client::HistoryEntry;
 use quorate_client::files::write_atomically;
-use quorate_notary::{Inspection, Record};
+use quorate_notary::{Inspection, Record, Verdict};
 use serde::Serialize;
 
 use crate::args::{Global, TimeRangeArgs};
@@ -48,6 +48,9 @@ struct Document {
     writes: Vec<Item>,
     /// For an artifact: each record, newest first.
     notarizations: Vec<Artifact>,
+    /// For an artifact: its verdict over all identities.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    status_now: Option<&'static str>,
     verified: bool,
     checkpoint: Option<Checkpoint>,
 }
@@ -87,6 +90,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
                     Some(Artifact::of_record(record.as_ref()?, entry.index, entry.revision))
                 })
                 .collect(),
+            status_now: inspection.finding.as_ref().map(|finding| finding.assessment.verdict.word()),
             verified: read.checkpoint.is_some(),
             checkpoint: read.checkpoint.as_deref().map(Checkpoint::of),
         };
@@ -107,8 +111,14 @@ fn table(inspection: &Inspection, writes: &[(HistoryEntry, Option<Record>)]) -> 
     }
     // The latest record may lie outside of the times that were asked for.
     let present = inspection.record();
-    if let Some(present) = &present {
-        shown.push_str(&format!("status now: {}\n", present.status.word()));
+    match (inspection.finding.as_ref().map(|finding| &finding.assessment), &present) {
+        (Some(it), _)
+            if it.withdrawn_as.is_some() || (present.is_none() && it.verdict == Verdict::Untrusted) =>
+        {
+            shown.push_str(&format!("status now: {} ({})\n", it.verdict.word(), text::line(&it.reason)));
+        }
+        (_, Some(present)) => shown.push_str(&format!("status now: {}\n", present.status.word())),
+        (_, None) => {}
     }
     if let Some(newest) = present.as_ref().or_else(|| writes.iter().find_map(|(_, record)| record.as_ref())) {
         shown.push_str(&format!(
@@ -156,6 +166,7 @@ mod tests {
             now: item(),
             writes: Vec::new(),
             notarizations: vec![artifact()],
+            status_now: None,
             verified: true,
             checkpoint: None,
         };

@@ -40,6 +40,7 @@ pub(crate) mod manual;
 pub(crate) mod member;
 pub(crate) mod metrics;
 pub(crate) mod notarize;
+pub(crate) mod notary;
 pub(crate) mod plan;
 pub(crate) mod policy;
 pub(crate) mod put;

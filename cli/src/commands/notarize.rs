@@ -22,7 +22,8 @@ pub(super) const LISTED: usize = 20;
 #[command(after_help = "\
 Artifacts are hashed on this machine. Only their hash, name and size are recorded, and what you say
 about them. All are hashed before anything is written. Components of an SBOM that have a record keep
-it, so sbom://FILE never makes one trusted again.
+it, so sbom://FILE never makes one trusted again. Notarizing any other untrusted artifact lifts the
+untrust with a warning, unless the ledger requires --retrust (`quorate notary settings`).
 
   quorate notarize release.tar.gz --attr build=4711 --signer build@example.org
   quorate notarize dist/ --receipt-dir receipts/
@@ -46,6 +47,10 @@ pub(crate) struct Args {
     /// Save a receipt for each artifact here, as SHA256.tlog-proof
     #[arg(long, value_name = "DIR")]
     receipt_dir: Option<PathBuf>,
+
+    /// Trust the artifacts again if they are untrusted
+    #[arg(long)]
+    retrust: bool,
 }
 
 /// The documents `notarization` and `retraction`.
@@ -72,6 +77,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             claim: args.record.claim(),
             sbom: args.sbom.clone(),
             receipt_dir: args.receipt_dir.clone(),
+            retrust: args.retrust,
         };
         let recorded = session.notary().notarize(&artifacts, &options).await?;
         report(session, &recorded, &options.claim, args.receipt_dir.as_deref(), watch.elapsed())

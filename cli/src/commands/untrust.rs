@@ -12,9 +12,10 @@ use crate::session::online;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Appends a record; the artifacts and their earlier records stay as they are, and so do name and
-metadata. Files with the same bytes have one record: one that was recorded under another name is no
-longer trusted either, and `authenticate` then names the file that was given here. It works for artifacts that were never notarized, too. If somebody else writes about one
-of them at the same time, nothing is written in that transaction.")]
+metadata. It works for artifacts that were never notarized, too. The status counts however the
+artifact is named later: another file with the same bytes, another spelling of a package URL, or
+another digest of an image. Deleting the record does not lift an untrust; `quorate notarize
+--retrust` does.")]
 pub(crate) struct Args {
     #[command(flatten)]
     artifacts: ArtifactArgs,

@@ -22,6 +22,14 @@ impl From<Error> for CliError {
                 "--sbom has nothing to be attached to",
                 "also name the artifact that it describes",
             ),
+            Error::RetrustRequired { .. } => Self::message(
+                Exit::NotFound,
+                error,
+                "`quorate inspect ARTIFACT` shows who untrusted it; `quorate notarize ARTIFACT --retrust` trusts it again",
+            ),
+            Error::CannotCheckUntrusts => {
+                Self::message(Exit::Error, error, "use a key with the role notary (`quorate access grant`)")
+            }
             Error::SbomChanged(_) => Self::unverified(
                 error,
                 "`quorate history KEY` shows when; `quorate notarize ARTIFACT --sbom FILE` attaches it again",
@@ -75,7 +83,9 @@ fn source_error(error: &SourceError) -> CliError {
         SourceError::SpecialFileInDirectory(_) => "leave it out with --exclude",
         SourceError::EmptyDirectory(_) => "check the path",
         SourceError::EmptySbom(_) => "check what the tool that wrote it has looked at",
-        SourceError::Sbom { .. } => "give CycloneDX as JSON or XML, or SPDX as JSON or tag-value",
+        SourceError::Sbom { .. } => {
+            "give CycloneDX as JSON or XML, or SPDX as JSON, YAML or tag-value; it may be inside an attestation"
+        }
         SourceError::HashList { .. } => {
             "write the list with `sha256sum FILE... > LIST`: an artifact is known by its SHA-256 alone"
         }

@@ -4,7 +4,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use indicatif::ProgressBar;
 use quorate_client::{LogIndex, Revision};
-use quorate_notary::{Artifacts, Kind, Notice, Observer, Record, Stage, Status};
+use quorate_notary::rule::{Slot, Withdrawal};
+use quorate_notary::{Artifacts, Kind, Notice, Observer, Record, Stage, Status, Verdict};
 
 use super::{Output, json, text};
 
@@ -80,11 +81,45 @@ fn message(notice: &Notice) -> String {
         Notice::ComponentsKept(count) => {
             format!("recorded before, and left so: {}", text::count(*count, "component"))
         }
-        Notice::ComponentNotTrusted { component, status } => format!(
-            "{} stays {}; `quorate notarize hash:{}` trusts it again",
+        Notice::ComponentNotTrusted { component, verdict } => format!(
+            "{} stays {}; `quorate notarize hash:{} --retrust` trusts it again",
             text::line(&component.name),
-            status.map_or("without a valid record", Status::word),
+            if matches!(verdict, Verdict::Unknown | Verdict::Invalid) {
+                "without a valid record"
+            } else {
+                verdict.word()
+            },
             component.key()
+        ),
+        Notice::UnnamedComponent { sbom, component } => format!(
+            "{}: a component has no name, package URL or SHA-256, so no untrust can match it: {}",
+            text::line(sbom),
+            text::line(component)
+        ),
+        Notice::UntrustLifted { name, was, now } => format!(
+            "{} was {}, and is now recorded as {}; `quorate notary settings --retrust explicit` makes this an error",
+            text::line(name),
+            was.word(),
+            now.word()
+        ),
+        Notice::StillWithdrawn { name, withdrawal } => still_withdrawn(&text::line(name), withdrawal),
+        Notice::ReplacedUnread(count) => format!(
+            "replaced {} without checking for an untrust: that needs the role notary",
+            text::count(*count, "record")
+        ),
+    }
+}
+
+fn still_withdrawn(name: &str, Withdrawal { identity, slot, verdict }: &Withdrawal) -> String {
+    let (verdict, identity) = (verdict.word(), text::line(&identity.to_string()));
+    match slot {
+        Slot::Record(key) => {
+            format!(
+                "{name} stays {verdict} as {identity}; `quorate notarize hash:{key} --retrust` lifts that"
+            )
+        }
+        Slot::Digest(_) | Slot::Name(_) => format!(
+            "{name} stays {verdict}: the alias entry {slot} was erased or overwritten; notarizing it with --retrust resets the entry"
         ),
     }
 }

@@ -1,12 +1,14 @@
-//! Applies the verdict rule to a read from the ledger, and explains the result.
+//! Explains a verdict with the record on which it is based.
 
-use quorate_client::{Hash, KeyState, LogIndex, Read, Revision, Value};
+use quorate_client::{Hash, KeyState, LogIndex, Revision};
 use quorate_core::hash::sha256;
 
 use super::attachment::Attachment;
-use super::handle::bytes_in;
+use super::lookup::Key;
 use crate::artifact::Artifact;
+use crate::identity::Identity;
 use crate::record::Record;
+use crate::rule::{Slot, Withdrawal};
 use crate::verdict::Verdict;
 
 /// A verdict and the record on which it is based.
@@ -20,7 +22,11 @@ pub struct Assessment {
     pub claimed_signer: Option<String>,
     /// The name in the record, which may be that of another file with the same bytes.
     pub recorded_as: Option<String>,
-    /// The latest write of the key, if there is one.
+    /// The identity whose record decided the verdict, unless that is the artifact's own record.
+    pub withdrawn_as: Option<Identity>,
+    /// The key of the record that decided the verdict.
+    pub key: Hash,
+    /// The latest write of that key, if there is one.
     pub written: Option<(LogIndex, Revision)>,
     /// The SHA-256 of the value that was assessed.
     pub(super) value_sha256: Option<Hash>,
@@ -28,37 +34,61 @@ pub struct Assessment {
 }
 
 impl Assessment {
-    pub(super) fn new(
-        artifact: &Artifact,
-        read: &Read<Option<Value>>,
-        required_signer: Option<&str>,
-    ) -> Self {
-        let (mut verdict, record) = Verdict::with_record(artifact.key().as_bytes(), bytes_in(read));
-        let signer = record.as_ref().and_then(Record::claimed_signer);
-        if let Some(required) = required_signer {
-            verdict = verdict.require_signer(signer, required);
+    /// Explains the verdict for the artifact's own key.
+    pub(super) fn own(artifact: &Artifact, verdict: Verdict, key: Option<&Key>) -> Self {
+        let mut assessment = Self::new(artifact.sha256, verdict, key);
+        if let Some(name) = assessment.recorded_as.as_ref().filter(|name| **name != artifact.name) {
+            let before = if assessment.reason.is_empty() { "recorded" } else { "," };
+            assessment.reason.push_str(&format!("{before} as {name}"));
         }
-        let (claimed, required) = (signer.unwrap_or("nobody"), required_signer.unwrap_or_default());
-        let mut reason = match (verdict, read.value.as_ref().map(|value| value.index)) {
-            (_, None) => absence(read.state),
-            (Verdict::Trusted, _) => String::new(),
-            (Verdict::OtherSigner, _) => format!("its signer (claimed) is {claimed}, not {required}"),
-            (Verdict::Invalid, Some(index)) => format!("the value at index {index} is not a record of it"),
-            (_, Some(index)) => format!("recorded so at index {index} by {claimed} (claimed)"),
+        assessment
+    }
+
+    /// Explains a withdrawal under another identity of the artifact. `key` is the state of its slot.
+    pub(super) fn withdrawn(artifact: &Artifact, withdrawal: &Withdrawal, key: Option<&Key>) -> Self {
+        let Withdrawal { identity, slot, verdict } = withdrawal;
+        let assessment = match slot {
+            Slot::Record(digest) => Self::new(*digest, *verdict, key),
+            Slot::Digest(_) | Slot::Name(_) => Self {
+                reason: format!("the alias entry {slot} was erased or overwritten"),
+                ..Self::new(artifact.sha256, *verdict, None)
+            },
         };
-        let recorded_as = record.as_ref().map(Record::status_name);
-        if let Some(name) = recorded_as.filter(|name| *name != artifact.name) {
-            let before = if reason.is_empty() { "recorded" } else { "," };
-            reason.push_str(&format!("{before} as {name}"));
-        }
+        let reason = format!("as {identity}: {}", assessment.reason);
+        Self { reason, withdrawn_as: Some(identity.clone()), ..assessment }
+    }
+
+    fn new(digest: Hash, verdict: Verdict, key: Option<&Key>) -> Self {
+        let value = key.and_then(|key| key.value.as_ref());
+        let record = value.and_then(|value| Record::read(digest.to_string().as_bytes(), &value.value));
+        let signer = record.as_ref().and_then(Record::claimed_signer);
+        let reason = match (verdict, value.map(|value| value.index)) {
+            (_, None) => absence(verdict, key.map_or(KeyState::NeverWritten, |key| key.state)),
+            (Verdict::Trusted, _) => String::new(),
+            (Verdict::Invalid, Some(index)) => format!("the value at index {index} is not a record of it"),
+            (_, Some(index)) => {
+                format!("recorded so at index {index} by {} (claimed)", signer.unwrap_or("nobody"))
+            }
+        };
         Self {
             verdict,
             reason,
             claimed_signer: signer.map(str::to_owned),
-            recorded_as: recorded_as.map(str::to_owned),
-            written: read.written.map(|written| (written.index, written.revision)),
-            value_sha256: bytes_in(read).map(|value| sha256(&[value])),
+            recorded_as: record.as_ref().map(|record| record.status_name().to_owned()),
+            withdrawn_as: None,
+            key: digest,
+            written: key.map(|key| (key.written.index, key.written.revision)),
+            value_sha256: value.map(|value| sha256(&[&value.value])),
             sbom: record.as_ref().and_then(Attachment::of),
+        }
+    }
+
+    pub(super) fn require_signer(&mut self, required: &str) {
+        let claimed = self.claimed_signer.as_deref();
+        let verdict = self.verdict.require_signer(claimed, required);
+        if verdict != self.verdict {
+            self.verdict = verdict;
+            self.reason = format!("its signer (claimed) is {}, not {required}", claimed.unwrap_or("nobody"));
         }
     }
 
@@ -71,75 +101,64 @@ impl Assessment {
     }
 }
 
-fn absence(state: KeyState) -> String {
+fn absence(verdict: Verdict, state: KeyState) -> String {
+    let lasting = if verdict.is_withdrawn() { ", which does not lift an untrust" } else { "" };
     match state {
         KeyState::NeverWritten | KeyState::Present => "no record of it".to_owned(),
-        KeyState::Deleted => "its record is deleted".to_owned(),
-        KeyState::Expired => "its record has expired".to_owned(),
-        KeyState::Erased { at } => format!("its record was erased by transaction {at}"),
+        KeyState::Deleted => format!("its record is deleted{lasting}"),
+        KeyState::Expired => format!("its record has expired{lasting}"),
+        KeyState::Erased { at } => {
+            format!("its record was erased by transaction {at}, and may have been an untrust")
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use quorate_client::TreeSize;
+    use quorate_client::{Value, Written};
 
     use super::*;
     use crate::artifact::Kind;
     use crate::record::Status;
 
     fn artifact() -> Artifact {
-        let sha256 = Hash::new([0xab; 32]);
-        Artifact::new("a".into(), Kind::File, sha256)
+        Artifact::new("a".into(), Kind::File, Hash::new([0xab; 32]))
     }
 
-    fn read(value: Option<Vec<u8>>, state: KeyState) -> Read<Option<Value>> {
+    fn assess(artifact: &Artifact, status: Status, signer: &str) -> Assessment {
         let (index, revision) = (LogIndex::new(7), Revision::new(2));
-        let value = value.map(|value| Value {
-            value: value.into(),
-            attributes: Vec::new().into(),
+        let value = Record::new(&self::artifact(), status, signer, &[]).to_bytes().into();
+        let value = Value { value, attributes: Vec::new().into(), index, revision, expires_at: None };
+        let written = Written {
             index,
             revision,
+            prev_index: None,
             expires_at: None,
-        });
-        Read { value, state, written: None, size: TreeSize::new(9), checkpoint: None }
-    }
-
-    fn recorded(status: Status, signer: &str) -> Read<Option<Value>> {
-        let record = Record::new(&artifact(), status, signer, &[]);
-        read(Some(record.to_bytes()), KeyState::Present)
-    }
-
-    fn status(read: &Read<Option<Value>>, demanded: Option<&str>) -> &'static str {
-        Assessment::new(&artifact(), read, demanded).verdict.word()
-    }
-
-    #[test]
-    fn only_a_trusted_record_of_this_artifact_is_trusted() {
-        assert_eq!(status(&recorded(Status::Trusted, "me"), None), "trusted");
-        assert_eq!(status(&recorded(Status::Untrusted, "me"), None), "untrusted");
-        assert_eq!(status(&recorded(Status::Unsupported, "me"), None), "unsupported");
-        assert_eq!(status(&read(None, KeyState::NeverWritten), None), "unknown");
-        assert_eq!(status(&read(None, KeyState::Deleted), None), "unknown");
-        assert_eq!(status(&read(Some(b"{}".to_vec()), KeyState::Present), None), "invalid");
-        let of_other =
-            Record { hash: "cd".repeat(32), ..Record::new(&artifact(), Status::Trusted, "me", &[]) };
-        assert_eq!(status(&read(Some(of_other.to_bytes()), KeyState::Present), None), "invalid");
+            value_len: 0,
+            value_digest: Hash::ZERO,
+        };
+        let key = Key { state: KeyState::Present, value: Some(value), written };
+        Assessment::own(artifact, status.into(), Some(&key))
     }
 
     #[test]
     fn a_demanded_signer_must_be_the_claimed_one() {
-        assert_eq!(status(&recorded(Status::Trusted, "me"), Some("me")), "trusted");
-        assert_eq!(status(&recorded(Status::Trusted, "you"), Some("me")), "other_signer");
-        assert_eq!(status(&recorded(Status::Trusted, ""), Some("me")), "other_signer");
-        assert_eq!(status(&recorded(Status::Trusted, ""), Some("nobody")), "other_signer");
-        assert_eq!(status(&recorded(Status::Untrusted, "me"), Some("me")), "untrusted");
+        let judged = |status, claimed, required| {
+            let mut assessment = assess(&artifact(), status, claimed);
+            assessment.require_signer(required);
+            assessment.verdict.word()
+        };
+        assert_eq!(judged(Status::Trusted, "me", "me"), "trusted");
+        assert_eq!(judged(Status::Trusted, "you", "me"), "other_signer");
+        assert_eq!(judged(Status::Trusted, "", "me"), "other_signer");
+        assert_eq!(judged(Status::Trusted, "", "nobody"), "other_signer");
+        assert_eq!(judged(Status::Untrusted, "me", "me"), "untrusted");
     }
 
     #[test]
     fn a_demanded_author_must_have_written_the_record() {
         let judged = |author: Option<&str>| {
-            let mut assessment = Assessment::new(&artifact(), &recorded(Status::Trusted, "me"), None);
+            let mut assessment = assess(&artifact(), Status::Trusted, "me");
             assessment.require_author(author, "ci");
             assessment.verdict.word()
         };
@@ -151,16 +170,16 @@ mod tests {
 
     #[test]
     fn the_reason_names_the_place_and_that_the_signer_is_claimed() {
-        let assessment = Assessment::new(&artifact(), &recorded(Status::Untrusted, "me"), None);
+        let assessment = assess(&artifact(), Status::Untrusted, "me");
         assert_eq!(assessment.reason, "recorded so at index 7 by me (claimed)");
     }
 
     #[test]
     fn an_answer_about_the_same_bytes_names_the_file_that_was_recorded() {
         let other = Artifact { name: "new/a".into(), ..artifact() };
-        let assessment = Assessment::new(&other, &recorded(Status::Untrusted, "me"), None);
+        let assessment = assess(&other, Status::Untrusted, "me");
         assert_eq!(assessment.reason, "recorded so at index 7 by me (claimed), as a");
-        let assessment = Assessment::new(&other, &recorded(Status::Trusted, "me"), None);
+        let assessment = assess(&other, Status::Trusted, "me");
         assert_eq!((assessment.verdict.word(), assessment.reason.as_str()), ("trusted", "recorded as a"));
         assert_eq!(assessment.recorded_as.as_deref(), Some("a"));
     }

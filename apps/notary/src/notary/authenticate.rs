@@ -1,20 +1,23 @@
-//! Authenticates artifacts, the components of their SBOMs, and the packages of those components.
+//! Authenticates artifacts and the components of their SBOMs.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use quorate_client::files::create_directory;
-use quorate_client::{CertifiedCheckpoint, Hash, LogIndex, Read, Value};
+use quorate_client::{CertifiedCheckpoint, Hash, LogIndex};
 use quorate_core::hash::sha256;
 
 use super::assessment::Assessment;
-use super::handle::{Notary, bytes_in};
+use super::handle::Notary;
+use super::lookup::Lookup;
 use super::receipts::save_receipts;
 use crate::artifact::{Artifact, Kind};
 use crate::authorship::{not_signed_by, signer_of, value_in};
 use crate::error::Error;
-use crate::source::{Artifacts, blocking, parse_sbom};
+use crate::identity::Identity;
+use crate::rule::{Slot, Withdrawal};
+use crate::source::{Artifacts, Unchecked, blocking, parse_sbom};
 use crate::verdict::{Outcome, Verdict};
 
 /// What [`Notary::authenticate`] requires of the latest record. By default, any trusted record passes.
@@ -39,8 +42,10 @@ pub struct Requirements {
 #[must_use = "an untrusted artifact is not an error: check `passed`"]
 #[non_exhaustive]
 pub struct Authentication {
-    /// The requested artifacts in order, followed by components and by withdrawn packages.
+    /// The requested artifacts in order, followed by the components of attached SBOMs and by withdrawn subjects of SBOMs.
     pub findings: Vec<Finding>,
+    /// The directory entries whose contents were not hashed. Each counts as [`Outcome::Unknown`].
+    pub unchecked: Vec<Unchecked>,
     /// The newest checkpoint on which a finding is based; `None` if reads were not verified.
     pub checkpoint: Option<Arc<CertifiedCheckpoint>>,
 }
@@ -49,7 +54,7 @@ pub struct Authentication {
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Finding {
-    /// The artifact. If a record of `immudb_wrapper` decided the verdict for a commit, the digest is that record's key.
+    /// The artifact. If a commit has only a record of `immudb_wrapper`, the digest is that record's key.
     pub artifact: Artifact,
     /// The name of the artifact whose attached SBOM lists this one.
     pub component_of: Option<String>,
@@ -62,7 +67,8 @@ pub struct Finding {
 impl Authentication {
     /// The worst outcome of all findings; [`Outcome::Unknown`] if there are none.
     pub fn outcome(&self) -> Outcome {
-        self.findings.iter().map(|finding| finding.outcome).max().unwrap_or(Outcome::Unknown)
+        let unchecked = self.unchecked.first().map(|_| Outcome::Unknown);
+        self.findings.iter().map(|finding| finding.outcome).chain(unchecked).max().unwrap_or(Outcome::Unknown)
     }
 
     /// Whether all artifacts may be used.
@@ -88,33 +94,42 @@ impl Notary {
         artifacts: &Artifacts,
         requirements: &Requirements,
     ) -> Result<Authentication, Error> {
-        let mut check = Check {
-            notary: self,
-            requirements,
-            artifacts: Vec::new(),
-            assessments: BTreeMap::new(),
-            checkpoint: None,
-        };
-        check.add_named(artifacts).await?;
+        let mut check = Check { notary: self, requirements, lookup: Lookup::default(), rows: Vec::new() };
+        check.add(artifacts.all(), None).await?;
+        check.use_wrapper_records(artifacts).await?;
+        check.add_withdrawn(&artifacts.subjects).await?;
         if requirements.components {
             check.add_components().await?;
         }
-        check.add_withdrawn_packages().await?;
         if let Some(author) = &requirements.author {
             check.require_author(author).await?;
         }
         if !requirements.signed_by.is_empty() {
             check.require_signature(&requirements.signed_by).await?;
         }
-        let findings = check.artifacts.into_iter().map(|(artifact, component_of)| {
-            let assessment = check.assessments[&artifact.sha256].clone();
-            let outcome = requirements.outcome(artifact.kind, assessment.verdict);
-            Finding { artifact, component_of, assessment, outcome }
-        });
-        Ok(Authentication { findings: findings.collect(), checkpoint: check.checkpoint })
+        Ok(Authentication {
+            findings: check.rows.into_iter().map(|row| row.finding(requirements, &check.lookup)).collect(),
+            unchecked: artifacts.unchecked().to_vec(),
+            checkpoint: check.lookup.checkpoint,
+        })
     }
 
-    /// Saves a receipt for each finding whose key has been written; see [`receipt_file`](crate::receipt_file).
+    /// Finds the most severe withdrawal under the other identities of an artifact. Its own record is left to the caller.
+    pub async fn withdrawal(&self, artifact: &Artifact) -> Result<Option<Assessment>, Error> {
+        self.find_withdrawal(&mut Lookup::default(), artifact).await
+    }
+
+    async fn find_withdrawal(
+        &self,
+        lookup: &mut Lookup,
+        artifact: &Artifact,
+    ) -> Result<Option<Assessment>, Error> {
+        let judgement = self.judge(lookup, std::slice::from_ref(artifact), &()).await?.pop();
+        let withdrawal = judgement.and_then(|judgement| judgement.withdrawal);
+        Ok(withdrawal.map(|it| Assessment::withdrawn(artifact, &it, lookup.keys.get(&it.slot))))
+    }
+
+    /// Saves a receipt of each write on which a finding is based; see [`receipt_file`](crate::receipt_file).
     pub async fn save_receipts(
         &self,
         authentication: &Authentication,
@@ -124,7 +139,7 @@ impl Notary {
         let mut by_index: BTreeMap<LogIndex, BTreeSet<String>> = BTreeMap::new();
         for finding in &authentication.findings {
             if let Some((index, _)) = finding.assessment.written {
-                by_index.entry(index).or_default().insert(finding.artifact.key());
+                by_index.entry(index).or_default().insert(finding.assessment.key.to_string());
             }
         }
         for (index, keys) in by_index {
@@ -140,106 +155,107 @@ impl Notary {
 struct Check<'a> {
     notary: &'a Notary,
     requirements: &'a Requirements,
-    /// Each with the name of the artifact that it is a component of.
-    artifacts: Vec<(Artifact, Option<String>)>,
-    assessments: BTreeMap<Hash, Assessment>,
-    checkpoint: Option<Arc<CertifiedCheckpoint>>,
+    lookup: Lookup,
+    rows: Vec<Row>,
+}
+
+/// A finding in progress.
+struct Row {
+    artifact: Artifact,
+    component_of: Option<String>,
+    /// The requirements apply to this alone, so they cannot hide a withdrawal.
+    own: Assessment,
+    withdrawal: Option<Withdrawal>,
+}
+
+impl Row {
+    fn finding(self, requirements: &Requirements, lookup: &Lookup) -> Finding {
+        let Self { artifact, component_of, own, withdrawal } = self;
+        let severity = |verdict: Verdict| (requirements.outcome(artifact.kind, verdict), verdict.outcome());
+        let assessment = match withdrawal.filter(|it| severity(it.verdict) > severity(own.verdict)) {
+            Some(withdrawal) => {
+                Assessment::withdrawn(&artifact, &withdrawal, lookup.keys.get(&withdrawal.slot))
+            }
+            None => own,
+        };
+        let (outcome, _) = severity(assessment.verdict);
+        Finding { artifact, component_of, assessment, outcome }
+    }
 }
 
 impl Check<'_> {
-    async fn add_named(&mut self, named: &Artifacts) -> Result<(), Error> {
-        let mut keys = BTreeMap::new();
-        let reads = self.notary.read_records(named.distinct()).await?;
-        for (artifact, own) in named.distinct().iter().zip(reads) {
-            let repository = named.repositories.get(&artifact.sha256).map(PathBuf::as_path);
-            let (sha256, read) = self
-                .notary
-                .wrapper_record(artifact, &own, repository)
-                .await?
-                .unwrap_or((artifact.sha256, own));
-            keys.insert(artifact.sha256, sha256);
-            self.assess(&Artifact { sha256, ..artifact.clone() }, &read);
+    async fn add(&mut self, artifacts: &[Artifact], component_of: Option<&str>) -> Result<(), Error> {
+        let judgements = self.notary.judge(&mut self.lookup, artifacts, &*self.notary.observer).await?;
+        for (artifact, judgement) in artifacts.iter().zip(judgements) {
+            let key = self.lookup.keys.get(&Slot::Record(artifact.sha256));
+            let mut own = Assessment::own(artifact, judgement.own, key);
+            if let Some(signer) = &self.requirements.signer {
+                own.require_signer(signer);
+            }
+            let (artifact, component_of) = (artifact.clone(), component_of.map(str::to_owned));
+            self.rows.push(Row { artifact, component_of, own, withdrawal: judgement.withdrawal });
         }
-        let keyed =
-            |artifact: &Artifact| (Artifact { sha256: keys[&artifact.sha256], ..artifact.clone() }, None);
-        self.artifacts.extend(named.all().iter().map(keyed));
+        Ok(())
+    }
+
+    /// Adds only those that are withdrawn under one of their aliases.
+    async fn add_withdrawn(&mut self, artifacts: &[Artifact]) -> Result<(), Error> {
+        for artifact in artifacts {
+            if let Some(own) = self.notary.find_withdrawal(&mut self.lookup, artifact).await? {
+                let artifact = Artifact { sha256: own.key, ..artifact.clone() };
+                self.rows.push(Row { artifact, component_of: None, own, withdrawal: None });
+            }
+        }
+        Ok(())
+    }
+
+    /// A commit without a record of its own may have one of `immudb_wrapper`, under a key that is also computed from its bytes.
+    async fn use_wrapper_records(&mut self, named: &Artifacts) -> Result<(), Error> {
+        for (position, commit) in named.all().iter().enumerate() {
+            if let Some(repository) = named.repositories.get(&commit.sha256)
+                && self.rows[position].own.written.is_none()
+                && let Some(sha256) = self.notary.wrapper_key(commit, repository).await?
+            {
+                let mut artifact = Artifact { sha256, ..commit.clone() };
+                artifact.aliases.push(Identity::Digest(commit.sha256));
+                self.add(&[artifact], None).await?;
+                self.rows.swap_remove(position);
+            }
+        }
         Ok(())
     }
 
     /// An SBOM that several artifacts share is listed once, under the first.
     async fn add_components(&mut self) -> Result<(), Error> {
-        let (mut components, mut seen) = (Vec::new(), BTreeSet::new());
-        for (artifact, _) in &self.artifacts {
-            match self.assessments.get_mut(&artifact.sha256) {
-                _ if artifact.kind == Kind::Component => {}
-                Some(Assessment { sbom: Some(sbom), .. }) if seen.insert(sbom.clone()) => {
-                    let bytes = sbom.fetch(self.notary).await?;
-                    let (_, listed) = parse_sbom(format!("what is attached to {}", artifact.name), &bytes)?;
-                    components.extend(listed.into_iter().map(|one| (one, Some(artifact.name.clone()))));
-                }
-                Some(assessment @ Assessment { sbom: None, verdict: Verdict::Trusted, .. }) => {
-                    assessment.verdict = Verdict::NoSbom;
-                    assessment.reason = "no SBOM is attached to its latest record".to_owned();
+        let (mut sboms, mut seen) = (Vec::new(), BTreeSet::new());
+        for Row { artifact, own, .. } in
+            self.rows.iter_mut().filter(|row| row.artifact.kind != Kind::Component)
+        {
+            match &own.sbom {
+                Some(sbom) if seen.insert(sbom.clone()) => sboms.push((sbom.clone(), artifact.name.clone())),
+                None if own.verdict == Verdict::Trusted => {
+                    own.verdict = Verdict::NoSbom;
+                    own.reason = "no SBOM is attached to its latest record".to_owned();
                 }
                 _ => {}
             }
         }
-        for (component, read) in self.read_new(&components).await? {
-            self.assess(&component, &read);
+        for (sbom, name) in sboms {
+            let parsed = parse_sbom(format!("what is attached to {name}"), &sbom.fetch(self.notary).await?)?;
+            parsed.notices.iter().for_each(|notice| self.notary.observer.notice(notice));
+            self.add(&parsed.components, Some(&name)).await?;
+            self.add_withdrawn(parsed.subject.as_slice()).await?;
         }
-        self.artifacts.append(&mut components);
         Ok(())
-    }
-
-    /// The name of a package cannot make bytes trusted, but what is recorded against the name counts for them.
-    async fn add_withdrawn_packages(&mut self) -> Result<(), Error> {
-        let mut packages: Vec<_> = self
-            .artifacts
-            .iter()
-            .filter_map(|(artifact, of)| Some((artifact.package()?, of.clone())))
-            .collect();
-        let mut withdrawn = BTreeSet::new();
-        for (package, read) in self.read_new(&packages).await? {
-            let verdict = Verdict::of(package.key().as_bytes(), bytes_in(&read));
-            if matches!(verdict.outcome(), Outcome::Untrusted | Outcome::Unsupported) {
-                withdrawn.insert(package.sha256);
-                self.assess(&package, &read);
-            }
-        }
-        packages.retain(|(package, _)| withdrawn.contains(&package.sha256));
-        self.artifacts.append(&mut packages);
-        Ok(())
-    }
-
-    /// Reads the records of those that have no verdict yet, each once.
-    async fn read_new(
-        &self,
-        artifacts: &[(Artifact, Option<String>)],
-    ) -> Result<Vec<(Artifact, Read<Option<Value>>)>, Error> {
-        let mut seen = BTreeSet::new();
-        let new: Vec<Artifact> = artifacts
-            .iter()
-            .filter(|(it, _)| !self.assessments.contains_key(&it.sha256) && seen.insert(it.sha256))
-            .map(|(artifact, _)| artifact.clone())
-            .collect();
-        let reads = self.notary.read_records(&new).await?;
-        Ok(new.into_iter().zip(reads).collect())
-    }
-
-    fn assess(&mut self, artifact: &Artifact, read: &Read<Option<Value>>) {
-        let assessment = Assessment::new(artifact, read, self.requirements.signer.as_deref());
-        self.assessments.insert(artifact.sha256, assessment);
-        let both = self.checkpoint.take().into_iter().chain(read.checkpoint.clone());
-        self.checkpoint = both.max_by_key(|checkpoint| checkpoint.checkpoint().size);
     }
 
     async fn require_author(&mut self, required: &str) -> Result<(), Error> {
-        for (index, assessments) in trusted_by_transaction(&mut self.assessments) {
+        for (index, assessments) in trusted_by_transaction(&mut self.rows) {
             let author = match index {
                 Some(index) => self.notary.ledger.transaction(index).await?.author,
                 None => None,
             };
-            for (_, assessment) in assessments {
+            for assessment in assessments {
                 assessment.require_author(author.as_deref(), required);
             }
         }
@@ -247,12 +263,13 @@ impl Check<'_> {
     }
 
     async fn require_signature(&mut self, keys: &[Hash]) -> Result<(), Error> {
-        for (index, assessments) in trusted_by_transaction(&mut self.assessments) {
+        for (index, assessments) in trusted_by_transaction(&mut self.rows) {
             let (_, receipt) = self.notary.receipt(index.unwrap_or_default()).await?;
             let signer = signer_of(&receipt)?;
-            for (hash, assessment) in assessments {
+            for assessment in assessments {
                 // That this transaction wrote the record is otherwise only the word of the nodes.
-                let signed = value_in(&receipt, hash.to_string().as_bytes()).map(|value| sha256(&[value]));
+                let signed =
+                    value_in(&receipt, assessment.key.to_string().as_bytes()).map(|value| sha256(&[value]));
                 let wrote_it = signed == assessment.value_sha256;
                 if let Some(reason) = not_signed_by(keys, signer.as_ref().filter(|_| wrote_it)) {
                     (assessment.verdict, assessment.reason) = (Verdict::OtherAuthor, reason);
@@ -264,12 +281,10 @@ impl Check<'_> {
 }
 
 /// Groups the trusted records so that each transaction is fetched once.
-fn trusted_by_transaction(
-    assessments: &mut BTreeMap<Hash, Assessment>,
-) -> BTreeMap<Option<LogIndex>, Vec<(Hash, &mut Assessment)>> {
+fn trusted_by_transaction(rows: &mut [Row]) -> BTreeMap<Option<LogIndex>, Vec<&mut Assessment>> {
     let mut groups = BTreeMap::<_, Vec<_>>::new();
-    for (hash, assessment) in assessments.iter_mut().filter(|(_, it)| it.verdict == Verdict::Trusted) {
-        groups.entry(assessment.written.map(|(index, _)| index)).or_default().push((*hash, assessment));
+    for assessment in rows.iter_mut().map(|row| &mut row.own).filter(|it| it.verdict == Verdict::Trusted) {
+        groups.entry(assessment.written.map(|(index, _)| index)).or_default().push(assessment);
     }
     groups
 }
@@ -295,6 +310,6 @@ mod tests {
 
     #[test]
     fn an_empty_set_does_not_pass() {
-        assert!(!Authentication { findings: Vec::new(), checkpoint: None }.passed());
+        assert!(!Authentication { findings: Vec::new(), unchecked: Vec::new(), checkpoint: None }.passed());
     }
 }

@@ -3,14 +3,15 @@
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
 
-use quorate_client::{HistoryEntry, Read, Value};
+use quorate_client::{Hash, HistoryEntry, Read, Value};
 
 use super::attachment::Attachment;
+use super::authenticate::{Finding, Requirements};
 use super::handle::{Notary, record_in};
 use crate::artifact::Artifact;
 use crate::error::Error;
 use crate::record::Record;
-use crate::source::{Source, blocking, sha256_of_file};
+use crate::source::{Artifacts, Source, blocking};
 
 /// The largest page of history that a node sends.
 const HISTORY_PAGE: u32 = 1_000;
@@ -23,6 +24,8 @@ pub struct Inspection {
     pub key: Vec<u8>,
     /// The current value of the key.
     pub read: Read<Option<Value>>,
+    /// The verdict over all identities, if the name is that of an artifact.
+    pub finding: Option<Finding>,
 }
 
 impl Inspection {
@@ -39,24 +42,22 @@ impl Notary {
     /// [`Source::parse`], unless the ledger has a key with that name. Any other name is a key.
     pub async fn inspect(&self, name: impl AsRef<OsStr>) -> Result<Inspection, Error> {
         let name = name.as_ref().to_owned();
-        if !Path::new(&name).is_file() {
-            if let Ok(Source::Commits { repository, .. }) = Source::parse(&name) {
-                let commit = blocking("hashing", move || Artifact::identify(name)).await?;
-                let own = self.inspect_key(commit.key().into_bytes()).await?;
-                let other = self.wrapper_record(&commit, &own.read, Some(&repository)).await?;
-                return Ok(
-                    other.map_or(own, |(key, read)| Inspection { key: key.to_string().into_bytes(), read })
-                );
-            }
-            let text = name.to_string_lossy();
-            if text.starts_with("pkg:") || (text.contains("://") && !text.starts_with("git://")) {
-                let literal = self.inspect_key(name.as_encoded_bytes().to_vec()).await?;
-                if literal.read.written.is_some() {
-                    return Ok(literal);
-                }
+        let text = name.to_string_lossy();
+        if !Path::new(&name).is_file()
+            && (text.starts_with("pkg:") || (text.contains("://") && !text.starts_with("git://")))
+        {
+            let literal = self.inspect_key(name.as_encoded_bytes().to_vec()).await?;
+            if literal.read.written.is_some() {
+                return Ok(literal);
             }
         }
-        self.inspect_key(blocking("hashing", move || key_of(&name)).await?).await
+        let argument = name.clone();
+        let Some(artifacts) = blocking("hashing", move || artifact_named(&argument)).await? else {
+            return self.inspect_key(name.into_encoded_bytes()).await;
+        };
+        let finding = self.authenticate(&artifacts, &Requirements::default()).await?.findings.pop();
+        let key = finding.as_ref().map(|finding| finding.artifact.key()).unwrap_or_default();
+        Ok(Inspection { finding, ..self.inspect_key(key.into_bytes()).await? })
     }
 
     /// Every write of the inspected key, newest first, each with its record if it wrote one.
@@ -84,24 +85,29 @@ impl Notary {
 
     async fn inspect_key(&self, key: Vec<u8>) -> Result<Inspection, Error> {
         let read = self.ledger.get(&key, self.read_options).await?;
-        Ok(Inspection { key, read })
+        Ok(Inspection { key, read, finding: None })
     }
 }
 
-/// The key that an argument names.
-fn key_of(argument: &OsString) -> Result<Vec<u8>, Error> {
+/// The single artifact that an argument names; `None` if the argument is a key.
+fn artifact_named(argument: &OsString) -> Result<Option<Artifacts>, Error> {
     let path = Path::new(argument);
     if path.is_file() {
-        return Ok(sha256_of_file(path)?.0.to_string().into_bytes());
+        return Ok(Some(vec![Artifact::identify(Path::new(".").join(path))?].into()));
     }
-    let text = argument.to_string_lossy();
-    if text.len() == 64 && text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-        return Ok(text.to_ascii_lowercase().into_bytes());
+    if let Ok(digest) = Hash::from_hex(&argument.to_string_lossy().to_ascii_lowercase()) {
+        return Ok(Some(vec![Artifact::from_hash(digest)].into()));
     }
-    match Source::parse(argument)? {
-        Source::Path(_) => Ok(argument.as_encoded_bytes().to_vec()),
-        _ => Ok(Artifact::identify(argument)?.key().into_bytes()),
-    }
+    let repository = match Source::parse(argument)? {
+        Source::Path(_) => return Ok(None),
+        Source::Commits { repository, .. } => Some(repository),
+        _ => None,
+    };
+    let artifact = Artifact::identify(argument)?;
+    let repository = repository.map(|repository| (artifact.sha256, repository));
+    let mut artifacts = Artifacts::from(vec![artifact]);
+    artifacts.repositories.extend(repository);
+    Ok(Some(artifacts))
 }
 
 #[cfg(test)]
@@ -110,14 +116,15 @@ mod tests {
 
     #[test]
     fn hashes_and_files_are_artifacts_and_everything_else_is_a_key() {
+        let key_of = |name: OsString| artifact_named(&name).unwrap().map(|it| it.all()[0].key());
         let hex = "AB".repeat(32);
-        assert_eq!(key_of(&hex.clone().into()).unwrap(), hex.to_ascii_lowercase().as_bytes());
-        assert_eq!(key_of(&format!("hash:{hex}").into()).unwrap(), hex.to_ascii_lowercase().as_bytes());
-        assert_eq!(key_of(&"greeting".into()).unwrap(), b"greeting");
+        assert_eq!(key_of(hex.clone().into()), Some(hex.to_ascii_lowercase()));
+        assert_eq!(key_of(format!("hash:{hex}").into()), Some(hex.to_ascii_lowercase()));
+        assert_eq!(key_of("greeting".into()), None);
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("f");
         std::fs::write(&path, "abc").unwrap();
-        let sha256 = b"ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad";
-        assert_eq!(key_of(&path.into()).unwrap(), sha256);
+        let sha256 = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad";
+        assert_eq!(key_of(path.into()).unwrap(), sha256);
     }
 }

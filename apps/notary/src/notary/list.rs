@@ -3,19 +3,21 @@
 //! Contract: they are read from the log, whose leaves are proven to have no gaps, so none can be withheld. The times of a log
 //! never fall, so the ends of the span are found by bisection, and the work grows with the span and not with the ledger.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
 use futures::TryStreamExt as _;
 use quorate_client::{
-    CertifiedCheckpoint, CheckpointOptions, Ledger, LogIndex, LogRecord, Micros, ReadOptions, Revision,
+    CertifiedCheckpoint, CheckpointOptions, Hash, Ledger, LogIndex, LogRecord, Micros, ReadOptions, Revision,
     TransactionRecord,
 };
 
 use super::handle::Notary;
+use super::lookup::Lookup;
+use crate::artifact::Artifact;
 use crate::error::Error;
 use crate::record::{Record, Status};
+use crate::rule::Slot;
 use crate::verdict::Verdict;
 
 /// The log can only be read forwards, so it is read in windows. They grow up to this many leaves...
@@ -60,7 +62,7 @@ pub struct ListedRecord {
     pub time: Micros,
     /// The principal that wrote it.
     pub author: Option<String>,
-    /// The verdict for the current value of the key.
+    /// The current verdict for the artifact, over all identities that the ledger knows.
     pub current: Verdict,
     /// Whether this record is the current value.
     pub latest: bool,
@@ -69,7 +71,7 @@ pub struct ListedRecord {
 /// A listing in progress.
 #[derive(Debug)]
 pub struct Records {
-    ledger: Ledger,
+    notary: Notary,
     filter: Filter,
     checkpoint: Arc<CertifiedCheckpoint>,
     /// The log indexes that are still to be read.
@@ -89,7 +91,8 @@ impl Notary {
         if let Some(until) = filter.until {
             span.end = first_leaf_from(&ledger, until, span.clone()).await?;
         }
-        Ok(Records { ledger, filter, checkpoint, span, leaves: 16 })
+        let notary = self.clone().with_read_options(ReadOptions::new());
+        Ok(Records { notary, filter, checkpoint, span, leaves: 16 })
     }
 }
 
@@ -118,7 +121,7 @@ impl Records {
 
     /// Returns the next records, or `None` at the end. A page may be empty. After an error, the next call retries the same page.
     pub async fn next_page(&mut self) -> Result<Option<Vec<ListedRecord>>, Error> {
-        let (ledger, filter) = (&self.ledger, &self.filter);
+        let (ledger, filter) = (&self.notary.ledger, &self.filter);
         let Range { start, end } = self.span;
         let leaves = self.leaves.min(end - start);
         if leaves == 0 {
@@ -133,7 +136,7 @@ impl Records {
             }
         }
         for batch in rows.chunks_mut(BATCH) {
-            add_present(ledger, batch).await?;
+            add_present(&self.notary, batch).await?;
         }
         self.span = if filter.oldest_first { start + leaves..end } else { start..first };
         self.leaves = if rows.len() < BATCH { MAX_WINDOW.min(leaves * 2) } else { leaves.div_ceil(2) };
@@ -149,18 +152,15 @@ impl Records {
 }
 
 /// Fills in what the ledger says about these artifacts now.
-async fn add_present(ledger: &Ledger, rows: &mut [ListedRecord]) -> Result<(), Error> {
-    let mut keys: Vec<String> = rows.iter().map(|row| row.record.hash.clone()).collect();
-    keys.sort();
-    keys.dedup();
-    let reads = ledger.get_many(&keys, ReadOptions::new()).await?;
-    let values: BTreeMap<_, _> =
-        keys.iter().zip(reads).filter_map(|(key, read)| Some((key, read.value?))).collect();
-    for row in rows {
-        if let Some(value) = values.get(&row.record.hash) {
-            row.current = Verdict::of(row.record.hash.as_bytes(), Some(&value.value));
-            row.latest = row.revision == value.revision;
-        }
+async fn add_present(notary: &Notary, rows: &mut [ListedRecord]) -> Result<(), Error> {
+    let keyed = rows.iter_mut().filter_map(|row| Some((Hash::from_hex(&row.record.hash).ok()?, row)));
+    let (artifacts, rows): (Vec<_>, Vec<_>) = keyed.map(|(key, row)| (Artifact::from_hash(key), row)).unzip();
+    let mut lookup = Lookup::default();
+    let judgements = notary.judge(&mut lookup, &artifacts, &()).await?;
+    for ((row, artifact), judgement) in rows.into_iter().zip(artifacts).zip(judgements) {
+        let value = lookup.keys.get(&Slot::Record(artifact.sha256)).and_then(|key| key.value.as_ref());
+        row.current = judgement.verdict();
+        row.latest = value.is_some_and(|value| value.revision == row.revision);
     }
     Ok(())
 }

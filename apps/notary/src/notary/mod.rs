@@ -3,11 +3,15 @@
 mod assessment;
 mod attachment;
 mod authenticate;
+mod change;
 mod handle;
 mod inspect;
 mod list;
+mod lookup;
+mod migrate;
 mod notarize;
 mod receipts;
+mod retrust;
 mod write;
 
 pub use assessment::Assessment;
@@ -15,8 +19,10 @@ pub use authenticate::{Authentication, Finding, Requirements};
 pub use handle::Notary;
 pub use inspect::Inspection;
 pub use list::{Filter, ListedRecord, Records};
+pub use migrate::Migration;
 pub use notarize::{Claim, NotarizeOptions};
 pub use receipts::receipt_file;
+pub use retrust::RetrustPolicy;
 pub use write::Recorded;
 
 #[cfg(test)]
@@ -38,6 +44,7 @@ mod tests {
             notary.history(&inspection).await?;
             notary.attached_sbom(&inspection).await?;
             notary.list(Filter::default()).await?.next_page().await?;
+            notary.migrate(false).await?;
             Ok(())
         });
     }

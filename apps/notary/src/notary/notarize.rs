@@ -1,19 +1,20 @@
 //! Records artifacts as trusted, untrusted or unsupported.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use quorate_client::Precondition;
 use quorate_client::files::read_list;
 
 use super::attachment::Attachment;
-use super::handle::{Notary, record_in};
-use super::write::{NewRecord, Recorded};
+use super::change::Change;
+use super::handle::Notary;
+use super::write::{Operation, Recorded};
 use crate::artifact::{Artifact, Kind};
 use crate::error::Error;
+use crate::identity::Identity;
 use crate::observer::Notice;
 use crate::record::{Record, Status};
-use crate::source::{Artifacts, blocking, parse_sbom};
+use crate::source::{Artifacts, ParsedSbom, blocking, parse_sbom};
 
 /// What the writer states in a record. The ledger proves that it was stated, not that it is true.
 #[derive(Debug, Clone, Default)]
@@ -33,12 +34,16 @@ pub struct NotarizeOptions {
     pub sbom: Option<PathBuf>,
     /// A directory in which to save a receipt for each artifact; see [`receipt_file`](crate::receipt_file).
     pub receipt_dir: Option<PathBuf>,
+    /// Lifts an untrust deliberately: without a warning, and also where the ledger's [`RetrustPolicy`](crate::RetrustPolicy)
+    /// requires it. It does not apply to the components of an SBOM.
+    pub retrust: bool,
 }
 
 impl Notary {
     /// Records artifacts as trusted, replacing any earlier status. Components of an SBOM keep an existing record.
     ///
-    /// Large sets take several transactions, so a failure can leave some artifacts recorded: see [`Error::Incomplete`].
+    /// An artifact still fails if another of its identities is untrusted; a notice reports that. Large sets take several
+    /// transactions, so a failure can leave some artifacts recorded: see [`Error::Incomplete`].
     pub async fn notarize(
         &self,
         artifacts: &Artifacts,
@@ -46,28 +51,44 @@ impl Notary {
     ) -> Result<Recorded, Error> {
         let Claim { signer, attributes } = &options.claim;
         let mut artifacts = artifacts.clone();
-        self.remove_recorded_components(&mut artifacts).await?;
         let mut with_sbom = attributes.clone();
         if let Some(path) = &options.sbom {
             with_sbom.extend(self.attach(path, &mut artifacts).await?);
         }
-        let record = |artifact: &Artifact| {
-            let (attributes, precondition) = match artifact.kind {
-                Kind::Component => {
-                    (attributes, Some(Precondition::RevisionEquals(artifact.key().into(), None)))
-                }
-                _ => (&with_sbom, None),
-            };
-            let value = Record::new(artifact, Status::Trusted, signer, attributes).to_bytes();
-            NewRecord { sha256: artifact.sha256, value, precondition }
+        let encode = |artifact: &Artifact, _| {
+            let attributes = if artifact.kind == Kind::Component { attributes } else { &with_sbom };
+            Record::new(artifact, Status::Trusted, signer, attributes).to_bytes()
         };
-        let records = artifacts.distinct().iter().map(record).collect();
-        self.write_records(artifacts, Status::Trusted, records, options.receipt_dir.as_deref()).await
+        let change = Change::Record { status: Status::Trusted, encode: &encode, retrust: options.retrust };
+        self.write(artifacts, Operation { receipt_dir: options.receipt_dir.as_deref(), ..change.into() })
+            .await
+    }
+
+    /// Like [`Notary::notarize`], for records that the caller has encoded, as the Python package does for `immudb_wrapper`.
+    ///
+    /// A caller that repeats the call after an outage can pass the same `idempotency_key` to write only once.
+    pub async fn notarize_encoded(
+        &self,
+        records: Vec<(Artifact, Vec<u8>)>,
+        retrust: bool,
+        idempotency_key: Option<&[u8]>,
+    ) -> Result<Recorded, Error> {
+        let (mut artifacts, mut values) = (Vec::new(), BTreeMap::new());
+        for (mut artifact, value) in records {
+            artifact
+                .aliases
+                .extend(Record::read(artifact.key().as_bytes(), &value).iter().flat_map(Record::identities));
+            values.insert(artifact.sha256, value);
+            artifacts.push(artifact);
+        }
+        let encode = |artifact: &Artifact, _| values[&artifact.sha256].clone();
+        let change = Change::Record { status: Status::Trusted, encode: &encode, retrust };
+        self.write(artifacts.into(), Operation { idempotency_key, ..change.into() }).await
     }
 
     /// Records that artifacts must not be used, whether or not they were notarized. Existing names and metadata are kept.
     ///
-    /// A transaction is rejected if another client changes one of its records concurrently.
+    /// Each identity of a component gets a record, because another SBOM may give only one of them.
     pub async fn untrust(&self, artifacts: &Artifacts, claim: &Claim) -> Result<Recorded, Error> {
         self.change_status(artifacts, Status::Untrusted, claim).await
     }
@@ -83,42 +104,15 @@ impl Notary {
         status: Status,
         claim: &Claim,
     ) -> Result<Recorded, Error> {
-        let reads = self.read_records(artifacts.distinct()).await?;
-        let mut records = Vec::with_capacity(reads.len());
-        for (artifact, read) in artifacts.distinct().iter().zip(reads) {
-            let key = artifact.key();
-            let record = match record_in(key.as_bytes(), &read) {
-                Some(record) => {
-                    record.given_to(artifact).with_status(status, &claim.signer, &claim.attributes)
-                }
-                None => Record::new(artifact, status, &claim.signer, &claim.attributes),
-            };
-            let revision = read.written.map(|written| written.revision);
-            let precondition = Some(Precondition::RevisionEquals(key.into(), revision));
-            records.push(NewRecord { sha256: artifact.sha256, value: record.to_bytes(), precondition });
-        }
-        self.write_records(artifacts.clone(), status, records, None).await
-    }
-
-    /// A build that notarizes all of its SBOM must not undo an `untrust`, nor replace what the maker of a component recorded.
-    async fn remove_recorded_components(&self, artifacts: &mut Artifacts) -> Result<(), Error> {
-        let components: Vec<_> =
-            artifacts.distinct().iter().filter(|it| it.kind == Kind::Component).cloned().collect();
-        let reads = self.read_records(&components).await?;
-        let mut recorded = BTreeSet::new();
-        for (component, read) in components.into_iter().zip(&reads).filter(|(_, read)| read.written.is_some())
-        {
-            recorded.insert(component.sha256);
-            let status = record_in(component.key().as_bytes(), read).map(|record| record.status);
-            if status != Some(Status::Trusted) {
-                artifacts.notify(&*self.observer, Notice::ComponentNotTrusted { component, status });
+        let encode = |artifact: &Artifact, current: Option<Record>| match current {
+            Some(record) => {
+                record.given_to(artifact).with_status(status, &claim.signer, &claim.attributes).to_bytes()
             }
-        }
-        if !recorded.is_empty() {
-            artifacts.notify(&*self.observer, Notice::ComponentsKept(recorded.len()));
-        }
-        artifacts.remove(&recorded);
-        Ok(())
+            None => Record::new(artifact, status, &claim.signer, &claim.attributes).to_bytes(),
+        };
+        let mut artifacts = artifacts.clone();
+        artifacts.extend(artifacts.all().iter().flat_map(other_identities).collect());
+        self.write(artifacts, Change::Record { status, encode: &encode, retrust: false }.into()).await
     }
 
     /// Writes an SBOM to the ledger, and gives the metadata by which a record names it.
@@ -128,7 +122,8 @@ impl Notary {
         }
         let file = path.to_owned();
         let bytes = blocking("reading the SBOM", move || Ok(read_list(&file)?)).await?;
-        let (format, components) = parse_sbom(path.display(), &bytes)?;
+        let ParsedSbom { format, components, notices, .. } = parse_sbom(path.display(), &bytes)?;
+        notices.into_iter().for_each(|notice| artifacts.notify(&*self.observer, notice));
         if components.is_empty() {
             artifacts.notify(&*self.observer, Notice::EmptySbom(path.to_owned()));
         }
@@ -137,4 +132,14 @@ impl Notary {
         attributes.push(("sbom.components".to_owned(), components.len().to_string()));
         Ok(attributes)
     }
+}
+
+/// An artifact for each further identity of a component that can have a record.
+fn other_identities(component: &Artifact) -> impl Iterator<Item = Artifact> {
+    let others = component.aliases.iter().filter(|alias| alias.key() != Some(component.sha256));
+    others.filter(|_| component.kind == Kind::Component).filter_map(|alias| match alias {
+        Identity::Digest(digest) => Some(Artifact::new(component.name.clone(), Kind::Component, *digest)),
+        Identity::Package(package) => Some(Artifact::from_package(package.clone(), Kind::Component)),
+        Identity::Commit(_) => None,
+    })
 }

@@ -1,33 +1,34 @@
-//! Writes records in batches. Each batch is one transaction; the operation as a whole is not atomic.
+//! Writes records in batches. Each transaction holds records together with their alias entries; the operation as a whole is
+//! not atomic.
+//!
+//! A transaction commits only if its keys are unchanged since they were read. Otherwise they are read again, so a concurrent
+//! untrust is never overwritten unnoticed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use futures::StreamExt as _;
 use quorate_client::files::create_directory;
 use quorate_client::{
-    CertifiedCheckpoint, Committed, Hash, LogIndex, Precondition, PutOptions, Revision, Transaction, TreeSize,
+    Bytes, CertifiedCheckpoint, Committed, Error as ClientError, Hash, LogIndex, Micros, Precondition,
+    PutOptions, Revision, Transaction, TreeSize,
 };
 
+use super::change::{Change, Draft};
 use super::handle::{BATCH, IN_FLIGHT, Notary};
+use super::lookup::Lookup;
 use super::receipts::save_receipts;
-use crate::artifact::Artifact;
+use super::retrust::RetrustPolicy;
+use crate::artifact::{Artifact, Kind};
 use crate::error::Error;
-use crate::observer::{Progress, Stage};
+use crate::observer::{Notice, Progress, Stage};
 use crate::record::{Record, Status};
+use crate::rule::Slot;
 use crate::source::{Artifacts, blocking};
 
-/// Most bytes of records in a transaction, unless a single record has more.
-const BATCH_BYTES: usize = 1 << 20;
-
-/// A record to be written.
-pub(super) struct NewRecord {
-    pub(super) sha256: Hash,
-    pub(super) value: Vec<u8>,
-    /// What must hold for it to be written.
-    pub(super) precondition: Option<Precondition>,
-}
+/// One of the conflicting writers succeeds in each round, so this is also the number of them that can be served at once.
+const MAX_CONFLICTS: usize = 256;
 
 /// The result of recording a status.
 #[derive(Debug, Clone)]
@@ -40,97 +41,201 @@ pub struct Recorded {
     pub transactions: usize,
     /// The size of the ledger after the last transaction; 0 if nothing was written.
     pub size: TreeSize,
+    /// The time of the last transaction.
+    pub time: Option<Micros>,
     /// The checkpoint that proves the last transaction.
     pub checkpoint: Option<Arc<CertifiedCheckpoint>>,
     places: BTreeMap<Hash, (LogIndex, Revision)>,
 }
 
+/// What an operation writes, and how.
+pub(super) struct Operation<'a> {
+    pub(super) change: Change<'a>,
+    pub(super) receipt_dir: Option<&'a Path>,
+    /// Applies to the first transaction.
+    pub(super) idempotency_key: Option<&'a [u8]>,
+}
+
+impl<'a> From<Change<'a>> for Operation<'a> {
+    fn from(change: Change<'a>) -> Self {
+        Self { change, receipt_dir: None, idempotency_key: None }
+    }
+}
+
+/// A draft, and its transaction unless it had nothing to write.
+type Done = (Draft, Option<Committed>);
+
 impl Notary {
-    /// Writes all records. Stops at the first error, which then says how many are certainly written.
-    pub(super) async fn write_records(
+    /// Applies a change to all artifacts. Stops at the first error, which then says how many are certainly written.
+    pub(super) async fn write(
         &self,
         artifacts: Artifacts,
-        status: Status,
-        records: Vec<NewRecord>,
-        receipt_dir: Option<&Path>,
+        operation: Operation<'_>,
     ) -> Result<Recorded, Error> {
-        if let Some(directory) = receipt_dir {
+        let (all, status) = (artifacts.distinct().to_vec(), operation.change.status());
+        let can_read = self.admit(&all, &operation.change).await?;
+        if let Some(directory) = operation.receipt_dir {
             create_directory(directory)?;
         }
-        let total = records.len();
-        let progress = Progress::start(&*self.observer, Stage::Writing(status), total);
-        let mut recorded = Recorded {
-            artifacts,
-            status,
-            transactions: 0,
-            size: TreeSize::default(),
-            checkpoint: None,
-            places: BTreeMap::new(),
-        };
-        let commits = futures::stream::iter(batches(records)).map(|batch| self.commit(batch));
-        let mut results = commits.buffered(IN_FLIGHT);
-        while let Some((batch, result)) = results.next().await {
-            let added = match result {
-                Ok(committed) => recorded.add(&batch, committed, receipt_dir).await,
-                Err(error) => Err(error.into()),
-            };
-            added.map_err(|error| Error::Incomplete {
+        let progress = Progress::start(&*self.observer, Stage::Writing(status), all.len());
+        let (mut recorded, mut kept) = (Recorded::new(artifacts, status), BTreeSet::new());
+        let batches: Vec<_> =
+            all.chunks(BATCH).map(|batch| self.write_batch(batch, &operation, can_read)).collect();
+        let mut batches = futures::stream::iter(batches).buffered(IN_FLIGHT);
+        while let Some((done, mut result)) = batches.next().await {
+            for (draft, committed) in done {
+                progress.advance(draft.artifacts);
+                if let Some(committed) = committed {
+                    result = result.and(recorded.add(&draft, committed, operation.receipt_dir).await);
+                }
+                kept.extend(draft.kept);
+                draft
+                    .notices
+                    .into_iter()
+                    .for_each(|notice| recorded.artifacts.notify(&*self.observer, notice));
+            }
+            result.map_err(|error| Error::Incomplete {
                 recorded: recorded.places.len(),
-                total,
+                total: all.len() - kept.len(),
                 source: Box::new(error),
             })?;
-            progress.advance(batch.len());
         }
+        if !kept.is_empty() {
+            recorded.artifacts.notify(&*self.observer, Notice::ComponentsKept(kept.len()));
+        }
+        let replaced = recorded.places.values().filter(|(_, revision)| revision.get() > 1).count();
+        if !can_read && replaced > 0 {
+            recorded.artifacts.notify(&*self.observer, Notice::ReplacedUnread(replaced));
+        }
+        recorded.artifacts.remove(&kept);
         Ok(recorded)
     }
 
-    async fn commit(&self, batch: Vec<NewRecord>) -> (Vec<Hash>, Result<Committed, quorate_client::Error>) {
-        let digests = batch.iter().map(|record| record.sha256).collect();
-        let mut transaction = Transaction::new();
-        for record in batch {
-            let options = PutOptions::new().content_type(Record::CONTENT_TYPE);
-            transaction = transaction.put_with(record.sha256.to_string(), record.value, options);
-            if let Some(precondition) = record.precondition {
-                transaction = transaction.precondition(precondition);
-            }
+    /// Enforces the ledger's retrust policy before anything is written. Returns whether the caller may read the ledger: the role
+    /// `writer` may not, but it can notarize.
+    async fn admit(&self, artifacts: &[Artifact], change: &Change<'_>) -> Result<bool, Error> {
+        if !change.can_lift_untrust() {
+            return Ok(true);
         }
-        (digests, self.ledger.commit(transaction).await)
+        match self.retrust_policy().await {
+            Ok(RetrustPolicy::Warn) => Ok(true),
+            Ok(RetrustPolicy::Explicit) => {
+                if !change.retrusts() {
+                    let judgements = self.judge(&mut Lookup::default(), artifacts, &*self.observer).await?;
+                    change.refuse_untrusted(artifacts, &judgements)?;
+                }
+                Ok(true)
+            }
+            Err(Error::Client(ClientError::Denied { .. }))
+                if change.status() == Status::Trusted
+                    && artifacts.iter().all(|it| it.kind != Kind::Component) =>
+            {
+                Ok(false)
+            }
+            Err(error) => Err(error),
+        }
     }
-}
 
-/// Splits the records, in their order, by number and bytes.
-fn batches(records: Vec<NewRecord>) -> Vec<Vec<NewRecord>> {
-    let mut batches: Vec<Vec<NewRecord>> = Vec::new();
-    let mut bytes = 0;
-    for record in records {
-        let full = |batch: &Vec<NewRecord>| batch.len() == BATCH || bytes + record.value.len() > BATCH_BYTES;
-        match batches.last_mut().filter(|batch| !full(batch)) {
-            Some(batch) => {
-                bytes += record.value.len();
-                batch.push(record);
-            }
-            None => {
-                bytes = record.value.len();
-                batches.push(vec![record]);
+    /// Returns the transactions that were committed even if a later one fails.
+    async fn write_batch(
+        &self,
+        mut artifacts: &[Artifact],
+        operation: &Operation<'_>,
+        can_read: bool,
+    ) -> (Vec<Done>, Result<(), Error>) {
+        let (mut done, mut conflicts) = (Vec::new(), 0);
+        while !artifacts.is_empty() {
+            let idempotency_key = operation.idempotency_key.filter(|_| done.is_empty());
+            match self.attempt(artifacts, &operation.change, can_read, idempotency_key).await {
+                Ok((draft, committed)) => {
+                    artifacts = &artifacts[draft.artifacts..];
+                    done.push((draft, committed));
+                }
+                Err(Error::Client(ClientError::Rejected(rejection))) if rejection.precondition.is_some() => {
+                    conflicts += 1;
+                    if !can_read {
+                        return (done, Err(Error::CannotCheckUntrusts));
+                    }
+                    if conflicts > MAX_CONFLICTS {
+                        return (done, Err(ClientError::Rejected(rejection).into()));
+                    }
+                }
+                Err(error) => return (done, Err(error)),
             }
         }
+        (done, Ok(()))
     }
-    batches
+
+    /// Reads the keys of the artifacts, and commits one transaction for as many of them as fit.
+    async fn attempt(
+        &self,
+        artifacts: &[Artifact],
+        change: &Change<'_>,
+        can_read: bool,
+        idempotency_key: Option<&[u8]>,
+    ) -> Result<Done, Error> {
+        let mut lookup = Lookup::default();
+        let judgements = if can_read { self.judge(&mut lookup, artifacts, &()).await? } else { Vec::new() };
+        let mut draft = change.draft(lookup.view, &lookup.keys, artifacts);
+        if draft.writes.is_empty() {
+            return Ok((draft, None));
+        }
+        // The untrust may be newer than the check in `admit`.
+        if !change.retrusts()
+            && let Err(refusal) = change.refuse_untrusted(artifacts, &judgements)
+            && self.retrust_policy().await? == RetrustPolicy::Explicit
+        {
+            return Err(refusal);
+        }
+        let mut transaction = Transaction::new();
+        for (slot, value) in &mut draft.writes {
+            // `immudb_wrapper` can notarize any text.
+            let is_json = value.starts_with(b"{");
+            let options = if is_json {
+                PutOptions::new().content_type(Record::CONTENT_TYPE)
+            } else {
+                PutOptions::new()
+            };
+            transaction = transaction.put_with(slot.to_string(), std::mem::take(value), options);
+            if can_read {
+                let revision = lookup.keys.get(slot).map(|key| key.written.revision);
+                transaction =
+                    transaction.precondition(Precondition::RevisionEquals(slot.to_string().into(), revision));
+            }
+        }
+        if !can_read {
+            transaction = transaction.precondition(Precondition::Absent(RetrustPolicy::KEY.into()));
+        }
+        if let Some(key) = idempotency_key {
+            transaction = transaction.idempotency_key(Bytes::copy_from_slice(key));
+        }
+        Ok((draft, Some(self.ledger.commit(transaction).await?)))
+    }
 }
 
 impl Recorded {
+    fn new(artifacts: Artifacts, status: Status) -> Self {
+        let (size, places) = (TreeSize::default(), BTreeMap::new());
+        Self { artifacts, status, transactions: 0, size, time: None, checkpoint: None, places }
+    }
+
     /// Adds what a transaction wrote, and saves its receipts.
     async fn add(
         &mut self,
-        batch: &[Hash],
+        draft: &Draft,
         committed: Committed,
         receipt_dir: Option<&Path>,
     ) -> Result<(), Error> {
-        for (sha256, revision) in batch.iter().zip(&committed.revisions) {
-            self.places.insert(*sha256, (committed.index, *revision));
+        let mut keys = Vec::new();
+        for (slot, revision) in draft.writes.keys().zip(&committed.revisions) {
+            if let Slot::Record(sha256) = slot {
+                self.places.insert(*sha256, (committed.index, *revision));
+                keys.push(sha256.to_string());
+            }
         }
         self.transactions += 1;
         self.size = self.size.max(committed.size);
+        self.time = self.time.max(Some(committed.time));
         let receipt = receipt_dir.and_then(|_| committed.receipt());
         let newer = |old: &Arc<CertifiedCheckpoint>| old.checkpoint().size < committed.size;
         if self.checkpoint.as_ref().is_none_or(newer) {
@@ -139,11 +244,10 @@ impl Recorded {
         let (Some(directory), Some(receipt)) = (receipt_dir, receipt) else {
             return Ok(());
         };
-        let directory: PathBuf = directory.to_owned();
-        let keys: Vec<String> = batch.iter().map(Hash::to_string).collect();
+        let (directory, expected): (PathBuf, _) = (directory.to_owned(), keys.len());
         let saved = blocking("saving receipts", move || save_receipts(&directory, &receipt, &keys)).await?;
-        if saved < batch.len() {
-            return Err(Error::Internal(format!("only {saved} of {} receipts were saved", batch.len())));
+        if saved < expected {
+            return Err(Error::Internal(format!("only {saved} of {expected} receipts were saved")));
         }
         Ok(())
     }
@@ -151,26 +255,5 @@ impl Recorded {
     /// The log index and revision of the record that was written for an artifact.
     pub fn position(&self, artifact: &Artifact) -> Option<(LogIndex, Revision)> {
         self.places.get(&artifact.sha256).copied()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn record(bytes: usize) -> NewRecord {
-        NewRecord { sha256: Hash::ZERO, value: vec![0; bytes], precondition: None }
-    }
-
-    #[test]
-    fn batches_are_bounded_by_number_and_by_bytes() {
-        let sizes = |records: Vec<NewRecord>| batches(records).iter().map(Vec::len).collect::<Vec<_>>();
-        assert_eq!(sizes((0..1_001).map(|_| record(10)).collect()), [500, 500, 1]);
-        assert_eq!(
-            sizes(vec![record(BATCH_BYTES + 1), record(1), record(BATCH_BYTES), record(1)]),
-            [1, 1, 1, 1]
-        );
-        assert_eq!(sizes(vec![record(BATCH_BYTES / 2), record(BATCH_BYTES / 2), record(1)]), [2, 1]);
-        assert!(sizes(Vec::new()).is_empty());
     }
 }

@@ -16,14 +16,14 @@ impl Package {
 
     /// Whether an untrust of `untrusted` applies to this package.
     ///
-    /// The relation is reflexive but not symmetric: a URL without a version covers every version, and a URL without a subpath
-    /// covers every subpath. An epoch or a distribution that only one of the URLs states does not distinguish them.
+    /// The relation is reflexive but not symmetric: a URL without a subpath covers every subpath. An epoch or a distribution
+    /// that only one of the URLs states does not distinguish them.
     pub fn matches(&self, untrusted: &Self) -> bool {
         let ((name, version), (untrusted_name, untrusted_version)) =
             (self.normalized(), untrusted.normalized());
         name.index() == untrusted_name.index()
             && name.is_covered_by(&untrusted_name, version.major())
-            && (untrusted_version.is_absent || version.matches(&untrusted_version))
+            && version.matches(&untrusted_version)
     }
 
     /// The digest of the image, if this is a `pkg:oci` or `pkg:docker` URL whose version is `sha256:HEX`.
@@ -140,17 +140,16 @@ mod tests {
     }
 
     #[test]
-    fn an_untrust_covers_the_versions_and_subpaths_that_it_leaves_open() {
+    fn an_untrust_covers_subpaths_but_no_other_version() {
         for (whole, part) in [
-            ("npm/a", "npm/a@1.0.0"),
             ("golang/a.org@v1.0.0", "golang/a.org@v1.0.0#b/c"),
             ("golang/github.com/a/b/c/v2@v2.0.0", "golang/github.com/a/b@v2.0.0#c/v2/d"),
-            ("golang/a.org/b/v2", "golang/a.org/b@v2.0.0#v2"),
             ("cocoapods/A@1", "cocoapods/A%2FB@1"),
         ] {
             assert!(package(part).matches(&package(whole)), "{part}");
             assert!(!package(whole).matches(&package(part)), "{whole}");
         }
+        assert!(!package("npm/a@1.0.0").matches(&package("npm/a")));
         assert!(!package("golang/a.org/b/c@v1.0.0").matches(&package("golang/a.org/b@v1.0.0")));
     }
 

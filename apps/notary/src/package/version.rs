@@ -34,8 +34,6 @@ const SHORT_COMMIT_DIGITS: usize = 7;
 pub(super) struct Version {
     /// The epoch of an operating system package. Tools omit it, so `None` does not mean 0.
     epoch: Option<u64>,
-    /// Whether the URL has no version at all, as opposed to a placeholder.
-    pub(super) is_absent: bool,
     /// Empty if the version is not known.
     text: String,
     /// The commit id, possibly abbreviated, for which the version stands.
@@ -46,7 +44,6 @@ impl Version {
     /// `epoch` is the value of the URL's qualifier.
     pub(super) fn new(ecosystem: &str, version: &str, mut epoch: Option<u64>) -> Self {
         let version = fold(version);
-        let is_absent = version.is_empty();
         let mut version = if PLACEHOLDERS.contains(&version.as_str()) { "" } else { &version };
         if matches!(ecosystem, "alpm" | "deb" | "rpm")
             && let Some((number, rest)) = version.split_once(':')
@@ -70,7 +67,7 @@ impl Version {
             _ if is_repository(ecosystem) => Some(text.as_str()).filter(|id| is_hex(id, SHORT_COMMIT_DIGITS)),
             _ => None,
         };
-        Self { epoch, is_absent, commit: commit.map(str::to_owned), text }
+        Self { epoch, commit: commit.map(str::to_owned), text }
     }
 
     /// Whether both can be the same version.

@@ -8,18 +8,22 @@ use quorate_core::hash::Hash;
 use super::collect::collect;
 use super::digest::{blocking, digest_all};
 use super::parse::Source;
+use super::unchecked::Unchecked;
 use crate::artifact::{Artifact, Kind};
 use crate::error::Error;
 use crate::observer::{Notice, Observer, Progress, Stage};
 
 /// Hashed artifacts, ready to be notarized or authenticated.
 ///
-/// Use [`Artifacts::hash`] to read them from this machine, or convert a `Vec<Artifact>` if the digests are already known.
+/// Use [`Artifacts::hash`] to read them, or convert a `Vec<Artifact>` if the digests are already known.
 #[derive(Debug, Clone, Default)]
 pub struct Artifacts {
     all: Vec<Artifact>,
     distinct: Vec<Artifact>,
     notices: Vec<Notice>,
+    unchecked: Vec<Unchecked>,
+    /// What the SBOMs among the sources describe. An untrust of it fails a check, but it is never recorded.
+    pub(crate) subjects: Vec<Artifact>,
     /// The repositories of the commits that were named individually.
     pub(crate) repositories: BTreeMap<Hash, PathBuf>,
 }
@@ -44,7 +48,13 @@ impl Artifacts {
         notices.iter().for_each(|notice| observer.notice(notice));
         let progress = Progress::start(observer, Stage::Hashing, collected.found.len());
         let all = digest_all(collected.found, || progress.advance(1)).await?;
-        Ok(Self { notices, repositories: collected.repositories, ..Self::from(all) })
+        Ok(Self {
+            notices,
+            unchecked: collected.unchecked,
+            subjects: collected.subjects,
+            repositories: collected.repositories,
+            ..Self::from(all)
+        })
     }
 
     /// All artifacts, in the order in which they were found.
@@ -62,6 +72,16 @@ impl Artifacts {
         &self.notices
     }
 
+    /// The directory entries whose contents are not among the artifacts.
+    pub fn unchecked(&self) -> &[Unchecked] {
+        &self.unchecked
+    }
+
+    pub(crate) fn extend(&mut self, more: Vec<Artifact>) {
+        let Self { all, distinct, .. } = Self::from([std::mem::take(&mut self.all), more].concat());
+        (self.all, self.distinct) = (all, distinct);
+    }
+
     pub(crate) fn notify(&mut self, observer: &dyn Observer, notice: Notice) {
         observer.notice(&notice);
         self.notices.push(notice);
@@ -76,16 +96,22 @@ impl Artifacts {
 
 impl From<Vec<Artifact>> for Artifacts {
     fn from(all: Vec<Artifact>) -> Self {
-        let mut seen = BTreeSet::new();
+        let (mut distinct, mut positions) = (Vec::<Artifact>::new(), BTreeMap::new());
         // What an SBOM says of an artifact does not replace the artifact itself.
         let (listed, named): (Vec<_>, Vec<_>) =
             all.iter().partition(|artifact| artifact.kind == Kind::Component);
-        let distinct = named
-            .into_iter()
-            .chain(listed)
-            .filter(|artifact| seen.insert(artifact.sha256))
-            .cloned()
-            .collect();
+        for artifact in named.into_iter().chain(listed) {
+            let position = *positions.entry(artifact.sha256).or_insert(distinct.len());
+            match distinct.get_mut(position) {
+                None => distinct.push(artifact.clone()),
+                // The same image can be named twice, with different manifests.
+                Some(first) if first.kind == artifact.kind => {
+                    let new = artifact.aliases.iter().filter(|alias| !first.aliases.contains(alias));
+                    first.aliases.extend(new.cloned().collect::<Vec<_>>());
+                }
+                Some(_) => {}
+            }
+        }
         Self { all, distinct, ..Self::default() }
     }
 }

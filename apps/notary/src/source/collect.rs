@@ -11,6 +11,7 @@ use quorate_core::hash::Hash;
 use super::digest::{self, Found};
 use super::exclude::Excludes;
 use super::parse::Source;
+use super::unchecked::{Unchecked, uncovered};
 use super::{folder, git};
 use crate::artifact::{Artifact, Kind};
 use crate::error::{Error, SourceError};
@@ -23,9 +24,15 @@ pub(crate) struct Collected {
     /// Artifacts and files to be read.
     pub(crate) found: Vec<Found>,
     /// Symbolic links below directories: not followed, because they may lead out of them.
-    pub(crate) links: usize,
+    links: Vec<PathBuf>,
     /// Sockets, pipes and devices: not read.
-    pub(crate) special: usize,
+    special: Vec<PathBuf>,
+    /// The directories whose entries were collected.
+    directories: Vec<PathBuf>,
+    /// The links and special files that nothing in `found` stands for.
+    pub(crate) unchecked: Vec<Unchecked>,
+    /// What the SBOMs describe.
+    pub(crate) subjects: Vec<Artifact>,
     /// Where the commits are that were named one by one.
     pub(crate) repositories: BTreeMap<Hash, PathBuf>,
     /// What may not be as it was meant.
@@ -50,7 +57,11 @@ pub(crate) fn collect(sources: &[Source], excluded: &[String]) -> Result<Collect
             }
             Source::Hash(hash) => collected.found.push(Found::Ready(Artifact::from_hash(*hash))),
             Source::Folder(root) => {
-                let paths = below(root, &mut excludes)?.into_iter().map(|(path, _)| path).collect();
+                let paths = below(root, &mut excludes)?
+                    .into_iter()
+                    .filter(|(_, kind)| !kind.is_dir())
+                    .map(|(path, _)| path)
+                    .collect();
                 collected.found.push(Found::Ready(folder::artifact(root, paths)?));
             }
             #[cfg(feature = "images")]
@@ -75,6 +86,12 @@ pub(crate) fn collect(sources: &[Source], excluded: &[String]) -> Result<Collect
     if collected.found.is_empty() {
         return Err(SourceError::NothingFound(collected.skipped()).into());
     }
+    let files = collected.found.iter().filter_map(|found| match found {
+        Found::File(path) => Some(path),
+        Found::Ready(_) => None,
+    });
+    collected.unchecked =
+        uncovered(&collected.links, &collected.special, files.chain(&collected.directories));
     Ok(collected)
 }
 
@@ -93,23 +110,38 @@ impl Artifact {
     }
 }
 
-/// Returns the format and the components of an SBOM. `name` identifies the document in errors.
+/// The contents of an SBOM.
+pub(crate) struct ParsedSbom {
+    pub(crate) format: &'static str,
+    pub(crate) components: Vec<Artifact>,
+    /// What the SBOM describes. It needs no record, and its key has none: only its aliases count.
+    pub(crate) subject: Option<Artifact>,
+    pub(crate) notices: Vec<Notice>,
+}
+
+/// `name` identifies the document in errors and notices.
 #[cfg(feature = "sbom")]
-pub(crate) fn parse_sbom(name: impl ToString, bytes: &[u8]) -> Result<(&'static str, Vec<Artifact>), Error> {
+pub(crate) fn parse_sbom(name: impl ToString, bytes: &[u8]) -> Result<ParsedSbom, Error> {
     let sbom = crate::sbom::Sbom::parse(bytes)
         .map_err(|source| SourceError::Sbom { name: name.to_string(), source })?;
-    Ok((sbom.format, sbom.components))
+    let notice = |component| Notice::UnnamedComponent { sbom: name.to_string(), component };
+    let notices = sbom.unnamed.into_iter().map(notice).collect();
+    let unrecorded = quorate_core::hash::sha256(&[b"quorate subject v1\n"]);
+    let subject = Artifact::new(format!("the subject of {}", name.to_string()), Kind::Component, unrecorded);
+    let subject = Some(Artifact { aliases: sbom.subject, ..subject }).filter(|it| !it.aliases.is_empty());
+    Ok(ParsedSbom { format: sbom.format, components: sbom.components, subject, notices })
 }
 
 #[cfg(not(feature = "sbom"))]
-pub(crate) fn parse_sbom(_: impl ToString, _: &[u8]) -> Result<(&'static str, Vec<Artifact>), Error> {
+pub(crate) fn parse_sbom(_: impl ToString, _: &[u8]) -> Result<ParsedSbom, Error> {
     Err(Error::FeatureDisabled("sbom"))
 }
 
 impl Collected {
     /// What was found and skipped; `None` if nothing was.
     pub(crate) fn skipped(&self) -> Option<Skipped> {
-        (self.links + self.special > 0).then_some(Skipped { links: self.links, special: self.special })
+        let (links, special) = (self.links.len(), self.special.len());
+        (links + special > 0).then_some(Skipped { links, special })
     }
 
     /// A path that was named itself, so that a symbolic link is followed, and nothing leaves it out: `authenticate` must
@@ -131,20 +163,25 @@ impl Collected {
     }
 
     fn directory(&mut self, directory: &Path, excludes: &mut Excludes) -> Result<(), Error> {
+        self.directories.push(directory.to_owned());
         for (path, kind) in below(directory, excludes)? {
             if kind.is_file() {
                 self.found.push(Found::File(path));
+            } else if kind.is_dir() {
+                self.directories.push(path);
             } else if kind.is_symlink() {
-                self.links += 1;
+                self.links.push(path);
             } else {
-                self.special += 1;
+                self.special.push(path);
             }
         }
         Ok(())
     }
 
     fn components(&mut self, path: &Path) -> Result<(), Error> {
-        let (_, components) = parse_sbom(path.display(), &read_list(path)?)?;
+        let ParsedSbom { components, subject, notices, .. } = parse_sbom(path.display(), &read_list(path)?)?;
+        self.subjects.extend(subject);
+        self.warnings.extend(notices);
         if components.is_empty() {
             return Err(SourceError::EmptySbom(path.to_owned()).into());
         }
@@ -153,7 +190,7 @@ impl Collected {
     }
 }
 
-/// Everything below a directory but directories. A list instead of recursion: whoever made it chose its depth.
+/// Everything below a directory. A list instead of recursion: whoever made it chose its depth.
 fn below(directory: &Path, excludes: &mut Excludes) -> Result<Vec<(PathBuf, fs::FileType)>, Error> {
     let (mut pending, mut found) = (entries(directory)?, Vec::new());
     while let Some(path) = pending.pop() {
@@ -165,9 +202,8 @@ fn below(directory: &Path, excludes: &mut Excludes) -> Result<Vec<(PathBuf, fs::
         let kind = kind.map_err(FileError::io("read", &path))?;
         if kind.is_dir() {
             pending.append(&mut entries(&path)?);
-        } else {
-            found.push((path, kind));
         }
+        found.push((path, kind));
     }
     Ok(found)
 }
@@ -215,8 +251,28 @@ mod tests {
         let dir = tree();
         let collected = collect(&[Source::Path(dir.path().into())], &[]).unwrap();
         assert_eq!(names(dir.path(), &collected), [".git/config", "a", "b/deep/three", "b/two", "b.txt"]);
-        assert_eq!((collected.links, collected.special), (2, 0));
         assert_eq!(collected.skipped().unwrap().to_string(), "2 symbolic links not followed");
+    }
+
+    #[test]
+    fn a_link_is_unchecked_unless_its_target_is_checked() {
+        let dir = tree();
+        for (target, link) in [("a", "to-file"), ("b/deep", "to-directory"), ("gone", "dangling")] {
+            symlink(target, dir.path().join(link)).unwrap();
+        }
+        let _socket = std::os::unix::net::UnixListener::bind(dir.path().join("socket")).unwrap();
+        let unchecked = |sources: &[&str], excluded: &[String]| {
+            let sources: Vec<_> = sources.iter().map(|name| Source::Path(dir.path().join(name))).collect();
+            let unchecked = collect(&sources, excluded).unwrap().unchecked;
+            unchecked
+                .iter()
+                .map(|it| it.path.strip_prefix(dir.path()).unwrap().display().to_string())
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(unchecked(&[""], &[]), ["b/link", "dangling", "socket"]);
+        let excluded = ["a", "deep", "socket", "dangling"].map(str::to_owned);
+        assert_eq!(unchecked(&[""], &excluded), ["b/link", "to-directory", "to-file"]);
+        assert_eq!(unchecked(&["b", "b/link"], &[]), ["b/loop"]);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Finds and hashes artifacts on this machine. Nothing here contacts a cluster.
+//! Finds and hashes artifacts. Nothing here contacts a cluster.
 
 mod artifacts;
 mod collect;
@@ -9,11 +9,13 @@ mod git;
 #[cfg(feature = "images")]
 mod image;
 mod parse;
+mod unchecked;
 
 pub use artifacts::Artifacts;
-pub(crate) use collect::parse_sbom;
-pub(crate) use digest::{blocking, sha256_of_file};
+pub(crate) use collect::{ParsedSbom, parse_sbom};
+pub(crate) use digest::blocking;
 pub(crate) use git::key_of_wrapper;
 #[cfg(feature = "images")]
 pub use image::ImagePlace;
 pub use parse::Source;
+pub use unchecked::Unchecked;

@@ -1,0 +1,125 @@
+//! Adds the alias entries for withdrawals that earlier releases wrote.
+//!
+//! Until then, such a record counts only under the identity that it was written for. The migration reads the log, which also
+//! has the records that were deleted since. It changes no record, so it can be interrupted and repeated.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::TryStreamExt as _;
+use quorate_client::{CheckpointOptions, Hash, LogIndex, LogRecord, Transaction};
+
+use super::change::Change;
+use super::handle::Notary;
+use super::lookup::Lookup;
+use crate::artifact::{Artifact, Kind};
+use crate::error::Error;
+use crate::record::{Record, Status};
+use crate::rule::Plan;
+
+/// Holds the size of the log that the last migration covered, so that a check can skip that part.
+const MIGRATED: &str = "notary/migrated";
+/// A migration moves that mark only if the log has grown by this many leaves. Otherwise every repetition would write.
+const MARK_INTERVAL: u64 = 1_000;
+
+/// What a search for unmigrated withdrawals found.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Migration {
+    /// The withdrawn artifacts whose alias entries were missing.
+    pub artifacts: Vec<Artifact>,
+    /// Whether the search reached the end of the log.
+    pub complete: bool,
+    /// Whether the search saw a record of any artifact.
+    pub has_records: bool,
+    /// Whether a migration has run in this ledger before.
+    pub ran_before: bool,
+}
+
+/// The withdrawals in the part of the log that has been read.
+#[derive(Default)]
+struct Withdrawals {
+    records: BTreeMap<Hash, Record>,
+    has_records: bool,
+}
+
+impl Notary {
+    /// Reads the whole log, and writes the alias entries that are missing. With `dry_run`, it only reports them.
+    pub async fn migrate(&self, dry_run: bool) -> Result<Migration, Error> {
+        let mark = self.migration_mark().await?;
+        let size = self.ledger.checkpoint(CheckpointOptions::latest()).await?.checkpoint().size.get();
+        let mut found = Withdrawals::default();
+        self.find_withdrawals(0, Some(size), &mut found).await?;
+        let migration = self.unindexed(found, true, mark).await?;
+        if dry_run {
+            return Ok(migration);
+        }
+        self.write(migration.artifacts.clone().into(), Change::Index.into()).await?;
+        if mark.is_none_or(|mark| size.saturating_sub(mark) >= MARK_INTERVAL) {
+            self.ledger.commit(Transaction::new().put(MIGRATED, size.to_string())).await?;
+        }
+        Ok(migration)
+    }
+
+    /// Checks whether a migration is due. It reads the log since the last one, for at most `limit`.
+    pub async fn check_migration(&self, limit: Duration) -> Result<Migration, Error> {
+        let mark = self.migration_mark().await?;
+        let mut found = Withdrawals::default();
+        let search = self.find_withdrawals(mark.unwrap_or_default(), None, &mut found);
+        let complete = tokio::time::timeout(limit, search).await.ok().transpose()?.is_some();
+        self.unindexed(found, complete, mark).await
+    }
+
+    async fn migration_mark(&self) -> Result<Option<u64>, Error> {
+        let read = self.ledger.get(MIGRATED, self.read_options).await?;
+        let mark = read.value.and_then(|value| str::from_utf8(&value.value).ok()?.parse().ok());
+        // A mark that was copied from a longer ledger covers nothing of this one.
+        Ok(mark.filter(|mark| *mark <= read.size.get()))
+    }
+
+    async fn find_withdrawals(
+        &self,
+        from: u64,
+        to: Option<u64>,
+        found: &mut Withdrawals,
+    ) -> Result<(), Error> {
+        let mut log = self.ledger.transactions(LogIndex::new(from), to.map(LogIndex::new), true);
+        while let Some(leaf) = log.try_next().await? {
+            let LogRecord::Transaction(transaction) = leaf else { continue };
+            for operation in transaction.operations.iter().filter(|operation| operation.key.len() == 64) {
+                let record =
+                    operation.value.as_ref().and_then(|value| Record::read(&operation.key, &value.value));
+                let Some((record, key)) =
+                    record.and_then(|it| Hash::from_hex(&it.hash).ok().map(|key| (it, key)))
+                else {
+                    continue;
+                };
+                found.has_records = true;
+                match record.status {
+                    Status::Trusted => found.records.remove(&key),
+                    Status::Untrusted | Status::Unsupported => found.records.insert(key, record),
+                };
+            }
+        }
+        Ok(())
+    }
+
+    async fn unindexed(
+        &self,
+        found: Withdrawals,
+        complete: bool,
+        mark: Option<u64>,
+    ) -> Result<Migration, Error> {
+        let artifact = |(key, record): (Hash, Record)| Artifact {
+            aliases: record.identities(),
+            ..Artifact::new(record.status_name().to_owned(), Kind::Hash, key)
+        };
+        let mut artifacts: Vec<_> = found.records.into_iter().map(artifact).collect();
+        artifacts.retain(|artifact| !artifact.aliases.is_empty());
+        let mut lookup = Lookup::default();
+        self.judge(&mut lookup, &artifacts, &*self.observer).await?;
+        let mut plan = Plan::new(lookup.view);
+        artifacts.retain(|artifact| plan.index(artifact));
+        Ok(Migration { artifacts, complete, has_records: found.has_records, ran_before: mark.is_some() })
+    }
+}

@@ -1,0 +1,182 @@
+//! Finds every record that counts for an artifact.
+//!
+//! The search has a fixed depth, so an untrust cannot spread from one artifact to an unrelated one through a name that they
+//! share. An index, for example, is untrusted if one of its images is, but its other images are not.
+
+use std::collections::BTreeSet;
+
+use quorate_core::hash::Hash;
+
+use super::aliases::Aliases;
+use super::slot::Slot;
+use super::view::{RecordState, View};
+use crate::artifact::{Artifact, Kind};
+use crate::identity::Identity;
+use crate::verdict::{Outcome, Verdict};
+
+/// What a ledger says about an artifact.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Judgement {
+    /// The verdict for the artifact's own key. Only this can be [`Verdict::Trusted`].
+    pub own: Verdict,
+    /// The most severe withdrawal under another identity.
+    pub withdrawal: Option<Withdrawal>,
+}
+
+/// An identity under which an artifact is untrusted or unsupported.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Withdrawal {
+    /// The identity.
+    pub identity: Identity,
+    /// The key of its record, or of its alias entry if that is unreadable.
+    pub slot: Slot,
+    /// The verdict for that key.
+    pub verdict: Verdict,
+}
+
+impl Judgement {
+    /// The withdrawal, if it is more severe than the artifact's own verdict.
+    pub fn decisive_withdrawal(&self) -> Option<&Withdrawal> {
+        self.withdrawal.as_ref().filter(|withdrawal| withdrawal.verdict.outcome() > self.own.outcome())
+    }
+
+    /// The verdict over all identities.
+    pub fn verdict(&self) -> Verdict {
+        self.decisive_withdrawal().map_or(self.own, |withdrawal| withdrawal.verdict)
+    }
+}
+
+impl View {
+    /// Applies the rule to an artifact, or returns the keys that must be read first.
+    pub fn judge(&self, artifact: &Artifact) -> Result<Judgement, Vec<Slot>> {
+        let search = self.search(artifact);
+        if search.missing.is_empty() { Ok(search.judgement) } else { Err(search.missing) }
+    }
+
+    pub(super) fn search(&self, artifact: &Artifact) -> Search<'_> {
+        let mut search = Search::new(self, artifact.sha256);
+        search.own_record();
+        let subjects = search.subjects(artifact);
+        let mut identities: BTreeSet<&Identity> = artifact.aliases.iter().collect();
+        for subject in &subjects {
+            identities.insert(subject);
+            for alias in search.stored_aliases(subject) {
+                identities.insert(alias);
+            }
+        }
+        identities.into_iter().for_each(|identity| search.check(identity));
+        search
+    }
+
+    /// The withdrawal that one alias contributes to the artifact with this key.
+    pub(super) fn withdrawal_under(&self, key: Hash, alias: &Identity) -> Option<Withdrawal> {
+        let mut search = Search::new(self, key);
+        search.check(alias);
+        search.judgement.withdrawal
+    }
+}
+
+/// The state of the search for one artifact. The judgement is final only if nothing is missing.
+pub(super) struct Search<'a> {
+    view: &'a View,
+    own_key: Hash,
+    missing: Vec<Slot>,
+    /// The alias entries that are unreadable.
+    pub(super) damaged: Vec<Slot>,
+    pub(super) judgement: Judgement,
+}
+
+impl<'a> Search<'a> {
+    const fn new(view: &'a View, own_key: Hash) -> Self {
+        let judgement = Judgement { own: Verdict::Unknown, withdrawal: None };
+        Self { view, own_key, missing: Vec::new(), damaged: Vec::new(), judgement }
+    }
+
+    fn own_record(&mut self) {
+        let Some(own) = self.record(self.own_key) else { return };
+        self.judgement.own = own.verdict;
+        // The Python package writes two records for a commit. Removing the one that it reads ends the trust in both.
+        if let Some(key) = own.wrapper_key.filter(|_| own.verdict == Verdict::Trusted)
+            && self.record(key).is_some_and(|linked| linked.written && linked.verdict == Verdict::Unknown)
+        {
+            self.withdraw(&Identity::Digest(key), Slot::Record(key), Verdict::Unknown);
+        }
+    }
+
+    /// The records whose stored aliases count: the artifact's own, and those that its digests refer to.
+    fn subjects(&mut self, artifact: &Artifact) -> Vec<Identity> {
+        let mut subjects = vec![artifact.identity()];
+        subjects.extend(artifact.identity().implied());
+        // The bytes of an image show which image of an index it is. An SBOM gives only digests.
+        if artifact.kind == Kind::Component {
+            for alias in &artifact.aliases {
+                subjects.extend(alias.implied());
+                subjects.extend(Some(alias).filter(|alias| alias.is_digest()).cloned());
+            }
+        }
+        let digests = subjects.iter().filter(|subject| subject.is_digest());
+        let referred: Vec<&Identity> =
+            digests.filter_map(|digest| self.aliases(digest)).flat_map(|entry| &entry.refers_to).collect();
+        subjects.extend(referred.into_iter().cloned());
+        subjects
+    }
+
+    fn stored_aliases(&mut self, subject: &Identity) -> impl Iterator<Item = &'a Identity> + use<'a> {
+        let links = subject.key().and_then(|key| self.record(key)).map(|record| &record.links);
+        let entry = if subject.is_digest() { self.aliases(subject) } else { None };
+        links.into_iter().chain(entry.map(|entry| &entry.known_as)).flatten()
+    }
+
+    /// Checks the record of an identity, and the records of its other spellings.
+    fn check(&mut self, identity: &Identity) {
+        self.check_record(identity);
+        for other in self.aliases(identity).into_iter().flat_map(|entry| &entry.refers_to) {
+            let applies = match (identity, other) {
+                (Identity::Package(package), Identity::Package(other)) => package.matches(other),
+                // These are other images of the same index, unless they are subjects already.
+                (Identity::Digest(_), Identity::Digest(_)) => false,
+                _ => true,
+            };
+            if applies {
+                self.check_record(other);
+            }
+        }
+        identity.implied().iter().for_each(|implied| self.check(implied));
+    }
+
+    fn check_record(&mut self, identity: &Identity) {
+        let Some(key) = identity.key().filter(|key| *key != self.own_key) else { return };
+        if let Some(record) = self.record(key).filter(|record| record.verdict.is_withdrawn()) {
+            self.withdraw(identity, Slot::Record(key), record.verdict);
+        }
+    }
+
+    fn withdraw(&mut self, identity: &Identity, slot: Slot, verdict: Verdict) {
+        let worst = self.judgement.withdrawal.as_ref().map_or(Outcome::Passed, |it| it.verdict.outcome());
+        if verdict.outcome() > worst {
+            self.judgement.withdrawal = Some(Withdrawal { identity: identity.clone(), slot, verdict });
+        }
+    }
+
+    fn record(&mut self, key: Hash) -> Option<&'a RecordState> {
+        let record = self.view.records.get(&key);
+        if record.is_none() {
+            self.missing.push(Slot::Record(key));
+        }
+        record
+    }
+
+    fn aliases(&mut self, identity: &Identity) -> Option<&'a Aliases> {
+        let slot = Slot::aliases_of(identity);
+        match self.view.aliases.get(&slot) {
+            Some(Some(entry)) => return Some(entry),
+            // The entry may have pointed to an untrust.
+            Some(None) => {
+                self.damaged.push(slot);
+                self.withdraw(identity, slot, Verdict::Invalid);
+            }
+            None => self.missing.push(slot),
+        }
+        None
+    }
+}

@@ -1,0 +1,111 @@
+//! `quorate notary`: settings and maintenance of a ledger that holds artifacts.
+
+use clap::Subcommand;
+use quorate_notary::RetrustPolicy;
+use serde::Serialize;
+
+use super::notarize::LISTED;
+use crate::args::Global;
+use crate::error::{CliError, Exit};
+use crate::output::text;
+use crate::session::{Session, online};
+
+/// Configure and migrate a ledger that holds artifacts
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Show or change how the ledger treats untrusted artifacts
+    #[command(after_help = "\
+Clients enforce the setting, to prevent accidents such as a build that runs again. It does not
+restrict a principal who may write to the ledger, and earlier releases ignore it.
+
+  quorate notary settings --ledger builds
+  quorate notary settings --ledger builds --retrust explicit")]
+    Settings {
+        /// What happens when an untrusted artifact is notarized without --retrust
+        #[arg(long, value_name = "POLICY")]
+        retrust: Option<Retrust>,
+    },
+    /// Make untrusts that earlier releases wrote count under all identities of their artifacts
+    #[command(after_help = "\
+Reads the ledger's log and adds the missing alias entries. It changes no record, and can be
+interrupted and repeated. Run it after an upgrade, and again when the last client is upgraded.
+`quorate doctor` reports when it is due.
+
+  quorate notary migrate --ledger builds")]
+    Migrate {
+        /// Only list the artifacts that need it
+        #[arg(long)]
+        dry_run: bool,
+    },
+}
+
+#[derive(Debug, Clone, Copy, clap::ValueEnum)]
+enum Retrust {
+    /// It is recorded as trusted, with a warning (the default)
+    Warn,
+    /// The command fails, and writes nothing
+    Explicit,
+}
+
+/// The document `notary_settings`.
+#[derive(Debug, Serialize)]
+struct Settings {
+    ledger: String,
+    retrust: &'static str,
+}
+
+/// The document `migration`.
+#[derive(Debug, Serialize)]
+struct Migration {
+    ledger: String,
+    dry_run: bool,
+    artifacts: Vec<Migrated>,
+}
+
+#[derive(Debug, Serialize)]
+struct Migrated {
+    name: String,
+    sha256: String,
+}
+
+pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
+    online(global, async |session| match args.command {
+        Command::Settings { retrust } => settings(session, retrust).await,
+        Command::Migrate { dry_run } => migrate(session, dry_run).await,
+    })
+}
+
+async fn settings(session: &Session, retrust: Option<Retrust>) -> Result<Exit, CliError> {
+    let notary = session.notary();
+    match retrust {
+        Some(Retrust::Warn) => notary.set_retrust_policy(RetrustPolicy::Warn).await?,
+        Some(Retrust::Explicit) => notary.set_retrust_policy(RetrustPolicy::Explicit).await?,
+        None => {}
+    }
+    let document =
+        Settings { ledger: session.ledger_name.clone(), retrust: notary.retrust_policy().await?.word() };
+    session.output.result("notary_settings", &document, |it| format!("retrust: {}\n", it.retrust))
+}
+
+async fn migrate(session: &Session, dry_run: bool) -> Result<Exit, CliError> {
+    let artifacts = session.notary().migrate(dry_run).await?.artifacts.into_iter();
+    let artifacts =
+        artifacts.map(|artifact| Migrated { sha256: artifact.key(), name: artifact.name }).collect();
+    let document = Migration { ledger: session.ledger_name.clone(), dry_run, artifacts };
+    session.output.result("migration", &document, |Migration { artifacts, .. }| {
+        let listed = artifacts.iter().filter(|_| dry_run || artifacts.len() <= LISTED);
+        let names: String = listed.map(|artifact| format!("{}\n", text::line(&artifact.name))).collect();
+        let count = text::count(artifacts.len(), "withdrawn artifact");
+        match (artifacts.len(), dry_run) {
+            (0, _) => "nothing to migrate\n".to_owned(),
+            (_, true) => format!("{names}would migrate {count}\n"),
+            (_, false) => format!("{names}migrated {count}\n"),
+        }
+    })
+}
