@@ -1,10 +1,11 @@
 /** Check an artifact: finds out what was dropped or pasted, and asks about it. */
 
 import { QuorateError, sha256 } from '../src/index.js'
-import { parseHash } from '../src/ledger.js'
+import { parseHash, parseIdentity } from '../src/ledger.js'
 import { address, type Context } from './context.js'
 import { type Child, code, field, fill, form, h, heading, name, p, submit, VERBATIM } from './dom.js'
-import { card, later } from './parts.js'
+import { card, failure, later } from './parts.js'
+import { type Checked, summarize } from './summary.js'
 import { matchCard, receiptCard, verdictCard } from './verdict.js'
 
 const RECEIPT = 'c2sp.org/tlog-proof@'
@@ -22,7 +23,8 @@ export function check(context: Context): Child {
     fill(results, later(work({ ...context, signal: running.signal })))
     results.scrollIntoView({ block: 'nearest' })
   }
-  const showText = (text: string) => show(parseHash(text), (context) => checkText(context, text))
+  const showText = (text: string) =>
+    show(text.trim().startsWith('pkg:') ? null : parseHash(text), (context) => checkText(context, text))
   const given = context.params.get('sha256')
   const text = h('textarea', { rows: '1', required: true, ...VERBATIM }, given)
   text.addEventListener('keydown', (event) => {
@@ -37,7 +39,11 @@ export function check(context: Context): Child {
       text.value = ''
       show(null, (context) => checkFiles(context, files))
     }),
-    form(() => showText(text.value), field('Or paste a SHA-256, a receipt or a git commit', text), submit('Check')),
+    form(
+      () => showText(text.value),
+      field('Or paste a SHA-256, a package URL, a receipt or a git commit', text),
+      submit('Check'),
+    ),
     results,
   ]
 }
@@ -72,22 +78,22 @@ function dropZone(signal: AbortSignal, take: (files: File[]) => void): HTMLEleme
   return zone
 }
 
-async function checkHash({ ledger, relay }: Context, hash: string, subject: Child, caveat?: Child): Promise<Child> {
+async function checkHash({ ledger, relay }: Context, hash: string, subject: Child, caveat?: Child): Promise<HTMLElement> {
   if (!relay) throw new QuorateError('input', 'this page asks no cluster: choose the file together with its receipt')
   return verdictCard(ledger.name, await ledger.check(hash), subject, caveat)
 }
 
 async function checkText(context: Context, pasted: string): Promise<Child> {
   const text = pasted.trim()
-  const hash = parseHash(text)
-  if (hash) return checkHash(context, hash, 'this hash')
+  const identity = parseIdentity(text)
+  if (identity) return checkHash(context, identity, identity.startsWith('hash:') ? 'this hash' : 'this package')
   if (text.startsWith(RECEIPT)) return receiptCard(await context.client.verifyReceipt(`${text}\n`), !!context.relay)
   if (/^tree [0-9a-f]{40,64}\n/.test(text)) return checkCommit(context, pasted.trimStart())
   const id = /^(?:commit )?([0-9a-f]{40})$/i.exec(text)?.[1]
   if (id) return findCommit(context, id)
   throw new QuorateError(
     'input',
-    'expected one SHA-256 (64 hex digits), a receipt, a commit’s whole id (40 hex digits), or what `git cat-file commit HEAD` prints',
+    'expected one SHA-256 (64 hex digits), a package URL, a receipt, a commit’s whole id (40 hex digits), or what `git cat-file commit HEAD` prints',
   )
 }
 
@@ -138,24 +144,37 @@ async function checkFiles(context: Context, files: File[]): Promise<Child> {
       later(context.client.verifyReceipt(file).then((receipt) => receiptCard(receipt, !!context.relay))),
     )
   }
-  let before: Promise<unknown> = Promise.resolve()
-  return artifacts.map((file) => {
-    const progress = h('progress', { value: '0', 'aria-label': 'Hashed' })
-    const work = before.then(() => checkFile(context, file, receipts, progress))
-    before = Promise.allSettled([work])
-    return later(work, ['Checking ', name(file.name), ' ', progress])
-  })
+  const progress = h('progress', { value: '0', 'aria-label': 'Hashed' })
+  const current = h('span', {})
+  // Nothing is shown until all are checked: a first green card would be taken for the result.
+  const checkAll = async () => {
+    const checked: Checked[] = []
+    for (const file of artifacts) {
+      fill(current, name(file.name), artifacts.length > 1 && ` (${checked.length + 1} of ${artifacts.length})`)
+      const cards = await checkFile(context, file, receipts, progress).catch((error) => [failure(error)])
+      context.signal.throwIfAborted()
+      checked.push({ file: file.name, cards })
+    }
+    return summarize(checked, !context.relay)
+  }
+  return later(checkAll(), ['Checking ', current, ' ', progress])
 }
 
-async function checkFile(context: Context, file: File, receipts: Uint8Array[], progress: HTMLProgressElement): Promise<Child> {
+async function checkFile(
+  context: Context,
+  file: File,
+  receipts: Uint8Array[],
+  progress: HTMLProgressElement,
+): Promise<HTMLElement[]> {
   const hash = await sha256(file, (done) => {
     context.signal.throwIfAborted()
     progress.value = done
   })
   // Not the name alone: anybody can give one trusted file the name of another.
   const subject = ['the contents of ', name(file.name)]
-  if (receipts.length === 0) return checkHash(context, hash, subject)
+  if (receipts.length === 0) return [await checkHash(context, hash, subject)]
   const verified = await Promise.all(receipts.map((receipt) => context.client.verifyReceipt(receipt, hash)))
   // What holds now comes first. It is asked of the reader's ledger, whichever the receipt names.
-  return [context.relay && later(checkHash(context, hash, subject)), matchCard(verified, hash, name(file.name))]
+  const now = context.relay ? [await checkHash(context, hash, subject).catch(failure)] : []
+  return [...now, matchCard(verified, hash, name(file.name))]
 }

@@ -35,11 +35,14 @@ function recordFacts(record: ArtifactRecord | null): [string, Child][] {
   ]
 }
 
-function statement({ status, entry, transaction }: Verdict, subject: Child, ledger: string): Child {
+function statement({ status, withdrawnAs, entry, transaction }: Verdict, named: Child, ledger: string): Child {
   const place = ['the ledger ', name(ledger)]
+  const subject = withdrawnAs ? [named, ', under the identity ', code(withdrawnAs), ','] : named
   if (!transaction) return ['Nobody has ever recorded ', subject, ' in ', place]
-  if (status === 'unknown')
-    return ['The record of ', subject, ' in ', place, entry.state === 'expired' ? ' has expired' : ` was ${entry.state}`]
+  if (entry.state !== 'present') {
+    const removed = entry.state === 'expired' ? ' has expired' : ` was ${entry.state}`
+    return ['The record of ', subject, ' in ', place, removed, status !== 'unknown' && ', which does not lift an untrust']
+  }
   const who = transaction.author ? name(transaction.author) : 'Somebody'
   const did =
     status === 'invalid' ? [' wrote something that is not a record for ', subject] : [' recorded ', subject, ` as ${status}`]

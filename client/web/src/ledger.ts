@@ -3,7 +3,8 @@
 import { type Bytes, toBase64 } from './bytes.js'
 import { type Comparison, compare } from './compare.js'
 import { QuorateError } from './error.js'
-import { type ArtifactRecord, assess, recordOf, type Status } from './record.js'
+import { type Judgement, judge, keyOf } from './judge.js'
+import { type ArtifactRecord, recordOf, type Status } from './record.js'
 import { type Hits, type Query, Search } from './search.js'
 import type { Session } from './session.js'
 import type { Entry, Page, Proof, Revision, Transaction } from './types.js'
@@ -13,6 +14,8 @@ import { sha256, Verifier } from './verifier.js'
 export interface Verdict extends Proof {
   sha256: string
   status: Status
+  /** The other identity of the artifact that decided the status. The fields below and the proof are then about that one. */
+  withdrawnAs: string | null
   record: ArtifactRecord | null
   entry: Entry
   /** Who wrote it, and when; `null` if nobody ever did. */
@@ -25,6 +28,13 @@ export function parseHash(text: string): string | null {
   return found?.[1]?.toLowerCase() ?? null
 }
 
+/** A package URL, or `hash:HEX` for what `parseHash` accepts. */
+export function parseIdentity(text: string): string | null {
+  if (/^pkg:\S+$/i.test(text.trim())) return text.trim()
+  const hash = parseHash(text)
+  return hash && `hash:${hash}`
+}
+
 export class Ledger {
   /** Use `Client.ledger`. */
   constructor(
@@ -32,17 +42,20 @@ export class Ledger {
     readonly name: string,
   ) {}
 
-  /** Checks a file, which is hashed here and sent nowhere, or a SHA-256. Only the status `trusted` means yes. */
+  /** Checks a file, which is hashed here and sent nowhere, a SHA-256 or a package URL. Only the status `trusted` means yes. */
   async check(artifact: Blob | string): Promise<Verdict> {
-    const hash = typeof artifact === 'string' ? parseHash(artifact) : await sha256(artifact)
-    if (!hash) throw new QuorateError('input', 'this is not a SHA-256: expected 64 hex digits')
+    await Verifier.create()
+    const identity = typeof artifact === 'string' ? parseIdentity(artifact) : `hash:${await sha256(artifact)}`
+    if (!identity) throw new QuorateError('input', 'this is not a SHA-256: expected 64 hex digits, or a package URL')
+    const hash = keyOf(identity)
     const own = await this.get(hash)
-    const { link } = assess(own.entry)
-    const linked = link && (await this.get(link))
-    const read = linked && assess(linked.entry).overrules ? linked : own
+    const [{ status, withdrawal }] = (await judge(this.session, this.name, [identity], new Map([[hash, own.entry]]))) as [
+      Judgement,
+    ]
+    const read = withdrawal ? await this.get(withdrawal.slot) : own
     const { entry } = read
     const transaction = entry.index === null ? null : (await this.transaction(entry.index, { values: false })).transaction
-    return { ...read, sha256: hash, status: assess(entry).status, record: recordOf(entry), transaction }
+    return { ...read, sha256: hash, status, withdrawnAs: withdrawal?.identity ?? null, record: recordOf(entry), transaction }
   }
 
   /** What a key holds now, or the proof that it holds nothing. */
@@ -57,7 +70,7 @@ export class Ledger {
 
   /** All keys with a prefix that were ever written, in order. Every page shows the ledger as the first one does. */
   async *scan(prefix: Bytes = '', pageSize = 100): AsyncGenerator<Page<Entry>, void> {
-    for await (const page of this.pages<Entry>('scan', prefix, pageSize)) {
+    for await (const page of this.session.pages<Entry>(this.name, 'scan', prefix, pageSize)) {
       // Keys that were first written after the first page are part of the proof.
       yield { ...page, items: page.items.filter((entry) => entry.state !== 'never written') }
     }
@@ -65,7 +78,7 @@ export class Ledger {
 
   /** All writes of a key, newest first. */
   history(key: Bytes, pageSize = 100): AsyncGenerator<Page<Revision>, void> {
-    return this.pages('history', key, pageSize)
+    return this.session.pages(this.name, 'history', key, pageSize)
   }
 
   /** Records of artifacts, newest first. It reads the log, so give times if that is long. */
@@ -77,14 +90,5 @@ export class Ledger {
 
   compareReplicas(): Promise<Comparison> {
     return compare(this.session, this.name)
-  }
-
-  private async *pages<T>(ask: string, key: Bytes, limit: number): AsyncGenerator<Page<T>, void> {
-    const verifier = await Verifier.create()
-    for (let last = false; !last; ) {
-      const page = await this.session.read<Page<T>>(this.name, { ask, keys: [toBase64(key)], limit }, verifier)
-      last = page.last
-      yield page
-    }
   }
 }

@@ -1,10 +1,10 @@
 /** Searches the log for records, newest first. A replica's leaves say where to look; each hit is then proven on its own. */
 
-import { toBase64 } from './bytes.js'
 import { QuorateError } from './error.js'
+import { type Judgement, judge } from './judge.js'
 import { type ArtifactRecord, assess, recordOf, type Status } from './record.js'
 import type { Session } from './session.js'
-import type { Entry, Page, Transaction } from './types.js'
+import type { Entry, Transaction } from './types.js'
 
 export interface Query {
   /** A part of the name, in any case. */
@@ -43,6 +43,7 @@ function matches(leaf: Leaf, { name, author, commit, since, until }: Query): Art
   return leaf.operations
     .filter((operation) => !commit || assess(operation).commit?.startsWith(commit.toLowerCase()))
     .flatMap((operation) => recordOf(operation) ?? [])
+    .filter((record) => /^[0-9a-f]{64}$/.test(record.sha256))
     .filter((record) => record.name.toLowerCase().includes(name?.toLowerCase() ?? ''))
 }
 
@@ -108,20 +109,9 @@ export class Search {
     const records = matches(transaction, this.query)
     for (let at = 0; at < records.length; at += HITS_AT_ONCE) {
       const some = records.slice(at, at + HITS_AT_ONCE)
-      const own = await this.entries(some.map((record) => record.sha256))
-      const linked = await this.entries([...own.values()].flatMap((entry) => assess(entry).link ?? []))
-      yield some.map((record) => {
-        const entry = own.get(record.sha256) as Entry
-        const other = linked.get(assess(entry).link ?? '')
-        return { record, transaction, status: assess(other && assess(other).overrules ? other : entry).status }
-      })
+      const identities = some.map((record) => `hash:${record.sha256}`)
+      const judgements = await judge(this.session, this.ledger, identities)
+      yield some.map((record, at) => ({ record, transaction, status: (judgements[at] as Judgement).status }))
     }
-  }
-
-  private async entries(wanted: string[]): Promise<Map<string, Entry>> {
-    const keys = [...new Set(wanted)]
-    if (keys.length === 0) return new Map()
-    const { items } = await this.session.read<Page<Entry>>(this.ledger, { ask: 'getMany', keys: keys.map(toBase64) })
-    return new Map(items.map((entry, at) => [keys[at] as string, entry]))
   }
 }

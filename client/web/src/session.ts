@@ -3,8 +3,8 @@
 import { type Bytes, toBase64 } from './bytes.js'
 import { caught, isUnmetPolicy, QuorateError } from './error.js'
 import { Relay } from './relay.js'
-import type { Checkpoint, Entry, Epoch, Policy } from './types.js'
-import type { Call, Question, Verifier } from './verifier.js'
+import type { Checkpoint, Entry, Epoch, Page, Policy } from './types.js'
+import { type Call, type Question, Verifier } from './verifier.js'
 
 export interface Options {
   /** The contents of a policy file, or of several of one cluster. Everything rests on it: do not take it from a node. */
@@ -112,6 +112,16 @@ export class Session {
         return this.attempt<T>(ledger, question, verifier, call)
       }
     })
+  }
+
+  /** The pages of a scan or a history. */
+  async *pages<T>(ledger: string, ask: string, key: Bytes, limit: number): AsyncGenerator<Page<T>, void> {
+    const verifier = await Verifier.create()
+    for (let last = false; !last; ) {
+      const page = await this.read<Page<T>>(ledger, { ask, keys: [toBase64(key)], limit }, verifier)
+      last = page.last
+      yield page
+    }
   }
 
   private async attempt<T>(ledger: string, question: Question, verifier: Verifier, call: Call) {

@@ -15,8 +15,12 @@ export interface Question {
   index?: number
   limit?: number
   values?: boolean
-  written?: boolean
+  identities?: string[]
+  stored?: Record<string, Stored>
 }
+
+/** The state of a key, with its last value in base64. */
+export type Stored = 'never' | 'erased' | { present: string } | { removed: string }
 
 /** Makes a call at one replica. */
 export type Call = (call: string, request: Uint8Array<ArrayBuffer>) => Promise<Uint8Array>

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
+import { resolve } from 'node:path'
 import { test } from 'node:test'
 import {
   choose,
@@ -64,8 +65,19 @@ test('a file is hashed in the browser, and each answer can be verified offline',
     await choose(page, 'never')
     await says(page, /^Unknown\s+Nobody has ever/, '#results')
     assert.match(await verifyOffline(page), /never written/)
-    await choose(page, 'app-1.9.tar.gz', 'broken')
-    await says(page, /^Unsupported.*\nInvalid/s, '#results')
+  }))
+
+test('several files begin with a summary, and the worst comes first', () =>
+  visit(url, async (page) => {
+    await choose(page, 'app-2.4.1.tar.gz', 'app-1.9.tar.gz', 'broken')
+    await says(
+      page,
+      /^2 of 3 files are not trusted.*broken.*app-1.9.*app-2.4.1.*\nInvalid.*\nUnsupported.*\nTrusted/s,
+      '#results',
+    )
+    await inspect(page, 'summary')
+    await choose(page, 'app-2.4.1.tar.gz', MARKUP)
+    await says(page, /^All 2 files are trusted/, '#results')
   }))
 
 test('hashes and commits are taken as tools print them', () =>
@@ -108,6 +120,28 @@ test('a second record about a commit withdraws the trust of the first', () =>
     await go(page, 'search?name=linked')
     await says(page, /linked\s+untrusted\s+trusted/)
   }))
+
+test('the page gives the verdicts of the table that all interfaces share', () => {
+  const table = sh(`quorate ledger create cases -q >&2; mkdir cases; cd cases
+    export QUORATE_LEDGER=cases QUORATE_POLICY=../c/client/_system.policy QUORATE_CACERT=../$QUORATE_CACERT
+    QUORATE_CERT=../$QUORATE_CERT QUORATE_CERT_KEY=../$QUORATE_CERT_KEY '${resolve('../../tests/verdicts/cases')}'`)
+  const cases = table.split('\n').filter((line) => line && !line.includes('://'))
+  assert(cases.length > 30, table)
+  return visit(url, async (page) => {
+    await go(page, 'check?ledger=cases')
+    const found = []
+    for (const artifact of cases.map((line) => line.split('\t')[1] as string)) {
+      await (artifact.includes(':') ? paste(page, artifact) : choose(page, `cases/${artifact}`))
+      found.push(`${(await text(page, '#results h2')).toLowerCase()}\t${artifact}`)
+    }
+    assert.deepEqual(found, cases)
+    await choose(page, 'cases/wheel')
+    await says(page, /wheel, under the identity pkg:pypi\/demo@1.0.0, as untrusted/, '#results')
+    await inspect(page, 'alias')
+    await choose(page, 'cases/deleted')
+    await says(page, /was deleted, which does not lift an untrust/, '#results')
+  })
+})
 
 test('a receipt is verified, also as Windows saves it, and matched with its file', () =>
   visit(url, async (page) => {

@@ -51,17 +51,12 @@ test('the alternative encodings that the command line accepts keep their status'
   assert.equal(recordOf(record('"Size":3,"Status":{"untrusted":null}'))?.status, 'untrusted')
 })
 
-test('a link in uppercase is followed', () => {
-  assert.equal(assess(record(`"Size":3,"Metadata":{"git.record":"${'B'.repeat(64)}"}`)).link, 'b'.repeat(64))
+test('an empty value is invalid, and no value is unknown', () => {
+  assert.deepEqual([assess({ key: toBytes(KEY), value: null }).status, assess(stored('')).status], ['unknown', 'invalid'])
 })
 
-test('a deleted record overrules, and a key that was never written does not', () => {
-  const absent = { key: toBytes(KEY), value: null }
-  assert.deepEqual([assess(absent).status, assess(stored('')).status], ['unknown', 'invalid'])
-  assert.deepEqual(
-    [0, null].map((index) => assess({ ...absent, index }).overrules),
-    [true, false],
-  )
+test('a record with a number that only Python writes is readable', () => {
+  assert.deepEqual(recordOf(record('"Size":3,"Metadata":{"ratio":NaN}'))?.metadata, { ratio: null })
 })
 
 test('a record with an unpaired surrogate is readable', () => {

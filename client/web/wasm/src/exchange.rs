@@ -4,7 +4,7 @@
 //! answer has come, so it changes nothing before its last call.
 
 use std::cell::RefCell;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
@@ -33,8 +33,20 @@ pub(crate) struct Question {
     pub(crate) index: u64,
     pub(crate) limit: u32,
     pub(crate) values: bool,
-    /// Whether the key of a record was ever written.
-    pub(crate) written: bool,
+    /// Each is `hash:HEX` or a package URL.
+    pub(crate) identities: Vec<String>,
+    /// The keys that have been read for a verdict.
+    pub(crate) stored: BTreeMap<String, KeyState>,
+}
+
+/// A [`quorate_notary::rule::Stored`], with its value in base64.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum KeyState {
+    Never,
+    Present(String),
+    Removed(String),
+    Erased,
 }
 
 impl Question {

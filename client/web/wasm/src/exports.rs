@@ -66,6 +66,8 @@ impl Instance {
             "evidence" => offline::evidence(exchange),
             "ledgerPolicy" => offline::ledger_policy(exchange),
             "record" => Ok(records::assess(exchange)),
+            "key" => records::key(exchange),
+            "judge" => records::judge(exchange),
             "get" => reads::get(exchange),
             "getMany" => reads::get_many(exchange),
             "scan" => reads::scan(exchange, &mut self.cursor),
