@@ -2,15 +2,41 @@
 
 use std::time::Duration;
 
-use pyo3::exceptions::PyValueError;
+use pyo3::exceptions::{PyOSError, PyValueError};
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
 use quorate_client::{Error, FailedPrecondition, LogIndex, Outcome, Revision};
 use quorate_context::ContextError;
+use quorate_notary::Error as NotaryError;
 
 /// The exception for an error.
 pub(crate) fn to_python(py: Python<'_>, error: &Error) -> PyErr {
     exception(py, error).unwrap_or_else(|failed| failed)
+}
+
+/// The exception for an error of the notary. What is wrong with an artifact is an `OSError` or a `ValueError`.
+pub(crate) fn notary_to_python(py: Python<'_>, error: NotaryError) -> PyErr {
+    let message = error.to_string();
+    let plain = |class| raise(py, class, &message, &PyDict::new(py)).unwrap_or_else(|failed| failed);
+    match error {
+        NotaryError::Client(error) => to_python(py, &error),
+        NotaryError::Incomplete { source, .. } => notary_to_python(py, *source),
+        NotaryError::RetrustRequired { .. } | NotaryError::CannotCheckUntrusts => {
+            plain("RetrustRequiredError")
+        }
+        NotaryError::Authorship(_) | NotaryError::Receipt { .. } | NotaryError::SbomChanged(_) => {
+            untrusted(py, &message)
+        }
+        NotaryError::File(_) => PyOSError::new_err(message),
+        NotaryError::FeatureDisabled(_) => PyValueError::new_err(
+            "this package does not read container images: name one by its digest, as hash:HEX",
+        ),
+        NotaryError::Source(_)
+        | NotaryError::Git(_)
+        | NotaryError::Image(_)
+        | NotaryError::SbomWithoutSubject => PyValueError::new_err(message),
+        NotaryError::UnknownLeaf(_) | NotaryError::Internal(_) => plain("QuorateError"),
+    }
 }
 
 fn exception(py: Python<'_>, error: &Error) -> PyResult<PyErr> {

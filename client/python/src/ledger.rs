@@ -42,7 +42,7 @@ impl Ledger {
         Self { connection, name }
     }
 
-    fn open(&self, py: Python<'_>) -> PyResult<Inner> {
+    pub(crate) fn open(&self, py: Python<'_>) -> PyResult<Inner> {
         self.connection.ledger(py, &self.name)
     }
 }

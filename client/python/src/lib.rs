@@ -18,6 +18,7 @@ mod settings;
 mod streams;
 mod transaction;
 mod turns;
+mod verdicts;
 
 use pyo3::prelude::*;
 
@@ -29,11 +30,12 @@ mod _native {
         client::Client,
         fork::{after_fork, before_fork},
         ledger::Ledger,
-        notary::{Commit, check_record, file_record},
+        notary::{Commit, check_record, file_record, record_status},
         receipts::verify_receipt,
         settings::{default_ledger, saved_context, variable},
         streams::Stream,
         transaction::Transaction,
+        verdicts::{authenticate, notarize, withdrawal},
     };
 
     #[pymodule_export]

@@ -7,7 +7,7 @@ use quorate_notary::{Artifact, Kind, Record, commit, wrapper};
 /// A git commit, with both of its keys.
 #[pyclass(frozen, module = "quorate._native")]
 pub(crate) struct Commit {
-    artifact: Artifact,
+    pub(crate) artifact: Artifact,
     #[pyo3(get)]
     id: String,
     /// The JSON text that `key` is the hash of.
@@ -53,7 +53,7 @@ impl Commit {
     fn link(&self, value: &[u8]) -> PyResult<Option<String>> {
         let record = Record::read(self.object_key().as_bytes(), value)
             .ok_or_else(|| PyValueError::new_err("its record is invalid"))?;
-        Ok(wrapper::link(&record).map(|key| key.to_string()))
+        Ok(record.wrapper_key().map(|key| key.to_string()))
     }
 }
 
@@ -61,6 +61,12 @@ impl Commit {
 #[pyfunction]
 pub(crate) fn file_record(name: &str, size: &str, key: &str, signer: &str) -> String {
     wrapper::record(name, Kind::File, size, key, signer)
+}
+
+/// The status and the claimed signer, if the value is a complete record for this key.
+#[pyfunction]
+pub(crate) fn record_status(key: &[u8], value: &[u8]) -> Option<(&'static str, String)> {
+    Record::read(key, value).map(|record| (record.status.word(), record.signer))
 }
 
 /// Returns the reason why a value with these fields is not trusted, if there is one.

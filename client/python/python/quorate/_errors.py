@@ -86,6 +86,10 @@ class UntrustedError(QuorateError):
     """If somebody signed statements that contradict each other, the proof. Keep it: ``quorate evidence`` reads it."""
 
 
+class RetrustRequiredError(QuorateError):
+    """The ledger lifts an untrust only with ``retrust=True``, and the artifact is or may be untrusted."""
+
+
 class NotAgreedError(QuorateError):
     """Fewer nodes agree than the settings require."""
 

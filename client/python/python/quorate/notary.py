@@ -20,22 +20,25 @@ What is not set is taken from the settings of `quorate.Client`.
 >>> wrapper.authenticate_file(package)["verified"]
 True
 
-`quorate authenticate` and `quorate untrust` know the same records.
+`quorate authenticate` and `quorate untrust` know the same records. For package URLs, SBOMs and directories, use
+`authenticate`.
 """
 
 import contextlib
 import hashlib
+import itertools
 import json
 import logging
 import os
 import re
 import time
 import uuid
-from datetime import datetime
+from datetime import datetime, timezone
 from pathlib import Path
 from typing import IO, Any, Callable, Optional, Union
 
 from quorate import _git, _native
+from quorate._authenticate import Authentication, Finding, authenticate
 from quorate._client import Client
 from quorate._errors import (
     FrozenError,
@@ -51,13 +54,14 @@ from quorate._settings import PathLike, variable
 from quorate._transaction import Transaction
 from quorate._values import Entry, Text, to_bytes
 
-__all__ = ["ImmudbWrapper"]
+__all__ = ["Authentication", "Finding", "ImmudbWrapper", "authenticate"]
 
 Answer = dict[str, Any]
 """``id``, ``key``, ``value``, ``timestamp``, ``verified``, ``refkey`` and ``revision``; or ``error``."""
 
 _PIECE = 1 << 16
 _JSON = "application/json"
+_DIGEST = re.compile(rb"[0-9a-f]{64}")
 
 
 class ImmudbWrapper:
@@ -67,6 +71,9 @@ class ImmudbWrapper:
 
     A result has an ``error`` if an artifact is not trusted, or the ledger rejects the request. As in
     ``immudb_wrapper``, a refused key, an unknown ledger, an outage and a failed proof raise a `quorate.QuorateError`.
+
+    Notarizing an untrusted artifact logs a warning, or raises `quorate.RetrustRequiredError` if the ledger is
+    configured so. ``retrust=True`` states that it is intended.
 
     Arguments:
         username: The signer in the records.
@@ -148,17 +155,21 @@ class ImmudbWrapper:
             del units[0]
         return f"{value:.2f} {units[0]}{suffix}"
 
-    def notarize_file(self, file: PathLike, user_metadata: Optional[dict[str, Any]] = None) -> Answer:
+    def notarize_file(
+        self, file: PathLike, user_metadata: Optional[dict[str, Any]] = None, *, retrust: bool = False
+    ) -> Answer:
         """Record a file as trusted, by its SHA-256."""
         digest, size = _hash_file(file)
         record = _native.file_record(_text(Path(file).name), self.get_size_format(size), digest, _text(self.username))
-        return self.notarize(digest, _with_metadata(record, user_metadata or {}))
+        return self.notarize(digest, _with_metadata(record, user_metadata or {}), retrust=retrust)
 
     def authenticate_file(self, file: Union[PathLike, IO[bytes]]) -> Answer:
         """Return the record of a file, named or open, or an ``error`` if it is not trusted."""
         return self.authenticate(_hash_file(file)[0])
 
-    def notarize_git_repo(self, repo_path: PathLike, user_metadata: Optional[dict[str, Any]] = None) -> Answer:
+    def notarize_git_repo(
+        self, repo_path: PathLike, user_metadata: Optional[dict[str, Any]] = None, *, retrust: bool = False
+    ) -> Answer:
         """Record the commit that is checked out as trusted.
 
         A second record is for ``quorate authenticate git://``, which names commits by another hash.
@@ -167,8 +178,8 @@ class ImmudbWrapper:
         name, signer = _text(f"{_git.place(repo_path)}@{commit.id[:7]}"), _text(self.username)
         metadata = {"git": json.loads(commit.description), **(user_metadata or {})}
         record = _with_metadata(commit.record(name, self.get_size_format(_folder_size(repo_path)), signer), metadata)
-        second = json.loads(commit.linking_record(signer))
-        return self._write({commit.key: record, commit.object_key: second})
+        values = [(commit.object_key, commit.linking_record(signer)), (commit.key, _encode(record))]
+        return self._notarize(values, commit, retrust=retrust)
 
     def authenticate_git_repo(self, repo_path: PathLike) -> Answer:
         """Return the record of the commit that is checked out, or an ``error`` if it is not trusted."""
@@ -180,25 +191,27 @@ class ImmudbWrapper:
             try:
                 linked = None if own.value is None else commit.link(own.value)
             except ValueError as invalid:
-                return {"error": _judge(own) or str(invalid)}
+                return {"error": _check(own) or str(invalid)}
             # A clone of another depth has other ancestors, and so another key, than the one that was notarized.
             if linked and linked != commit.key:
                 entries.insert(1, self._ledger.get(linked))
-            return self._first(_judge, entries)
+            return self._first(entries, _check, lambda entry: self._withdrawn(entry, commit))
 
         return self._attempt(read)
 
-    def notarize(self, key: str, value: Any) -> Answer:
+    def notarize(self, key: str, value: Any, *, retrust: bool = False) -> Answer:
         """Record something as trusted that has this SHA-256, in hex digits."""
-        return self._write({key: value})
+        if not _DIGEST.fullmatch(to_bytes(key)):
+            return self._write(key, value)
+        return self._notarize([(to_bytes(key).decode(), _encode(value))], None, retrust=retrust)
 
     def authenticate(self, key: Text) -> Answer:
         """Return the record under this hash, or an ``error`` if it is not trusted."""
-        return self._attempt(lambda: self._first(_judge, [self._ledger.get(key)]))
+        return self._attempt(lambda: self._first([self._ledger.get(key)], _check, self._withdrawn))
 
     def verified_set(self, key: Text, value: Any) -> Answer:
         """Write a value: a text, bytes, or what JSON can hold."""
-        return self._without_login(lambda: self._write({key: value}))
+        return self._without_login(lambda: self._write(key, value))
 
     def verified_get(self, key: Text, revision: Optional[int] = None) -> Answer:
         """Read a value, whatever it says: the newest, that of a revision from 1 on, or with -1 the one before."""
@@ -211,32 +224,69 @@ class ImmudbWrapper:
                 if index is None:
                     return {"error": f"it has no revision {revision}: the newest is {entry.revision}"}
                 entry = self._ledger.get(key, at=index)
-            return self._first(_missing, [entry])
+            return self._first([entry], _missing)
 
         return self._without_login(lambda: self._attempt(read))
 
-    def _write(self, values: dict[Any, Any]) -> Answer:
-        transaction = Transaction()
-        for key, value in values.items():
-            is_text = isinstance(value, (str, bytes))
-            transaction.put(key, value if is_text else json.dumps(value), content_type=None if is_text else _JSON)
+    def _write(self, key: Text, value: Any) -> Answer:
+        stored = _encode(value)
+        transaction = Transaction().put(key, stored, content_type=None if isinstance(value, (str, bytes)) else _JSON)
         # So that a write whose answer was lost is not done again.
         name = uuid.uuid4().bytes
 
         def write() -> Answer:
             done = self._ledger.commit(transaction, idempotency_key=name)
-            key, value = next(iter(values.items()))
-            stored = to_bytes(value if isinstance(value, (str, bytes)) else json.dumps(value))
             return _answer(to_bytes(key), _parse(stored), done.index, done.revisions[0], done.time)
 
         return self._attempt(write)
 
-    def _first(self, problem: Callable[[Entry], Optional[str]], entries: list[Entry]) -> Answer:
+    def _notarize(self, values: list[tuple[str, bytes]], commit: Optional[_native.Commit], *, retrust: bool) -> Answer:
+        """Write records in one transaction, and answer with the last one."""
+        key, stored, name = values[-1][0].encode(), values[-1][1], uuid.uuid4().bytes
+
+        def write() -> Answer:
+            call = _native.notarize(self._ledger._native, values, commit, retrust, name)  # noqa: SLF001
+            try:
+                index, revision, micros, warnings = call.wait()
+            except IdempotencyKeyReusedError as earlier:
+                # An earlier attempt was committed, so this one has read other revisions.
+                done = self._ledger.transaction(earlier.index)
+                revision = next(operation.revision for operation in done.operations if operation.key == key)
+                if revision > 1 and not retrust:
+                    self._logger.warning("%s replaced a record, which may have been an untrust", key.decode())
+                return _answer(key, _parse(stored), earlier.index, revision, done.time)
+            for warning in warnings:
+                self._logger.warning("%s", warning)
+            return _answer(
+                key, _parse(stored), index, revision, datetime.fromtimestamp(micros // 1_000_000, timezone.utc)
+            )
+
+        return self._attempt(write)
+
+    def _withdrawn(self, entry: Entry, commit: Optional[_native.Commit] = None) -> Optional[str]:
+        """Say why an artifact is not trusted although its value has passed `_check`."""
+        if entry.value is None or not _DIGEST.fullmatch(entry.key):
+            return None
+        if not _native.record_status(entry.key, entry.value) and self._hides_untrust(entry.key):
+            return "its value is not a record, which does not lift the untrust before it"
+        withdrawn = _native.withdrawal(self._ledger._native, entry.key.decode(), commit).wait()  # noqa: SLF001
+        return f"it is {withdrawn[0]} {withdrawn[1]}" if withdrawn else None
+
+    def _hides_untrust(self, key: bytes) -> bool:
+        """Say whether the last complete record of a key withdraws trust, or may have done so."""
+        for write in self._ledger.history(key):
+            if write.erased_at is not None:
+                return True
+            if write.value is not None and (record := _native.record_status(key, write.value)):
+                return record[0] != "trusted"
+        return False
+
+    def _first(self, entries: list[Entry], *checks: Callable[[Entry], Optional[str]]) -> Answer:
         """Answer with the first entry that was ever written, if there is no problem with any that was."""
         entries = [entry for entry in entries if entry.revision] or entries[:1]
-        problems = [said for entry in entries if (said := problem(entry))]
-        if problems:
-            return {"error": problems[0]}
+        for check, entry in itertools.product(checks, entries):
+            if problem := check(entry):
+                return {"error": problem}
         entry = entries[0]
         assert entry.index is not None  # noqa: S101  # it has a value
         written = _time_in_immudb(entry) or self._ledger.transaction(entry.index).time
@@ -323,13 +373,20 @@ def _missing(entry: Entry) -> Optional[str]:
     return "it was never notarized" if entry.state == "never_written" else f"its record is {entry.state}"
 
 
-def _judge(entry: Entry) -> Optional[str]:
-    """Say why an artifact is not trusted. Records without a status are those of ``immudb_wrapper``, and mean trust."""
-    record = _parse(entry.value)
-    if entry.value is None or not isinstance(record, dict):
+def _check(entry: Entry) -> Optional[str]:
+    """Say why a value is not trusted. As in ``immudb_wrapper``, it need not be a record, nor have a status."""
+    if entry.value is None:
         return _missing(entry)
+    complete = _native.record_status(entry.key, entry.value)
+    record = {"Status": complete[0], "Signer": complete[1]} if complete else _parse(entry.value)
+    if not isinstance(record, dict):
+        return None
     digest, status = (_text(record[field]) if field in record else None for field in ("Hash", "Status"))
     return _native.check_record(entry.key.decode(errors="replace"), digest, status, _text(record.get("Signer") or ""))
+
+
+def _encode(value: Any) -> bytes:
+    return to_bytes(value if isinstance(value, (str, bytes)) else json.dumps(value))
 
 
 def _time_in_immudb(entry: Entry) -> Optional[datetime]:

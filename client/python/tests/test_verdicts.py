@@ -1,0 +1,93 @@
+from __future__ import annotations
+
+import hashlib
+import os
+import subprocess
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import pytest
+import quorate
+from quorate.notary import ImmudbWrapper, authenticate
+
+from tests.test_notary import git, repository
+
+if TYPE_CHECKING:
+    from tests.cluster import Cluster
+
+__all__ = ["repository"]
+
+CASES = Path(__file__).parents[3] / "tests/verdicts/cases"
+
+
+def test_the_table_that_all_interfaces_share(
+    ledger: quorate.Ledger, cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    work = tmp_path / "cases"
+    work.mkdir()
+    monkeypatch.chdir(work)
+    operator = {
+        "PATH": f"{Path(cluster.program).parent}:/usr/bin:/bin",
+        "QUORATE_CERT": str(cluster.folder / "operator/operator.crt"),
+        "QUORATE_CERT_KEY": str(cluster.folder / "operator/operator.key"),
+    }
+    table = subprocess.run([CASES], env=os.environ | operator, stdout=subprocess.PIPE, text=True, check=True).stdout
+    cases = [line.split("\t") for line in table.splitlines() if "oci://" not in line]
+    assert len(cases) > 40
+    assert [[authenticate(ledger, name).findings[0].status, name] for _, name in cases] == cases
+
+    wrapper = ImmudbWrapper()
+    for status, name in cases:
+        if name.startswith("git://"):
+            git(work / "repo", "checkout", "-q", name.rpartition("@")[2])
+            answer = wrapper.authenticate_git_repo("repo")
+        elif name.startswith("hash:"):
+            answer = wrapper.authenticate(name.removeprefix("hash:"))
+        elif ":" not in name:
+            answer = wrapper.authenticate_file(name)
+        else:
+            continue
+        # As in immudb_wrapper, a value need not be a record.
+        assert answer.get("verified", False) == (status in ("trusted", "invalid")), (name, answer)
+
+
+def test_a_result_is_true_only_if_it_passed(ledger: quorate.Ledger, tmp_path: Path) -> None:
+    sbom = tmp_path / "sbom.json"
+    sbom.write_text('{"bomFormat": "CycloneDX", "components": [{"name": "a", "version": "1"}]}')
+    assert not authenticate(ledger, f"sbom://{sbom}")
+    assert authenticate(ledger, f"sbom://{sbom}", allow=["unknown"])
+    with pytest.raises(ValueError, match="allow must be"):
+        authenticate(ledger, sbom, allow="unknown")  # type: ignore[arg-type]
+    with pytest.raises(OSError, match="gone"):
+        authenticate(ledger, tmp_path / "gone")
+    with pytest.raises(ValueError, match="images"):
+        authenticate(ledger, f"oci://{tmp_path}")
+
+
+def test_a_repeated_build_does_not_lift_an_untrust_silently(
+    ledger_name: str, repository: Path, cluster: Cluster, caplog: pytest.LogCaptureFixture
+) -> None:
+    wrapper, untrust = ImmudbWrapper(), ("untrust", f"git://{repository}", "--ledger", ledger_name)
+    key = wrapper.notarize_git_repo(repository)["key"]
+    assert not caplog.text
+    cluster.run(*untrust)
+    assert "untrusted" in wrapper.authenticate(key)["error"]
+    assert wrapper.notarize_git_repo(repository) == wrapper.authenticate(key)
+    assert "was untrusted" in caplog.text
+
+    cluster.run("notary", "settings", "--retrust", "explicit", "--ledger", ledger_name)
+    cluster.run(*untrust)
+    with pytest.raises(quorate.RetrustRequiredError):
+        wrapper.notarize_git_repo(repository)
+    assert "error" in wrapper.authenticate_git_repo(repository)
+    assert wrapper.notarize_git_repo(repository, retrust=True) == wrapper.authenticate_git_repo(repository)
+
+
+def test_a_value_that_is_not_a_record_does_not_lift_an_untrust(ledger: quorate.Ledger, cluster: Cluster) -> None:
+    wrapper, key = ImmudbWrapper(), hashlib.sha256(b"").hexdigest()
+    cluster.run("untrust", f"hash:{key}", "--ledger", ledger.name)
+    for value in ("text", "{}"):
+        ledger.put(key, value)
+        assert "does not lift" in wrapper.authenticate(key)["error"]
+    cluster.run("notarize", f"hash:{key}", "--ledger", ledger.name)
+    assert wrapper.notarize(key, "text") == wrapper.authenticate(key)
