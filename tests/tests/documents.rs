@@ -118,11 +118,12 @@ impl Drop for Machine {
 }
 
 /// Pages whose blocks other tests run, and those tests.
-const RUN_ELSEWHERE: [(&str, &str); 4] = [
+const RUN_ELSEWHERE: [(&str, &str); 5] = [
     ("docs/notarizing.md", "tests/tests/notarizing.rs"),
     ("docs/operations/runbook/", "tests/tests/runbook.rs"),
     ("docs/performance.md", "tests/tests/bench.rs"),
     ("docs/reliability.md", "jepsen/tests/integration/short.rs"),
+    ("docs/verdicts.md", "tests/tests/verdicts.rs"),
 ];
 
 fn targets(makefile: &str) -> BTreeSet<&str> {
