@@ -85,14 +85,23 @@ fn only_an_explicit_decision_lifts_an_untrust_silently() {
 
     run(&shell, 0, "quorate notary settings --retrust explicit && quorate untrust a");
     run(&shell, 0, "quorate delete $(sha256sum a | cut -c-64)");
-    for refused in ["notarize b a", "unsupport b a", "notarize b pkg:npm/left@1.0.0"] {
+    run(&shell, 0, "echo pkg:npm/right@1.0.0 > sbom");
+    for refused in
+        ["notarize b a", "unsupport b a", "notarize b pkg:npm/left@1.0.0", "notarize a --sbom sbom"]
+    {
         let ran = run(&shell, 4, &format!("quorate {refused}"));
         assert!(ran.stderr.contains("--retrust"), "{}", ran.stderr);
     }
+    run(&shell, 4, "quorate get sbom/$(sha256sum sbom | cut -c-64)/0");
     run(&shell, 21, &format!("{CHECK} b"));
     run(&shell, 20, &format!("{CHECK} a"));
     assert_eq!(warnings("notarize a b pkg:npm/left@1.0.0 pkg:npm/Left@1.0.0 --retrust"), "null");
     run(&shell, 0, &format!("{CHECK} a b pkg:npm/left@1.0.0"));
+
+    run(&shell, 0, "quorate notarize b --attr purl=pkg:npm/b@1 && quorate untrust b pkg:npm/b@1");
+    assert!(warnings("notarize b --retrust").contains("b stays untrusted as pkg:npm/b@1"));
+    assert!(warnings("notarize b --retrust").contains("b is no longer linked to pkg:npm/b@1"));
+    run(&shell, 0, &format!("{CHECK} b"));
 }
 
 #[test]

@@ -92,6 +92,13 @@ impl Artifact {
         package.cloned().unwrap_or(Identity::Digest(self.sha256))
     }
 
+    /// The aliases that name the artifact itself, and that the ledger may therefore remember. The other hashes of a component can
+    /// belong to other files of its package, and those of a directory belong to its files.
+    pub(crate) fn storable_aliases(&self) -> impl Iterator<Item = &Identity> {
+        let has_parts = matches!(self.kind, Kind::Component | Kind::Folder);
+        self.aliases.iter().filter(move |alias| !has_parts || matches!(alias, Identity::Package(_)))
+    }
+
     /// Its key in a ledger: 64 lowercase hex digits.
     pub fn key(&self) -> String {
         self.sha256.to_string()

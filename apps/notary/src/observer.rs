@@ -88,8 +88,16 @@ pub enum Notice {
         /// The other identity.
         withdrawal: Withdrawal,
     },
-    /// This many records were replaced by a caller that may not read them, so they may have been untrusts.
-    ReplacedUnread(usize),
+    /// An artifact passes again, because a stored alias that is withdrawn was dropped on request.
+    AliasDropped {
+        /// The name of the artifact.
+        name: String,
+        /// The former alias.
+        withdrawal: Withdrawal,
+    },
+    /// The caller may not read the ledger. This many records were replaced, and may have been untrusts, or are those of images,
+    /// whose other digests were not stored.
+    WrittenUnchecked(usize),
 }
 
 /// Counts the directory entries that were not hashed.

@@ -103,8 +103,14 @@ fn message(notice: &Notice) -> String {
             now.word()
         ),
         Notice::StillWithdrawn { name, withdrawal } => still_withdrawn(&text::line(name), withdrawal),
-        Notice::ReplacedUnread(count) => format!(
-            "replaced {} without checking for an untrust: that needs the role notary",
+        Notice::AliasDropped { name, withdrawal } => format!(
+            "{} is no longer linked to {}, which stays {}",
+            text::line(name),
+            text::line(&withdrawal.identity.to_string()),
+            withdrawal.verdict.word()
+        ),
+        Notice::WrittenUnchecked(count) => format!(
+            "wrote {} without checking for an untrust or storing other identities: that needs the role notary",
             text::count(*count, "record")
         ),
     }

@@ -98,7 +98,12 @@ fn warning(notice: &Notice) -> Option<String> {
         Notice::StillWithdrawn { name, withdrawal } => {
             Some(format!("{name} stays {} as {}", withdrawal.verdict.word(), withdrawal.identity))
         }
-        Notice::ReplacedUnread(_) => Some(
+        Notice::AliasDropped { name, withdrawal } => Some(format!(
+            "{name} is no longer linked to {}, which stays {}",
+            withdrawal.identity,
+            withdrawal.verdict.word()
+        )),
+        Notice::WrittenUnchecked(_) => Some(
             "a record was replaced without checking for an untrust: that needs the role notary".to_owned(),
         ),
         _ => None,

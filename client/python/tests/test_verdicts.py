@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 import quorate
+from quorate import _git
 from quorate.notary import ImmudbWrapper, authenticate
 
 from tests.test_notary import git, repository
@@ -83,11 +84,20 @@ def test_a_repeated_build_does_not_lift_an_untrust_silently(
     assert wrapper.notarize_git_repo(repository, retrust=True) == wrapper.authenticate_git_repo(repository)
 
 
+def test_the_wrappers_key_counts_before_it_has_a_record(ledger_name: str, repository: Path, cluster: Cluster) -> None:
+    commit, ledger = f"git://{repository}", ("--ledger", ledger_name)
+    cluster.run("untrust", f"hash:{_git.head(repository).key}", *ledger)
+    assert "stays untrusted" in cluster.run("notarize", commit, *ledger).stderr
+    assert cluster.run("authenticate", commit, *ledger, check=False).returncode == 4
+
+
 def test_a_value_that_is_not_a_record_does_not_lift_an_untrust(ledger: quorate.Ledger, cluster: Cluster) -> None:
     wrapper, key = ImmudbWrapper(), hashlib.sha256(b"").hexdigest()
     cluster.run("untrust", f"hash:{key}", "--ledger", ledger.name)
     for value in ("text", "{}"):
         ledger.put(key, value)
         assert "does not lift" in wrapper.authenticate(key)["error"]
+    with pytest.raises(ValueError, match="complete record"):
+        wrapper.notarize(key, "text", retrust=True)
     cluster.run("notarize", f"hash:{key}", "--ledger", ledger.name)
     assert wrapper.notarize(key, "text") == wrapper.authenticate(key)

@@ -96,7 +96,7 @@ impl Notary {
     ) -> Result<Authentication, Error> {
         let mut check = Check { notary: self, requirements, lookup: Lookup::default(), rows: Vec::new() };
         check.add(artifacts.all(), None).await?;
-        check.use_wrapper_records(artifacts).await?;
+        check.use_wrapper_records().await?;
         check.add_withdrawn(&artifacts.subjects).await?;
         if requirements.components {
             check.add_components().await?;
@@ -210,11 +210,13 @@ impl Check<'_> {
     }
 
     /// A commit without a record of its own may have one of `immudb_wrapper`, under a key that is also computed from its bytes.
-    async fn use_wrapper_records(&mut self, named: &Artifacts) -> Result<(), Error> {
-        for (position, commit) in named.all().iter().enumerate() {
-            if let Some(repository) = named.repositories.get(&commit.sha256)
-                && self.rows[position].own.written.is_none()
-                && let Some(sha256) = self.notary.wrapper_key(commit, repository).await?
+    async fn use_wrapper_records(&mut self) -> Result<(), Error> {
+        for position in 0..self.rows.len() {
+            let Row { artifact: commit, own, .. } = &self.rows[position];
+            if commit.kind == Kind::Git
+                && own.written.is_none()
+                && let Some(sha256) = commit.aliases.iter().find_map(Identity::key)
+                && self.lookup.keys.contains_key(&Slot::Record(sha256))
             {
                 let mut artifact = Artifact { sha256, ..commit.clone() };
                 artifact.aliases.push(Identity::Digest(commit.sha256));

@@ -92,6 +92,7 @@ impl Change<'_> {
             };
             let (before, key) = (plan.predict(artifact), keys.get(&Slot::Record(artifact.sha256)));
             if status == Status::Trusted && draft.keeps(artifact, &before, key.is_some()) {
+                plan.link(artifact);
                 continue;
             }
             if self.can_lift_untrust() && !retrust && before.own.outcome() == Outcome::Untrusted {
@@ -104,13 +105,18 @@ impl Change<'_> {
             let current =
                 key.and_then(|key| Record::read(artifact.key().as_bytes(), &key.value.as_ref()?.value));
             plan.put(artifact, encode(artifact, current), retrust);
-            recorded.push(artifact);
+            recorded.push((artifact, before.withdrawal));
         }
         // Only now, because a later artifact of the list may have lifted the withdrawal.
-        for artifact in recorded.into_iter().filter(|_| self.status() == Status::Trusted) {
-            if let Some(withdrawal) = plan.predict(artifact).withdrawal {
-                draft.notices.push(Notice::StillWithdrawn { name: artifact.name.clone(), withdrawal });
-            }
+        for (artifact, before) in recorded.into_iter().filter(|_| self.status() == Status::Trusted) {
+            let name = || artifact.name.clone();
+            draft.notices.extend(match (before, plan.predict(artifact).withdrawal) {
+                (_, Some(withdrawal)) => Some(Notice::StillWithdrawn { name: name(), withdrawal }),
+                (Some(withdrawal), None) if !plan.writes().contains_key(&withdrawal.slot) => {
+                    Some(Notice::AliasDropped { name: name(), withdrawal })
+                }
+                (_, None) => None,
+            });
         }
         Draft { writes: plan.into_writes(), ..draft }
     }

@@ -1,16 +1,12 @@
-//! The [`Notary`] type, and the reads that its operations share.
+//! The [`Notary`] type.
 
 use std::fmt;
-use std::path::Path;
 use std::sync::Arc;
 
-use quorate_client::{Hash, Ledger, Read, ReadOptions, Value};
+use quorate_client::{Ledger, Read, ReadOptions, Value};
 
-use crate::artifact::Artifact;
-use crate::error::Error;
 use crate::observer::Observer;
 use crate::record::Record;
-use crate::source::{blocking, key_of_wrapper};
 
 /// Most artifacts in a transaction, or in a read.
 pub(super) const BATCH: usize = 500;
@@ -42,19 +38,6 @@ impl Notary {
     #[must_use]
     pub fn with_observer(self, observer: impl Observer + 'static) -> Self {
         Self { observer: Arc::new(observer), ..self }
-    }
-
-    /// The key of the record that `immudb_wrapper` wrote for a commit, if there is one. Computing it walks the history.
-    pub(super) async fn wrapper_key(
-        &self,
-        commit: &Artifact,
-        repository: &Path,
-    ) -> Result<Option<Hash>, Error> {
-        let (repository, commit) = (repository.to_owned(), commit.clone());
-        let Some(key) = blocking("hashing", move || Ok(key_of_wrapper(&repository, &commit))).await? else {
-            return Ok(None);
-        };
-        Ok(self.ledger.get(key.to_string(), self.read_options).await?.written.map(|_| key))
     }
 }
 

@@ -98,16 +98,10 @@ fn artifact_named(argument: &OsString) -> Result<Option<Artifacts>, Error> {
     if let Ok(digest) = Hash::from_hex(&argument.to_string_lossy().to_ascii_lowercase()) {
         return Ok(Some(vec![Artifact::from_hash(digest)].into()));
     }
-    let repository = match Source::parse(argument)? {
-        Source::Path(_) => return Ok(None),
-        Source::Commits { repository, .. } => Some(repository),
-        _ => None,
-    };
-    let artifact = Artifact::identify(argument)?;
-    let repository = repository.map(|repository| (artifact.sha256, repository));
-    let mut artifacts = Artifacts::from(vec![artifact]);
-    artifacts.repositories.extend(repository);
-    Ok(Some(artifacts))
+    match Source::parse(argument)? {
+        Source::Path(_) => Ok(None),
+        _ => Ok(Some(vec![Artifact::identify(argument)?].into())),
+    }
 }
 
 #[cfg(test)]

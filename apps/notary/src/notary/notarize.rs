@@ -53,6 +53,13 @@ impl Notary {
         let mut artifacts = artifacts.clone();
         let mut with_sbom = attributes.clone();
         if let Some(path) = &options.sbom {
+            // A refusal must leave no SBOM behind.
+            let change = Change::Record {
+                status: Status::Trusted,
+                encode: &|_, _| Vec::new(),
+                retrust: options.retrust,
+            };
+            self.admit(artifacts.distinct(), &change).await?;
             with_sbom.extend(self.attach(path, &mut artifacts).await?);
         }
         let encode = |artifact: &Artifact, _| {

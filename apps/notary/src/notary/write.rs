@@ -103,9 +103,12 @@ impl Notary {
         if !kept.is_empty() {
             recorded.artifacts.notify(&*self.observer, Notice::ComponentsKept(kept.len()));
         }
-        let replaced = recorded.places.values().filter(|(_, revision)| revision.get() > 1).count();
-        if !can_read && replaced > 0 {
-            recorded.artifacts.notify(&*self.observer, Notice::ReplacedUnread(replaced));
+        let is_replaced =
+            |it: &Artifact| recorded.position(it).is_some_and(|(_, revision)| revision.get() > 1);
+        let unchecked =
+            all.iter().filter(|it| !can_read && (it.kind == Kind::Image || is_replaced(it))).count();
+        if unchecked > 0 {
+            recorded.artifacts.notify(&*self.observer, Notice::WrittenUnchecked(unchecked));
         }
         recorded.artifacts.remove(&kept);
         Ok(recorded)
@@ -113,7 +116,7 @@ impl Notary {
 
     /// Enforces the ledger's retrust policy before anything is written. Returns whether the caller may read the ledger: the role
     /// `writer` may not, but it can notarize.
-    async fn admit(&self, artifacts: &[Artifact], change: &Change<'_>) -> Result<bool, Error> {
+    pub(super) async fn admit(&self, artifacts: &[Artifact], change: &Change<'_>) -> Result<bool, Error> {
         if !change.can_lift_untrust() {
             return Ok(true);
         }
@@ -189,13 +192,7 @@ impl Notary {
         }
         let mut transaction = Transaction::new();
         for (slot, value) in &mut draft.writes {
-            // `immudb_wrapper` can notarize any text.
-            let is_json = value.starts_with(b"{");
-            let options = if is_json {
-                PutOptions::new().content_type(Record::CONTENT_TYPE)
-            } else {
-                PutOptions::new()
-            };
+            let options = PutOptions::new().content_type(Record::CONTENT_TYPE);
             transaction = transaction.put_with(slot.to_string(), std::mem::take(value), options);
             if can_read {
                 let revision = lookup.keys.get(slot).map(|key| key.written.revision);

@@ -6,11 +6,12 @@
 use std::collections::BTreeMap;
 
 use super::aliases::Aliases;
-use super::judge::Judgement;
+use super::judge::{Judgement, Search};
 use super::slot::Slot;
 use super::view::{Stored, View};
 use crate::artifact::{Artifact, Kind};
 use crate::identity::Identity;
+use crate::verdict::Outcome;
 
 /// A reproducible image can get a new index with every build. Beyond this number, the oldest stored aliases of an artifact are
 /// dropped, unless they are withdrawn.
@@ -50,20 +51,26 @@ impl Plan {
         self.view.search(artifact).judgement
     }
 
-    /// Replaces the record of an artifact. The identities that the previous record stated remain stored aliases, unless
-    /// `retrust` is set: that drops the stored aliases that are withdrawn, and resets unreadable alias entries.
+    /// Replaces the record of an artifact. The identities that the previous record stated remain stored aliases.
+    ///
+    /// `retrust` resets unreadable alias entries. If the artifact's own record has no untrust to lift, it also drops the stored
+    /// aliases that are withdrawn. One request thus never overrides two independent decisions.
     pub fn put(&mut self, artifact: &Artifact, value: Vec<u8>, retrust: bool) {
+        let mut drops_withdrawn = false;
         if retrust {
-            for slot in self.view.search(artifact).damaged {
-                self.write(slot, Aliases::default().to_bytes());
-            }
+            let Search { damaged, judgement, .. } = self.view.search(artifact);
+            drops_withdrawn = judgement.own.outcome() != Outcome::Untrusted;
+            damaged.into_iter().for_each(|slot| self.write(slot, Aliases::default().to_bytes()));
         }
         let previous = self.links(artifact);
         self.write(Slot::Record(artifact.sha256), value);
-        if artifact.identity().is_digest() {
-            self.store_aliases(artifact, previous, retrust);
-        }
+        self.store_aliases(artifact, &previous, drops_withdrawn);
         self.index(artifact);
+    }
+
+    /// Stores the aliases of an artifact whose record stays as it is.
+    pub fn link(&mut self, artifact: &Artifact) {
+        self.store_aliases(artifact, &[], false);
     }
 
     /// Adds the artifact's record to the alias entries of its other identities, so that a check under any of them finds it.
@@ -77,7 +84,7 @@ impl Plan {
         }
         let own = Identity::Digest(artifact.sha256);
         let mut names = self.links(artifact);
-        names.extend(storable(artifact).cloned());
+        names.extend(artifact.storable_aliases().cloned());
         if let Some(Some(entry)) = self.view.aliases.get(&Slot::aliases_of(&own)) {
             names.extend(entry.known_as.iter().cloned());
         }
@@ -94,15 +101,16 @@ impl Plan {
         self.bytes > before
     }
 
-    fn store_aliases(&mut self, artifact: &Artifact, previous: Vec<Identity>, retrust: bool) {
+    fn store_aliases(&mut self, artifact: &Artifact, previous: &[Identity], drops_withdrawn: bool) {
         let slot = Slot::Digest(artifact.sha256);
-        let Some(Some(entry)) = self.view.aliases.get(&slot) else { return };
+        let entry = self.view.aliases.get(&slot).filter(|_| artifact.identity().is_digest());
+        let Some(Some(entry)) = entry else { return };
         let mut known_as = entry.known_as.clone();
         previous.iter().for_each(|identity| add(&mut known_as, identity));
-        if retrust {
+        if drops_withdrawn {
             known_as.retain(|identity| !self.is_withdrawn(artifact, identity));
         }
-        storable(artifact).for_each(|identity| add(&mut known_as, identity));
+        artifact.storable_aliases().for_each(|identity| add(&mut known_as, identity));
         let in_record = self.links(artifact);
         known_as.retain(|identity| !in_record.contains(identity));
         let excess = known_as.len().saturating_sub(MAX_STORED_ALIASES);
@@ -137,13 +145,6 @@ impl Plan {
         self.bytes += value.len();
         self.bytes -= self.writes.insert(slot, value).map_or(0, |replaced| replaced.len());
     }
-}
-
-/// The aliases that are facts about the artifact itself. The other hashes of a component may belong to other files of its
-/// package, so they count only while that SBOM is being checked.
-fn storable(artifact: &Artifact) -> impl Iterator<Item = &Identity> {
-    let is_component = artifact.kind == Kind::Component;
-    artifact.aliases.iter().filter(move |alias| !is_component || matches!(alias, Identity::Package(_)))
 }
 
 fn add(identities: &mut Vec<Identity>, identity: &Identity) {

@@ -1,7 +1,6 @@
 //! The set of hashed artifacts that an operation applies to.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
 
 use quorate_core::hash::Hash;
 
@@ -24,8 +23,6 @@ pub struct Artifacts {
     unchecked: Vec<Unchecked>,
     /// What the SBOMs among the sources describe. An untrust of it fails a check, but it is never recorded.
     pub(crate) subjects: Vec<Artifact>,
-    /// The repositories of the commits that were named individually.
-    pub(crate) repositories: BTreeMap<Hash, PathBuf>,
 }
 
 impl Artifacts {
@@ -48,13 +45,7 @@ impl Artifacts {
         notices.iter().for_each(|notice| observer.notice(notice));
         let progress = Progress::start(observer, Stage::Hashing, collected.found.len());
         let all = digest_all(collected.found, || progress.advance(1)).await?;
-        Ok(Self {
-            notices,
-            unchecked: collected.unchecked,
-            subjects: collected.subjects,
-            repositories: collected.repositories,
-            ..Self::from(all)
-        })
+        Ok(Self { notices, unchecked: collected.unchecked, subjects: collected.subjects, ..Self::from(all) })
     }
 
     /// All artifacts, in the order in which they were found.
@@ -104,12 +95,15 @@ impl From<Vec<Artifact>> for Artifacts {
             let position = *positions.entry(artifact.sha256).or_insert(distinct.len());
             match distinct.get_mut(position) {
                 None => distinct.push(artifact.clone()),
-                // The same image can be named twice, with different manifests.
-                Some(first) if first.kind == artifact.kind => {
-                    let new = artifact.aliases.iter().filter(|alias| !first.aliases.contains(alias));
-                    first.aliases.extend(new.cloned().collect::<Vec<_>>());
+                // An image can be named twice, with different manifests, and an SBOM can give the package of a file.
+                Some(first) => {
+                    let is_same_kind = first.kind == artifact.kind;
+                    let new =
+                        artifact.aliases.iter().filter(|_| is_same_kind).chain(artifact.storable_aliases());
+                    first.aliases.extend(new.cloned());
+                    first.aliases.sort();
+                    first.aliases.dedup();
                 }
-                Some(_) => {}
             }
         }
         Self { all, distinct, ..Self::default() }

@@ -1,12 +1,10 @@
 //! Finds the artifacts that were named: walks directories, lists commits.
 
-use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use quorate_client::files::{FileError, read_list};
-use quorate_core::hash::Hash;
 
 use super::digest::{self, Found};
 use super::exclude::Excludes;
@@ -16,6 +14,7 @@ use super::{folder, git};
 use crate::artifact::{Artifact, Kind};
 use crate::error::{Error, SourceError};
 use crate::hash_list;
+use crate::identity::Identity;
 use crate::observer::{Notice, Skipped};
 
 /// What was found, in the order of the arguments; within a directory, in the order of the names' bytes.
@@ -33,8 +32,6 @@ pub(crate) struct Collected {
     pub(crate) unchecked: Vec<Unchecked>,
     /// What the SBOMs describe.
     pub(crate) subjects: Vec<Artifact>,
-    /// Where the commits are that were named one by one.
-    pub(crate) repositories: BTreeMap<Hash, PathBuf>,
     /// What may not be as it was meant.
     pub(crate) warnings: Vec<Notice>,
 }
@@ -47,11 +44,10 @@ pub(crate) fn collect(sources: &[Source], excluded: &[String]) -> Result<Collect
         match source {
             Source::Path(path) => collected.path(path, &mut excludes)?,
             Source::Commits { repository, revision, all } => {
-                let commits = git::commits(repository, revision, *all, &mut collected.warnings)?;
-                if !all {
-                    collected
-                        .repositories
-                        .extend(commits.iter().map(|commit| (commit.sha256, repository.clone())));
+                let mut commits = git::commits(repository, revision, *all, &mut collected.warnings)?;
+                // The wrapper's key takes a walk through the history, which is too slow for each commit of a range.
+                for commit in commits.iter_mut().filter(|_| !all) {
+                    commit.aliases.extend(git::key_of_wrapper(repository, commit).map(Identity::Digest));
                 }
                 collected.found.extend(commits.into_iter().map(Found::Ready));
             }

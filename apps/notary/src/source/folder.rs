@@ -8,7 +8,9 @@
 //! ```
 //!
 //! Like git, it leaves out what copying changes: times, owners, other permissions, empty folders, the folder's own name.
+//! The digests of its files are its aliases, so it fails if one of them is untrusted.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::PermissionsExt as _;
@@ -21,6 +23,7 @@ use sha2::{Digest as _, Sha256};
 use super::digest::sha256_of_file;
 use crate::artifact::{Artifact, Kind};
 use crate::error::{Error, SourceError};
+use crate::identity::Identity;
 
 /// The folder `root` with these paths below it, none of which is a folder.
 pub(super) fn artifact(root: &Path, mut paths: Vec<PathBuf>) -> Result<Artifact, Error> {
@@ -29,19 +32,21 @@ pub(super) fn artifact(root: &Path, mut paths: Vec<PathBuf>) -> Result<Artifact,
     }
     paths.sort_by(|one, other| one.as_os_str().cmp(other.as_os_str()));
     let (mut hasher, mut size) = (Sha256::new_with_prefix("quorate folder v1\n"), 0);
+    let mut files = BTreeSet::new();
     for path in &paths {
         let (letter, (hash, len)) = entry(path)?;
         hasher.update(format!("{letter} {hash} "));
         hasher.update(path.strip_prefix(root).unwrap_or(path).as_os_str().as_bytes());
         hasher.update([0]);
         size += len;
+        files.extend((letter != 'l').then_some(Identity::Digest(hash)));
     }
     Ok(Artifact {
         name: format!("dir://{}", root.display()),
         kind: Kind::Folder,
         size,
         sha256: Hash::new(hasher.finalize().into()),
-        aliases: Vec::new(),
+        aliases: files.into_iter().collect(),
         metadata: [("folder.files".to_owned(), paths.len().to_string())].into(),
     })
 }

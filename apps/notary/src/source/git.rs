@@ -72,7 +72,7 @@ pub(crate) fn commits(
 }
 
 /// The key that `immudb_wrapper` gives a commit; `None` if this clone lacks some of its ancestors.
-pub(crate) fn key_of_wrapper(repository: &Path, commit: &Artifact) -> Option<Hash> {
+pub(super) fn key_of_wrapper(repository: &Path, commit: &Artifact) -> Option<Hash> {
     let id = commit.metadata.get("git.commit")?;
     let (ancestors, _) = run(repository, &["rev-list", "--skip=1", id, "--"]).ok()?;
     let object = git(repository).args(["cat-file", "commit", id]).stdin(Stdio::null()).output().ok()?.stdout;

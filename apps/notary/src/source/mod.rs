@@ -14,7 +14,6 @@ mod unchecked;
 pub use artifacts::Artifacts;
 pub(crate) use collect::{ParsedSbom, parse_sbom};
 pub(crate) use digest::blocking;
-pub(crate) use git::key_of_wrapper;
 #[cfg(feature = "images")]
 pub use image::ImagePlace;
 pub use parse::Source;

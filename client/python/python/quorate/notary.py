@@ -201,9 +201,13 @@ class ImmudbWrapper:
 
     def notarize(self, key: str, value: Any, *, retrust: bool = False) -> Answer:
         """Record something as trusted that has this SHA-256, in hex digits."""
-        if not _DIGEST.fullmatch(to_bytes(key)):
-            return self._write(key, value)
-        return self._notarize([(to_bytes(key).decode(), _encode(value))], None, retrust=retrust)
+        digest, stored = to_bytes(key), _encode(value)
+        if _DIGEST.fullmatch(digest) and _native.record_status(digest, stored):
+            return self._notarize([(digest.decode(), stored)], None, retrust=retrust)
+        # Such a value never lifts an untrust, so there is nothing to check before it is written.
+        if retrust:
+            raise ValueError("retrust=True needs a complete record: use notarize_file or notarize_git_repo")
+        return self._write(key, value)
 
     def authenticate(self, key: Text) -> Answer:
         """Return the record under this hash, or an ``error`` if it is not trusted."""
