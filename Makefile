@@ -128,7 +128,7 @@ background-%:
 
 # make test
 
-.PHONY: test end-to-end integration deploy-test web python cpu-bound lint-client doc-test audit python-build operator simulation-short
+.PHONY: test end-to-end integration deploy-test web python cpu-bound lint-client doc-test audit version-check python-build operator simulation-short
 # Tests of clusters sometimes leave the CPUs idle, so the checks that do not depend on timing run at the same time. The Python
 # tests come last, because python-build writes to their virtual environment.
 test: setup-tests fmt build-all
@@ -138,7 +138,7 @@ test: setup-tests fmt build-all
 end-to-end:
 	@$(MAKE) -j1 --assume-old=build-all unit integration deploy-test web
 
-cpu-bound: python-build lint lint-client doc-test audit operator simulation-short
+cpu-bound: version-check python-build lint lint-client doc-test audit operator simulation-short
 
 integration: setup-tests build-all
 	$(TEST) --no-fail-fast --test '*'
@@ -165,6 +165,9 @@ doc-test: build-all
 
 audit:
 	tools/audit
+
+version-check:
+	tools/set-version --check
 
 operator:
 	deploy/operator/check

@@ -1,10 +1,13 @@
 """A QuorateCluster as its users see it: through the API server, and as verifying clients."""
 
-import base64, json, os
+import base64, json, os, pathlib, tomllib
 
 from commands import apply, run, start, until
 
+ROOT = pathlib.Path(__file__).resolve().parents[2]
 IMAGE = "registry.example/quorate"
+# The image tag in the shipped manifests (tools/set-version).
+VERSION = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package"]["version"]
 APP = {"name": "app", "grants": [{"role": "notary", "ledger": "*"}]}
 
 
@@ -13,7 +16,7 @@ def resource(kind, name, spec, group="quorate.dev/v1alpha1"):
 
 
 def manifest(name, **spec):
-    usual = {"origin": "ledger.example/test", "image": IMAGE, "version": "0.1.0", "storage": {"size": "1Gi"}}
+    usual = {"origin": "ledger.example/test", "image": IMAGE, "version": VERSION, "storage": {"size": "1Gi"}}
     return resource("QuorateCluster", name, usual | {"access": {"principals": [APP]}} | spec)
 
 

@@ -2,7 +2,7 @@
 
 import base64, json, shutil, signal, sys, time, urllib.request
 
-from cluster import APP, Cluster
+from cluster import APP, VERSION, Cluster
 from commands import apply, attempt, refused, run, until
 from documents import install_operator
 
@@ -175,7 +175,7 @@ def failures(world, cluster):
     time.sleep(5)
     world.network.cuts = [(operator, cluster.pod(member).address) for member in before]
     cluster.says("until a leader answers")
-    cluster.change(members=5, version="0.1.0").says("until a leader answers")
+    cluster.change(members=5, version=VERSION).says("until a leader answers")
     cluster.change(members=3, version="next", replaceAfterSeconds=600).says("until a leader answers")
     world.network.cuts = []
     assert cluster.ready().pods() == before and all(reason == "Retrying" for reason, _ in cluster.events()[seen:])

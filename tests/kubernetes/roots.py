@@ -2,7 +2,7 @@
 
 import re, shutil, signal
 
-from cluster import Cluster
+from cluster import VERSION, Cluster
 from commands import run, start, until
 from documents import install_operator
 from life import metrics
@@ -52,7 +52,7 @@ def diverged(world):
     cluster.change(version="next", replaceAfterSeconds=1).says("spec.replace")
     assert cluster.pods() == before
     yield "a member gets another block: fenced, and nothing else is changed"
-    assert victim not in cluster.change(version="0.1.0", replaceAfterSeconds=600, replace=[victim]).ready().ids()
+    assert victim not in cluster.change(version=VERSION, replaceAfterSeconds=600, replace=[victim]).ready().ids()
     assert cluster.get(f"persistentvolumeclaims/diverged-{victim}")
     yield "replace the fenced member"
     liar.kill()

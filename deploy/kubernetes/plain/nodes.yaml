@@ -82,7 +82,7 @@ spec:
       initContainers:
         # Kubernetes may have opened the data directory to the group, which a node refuses.
         - name: prepare
-          image: "registry.example/quorate:0.1.0"
+          image: "registry.example/quorate:0.2.0"
           command: [sh, -c, "cd /var/lib/quorate && mkdir -p data && chmod go= data"]
           volumeMounts:
             - {name: data, mountPath: /var/lib/quorate}
@@ -96,7 +96,7 @@ spec:
             capabilities: {drop: [ALL]}
       containers:
         - name: quorate
-          image: "registry.example/quorate:0.1.0"
+          image: "registry.example/quorate:0.2.0"
           args: [server, --config, /etc/quorate/quorate.toml]
           env:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
