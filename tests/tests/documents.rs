@@ -4,7 +4,7 @@
 //! home. A line ends with exit code 0, or with the code that its comment names.
 //!
 //! Of `make` commands only the target is looked up in the Makefile, because this test runs within one of them.
-//! `tools/deploy-test` runs the blocks of docs/operations/three-machines.md.
+//! `tools/deploy-test` runs the blocks of docs/operations/three-machines.md, and tutorial.rs checks the `console` blocks.
 
 use std::{
     collections::BTreeSet,
@@ -24,23 +24,23 @@ use quorate_tests::{
 };
 
 /// How long a command may take.
-const LIMIT: Duration = Duration::from_secs(40);
+pub(crate) const LIMIT: Duration = Duration::from_secs(40);
 
 /// A line of a block: what is typed, and what it ends with.
 #[derive(Debug, PartialEq, Eq)]
-struct Line {
-    command: String,
-    code: i32,
+pub(crate) struct Line {
+    pub(crate) command: String,
+    pub(crate) code: i32,
 }
 
 /// The lines of all blocks of commands of a document that are for the machine of the reader.
 fn lines(document: &str) -> Vec<Line> {
-    let commands = code_lines(document).into_iter().filter(|(kind, _)| ["sh", "console"].contains(kind));
+    let commands = code_lines(document).into_iter().filter(|(kind, _)| *kind == "sh");
     commands.filter_map(|(_, line)| parse(line)).collect()
 }
 
 /// A line without its comment, which may name an exit code.
-fn parse(line: &str) -> Option<Line> {
+pub(crate) fn parse(line: &str) -> Option<Line> {
     let (command, comment) = line.split_once(" #").unwrap_or((line, ""));
     let command = command.trim().trim_start_matches("$ ").to_owned();
     let code = comment.split_once("exit code ").map_or(0, |(_, rest)| {
@@ -61,13 +61,13 @@ fn without_make(command: &str) -> (Vec<String>, Option<String>) {
 }
 
 /// A reader's machine: a home, a folder to work in, and `quorate` on the path.
-struct Machine {
+pub(crate) struct Machine {
     dir: tempfile::TempDir,
     running: Vec<Child>,
 }
 
 impl Machine {
-    fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
         for folder in ["home", "bin", "work/dist/lib"] {
             fs::create_dir_all(dir.path().join(folder)).unwrap();
@@ -78,7 +78,7 @@ impl Machine {
         Self { dir, running: Vec::new() }
     }
 
-    fn shell(&self, command: &str) -> Command {
+    pub(crate) fn shell(&self, command: &str) -> Command {
         let mut shell = Command::new("bash");
         let path = format!("{}:/usr/bin:/bin", self.dir.path().join("bin").display());
         shell.args(["-c", command]).current_dir(self.dir.path().join("work"));
@@ -86,16 +86,22 @@ impl Machine {
         shell
     }
 
-    /// Starts what is to be left running, and waits until it has said what to do next.
-    fn leave_running(&mut self, command: &str) {
+    /// Starts what is to be left running, and waits until it has said what to do next. Returns its output so far.
+    pub(crate) fn leave_running(&mut self, command: &str) -> String {
         let log = fs::File::create(self.dir.path().join("running.log")).unwrap();
         let mut shell = self.shell(&format!("exec {command}"));
         let mut child = shell.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(log).spawn().unwrap();
         let mut said = BufReader::new(child.stdout.take().unwrap()).lines();
         self.running.push(child);
-        let is_there = said.by_ref().map_while(Result::ok).any(|line| line.contains("quorate put"));
+        let mut output = String::new();
+        let is_there = said.by_ref().map_while(Result::ok).any(|line| {
+            output.push_str(&line);
+            output.push('\n');
+            line.contains("quorate put")
+        });
         let log = fs::read_to_string(self.dir.path().join("running.log")).unwrap();
         assert!(is_there, "{command} ended before it named a first command:\n{log}");
+        output
     }
 
     fn run(&self, line: &Line) {
@@ -118,11 +124,12 @@ impl Drop for Machine {
 }
 
 /// Pages whose blocks other tests run, and those tests.
-const RUN_ELSEWHERE: [(&str, &str); 5] = [
+const RUN_ELSEWHERE: [(&str, &str); 6] = [
     ("docs/notarizing.md", "tests/tests/notarizing.rs"),
     ("docs/operations/runbook/", "tests/tests/runbook.rs"),
     ("docs/performance.md", "tests/tests/bench.rs"),
     ("docs/reliability.md", "jepsen/tests/integration/short.rs"),
+    ("docs/tutorial.md", "tests/tests/tutorial.rs"),
     ("docs/verdicts.md", "tests/tests/verdicts.rs"),
 ];
 
@@ -144,7 +151,7 @@ fn run(document: &Path) -> (usize, usize) {
         }
         match rest {
             None => {}
-            Some(command) if command.starts_with("quorate dev") => machine.leave_running(&command),
+            Some(command) if command.starts_with("quorate dev") => drop(machine.leave_running(&command)),
             Some(command) => {
                 machine.run(&Line { command, ..line });
                 ran += 1;
@@ -157,7 +164,7 @@ fn run(document: &Path) -> (usize, usize) {
 #[test]
 fn the_commands_of_the_readme_work() {
     let (ran, looked_up) = run(&house::root().join("README.md"));
-    assert!(ran >= 8 && looked_up >= 3, "{ran} commands, {looked_up} targets");
+    assert!(ran >= 4 && looked_up >= 3, "{ran} commands, {looked_up} targets");
 }
 
 #[test]
@@ -218,7 +225,7 @@ fn every_other_block_of_commands_has_a_test() {
     let untested = house::files(&[".md"]).into_iter();
     let untested = untested.filter(|path| !runs_here(path) && !runs_elsewhere(path)).filter(|path| {
         let text = fs::read_to_string(house::root().join(path)).unwrap();
-        !lines(&text).is_empty()
+        !lines(&text).is_empty() || text.contains("```console")
     });
     let untested: Vec<String> = untested.collect();
     assert!(untested.is_empty(), "blocks of commands that no test runs: {untested:?}");

@@ -75,3 +75,4 @@ mod documents;
 mod drills;
 mod house;
 mod runbook;
+mod tutorial;
