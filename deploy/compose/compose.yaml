@@ -1,5 +1,5 @@
-# Three nodes on one machine, each in its own container. How to use it: README.md beside this file.
-# They share a kernel, a disk and a power supply: for trying things out only. For real machines, see deploy/systemd.
+# Three nodes on one machine, each in its own container. See README.md in this directory.
+# The nodes share a kernel, a disk and a power supply, so use this only for evaluation. For production, see deploy/systemd.
 name: quorate
 
 x-common: &common
@@ -27,7 +27,7 @@ x-node: &node
     retries: 3
 
 services:
-  # Makes keys, certificates and configurations, once.
+  # Generates the keys, certificates and configuration on the first run.
   init:
     <<: *common
     network_mode: none
@@ -39,7 +39,7 @@ services:
     volumes:
       - cluster:/var/lib/quorate
 
-  # Each node can read its own keys only, and cannot change them.
+  # Each node mounts only its own keys, read-only.
   node-1:
     <<: *node
     hostname: node-1
@@ -64,7 +64,7 @@ services:
       - { type: volume, source: cluster, target: /etc/quorate, read_only: true, volume: { subpath: cluster/node-3 } }
       - data-3:/var/lib/quorate
 
-  # For any other command, such as: docker compose run --rm client put greeting hello
+  # Runs client commands, for example: docker compose run --rm client put greeting hello
   client:
     <<: *common
     profiles: [client]
