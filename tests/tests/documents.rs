@@ -127,8 +127,8 @@ impl Drop for Machine {
 const RUN_ELSEWHERE: [(&str, &str); 6] = [
     ("docs/notarizing.md", "tests/tests/notarizing.rs"),
     ("docs/operations/runbook/", "tests/tests/runbook.rs"),
-    ("docs/performance.md", "tests/tests/bench.rs"),
-    ("docs/reliability.md", "jepsen/tests/integration/short.rs"),
+    ("docs/benchmarking.md", "tests/tests/bench.rs"),
+    ("docs/fault-testing.md", "jepsen/tests/integration/short.rs"),
     ("docs/tutorial.md", "tests/tests/tutorial.rs"),
     ("docs/verdicts.md", "tests/tests/verdicts.rs"),
 ];

@@ -1,5 +1,5 @@
-//! A short run on the loopback address, as docs/reliability.md shows it: clients ask, nodes fail and come back, and every answer
-//! is judged.
+//! A short run on the loopback address, as docs/fault-testing.md shows it: clients make calls, nodes fail and recover, and
+//! every response is checked.
 
 use std::process::Command;
 
