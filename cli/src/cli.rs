@@ -18,7 +18,7 @@ use crate::commands::{dev, downgrade, join, recover, server};
 use crate::error::{CliError, Exit};
 use crate::output::{Format, Output};
 
-/// A replicated ledger whose every answer carries a proof
+/// A replicated ledger database that proves every response
 #[derive(Debug, Parser)]
 #[command(
     name = "quorate",
@@ -29,11 +29,11 @@ Try it on this machine:
   quorate put greeting hello       in another terminal
   quorate get greeting
 
-Every answer is verified on this machine before it is shown: that a quorum of nodes signed it, by
-the trust policy; that it is consistent with earlier answers; and that it answers the question.
+Every response is verified locally before it is shown: it must be signed as the trust policy
+requires, be consistent with earlier responses, and match the request.
 
-Exit codes: 0 done · 1 error · 2 wrong command line · 3 unavailable or unknown outcome
-            4 not found, or an artifact that is not trusted · 5 the ledger is frozen
+Exit codes: 0 success · 1 error · 2 usage error · 3 unavailable or unknown outcome
+            4 not found, or artifact not trusted · 5 ledger frozen
             10 verification failed"
 )]
 #[cfg_attr(not(feature = "server"), command(before_help = crate::client_only::NOTICE))]

@@ -100,7 +100,7 @@ pub(crate) enum CliError {
     /// An answer that signed statements contradict, with the file in which they are kept.
     #[error("{source}; the evidence is in {}", file.display())]
     Proven { source: Box<CliError>, file: PathBuf },
-    #[error("nobody reads the output")]
+    #[error("the output was closed by its reader")]
     ReaderGone,
 }
 
@@ -174,10 +174,9 @@ impl CliError {
             }
             Self::Proven { source, file } => return (source.exit().0, Some(evidence_advice(file))),
             Self::Client(error) => client_advice(error),
-            Self::Policy { .. } => (
-                Exit::Usage,
-                "ask whoever gave you the file for a new one (`quorate policy export` writes it)",
-            ),
+            Self::Policy { .. } => {
+                (Exit::Usage, "ask the sender of the file for a new one (`quorate policy export` writes it)")
+            }
             Self::Receipt { source: ReceiptError::Policy(_), .. } => (
                 Exit::Unverified,
                 "a receipt needs the policy of its own ledger; `quorate policy show` shows which logs and keys yours has",
@@ -298,16 +297,16 @@ fn client_reason(error: &ClientError) -> &str {
 fn unavailable_advice(outcome: Outcome, last: &str) -> &'static str {
     match outcome {
         _ if last.contains("certificate not valid yet") => {
-            "set the clock of this machine: by it, the nodes' certificates begin in the future"
+            "correct the clock of this machine: according to it, the nodes' certificates are not valid yet"
         }
         _ if last.contains("certificate expired") => {
             "if the clock of this machine is right, the nodes' certificates have to be renewed \
              (docs/operations/runbook/certificate-expired.md)"
         }
         Outcome::Unknown => {
-            "`quorate status` shows which nodes answer; then repeat the command with the same --idempotency-key"
+            "`quorate status` shows which nodes respond; then repeat the command with the same --idempotency-key"
         }
-        Outcome::NotDone => "`quorate status` shows which nodes answer; repeating the command is safe",
+        Outcome::NotDone => "`quorate status` shows which nodes respond; repeating the command is safe",
     }
 }
 
@@ -315,12 +314,12 @@ fn unavailable_advice(outcome: Outcome, last: &str) -> &'static str {
 fn denied_advice(reason: &str) -> &'static str {
     match reason {
         "operator_only" => {
-            "repeat it with --cert operator/operator.crt --cert-key operator/operator.key, from the folder that \
-             `quorate init` or `quorate dev` made"
+            "repeat it with --cert operator/operator.crt --cert-key operator/operator.key, from the directory that `quorate \
+             init` or `quorate dev` created"
         }
         "unauthenticated" => {
-            "`quorate login` keeps an API key, which an administrator makes with `quorate access add`; the folder client of \
-             `quorate init` has a certificate (--cert client/client.crt --cert-key client/client.key)"
+            "`quorate login` saves an API key, which an administrator creates with `quorate access add`; or use the \
+             certificate that `quorate init` created (--cert client/client.crt --cert-key client/client.key)"
         }
         "not_permitted" => {
             "ask an administrator for the role: `quorate access grant NAME --role ROLE --ledger LEDGER` gives it"
@@ -342,13 +341,13 @@ fn client_advice(error: &ClientError) -> (Exit, &'static str) {
         }
         ClientError::Rejected(why) if why.reason == "unknown_ledger" => (Exit::NotFound, LEDGERS),
         ClientError::Rejected(why) if why.precondition.is_some() => {
-            (Exit::Error, "`quorate history KEY` shows what was written; then decide again")
+            (Exit::Error, "`quorate history KEY` shows what was written; review it before you retry")
         }
         ClientError::Rejected(why) if NOT_WRITTEN.contains(&why.reason.as_str()) => {
             (Exit::NotFound, "`quorate history KEY` shows what was written")
         }
         ClientError::Rejected(why) if why.reason == "freeze_changed" => {
-            (Exit::Error, "`quorate ledger show NAME` shows its present state; then decide again")
+            (Exit::Error, "`quorate ledger show NAME` shows its current state; review it before you retry")
         }
         ClientError::Rejected(why) if why.field == NOT_AFTER => (Exit::Error, CLOCKS),
         ClientError::Rejected(_) => (Exit::Error, ""),
@@ -368,9 +367,10 @@ fn client_advice(error: &ClientError) -> (Exit, &'static str) {
         ClientError::NotFound { reason, .. } if reason == "not_a_transaction" => {
             (Exit::NotFound, "the leaf at that index ends a block; try the index before it")
         }
-        ClientError::NotFound { reason, .. } if reason == "unknown_request" => {
-            (Exit::NotFound, "give the --idempotency-key of the write, and --author if somebody else made it")
-        }
+        ClientError::NotFound { reason, .. } if reason == "unknown_request" => (
+            Exit::NotFound,
+            "give the --idempotency-key of the write, and --author if another principal sent it",
+        ),
         ClientError::NotFound { .. } => (Exit::NotFound, ""),
         ClientError::Denied { .. } => (Exit::Error, denied_advice(error.denial().unwrap_or_default())),
         ClientError::Server { .. } => {
@@ -382,7 +382,7 @@ fn client_advice(error: &ClientError) -> (Exit, &'static str) {
              `quorate checkpoint` of each endpoint",
         ),
         ClientError::NotAgreed { .. } => {
-            (Exit::Unavailable, "`quorate status` shows which nodes are behind or do not answer")
+            (Exit::Unavailable, "`quorate status` shows which nodes are behind or do not respond")
         }
         ClientError::TrustStore(_) => (Exit::Error, "--trust-dir sets the directory of the trust store"),
         ClientError::Config(_) => (Exit::Usage, "`quorate context show` shows the settings in use"),

@@ -59,8 +59,8 @@ fn explain(global: &Global, error: CliError) -> CliError {
     let of_context = context.filter(|_| global.cacert.is_none() || global.cert.is_none());
     let of_context = of_context.map_or_else(String::new, |name| format!(" (context {name} is in use)"));
     let advice = format!(
-        "if the endpoints belong to another cluster, give its --policy and --cacert too, and its --cert and --cert-key for what \
-         only operators may do{of_context}"
+        "if the endpoints belong to another cluster, give its --policy and --cacert too, and its --cert and --cert-key for \
+         operator commands{of_context}"
     );
     let next = error.exit().1.map_or_else(|| advice.clone(), |next| format!("{next}; {advice}"));
     CliError::Explained { source: Box::new(error), cause, next }
@@ -117,8 +117,9 @@ impl Session {
             output.warn(warning);
         }
         if global.no_verify {
-            output
-                .warn("--no-verify: answers are shown as one node gives them, without checking their proofs");
+            output.warn(
+                "--no-verify: responses are shown as one node returns them, without checking their proofs",
+            );
         }
         if settings.plaintext {
             output.hint("connections are not encrypted: others on the network can read them");
@@ -142,7 +143,7 @@ impl Session {
         self.client.flush().await?;
         for checkpoint in self.client.first_contacts() {
             self.output.hint(&format!(
-                "first contact with {}: trusted at size {} because the policy's keys signed it; later answers must be \
+                "first contact with {}: trusted at size {} because the policy's keys signed it; later responses must be \
                  consistent with it",
                 checkpoint.origin, checkpoint.size
             ));

@@ -75,7 +75,7 @@ pub enum Error {
         message: String,
     },
     /// The answer failed verification. The client never retries after this.
-    #[error("{endpoint} gave an answer that is not believed: {what}{}", evidence_hint(evidence.as_deref()))]
+    #[error("{endpoint} returned a response that failed verification: {what}{}", evidence_hint(evidence.as_deref()))]
     Untrusted {
         /// The replica that gave the answer.
         endpoint: Arc<str>,
@@ -87,8 +87,7 @@ pub enum Error {
     /// Fewer replicas agree than the settings require ([`Agreement`](crate::Agreement)). None of them contradicts the
     /// others.
     #[error(
-        "{agreeing} replicas agree at size {size}, and {needed} are required; {behind} are behind, {silent} did not \
-         answer"
+        "{agreeing} replicas agree at size {size}, and {needed} are required; {behind} are behind, {silent} did not respond"
     )]
     NotAgreed {
         /// The size at which they were compared.
@@ -172,9 +171,8 @@ pub enum TrustError {
     },
     /// The content of a file is not what this store writes.
     #[error(
-        "trust store: {} is damaged: {reason}. It holds the last trusted checkpoint, so it is not replaced \
-         automatically. Restore it from a copy, or move it away to trust the next answer about this ledger as if it \
-         were the first",
+        "trust store: {} is damaged: {reason}. It holds the last trusted checkpoint, so it is not replaced automatically. \
+         Restore it from a copy, or move it away to trust this ledger again on first use",
         path.display()
     )]
     Damaged {

@@ -186,7 +186,7 @@ pub fn check_place_of_secret(path: &Path) -> Result<(), FileError> {
         return Err(FileError::Exists(path.to_owned()));
     }
     let folder = target.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    fs::metadata(folder).map(drop).map_err(FileError::io("write to folder", folder))
+    fs::metadata(folder).map(drop).map_err(FileError::io("write to directory", folder))
 }
 
 /// Whether this is there to be written to, and holds nothing that could be lost.

@@ -379,7 +379,9 @@ pub enum AccessError {
     UnknownRole { number: i32 },
     #[error("the role {role} is for the whole cluster: it takes no ledger")]
     LedgerInClusterRole { role: &'static str },
-    #[error("only writers and erasers can be kept to some keys: proofs show neighbouring keys too")]
+    #[error(
+        "only writers and erasers can be restricted to a key prefix: proofs reveal neighbouring keys too"
+    )]
     KeyPrefixNotAllowed,
     #[error("key_prefix: at most {MAX_KEY_LEN} bytes, not {len}")]
     KeyPrefixTooLong { len: usize },

@@ -61,13 +61,12 @@ pub enum JoinError {
         "the invitation for node {node} has ended, by the clock of this machine: ask for a new one, or correct the clock"
     )]
     Ended { node: u64 },
-    #[error("{} exists and was not made with this invitation: nothing was written; choose another folder", .0.display())]
+    #[error("{} exists and was not created with this invitation: nothing was written; choose another directory", .0.display())]
     Occupied(PathBuf),
     #[error("the cluster refused this node: {0}")]
     Refused(String),
     #[error(
-        "no leader answered within {PATIENCE:?}: {0}; the folder is kept, and the same command \
-         continues from here"
+        "no leader responded within {PATIENCE:?}: {0}; the directory is kept, and the same command resumes from here"
     )]
     Silent(String),
     #[error(

@@ -139,7 +139,7 @@ async fn a_cluster_is_closed_while_a_program_with_a_key_writes() {
 
     let unanswered = operator.run(["access", "close"]);
     assert_eq!(unanswered.code, 2, "nobody said yes: {}", unanswered.stderr);
-    assert!(unanswered.stderr.contains("127.0.0.1 would be shut out"), "{}", unanswered.stderr);
+    assert!(unanswered.stderr.contains("127.0.0.1 would lose access"), "{}", unanswered.stderr);
     let closed = done(operator.run(["access", "close", "--yes", "-o", "json"])).document();
     assert_eq!(closed["closed"], true);
     refused(&anybody.run(["put", "after", "1", "-o", "json"]), "unauthenticated");
@@ -236,7 +236,7 @@ fn every_tool_needs_no_more_than_its_role() {
     // On its own machine, a node examines the cluster as that node.
     let doctor = Shell::of(&cluster).run(["doctor", "--config", "node-1/quorate.toml", "-o", "json"]);
     let findings = doctor.document()["findings"].to_string();
-    assert!(findings.contains("closed: it serves only those whom it knows"), "{findings}");
+    assert!(findings.contains("access control is enabled: only known principals are served"), "{findings}");
 }
 
 /// `QUORATE_PREVIOUS_BIN` names the program of a release without permissions.

@@ -52,7 +52,7 @@ fn writes() -> Vec<Case> {
             2,
             &["idempotency_key", "1 to 64", "not 65"],
         ),
-        case(&["put", "k", "v", "--expires-in", "0s"], 2, &["--expires-in", "longer than nothing"]),
+        case(&["put", "k", "v", "--expires-in", "0s"], 2, &["--expires-in", "greater than zero"]),
         case(&["put", "zz", "v", "--key-as", "hex"], 2, &["\"zz\"", "hexadecimal", "--key-as"]),
         case(&["-l", "nowhere", "put", "k", "v"], 4, &["no ledger nowhere", "quorate ledger create"]),
         case(&["-l", "No Name", "put", "k", "v"], 2, &["--ledger", "\"No Name\"", "1 to 64 characters"]),

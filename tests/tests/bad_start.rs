@@ -143,7 +143,7 @@ const CASES: &[Case] = &[
             configure(folder, &port(3), &port(1));
         },
         code: 1,
-        says: &["cannot listen on", "(client)", "in use by another program", "ss -ltnp"],
+        says: &["cannot listen on", "(client)", "in use by another process", "ss -ltnp"],
     },
     Case {
         what: "the block key of another node",

@@ -263,7 +263,7 @@ async fn certificates_end() {
     cluster.wait_ready();
     let status = drill.run("quorate status");
     assert_eq!(status.code, 0, "{}{}", status.stdout, status.stderr);
-    assert!(!status.stdout.contains("a certificate ends"), "{}", status.stdout);
+    assert!(!status.stdout.contains("a certificate expires"), "{}", status.stdout);
     write(&client, "after", SOON).await.unwrap();
     audit::replicas(&cluster, &client, "default").await;
 }

@@ -185,7 +185,7 @@ async fn cluster_size(client: &Client) -> u64 {
 /// Of operators who decide on the same picture, one is refused.
 async fn two_at_once(cluster: &Cluster, client: &Client) {
     done(cluster, &["ledger", "thaw", "default", "--expect-revision", "1"]);
-    ends(&operator(cluster, &["ledger", "thaw", "default", "--expect-revision", "1"]), 1, "somebody else");
+    ends(&operator(cluster, &["ledger", "thaw", "default", "--expect-revision", "1"]), 1, "concurrently");
     client.ledger("default").commit(write("after the thaw")).await.unwrap();
     let shell = Shell::of(cluster).operator();
     let both = ["one", "other"].map(|reason| {
@@ -307,7 +307,7 @@ fn check_archive(cluster: &Cluster, made: &serde_json::Value) {
     let deleted = verify(&["--key", "key 7"]);
     assert_eq!((&deleted.document()["value"]["state"], deleted.code), (&"deleted".into(), 4));
     assert_eq!(verify(&["--key", "never"]).code, 4);
-    ends(&verify(&["--receipt", "other.tlog-proof"]), 10, "not of the history");
+    ends(&verify(&["--receipt", "other.tlog-proof"]), 10, "not part of the history");
     // By the independent verifier too.
     let dir = cluster.path().join("archive");
     verify_export(&dir, &cluster.path().join("client/default.policy"), |_, _| ()).unwrap();

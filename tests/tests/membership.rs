@@ -174,13 +174,13 @@ async fn what_would_do_harm_is_refused_with_the_reason() {
     refused(&as_client.run(["member", "list"]), "for operators");
     refused(&as_client.run(["member", "remove", "2"]), "for operators");
     let ask = |arguments: &[&str]| operator(&cluster, arguments);
-    refused(&ask(&["member", "promote", "9"]), "node 9 is no node of this cluster");
-    refused(&ask(&["member", "remove", "9"]), "node 9 is no node of this cluster");
-    refused(&ask(&["member", "transfer", "9"]), "node 9 is no node of this cluster");
+    refused(&ask(&["member", "promote", "9"]), "node 9 is not a node of this cluster");
+    refused(&ask(&["member", "remove", "9"]), "node 9 is not a node of this cluster");
+    refused(&ask(&["member", "transfer", "9"]), "node 9 is not a node of this cluster");
     refused(&ask(&["member", "add", "9"]), "no open invitation");
     refused(
         &ask(&["member", "remove", "2", "--expect-epoch", "7"]),
-        "epoch 7 was expected, and epoch 1 is in force",
+        "epoch 7 was expected, but epoch 1 is in force",
     );
     refused(&ask(&["member", "replace", "1", "--by", "2"]), "a joining node replaces a member");
 
@@ -243,7 +243,7 @@ fn of_two_operators_at_once_one_is_refused() {
     assert_eq!(won.code, 0, "{}", won.stderr);
     assert_ne!(lost.code, 0, "both were carried out");
     let clear = lost.stderr.contains("another change of the members is under way")
-        || lost.stderr.contains("somebody else changed the members");
+        || lost.stderr.contains("the membership was changed concurrently");
     assert!(clear, "{}", lost.stderr);
     let removed = [4, 5].map(|id| state(&cluster, id).0);
     assert!(removed.contains(&"removed".to_owned()) && removed.contains(&"member".to_owned()), "{removed:?}");
@@ -266,7 +266,7 @@ fn an_invitation_lets_one_node_in_once() {
     refused(&join("other", "elsewhere"), "not that of the invitation");
     assert!(!cluster.path().join("elsewhere").exists());
     // Not an invitation at all, and a folder with something in it.
-    refused(&join("client/default.policy", "elsewhere"), "no invitation");
+    refused(&join("client/default.policy", "elsewhere"), "not a valid invitation");
     fs::create_dir(cluster.path().join("occupied")).unwrap();
     fs::write(cluster.path().join("occupied/thesis"), "years of work").unwrap();
     refused(&join(&invited.file.display().to_string(), "occupied"), "nothing was written");

@@ -44,7 +44,7 @@ async fn founders_that_were_replaced_are_nobodys_trouble() {
     let shell = Shell::of(&cluster).with("QUORATE_ENDPOINTS", founders);
     let status = shell.run(["status"]);
     assert_eq!(status.code, 0, "{}{}", status.stdout, status.stderr);
-    assert!(status.stderr.contains("3 of 3 replicas are well"), "{}{}", status.stdout, status.stderr);
+    assert!(status.stderr.contains("3 of 3 replicas are healthy"), "{}{}", status.stdout, status.stderr);
 
     let old = shell.run(["checkpoint", "--size", &early.to_string()]);
     assert!(old.code == 4 && old.stderr.contains("are still members"), "{}: {}", old.code, old.stderr);

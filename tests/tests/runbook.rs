@@ -44,7 +44,7 @@ async fn a_node_is_down_then_the_majority() {
     assert_eq!(one_down.code, 1, "{}", one_down.stdout);
     assert!(one_down.stdout.contains("runbook/node-down.md"), "{}", one_down.stdout);
     let of_itself = drill.run("quorate doctor --config node-2/quorate.toml");
-    assert!(of_itself.stdout.contains("this node does not run"), "{}", of_itself.stdout);
+    assert!(of_itself.stdout.contains("this node is not running"), "{}", of_itself.stdout);
     cluster.kill(3);
     drill.page("cannot-certify");
     assert_eq!(drill.run("quorate status").code, 3);

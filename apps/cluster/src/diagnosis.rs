@@ -84,7 +84,7 @@ async fn peer_ports(members: &[Member], own: OwnNode) -> Vec<Finding> {
 }
 
 fn unreachable(address: &str, why: &str) -> Finding {
-    let next = "is that node running, and is there a firewall in between? Nodes must reach each other there";
+    let next = "check that the node is running and that no firewall blocks its peer port";
     Finding::fail("peer port of others", address, why, next)
 }
 
@@ -106,14 +106,13 @@ fn silent(node: &NodeHealth, cluster: &ClusterHealth, error: &Error) -> Finding 
         (NodeState::Removed, Some(id)) => Finding::ok(
             "removed",
             at,
-            format!("node {id} was removed from the cluster, and nothing answers there"),
+            format!("node {id} was removed from the cluster, and nothing responds at its address"),
         ),
         (NodeState::Joining, _) => {
-            Finding::warn("reachable", at, error, "start it: it has joined and is no member yet")
+            Finding::warn("reachable", at, error, "start it: it has joined but is not a member yet")
         }
         _ if error.denial().is_some() => {
-            let next =
-                "`quorate login` keeps an API key; --cert and --cert-key give an operator's certificate";
+            let next = "`quorate login` saves an API key; --cert and --cert-key give an operator certificate";
             Finding::fail("access", at, error, next)
         }
         (NodeState::Unknown, _) if all_are_well => {
@@ -137,7 +136,7 @@ fn stranger(node: &NodeHealth, status: &Status, cluster: &ClusterHealth) -> Opti
     let here: Vec<&Member> = cluster.members.iter().filter(is_here).collect();
     let is_it = here.is_empty() || here.iter().any(|member| member.node_id == status.node_id);
     (node.state == NodeState::OtherCluster || !is_it).then(|| {
-        let found = format!("node {} of cluster {} answers there", status.node_id, status.cluster);
+        let found = format!("node {} of cluster {} responds at this address", status.node_id, status.cluster);
         Finding::fail("identity", at, found, "correct the address, or stop what listens there")
     })
 }
@@ -176,7 +175,7 @@ fn reported(name: &str, status: &Status, asked: (u64, u64)) -> Vec<Finding> {
     }
     let behind = status.committed_index.saturating_sub(status.applied_index);
     if behind > 1_000 {
-        let next = "wait; if the number grows, its disk or processor is too slow";
+        let next = "wait; if the number grows, its disk or CPU is too slow";
         found.push(Finding::warn("catching up", name, format!("{behind} entries are not applied yet"), next));
     }
     found
@@ -240,13 +239,12 @@ fn certificates(name: &str, status: &Status) -> Vec<Finding> {
 /// Whether a majority is well and follows one leader.
 fn quorum(health: &ClusterHealth) -> Finding {
     let (well, all) = (health.well().len(), health.voters().len());
-    let next = "look at the nodes that are not well (docs/operations/runbook/node-down.md)";
+    let next = "check the unhealthy nodes (docs/operations/runbook/node-down.md)";
     if all == 0 {
-        let found =
-            "no node answers at the addresses that are known here: not a majority, as far as can be seen";
+        let found = "no node responds at the known addresses: not a majority, as seen from this machine";
         return Finding::fail("quorum", "the cluster", found, next);
     }
-    let count = format!("{well} of {all} nodes are well");
+    let count = format!("{well} of {all} nodes are healthy");
     if !health.has_majority() {
         let found = format!("{count}: not a majority, so nothing can be written");
         return Finding::fail("quorum", "the cluster", found, next);
@@ -278,8 +276,8 @@ fn versions(health: &ClusterHealth) -> Finding {
 /// Whom the cluster serves, if a node says it.
 fn access(cluster: &ClusterHealth) -> Option<Finding> {
     let found = match cluster.is_closed()? {
-        true => "closed: it serves only those whom it knows",
-        false => "open to everybody who reaches the client ports (`quorate access close` changes that)",
+        true => "access control is enabled: only known principals are served",
+        false => "access control is disabled (`quorate access close` enables it)",
     };
     Some(Finding::ok("access", "the cluster", found))
 }
@@ -309,7 +307,16 @@ fn agreement(ledger: &str, compared: Result<Comparison, Error>) -> (Finding, boo
             let shown = compared.replicas.iter().filter(|replica| replica.checkpoint.is_ok()).count();
             let verdict = if shown == compared.replicas.len() { Verdict::Ok } else { Verdict::Warn };
             let found = format!("{shown} replicas prove one history at size {}", compared.size);
-            (Finding::new(verdict, "agreement", name, found, "`quorate status` shows who is missing"), false)
+            (
+                Finding::new(
+                    verdict,
+                    "agreement",
+                    name,
+                    found,
+                    "`quorate status` shows which nodes are missing",
+                ),
+                false,
+            )
         }
     }
 }

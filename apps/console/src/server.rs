@@ -110,7 +110,7 @@ impl<H: Host> Server<H> {
         let bytes = self.host.relay().call(&replica, call, request).await?;
         let room =
             Arc::clone(&self.unsent).try_acquire_many_owned(u32::try_from(bytes.len()).unwrap_or(u32::MAX));
-        let busy = "this console has too many answers on their way: try again in a moment";
+        let busy = "this console has too many responses in flight: try again in a moment";
         let room = room.map_err(|_| Refusal::new(StatusCode::SERVICE_UNAVAILABLE, busy))?;
         Ok(response("application/x-protobuf", Bytes::from_owner(Unsent { bytes, _room: room })))
     }

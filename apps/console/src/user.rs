@@ -60,7 +60,7 @@ impl User {
         let read = client.ledger(LedgerName::SYSTEM).get(document, ReadOptions::new()).await?;
         let record = read.value.and_then(|value| CredentialRecord::decode(value.value).ok());
         let unknown =
-            "this cluster does not know the key: an administrator makes one with `quorate access key`";
+            "this cluster does not know the key: an administrator can create one with `quorate access key`";
         Ok((client, record.ok_or_else(|| Refusal::forbidden(unknown))?.principal))
     }
 

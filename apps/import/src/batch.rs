@@ -121,7 +121,7 @@ impl Job<'_> {
             {
                 Error::rejected(
                     format!("{}, key {}: {message}", self.source.survey().unit(unit), display::key(key)),
-                    "import into a cluster that was founded with a larger settings.max_value_bytes",
+                    "import into a cluster that was created with a larger settings.max_value_bytes",
                 )
             }
             _ => error.into(),
@@ -221,7 +221,7 @@ impl Cutter<'_> {
             (unit.previous, Some(0))
         } else {
             let begins = self.survey.unit(unit.number);
-            let message = format!("the import has come to {place}, and this source begins with {begins}");
+            let message = format!("the import has reached {place}, but this source begins with {begins}");
             return Err(Error::rejected(message, "import what lies between them first"));
         };
         if digest.to_string() != after.digest {

@@ -159,7 +159,7 @@ impl Chain {
             let found = self.digest(tip).ok_or_else(|| {
                 let message =
                     format!("the digest covers the blocks 0 to {tip}, and the export has {first} to {last}");
-                Error::rejected(message, "put the exports with the other blocks below the same folder")
+                Error::rejected(message, "put the exports with the other blocks in the same directory")
             })?;
             if found != saved {
                 let message =

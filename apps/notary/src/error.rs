@@ -100,7 +100,7 @@ pub enum SourceError {
     #[error("{0}: a revision cannot begin with a hyphen")]
     InvalidRevision(String),
     /// A `pkg:` source is malformed.
-    #[error("{0} is no package URL")]
+    #[error("{0} is not a package URL")]
     InvalidPackage(String),
     /// Nothing follows this scheme.
     #[error("{0}://: a path is expected")]

@@ -12,32 +12,31 @@ use crate::output::notary::Reporter;
 
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct ArtifactArgs {
-    /// PATH              a file, or each file below a directory
+    /// PATH              a file, or every file in a directory tree
     /// dir://PATH        a directory as one artifact
     /// git://PATH@REV    a commit
     /// registry://IMAGE  an image in a registry, with all its platforms: HOST/NAME:TAG or @sha256:HEX
-    /// docker://IMAGE    an image that Docker has; also podman://IMAGE
-    /// oci://PATH        the images in an OCI layout, a skopeo directory or a saved archive; :TAG takes one
+    /// docker://IMAGE    a local Docker image; also podman://IMAGE
+    /// oci://PATH        the images in an OCI layout, a skopeo directory or a saved archive; :TAG selects one
     /// sbom://FILE       each component of an SBOM
     /// pkg:TYPE/NAME@V   a package, by its package URL
-    /// hash:HEX          a SHA-256 alone
+    /// hash:HEX          a SHA-256 hash
     #[arg(value_name = "ARTIFACT", verbatim_doc_comment, required_unless_present_any = ["git", "hashes"])]
     artifacts: Vec<OsString>,
 
-    /// All commits of a range, as `git rev-list` takes it: HEAD, v1.0..v1.1
+    /// Select all commits in a range, in `git rev-list` syntax: HEAD, v1.0..v1.1
     #[arg(long, value_name = "RANGE")]
     git: Option<String>,
 
-    /// The repository for --git
+    /// Repository to use for --git
     #[arg(long, value_name = "PATH", default_value = ".")]
     repo: PathBuf,
 
-    /// All hashes in a list that sha256sum wrote, or - for stdin; may be repeated
+    /// Select all hashes in a file written by sha256sum, or - for stdin; may be repeated
     #[arg(long, value_name = "LIST")]
     hashes: Vec<PathBuf>,
 
-    /// Leave out files and folders below directories: a name (.git), a path (dist/tmp) or a pattern (*.log); may be
-    /// repeated
+    /// Exclude files and subdirectories by name (.git), path (dist/tmp) or pattern (*.log); may be repeated
     #[arg(long, value_name = "NAME")]
     exclude: Vec<String>,
 }
@@ -57,7 +56,7 @@ impl ArtifactArgs {
 /// What a record says about its artifacts.
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct RecordArgs {
-    /// Who records it; shown as claimed, because nothing proves it
+    /// Signer to record; it is not verified, so it is shown as claimed
     #[arg(long, value_name = "NAME", env = "QUORATE_SIGNER", hide_env_values = true)]
     signer: Option<String>,
 
@@ -85,7 +84,7 @@ pub(crate) fn parse_attribute(text: &str) -> Result<(String, String), AttributeE
 }
 
 #[derive(Debug, thiserror::Error)]
-#[error("expected all 64 hex digits of the key's id; `quorate access list -o json` has them")]
+#[error("expected all 64 hex digits of the key ID; `quorate access list -o json` shows them")]
 pub(crate) struct KeyIdError;
 
 /// Reads the id of a key. It has to be whole: a forger can find a key whose id only begins alike.

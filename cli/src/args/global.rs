@@ -19,15 +19,15 @@ use crate::output::{Format, Output};
 #[derive(Debug, Clone, clap::Args)]
 #[command(next_help_heading = "Global options", mut_args(|arg| arg.hide_env_values(true)))]
 pub(crate) struct Global {
-    /// Named settings to use (`quorate context list`)
+    /// Context to use (see `quorate context list`)
     #[arg(long, global = true, env = "QUORATE_CONTEXT", value_name = "NAME")]
     pub(crate) context: Option<String>,
 
-    /// Nodes to connect to: https://HOST:PORT, separated by commas
+    /// Comma-separated list of nodes to connect to, each as https://HOST:PORT
     #[arg(long, global = true, env = "QUORATE_ENDPOINTS", value_name = "URL", value_delimiter = ',')]
     pub(crate) endpoints: Vec<String>,
 
-    /// Trust policy: whose signatures are required; one file per ledger, may be repeated
+    /// Trust policy file, which defines the required signatures; one file per ledger, may be repeated
     #[arg(
         long,
         global = true,
@@ -38,28 +38,28 @@ pub(crate) struct Global {
     )]
     pub(crate) policy: Vec<PathBuf>,
 
-    /// Certificate of the authority that signed the nodes' certificates (PEM)
+    /// CA certificate used to verify the nodes' certificates (PEM)
     #[arg(long, global = true, env = "QUORATE_CACERT", value_name = "FILE")]
     pub(crate) cacert: Option<PathBuf>,
 
-    /// File with the API key by which the cluster knows you; QUORATE_API_KEY can hold the key itself. `quorate login` keeps
-    /// one in the context
+    /// File containing the API key to authenticate with. Alternatively, set QUORATE_API_KEY to the key, or save it in the context
+    /// with `quorate login`
     #[arg(long, global = true, env = "QUORATE_API_KEY_FILE", value_name = "FILE")]
     pub(crate) api_key_file: Option<PathBuf>,
 
-    /// Certificate (PEM) by which the cluster knows you; an operator's, for what only operators may do
+    /// Client certificate to authenticate with (PEM), such as an operator certificate
     #[arg(long, global = true, env = "QUORATE_CERT", value_name = "FILE")]
     pub(crate) cert: Option<PathBuf>,
 
-    /// Private key of the certificate (PEM)
+    /// Private key of the client certificate (PEM)
     #[arg(long, global = true, env = "QUORATE_CERT_KEY", value_name = "FILE")]
     pub(crate) cert_key: Option<PathBuf>,
 
-    /// Directory for the last verified checkpoints [default: ~/.local/state/quorate/trust]
+    /// Directory of the trust store, which holds the latest verified checkpoints [default: ~/.local/state/quorate/trust]
     #[arg(long, global = true, env = "QUORATE_TRUST_DIR", value_name = "DIR")]
     pub(crate) trust_dir: Option<PathBuf>,
 
-    /// Directory for evidence against nodes that lied [default: evidence, beside the trust store]
+    /// Directory in which to save evidence of node misbehaviour [default: evidence, next to the trust store]
     #[arg(long, global = true, env = "QUORATE_EVIDENCE_DIR", value_name = "DIR")]
     pub(crate) evidence_dir: Option<PathBuf>,
 
@@ -85,7 +85,7 @@ pub(crate) struct Global {
     )]
     pub(crate) output: Format,
 
-    /// Time limit of a call, retries included
+    /// Timeout for each request, including retries
     #[arg(
         long,
         global = true,
@@ -100,11 +100,11 @@ pub(crate) struct Global {
     #[arg(long, short = 'q', global = true)]
     pub(crate) quiet: bool,
 
-    /// Accept answers without checking their proofs
+    /// Accept responses without verifying their proofs
     #[arg(long, global = true)]
     pub(crate) no_verify: bool,
 
-    /// Refuse a ledger that the trust store does not know yet, instead of trusting the policy alone on first use
+    /// Reject a ledger that is not yet in the trust store, instead of trusting it on first use based on the policy alone
     #[arg(long, global = true, env = "QUORATE_KNOWN_ONLY")]
     pub(crate) known_only: bool,
 
@@ -172,8 +172,8 @@ impl Global {
         let paths = self.settings()?.policy;
         let Some(path) = paths.first() else {
             self.output().warn(
-            "no policy is given, so the one inside is used: it shows that nothing was changed, but not who signed; give \
-             --policy to check that too",
+            "no policy was given, so the embedded one is used: this proves integrity, but not who signed; pass --policy to \
+             check the signers too",
         );
             return Ok((inside.clone(), "inside"));
         };

@@ -41,7 +41,7 @@ pub(crate) struct KeyAs {
 
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct KeyArgs {
-    /// The key, 1 to 1,024 bytes
+    /// Key, 1 to 1,024 bytes
     #[arg(value_name = "KEY")]
     key: String,
 

@@ -13,16 +13,16 @@ const PORTS: [u16; 3] = [7400, 7401, 7402];
 
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct NodesArgs {
-    /// A node: its id, from 1; the host name or address by which all others reach it; its ports for clients, nodes and
-    /// HTTP [default: 7400:7401:7402]
+    /// Node definition: its ID (starting at 1), the host name or address at which clients and peers reach it, and its client,
+    /// peer and HTTP ports [default: 7400:7401:7402]
     #[arg(long = "node", value_name = "ID=HOST[:CLIENT[:PEER[:HTTP]]]", required = true, value_parser = NodeSpec::parse)]
     nodes: Vec<NodeSpec>,
 
-    /// Address that the nodes listen on [default: all addresses of the machine, or HOST if it is a loopback address]
+    /// Address that the nodes listen on [default: all interfaces, or HOST if it is a loopback address]
     #[arg(long, value_name = "ADDRESS")]
     listen: Option<IpAddr>,
 
-    /// Data directory on the nodes; a relative one is below the node's folder
+    /// Data directory on each node; a relative path is resolved against the node directory
     #[arg(long, value_name = "DIR", default_value = "data")]
     data_dir: PathBuf,
 }
@@ -55,7 +55,7 @@ fn refuse_collisions(nodes: &[NodePlan]) -> Result<(), CliError> {
                 .map(|(node, what)| format!("node {} for {what}", node.id));
             return Err(CliError::usage(
                 format!("{one} and {other} would both have the address {}:{port}", node.host),
-                "nodes on one machine need ports of their own, three for each: --node ID=HOST:CLIENT:PEER:HTTP, such as \
+                "nodes on the same machine need three distinct ports each: --node ID=HOST:CLIENT:PEER:HTTP, such as \
                  1=127.0.0.1:7400:7401:7402 and 2=127.0.0.1:7410:7411:7412",
             ));
         }
@@ -97,7 +97,7 @@ pub(crate) enum NodeSpecError {
     UnclosedBracket,
     #[error("expected : after ]")]
     MissingColon,
-    #[error("{0:?} is no host name or address")]
+    #[error("{0:?} is not a valid host name or address")]
     Host(String),
     #[error("expected up to three ports, CLIENT:PEER:HTTP; IPv6 addresses are written as [::1]")]
     PortList,
@@ -174,7 +174,7 @@ mod tests {
             ("ledger-1", "ID=HOST"),
             ("0=host", "start at 1"),
             ("one=host", "\"one\""),
-            ("1=", "no host"),
+            ("1=", "not a valid host"),
             ("1=https://host", "port"),
             ("1=host:0", "\"0\""),
             ("1=host:70000", "\"70000\""),

@@ -13,12 +13,12 @@ const DAY_US: i64 = 86_400_000_000;
 
 #[derive(Debug, Clone, Copy, clap::Args)]
 pub(crate) struct TimeRangeArgs {
-    /// Only what was written from then on: 2026-12-01, 2026-12-01T09:30:00+01:00, or 7d for so long ago; UTC unless a zone is
-    /// given
+    /// Include only writes at or after this time: 2026-12-01, 2026-12-01T09:30:00+01:00, or 7d for seven days ago; UTC unless a
+    /// time zone is given
     #[arg(long, value_name = "TIME", value_parser = |text: &str| parse(text, 0), conflicts_with = "no_verify")]
     pub(crate) since: Option<Micros>,
 
-    /// Only what was written before then; a date alone includes that day
+    /// Include only writes before this time; a date without a time includes that whole day
     #[arg(long, value_name = "TIME", value_parser = |text: &str| parse(text, DAY_US), conflicts_with = "no_verify")]
     pub(crate) until: Option<Micros>,
 }
@@ -37,7 +37,7 @@ impl TimeRangeArgs {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[error("write 2026-12-01, 2026-12-01T09:30:00+01:00, or 7d for so long ago")]
+#[error("expected 2026-12-01, 2026-12-01T09:30:00+01:00, or a duration such as 7d for seven days ago")]
 struct TimeError;
 
 /// A date alone stands for the time `into_day_us` after its beginning.

@@ -36,15 +36,17 @@ pub(crate) struct WriteArgs {
     #[command(flatten)]
     condition: Condition,
 
-    /// Save the receipt: a file that proves the write offline
+    /// Save a receipt, which proves the write offline, to this file
     #[arg(long, value_name = "FILE")]
     receipt: Option<PathBuf>,
 
-    /// Wait until the write is signed by the policy's quorum (certified), or only stored by a majority (committed)
+    /// Wait until the write is cosigned as the trust policy requires (certified), or only until a majority of the nodes has
+    /// stored it (committed)
     #[arg(long, value_name = "WHEN", default_value = "certified")]
     wait: WaitFor,
 
-    /// Idempotency key, 1 to 64 bytes: a request that is repeated with it within minutes is executed once [default: random]
+    /// Idempotency key, 1 to 64 bytes; a request repeated with the same key within minutes is executed only once [default:
+    /// random]
     #[arg(long, value_name = "KEY")]
     idempotency_key: Option<String>,
 }
@@ -53,16 +55,16 @@ pub(crate) struct WriteArgs {
 #[derive(Debug, Clone, clap::Args)]
 #[group(multiple = false)]
 struct Condition {
-    /// Only if the key has no value
+    /// Write only if the key has no value
     #[arg(long)]
     if_absent: bool,
-    /// Only if the key has a value
+    /// Write only if the key has a value
     #[arg(long)]
     if_exists: bool,
-    /// Only if this is the key's latest revision; 0: the key was never written
+    /// Write only if this is the key's latest revision; 0 means that the key has never been written
     #[arg(long, value_name = "REVISION")]
     if_revision: Option<u64>,
-    /// Only if the key was not written after this log index
+    /// Write only if the key has not been modified after this log index
     #[arg(long, value_name = "INDEX")]
     if_unmodified_after: Option<u64>,
 }
@@ -194,12 +196,12 @@ fn explain(error: quorate_client::Error, name: &str, condition: Option<String>, 
     let (done, next) = match (&error, condition) {
         (Error::Unavailable { outcome: Outcome::Unknown, .. }, _) => (
             "it is unknown whether the write was done".to_owned(),
-            format!("repeat the command with --idempotency-key {name}: it is executed once at most"),
+            format!("repeat the command with --idempotency-key {name}: it is executed at most once"),
         ),
         (Error::Rejected(why), Some(option)) if why.precondition.is_some() => (
             format!("nothing was written, because of {option}"),
             format!(
-                "`quorate history {}` shows what was written; then decide again",
+                "`quorate history {}` shows what was written; review it before you retry",
                 text::shell_word(&text::key(key))
             ),
         ),

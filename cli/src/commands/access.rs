@@ -20,27 +20,28 @@ use document::{Document, table};
 use grants::{GrantArgs, RevokeArgs};
 use keys::KeyArgs;
 
-/// Decide who may do what: names, roles and keys
+/// Manage access control: principals, roles and keys
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-For administrators: give an operator certificate with --cert and --cert-key (`quorate init` writes one
-to operator/), or the key of somebody with the role administrator.
+These commands require administrator access. Pass an operator certificate with --cert and --cert-key
+(`quorate init` writes one to operator/), or use the API key of a principal with the administrator
+role.
 
   quorate access add ci --role notary --ledger builds --expires 90d --out ci.key
   quorate access grant ci --role reader --ledger 'release-*'
-  quorate access grant anonymous --role reader --ledger packages          # anybody
+  quorate access grant anonymous --role reader --ledger packages          # all clients
   quorate access revoke ci --all
 
 Roles on ledgers (--ledger NAME, 'team-*' or '*'):
-  verifier       checkpoints and proofs, no contents
-  auditor        the log without its values
-  reader         everything in the ledger
-  writer         writes, and reads its own transactions; --prefix keeps it to some keys
-  notary         reads and writes, as notarize and authenticate need it
+  verifier       reads checkpoints and proofs, but no contents
+  auditor        reads the log without its values
+  reader         reads everything in the ledger
+  writer         writes, and reads its own transactions; --prefix restricts the keys it can write
+  notary         reads and writes, as required by notarize and authenticate
   eraser         destroys values
-Roles in the cluster:
-  operator       members, leadership, frozen ledgers; no contents
-  administrator  everything, and who else may do what")]
+Cluster-wide roles:
+  operator       manages members, leadership and ledger freezes, but cannot read contents
+  administrator  has full access, and manages principals, roles and keys")]
 pub(crate) struct Args {
     #[command(subcommand)]
     command: Command,
@@ -48,11 +49,11 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// List who may do what, and their keys
+    /// List principals with their roles and keys
     List,
-    /// Add a person or a program: a name, a role, and a new API key, which is shown once
+    /// Add a principal with a role and a new API key, which is shown only once
     Add {
-        /// Name: letters, digits and ._:/- ; it is kept permanently, so no mail address
+        /// Name of the principal (letters, digits and ._:/-); it is stored permanently, so do not use an email address
         #[arg(value_name = "NAME")]
         name: String,
         #[command(flatten)]
@@ -60,45 +61,46 @@ enum Command {
         #[command(flatten)]
         key: KeyArgs,
     },
-    /// Give one more role, to a name or to anonymous (everybody)
+    /// Grant a role to a principal, or to anonymous (all clients)
     Grant {
-        /// Name
+        /// Name of the principal
         #[arg(value_name = "NAME")]
         name: String,
         #[command(flatten)]
         grant: GrantArgs,
     },
-    /// Take back a role, a key, or everything
+    /// Revoke a role, a key, or all access of a principal
     Revoke(RevokeArgs),
-    /// Make another API key for a name, or register the key of a certificate
+    /// Create another API key for a principal, or register the public key of a certificate
     Key {
-        /// Name
+        /// Name of the principal
         #[arg(value_name = "NAME")]
         name: String,
         #[command(flatten)]
         key: KeyArgs,
     },
-    /// Let the jobs of a build server log in without a secret
+    /// Manage the identity providers through which CI jobs log in without a stored secret
     #[command(subcommand)]
     Issuer(issuer::Command),
-    /// Write the API key in use as a certificate and its private key, for programs that show one
+    /// Export the current API key as a client certificate and private key, for applications that use mutual TLS
     #[command(after_help = "\
-Writes DIR/client.crt and DIR/client.key. A program that shows them in the TLS handshake is known by the
-API key, if its TLS library signs with Ed25519: Go does, gRPC for Python does not (docs/programs.md).
+Writes DIR/client.crt and DIR/client.key. An application that presents them in the TLS handshake is
+authenticated as the owner of the API key. Its TLS library must support Ed25519: Go does, but gRPC
+for Python does not (see docs/programs.md).
 
   QUORATE_API_KEY_FILE=ci.key quorate access certificate --out tls")]
     Certificate {
-        /// Directory to write to
+        /// Output directory
         #[arg(long, value_name = "DIR")]
         out: PathBuf,
     },
-    /// Let in only those who are known, after showing who would be shut out
+    /// Enable access control, after showing which clients would lose access
     Close {
-        /// Do not ask
+        /// Skip the confirmation prompt
         #[arg(long)]
         yes: bool,
     },
-    /// Let everybody who reaches the client ports read and write every ledger
+    /// Disable access control, so that any client that can reach the cluster can read and write every ledger
     Open,
 }
 
@@ -134,7 +136,7 @@ impl From<AccessError> for CliError {
             AccessError::Client(error) => error.into(),
             AccessError::NotApplied => Self::other(error),
             AccessError::UnknownPrincipal(_) => {
-                Self::not_found(error, "`quorate access list` lists the names")
+                Self::not_found(error, "`quorate access list` lists the principals")
             }
             AccessError::PrincipalExists(ref name) => Self::usage(
                 &error,
@@ -145,7 +147,7 @@ impl From<AccessError> for CliError {
             AccessError::NoGrants(ref name) => Self::not_found(
                 &error,
                 format!(
-                    "`quorate access add {name} --role ROLE --ledger NAME` adds a name with its first role and key"
+                    "`quorate access add {name} --role ROLE --ledger NAME` adds a principal with its first role and key"
                 ),
             ),
             AccessError::UnknownGrant(_) => Self::not_found(
@@ -156,7 +158,7 @@ impl From<AccessError> for CliError {
             AccessError::AmbiguousKey(_) => {
                 Self::usage(error, format!("give more digits of its id, at least {MIN_KEY_ID_DIGITS}"))
             }
-            AccessError::KeyInUse { .. } => Self::usage(error, "give everybody a key of their own"),
+            AccessError::KeyInUse { .. } => Self::usage(error, "give each principal its own key"),
             AccessError::UnknownIssuer(_) => {
                 Self::not_found(error, "`quorate access issuer list` lists them")
             }

@@ -27,50 +27,51 @@ use crate::session::{Session, online};
 
 mod key;
 
-/// Recompute ledgers from their entries, and compare with what the nodes signed
+/// Recompute ledgers from their entries and compare the result with what the nodes signed
 #[derive(Debug, clap::Args)]
 #[command(
     args_conflicts_with_subcommands = true,
     after_help = "\
-Follows the cluster until it is stopped. It computes both trees, revisions, request ids and block
-times from the entries alone, and compares them with the checkpoint of each node, read over its own
-connection. It verifies the signatures of authors who have a signing key. Its progress is kept in
---dir, so that it continues after a stop or a crash. If something does not match, it ends with exit
-code 10 and writes a file to the evidence directory.
+The auditor follows the cluster until it is stopped. It recomputes both Merkle trees, revisions,
+request IDs and block times from the entries alone, and compares them with each node's checkpoint,
+which it reads over a separate connection. It also verifies the signatures of authors who have a
+signing key. Progress is saved in --dir, so the audit resumes after a stop or a crash. On a
+mismatch, the auditor writes a file to the evidence directory and exits with code 10.
 
   quorate audit --dir /var/lib/quorate-audit --all-ledgers --listen 127.0.0.1:7490
   quorate audit --dir audit --once              recompute everything so far, then stop
   quorate audit --dir audit --once --values     read all values, too
   quorate audit key --dir audit --name auditor.example/one
 
-With a key (`quorate audit key`), the auditor cosigns the checkpoints that it recomputed."
+If the auditor has a key (see `quorate audit key`), it cosigns the checkpoints that it has
+recomputed."
 )]
 pub(crate) struct Args {
     #[command(subcommand)]
     command: Option<Command>,
 
-    /// Folder for the state of the audit
+    /// Directory for the auditor's state
     #[arg(long, value_name = "DIR", required = true)]
     dir: Option<PathBuf>,
 
-    /// Audit every ledger of the cluster, _system and _audit too, instead of --ledger
+    /// Audit every ledger in the cluster, including _system and _audit, instead of --ledger
     #[arg(long)]
     all_ledgers: bool,
 
-    /// Stop when everything that is certified was recomputed
+    /// Exit once everything certified so far has been recomputed
     #[arg(long)]
     once: bool,
 
-    /// Also read every value, and accept that one is missing only if it was erased
+    /// Also read every value, and accept a missing value only if it was erased
     #[arg(long)]
     values: bool,
 
-    /// Serve /metrics, /readyz and, with a key, cosigned checkpoints over HTTP at this address
+    /// Serve /metrics, /readyz and, if the auditor has a key, cosigned checkpoints over HTTP at this address
     #[arg(long, value_name = "IP:PORT")]
     listen: Option<SocketAddr>,
 
-    /// Witness the logs of this policy: cosign checkpoints that are consistent with earlier ones, and for ledgers audited
-    /// here also recomputed; may be repeated
+    /// Act as a witness for the logs in this policy: cosign checkpoints that are consistent with earlier ones and, for ledgers
+    /// audited here, have been recomputed; may be repeated
     #[arg(long, value_name = "FILE", requires = "witness_listen")]
     witness_logs: Vec<PathBuf>,
 
@@ -78,18 +79,18 @@ pub(crate) struct Args {
     #[arg(long, value_name = "IP:PORT", requires = "witness_logs")]
     witness_listen: Option<SocketAddr>,
 
-    /// How often to compare the nodes
+    /// Interval between comparisons of the nodes
     #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = parse_nonzero_duration)]
     compare_every: Duration,
 
-    /// Memory for the caches of each ledger, MiB
+    /// Cache size for each ledger, in MiB
     #[arg(long, value_name = "MIB", default_value_t = 128, value_parser = clap::value_parser!(u32).range(16..=65_536))]
     cache: u32,
 }
 
 #[derive(Debug, clap::Subcommand)]
 enum Command {
-    /// Make a key with which the audit cosigns what it recomputed, and print its public half
+    /// Generate the key with which the auditor cosigns checkpoints, and print its public key
     Key(key::Args),
 }
 
@@ -153,9 +154,7 @@ async fn audit(global: &Global, session: &Session, args: &Args) -> Result<Exit, 
 fn show(output: Output, event: Event<'_>) {
     match event {
         Event::Opened { ledger, next } => output.hint(&format!("{ledger}: from log index {next} on")),
-        Event::ProgressNotSaved(error) => {
-            output.warn(&format!("how far the audit is cannot be kept: {error}"))
-        }
+        Event::ProgressNotSaved(error) => output.warn(&format!("cannot save the audit's progress: {error}")),
         Event::SignaturesUnchecked { ledger, error } => {
             output.warn(&format!("{ledger}: the signatures of authors cannot be checked now: {error}"));
         }
@@ -168,7 +167,7 @@ fn stopped(global: &Global, error: ServiceError) -> CliError {
         ServiceError::Client(error) => error.into(),
         ServiceError::File(error) => error.into(),
         ServiceError::Key(error) => error.into(),
-        ServiceError::NoKey => CliError::usage(error, "`quorate audit key` makes one"),
+        ServiceError::NoKey => CliError::usage(error, "`quorate audit key` creates one"),
         error => CliError::other(error),
     }
 }
@@ -192,7 +191,7 @@ fn table(document: &Document) -> String {
             audited.signatures.as_deref().unwrap_or("not checked"),
         ]);
     }
-    format!("{table}everything follows from the entries, and every node shows the same\n")
+    format!("{table}all checkpoints match the recomputed entries, and all nodes agree\n")
 }
 
 /// Why an audit ended; what does not match is saved first.

@@ -19,11 +19,13 @@ use crate::session::{Session, online};
 /// Check that artifacts are recorded as trusted
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Exit code 0 only if all of them are; otherwise 4, and those that are not are listed with the reason.
-An artifact with one changed bit is another one, and unknown. Files with the same bytes have one
-record; the result names the file that it was made for. An artifact fails if any of its identities
-is untrusted. A directory fails if it contains a special file, or a symbolic link to something that
-is not checked itself.
+Exits with code 0 only if every artifact is trusted. Otherwise, it lists the failing artifacts with
+the reason and exits with code 4.
+
+Artifacts are identified by their content, so a modified artifact is reported as unknown. Files with
+identical content share one record, and the result names the file for which it was created. An
+artifact fails if any of its identities is untrusted. A directory fails if it contains a special
+file, or a symbolic link whose target is not also checked.
 
   quorate authenticate release.tar.gz --author ci
   quorate authenticate dist/ --receipt-dir receipts/
@@ -38,27 +40,29 @@ pub(crate) struct Args {
     #[arg(long, value_name = "NAME")]
     signer: Option<String>,
 
-    /// Require that this principal wrote the latest record (`quorate access list`); a signer is only a claim
+    /// Require that this principal wrote the latest record (see `quorate access list`); unlike the signer, the author is
+    /// authenticated
     #[arg(long, value_name = "NAME", conflicts_with = "no_verify")]
     author: Option<String>,
 
-    /// Require that the latest record is signed with the key of this id; may be repeated, and one is enough
+    /// Require that the latest record is signed by the key with this ID; may be repeated to accept any of several keys
     #[arg(long, value_name = "KEY_ID", value_delimiter = ',', value_parser = parse_key_id, conflicts_with = "no_verify")]
     signed_by: Vec<Hash>,
 
-    /// Also check each component of the SBOM that is attached to each artifact; one without an SBOM fails
+    /// Also check every component in each artifact's attached SBOM; an artifact without an SBOM fails
     #[arg(long)]
     components: bool,
 
-    /// Let components of SBOMs pass that have this status; may be repeated
+    /// Accept SBOM components that have this status; may be repeated
     #[arg(long, value_name = "STATUS", value_delimiter = ',')]
     allow: Vec<Allow>,
 
-    /// In the place of exit code 4: 20 if one is untrusted, else 21 if one is unknown, else 22 for unsupported
+    /// Instead of exit code 4, exit with 20 if any artifact is untrusted, otherwise 21 if any is unknown, otherwise 22
+    /// (unsupported)
     #[arg(long)]
     detailed_exit_codes: bool,
 
-    /// Save a receipt for each recorded artifact here, as SHA256.tlog-proof
+    /// Save a receipt for each recorded artifact in this directory, as SHA256.tlog-proof
     #[arg(long, value_name = "DIR", conflicts_with = "no_verify")]
     receipt_dir: Option<PathBuf>,
 }

@@ -18,7 +18,7 @@ pub(crate) use create::show_progress;
 #[cfg(feature = "server")]
 pub(crate) use restore::{Continued, refused};
 
-/// Back up a cluster, verify and restore backups
+/// Create, verify and restore backups
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     #[command(subcommand)]

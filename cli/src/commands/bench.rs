@@ -25,7 +25,7 @@ mod tests;
 use args::{SweepArgs, WorkloadArgs};
 use document::{Bench, BenchSweep};
 
-/// Measure how fast the cluster is
+/// Measure the throughput and latency of a cluster
 #[derive(Debug, clap::Args)]
 #[command(after_help = "  quorate bench put --clients 256
   quorate bench put --rate 4000 --duration 60s
@@ -35,9 +35,9 @@ use document::{Bench, BenchSweep};
   quorate bench mixed --reads 90 --clients 64
   quorate bench sweep --over-clients 1,4,16,64,256 --chart put.svg put --duration 5s
 
-Without --rate, each client sends its next call when the one before is answered (a closed loop).
-With --rate, calls are sent when they are due, however slow the answers, and latency counts from
-then (an open loop).")]
+Without --rate, each client sends its next request when it receives the previous response (closed
+loop). With --rate, requests are sent on a fixed schedule regardless of response times, and latency
+is measured from the scheduled time (open loop).")]
 pub(crate) struct Args {
     #[command(subcommand)]
     command: Command,
@@ -47,7 +47,7 @@ pub(crate) struct Args {
 enum Command {
     #[command(flatten)]
     One(WorkloadArgs),
-    /// Measure once for each of several numbers of clients, or rates, and draw a chart
+    /// Run a workload at several client counts or request rates, and chart the results
     Sweep(SweepArgs),
 }
 
@@ -138,8 +138,8 @@ fn conclude(session: &Session, measurement: &Measurement) -> Exit {
     let (failures, not_sent) = (measurement.failures, measurement.not_sent);
     if not_sent > 0 {
         session.output.warn(&format!(
-            "{not_sent} calls were due and not sent, because every client was waiting for an answer: the cluster is slower than \
-             --rate, or --clients is too small for it"
+            "{not_sent} calls were due and not sent, because every client was waiting for a response: the cluster is slower \
+             than --rate, or --clients is too small for it"
         ));
     }
     if let Some(error) = &measurement.first_error {

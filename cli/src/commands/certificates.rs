@@ -13,7 +13,7 @@ use crate::clock;
 use crate::error::{CliError, Exit};
 use crate::output::{Table, time};
 
-/// Renew the certificates of nodes and operators
+/// Manage node and operator certificates
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     #[command(subcommand)]
@@ -24,47 +24,50 @@ pub(crate) struct Args {
 enum Command {
     /// Renew certificates that expire soon
     #[command(after_help = "\
-Renews the certificates that a node shows to clients and to other nodes, and those of operators. Names
-stay; keys are new, and valid for 825 days. Certificates that expire later are kept. A running node
-uses the new ones within half a minute, without a restart, and at once after SIGHUP. The authority's
-key must not be on any node: run this where the key is, and copy each node's tls/ to its machine. If
-one folder cannot be used, the others are renewed all the same.
+Renews the client-facing and peer certificates of nodes, and operator certificates. A renewed
+certificate keeps its names, gets a new key, and is valid for 825 days. Certificates that do not
+expire soon are left unchanged. If one directory cannot be processed, the others are still renewed.
+
+The CA key must not be stored on any node. Run this command on the machine that holds the key, then
+copy each node's tls/ directory to that node. A running node loads the new certificates within 30
+seconds, or immediately on SIGHUP, without a restart.
 
   quorate certificates renew --authority cluster/authority cluster/node-1 cluster/node-2 cluster/operator
   quorate certificates renew --authority cluster/authority --within 800 cluster/node-1
   quorate certificates renew --authority cluster/authority --host ledger-9.example cluster/node-1")]
     Renew {
-        /// Folder with authority.crt and authority.key
+        /// Directory containing authority.crt and authority.key
         #[arg(long, value_name = "DIR")]
         authority: PathBuf,
 
-        /// Renew certificates that expire within this many days, and those that cannot be used
+        /// Renew certificates that expire within this many days, as well as any that are unusable
         #[arg(long, value_name = "DAYS", default_value_t = 90)]
         within: u64,
 
-        /// Host name or address by which clients reach the node, if it is to change; may be repeated. Only for one node
+        /// New host name or address at which clients reach the node; may be repeated. Applies to a single node only
         #[arg(long = "host", value_name = "HOST")]
         hosts: Vec<String>,
 
-        /// Folders of nodes (or their configuration files) and of operators
+        /// Node directories (or their configuration files) and operator directories
         #[arg(value_name = "FOLDER", required = true)]
         folders: Vec<PathBuf>,
     },
-    /// Make a certificate for another operator, or in place of a lost one
+    /// Issue an additional operator certificate, or replace a lost one
     #[command(after_help = "\
-Whoever has it may change the members of the cluster and freeze ledgers. It is valid for 825 days.
+The holder of an operator certificate can change the cluster's membership and freeze ledgers. The
+certificate is valid for 825 days.
 
   quorate certificates operator --authority cluster/authority --cluster-file node-1/cluster.toml --out operator-2")]
     Operator {
-        /// Folder with authority.crt and authority.key
+        /// Directory containing authority.crt and authority.key
         #[arg(long, value_name = "DIR")]
         authority: PathBuf,
 
-        /// The cluster.toml of any node
+        /// Path to the cluster.toml of any node
         #[arg(long, value_name = "FILE")]
         cluster_file: PathBuf,
 
-        /// Folder to write operator.crt and operator.key to
+        /// Output directory for operator.crt and operator.key
         #[arg(long, value_name = "DIR")]
         out: PathBuf,
     },
@@ -91,7 +94,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     match &args.command {
         Command::Renew { authority, within, hosts, folders } => {
             if !hosts.is_empty() && folders.len() > 1 {
-                return Err(wrong("--host is for one node, and several folders were given"));
+                return Err(wrong("--host applies to one node, but several directories were given"));
             }
             let authority = Authority::load(authority).map_err(wrong)?;
             let within = Duration::from_secs(within.saturating_mul(24 * 60 * 60));
@@ -123,7 +126,7 @@ fn renew(global: &Global, renewal: &Renewal<'_>, folders: &[PathBuf]) -> Result<
         global.output().result("certificates", &Document { certificates }, table)?;
     }
     if of_nodes {
-        global.output().hint("copy each node's tls/ to its machine; the node uses it within half a minute");
+        global.output().hint("copy each node's tls/ to its machine; the node loads it within 30 seconds");
     }
     if failed.is_empty() { Ok(Exit::Done) } else { Err(wrong(failed.join("; "))) }
 }

@@ -15,20 +15,20 @@ use crate::session::online;
 /// Show or save a ledger's certified checkpoint
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Prints the note that the log and the nodes signed (c2sp.org/tlog-checkpoint).
+Prints the checkpoint as a note signed by the log and the nodes (c2sp.org/tlog-checkpoint).
 
   quorate checkpoint
   quorate checkpoint --size 26 --out checkpoint-26")]
 pub(crate) struct Args {
-    /// Checkpoint of this size, which must be the end of a block [default: the latest]
+    /// Tree size of the checkpoint, which must be at the end of a block [default: the latest]
     #[arg(long, value_name = "SIZE", value_parser = clap::value_parser!(u64).range(1..))]
     size: Option<u64>,
 
-    /// Require signatures of at least this many nodes, if the policy requires fewer
+    /// Require cosignatures from at least this many nodes, even if the policy requires fewer
     #[arg(long, value_name = "N")]
     min_cosigners: Option<u32>,
 
-    /// Save the note to a file
+    /// Save the signed note to this file
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
 }

@@ -9,7 +9,7 @@ use crate::error::{CliError, Exit};
 #[derive(Debug, clap::Args)]
 #[command(after_help = "  quorate completions bash > /etc/bash_completion.d/quorate")]
 pub(crate) struct Args {
-    /// Shell to complete for
+    /// Shell to generate completions for
     shell: Shell,
 }
 

@@ -16,21 +16,21 @@ use crate::output::text;
 use crate::process::{StopSignal, block_on};
 use crate::session::{client_builder, online};
 
-/// Check artifacts, read ledgers and watch the cluster in a browser
+/// Check artifacts, browse ledgers and monitor the cluster in a web browser
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Serves the page on this machine and prints its address. The browser verifies every answer with your
-policy. The page reads with your rights and cannot write; its address holds a secret, so do not pass
-it on. Ctrl-C stops it.
+Serves the console on this machine and prints its URL. The browser verifies every response against
+your trust policy. The console reads with your permissions and cannot write. Its URL contains a
+secret, so do not share it. Press Ctrl-C to stop.
 
---export writes the page with your policy as one file, for your site or to be signed and handed out.
-It holds no secret, and reads what is public.
+With --export, the page and your policy are written to a single file that you can host on your site,
+or sign and distribute. That file contains no secret and can read only public data.
 
   quorate console
   quorate console --context prod --ledger builds
   quorate console --export verify.html --relay https://ledger.example/console/")]
 pub(crate) struct Args {
-    /// Port on 127.0.0.1 [default: any free one]
+    /// Port to listen on at 127.0.0.1 [default: any free port]
     #[arg(long, value_name = "PORT", conflicts_with = "export")]
     port: Option<u16>,
 
@@ -38,7 +38,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "FILE")]
     export: Option<PathBuf>,
 
-    /// Console of a node, through which the exported page reads [default: none; it verifies receipts only]
+    /// URL of the node console through which the exported page reads [default: none, so the page only verifies receipts]
     #[arg(long, value_name = "URL", requires = "export", value_parser = parse_relay)]
     relay: Option<Url>,
 }
@@ -72,7 +72,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         .await?;
         let said = format!("{url}\n");
         output.result("console", &Document { url: Some(url), file: None }, |_| said)?;
-        output.hint("open this address in a browser; whoever has it reads with your rights. Ctrl-C stops it");
+        output.hint("open this address in a browser; anyone who has it can read with your permissions. Ctrl-C stops the console");
         stop.received().await;
         Ok(Exit::Done)
     })
@@ -81,7 +81,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
 pub(super) fn require_built() -> Result<(), CliError> {
     quorate_console::IS_BUILT.then_some(()).ok_or_else(|| {
         CliError::usage(
-            "this program was built without the console's page",
+            "this binary was built without the console's page",
             "install a package of it, or run `make build` with Node.js, npm and rustup installed (docs/install.md)",
         )
     })

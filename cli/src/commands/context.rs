@@ -12,12 +12,12 @@ use crate::output::{Output, Table};
 use crate::process::block_on;
 use crate::session::client_builder;
 
-/// Add, list, choose and remove named settings
+/// Manage contexts, which are named connection settings
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-A context holds the endpoints, trust policies, certificates and trust store of one cluster.
-`quorate dev` makes the context dev. Endpoints that are given together with the --policy or --cacert
-of another cluster take no client certificate and no policy from the context.
+A context holds the endpoints, trust policies, certificates and trust store of one cluster. `quorate
+dev` creates a context named dev. If you pass endpoints together with the --policy or --cacert of
+another cluster, the context's client certificate and policies are not used.
 
   quorate context add prod --endpoints https://ledger-1.example:7400,https://ledger-2.example:7400 \\
     --policy client/default.policy,client/_system.policy --cacert client/authority.crt
@@ -31,27 +31,27 @@ pub(crate) struct Args {
 enum Command {
     /// List all contexts
     List,
-    /// Save the settings that flags and variables give, as a context
+    /// Save the settings given by flags and environment variables as a context
     Add {
         /// Name of the new context
         #[arg(value_name = "NAME")]
         name: String,
     },
-    /// Remove a context; the files that it names stay
+    /// Remove a context, keeping the files that it refers to
     Remove {
         /// Name of the context
         #[arg(value_name = "NAME")]
         name: String,
     },
-    /// Make a context the default
+    /// Set the default context
     Use {
         /// Name of the context
         #[arg(value_name = "NAME")]
         name: String,
     },
-    /// Show the settings in use, flags and variables included
+    /// Show the effective settings, including flags and environment variables
     Show {
-        /// Show this context instead, as it is saved
+        /// Show the saved settings of this context instead
         #[arg(value_name = "NAME")]
         name: Option<String>,
     },
@@ -127,7 +127,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     output.result("contexts", &document, table)?;
     if document.contexts.is_empty() {
         output.hint(&format!(
-            "{} has no contexts; `quorate dev` makes one, and `quorate context add` saves one",
+            "{} has no contexts; `quorate dev` creates one, and `quorate context add` saves one",
             document.file
         ));
     }

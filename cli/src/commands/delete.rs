@@ -6,10 +6,10 @@ use crate::args::{Global, KeyArgs, WriteArgs};
 use crate::error::{CliError, Exit};
 use crate::session::online;
 
-/// Delete a key; its history stays
+/// Delete a key, keeping its history
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-From then on the key has no value. Earlier values stay in the log and in the key's history.
+After the deletion, the key has no value. Earlier values remain in the log and in the key's history.
 
   quorate delete greeting
   quorate delete greeting --if-revision 2")]

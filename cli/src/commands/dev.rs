@@ -38,30 +38,32 @@ use supervisor::{Event, Supervisor};
 /// The context that is written; with a number after it if that name is taken.
 const CONTEXT: &str = "dev";
 
-/// Run a cluster on this machine
+/// Run a development cluster on this machine
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Starts three nodes, each a process with its own disk, keys and ports, with TLS like a real cluster.
-Commands in any other terminal use it by the context dev, which becomes the default if there is no
-other: the context of another cluster stays the default. Ctrl-C stops it; the same command continues
-it. A node that dies is restarted after a pause; one that is asked to stop (`kill PID`) stays stopped.
+Starts three nodes as separate processes, each with its own data directory, keys and ports, and with
+TLS enabled. Commands in other terminals connect through the dev context, which becomes the default
+unless another cluster's context already is.
+
+Press Ctrl-C to stop the cluster, and run the same command to resume it. A node that crashes is
+restarted after a short delay. A node that is shut down gracefully (`kill PID`) stays stopped.
 
   quorate dev
-  quorate dev --dir /tmp/try --fresh     in another folder, from nothing")]
+  quorate dev --dir /tmp/try --fresh     starts from scratch in another directory")]
 pub(crate) struct Args {
-    /// Number of nodes of a new cluster [default: 3]
+    /// Number of nodes in a new cluster [default: 3]
     #[arg(long, value_name = "N")]
     nodes: Option<u16>,
 
-    /// Folder for keys and data [default: ~/.local/share/quorate/dev]
+    /// Directory for keys and data [default: ~/.local/share/quorate/dev]
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
 
-    /// Delete the cluster in the folder, with its data and keys, and make a new one
+    /// Delete the existing cluster in the directory, including its data and keys, and create a new one
     #[arg(long)]
     fresh: bool,
 
-    /// First port of a new cluster; node N uses three ports from 10 (N − 1) above it. 0: any free ports
+    /// First port of a new cluster; node N uses three ports starting at PORT + 10 × (N − 1). With 0, free ports are chosen
     #[arg(long, value_name = "PORT", default_value_t = 0)]
     base_port: u16,
 }
@@ -74,7 +76,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     }
     let nodes = folder.nodes(NewCluster { nodes: args.nodes, base_port: args.base_port })?;
     let executable = std::env::current_exe()
-        .map_err(|error| CliError::other(format!("cannot find the path of this program: {error}")))?;
+        .map_err(|error| CliError::other(format!("cannot find the path of this binary: {error}")))?;
     block_on(async {
         let mut stop = StopSignal::listen()?.or_terminal_closes()?;
         let mut nodes = Supervisor::start(&executable, nodes)?;
@@ -117,7 +119,7 @@ async fn watch(
         tokio::select! {
             event = nodes.event() => match event? {
                 Event::Ended(ended) => output.warn(&report::ended(&ended, &program)),
-                Event::Restarted { id, pid } => output.warn(&format!("node {id} runs again (pid {pid})")),
+                Event::Restarted { id, pid } => output.warn(&format!("node {id} is running again (pid {pid})")),
             },
             _ = stop.received() => return Ok(Exit::Done),
         }

@@ -19,21 +19,23 @@ use crate::session::Session;
 mod node;
 mod untrusts;
 
-/// Find out what is wrong with a node or a cluster
+/// Diagnose problems with a node or a cluster
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-With --config, run it on the node's machine as the node's user: it checks configuration, keys, data
-directory, disk (file system, space, time of a sync), kernel, certificates and ports, and then the
-cluster. The node may be running or stopped; nothing is changed. Without --config it checks only the
-cluster, as a client sees it, and whether a ledger that you may read needs `quorate notary migrate`.
+With --config, checks the node's configuration, keys, data directory, disk (file system, free space,
+sync latency), kernel, certificates and ports, and then the cluster. Run it on the node's machine as
+the node's user. The node may be running or stopped, and nothing is modified.
 
-Each line is a check: ok, warn or fail; what to do about it follows below. Exit code 0 if nothing
-failed, 1 if something did, 10 if the replicas do not show one history.
+Without --config, checks the cluster as a client sees it, and whether any ledger that you can read
+needs `quorate notary migrate`.
+
+Each check is reported as ok, warn or fail, and suggested fixes follow the list. Exits with code 0
+if no check failed, 1 if a check failed, or 10 if the replicas' histories differ.
 
   quorate doctor --config node-1/quorate.toml
   quorate doctor -o json")]
 pub(crate) struct Args {
-    /// Configuration of the node on this machine
+    /// Configuration file of the node on this machine
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
 }

@@ -9,17 +9,17 @@ use serde::Serialize;
 use crate::args::Global;
 use crate::error::{CliError, Exit};
 
-/// Prepare a stopped node to go back to release 0.1.0
+/// Prepare a stopped node for a downgrade to release 0.1.0
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Writes the node's Raft log in the format of that release, which needs as much space again for a moment.
-Run it as the node's user, before you install the old program. If this release is started again, it
-undoes that. There is no way back once the cluster has used something that 0.1.0 does not know
-(docs/operations/upgrade.md).
+Rewrites the node's Raft log in the format of release 0.1.0, which temporarily needs free space
+equal to the size of the log. Run it as the node's user before you install the old binary. Starting
+the current release again reverses the conversion. A downgrade is not possible once the cluster has
+used a feature that 0.1.0 does not support (see docs/operations/upgrade.md).
 
   sudo -u quorate quorate downgrade --config /etc/quorate/quorate.toml")]
 pub(crate) struct Args {
-    /// Configuration of the node
+    /// Configuration file of the node
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
 }

@@ -14,11 +14,11 @@ use crate::args::Global;
 use crate::error::{CliError, Exit};
 use crate::output::{Table, text};
 
-/// Check evidence that a node lied
+/// Verify evidence of node misbehaviour
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-When signed statements contradict each other, a command ends with exit code 10 and saves them as
-evidence. Anybody can check the file offline, with public keys alone.
+When a command finds signed statements that contradict each other, it saves them as evidence and
+exits with code 10. Anyone can verify the evidence file offline using only public keys.
 
   quorate evidence verify evidence-default-26-0a1b2c3d.json --policy default.policy")]
 pub(crate) struct Args {
@@ -28,13 +28,13 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Verify evidence and name whose keys signed it; exit code 10 if it proves nothing
+    /// Verify evidence and report whose keys signed it; exits with code 10 if it proves nothing
     Verify {
-        /// The evidence
+        /// Evidence file
         #[arg(value_name = "FILE")]
         file: PathBuf,
 
-        /// cluster.toml of any node: adds the keys that blocks are signed with
+        /// Path to the cluster.toml of any node, which supplies the keys that sign blocks
         #[arg(long, value_name = "FILE")]
         cluster_file: Option<PathBuf>,
     },
@@ -77,7 +77,7 @@ fn keys(global: &Global, cluster_file: Option<&Path>) -> Result<Keys, CliError> 
         return Ok(Keys::from(&policy_files::load(&policies)?));
     };
     let cluster = Cluster::load(path)
-        .map_err(|error| CliError::usage(error, "give the file cluster.toml from the folder of any node"))?;
+        .map_err(|error| CliError::usage(error, "give the cluster.toml file from any node's directory"))?;
     let mut cosigners: Vec<_> = cluster.members.values().map(|member| member.cosigner.clone()).collect();
     if !policies.is_empty() {
         cosigners.extend(policy_files::load(&policies)?.keys().iter().cloned());

@@ -18,8 +18,8 @@ use crate::session::{Session, online};
 /// Read a value
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-The value goes to stdout, what proves it to stderr. If the key has no value, that is proven too, and
-the exit code is 4.
+Prints the value to stdout and the verification summary to stderr. If the key has no value, its
+absence is proven and the exit code is 4.
 
   quorate get greeting
   quorate get greeting --at 17                  the value as of log index 17
@@ -28,19 +28,19 @@ pub(crate) struct Args {
     #[command(flatten)]
     key: KeyArgs,
 
-    /// Answer as of this log index
+    /// Read as of this log index
     #[arg(long, value_name = "INDEX")]
     at: Option<u64>,
 
-    /// Print the bytes of the value and nothing else
+    /// Print only the raw bytes of the value
     #[arg(long)]
     raw: bool,
 
-    /// Save a receipt of the key's present value, or that it has none
+    /// Save a receipt that proves the key's current value or its absence
     #[arg(long, value_name = "FILE", conflicts_with_all = ["at", "no_verify"])]
     receipt: Option<PathBuf>,
 
-    /// Accept an answer from any node whose checkpoint is at most this old
+    /// Accept a response from any node whose checkpoint is at most this old
     #[arg(long, value_name = "DURATION", value_parser = parse_nonzero_duration)]
     max_staleness: Option<Duration>,
 }

@@ -10,16 +10,17 @@ use crate::process::block_on;
 /// Check whether a node is ready to serve
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-A probe for containers and load balancers: exit code 0 if the node is ready; 1, with the reason, if
-it is not or does not answer. Needs no policy, certificate or context.
+A probe for containers and load balancers. Exits with code 0 if the node is ready. If the node is
+not ready or does not respond, prints the reason and exits with code 1. No policy, certificate or
+context is required.
 
   quorate health --http 127.0.0.1:7402")]
 pub(crate) struct Args {
-    /// HTTP port of the node
+    /// HTTP address of the node
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:7402", value_parser = host_and_port)]
     http: String,
 
-    /// Check only that the process is alive, not that it is ready for requests
+    /// Check liveness instead of readiness
     #[arg(long)]
     live: bool,
 }

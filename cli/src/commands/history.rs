@@ -13,10 +13,11 @@ use crate::session::{Session, online};
 /// Most writes that a node sends at once.
 const MAX_PAGE: u32 = 1_000;
 
-/// List the writes of a key
+/// List the revisions of a key
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-The latest write comes first. The list is proven complete: each write names the one before it.
+The latest revision is listed first. The list is proven to be complete, because each write refers to
+the previous one.
 
   quorate history greeting
   quorate history greeting --oldest-first --limit 10")]
@@ -24,7 +25,7 @@ pub(crate) struct Args {
     #[command(flatten)]
     key: KeyArgs,
 
-    /// Start with the first write
+    /// List the oldest write first
     #[arg(long)]
     oldest_first: bool,
 
@@ -32,7 +33,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     limit: Option<u32>,
 
-    /// Answer as of this log index
+    /// Read as of this log index
     #[arg(long, value_name = "INDEX")]
     at: Option<u64>,
 }

@@ -17,13 +17,13 @@ use crate::error::{CliError, Exit};
 use crate::output::{Output, text};
 use crate::session::online;
 
-/// Copy the data of immudb, QLDB, or a table in CSV or JSON lines into a ledger
+/// Import data from immudb, Amazon QLDB, CSV or JSON lines into a ledger
 #[derive(Debug, clap::Args)]
 #[command(
-    next_help_heading = "Options of all imports",
+    next_help_heading = "Common import options",
     after_help = "\
-The source is checked before it is written. Run the same command again, on any machine, to continue
-after an interruption or to add what is new: nothing is written twice.
+The source data is validated before it is written. To resume an interrupted import or add new data,
+run the same command again on any machine. Nothing is written twice.
 
   quorate import immudb immudb.example.org:3322 --database builds --password-file password
   quorate import csv audit.csv --key event_id --prefix audit/ --dry-run
@@ -34,15 +34,15 @@ pub(crate) struct Args {
     #[command(subcommand)]
     kind: Kind,
 
-    /// Read and check everything, say what would be written, and write nothing
+    /// Read and validate the source and report what would be written, without writing anything
     #[arg(long, global = true)]
     dry_run: bool,
 
-    /// Put this before every key, such as audit/
+    /// Prefix to add to every key, such as audit/
     #[arg(long, global = true, value_name = "PREFIX", default_value = "", hide_default_value = true)]
     prefix: String,
 
-    /// Name under which the ledger remembers how much of a history is imported [default: from the source]
+    /// Name under which the ledger records the progress of a history import [default: derived from the source]
     #[arg(long, global = true, value_name = "NAME", value_parser = parse_name)]
     name: Option<String>,
 }
@@ -51,7 +51,7 @@ pub(crate) struct Args {
 enum Kind {
     Immudb(immudb::Args),
     Csv(table::CsvArgs),
-    /// Import JSON objects, one on each line or in one array
+    /// Import JSON objects, given one per line or as a single array
     Jsonl(table::Args),
     Qldb(qldb::Args),
 }

@@ -13,31 +13,33 @@ use crate::error::{CliError, Exit};
 use crate::output::text::shell_word;
 use crate::process::program;
 
-/// Make the keys, certificates and configurations of a new cluster
+/// Generate the keys, certificates and configuration files for a new cluster
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Makes a folder for each node, to be copied to its machine; one for the first client, with its key; one
-for operators; and one for the certificate authority, whose key must not be on any node. Existing files
-are never overwritten. docs/operations/three-machines.md explains each step.
+Creates one directory for each node, which you copy to that node's machine. It also creates
+directories for the first client (including its key), for the operator certificate, and for the
+certificate authority, whose key must not be stored on any node. Existing files are never
+overwritten. docs/operations/three-machines.md explains each step.
 
-The cluster is closed: it serves only those whom it knows. `quorate access` adds more. For programs of
-an older release, which show no key, use --open; `quorate access close` closes the cluster later.
+Access control is enabled by default; add principals with `quorate access`. If applications built
+for an older release must connect without a key, use --open, and enable access control later with
+`quorate access close`.
 
   quorate init --name ledger.example/prod --out cluster \\
     --node 1=ledger-1.example --node 2=ledger-2.example --node 3=ledger-3.example")]
 pub(crate) struct Args {
-    /// Name of the cluster, which is part of everything it signs: a domain of yours and a path
+    /// Cluster name, which is included in everything the cluster signs: a domain that you control, followed by a path
     #[arg(long, value_name = "NAME")]
     name: String,
 
     #[command(flatten)]
     nodes: NodesArgs,
 
-    /// Let everybody who reaches the client ports read and write every ledger
+    /// Disable access control, so that any client that can reach the cluster can read and write every ledger
     #[arg(long)]
     open: bool,
 
-    /// Folder to make the files in
+    /// Output directory
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
 }
@@ -111,19 +113,19 @@ fn document(out: &Path, plan: &Plan, cluster: &Cluster) -> Document {
 fn steps(made: &Document, program: &str) -> String {
     let mut text = String::new();
     let mut line = |words: String| writeln!(text, "{words}").unwrap_or(());
-    line("Each node's folder holds its secret keys. Copy it to its machine and start it there:".to_owned());
+    line("Each node's directory holds its secret keys. Copy it to that node's machine and start the node there:".to_owned());
     for node in &made.nodes {
         line(format!("  scp -rp {} {}", local_path(&node.folder), remote_home(&node.host)));
         line(format!("  {program} server --config node-{}/{CONFIG_FILE}        # on {}", node.id, node.host));
     }
     match &made.client_key {
         Some(key) => line(format!(
-            "\nThe first client needs the folder client and these settings. {key} is a secret: whoever has it can read and \
-             write every ledger."
+            "\nThe first client needs the client directory and these settings. Keep {key} secret: it grants read and write \
+             access to every ledger."
         )),
         None => line(
-            "\nClients need the folder client, which holds no secrets, and these settings. Everybody who reaches the client \
-             ports can read and write every ledger."
+            "\nClients need the client directory, which holds no secrets, and these settings. Any client that can reach the \
+             cluster can read and write every ledger."
                 .to_owned(),
         ),
     }
@@ -131,12 +133,12 @@ fn steps(made: &Document, program: &str) -> String {
     line(format!("  export QUORATE_POLICY={}", shell_word(&made.policies.join(","))));
     line(format!("  export QUORATE_CACERT={}", shell_word(&made.cacert)));
     if made.out.contains(',') {
-        line("  # QUORATE_POLICY takes commas for the ends of names: rename the folder first".to_owned());
+        line("  # QUORATE_POLICY treats commas as separators: rename the directory first".to_owned());
     }
     line(format!("  {program} put greeting hello"));
     line(format!(
-        "\nWhoever has {}/{OPERATOR} can do everything: add and remove nodes (`{program} member --help`), and give people and \
-         programs keys of their own (`{program} access --help`).",
+        "\n{}/{OPERATOR} grants full access: use it to add and remove nodes (`{program} member --help`), and to give users \
+         and applications their own keys (`{program} access --help`).",
         made.out
     ));
     line(format!("Keep {}/authority off the nodes: its key signs certificates for new ones.", made.out));

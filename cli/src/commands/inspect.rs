@@ -17,23 +17,25 @@ use crate::session::online;
 /// Show everything recorded about a key or an artifact
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Shows the present value and every write; for an artifact, every status it was given and by whom
-(claimed). The name of an existing file, git://PATH@REV, hash:HEX and 64 hex digits mean an
-artifact. So do the other forms that `notarize` takes, such as docker://IMAGE, unless a key has that
-name. Anything else is a key.
+For a key, shows the current value and every revision. For an artifact, shows every status that it
+has been given and the claimed signer.
+
+The argument is treated as an artifact if it is the name of an existing file, git://PATH@REV,
+hash:HEX or 64 hex digits. The other forms that `notarize` accepts, such as docker://IMAGE, are also
+artifacts unless a key has that name. Any other argument is treated as a key.
 
   quorate inspect greeting
   quorate inspect release.tar.gz --since 2026-12-01 --until 2026-12-24
   quorate inspect docker://app:1.0 --save-sbom app.cdx.json")]
 pub(crate) struct Args {
-    /// A key, one artifact, or 64 hex digits
+    /// A key, a single artifact, or a SHA-256 hash (64 hex digits)
     #[arg(value_name = "KEY|PATH|HASH")]
     what: OsString,
 
     #[command(flatten)]
     times: TimeRangeArgs,
 
-    /// Save the SBOM that is attached to the artifact's latest record
+    /// Save the SBOM attached to the artifact's latest record to this file
     #[arg(long, value_name = "FILE")]
     save_sbom: Option<PathBuf>,
 }

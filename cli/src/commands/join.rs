@@ -14,35 +14,35 @@ use crate::error::{CliError, Exit};
 use crate::output::text;
 use crate::process::{block_on, program};
 
-/// Make a node on this machine and join a cluster
+/// Create a node on this machine and join it to a cluster
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Makes the node's signing keys, which never leave this machine; registers the node, which uses up the
-invitation; and receives the files that every node has. Then start it like any other: it receives
-the log and can be made a member. If the command is interrupted, run it again. Existing files are
-never overwritten.
+Generates the node's signing keys, which never leave this machine, registers the node, and downloads
+the cluster's shared files. Registration consumes the invitation. Start the node as usual
+afterwards; once it has received the log, it can be promoted to a member. If the command is
+interrupted, run it again. Existing files are never overwritten.
 
   quorate member invite --authority cluster/authority --host ledger-4.example --out invitation
   quorate join --invite invitation --dir node-4           # on ledger-4
   quorate server --config node-4/quorate.toml")]
 pub(crate) struct Args {
-    /// Invitation that `quorate member invite` made: a file, or - for stdin
+    /// Invitation file created by `quorate member invite`, or - for stdin
     #[arg(long, value_name = "FILE")]
     invite: PathBuf,
 
-    /// Folder to make the node in; it must be new
+    /// New directory to create the node in
     #[arg(long, value_name = "DIR")]
     dir: PathBuf,
 
-    /// Data directory; a relative one is below the node's folder
+    /// Data directory; a relative path is resolved against the node directory
     #[arg(long, value_name = "DIR", default_value = "data")]
     data_dir: PathBuf,
 
-    /// Make no cosigner key: use one behind this socket of `quorate signer serve`, or of an ssh-agent
+    /// Use the cosigner key held by `quorate signer serve` or an ssh-agent at this socket, instead of generating one
     #[arg(long, value_name = "SOCKET", requires = "cosigner_key")]
     cosigner_agent: Option<PathBuf>,
 
-    /// File with the public half of that key, as `quorate signer generate` prints it
+    /// File containing the public key of that cosigner, as printed by `quorate signer generate`
     #[arg(long, value_name = "FILE", requires = "cosigner_agent")]
     cosigner_key: Option<PathBuf>,
 }
@@ -106,7 +106,7 @@ fn read(path: &Path) -> Result<Invitation, CliError> {
 fn failed(error: JoinError) -> CliError {
     let next = match &error {
         JoinError::Silent(_) => {
-            "`quorate status` shows which nodes answer; check that their peer ports can be reached from here"
+            "`quorate status` shows which nodes respond; check that their peer ports can be reached from here"
         }
         JoinError::Ended { .. } | JoinError::Refused(_) | JoinError::Invitation(_) => {
             "ask an operator for a new invitation (`quorate member invite`)"
@@ -115,7 +115,7 @@ fn failed(error: JoinError) -> CliError {
     };
     match error {
         JoinError::Silent(_) => CliError::Partly {
-            done: "the node's folder was made".to_owned(),
+            done: "the node's directory was created".to_owned(),
             source: Box::new(CliError::other(error)),
             next: next.to_owned(),
         },

@@ -22,39 +22,40 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Create a ledger; a name is never used twice
+    /// Create a ledger; ledger names cannot be reused
     Create {
-        /// Up to 64 lowercase letters, digits, dots, hyphens and underscores
+        /// Name of the ledger: up to 64 lowercase letters, digits, dots, hyphens and underscores
         #[arg(value_name = "NAME")]
         name: String,
     },
-    /// List the ledgers of the cluster
+    /// List the ledgers in the cluster
     List,
-    /// Show a ledger, and whether it accepts writes
+    /// Show a ledger and whether it accepts writes
     Show {
         /// Name of the ledger
         #[arg(value_name = "NAME")]
         name: String,
     },
-    /// Stop a ledger from accepting writes (operators only)
+    /// Freeze a ledger so that it rejects writes (requires the operator role)
     #[command(after_help = "\
-From the next block on, every write to the ledger is refused (exit code 5): on every node, after
-restarts, and in clusters restored from a backup. Reads, proofs and subscriptions still work, and a
-write that was acknowledged before still gets its receipt. Freezing also works while the disks are
-too full for writes. Freezing a frozen ledger changes nothing.
+From the next block on, every write to the ledger is rejected with exit code 5. The freeze applies
+on every node, survives restarts, and carries over to clusters restored from a backup. Reads, proofs
+and subscriptions continue to work, and writes acknowledged before the freeze still get their
+receipts. You can freeze a ledger even when the disks are too full for writes. Freezing a frozen
+ledger has no effect.
 
   quorate ledger freeze builds-2025 --reason 'the year is over'
   quorate ledger show builds-2025
   quorate ledger thaw builds-2025")]
     Freeze(Change),
-    /// Let a frozen ledger accept writes again (operators only)
+    /// Thaw a frozen ledger so that it accepts writes again (requires the operator role)
     Thaw(Change),
-    /// Export a frozen ledger as files that anybody can verify offline
+    /// Export a frozen ledger as files that anyone can verify offline
     #[command(after_help = "\
-DIR gets the export of the ledger and of _system, which proves that it is frozen (docs/formats.md,
-section 7.5), and statement.json with the certified checkpoint. DIR appears only once all of it is
-written and verified; if the command is interrupted, run it again. Any static web server can serve
-DIR: checkpoint and tiles are those of c2sp.org/tlog-tiles.
+Writes to DIR an export of the ledger, an export of _system that proves the ledger is frozen (see
+docs/formats.md, section 7.5), and statement.json with the certified checkpoint. DIR appears only
+after everything has been written and verified. If the command is interrupted, run it again. The
+checkpoint and tiles follow c2sp.org/tlog-tiles, so any static web server can serve DIR.
 
   quorate ledger freeze builds-2025
   quorate ledger archive builds-2025 --to /archive/builds-2025
@@ -63,15 +64,15 @@ DIR: checkpoint and tiles are those of c2sp.org/tlog-tiles.
         /// Name of the ledger, which must be frozen
         #[arg(value_name = "NAME")]
         name: String,
-        /// Directory to write to: empty or missing
+        /// Output directory; must be empty or not exist
         #[arg(long, value_name = "DIR")]
         to: PathBuf,
     },
-    /// Verify an archived ledger offline, and look up a key or a receipt in it
+    /// Verify an archived ledger offline, and optionally look up a key or a receipt in it
     #[command(after_help = "\
 Recomputes every root and tile from the leaves, and checks that the ledger is frozen at this size.
-Without --policy it uses the policy inside the archive, which shows that nothing was changed, but
-not who signed.
+Without --policy, the policy stored with the archived ledger is used, which proves integrity but not
+who signed it.
 
   quorate ledger verify /archive/builds-2025 --policy default.policy
   quorate ledger verify /archive/builds-2025 --key greeting
@@ -84,10 +85,10 @@ struct Change {
     /// Name of the ledger
     #[arg(value_name = "NAME")]
     name: String,
-    /// Reason, shown to everyone whose write is refused, and kept in _system permanently
+    /// Reason for the freeze, shown to clients whose writes are rejected and stored permanently in _system
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     reason: String,
-    /// Only if the freeze state still has this revision (`ledger show`), so that nobody else changed it in between
+    /// Proceed only if the freeze state still has this revision (see `ledger show`), to guard against concurrent changes
     #[arg(long, value_name = "REVISION")]
     expect_revision: Option<u64>,
 }

@@ -12,11 +12,11 @@ use crate::output::listing::Listing;
 use crate::output::{Table, text, time};
 use crate::session::online;
 
-/// List what was notarized, untrusted or unsupported, newest first
+/// List notarized, untrusted and unsupported artifacts, newest record first
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Shows each record with the status that it gave, and the status that its artifact has now. The list
-is proven complete.
+Shows each record with the status that it assigned and the artifact's current status. The list is
+proven to be complete.
 
   quorate list --since 7d
   quorate list --since 2026-12-01 --until 2026-12-24 --author ci
@@ -26,31 +26,31 @@ pub(crate) struct Args {
     #[command(flatten)]
     times: TimeRangeArgs,
 
-    /// Only the latest record of each artifact: the one that counts
+    /// Show only the latest record of each artifact, which determines its status
     #[arg(long)]
     latest: bool,
 
-    /// Only artifacts that have this status now
+    /// Show only artifacts that currently have this status
     #[arg(long, value_name = "STATUS")]
     status: Option<StatusArg>,
 
-    /// Only records whose name contains this
+    /// Show only records whose name contains this text
     #[arg(long, value_name = "TEXT")]
     name: Option<String>,
 
-    /// Only records that claim this signer
+    /// Show only records that claim this signer
     #[arg(long, value_name = "NAME")]
     signer: Option<String>,
 
-    /// Only records that this principal wrote
+    /// Show only records written by this principal
     #[arg(long, value_name = "NAME")]
     author: Option<String>,
 
-    /// Only records with this metadata; may be repeated
+    /// Show only records with this metadata; may be repeated
     #[arg(long, value_name = "NAME=VALUE", value_parser = parse_attribute)]
     attr: Vec<(String, String)>,
 
-    /// Start with the oldest record
+    /// List the oldest record first
     #[arg(long)]
     oldest_first: bool,
 
@@ -62,7 +62,7 @@ pub(crate) struct Args {
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
 enum StatusArg {
     Trusted,
-    /// Not to be used.
+    /// Must not be used.
     Untrusted,
     /// No longer maintained.
     Unsupported,

@@ -20,29 +20,30 @@ use crate::error::{CliError, Exit};
 use crate::output::{text, time};
 use crate::session::online_as;
 
-/// Keep an API key in the context, so that the cluster knows you
+/// Log in by saving an API key in the context
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Reads the key from stdin, --api-key-file, QUORATE_API_KEY or QUORATE_API_KEY_FILE, asks the cluster
-whose it is, and keeps it in a file that only you can read (mode 0600). Without a context it makes one
-of the settings that are given. An administrator makes keys with `quorate access add`.
+which principal it belongs to, and saves it in a file that only you can read (mode 0600). If there
+is no context, one is created from the given settings. Administrators create keys with `quorate
+access add`.
 
-  quorate login                                # asks for the key
+  quorate login                                # prompts for the key
   quorate login --api-key-file ci.key
   quorate login --context prod < ci.key
 
-A job of a build server needs no key: it logs in with a token that says which job it is, from
-QUORATE_ID_TOKEN, --token-file or GitHub Actions. docs/operations/jobs.md explains how.")]
+A CI job does not need a key. It logs in with an identity token from QUORATE_ID_TOKEN, --token-file
+or GitHub Actions (see docs/operations/jobs.md).")]
 pub(crate) struct Args {
-    /// File with a token of the build server (OpenID Connect), instead of an API key
+    /// File containing a CI job's OpenID Connect token, to use instead of an API key
     #[arg(long, value_name = "FILE")]
     token_file: Option<PathBuf>,
 }
 
-/// Forget the API key that the context keeps
+/// Remove the saved API key from the context
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-The key stays valid: `quorate access revoke` makes it worthless.")]
+The key itself remains valid. To invalidate it, use `quorate access revoke`.")]
 pub(crate) struct LogoutArgs {}
 
 /// The document `login`.
@@ -111,7 +112,7 @@ pub(crate) fn logout(global: &Global, _: &LogoutArgs) -> Result<Exit, CliError> 
     let mut contexts = Contexts::load(&path)?;
     let Some((name, _)) = contexts.select(global.context.as_deref())? else {
         return Err(CliError::usage(
-            "there is no context, so none keeps a key",
+            "there is no context, so no key is saved",
             "`quorate context list` lists them",
         ));
     };
@@ -119,7 +120,7 @@ pub(crate) fn logout(global: &Global, _: &LogoutArgs) -> Result<Exit, CliError> 
     let file = contexts.save_api_key(&name, None, &path)?;
     let document = Forgotten { context: name, api_key_file: file.map(|file| file.display().to_string()) };
     global.output().result("logout", &document, |document| match &document.api_key_file {
-        Some(_) => format!("context {} keeps no API key any more\n", document.context),
+        Some(_) => format!("removed the API key from context {}", document.context),
         None => format!("context {} had no API key\n", document.context),
     })
 }
@@ -151,7 +152,7 @@ impl From<AccountError> for CliError {
             AccountError::Client(error) => error.into(),
             AccountError::Record(error) => Self::other(error),
             AccountError::UnknownKey(_) | AccountError::Revoked(_) | AccountError::Expired(_) => {
-                Self::usage(error, "an administrator makes a new one: `quorate access key NAME`")
+                Self::usage(error, "an administrator can create a new one: `quorate access key NAME`")
             }
         }
     }
@@ -162,9 +163,9 @@ impl From<LoginError> for CliError {
         let next = match error {
             LoginError::Context(error) => return error.into(),
             LoginError::Client(error) => return error.into(),
-            LoginError::Malformed(_) => "give the file, or the variable, that the build server makes",
+            LoginError::Malformed(_) => "give the token file or variable that the CI system provides",
             LoginError::GitHub(_) => "the job needs `permissions: { id-token: write }`",
-            LoginError::TokenUsed => "have the build server make a new token: start the job again",
+            LoginError::TokenUsed => "restart the job to get a new token from the CI system",
             LoginError::NotAccepted => {
                 "an administrator sees which (`quorate access issuer list`); docs/operations/jobs.md explains it"
             }

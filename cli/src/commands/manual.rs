@@ -6,11 +6,11 @@ use quorate_client::files::create_directory;
 
 use crate::error::{CliError, Exit};
 
-/// Write manual pages, one for each command
+/// Generate a man page for each command
 #[derive(Debug, clap::Args)]
 #[command(after_help = "  quorate manual --out ~/.local/share/man/man1")]
 pub(crate) struct Args {
-    /// Directory to write to
+    /// Output directory
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
 }

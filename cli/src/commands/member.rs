@@ -19,11 +19,12 @@ mod move_nodes;
 
 use change::{Change, wait_for};
 
-/// Show, add, replace and remove nodes
+/// List, add, replace and remove nodes
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-For operators: give an operator certificate with --cert and --cert-key (`quorate init` writes one to
-operator/). A change goes on if the command is interrupted; the same command waits for it again.
+These commands require the operator role. Pass an operator certificate with --cert and --cert-key
+(`quorate init` writes one to operator/). A membership change continues if the command is
+interrupted; run the same command again to resume waiting for it.
 
   quorate member list
   quorate member invite --authority cluster/authority --host ledger-4.example --out invitation
@@ -39,24 +40,24 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Show the nodes, how far each is behind, and the change in progress
+    /// List the nodes, their replication lag, and any membership change in progress
     List,
-    /// Make an invitation: a file with which one new node can join, once
+    /// Create a single-use invitation with which a new node can join
     Invite(invite::Args),
     /// Wait until an invited node has joined and caught up
     Add {
-        /// Id of the node
+        /// ID of the node
         #[arg(value_name = "NODE")]
         node: u64,
-        /// Then make it a member
+        /// Promote the node to a member once it has caught up
         #[arg(long)]
         promote: bool,
         #[command(flatten)]
         change: Change,
     },
-    /// Make a node that has caught up a member: it votes and cosigns
+    /// Promote a node that has caught up to a member, which votes and cosigns
     Promote {
-        /// Id of the node
+        /// ID of the node
         #[arg(value_name = "NODE")]
         node: u64,
         #[command(flatten)]
@@ -64,37 +65,37 @@ enum Command {
     },
     /// Remove a node permanently
     Remove {
-        /// Id of the node
+        /// ID of the node
         #[arg(value_name = "NODE")]
         node: u64,
         #[command(flatten)]
         change: Change,
     },
-    /// Replace a member, dead or alive, by a node that has caught up
+    /// Replace a running or failed member with a node that has caught up
     Replace {
-        /// Id of the member to remove
+        /// ID of the member to remove
         #[arg(value_name = "NODE")]
         node: u64,
-        /// Id of the node that takes its place
+        /// ID of the replacement node
         #[arg(long, value_name = "NODE")]
         by: u64,
         #[command(flatten)]
         change: Change,
     },
-    /// Record that nodes are reached at other addresses from now on
+    /// Change the addresses of nodes
     Move(move_nodes::Args),
     /// Transfer leadership to another node
     Transfer {
-        /// Id of the new leader [default: the most up-to-date voter]
+        /// ID of the new leader [default: the most up-to-date voter]
         #[arg(value_name = "NODE")]
         node: Option<u64>,
     },
-    /// Take a node out of service: it gives up leadership and reports that it is not ready
+    /// Take a node out of service, so that it gives up leadership and reports that it is not ready
     Drain {
-        /// Id of the node
+        /// ID of the node
         #[arg(value_name = "NODE")]
         node: u64,
-        /// Put it back into service (a restart does that too)
+        /// Return the node to service (restarting it has the same effect)
         #[arg(long)]
         undo: bool,
     },

@@ -9,8 +9,8 @@ use crate::output::Table;
 /// List the metrics that nodes and auditors of this release export
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-It asks no cluster. The values are at /metrics on the HTTP port of each node, for Prometheus;
-`quorate top` shows a running cluster.")]
+This command does not contact a cluster. Each node serves the metric values in Prometheus format at
+/metrics on its HTTP port. To watch a running cluster, use `quorate top`.")]
 pub(crate) struct Args {}
 
 /// The document `metrics`.

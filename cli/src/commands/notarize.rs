@@ -20,10 +20,12 @@ pub(super) const LISTED: usize = 20;
 /// Record artifacts as trusted: files, directories, commits, images, packages
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Artifacts are hashed on this machine. Only their hash, name and size are recorded, and what you say
-about them. All are hashed before anything is written. Components of an SBOM that have a record keep
-it, so sbom://FILE never makes one trusted again. Notarizing any other untrusted artifact lifts the
-untrust with a warning, unless the ledger requires --retrust (`quorate notary settings`).
+Artifacts are hashed locally, and all of them are hashed before anything is written. Only their
+hash, name and size are recorded, along with any metadata that you supply.
+
+SBOM components that already have a record keep it, so sbom://FILE never restores trust in a
+component. Notarizing any other untrusted artifact makes it trusted again and prints a warning,
+unless the ledger requires --retrust (see `quorate notary settings`).
 
   quorate notarize release.tar.gz --attr build=4711 --signer build@example.org
   quorate notarize dist/ --receipt-dir receipts/
@@ -40,15 +42,15 @@ pub(crate) struct Args {
     #[command(flatten)]
     record: RecordArgs,
 
-    /// Keep this SBOM (CycloneDX, SPDX) in the ledger with the artifacts, for `authenticate --components`
+    /// Attach this SBOM (CycloneDX, SPDX) to the artifacts in the ledger, for use by `authenticate --components`
     #[arg(long, value_name = "FILE")]
     sbom: Option<PathBuf>,
 
-    /// Save a receipt for each artifact here, as SHA256.tlog-proof
+    /// Save a receipt for each artifact in this directory, as SHA256.tlog-proof
     #[arg(long, value_name = "DIR")]
     receipt_dir: Option<PathBuf>,
 
-    /// Trust the artifacts again if they are untrusted
+    /// Trust the artifacts again if they are currently untrusted
     #[arg(long)]
     retrust: bool,
 }

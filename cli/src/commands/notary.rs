@@ -21,8 +21,9 @@ pub(crate) struct Args {
 enum Command {
     /// Show or change how the ledger treats untrusted artifacts
     #[command(after_help = "\
-Clients enforce the setting, to prevent accidents such as a build that runs again. It does not
-restrict a principal who may write to the ledger, and earlier releases ignore it.
+Clients enforce this setting to prevent accidents, such as a repeated build restoring trust in an
+artifact. It does not restrict a principal with write access to the ledger, and earlier releases
+ignore it.
 
   quorate notary settings --ledger builds
   quorate notary settings --ledger builds --retrust explicit")]
@@ -31,15 +32,15 @@ restrict a principal who may write to the ledger, and earlier releases ignore it
         #[arg(long, value_name = "POLICY")]
         retrust: Option<Retrust>,
     },
-    /// Make untrusts that earlier releases wrote count under all identities of their artifacts
+    /// Apply untrust records written by earlier releases to all identities of their artifacts
     #[command(after_help = "\
-Reads the ledger's log and adds the missing alias entries. It changes no record, and can be
-interrupted and repeated. Run it after an upgrade, and again when the last client is upgraded.
-`quorate doctor` reports when it is due.
+Reads the ledger's log and adds the missing alias entries. The migration does not modify any record,
+and is safe to interrupt and repeat. Run it after an upgrade, and again after the last client has
+been upgraded. `quorate doctor` reports when a migration is needed.
 
   quorate notary migrate --ledger builds")]
     Migrate {
-        /// Only list the artifacts that need it
+        /// List the artifacts that need migration, without writing anything
         #[arg(long)]
         dry_run: bool,
     },
@@ -47,9 +48,9 @@ interrupted and repeated. Run it after an upgrade, and again when the last clien
 
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
 enum Retrust {
-    /// It is recorded as trusted, with a warning (the default)
+    /// Record the artifact as trusted and print a warning (the default)
     Warn,
-    /// The command fails, and writes nothing
+    /// Fail without writing anything
     Explicit,
 }
 

@@ -9,12 +9,12 @@ use crate::output::Table;
 
 const MIB: u64 = 1 << 20;
 
-/// Estimate the disk, memory and network that a load needs
+/// Estimate the disk, memory and network capacity needed for a workload
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Calculated from measurements on 2 cores (README.md; docs/operations/README.md, \"Sizing\"): disk,
-memory and network of each node, and how many machines. Nothing is ever deleted, so the disks fill
-up over time: --days says how long they must last.
+Estimates the disk, memory and network needs of each node, and the number of machines, from
+measurements on 2 CPU cores (see \"Sizing\" in docs/operations/README.md). Ledgers are append-only,
+so disk usage grows over time. Use --days to set how long the disks must last.
 
   quorate plan --entries-per-second 200 --value-bytes 1024 --days 365
   quorate plan --entries-per-second 20 --value-bytes 300 --days 1825 --nodes 5 --keys 1000000 -o json")]
@@ -23,19 +23,19 @@ pub(crate) struct Args {
     #[arg(long, value_name = "N")]
     entries_per_second: u64,
 
-    /// Average length of a value, bytes
+    /// Average value size, in bytes
     #[arg(long, value_name = "N")]
     value_bytes: u64,
 
-    /// Average length of a key, bytes
+    /// Average key size, in bytes
     #[arg(long, value_name = "N", default_value_t = 32)]
     key_bytes: u64,
 
-    /// How many days the disks must last
+    /// Number of days that the disks must last
     #[arg(long, value_name = "N")]
     days: u64,
 
-    /// Number of different keys at the end [default: one for each entry]
+    /// Number of distinct keys at the end of that period [default: one per entry]
     #[arg(long, value_name = "N")]
     keys: Option<u64>,
 

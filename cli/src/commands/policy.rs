@@ -24,23 +24,23 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Show the policy in use and what it guarantees
+    /// Show the current trust policy and what it guarantees
     Show,
-    /// Print or save the policy of one ledger (--ledger), with a fingerprint to read out
+    /// Print or save the trust policy of one ledger (--ledger), with a fingerprint for out-of-band comparison
     #[command(after_help = "\
-If the policy in use does not list the ledger, the log's key is read from the registry in the ledger
-_system, and verified. Whoever gets the file should compare the fingerprint by another way than the
-file came, such as by phone.
+If the current policy does not list the ledger, the log's key is read from the registry in the
+_system ledger and verified. The recipient of the file should confirm its fingerprint over a
+separate channel, such as by phone.
 
   quorate policy export --out default.policy
   quorate policy export --ledger builds --out builds.policy")]
     Export {
-        /// Save it to a file
+        /// Save the policy to this file
         #[arg(long, value_name = "FILE")]
         out: Option<PathBuf>,
 
-        /// Ask the cluster for the cosigners now in force, and verify each change since; without it, those of the policy in
-        /// use are printed, offline
+        /// Fetch the current cosigners from the cluster and verify each membership change; by default, the cosigners of the
+        /// existing policy are printed offline
         #[arg(long)]
         follow: bool,
     },

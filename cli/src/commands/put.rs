@@ -14,7 +14,7 @@ use crate::session::online;
 /// Write a value
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-The value is an argument, a file, or with `-` what stdin holds.
+Pass the value as an argument, read it from a file with --file, or use `-` to read it from stdin.
 
   quorate put greeting 'hello, world'
   quorate put config --file app.toml --content-type application/toml --if-absent
@@ -23,7 +23,7 @@ pub(crate) struct Args {
     #[command(flatten)]
     key: KeyArgs,
 
-    /// The value, or - for stdin
+    /// Value to write, or - for stdin
     #[arg(
         value_name = "VALUE",
         required_unless_present = "file",
@@ -40,11 +40,11 @@ pub(crate) struct Args {
     #[arg(long, value_name = "TYPE")]
     content_type: Option<String>,
 
-    /// Attribute of the value; may be repeated
+    /// Attribute to store with the value; may be repeated
     #[arg(long, value_name = "NAME=VALUE", value_parser = parse_attribute)]
     attr: Vec<(String, String)>,
 
-    /// Let the value expire after this time, by this machine's clock
+    /// Expire the value after this duration, measured by this machine's clock
     #[arg(long, value_name = "DURATION", value_parser = parse_nonzero_duration)]
     expires_in: Option<Duration>,
 

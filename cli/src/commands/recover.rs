@@ -19,31 +19,33 @@ use crate::process::block_on;
 /// How long to wait for the nodes of the old cluster to answer.
 const ANSWER_WITHIN: Duration = Duration::from_secs(3);
 
-/// Make a new cluster from the nodes that survived the loss of a quorum
+/// Create a new cluster from the nodes that survived a loss of quorum
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-The last resort: only when so many nodes are permanently lost that the others cannot elect a leader,
-and after a look at the latest backup (`quorate backup restore`). It takes the survivor whose Raft
-log is the longest, with all its entries; what only the lost nodes acknowledged after that is gone.
-The new cluster has its own id, origin and keys, and a document in _system, under lineage/,
-permanently says all this. Clients need the policies in OUT/client.
+Recovery is a last resort. Use it only when so many nodes are permanently lost that the rest cannot
+elect a leader, and consider restoring the latest backup first (`quorate backup restore`).
 
-The survivors' folders are read and not changed. It refuses a node that is running, and a cluster of
-which a majority still answers. Keep the old folders, and never start the old nodes again.
-docs/operations/quorum-loss.md explains each step.
+The new cluster takes all entries from the survivor with the longest Raft log. Later writes that
+only the lost nodes acknowledged are lost. The cluster has its own ID, origin and keys, and a system
+record under lineage/ in _system permanently documents the recovery. Clients need the new policies
+in OUT/client.
+
+The survivors' directories are not modified. The command refuses to run if a survivor is running or
+if a majority of the cluster still responds. Keep the old directories, and never start the old nodes
+again. docs/operations/quorum-loss.md explains each step.
 
   quorate recover --from node-1/quorate.toml --out recovered --i-understand ledger.example/prod \\
     --node 1=ledger-1.example --node 2=ledger-4.example --node 3=ledger-5.example")]
 pub(crate) struct Args {
-    /// Configuration of a survivor, in its folder; repeat it for every node that is left
+    /// Configuration file of a surviving node, in its node directory; repeat for every survivor
     #[arg(long = "from", value_name = "FILE", required = true)]
     survivors: Vec<PathBuf>,
 
-    /// Folder to make the new cluster in: empty or missing
+    /// Output directory for the new cluster; must be empty or not exist
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
 
-    /// Name of the lost cluster, as confirmation [default: asked for on a terminal]
+    /// Name of the lost cluster, as confirmation [default: prompt on the terminal]
     #[arg(long, value_name = "NAME")]
     i_understand: Option<String>,
 
@@ -96,11 +98,11 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
 /// Asks for the name of the lost cluster.
 fn confirm_loss(given: Option<&str>, name: &str) -> Result<(), CliError> {
     let warning = format!(
-        "This makes a new cluster from what is left of {name}. What only the lost nodes acknowledged is gone, and the old \
-         cluster must never be started again.\nType the name of the cluster"
+        "This creates a new cluster from the surviving nodes of {name}. Writes that only the lost nodes acknowledged are \
+         lost, and the old cluster must never be started again.\nType the name of the cluster"
     );
     let consequence = format!(
-        "this makes a new cluster from what is left of {name}; the old one cannot be used again after that"
+        "this creates a new cluster from the surviving nodes of {name}; the old cluster cannot be used afterwards"
     );
     confirm(given, name, &warning, &consequence)
 }
@@ -128,7 +130,7 @@ fn refuse_living_cluster(survivor: &Survivor) -> Result<(), CliError> {
     }
     let (answering, all) = (alive.len(), survivor.cluster.members.len());
     Err(CliError::usage(
-        format!("{answering} of {all} nodes answer ({}): the quorum is not lost", alive.join(", ")),
+        format!("{answering} of {all} nodes respond ({}): the quorum is not lost", alive.join(", ")),
         "`quorate status` shows their state; replace the lost nodes instead (`quorate member replace`)",
     ))
 }

@@ -16,29 +16,29 @@ const MAX_PAGE: u32 = 1_000;
 /// List keys and their values
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Lists all keys unless a prefix or a range is given. The list is proven complete. Deleted and expired
-keys are not shown.
+Lists all keys unless a prefix or a range is given. The list is proven to be complete. Deleted and
+expired keys are not shown.
 
   quorate scan --prefix builds/
   quorate scan --first a --end b --reverse --limit 10
   quorate scan --at 17                          as of log index 17")]
 pub(crate) struct Args {
-    /// Only keys that begin with this
+    /// List only keys with this prefix
     #[arg(long, value_name = "PREFIX", conflicts_with_all = ["first", "end"])]
     prefix: Option<String>,
 
-    /// Only this key and those after it
+    /// Start of the key range (inclusive)
     #[arg(long, value_name = "KEY")]
     first: Option<String>,
 
-    /// Only keys before this one
+    /// End of the key range (exclusive)
     #[arg(long, value_name = "KEY")]
     end: Option<String>,
 
     #[command(flatten)]
     key_as: KeyAs,
 
-    /// Start with the last key
+    /// List keys in descending order
     #[arg(long)]
     reverse: bool,
 
@@ -46,7 +46,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     limit: Option<u32>,
 
-    /// Answer as of this log index
+    /// Read as of this log index
     #[arg(long, value_name = "INDEX")]
     at: Option<u64>,
 

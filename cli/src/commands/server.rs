@@ -22,18 +22,20 @@ use logging::Logging;
 /// Run one node of a cluster
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-All settings are in the configuration file, which `quorate init` and `quorate dev` write. SIGINT or
-SIGTERM stops the node cleanly; a second signal stops it at once. SIGHUP makes it look for new
-certificates at once, which it otherwise does every half minute, and read [log] and [quota] again:
-so these change without a restart. The log goes to stderr.
+All settings are in the configuration file, which `quorate init` or `quorate dev` generates. The
+node logs to stderr.
+
+SIGINT or SIGTERM shuts the node down gracefully, and a second signal stops it immediately. SIGHUP
+reloads the certificates, which are otherwise checked every 30 seconds, and the [log] and [quota]
+settings, without a restart.
 
   quorate server --config node-1/quorate.toml")]
 pub(crate) struct Args {
-    /// Configuration of the node
+    /// Configuration file of the node
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
 
-    /// Stop when standard input ends: for a parent process whose nodes must end with it
+    /// Stop when standard input is closed, so that the node exits with its parent process
     #[arg(long, hide = true)]
     until_stdin_closes: bool,
 }

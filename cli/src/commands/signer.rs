@@ -15,8 +15,8 @@ use crate::process::{StopSignal, block_on};
 /// Keep a node's cosigner key in a PKCS#11 token
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-The node never sees the key or the PIN: it asks for each signature on a socket, with the ssh-agent
-protocol. The token must know Ed25519. All steps: docs/operations/signer.md.
+The node never sees the key or the PIN. It requests each signature over a socket, using the
+ssh-agent protocol. The token must support Ed25519. docs/operations/signer.md explains each step.
 
   export QUORATE_PKCS11_MODULE=/usr/lib/softhsm/libsofthsm2.so QUORATE_PKCS11_TOKEN=quorate
   export QUORATE_PKCS11_PIN_FILE=pin
@@ -29,20 +29,20 @@ pub(crate) struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Command {
-    /// Make a key in the token, for a node that will join; print its public key
+    /// Generate a key in the token for a node that will join, and print its public key
     Generate(TokenArgs),
-    /// Copy the key of a node into the token; print its public key
+    /// Copy a node's key into the token, and print its public key
     Import {
-        /// The node's cosigner.key; it is left as it is
+        /// The node's cosigner.key file, which is not modified
         file: PathBuf,
         #[command(flatten)]
         token: TokenArgs,
     },
     /// Print the public key of the key in the token
     PublicKey(TokenArgs),
-    /// Sign for a node, until SIGINT or SIGTERM
+    /// Serve signing requests from a node until SIGINT or SIGTERM
     Serve {
-        /// Socket to make; this user and its group can have anything signed there
+        /// Socket to create; the current user and its group can use it to sign any data
         #[arg(long, value_name = "PATH")]
         socket: PathBuf,
         #[command(flatten)]
@@ -53,7 +53,7 @@ enum Command {
 /// Where the key is.
 #[derive(Debug, Clone, clap::Args)]
 struct TokenArgs {
-    /// The PKCS#11 library of the token's maker
+    /// PKCS#11 library supplied by the token's vendor
     #[arg(long, env = "QUORATE_PKCS11_MODULE", value_name = "FILE")]
     module: PathBuf,
 
@@ -61,7 +61,7 @@ struct TokenArgs {
     #[arg(long, env = "QUORATE_PKCS11_TOKEN", value_name = "LABEL")]
     token: String,
 
-    /// File with the user's PIN, mode 0600
+    /// File containing the user PIN (mode 0600)
     #[arg(long, env = "QUORATE_PKCS11_PIN_FILE", value_name = "FILE")]
     pin_file: PathBuf,
 

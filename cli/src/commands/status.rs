@@ -28,8 +28,9 @@ use replica::{KeptEvidence, Replica};
 /// Show each replica's state and roots side by side
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Exit code 0 if a majority of the replicas is well, follows one leader and shows one history; 3 if
-there is no such majority; 10 if their histories differ.")]
+Exits with code 0 if a majority of the replicas are healthy, follow the same leader and have the
+same history. Exits with code 3 if there is no such majority, or 10 if the replicas' histories
+differ.")]
 pub(crate) struct Args {}
 
 /// The document `status`. What the replicas report is unverified; `proven_log_root` and `distrust` are verified.
@@ -210,10 +211,10 @@ fn judge(status: &Document, health: &ClusterHealth) -> (Exit, String) {
         return (Exit::Unverified, message);
     }
     if !health.has_majority() {
-        return (Exit::Unavailable, format!("{well} of {all} replicas are well: not a majority"));
+        return (Exit::Unavailable, format!("{well} of {all} replicas are healthy: not a majority"));
     }
     let Some(leader) = &status.leader else {
-        let message = format!("{well} of {all} replicas are well, but no majority follows one leader");
+        let message = format!("{well} of {all} replicas are healthy, but no majority follows one leader");
         return (Exit::Unavailable, message);
     };
     let roots = match (status.roots, &status.compared_size) {
@@ -221,7 +222,7 @@ fn judge(status: &Document, health: &ClusterHealth) -> (Exit, String) {
         ("equal", None) => "they report equal roots (not proven)".to_owned(),
         _ => "no two are at the same size, so their roots cannot be compared".to_owned(),
     };
-    (Exit::Done, format!("{well} of {all} replicas are well, node {leader} leads, {roots}"))
+    (Exit::Done, format!("{well} of {all} replicas are healthy, node {leader} leads, {roots}"))
 }
 
 const fn advice(exit: Exit) -> &'static str {
@@ -229,9 +230,7 @@ const fn advice(exit: Exit) -> &'static str {
         Exit::Unverified => {
             "stop relying on this cluster until it is explained; compare `quorate checkpoint --endpoints URL` of each replica"
         }
-        _ => {
-            "look at the log of each node that is not well; a majority of the nodes elects a leader within seconds"
-        }
+        _ => "check the log of each unhealthy node; a majority of the nodes elects a leader within seconds",
     }
 }
 
@@ -294,9 +293,7 @@ fn all_notes(status: &Document) -> String {
         ));
     }
     if status.closed == Some(false) {
-        notes.push_str(
-            "open to everybody who reaches the client ports (`quorate access close` changes that)\n",
-        );
+        notes.push_str("access control is disabled (`quorate access close` enables it)");
     }
     if let Some(file) = &status.evidence {
         notes.push_str(&format!("evidence: {}\n", text::line(file)));

@@ -27,11 +27,11 @@ pub(crate) struct Args {
     #[arg(long, value_name = "KEY")]
     request: Option<String>,
 
-    /// Author of the request, if it was not you
+    /// Author of the request, if it was sent by another principal
     #[arg(long, value_name = "NAME", requires = "request")]
     author: Option<String>,
 
-    /// Save the receipt: a file that proves the transaction offline
+    /// Save a receipt, which proves the transaction offline, to this file
     #[arg(long, value_name = "FILE")]
     receipt: Option<PathBuf>,
 }

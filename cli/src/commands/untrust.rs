@@ -11,11 +11,12 @@ use crate::session::online;
 /// Record that artifacts must no longer be relied on
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Appends a record; the artifacts and their earlier records stay as they are, and so do name and
-metadata. It works for artifacts that were never notarized, too. The status counts however the
-artifact is named later: another file with the same bytes, another spelling of a package URL, or
-another digest of an image. Deleting the record does not lift an untrust; `quorate notarize
---retrust` does.")]
+Appends a record with the new status. The artifacts, their earlier records, their names and their
+metadata are unchanged. The artifacts do not need to have been notarized.
+
+The status applies however the artifact is identified later: as another file with the same content,
+another spelling of a package URL, or another digest of an image. Deleting the record does not
+restore trust; use `quorate notarize --retrust` for that.")]
 pub(crate) struct Args {
     #[command(flatten)]
     artifacts: ArtifactArgs,

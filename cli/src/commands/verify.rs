@@ -17,39 +17,39 @@ use crate::output::json::{Artifact, Bytes, Checkpoint, Item};
 use crate::output::{Table, notary, text, time};
 use crate::session::{Session, online};
 
-/// Verify a receipt, offline
+/// Verify a receipt offline
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Needs only a trust policy: no cluster and no trust store. Only --old-policy asks the cluster. With an
-artifact, the receipt must be about it. Exit code 10 if verification fails, 4 if the artifact is
-recorded as not trusted.
+Verification requires only a trust policy, not a cluster or a trust store. The cluster is contacted
+only with --old-policy. If an artifact is given, the receipt must cover it. Exits with code 10 if
+verification fails, or 4 if the artifact is recorded as not trusted.
 
   quorate verify --receipt now.tlog-proof --policy default.policy
   quorate verify app.rpm --receipt app.tlog-proof --policy default.policy
   quorate verify --receipt absent.tlog-proof --key greeting
   quorate verify --receipt old.tlog-proof --old-policy old.policy")]
 pub(crate) struct Args {
-    /// Artifact that the receipt must be about: a file, git://PATH@REV, or hash:HEX
+    /// Artifact that the receipt must cover: a file, git://PATH@REV, or hash:HEX
     #[arg(value_name = "ARTIFACT")]
     artifact: Option<OsString>,
 
-    /// The receipt (.tlog-proof)
+    /// Receipt file (.tlog-proof)
     #[arg(long, value_name = "FILE")]
     receipt: PathBuf,
 
-    /// Key that the receipt must be about: shows its value, or that it had none
+    /// Key that the receipt must cover; shows the key's value or its absence
     #[arg(long, value_name = "KEY")]
     key: Option<String>,
 
     #[command(flatten)]
     key_as: KeyAs,
 
-    /// Require that the author signed the transaction with the key of this id; may be repeated, and one is enough
+    /// Require that the author signed the transaction using the key with this ID; may be repeated to accept any of several keys
     #[arg(long, value_name = "KEY_ID", value_delimiter = ',', value_parser = parse_key_id)]
     signed_by: Vec<Hash>,
 
-    /// Policy of the old cluster, for a receipt from before a restore or recovery: the present cluster proves that it
-    /// continues the old one; may be repeated
+    /// Policy of the old cluster, for a receipt issued before a restore or recovery; the current cluster must prove that it
+    /// continues the old history. May be repeated
     #[arg(long, value_name = "FILE", value_delimiter = ',')]
     old_policy: Vec<PathBuf>,
 }

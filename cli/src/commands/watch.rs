@@ -11,29 +11,30 @@ use crate::output::{text, time};
 use crate::process::StopSignal;
 use crate::session::{Session, online};
 
-/// Follow the transactions of a ledger
+/// Stream the transactions of a ledger
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Shows each transaction once, in log order, as soon as a quorum has signed a checkpoint that covers
-it. That none is missing is proven, with --prefix too. If a node fails, another one takes over. With
--o json, each transaction is one line, and its field `next` is the --from that continues after it.
+Shows each transaction once, in log order, as soon as a certified checkpoint covers it. The stream
+is proven to be complete, even with --prefix. If a node fails, the command continues with another
+node. With -o json, each transaction is printed on one line, and its `next` field is the --from
+value that resumes after it.
 
   quorate watch                                 from now on
   quorate watch --from 0 --prefix builds/       everything so far, then from now on
   quorate watch --from 0 --limit 10 -o json     the first ten")]
 pub(crate) struct Args {
-    /// Log index to start at [default: the present end of the log]
+    /// Log index to start at [default: the current end of the log]
     #[arg(long, value_name = "INDEX")]
     from: Option<u64>,
 
-    /// Only transactions that write or delete a key with this prefix
+    /// Show only transactions that write or delete a key with this prefix
     #[arg(long, value_name = "PREFIX", default_value = "")]
     prefix: String,
 
     #[command(flatten)]
     key_as: KeyAs,
 
-    /// Leave out the values
+    /// Omit the values
     #[arg(long)]
     keys_only: bool,
 

@@ -40,8 +40,8 @@ impl From<Error> for CliError {
                     text::thousands(recorded),
                     text::count(total, "artifact")
                 ),
-                next: "run the same command again once the cause is gone; artifacts that are already \
-                       recorded get one more record, which does no harm"
+                next: "fix the cause and run the same command again; artifacts that are already recorded get a second record, \
+                       which is harmless"
                     .to_owned(),
                 source: Box::new((*source).into()),
             },
@@ -82,7 +82,7 @@ fn source_error(error: &SourceError) -> CliError {
         }
         SourceError::SpecialFileInDirectory(_) => "leave it out with --exclude",
         SourceError::EmptyDirectory(_) => "check the path",
-        SourceError::EmptySbom(_) => "check what the tool that wrote it has looked at",
+        SourceError::EmptySbom(_) => "check what the tool that generated it scanned",
         SourceError::Sbom { .. } => {
             "give CycloneDX as JSON or XML, or SPDX as JSON, YAML or tag-value; it may be inside an attestation"
         }
@@ -166,7 +166,7 @@ fn image_error(error: &ImageError) -> CliError {
              `docker save` or `podman save` wrote; oci://PATH:TAG takes one image of a layout",
         ),
         ImageError::Corrupt { .. } => {
-            CliError::unverified(error, "do not run it; get it again from where it came from")
+            CliError::unverified(error, "do not run it; fetch it again from its source")
         }
     }
 }

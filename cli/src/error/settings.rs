@@ -48,7 +48,7 @@ impl From<ContextError> for CliError {
                 usage("correct the file, or move it away and use `quorate dev` or flags")
             }
             ContextError::Unknown { known, .. } if known.is_empty() => {
-                usage("`quorate dev` makes one, and `quorate context add` saves one")
+                usage("`quorate dev` creates one, and `quorate context add` saves one")
             }
             ContextError::Unknown { .. } => usage("`quorate context list` lists them"),
             ContextError::InvalidName(_) => usage("choose a name such as prod"),
@@ -68,11 +68,11 @@ impl From<ContextError> for CliError {
             ),
             ContextError::IncompleteCertificate => Self::usage(
                 "--cert and --cert-key go together, and one of them is missing",
-                "`quorate init` and `quorate dev` write both to the folder operator",
+                "`quorate init` and `quorate dev` write both to the operator directory",
             ),
             ContextError::ApiKey { .. } => usage(
-                "copy the whole text that `quorate access add` printed; an administrator makes a new key with \
-                 `quorate access key`",
+                "copy the whole text that `quorate access add` printed; an administrator can create a new key with `quorate \
+                 access key`",
             ),
             ContextError::NoPolicy => usage(
                 "give --policy FILE (or QUORATE_POLICY, or a context): `quorate init` and `quorate dev` write one, and \

@@ -69,17 +69,18 @@ fn message(notice: &Notice) -> String {
             repository.display()
         ),
         Notice::UnversionedPackage(url) => format!("{url} does not stand for all versions: add @VERSION"),
-        Notice::UnusedExclude(pattern) => format!(
-            "--exclude '{pattern}' left nothing out: no file or folder that was found has this name or path"
-        ),
+        Notice::UnusedExclude(pattern) => {
+            format!("--exclude '{pattern}' left nothing out: no file or directory has this name or path")
+        }
         Notice::NotExcluded(path) => format!(
-            "{} is not left out: it was named itself, perhaps by the shell for a *; --exclude applies below directories",
+            "{} is not left out: it was given as an argument, perhaps by shell expansion of a *; --exclude applies only \
+             inside directories",
             path.display()
         ),
         Notice::Skipped(skipped) => skipped.to_string(),
         Notice::EmptySbom(path) => format!("the SBOM {} lists no component", path.display()),
         Notice::ComponentsKept(count) => {
-            format!("recorded before, and left so: {}", text::count(*count, "component"))
+            format!("already recorded, and left unchanged: {}", text::count(*count, "component"))
         }
         Notice::ComponentNotTrusted { component, verdict } => format!(
             "{} stays {}; `quorate notarize hash:{} --retrust` trusts it again",

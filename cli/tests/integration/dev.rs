@@ -136,7 +136,8 @@ fn a_killed_node_is_reported_comes_back_and_all_end_together() {
     let (restart, https) = (dev.node(2, "restart_command"), [0, 1].map(|node| dev.node(node, "http")));
     let (code, errors) = dev.end("-INT");
     assert_eq!(code, Some(0), "{errors}");
-    for words in ["node 2 ", "signal 9", "started again in 2 s", "node 2 runs again", "exit code 0", &restart]
+    for words in
+        ["node 2 ", "signal 9", "started again in 2 s", "node 2 is running again", "exit code 0", &restart]
     {
         assert!(errors.contains(words), "{words} is not in: {errors}");
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 pub enum DurationError {
     #[error("{0:?} is not a duration: write 500ms, 10s, 5m, 12h, 30d or 1h30m")]
     Invalid(String),
-    #[error("it must be longer than nothing")]
+    #[error("the duration must be greater than zero")]
     Zero,
 }
 

@@ -30,7 +30,7 @@ pub enum ContextError {
     Encode(#[source] toml::ser::Error),
     #[error("there is no context {name:?}{}", list_known(known))]
     Unknown { name: String, known: Vec<String> },
-    #[error("{0:?} is no name for a context: it must be one word")]
+    #[error("{0:?} is not a valid context name: it must be one word")]
     InvalidName(String),
     #[error("there is already a context {0}, with other settings")]
     Exists(String),
@@ -45,7 +45,7 @@ pub enum ContextError {
     /// `from` names the file or variable. The key itself is never part of the error.
     #[error("{from}: {source}")]
     ApiKey { from: String, source: ApiKeyError },
-    #[error("there is no trust policy, so no answer can be verified")]
+    #[error("there is no trust policy, so no response can be verified")]
     NoPolicy,
     #[error("the path of the trust policy is empty")]
     EmptyPolicyPath,

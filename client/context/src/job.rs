@@ -44,7 +44,7 @@ pub enum LoginError {
     Client(#[from] Error),
     #[error(transparent)]
     Malformed(#[from] TokenError),
-    #[error("GitHub makes no token for this job: {0}")]
+    #[error("GitHub did not issue a token for this job: {0}")]
     GitHub(#[from] GitHubError),
     #[error("the token is tied to another key: it was used before, in another place")]
     TokenUsed,

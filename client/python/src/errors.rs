@@ -130,5 +130,5 @@ fn raise(py: Python<'_>, class: &str, message: &str, fields: &Bound<'_, PyDict>)
 /// Seconds as Python gives them.
 pub(crate) fn seconds(seconds: f64) -> PyResult<Duration> {
     Duration::try_from_secs_f64(seconds)
-        .map_err(|error| PyValueError::new_err(format!("{seconds} s is no length of time: {error}")))
+        .map_err(|error| PyValueError::new_err(format!("{seconds} s is not a valid duration: {error}")))
 }

@@ -45,8 +45,8 @@ pub enum Distrust {
     /// The answer is from another cluster.
     #[error(
         "it is signed by the cluster {got}, and the policy is that of {wanted}. If {got} was restored or recovered from \
-         {wanted}, get its policy from whoever runs it; `quorate verify --old-policy` then proves that an old receipt \
-         is in its history"
+         {wanted}, get its policy from its administrator; `quorate verify --old-policy` then proves that an old receipt is in \
+         its history"
     )]
     OtherCluster {
         /// The origin of the cluster in the policy.

@@ -34,7 +34,7 @@ export function check(context: Context): Child {
   })
   if (given) showText(given)
   return [
-    heading('Check an artifact', 'Who vouches for it, and since when? Your browser verifies the answer.'),
+    heading('Check an artifact', 'See who vouches for an artifact, and since when. Your browser verifies the result.'),
     dropZone(context.signal, (files) => {
       text.value = ''
       show(null, (context) => checkFiles(context, files))
@@ -79,7 +79,8 @@ function dropZone(signal: AbortSignal, take: (files: File[]) => void): HTMLEleme
 }
 
 async function checkHash({ ledger, relay }: Context, hash: string, subject: Child, caveat?: Child): Promise<HTMLElement> {
-  if (!relay) throw new QuorateError('input', 'this page asks no cluster: choose the file together with its receipt')
+  if (!relay)
+    throw new QuorateError('input', 'this page is not connected to a cluster: choose the file together with its receipt')
   return verdictCard(ledger.name, await ledger.check(hash), subject, caveat)
 }
 
@@ -124,7 +125,7 @@ async function isReceipt(file: File): Promise<boolean> {
     .slice(0, 128)
     .text()
     .catch(() => {
-      throw new QuorateError('input', `cannot read ${file.name}: if it is a folder, check it with \`quorate authenticate\``)
+      throw new QuorateError('input', `cannot read ${file.name}: if it is a directory, check it with \`quorate authenticate\``)
     })
   // Also after a byte order mark, and in UTF-16.
   return file.size <= MAX_RECEIPT && beginning.replace(/[^!-~]/g, '').startsWith(RECEIPT)

@@ -38,10 +38,10 @@ function showLie(error: QuorateError, config: Config): void {
   const relayed = config.source !== 'user' && ' The node that relayed it may have changed it on the way.'
   const element = card(
     'bad',
-    `${replicaName(replica)} (${hostOf(replica)}) gave a false answer`,
+    `${replicaName(replica)} (${hostOf(replica)}) returned a false response`,
     sentence(message),
     muted(
-      'That answer was refused. Tell whoever runs the cluster.',
+      'The response was rejected. Report this to the cluster’s administrator.',
       !evidence && relayed,
       isUnmetPolicy(error) && ' If nodes were replaced, your policy may be out of date.',
     ),

@@ -51,12 +51,12 @@ export function card(tone: Tone, title: Child, ...body: Child[]): HTMLElement {
 
 const FAILURES: Record<ErrorKind, [Tone, title: string, advice?: string]> = {
   unverified: ['bad', 'Verification failed', 'Do not rely on it. It was forged or damaged, or your policy is out of date.'],
-  policy: ['warn', 'The policy does not fit', 'You can give another one under Trust.'],
-  stale: ['warn', 'The answer is too old'],
+  policy: ['warn', 'The policy does not match', 'You can choose another policy under Trust.'],
+  stale: ['warn', 'The response is too old'],
   denied: ['plain', 'You may not read this', 'Choose another ledger, or see under Trust how to sign in.'],
   'not found': ['plain', 'Not found'],
   input: ['warn', 'This cannot be used'],
-  unavailable: ['plain', 'No answer', 'Nothing is proven either way. Try again in a moment.'],
+  unavailable: ['plain', 'No response', 'Nothing is proven either way. Try again in a moment.'],
 }
 
 /** A message in the style of the command line, as a sentence. */

@@ -12,7 +12,10 @@ export function search({ ledger, params, signal }: Context): Child {
   const day = (name: string, after = 0) => (given(name) ? new Date(Date.parse(given(name)) + after) : undefined)
   const query = { name: given('name'), author: given('author'), since: day('from'), until: day('to', DAY_MS) }
   return [
-    heading('Search artifacts', 'Each hit is proven, with its status now. A search cannot prove that none is missing.'),
+    heading(
+      'Search artifacts',
+      'Each result and its current status are proven. A search cannot prove that no result is missing.',
+    ),
     form(
       (values) => go(ledger.name, 'search', values),
       field('Name contains', input('name')),

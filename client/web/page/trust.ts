@@ -27,7 +27,7 @@ const POLICY_BYTES = (1 << 20) + 1
 
 /** For the top of every view. */
 export function source({ config, hasOwnPolicy }: App): string {
-  if (config.source === 'node') return `Node ${config.node} served this page, so what it shows rests on that node.`
+  if (config.source === 'node') return `Node ${config.node} served this page, so the results depend on trusting that node.`
   const from = config.source === 'user' ? 'your own machine' : location.host || 'a file'
   const policy = hasOwnPolicy ? 'the policy that you chose' : config.source === 'user' ? 'your policy' : 'its owner’s policy'
   return `This page came from ${from} and verifies the nodes with ${policy}.`
@@ -49,12 +49,12 @@ function section(title: string, body: (act: (work: () => Promise<unknown>) => vo
 
 export function trust(app: App): Child {
   const warning = p(
-    'A node that lies could serve a page that lies, whatever the policy. To believe no node, run ',
+    'A compromised node could serve a modified page, whatever the policy. To avoid trusting any node, run ',
     code('quorate console'),
     ' on your machine, or get this page from the ledger’s owner.',
   )
   return [
-    heading('Trust', 'An answer is as good as this page and its policy.'),
+    heading('Trust', 'Results are only as trustworthy as this page and its policy.'),
     app.config.source === 'node' && h('section', { class: 'card' }, h('h2', {}, 'This page'), warning),
     policy(app),
     app.relay && signIn(app),
@@ -62,7 +62,7 @@ export function trust(app: App): Child {
 }
 
 async function keepPolicy(files: File[]): Promise<void> {
-  if (!policyStorage) throw new QuorateError('input', 'this browser lets the page store nothing: allow site data for it')
+  if (!policyStorage) throw new QuorateError('input', 'this browser blocks storage for the page: allow site data for it')
   const policy = await Promise.all(files.map(async (file) => new Uint8Array(await file.slice(0, POLICY_BYTES).arrayBuffer())))
   policyStorage.setItem(OWN_POLICY, (await Client.create({ policy })).policy.text)
 }
@@ -97,7 +97,7 @@ function signIn({ config: { source, principal }, relay }: App): HTMLElement {
     if (source !== 'user') {
       return [
         p(
-          'You see what is public. This page never asks for a key: a node that got it could act in your name. To read more, sign in on your own machine:',
+          'You can see public data only. This page never asks for a key, because a node that received it could impersonate you. To read more, sign in on your own machine:',
         ),
         h('pre', {}, 'quorate login\nquorate console'),
       ]
@@ -110,7 +110,7 @@ function signIn({ config: { source, principal }, relay }: App): HTMLElement {
           ? 'You are signed out, and see what is public.'
           : principal
             ? ['You are signed in as ', name(principal), '.']
-            : 'You read with the rights of the command that serves this page.',
+            : 'You read with the permissions of the command that serves this page.',
       ),
       form(
         ({ secret }) => send(secret),

@@ -88,7 +88,7 @@ export class QuorateBadge extends HTMLElement {
     const isAllowed = allows('author', transaction?.author) && allows('signed-by', transaction?.signedBy)
     const what =
       transaction && status !== 'unknown'
-        ? `Recorded as ${status} by ${transaction.author ?? 'somebody'} on ${transaction.time.toLocaleDateString()}`
+        ? `Recorded as ${status} by ${transaction.author ?? 'an unknown author'} on ${transaction.time.toLocaleDateString()}`
         : 'No record'
     const why = `${what} in ${checkpoint.origin}; this browser verified ${checkpoint.cosigners.length} signatures.`
     return [status === 'trusted' && !isAllowed ? 'other-author' : status, why]

@@ -38,7 +38,7 @@ export class Client {
     const { session } = this
     const { cluster, ledger } = session.verifier.offline<{ cluster: string; ledger: string }>({ ask: 'origin' }, receipt)
     if (cluster !== this.policy.cluster) {
-      throw new QuorateError('policy', `the receipt is of the cluster ${cluster}, and the policy of ${this.policy.cluster}`)
+      throw new QuorateError('policy', `the receipt is for the cluster ${cluster}, but the policy is for ${this.policy.cluster}`)
     }
     const keys = key === undefined ? [] : [toBase64(key)]
     const verify = async (nodes: Policy): Promise<Receipt> => {

@@ -71,7 +71,7 @@ export async function compare(session: Session, ledger: string): Promise<Compari
   judge(session, replicas, size, majority)
 
   for (const node of policy.nodes.filter((node) => !replicas.some((view) => view.node === node))) {
-    const error = new QuorateError('unavailable', 'the relay does not know where it is')
+    const error = new QuorateError('unavailable', 'the relay does not know its address')
     replicas.push({ endpoint: '', node, standing: 'silent', status: null, checkpoint: null, error })
   }
   replicas.sort((a, b) => (a.node ?? Infinity) - (b.node ?? Infinity))

@@ -31,7 +31,7 @@ export class Relay {
 
   async fetch(path: string, body?: BodyInit, timeout = TIMEOUT_MS): Promise<Uint8Array> {
     const unreachable = (error: Error) => {
-      const why = error.name === 'TypeError' ? 'cannot be reached, or does not allow this site' : 'brought no answer in time'
+      const why = error.name === 'TypeError' ? 'cannot be reached, or does not allow this site' : 'did not respond in time'
       throw new QuorateError('unavailable', `${this.base.origin} ${why}`)
     }
     const response = await fetch(new URL(path, this.base), {

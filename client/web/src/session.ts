@@ -49,7 +49,7 @@ export class Session {
   }
 
   get relay(): Relay {
-    if (!this.connection) throw new QuorateError('unavailable', 'no relay is set, so the ledger cannot be asked')
+    if (!this.connection) throw new QuorateError('unavailable', 'no relay is set, so the ledger cannot be queried')
     return this.connection
   }
 

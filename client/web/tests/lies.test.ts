@@ -56,7 +56,7 @@ for (const [lie, [view, truth]] of Object.entries(LIES)) {
       await go(page, view)
       await says(page, truth)
       const named = (await page.locator('#lies .bad h2').allInnerTexts()).map((title) => title.replace(/.*\(/, '('))
-      assert.deepEqual(named, lie === 'none' ? [] : [`(${address}) gave a false answer`])
+      assert.deepEqual(named, lie === 'none' ? [] : [`(${address}) returned a false response`])
     })
   })
 }

@@ -48,7 +48,7 @@ async function status(base: string, to: string, headers: Record<string, string> 
 
 test('a node shows what is public, says that it has to be believed, and asks for no key', () =>
   visit(new URL(plain.url).origin, async (page) => {
-    await says(page, /Node 3 served this page, so what it shows rests on that node/, '#source')
+    await says(page, /Node 3 served this page, so the results depend on trusting that node/, '#source')
     await choose(page, 'app.tar.gz')
     await says(page, /^Trusted.*ledger packages/s, '#results')
     await follow(page, 'Cluster')
@@ -156,7 +156,7 @@ test('the reader’s own policy counts in place of the node’s', () =>
     await leaving(page, () => choose(page, 'other/client/default.policy'))
     await follow(page, 'Check')
     await choose(page, 'app.tlog-proof')
-    await says(page, /The policy does not fit/)
+    await says(page, /The policy does not match/)
     await follow(page, 'Trust')
     await leaving(page, () => choose(page, 'all.policy'))
     await says(page, /Given by\s+You.*3 signatures/s)

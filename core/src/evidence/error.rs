@@ -15,7 +15,7 @@ pub enum EvidenceError {
         reason: String,
     },
     /// Another version of the format.
-    #[error("the evidence has version {got}; this program reads version 1")]
+    #[error("the evidence has version {got}; this release reads version 1")]
     Version {
         /// The version it has.
         got: u64,

@@ -83,7 +83,7 @@ impl std::fmt::Debug for Invitation {
 /// Why an invitation cannot be made or used.
 #[derive(Debug, thiserror::Error)]
 pub enum InvitationError {
-    #[error("this is no invitation: {0}; `quorate member invite` makes one")]
+    #[error("this is not a valid invitation: {0}; `quorate member invite` creates one")]
     Malformed(String),
     /// A certificate could not be made.
     #[error(transparent)]
@@ -138,7 +138,8 @@ impl Invitation {
         };
         let invitation: Self = toml::from_str(&text).map_err(|error| malformed(&error.message()))?;
         if invitation.format != FORMAT {
-            let words = format!("its format is {}, but this program knows only {FORMAT}", invitation.format);
+            let words =
+                format!("its format is {}, but this release supports only {FORMAT}", invitation.format);
             return Err(malformed(&words));
         }
         invitation.cluster()?;

@@ -266,7 +266,7 @@ pub enum LogFormat {
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
     /// The file is missing or cannot be read.
-    #[error("cannot read the configuration {path}: {source}; `quorate init` makes one")]
+    #[error("cannot read the configuration {path}: {source}; `quorate init` creates one")]
     Unreadable { path: PathBuf, source: std::io::Error },
     /// The content of the file is not valid.
     #[error("configuration {path}: {problem}")]

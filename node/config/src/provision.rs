@@ -65,7 +65,7 @@ pub struct NodePlan {
 /// Why files could not be created.
 #[derive(Debug, thiserror::Error)]
 pub enum ProvisionError {
-    #[error("{0} already holds a cluster: choose another folder, or move this one away")]
+    #[error("{0} already holds a cluster: choose another directory, or move this one away")]
     Occupied(PathBuf),
     #[error("{0}")]
     Plan(String),

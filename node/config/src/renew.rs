@@ -70,7 +70,7 @@ pub enum RenewError {
     )]
     NoNames(PathBuf),
     #[error(
-        "{} is no operator's certificate, or cannot be read: `quorate certificates operator` makes a new one",
+        "{} is not an operator certificate, or cannot be read: `quorate certificates operator` issues a new one",
         .0.display()
     )]
     NotAnOperator(PathBuf),

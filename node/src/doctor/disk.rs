@@ -43,13 +43,13 @@ const KINDS: [Kind; 13] = [
         magic: 0x6573_5546,
         name: "FUSE",
         verdict: Verdict::Warn,
-        why: "a program is between this node and the disk: whether a sync reaches the disk depends on it",
+        why: "it is a user-space file system: whether a sync reaches the disk depends on its driver",
     },
     Kind {
         magic: 0x0102_1994,
         name: "tmpfs",
         verdict: Verdict::Fail,
-        why: "it is in memory: everything this node promised is lost when the machine restarts",
+        why: "it is in memory: all of this node's data is lost when the machine restarts",
     },
     Kind { magic: 0x8584_58F6, name: "ramfs", verdict: Verdict::Fail, why: "it is in memory" },
     Kind { magic: 0x9123_683E, name: "btrfs", verdict: Verdict::Warn, why: COPY_ON_WRITE },
@@ -59,7 +59,7 @@ const KINDS: [Kind; 13] = [
         magic: 0x794C_7630,
         name: "overlayfs",
         verdict: Verdict::Fail,
-        why: "it is the layer of a container, and is lost with it: mount a volume there",
+        why: "it is a container's writable layer, which is lost with the container: mount a volume there",
     },
 ];
 
@@ -73,7 +73,7 @@ pub(super) fn examine(config: &NodeConfig, clock: &Clock) -> Vec<Finding> {
                 let magic = u64::try_from(stat.f_type).unwrap_or_default() & 0xFFFF_FFFF;
                 found.push(file_system(&place, magic));
             }
-            Err(error) => found.push(Finding::warn("file system", &place, error, "look at the mount")),
+            Err(error) => found.push(Finding::warn("file system", &place, error, "check the mount")),
         }
         if let Ok(stat) = rustix::fs::statvfs(&dir) {
             let bytes = stat.f_bavail.saturating_mul(stat.f_frsize);

@@ -19,7 +19,7 @@ pub(super) async fn examine(config: &NodeConfig, cluster: &Cluster) -> Vec<Findi
     let listen = &config.listen;
     let mut found = Vec::new();
     let running = is_running(listen.http).await;
-    let state = if running { "this node runs" } else { "this node does not run" };
+    let state = if running { "this node is running" } else { "this node is not running" };
     found.push(Finding::ok("process", listen.http.to_string(), state));
     for (name, address) in
         [("client port", listen.client), ("peer port", listen.peer), ("HTTP port", listen.http)]
@@ -51,7 +51,7 @@ async fn answers(name: &'static str, address: SocketAddr) -> Finding {
             Finding::fail(name, address.to_string(), format!("it accepts no connections: {error}"), next)
         }
         Err(_) => {
-            Finding::fail(name, address.to_string(), "it does not answer", "check the log of this node")
+            Finding::fail(name, address.to_string(), "it does not respond", "check the log of this node")
         }
     }
 }
@@ -60,7 +60,7 @@ fn is_free(name: &'static str, address: SocketAddr) -> Finding {
     match TcpListener::bind(address) {
         Ok(_) => Finding::ok(name, address.to_string(), "it is free"),
         Err(error) => {
-            let next = format!("`ss -ltnp 'sport = :{}'` shows which program uses it", address.port());
+            let next = format!("`ss -ltnp 'sport = :{}'` shows which process uses it", address.port());
             Finding::fail(name, address.to_string(), error, next)
         }
     }

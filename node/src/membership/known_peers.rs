@@ -42,7 +42,7 @@ pub(crate) enum Stranger {
     RemovalPending(NodeId),
     #[error("the invitation for node {0} expired unused: create a new one with `quorate member invite`")]
     InvitationExpired(NodeId),
-    #[error("node {0} is no node of this cluster: `quorate member list` shows them")]
+    #[error("node {0} is not a node of this cluster: `quorate member list` lists the nodes")]
     Unknown(NodeId),
 }
 

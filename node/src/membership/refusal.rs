@@ -12,7 +12,8 @@ use crate::{
 #[derive(Debug, thiserror::Error)]
 pub enum Refusal {
     #[error(
-        "node {0} is no node of this cluster and never was: `quorate member list` shows them; `quorate member invite` makes one"
+        "node {0} is not a node of this cluster and never was: `quorate member list` lists the nodes; `quorate member invite` \
+         invites a new one"
     )]
     Unknown(NodeId),
     #[error(
@@ -26,8 +27,8 @@ pub enum Refusal {
     #[error("{0}")]
     State(String),
     #[error(
-        "epoch {expected} was expected, and epoch {found} is in force: somebody else changed the \
-         members; look at `quorate member list`, then decide again"
+        "epoch {expected} was expected, but epoch {found} is in force: the membership was changed concurrently; check \
+         `quorate member list` before you retry"
     )]
     Epoch { expected: u64, found: u64 },
     #[error(
@@ -53,8 +54,8 @@ pub enum Refusal {
     #[error("the reason has {bytes} bytes, but only {most} are allowed: shorten it")]
     ReasonTooLong { bytes: usize, most: usize },
     #[error(
-        "the freeze of ledger {ledger} was expected at revision {expected}, but is at {found}: somebody else \
-         froze or thawed it; look at `quorate ledger show {ledger}`, then decide again"
+        "the freeze of ledger {ledger} was expected at revision {expected}, but is at {found}: it was frozen or thawed \
+         concurrently; check `quorate ledger show {ledger}` before you retry"
     )]
     Freeze { ledger: LedgerName, expected: u64, found: u64 },
     /// The rules of `_system` forbid it.

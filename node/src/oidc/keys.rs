@@ -32,7 +32,7 @@ pub(crate) enum KeyError {
     Form(String),
     #[error("the issuer {issuer} did not sign this token")]
     Signature { issuer: String },
-    #[error("the issuer {issuer} has no key {key:?}, with which this token says to be signed")]
+    #[error("the issuer {issuer} has no key {key:?}, which this token names as its signing key")]
     Unknown { issuer: String, key: String },
     /// Perhaps later, or from another node.
     #[error("the keys of the issuer {issuer} cannot be read: {problem}")]

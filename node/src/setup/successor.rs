@@ -99,8 +99,8 @@ pub(super) fn make(
 pub(super) fn check_plan(plan: &Plan, out: &Path) -> Result<(), ContinueError> {
     if !plan.data_dir.is_relative() {
         return Err(ContinueError::Plan(format!(
-            "data_dir: {} is absolute, but the data of each node is created in its folder: \
-             give a relative path, and move the data afterwards",
+            "data_dir: {} is absolute, but the data of each node is created in its node directory: give a relative path, and \
+             move the data afterwards",
             plan.data_dir.display()
         )));
     }

@@ -171,7 +171,7 @@ impl Stage {
         let (evidence, named) = evidence.map_or((None, Vec::new()), |(kind, named)| (Some(kind), named));
         let said = story(error);
         // Which address it came from says nothing here.
-        let said = said.split_once(" is not believed: ").map_or(said.as_str(), |(_, why)| why).to_owned();
+        let said = said.split_once(" failed verification: ").map_or(said.as_str(), |(_, why)| why).to_owned();
         Row { lie, said, evidence, named }
     }
 }

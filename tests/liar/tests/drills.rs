@@ -149,7 +149,7 @@ async fn a_stolen_cosigner_key_is_found_out_and_counts_for_nothing() {
     let liar = stage.lie_with(Lie::RemovedCosigner, &[stage.config(2), former]);
     let deceived = stage.deceived(&liar, "followed").ledger("default");
     let refused = deceived.get("k", ReadOptions::new()).await.unwrap_err();
-    assert!(refused.is_untrusted() && refused.to_string().contains("not believed"), "{refused}");
+    assert!(refused.is_untrusted() && refused.to_string().contains("failed verification"), "{refused}");
 }
 
 /// What the victim itself signed for this checkpoint.

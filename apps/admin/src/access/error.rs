@@ -8,11 +8,11 @@ pub enum AccessError {
     Client(#[from] quorate_client::Error),
     #[error("the cluster does not keep the change")]
     NotApplied,
-    #[error("nobody is called {0}")]
+    #[error("there is no principal named {0}")]
     UnknownPrincipal(String),
     #[error("there is already a {0}")]
     PrincipalExists(String),
-    #[error("nobody called {0} may do anything")]
+    #[error("{0} has no roles")]
     NoGrants(String),
     #[error("{0} does not have this role there")]
     UnknownGrant(String),

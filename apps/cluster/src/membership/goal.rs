@@ -73,7 +73,7 @@ impl Goal {
     fn missing(self, members: &Members) -> Result<Option<String>, WaitError> {
         if members.leader != members.node_id {
             // A node that does not lead may give an old answer.
-            return Ok(Some("no leader answers".to_owned()));
+            return Ok(Some("no leader responds".to_owned()));
         }
         let rest = || (!members.change.is_empty()).then(|| members.change.clone());
         let find = |id: u64| members.members.iter().find(|member| member.node_id == id);
@@ -102,19 +102,21 @@ fn caught_up(id: u64, member: Option<&MemberInfo>, members: &Members) -> Result<
         state => return Err(WaitError::Departed { node: id, state: state.to_owned() }),
     }
     Ok(match (member.behind, member.silent_ms) {
-        (_, None) => Some(format!("node {id} is registered and has not answered yet: is it started?")),
+        (_, None) => {
+            Some(format!("node {id} is registered but has not responded yet: check that it is running"))
+        }
         (Some(behind), Some(silent)) if behind <= CLOSE && silent < 3_000 => None,
         (behind, Some(silent)) if silent < 3_000 => {
             Some(format!("node {id} has yet to apply {} entries", behind.unwrap_or_default()))
         }
-        (_, Some(silent)) => Some(format!("node {id} has not answered for {} s", silent / 1_000)),
+        (_, Some(silent)) => Some(format!("node {id} has not responded for {} s", silent / 1_000)),
     })
 }
 
 fn reached(id: u64, member: Option<&MemberInfo>, members: &Members) -> Option<String> {
     let answers = member.and_then(|member| member.silent_ms).is_some_and(|silent| silent < 3_000);
     (id != members.leader && !answers)
-        .then(|| format!("node {id} does not answer at its new address yet: is it started there?"))
+        .then(|| format!("node {id} does not respond at its new address yet: check that it is running there"))
 }
 
 fn promoted(id: u64, member: Option<&MemberInfo>) -> Option<String> {
@@ -149,7 +151,7 @@ mod tests {
         assert!(Goal::Removed(4).missing(&with(member(4, "leaving", false))).unwrap().is_some());
         assert!(Goal::Removed(4).missing(&with(member(4, "removed", false))).unwrap().is_none());
         let here = |silent_ms| with(MemberInfo { silent_ms, ..member(4, "member", true) });
-        assert!(Goal::Reached(4).missing(&here(Some(9_000))).unwrap().unwrap().contains("started there?"));
+        assert!(Goal::Reached(4).missing(&here(Some(9_000))).unwrap().unwrap().contains("running there"));
         assert!(Goal::Reached(4).missing(&here(Some(20))).unwrap().is_none());
         let replaced = Goal::Replaced { old: 3, new: 4 };
         let mut both = with(member(4, "member", true));
@@ -161,14 +163,14 @@ mod tests {
     fn who_waits_for_a_node_hears_what_it_lacks() {
         let goal = Goal::CaughtUp(4);
         let said = |member: MemberInfo| goal.missing(&with(member)).unwrap().unwrap_or_default();
-        assert!(said(member(4, "joining", false)).contains("is it started?"));
+        assert!(said(member(4, "joining", false)).contains("check that it is running"));
         let near = MemberInfo { silent_ms: Some(20), ..member(4, "joining", false) };
         assert!(said(MemberInfo { behind: Some(5_000), ..near.clone() }).contains("5000 entries"));
         assert_eq!(said(MemberInfo { behind: Some(7), ..near.clone() }), "");
         let away = MemberInfo { silent_ms: Some(9_000), behind: Some(7), ..near };
         assert!(said(away).contains("9 s"));
         let elected = Members { leader: 0, node_id: 3, ..with(member(4, "member", true)) };
-        assert_eq!(goal.missing(&elected).unwrap().unwrap(), "no leader answers");
+        assert_eq!(goal.missing(&elected).unwrap().unwrap(), "no leader responds");
         assert!(goal.missing(&Members::default()).unwrap_err().to_string().contains("no open invitation"));
         assert!(goal.missing(&with(member(4, "removed", false))).is_err());
         let invitations = vec![quorate_client::InvitationInfo { node_id: 4, expires_at: 1 }];

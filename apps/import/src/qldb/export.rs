@@ -61,7 +61,7 @@ impl Export {
             let message = format!("there is no file named STRAND.FIRST-LAST.ion in or below {location}");
             return Err(Error::rejected(
                 message,
-                "give the folder or prefix that the journal was exported to",
+                "give the directory or prefix that the journal was exported to",
             ));
         }
         let export = Self { storage, files };

@@ -111,5 +111,5 @@ pub(super) fn line_feeds(text: &[u8]) -> usize {
 
 pub(super) fn copy_failed(error: io::Error) -> Error {
     let message = format!("cannot keep a copy of the file in {}: {error}", std::env::temp_dir().display());
-    Error::rejected(message, "set TMPDIR to a folder that has room for it")
+    Error::rejected(message, "set TMPDIR to a directory with enough free space")
 }

@@ -96,7 +96,7 @@ impl Assessment {
         let verdict = self.verdict.require_author(author, &[required]);
         if verdict != self.verdict {
             self.verdict = verdict;
-            self.reason = format!("written by {}, not by {required}", author.unwrap_or("somebody unknown"));
+            self.reason = format!("written by {}, not by {required}", author.unwrap_or("an unknown signer"));
         }
     }
 }

@@ -17,25 +17,27 @@ const SHOWN: usize = 30;
 pub(super) async fn close(session: &Session, yes: bool) -> Result<Access, CliError> {
     let now = session.client.list_access().await?;
     if now.closed {
-        session.output.hint("the cluster is closed already");
+        session.output.hint("access control is already enabled");
         return Ok(now);
     }
     for warning in shut_out(&Lockout::preview(&session.client, &now, clock::now()).await) {
         session.output.warn(&warning);
     }
     if !yes && !confirmed(session.output)? {
-        return Err(CliError::usage("nothing was changed", "--yes closes the cluster without asking"));
+        return Err(CliError::usage("nothing was changed", "--yes enables access control without asking"));
     }
     let closed = set_closed(&session.client, true).await?;
-    session
-        .output
-        .hint("the cluster is closed: it serves only those whom it knows; `quorate access open` undoes it");
+    session.output.hint(
+        "access control is enabled: only known principals are served; `quorate access open` disables it",
+    );
     Ok(closed)
 }
 
 pub(super) async fn open(session: &Session) -> Result<Access, CliError> {
     let opened = set_closed(&session.client, false).await?;
-    session.output.warn("everybody who reaches the client ports may now read and write every ledger");
+    session.output.warn(
+        "access control is disabled: any client that can reach the cluster can read and write every ledger",
+    );
     Ok(opened)
 }
 
@@ -44,20 +46,20 @@ fn shut_out(lockout: &Lockout) -> Vec<String> {
     let callers = &lockout.callers;
     let row = |UnnamedCaller { address, calls, last_call }: &UnnamedCaller| {
         let last = time::rfc3339_secs(Micros::new(*last_call).as_secs());
-        format!("{address} would be shut out: {calls} calls without a known key, the last one at {last}")
+        format!("{address} would lose access: {calls} calls without a known key, the last one at {last}")
     };
     let mut lines: Vec<String> = callers.iter().take(SHOWN).map(row).collect();
     if callers.len() > SHOWN {
         lines.push(format!("and {} more addresses", callers.len() - SHOWN));
     }
     lines.extend(lockout.principals.iter().map(|name| {
-        format!("{name} would be shut out: it has a key and no role (`quorate access grant {name}`)")
+        format!("{name} would lose access: it has a key but no role (`quorate access grant {name}`)")
     }));
     lines.extend(
         lockout
             .unreachable
             .iter()
-            .map(|(endpoint, error)| format!("{endpoint} does not say who called it: {error}")),
+            .map(|(endpoint, error)| format!("{endpoint} did not report its callers: {error}")),
     );
     lines
 }
@@ -67,8 +69,10 @@ fn confirmed(output: Output) -> Result<bool, CliError> {
         return Ok(false);
     }
     let failed = CliError::io("read from", "stdin");
-    let asked =
-        write!(io::stderr(), "Each node remembers callers since it started. Close the cluster? [y/N] ");
+    let asked = write!(
+        io::stderr(),
+        "Each node reports only the callers since its last start. Enable access control? [y/N] "
+    );
     let mut line = String::new();
     asked.and_then(|()| io::stdin().lock().read_line(&mut line)).map_err(failed)?;
     Ok(["y", "yes"].contains(&line.trim().to_ascii_lowercase().as_str()))

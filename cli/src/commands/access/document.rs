@@ -120,13 +120,15 @@ pub(super) fn table(document: &Document) -> String {
         }
     }
     let mode = match document.closed {
-        true => "closed: the cluster serves only those whom it knows",
-        false => "open: everybody who reaches the client ports may read and write every ledger",
+        true => "access control enabled: only known principals are served",
+        false => {
+            "access control disabled: any client that can reach the cluster can read and write every ledger"
+        }
     };
     let keys = keys.to_string();
     let gap = if keys.is_empty() { "" } else { "\n" };
     text::lines(&format!(
-        "{mode}\n\n{grants}{gap}{keys}\n{OPERATOR} is who has an operator certificate, and {ANONYMOUS} is everybody\n"
+        "{mode}\n\n{grants}{gap}{keys}\n{OPERATOR} is any holder of an operator certificate, and {ANONYMOUS} is any client\n"
     ))
 }
 
@@ -171,7 +173,7 @@ mod tests {
     fn people_see_who_may_do_what() {
         let text = table(&Document::of(&access()));
         for line in [
-            "closed: the cluster",
+            "access control enabled: only known principals",
             "ci    writer on ledger builds, keys app/*",
             "ci    operator on the cluster",
             "old   nothing",

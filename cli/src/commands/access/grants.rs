@@ -12,28 +12,28 @@ use crate::session::Session;
 /// A role, and where it holds. The ledger is the global `--ledger`.
 #[derive(Debug, clap::Args)]
 pub(super) struct GrantArgs {
-    /// Role
+    /// Role to grant
     #[arg(long, value_name = "ROLE", value_parser = PossibleValuesParser::new(Role::ALL.map(|(_, name)| name)))]
     role: String,
-    /// Only keys of the ledger that begin with this: for writers and erasers
+    /// Restrict the writer or eraser role to keys with this prefix
     #[arg(long, value_name = "PREFIX", default_value = "", hide_default_value = true)]
     prefix: String,
 }
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Open subscriptions end within a second or two, on every node that hears a leader.
+Active subscriptions end within one or two seconds on every node that is in contact with a leader.
 
   quorate access revoke ci --role reader --ledger builds
   quorate access revoke ci --key 3f9a01bc
   quorate access revoke ci --all")]
 pub(super) struct RevokeArgs {
-    /// Name
+    /// Name of the principal
     #[arg(value_name = "NAME")]
     name: String,
     #[command(flatten)]
     what: Revoked,
-    /// The role with this --prefix only
+    /// Revoke only the grant that has this prefix
     #[arg(long, value_name = "PREFIX", requires = "role")]
     prefix: Option<String>,
 }
@@ -42,13 +42,13 @@ pub(super) struct RevokeArgs {
 #[derive(Debug, clap::Args)]
 #[group(required = true, multiple = false)]
 struct Revoked {
-    /// This role, on --ledger
+    /// Revoke this role on the ledger given by --ledger
     #[arg(long, value_name = "ROLE", value_parser = PossibleValuesParser::new(Role::ALL.map(|(_, name)| name)))]
     role: Option<String>,
-    /// The key with this id (`access list`), or with the only one that begins so
+    /// Revoke the key with this ID or unique ID prefix (see `access list`)
     #[arg(long, value_name = "ID")]
     key: Option<String>,
-    /// All roles and all keys
+    /// Revoke all roles and all keys
     #[arg(long)]
     all: bool,
 }
@@ -65,14 +65,14 @@ fn grant_of(global: &Global, role: &str, prefix: &str) -> Result<Grant, CliError
     let ledger = match &global.ledger {
         Some(ledger) if named.is_of_cluster() => {
             return Err(CliError::usage(
-                format!("the role {role} is for the whole cluster, and not for ledger {ledger}"),
+                format!("the role {role} applies to the whole cluster, not to ledger {ledger}"),
                 "leave out --ledger (or QUORATE_LEDGER)",
             ));
         }
         None if !named.is_of_cluster() => {
             return Err(CliError::usage(
-                format!("--ledger is missing: on which ledger is it {role}?"),
-                "give --ledger NAME, --ledger 'team-*' for all whose names begin so, or --ledger '*' for all",
+                format!("--ledger is missing: the role {role} applies to a ledger"),
+                "give --ledger NAME, --ledger 'team-*' for all ledgers with that prefix, or --ledger '*' for all ledgers",
             ));
         }
         ledger => ledger.clone().unwrap_or_default(),
@@ -88,7 +88,7 @@ fn grant_of(global: &Global, role: &str, prefix: &str) -> Result<Grant, CliError
 pub(super) async fn grant(session: &Session, name: &str, grant: &Grant) -> Result<Access, CliError> {
     let access = admin::grant(&session.client, name, grant).await?;
     if !admin::can_authenticate(&access, name) {
-        session.output.hint(&format!("{name} has no key yet: `quorate access key {name}` makes one"));
+        session.output.hint(&format!("{name} has no key yet: `quorate access key {name}` creates one"));
     }
     Ok(access)
 }

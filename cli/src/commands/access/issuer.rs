@@ -14,10 +14,11 @@ use crate::session::Session;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
-    /// Accept tokens of an identity provider (OpenID Connect), or add a rule to one that is accepted
+    /// Add an OpenID Connect identity provider, or add a rule to an existing one
     #[command(after_help = "\
-A token stands for the name of the first rule whose claims it makes all. A value is exact, or ends in
-`*`: end it with a separator before that, since `team/*` fits team/app, and `team*` fits team-x/app.
+A token maps to the principal of the first rule whose claims all match. A claim value is either
+exact or ends in the wildcard `*`. Put a separator before the wildcard: `team/*` matches team/app,
+whereas `team*` also matches team-x/app.
 
   quorate access issuer add github --url https://token.actions.githubusercontent.com \\
     --key-in-audience --name ci:app --claim repository=team/app --claim ref=refs/heads/main
@@ -25,14 +26,14 @@ A token stands for the name of the first rule whose claims it makes all. A value
     --name ci:app --claim project_path=team/app --claim ref_protected=true
   quorate access grant ci:app --role notary --ledger builds")]
     Add(AddArgs),
-    /// List the identity providers, and whom their tokens stand for
+    /// List identity providers and the principals to which their tokens map
     List,
-    /// Accept no more tokens of an identity provider; logins that it gave end within an hour
+    /// Remove an identity provider; its existing logins expire within an hour
     Remove {
         /// Name of the identity provider
         #[arg(value_name = "ISSUER")]
         issuer: String,
-        /// Only the rules that let somebody in under this name
+        /// Remove only the rules that map to this principal
         #[arg(long, value_name = "NAME")]
         name: Option<String>,
     },
@@ -40,29 +41,29 @@ A token stands for the name of the first rule whose claims it makes all. A value
 
 #[derive(Debug, Clone, clap::Args)]
 pub(super) struct AddArgs {
-    /// What the identity provider is called here
+    /// Name to give the identity provider in this cluster
     #[arg(value_name = "ISSUER")]
     issuer: String,
-    /// Its URL, as its tokens have it (claim iss). Required for a new one
+    /// Issuer URL, as it appears in the iss claim of its tokens; required for a new provider
     #[arg(long, value_name = "URL")]
     url: Option<String>,
-    /// For whom its tokens are made (claim aud). Give no two clusters the same [default: the cluster's origin]
+    /// Required audience (aud claim); use a different value for each cluster [default: the cluster's origin]
     #[arg(long, value_name = "TEXT")]
     audience: Option<String>,
-    /// Where its public keys are [default: where its metadata says]
+    /// URL of the provider's public keys [default: taken from the provider's metadata]
     #[arg(long, value_name = "URL")]
     keys_url: Option<String>,
-    /// File with its public keys (a JWK set), for nodes that cannot reach it
+    /// File containing the provider's public keys (a JWK set), for nodes that cannot reach the provider
     #[arg(long, value_name = "FILE", conflicts_with = "keys_url")]
     keys_file: Option<PathBuf>,
-    /// Its jobs choose the audience of their tokens, as with GitHub Actions: require that it names their key. Then nobody
-    /// without a name can write anything
+    /// Require the token's audience to name the job's key, so that unauthenticated clients cannot write anything. For providers
+    /// whose jobs choose the audience, such as GitHub Actions
     #[arg(long)]
     key_in_audience: bool,
-    /// Name that a token stands for if it makes all of the claims
+    /// Principal to which a token maps if it matches all of the claims
     #[arg(long, value_name = "NAME")]
     name: String,
-    /// Claim that a token must make; repeat it for several
+    /// Claim that a token must contain; may be repeated
     #[arg(long = "claim", value_name = "CLAIM=VALUE", required = true, value_parser = parse_claim)]
     claims: Vec<ClaimPattern>,
 }

@@ -19,19 +19,19 @@ use crate::session::Session;
 /// A key that the cluster is to know.
 #[derive(Debug, clap::Args)]
 pub(super) struct KeyArgs {
-    /// How long the key is valid, such as 90d [default: until it is revoked]
+    /// Lifetime of the key, such as 90d [default: valid until revoked]
     #[arg(long, value_name = "DURATION", value_parser = parse_nonzero_duration)]
     expires: Option<Duration>,
-    /// What the key is for; kept permanently, and shown by `access list`
+    /// Description of the key; stored permanently and shown by `access list`
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     note: String,
     /// Write the new key to this file (mode 0600) instead of stdout
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
-    /// Register the public key of this certificate (PEM), whoever issued it, instead of making an API key
+    /// Register the public key of this certificate (PEM), regardless of its issuer, instead of creating an API key
     #[arg(long, value_name = "FILE", conflicts_with = "out")]
     certificate: Option<PathBuf>,
-    /// Make it a signing key: each transaction is signed with it, and this name can no longer write unsigned
+    /// Create a signing key, which signs every transaction; the principal can then no longer write unsigned transactions
     #[arg(long)]
     sign: bool,
 }
@@ -103,10 +103,10 @@ fn tell(
     let until = expires_at.as_ref().map_or_else(String::new, |time| format!(" until {time}"));
     session.output.hint(&match secret {
         Some(_) => format!(
-            "whoever has this key is {principal}{until}; it is not shown again. `quorate login` keeps it on the machine that \
-             uses it, or set QUORATE_API_KEY_FILE there"
+            "this key authenticates as {principal}{until}; it is not shown again. Save it with `quorate login` on the machine \
+             that uses it, or set QUORATE_API_KEY_FILE there"
         ),
-        None => format!("whoever has the private key of this certificate is {principal}{until}"),
+        None => format!("the private key of this certificate authenticates as {principal}{until}"),
     });
     if args.sign {
         session.output.hint(&format!(

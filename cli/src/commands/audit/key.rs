@@ -10,7 +10,7 @@ use crate::error::{CliError, Exit};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
-    /// Folder for the state of the audit
+    /// Directory for the auditor's state
     #[arg(long, value_name = "DIR")]
     dir: PathBuf,
 

@@ -19,22 +19,23 @@ use crate::session::{Session, client_builder, online};
 /// Priority of a backup, as `nice` counts.
 const NICE: i32 = 10;
 
-/// Back up every ledger, or add what is new to an earlier backup
+/// Back up all ledgers, or update an earlier backup incrementally
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-The cluster stays online; the backup runs at low priority. Every entry is verified against a
-certified checkpoint before it is written. Run again with the same --to, it adds what is new; it
-refuses the backup of another cluster or of another history. If it is interrupted, the earlier
-backup is unchanged: run it again, and it goes on where it ended.
+The backup runs at low priority while the cluster stays online. Every entry is verified against a
+certified checkpoint before it is written. Running the command again with the same --to adds only
+new entries; a backup of another cluster or another history is rejected. An interrupted run leaves
+the earlier backup intact, and the next run resumes where it stopped.
 
   quorate backup create --to /backup/prod
   quorate backup create --to /backup/prod --replica 3
   quorate backup create --to s3://bucket/prod
 
-For S3-compatible storage, set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_DEFAULT_REGION; and
-AWS_ENDPOINT_URL if it is not Amazon's, with AWS_ALLOW_HTTP=true if that is http://.")]
+For S3-compatible storage, set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_DEFAULT_REGION. For
+providers other than Amazon, also set AWS_ENDPOINT_URL, and AWS_ALLOW_HTTP=true if that URL uses
+http://.")]
 pub(super) struct Args {
-    /// Where to write: a directory or s3://BUCKET/PREFIX; empty, or with a backup of this cluster
+    /// Destination: a directory or s3://BUCKET/PREFIX that is empty or holds an earlier backup of this cluster
     #[arg(long, value_name = "PLACE")]
     to: Location,
 
@@ -132,8 +133,8 @@ async fn client_of(global: &Global, session: &Session, node: u64) -> Result<Clie
     let found = status.iter().find(|(_, status)| status.as_ref().is_ok_and(|status| status.node_id == node));
     let Some((endpoint, _)) = found else {
         return Err(CliError::usage(
-            format!("node {node} does not answer, or is not among the endpoints"),
-            "`quorate status` shows which node answers where; --endpoints sets the endpoints",
+            format!("node {node} does not respond, or is not among the endpoints"),
+            "`quorate status` shows the address of each node; --endpoints sets the endpoints",
         ));
     };
     let settings = Context { endpoints: vec![endpoint.clone()], ..global.settings()? };

@@ -13,16 +13,16 @@ use crate::error::{CliError, Exit};
 /// Convert a backup to open formats: JSON lines, tiles and checkpoints
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Verifies the backup first. docs/formats.md describes the files, and core/examples/verify_export.rs
-verifies them without this program.
+The backup is verified first. docs/formats.md describes the exported files, and
+core/examples/verify_export.rs verifies them without the quorate binary.
 
   quorate backup export /backup/prod --out export --policy default.policy")]
 pub(super) struct ExportArgs {
-    /// Where the backup is: a directory or s3://BUCKET/PREFIX
+    /// Location of the backup: a directory or s3://BUCKET/PREFIX
     #[arg(value_name = "PLACE")]
     from: Location,
 
-    /// Directory to write to: empty or missing
+    /// Output directory; must be empty or not exist
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
 }
@@ -31,11 +31,11 @@ pub(super) struct ExportArgs {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "  quorate backup import export --to /backup/again")]
 pub(super) struct ImportArgs {
-    /// Directory of the export
+    /// Directory containing the export
     #[arg(value_name = "EXPORT")]
     export: PathBuf,
 
-    /// Where to write the backup: a directory or s3://BUCKET/PREFIX; empty or missing
+    /// Destination of the backup: a directory or s3://BUCKET/PREFIX; must be empty or not exist
     #[arg(long, value_name = "PLACE")]
     to: Location,
 }

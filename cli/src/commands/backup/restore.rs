@@ -14,28 +14,28 @@ use crate::clock;
 use crate::commands::init::next_steps;
 use crate::error::{CliError, Exit};
 
-/// Make a new cluster that continues the history in a backup
+/// Create a new cluster that continues the history in a backup
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Verifies the backup first. The new cluster has its own id, origin, keys and certificates, and every
-entry of the old one; a document in _system, under lineage/, permanently says what it continues.
-Never start the old cluster again: there would be two that continue one history. Clients need the
-policies in OUT/client.
+The backup is verified first. The new cluster contains every entry of the old one, but has its own
+ID, origin, keys and certificates. A system record under lineage/ in _system permanently identifies
+the history that it continues. Clients need the new policies in OUT/client. Never start the old
+cluster again, because two clusters would then continue the same history.
 
   quorate backup restore /backup/prod --out cluster --policy old.policy \\
     --node 1=ledger-1.example --node 2=ledger-2.example --node 3=ledger-3.example
 
-Old receipts can be proven to be part of the new history: see `quorate verify --old-policy`.")]
+To prove that an old receipt is part of the new history, use `quorate verify --old-policy`.")]
 pub(super) struct Args {
-    /// Where the backup is: a directory or s3://BUCKET/PREFIX
+    /// Location of the backup: a directory or s3://BUCKET/PREFIX
     #[arg(value_name = "PLACE")]
     from: Location,
 
-    /// Folder to make the new cluster in: empty or missing
+    /// Output directory for the new cluster; must be empty or not exist
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
 
-    /// Name of the new cluster [default: the name of the old one]
+    /// Name of the new cluster [default: the name of the old cluster]
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
 
@@ -97,7 +97,7 @@ pub(crate) fn refused(error: ContinueError) -> CliError {
         }
         error @ ContinueError::Import(_) => CliError::unverified(
             error,
-            "nothing was made; use another copy of the backup, and keep this one for examination",
+            "nothing was created; use another copy of the backup, and keep this one for examination",
         ),
         error => CliError::other(error),
     }
@@ -129,10 +129,10 @@ impl Continued {
         let Self { out, lineage_kind, cluster, previous, lineage, ledgers, .. } = self;
         let ledgers = ledgers.len();
         format!(
-            "{lineage_kind} in {out}: the cluster {cluster} continues {previous} ({ledgers} ledgers), and says so in _system \
-             under lineage/{lineage}\n\n{steps}\n\
-             Clients of {previous} do not trust it until they are given the policies in {out}/client. No key of {previous} \
-             is valid here: if that cluster was closed, `quorate access key NAME` makes new ones.\n"
+            "{lineage_kind} in {out}: the cluster {cluster} continues {previous} ({ledgers} ledgers), as recorded in _system \
+             under lineage/{lineage}\n\n{steps}\nClients of {previous} do not trust it until they are given the policies in \
+             {out}/client. No key of {previous} is valid here: if that cluster had access control enabled, create new keys \
+             with `quorate access key NAME`.\n"
         )
     }
 }

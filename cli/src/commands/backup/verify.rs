@@ -9,17 +9,17 @@ use crate::error::{CliError, Exit};
 use crate::output::json::Checkpoint;
 use crate::output::{Table, time};
 
-/// Verify a backup, offline
+/// Verify a backup offline
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Recomputes everything: file digests, log roots from the leaves, state roots from the operations, and
-values against their digests; all of it must match the cosigned checkpoints. Without --policy it
-uses the policy inside the backup, which shows that nothing was changed, but not who signed. Exit
-code 10 if verification fails, and 1 if there is no backup in that place.
+Recomputes the file digests, the log roots from the leaves, the state roots from the operations, and
+the digests of the values, and checks them against the cosigned checkpoints. Without --policy, the
+policy stored in the backup is used, which proves integrity but not who signed the backup. Exits
+with code 10 if verification fails, or 1 if the location holds no backup.
 
   quorate backup verify /backup/prod --policy default.policy")]
 pub(super) struct Args {
-    /// Where the backup is: a directory or s3://BUCKET/PREFIX
+    /// Location of the backup: a directory or s3://BUCKET/PREFIX
     #[arg(value_name = "PLACE")]
     from: Location,
 }

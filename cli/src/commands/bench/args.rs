@@ -27,7 +27,7 @@ const MAX_RUNS: usize = 32;
 #[command(after_help = "  quorate bench sweep --over-clients 1,4,16,64,256 --chart put.svg put --duration 5s
   quorate bench sweep --over-rates 500,1000,2000,4000 -o json verified-get --no-load")]
 pub(super) struct SweepArgs {
-    /// Run once for each of these numbers of clients
+    /// Run once for each of these client counts
     #[arg(
         long,
         value_name = "N,…",
@@ -54,44 +54,44 @@ pub(super) struct SweepArgs {
 pub(super) enum WorkloadArgs {
     /// Write values
     Put(PutArgs),
-    /// Read values from one node, without proofs
+    /// Read values from one node without proofs
     Get(GetArgs),
     /// Read values and verify their proofs
     VerifiedGet(GetArgs),
     /// Read and write the same keys
     Mixed(MixedArgs),
-    /// Read pages of neighbouring keys, proven complete
+    /// Read pages of adjacent keys, with completeness proofs
     Scan(ScanArgs),
 }
 
 /// Options of all workloads.
 #[derive(Debug, Clone, clap::Args)]
 pub(super) struct Load {
-    /// Number of concurrent calls; with --rate, the maximum [default: 64; with --rate 1000]
+    /// Number of concurrent requests; with --rate, the upper limit [default: 64, or 1000 with --rate]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     clients: Option<u32>,
 
-    /// Start this many operations per second, however slow the answers [default: each client waits for its answer]
+    /// Start this many operations per second, regardless of latency [default: each client waits for its response]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=MAX_RATE))]
     pub(super) rate: Option<u64>,
 
-    /// Connections to each node, shared by the clients
+    /// Number of connections to each node, shared by all clients
     #[arg(long, value_name = "N", default_value = "4", value_parser = clap::value_parser!(u32).range(1..))]
     pub(super) connections: u32,
 
-    /// Length of a value; values are random, so that they cannot be compressed
+    /// Value size; values are random and therefore incompressible
     #[arg(long, value_name = "BYTES", default_value = "256")]
     pub(super) value_bytes: usize,
 
-    /// Length of a key, including its prefix
+    /// Key size, including the prefix
     #[arg(long, value_name = "BYTES", default_value = "16")]
     pub(super) key_bytes: usize,
 
-    /// Order of new keys: random, or each after the one before
+    /// Order in which new keys are written
     #[arg(long, value_name = "ORDER", default_value = "random")]
     pub(super) order: Order,
 
-    /// How to choose among --keys: sequential, uniform, zipf or zipf:THETA [default: uniform; for put sequential]
+    /// Key distribution over --keys: sequential, uniform, zipf or zipf:THETA [default: uniform, or sequential for put]
     #[arg(long, value_name = "HOW")]
     distribution: Option<Distribution>,
 
@@ -99,11 +99,11 @@ pub(super) struct Load {
     #[arg(long, value_name = "PREFIX", default_value = "bench/")]
     pub(super) prefix: String,
 
-    /// How long to measure
+    /// Duration of the measurement
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = parse_nonzero_duration)]
     pub(super) duration: Duration,
 
-    /// How long to run before measuring
+    /// Duration of the warm-up before the measurement
     #[arg(long, value_name = "DURATION", default_value = "2s", value_parser = parse_duration)]
     pub(super) warm_up: Duration,
 }
@@ -113,24 +113,24 @@ pub(super) struct PutArgs {
     #[command(flatten)]
     load: Load,
 
-    /// Number of values that each transaction writes
+    /// Number of values written per transaction
     #[arg(long, value_name = "K", default_value = "1", value_parser = clap::value_parser!(u32).range(1..=4_096))]
     batch: u32,
 
-    /// Write only this many different keys, again and again [default: every key is new]
+    /// Overwrite a fixed set of this many keys [default: every write uses a new key]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     keys: Option<u64>,
 
-    /// Spread the calls over this many ledgers, named after --ledger with -1, -2 and so on; missing ones are created
-    /// [default: only --ledger]
+    /// Spread requests over this many ledgers, named after --ledger with the suffixes -1, -2 and so on; missing ledgers are
+    /// created [default: only --ledger]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=MAX_LEDGERS))]
     ledgers: Option<u32>,
 
-    /// When a write counts as done
+    /// Stage at which a write counts as complete
     #[arg(long, value_name = "WHEN", default_value = "certified")]
     wait: WaitFor,
 
-    /// Send concurrent transactions on one stream per connection, as the client library does; otherwise each is a call
+    /// Send concurrent transactions over one stream per connection, as the client library does, instead of one RPC each
     #[arg(long)]
     stream: bool,
 }
@@ -138,11 +138,11 @@ pub(super) struct PutArgs {
 /// The keys of workloads that read.
 #[derive(Debug, Clone, clap::Args)]
 pub(super) struct Loaded {
-    /// Number of different keys; they are written first
+    /// Number of distinct keys, which are loaded before the run
     #[arg(long, value_name = "N", default_value_t = DEFAULT_KEYS, value_parser = clap::value_parser!(u64).range(1..))]
     pub(super) keys: u64,
 
-    /// Do not write the keys first: an earlier run with the same options for keys and values has written them
+    /// Skip loading the keys, because an earlier run with the same key and value options has loaded them
     #[arg(long)]
     pub(super) no_load: bool,
 }
@@ -155,7 +155,7 @@ pub(super) struct GetArgs {
     #[command(flatten)]
     loaded: Loaded,
 
-    /// Let gets that begin at the same moment share a call, as the client library does; otherwise each is a call
+    /// Combine simultaneous reads into one RPC, as the client library does, instead of sending one RPC each
     #[arg(long)]
     share: bool,
 }
@@ -168,11 +168,11 @@ pub(super) struct MixedArgs {
     #[command(flatten)]
     loaded: Loaded,
 
-    /// Percentage of calls that are reads; they are verified, unless --no-verify is given
+    /// Percentage of requests that are reads; reads are verified unless --no-verify is given
     #[arg(long, value_name = "PERCENT", default_value = "90", value_parser = clap::value_parser!(u8).range(0..=100))]
     reads: u8,
 
-    /// When a write counts as done
+    /// Stage at which a write counts as complete
     #[arg(long, value_name = "WHEN", default_value = "certified")]
     wait: WaitFor,
 }
@@ -185,7 +185,7 @@ pub(super) struct ScanArgs {
     #[command(flatten)]
     loaded: Loaded,
 
-    /// Number of keys in a page, which starts at one of --keys
+    /// Number of keys per page; each page starts at one of the loaded keys
     #[arg(long, value_name = "N", default_value = "100", value_parser = clap::value_parser!(u32).range(1..=1_000))]
     page: u32,
 }

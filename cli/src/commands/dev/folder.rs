@@ -94,7 +94,7 @@ impl Folder {
         match new.nodes {
             Some(wanted) if usize::from(wanted) != nodes.len() => Err(CliError::usage(
                 format!("--nodes {wanted}: the cluster in {} has {}", self.path.display(), nodes.len()),
-                "leave out --nodes to continue it; --fresh deletes it and makes a new one; --dir makes one elsewhere",
+                "omit --nodes to resume it; --fresh deletes it and creates a new one; --dir creates one elsewhere",
             )),
             _ => Ok(nodes),
         }
@@ -105,7 +105,7 @@ impl Folder {
         if !(1..=MAX_NODES).contains(&count) {
             return Err(CliError::usage(
                 format!("--nodes {count}: a cluster has 1 to {MAX_NODES}"),
-                "three is usual",
+                "most clusters have three nodes",
             ));
         }
         let ports = self.ports.choose(new.base_port, count)?;

@@ -124,8 +124,8 @@ impl Document {
         let policy = self.policies.first().map_or("", String::as_str);
         write!(
             text,
-            "\n  policy   {policy}\n  context  {context}\n  console  {console}\n\n\
-             In another terminal:\n\n  {command}\n\nCtrl-C stops the cluster; the same command continues it.\n",
+            "\n  policy   {policy}\n  context  {context}\n  console  {console}\n\nIn another terminal:\n\n  \
+             {command}\n\nCtrl-C stops the cluster; the same command resumes it.\n",
             console = self.console.as_deref().unwrap_or("none; `quorate console` says why"),
             context = self.about_context,
             command = self.first_command

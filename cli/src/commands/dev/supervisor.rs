@@ -108,7 +108,10 @@ impl Supervisor {
             }
         }
         if faults.len() > self.running.len() / 2 {
-            return Err(CliError::other(format!("no majority of the nodes is well: {}", faults.join("; "))));
+            return Err(CliError::other(format!(
+                "no majority of the nodes is healthy: {}",
+                faults.join("; ")
+            )));
         }
         Ok(faults)
     }
@@ -126,7 +129,7 @@ impl Supervisor {
         for path in READY_PATHS {
             let reason = match probe(&node.http, path, ANSWER_WITHIN).await {
                 Ok(answer) if answer.status == 200 => continue,
-                Ok(answer) => format!("{path} answers {}: {}", answer.status, answer.body),
+                Ok(answer) => format!("{path} returned {}: {}", answer.status, answer.body),
                 Err(error) => format!("{path}: {error}"),
             };
             return Some(format!("node {}: {reason}; its log is {}", node.id, node.log.display()));

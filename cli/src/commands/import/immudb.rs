@@ -15,27 +15,27 @@ const PASSWORD_VARIABLE: &str = "IMMUCLIENT_PASSWORD";
 
 #[derive(Debug, clap::Args)]
 struct Server {
-    /// The server: HOST:PORT, or https://HOST:PORT if it uses TLS
+    /// Server address: HOST:PORT, or https://HOST:PORT for TLS
     #[arg(value_name = "ADDRESS", value_parser = parse_address)]
     address: Url,
 
-    /// The database to import
+    /// Database to import
     #[arg(long, value_name = "NAME", default_value = "defaultdb")]
     database: String,
 
-    /// A user of immudb who may read it
+    /// Name of an immudb user with read access to the database
     #[arg(long, value_name = "NAME", default_value = "immudb")]
     username: String,
 
-    /// File with the user's password, or - for stdin [default: the variable IMMUCLIENT_PASSWORD, or immudb]
+    /// File containing the user's password, or - for stdin [default: the IMMUCLIENT_PASSWORD environment variable, or immudb]
     #[arg(long, value_name = "FILE")]
     password_file: Option<PathBuf>,
 
-    /// CA certificate of the server [default: those of this system]
+    /// CA certificate of the server [default: the system's CA certificates]
     #[arg(long, value_name = "FILE")]
     source_cacert: Option<PathBuf>,
 
-    /// PEM file with a client certificate and its key, if the server asks for one
+    /// PEM file containing a client certificate and its key, if the server requires one
     #[arg(long, value_name = "FILE")]
     source_cert: Option<PathBuf>,
 }
@@ -52,21 +52,21 @@ fn parse_address(text: &str) -> Result<Url, &'static str> {
     Url::parse(&url).ok().filter(is_plain).ok_or("give HOST:PORT, or https://HOST:PORT")
 }
 
-/// Import every key of an immudb database with its whole history, and check immudb's proofs
+/// Import every key of an immudb database with its full history, verifying immudb's proofs
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     #[command(flatten)]
     server: Server,
 
-    /// The public key with which the server signs its state, as its clients have it
+    /// Public key that verifies the server's signed state, in the format used by immudb clients
     #[arg(long, value_name = "FILE")]
     public_key: Option<PathBuf>,
 
-    /// A state that you noted earlier (`immuclient current`): the history must contain it
+    /// Previously recorded state (from `immuclient current`) that the history must contain
     #[arg(long, value_name = "TX:HASH", value_parser = parse_state)]
     state: Option<(NonZeroU64, Hash)>,
 
-    /// Begin with this transaction, if older values were truncated
+    /// First transaction to import; use this if older values were truncated
     #[arg(long, value_name = "TX", default_value = "1", value_parser = clap::value_parser!(u64).range(1..).try_map(NonZeroU64::try_from))]
     from: NonZeroU64,
 }

@@ -3,21 +3,21 @@
 use quorate_client::Hash;
 use quorate_import::qldb::{self, Location};
 
-/// Import every revision in a journal that Amazon QLDB exported in Ion, and recompute its hashes
+/// Import every revision from an Amazon QLDB journal export in Ion format, recomputing its hashes
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-For S3 the settings are those of Amazon's tools: AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY,
-AWS_DEFAULT_REGION, AWS_ENDPOINT_URL.")]
+S3 access is configured with the standard AWS environment variables: AWS_ACCESS_KEY_ID,
+AWS_SECRET_ACCESS_KEY, AWS_DEFAULT_REGION and AWS_ENDPOINT_URL.")]
 pub(super) struct Args {
-    /// The folder of the export, or s3://BUCKET/PREFIX
+    /// Location of the export: a directory or s3://BUCKET/PREFIX
     #[arg(value_name = "EXPORT", value_parser = parse_location)]
     export: Location,
 
-    /// A digest of the ledger that you saved, after the sequenceNo of its tip: the export must hash to it
+    /// Previously saved ledger digest that the export must match, prefixed with the sequenceNo of its tip
     #[arg(long, value_name = "BLOCK:BASE64", value_parser = parse_digest)]
     digest: Option<(u64, Hash)>,
 
-    /// Store documents as Ion text, which loses nothing, or as JSON
+    /// Store documents as Ion text (lossless) or as JSON
     #[arg(long, value_name = "FORMAT", default_value = "ion")]
     values: Values,
 }
@@ -28,7 +28,7 @@ fn parse_location(text: &str) -> Result<Location, &'static str> {
         Some(bucket) if !bucket.contains('/') => {
             Ok(Location::S3 { bucket: bucket.to_owned(), prefix: String::new() })
         }
-        _ => text.parse().map_err(|_| "give a folder, or s3://BUCKET/PREFIX"),
+        _ => text.parse().map_err(|_| "give a directory, or s3://BUCKET/PREFIX"),
     }
 }
 

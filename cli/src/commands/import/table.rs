@@ -6,27 +6,27 @@ use quorate_import::table::{self, Encoding, WriteMode};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
-    /// The file, or - for stdin
+    /// File to import, or - for stdin
     #[arg(value_name = "FILE")]
     file: PathBuf,
 
-    /// The column or field that identifies a row; several are joined with /
+    /// Column or field that identifies a row; the values of several are joined with /
     #[arg(long, value_name = "NAMES", value_delimiter = ',', default_value = "id")]
     key: Vec<String>,
 
-    /// Use the number of each row as its key
+    /// Use the row number as the key
     #[arg(long, conflicts_with_all = ["key", "history"])]
     row_numbers: bool,
 
-    /// Rows with the same key are its revisions, oldest first
+    /// Treat rows with the same key as revisions of that key, oldest first
     #[arg(long)]
     history: bool,
 
-    /// If the ledger has another value for a row, write the row as the next revision
+    /// If the ledger holds a different value for a row, write the row as a new revision
     #[arg(long, conflicts_with = "history")]
     update: bool,
 
-    /// Encoding of the file, such as windows-1252 [default: UTF-8 or UTF-16]
+    /// Character encoding of the file, such as windows-1252 [default: UTF-8 or UTF-16]
     #[arg(long, value_name = "NAME", value_parser = parse_encoding)]
     encoding: Option<&'static Encoding>,
 }
@@ -43,7 +43,7 @@ impl Args {
     }
 }
 
-/// Import the rows of a CSV file, each as a JSON object
+/// Import each row of a CSV file as a JSON object
 #[derive(Debug, clap::Args)]
 pub(super) struct CsvArgs {
     #[command(flatten)]
@@ -60,27 +60,27 @@ fn parse_encoding(name: &str) -> Result<&'static Encoding, &'static str> {
 
 #[derive(Debug, Clone, clap::Args)]
 struct Dialect {
-    /// What separates the cells [default: whichever of , ; tab | the header has]
+    /// Field delimiter [default: comma, semicolon, tab or vertical bar, detected from the header]
     #[arg(long, value_name = "CHARACTER", value_parser = parse_delimiter)]
     delimiter: Option<u8>,
 
-    /// The names of the columns, for a file without a header
+    /// Column names, for a file without a header
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     columns: Vec<String>,
 
-    /// Leave out so many lines at the beginning
+    /// Number of lines to skip at the start of the file
     #[arg(long, value_name = "N", default_value = "0")]
     skip_lines: usize,
 
-    /// How a quote is written within a quoted cell
+    /// How quotes are escaped inside a quoted field
     #[arg(long, value_name = "STYLE", default_value = "doubled")]
     quotes: Quotes,
 
-    /// Read this text as null where it has no quotes: '' for PostgreSQL, '\N' for MySQL
+    /// Treat this unquoted text as null: '' for PostgreSQL, '\N' for MySQL
     #[arg(long, value_name = "TEXT")]
     null: Option<String>,
 
-    /// Remove the spaces around cells that have no quotes
+    /// Trim whitespace around unquoted fields
     #[arg(long)]
     trim: bool,
 }

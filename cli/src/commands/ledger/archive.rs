@@ -17,10 +17,10 @@ use crate::session::Session;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct VerifyArgs {
-    /// Directory of the archive
+    /// Directory of the archived ledger
     #[arg(value_name = "DIR")]
     dir: PathBuf,
-    /// Show what the archive holds under this key
+    /// Show the archived value of this key
     #[arg(long, value_name = "KEY")]
     key: Option<String>,
     #[command(flatten)]
@@ -87,8 +87,12 @@ pub(super) fn verify(global: &Global, args: &VerifyArgs) -> Result<Exit, CliErro
         if !found.has_receipt {
             let origin = &document.checkpoint.origin;
             return Err(CliError::unverified(
-                format!("{} is not of the history of {origin} in {}", path.display(), args.dir.display()),
-                "the receipt is of another ledger, or one of the two is forged: keep both",
+                format!(
+                    "{} is not part of the history of {origin} in {}",
+                    path.display(),
+                    args.dir.display()
+                ),
+                "the receipt belongs to another ledger, or one of the two is forged: keep both",
             ));
         }
         document.receipt = Some(path.display().to_string());

@@ -13,10 +13,10 @@ use crate::session::Session;
 /// How a change is made.
 #[derive(Debug, clap::Args)]
 pub(super) struct Change {
-    /// Only if this epoch is still in force (`member list`), so that nobody else changed the members in between
+    /// Proceed only if this is still the current epoch (see `member list`), to guard against concurrent membership changes
     #[arg(long, value_name = "EPOCH", default_value = "0", hide_default_value = true)]
     pub(super) expect_epoch: u64,
-    /// How long to wait for the change; it goes on afterwards
+    /// How long to wait for the change; the change continues after the wait ends
     #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = parse_nonzero_duration)]
     wait: Duration,
 }
@@ -35,19 +35,19 @@ pub(super) async fn wait_for(session: &Session, goal: Goal, change: &Change) -> 
     members.map_err(|error| match error {
         WaitError::UnknownNode(_) => CliError::not_found(
             error,
-            "`quorate member invite` makes an invitation; `quorate member list` shows nodes and invitations",
+            "`quorate member invite` creates an invitation; `quorate member list` shows nodes and invitations",
         ),
         WaitError::Departed { .. } => CliError::usage(
             error,
             "a removed node never comes back; `quorate member invite` lets its machine join as a new node",
         ),
         WaitError::Timeout { missing } => CliError::Partly {
-            done: "the cluster goes on with the change".to_owned(),
+            done: "the change continues in the background".to_owned(),
             source: Box::new(CliError::other(format!(
                 "not done after {}: {missing}",
                 time::seconds(change.wait)
             ))),
-            next: "`quorate member list` shows how far it is; the same command waits again".to_owned(),
+            next: "`quorate member list` shows its progress; repeat the command to keep waiting".to_owned(),
         },
         WaitError::Client(error) => error.into(),
     })

@@ -16,20 +16,20 @@ use crate::session::Session;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
-    /// Folder authority that `quorate init` made; its key never leaves this machine. Not needed in a cluster without TLS
+    /// The authority directory created by `quorate init`; its key never leaves this machine. Not needed for a cluster without TLS
     #[arg(long, value_name = "DIR")]
     authority: Option<PathBuf>,
-    /// Host name or address by which all others will reach the node; its ports for clients, nodes and HTTP
-    /// [default: 7400:7401:7402]
+    /// Host name or address at which clients and peers will reach the node, and its client, peer and HTTP ports [default:
+    /// 7400:7401:7402]
     #[arg(long, value_name = "HOST[:CLIENT[:PEER[:HTTP]]]", value_parser = parse_host)]
     host: NodeSpec,
-    /// Address that it listens on [default: all addresses of the machine, or HOST if it is a loopback address]
+    /// Address that the node listens on [default: all interfaces, or HOST if it is a loopback address]
     #[arg(long, value_name = "ADDRESS")]
     listen: Option<IpAddr>,
-    /// How long the invitation is valid, at most 7 days
+    /// Lifetime of the invitation, at most 7 days
     #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = parse_nonzero_duration)]
     valid: Duration,
-    /// Write it to this file (mode 0600) instead of stdout
+    /// Write the invitation to this file (mode 0600) instead of stdout
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
 }
@@ -76,8 +76,8 @@ pub(super) async fn run(global: &Global, session: &Session, args: &Args) -> Resu
     })?;
     let node = &document.node;
     session.output.hint(&format!(
-        "whoever has it can join as node {node} until {}: keep it secret; on the new machine, run \
-         `quorate join --invite FILE --dir node-{node}`",
+        "anyone with this invitation can join as node {node} until {}: keep it secret; on the new machine, run `quorate join \
+         --invite FILE --dir node-{node}`",
         document.expires_at
     ));
     Ok(Exit::Done)
@@ -86,12 +86,12 @@ pub(super) async fn run(global: &Global, session: &Session, args: &Args) -> Resu
 fn authority(global: &Global, args: &Args) -> Result<Option<Authority>, CliError> {
     match &args.authority {
         Some(folder) => Authority::load(folder).map(Some).map_err(|error| {
-            CliError::usage(error, "--authority names the folder authority that `quorate init` made")
+            CliError::usage(error, "--authority takes the authority directory that `quorate init` created")
         }),
         None if global.settings()?.plaintext => Ok(None),
         None => Err(CliError::usage(
             "--authority is missing: a node of a cluster with TLS needs certificates",
-            "give the folder authority that `quorate init` made; it is kept off the nodes",
+            "give the authority directory that `quorate init` created; it is not stored on the nodes",
         )),
     }
 }

@@ -17,22 +17,21 @@ use crate::session::Session;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-A node moves while the others run: start it at its new place, then record that. The command waits
-until the others reach it there.
+To move one node while the others are running, start it at its new address and then record that
+address. The command waits until the other nodes can reach it.
 
   quorate member move --node 3=ledger-3.new.example
 
-All nodes move at once: while they are stopped, write the new addresses into their folders, or into
-the folders that are copied to their machines. They find each other there, and the first leader
-records the addresses. docs/operations/moving.md explains each step.
+To move all nodes at once, stop them and write the new addresses to their node directories, or to
+the directories that you will copy to their machines. The nodes connect to each other at the new
+addresses, and the first leader records them. docs/operations/moving.md explains each step.
 
   quorate member move --node 1=10.1.0.1 --node 2=10.1.0.2 --node 3=10.1.0.3 --stopped node-1 node-2 node-3")]
 pub(super) struct Args {
-    /// A node: its id; the host name or address by which all others reach it from now on; its ports for clients and nodes
-    /// [default: 7400:7401]
+    /// Node to move: its ID, its new host name or address, and its client and peer ports [default: 7400:7401]
     #[arg(long = "node", value_name = "ID=HOST[:CLIENT[:PEER]]", required = true, value_parser = NodeSpec::parse)]
     nodes: Vec<NodeSpec>,
-    /// For a cluster that does not run: folders of nodes (or their configuration files) to write the addresses into
+    /// For a stopped cluster: the node directories (or configuration files) to write the addresses to
     #[arg(long, value_name = "FOLDER", num_args = 1..)]
     stopped: Vec<PathBuf>,
     #[command(flatten)]
@@ -90,7 +89,7 @@ pub(super) fn write(global: &Global, args: &Args) -> Result<Exit, CliError> {
 
 fn write_into(folder: &Path, moved: &[NewAddress]) -> Result<String, CliError> {
     let config = if folder.is_dir() { folder.join(CONFIG_FILE) } else { folder.to_owned() };
-    let wrong = |error: String| CliError::usage(error, "--stopped names folders of nodes, such as node-1");
+    let wrong = |error: String| CliError::usage(error, "--stopped takes node directories, such as node-1");
     let config = NodeConfig::load(&config).map_err(|error| wrong(error.to_string()))?;
     let written = addresses::write(&config.node.cluster_file, moved);
     written.map(|file| file.display().to_string()).map_err(|error| wrong(error.to_string()))

@@ -48,7 +48,7 @@ async fn report_status(http: SocketAddr) {
         let status = match probe(&http.to_string(), "/readyz", STATUS_EVERY).await {
             Ok(answer) if answer.status == 200 => answer.body,
             Ok(answer) => format!("not ready: {}", answer.body),
-            Err(error) => format!("the HTTP port does not answer: {error}"),
+            Err(error) => format!("the HTTP port does not respond: {error}"),
         };
         if status != reported {
             // Each line would be a message of its own.

@@ -81,7 +81,7 @@ impl Activity {
     pub(super) fn lines(&self) -> Vec<String> {
         let mut lines: Vec<String> = self.transfers.iter().map(Transfer::line).collect();
         if self.scrubbing {
-            lines.push("is scrubbing: it reads again everything that it stores".to_owned());
+            lines.push("is scrubbing: it is re-reading all of its stored data".to_owned());
         }
         if let (Some(values), Some(waits_for)) = (&self.erased_values, &self.erasing) {
             let values = if values == "0" { "" } else { &format!("{values} ") };
@@ -90,7 +90,7 @@ impl Activity {
         if self.certificate_ends_soon {
             let ends = [&self.server_certificate_ends, &self.peer_certificate_ends];
             let first = ends.into_iter().flatten().min().cloned().unwrap_or_default();
-            lines.push(format!("a certificate ends {first}: `quorate certificates renew`"));
+            lines.push(format!("a certificate expires {first}: `quorate certificates renew`"));
         }
         lines.extend(self.witnesses.iter().map(Witness::line));
         lines
@@ -188,7 +188,7 @@ mod tests {
         };
         let lines = Activity::of(&status, "default").lines();
         assert_eq!(lines[0], "receives a snapshot from node 1: 45 % (45 of 100 MiB)");
-        assert!(lines[1].starts_with("a certificate ends 1972-10-26"), "{lines:?}");
+        assert!(lines[1].starts_with("a certificate expires 1972-10-26"), "{lines:?}");
         let well = Status { server_certificate_ends_at: 1_031 * day, transfers: vec![], ..status };
         let witness = quorate_client::WitnessStatus {
             name: "w.example/1".to_owned(),

@@ -21,26 +21,27 @@ use crate::session::Session;
 /// Each view costs every node a few calls.
 const SHORTEST_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Show the replicas live: roles, rates, lag and roots
+/// Show a live view of the replicas: roles, throughput, lag and roots
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Columns:
-  SIZE, LEAVES/S  leaves of the ledger: one for each transaction, and one for each block
-  BLOCKS/S        Raft entries applied, of all ledgers
-  LAG             Raft entries that some node knows to be committed, and this one has not applied
-  UNCERT          leaves that are not under a certified checkpoint yet
+  SIZE, LEAVES/S  leaves in the ledger: one per transaction and one per block
+  BLOCKS/S        Raft entries applied per second, across all ledgers
+  LAG             committed Raft entries that this node has not applied yet
+  UNCERT          leaves not yet covered by a certified checkpoint
   ROOT            the certified log root at the size at which the replicas were compared
-Only ROOT is verified; the rest is what each node reports.
+Only ROOT is verified; the other columns are reported by each node.
 
-Ctrl-C ends it. It goes on while nodes are away, and ends with exit code 10 if their histories
-differ. With --count the exit code is that of `quorate status` for the last view. Into a pipe, or
-with -o json, views are written one after the other.")]
+Press Ctrl-C to exit. The view keeps running while nodes are unreachable, and exits with code 10 if
+their histories differ. With --count, the exit code is the one that `quorate status` would return
+for the last refresh. When the output is a pipe, or with -o json, each refresh is appended to the
+output.")]
 pub(crate) struct Args {
-    /// Time between two views, at least 100ms
+    /// Refresh interval, at least 100ms
     #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = parse_interval)]
     interval: Duration,
 
-    /// End after this many views; rates begin with the second
+    /// Exit after this many refreshes; rates are shown from the second refresh on
     #[arg(short = 'n', long, value_name = "N", value_parser = parse_count)]
     count: Option<NonZeroU64>,
 }
@@ -59,7 +60,7 @@ fn parse_interval(text: &str) -> Result<Duration, IntervalError> {
 }
 
 fn parse_count(text: &str) -> Result<NonZeroU64, &'static str> {
-    text.parse().map_err(|_| "give a number from 1 up, or leave it out to go on until Ctrl-C")
+    text.parse().map_err(|_| "give a number of at least 1, or omit it to run until Ctrl-C")
 }
 
 /// The document `top`.

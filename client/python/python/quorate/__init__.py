@@ -1,4 +1,4 @@
-"""Client of Quorate, a replicated ledger database whose every answer is verified.
+"""Client of Quorate, a replicated ledger database whose responses are all verified.
 
 >>> import quorate
 >>> with quorate.Client() as client:
@@ -7,8 +7,8 @@
 ...     ledger.get("app-1.0.tar.gz").text
 'built by job 4711'
 
-An answer that is not proven is an `UntrustedError`. `quorate.aio` has the same calls for asyncio, `quorate.notary` the
-interface of ``immudb_wrapper``.
+A response that fails verification raises `UntrustedError`. `quorate.aio` has the same calls for asyncio, and
+`quorate.notary` has the interface of ``immudb_wrapper``.
 """
 
 import os as _os

@@ -1,4 +1,4 @@
-"""The client for threads."""
+"""The synchronous client."""
 
 import functools
 import logging
@@ -68,7 +68,7 @@ class Connection:
 
 
 class Client(Connection):
-    """A cluster. It connects when it is first used, and any number of threads can share it.
+    """A client for one cluster. It connects on first use and is thread-safe.
 
     Every argument has a variable of the command line that is used in its place, such as ``QUORATE_ENDPOINTS``. Without
     endpoints, the context is used that ``quorate context add`` or ``quorate dev`` saved. So this works wherever the
@@ -81,14 +81,14 @@ class Client(Connection):
     Arguments:
         context: The name of a saved context.
         endpoints: The nodes, ``https://host:port`` each. List all of them.
-        policy: The trust policy: files, or the folder for clients that ``quorate init`` writes.
-        cacert: The certificate of the authority that issued those of the nodes. Default: ``authority.crt`` beside the
+        policy: The trust policy: files, or the client directory that ``quorate init`` writes.
+        cacert: The CA certificate that verifies the nodes' certificates. Default: ``authority.crt`` beside the
             policy.
-        api_key: The secret by which the cluster knows this client.
+        api_key: The API key with which this client authenticates.
         cert, cert_key: A certificate and its private key in place of an API key.
         trust_dir: Where the last verified checkpoints are kept. Default: that of the command line; if that
             cannot be written, it is only read, and a warning is logged.
-        evidence_dir: Where the proof is kept if somebody signs a contradiction. Default: beside `trust_dir`.
+        evidence_dir: Where evidence of contradictory signatures is saved. Default: beside `trust_dir`.
         timeout: How many seconds a call may take, with all its attempts. Default: ``QUORATE_TIMEOUT``, or 10.
         plaintext: Connect without TLS to endpoints that name no scheme.
         known_only: Refuse ledgers that `trust_dir` does not know yet. ``QUORATE_KNOWN_ONLY=true`` does too.
@@ -124,7 +124,7 @@ class Client(Connection):
         return self._native.list_ledgers().wait()
 
     def flush(self) -> None:
-        """Wait until every answer is proven consistent with what was trusted before, as leaving ``with`` does."""
+        """Wait until every response is proven consistent with what was trusted before, as leaving ``with`` does."""
         self._native.flush().wait()
 
     def close(self) -> None:
@@ -133,17 +133,17 @@ class Client(Connection):
 
 
 class Ledger:
-    """A ledger. Made by `Client.ledger`. Every answer is verified before it is returned.
+    """A ledger, as returned by `Client.ledger`. Every response is verified before it is returned.
 
     Calls that read take these options:
         at: A log index as of which to read. Default: the present.
-        max_staleness: By how many seconds the answer may be old, so that any node may give it.
+        max_staleness: The maximum age of the response in seconds, which lets any node serve it.
         timeout: How many seconds the call may take.
 
     Calls that write take these:
         idempotency_key: Names the request, so that it can be repeated, also by another process.
         receipt: Whether to return the proof.
-        certified: Whether to wait until enough nodes have signed it. Otherwise the answer is not proven.
+        certified: Whether to wait until enough nodes have signed it. Otherwise the result is not proven.
         timeout: How many seconds the call may take.
     """
 
@@ -186,7 +186,7 @@ class Ledger:
         return self.commit(Transaction().delete(key), **options)
 
     def commit(self, transaction: Transaction, **options: Unpack[CommitOptions]) -> Committed:
-        """Commit a transaction. It is done exactly once, however often the client has to send it."""
+        """Commit a transaction. It is applied exactly once, even if the client has to retry."""
         call = self._native.commit(transaction._native, *committing(**options))  # noqa: SLF001
         return _values.committed(call.wait())
 
@@ -216,7 +216,7 @@ class Ledger:
     def history(
         self, key: Text, *, oldest_first: bool = False, **options: Unpack[ReadOptions]
     ) -> Iterator[HistoryEntry]:
-        """List every write of a key, the newest first. None is left out: that is proven."""
+        """List every write of a key, newest first. The list is proven complete."""
         return self._native.history(_values.history_entry, to_bytes(key), oldest_first, reading(**options))
 
     def subscribe(self, start: int = 0, *, prefix: Text = b"", values: bool = True) -> Iterator[TransactionRecord]:
@@ -241,11 +241,11 @@ class Ledger:
         return _values.transaction_record(self._native.transaction(index).wait())
 
     def receipt(self, index: int) -> str:
-        """Prove the transaction at a log index to others."""
+        """Return a receipt that proves the transaction at a log index offline."""
         return self._native.receipt(index).wait()
 
     def state_receipt(self, key: Text) -> str:
-        """Prove to others what a key holds now, or that it holds nothing."""
+        """Return a receipt that proves a key's current value or its absence."""
         return self._native.state_receipt(to_bytes(key)).wait()
 
 

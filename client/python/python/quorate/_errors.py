@@ -13,7 +13,7 @@ class QuorateError(Exception):
 
 
 class UnavailableError(QuorateError):
-    """No node answered in time."""
+    """No node responded in time."""
 
     outcome_unknown: bool
     """Whether a write may have been done: repeat it with the same idempotency key. Otherwise nothing was written."""
@@ -24,7 +24,7 @@ class UnavailableError(QuorateError):
 
 
 class RejectedError(QuorateError):
-    """The cluster rejected the request, on all nodes alike. Nothing was written."""
+    """The cluster rejected the request deterministically. Nothing was written."""
 
     reason: str
     """A stable word, such as ``precondition_failed``."""
@@ -55,7 +55,7 @@ class InvalidArgumentError(QuorateError, ValueError):
 
 
 class NotFoundError(QuorateError):
-    """There is no such ledger, or no such log index. A key without a value is no error."""
+    """There is no such ledger, or no such log index. A key without a value is not an error."""
 
     reason: str
     """A stable word, such as ``unknown_ledger`` or ``out_of_range``."""
@@ -78,7 +78,7 @@ class ServerError(QuorateError):
 
 
 class UntrustedError(QuorateError):
-    """An answer or a receipt is not proven: do not rely on it, and do not retry."""
+    """A response or a receipt failed verification: do not rely on it, and do not retry."""
 
     endpoint: Optional[str]
     """Which node gave the answer."""
@@ -95,7 +95,7 @@ class NotAgreedError(QuorateError):
 
 
 class TrustStoreError(QuorateError):
-    """What was trusted before cannot be read or written."""
+    """The trust store cannot be read or written."""
 
 
 class ClosedError(QuorateError, RuntimeError):

@@ -59,7 +59,7 @@ def resolve(
     policies = policies if policy else _policy_files(saved["policy"])
     if not policies:
         raise ConfigError(
-            "there is no trust policy, so no answer can be verified: give policy=FILE or QUORATE_POLICY; "
+            "there is no trust policy, so no response can be verified: give policy=FILE or QUORATE_POLICY; "
             "`quorate init` and `quorate dev` write one"
         )
     named_store = _path(trust_dir or given("TRUST_DIR")) or saved["trust_dir"]

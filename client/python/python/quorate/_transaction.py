@@ -8,7 +8,7 @@ from quorate._values import Expiry, Text, micros_of, to_bytes
 
 
 class Transaction:
-    """Writes to keys of one ledger that are done together or not at all.
+    """A set of writes to one ledger that are applied atomically.
 
     Each method returns the transaction, so that they can be chained. It can write each key once.
 

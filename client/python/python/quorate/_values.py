@@ -24,7 +24,7 @@ class ReadOptions(TypedDict, total=False):
     at: Optional[int]
     """As of which log index. Default: the present."""
     max_staleness: Optional[float]
-    """By how many seconds the answer may be old, so that any node may give it. Default: it is up to date."""
+    """The maximum age of the response in seconds, which lets any node serve it. Default: it is up to date."""
     timeout: Optional[float]
     """How many seconds the call may take."""
 
@@ -37,7 +37,7 @@ class CommitOptions(TypedDict, total=False):
     receipt: bool
     """Whether to return the proof."""
     certified: bool
-    """Whether to wait until enough nodes have signed it. Otherwise the answer is not proven."""
+    """Whether to wait until enough nodes have signed it. Otherwise the result is not proven."""
     timeout: Optional[float]
     """How many seconds the call may take."""
 

@@ -9,7 +9,7 @@
 >>> asyncio.run(main())
 ['0', '1', '2']
 
-Cancelling a call ends it. A write that was cancelled may have been done all the same. An iterator continues
+Calls can be cancelled, but a cancelled write may still have been applied. An iterator continues
 after a cancelled step, and loses no item.
 """
 
@@ -75,7 +75,7 @@ class Client(Connection):
 
 
 class Ledger:
-    """A ledger. Made by `Client.ledger`. Every answer is verified before it is returned."""
+    """A ledger, as returned by `Client.ledger`. Every response is verified before it is returned."""
 
     def __init__(self, native: _native.Ledger, name: str) -> None:
         self._native = native

@@ -1,11 +1,11 @@
 """Notarize files and commits: the interface of ``immudb_wrapper``, on Quorate.
 
-A program that imports ``ImmudbWrapper`` from here instead works as before, with these settings:
+An application that imports ``ImmudbWrapper`` from here instead works as before, with these settings:
 
 =========================  ============================================================
 ``IMMUDB_ADDRESS``         the nodes, ``host:port`` each, separated by commas
 ``IMMUDB_DATABASE``        the ledger
-``IMMUDB_PUBLIC_KEY_FILE`` the trust policy, or the folder for clients with its files
+``IMMUDB_PUBLIC_KEY_FILE`` the trust policy, or the client directory that contains it
 ``IMMUDB_USERNAME``        the signer in the records
 ``IMMUDB_PASSWORD``        the API key; without one, the ledger can be read if it is public
 =========================  ============================================================
@@ -67,7 +67,7 @@ _DIGEST = re.compile(rb"[0-9a-f]{64}")
 class ImmudbWrapper:
     """Notarizes files and commits, and authenticates them.
 
-    Every answer is verified, and what was verified is remembered for the next one, also by the next process.
+    Every response is verified, and the latest verified checkpoint is saved for later calls and processes.
 
     A result has an ``error`` if an artifact is not trusted, or the ledger rejects the request. As in
     ``immudb_wrapper``, a refused key, an unknown ledger, an outage and a failed proof raise a `quorate.QuorateError`.
@@ -80,12 +80,12 @@ class ImmudbWrapper:
         password: The API key of this machine.
         database: The ledger.
         immudb_address: The nodes, ``host:port`` each, separated by commas.
-        root_service: The folder that remembers what was verified. Anything else stands for the usual one.
-        public_key_file: The trust policy, or the folder for clients with its files.
+        root_service: The directory of the trust store. Any other value selects the default.
+        public_key_file: The trust policy, or the client directory that contains it.
         timeout: How many seconds a call may take.
-        max_grpc_message_length: Not needed: every answer is taken.
+        max_grpc_message_length: Ignored, because responses of any size are accepted.
         logger: Where each new attempt is reported.
-        max_retries: How often a call is repeated that no node answered.
+        max_retries: How many times to retry a call to which no node responded.
         retry_timeout: How many seconds to wait before that.
     """
 
@@ -124,12 +124,12 @@ class ImmudbWrapper:
 
     @classmethod
     def read_only_username(cls) -> str:
-        """Return ``IMMUDB_READ_ONLY_USERNAME``. Whoever reads needs no name."""
+        """Return ``IMMUDB_READ_ONLY_USERNAME``. Readers do not need a user name."""
         return _setting("READ_ONLY_USERNAME")
 
     @classmethod
     def read_only_password(cls) -> str:
-        """Return ``IMMUDB_READ_ONLY_PASSWORD``: an API key, which only ledgers need that are not public."""
+        """Return ``IMMUDB_READ_ONLY_PASSWORD``: an API key, needed only for ledgers that are not public."""
         return _setting("READ_ONLY_PASSWORD")
 
     @classmethod
@@ -144,7 +144,7 @@ class ImmudbWrapper:
 
     @staticmethod
     def get_size_format(value: float, factor: int = 1024, suffix: str = "B") -> str:
-        """Write a number of bytes for people.
+        """Format a number of bytes in human-readable form.
 
         >>> ImmudbWrapper.get_size_format(2683)
         '2.62 KB'
@@ -200,7 +200,7 @@ class ImmudbWrapper:
         return self._attempt(read)
 
     def notarize(self, key: str, value: Any, *, retrust: bool = False) -> Answer:
-        """Record something as trusted that has this SHA-256, in hex digits."""
+        """Record the artifact with this hex-encoded SHA-256 as trusted."""
         digest, stored = to_bytes(key), _encode(value)
         if _DIGEST.fullmatch(digest) and _native.record_status(digest, stored):
             return self._notarize([(digest.decode(), stored)], None, retrust=retrust)
@@ -214,11 +214,11 @@ class ImmudbWrapper:
         return self._attempt(lambda: self._first([self._ledger.get(key)], _check, self._withdrawn))
 
     def verified_set(self, key: Text, value: Any) -> Answer:
-        """Write a value: a text, bytes, or what JSON can hold."""
+        """Write a value: text, bytes, or any JSON-serializable object."""
         return self._without_login(lambda: self._write(key, value))
 
     def verified_get(self, key: Text, revision: Optional[int] = None) -> Answer:
-        """Read a value, whatever it says: the newest, that of a revision from 1 on, or with -1 the one before."""
+        """Read a value regardless of its status: the latest, a given revision (from 1), or the previous one (-1)."""
 
         def read() -> Answer:
             entry = self._ledger.get(key)

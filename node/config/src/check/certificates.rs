@@ -22,7 +22,7 @@ const SOON_DAYS: u64 = 30;
 pub fn node_certificates(config: &NodeConfig, cluster: &Cluster, now: Micros) -> Vec<Finding> {
     let Some(tls) = config.tls.as_ref().filter(|_| !config.listen.insecure_plaintext) else {
         let next = "remove listen.insecure_plaintext, and configure [tls]";
-        let found = "there is no TLS: whoever can reach the ports can read, write and forge";
+        let found = "there is no TLS: anyone who can reach the ports can read, write and forge";
         return vec![Finding::warn("certificates", "this node", found, next)];
     };
     let id = NodeId::new(config.node.id);
@@ -78,7 +78,7 @@ fn judged(
     examine: impl FnOnce() -> Result<Option<Micros>, TlsError>,
 ) -> Finding {
     let place = file.display().to_string();
-    let next = "`quorate certificates renew --authority DIR FOLDER` makes new ones";
+    let next = "`quorate certificates renew --authority DIR FOLDER` issues new ones";
     match examine() {
         Ok(ends) => {
             let days = ends.map_or(0, |ends| ends.as_secs().saturating_sub(now.as_secs()) / DAY_S);

@@ -265,7 +265,7 @@ pub enum TlsError {
     File(#[from] FileError),
     #[error("{path} does not hold {expected} in PEM: {reason}")]
     Pem { path: String, expected: &'static str, reason: String },
-    #[error("certificate and private key cannot be used together: {0}; issue both anew")]
+    #[error("certificate and private key cannot be used together: {0}; reissue both")]
     Credentials(#[source] rustls::Error),
     /// The trust anchors cannot be used to verify peers.
     #[error("the authority's certificates cannot be used to verify peers: {reason}")]

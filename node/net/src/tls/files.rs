@@ -139,7 +139,7 @@ pub enum FileError {
         path = path.display()
     )]
     OpenDirectory { path: PathBuf, mode: u32 },
-    #[error("{path} is longer than {MAX_FILE_LEN} bytes, so it is no key or certificate; check the path", path = path.display())]
+    #[error("{path} is longer than {MAX_FILE_LEN} bytes, so it is not a key or certificate; check the path", path = path.display())]
     TooLong { path: PathBuf },
 }
 

@@ -397,8 +397,8 @@ pub enum ListenError {
         source: io::Error,
     },
     #[error(
-        "cannot listen on {address} ({name}): the port is in use by another program; stop that program \
-         (`ss -ltnp` lists them) or configure another {name} address"
+        "cannot listen on {address} ({name}): the port is in use by another process; stop that process (`ss -ltnp` lists \
+         them) or configure another {name} address"
     )]
     InUse {
         /// What the port is for.

@@ -70,7 +70,7 @@ impl Api {
         caller: &Caller,
     ) -> Result<v1::ChangeAccessResponse, Problem> {
         if request.closed == Some(true) && !caller.is_proven() {
-            let problem = "the caller is not known by a key or a certificate, so nobody could open it again";
+            let problem = "the caller is not authenticated by a key or a certificate, so no one could disable access control again";
             return Err(Reason::OperatorOnly.of("closed", problem).into());
         }
         let (mut writes, mut conditions) = (Vec::new(), Vec::new());
@@ -104,7 +104,7 @@ impl Api {
             }
             RequestOutcome::Known { index } => Ok(v1::ChangeAccessResponse { index: index.get() }),
             RequestOutcome::Rejected(Rejection::Precondition { .. }) => {
-                let problem = "somebody else changed this principal: look again, then repeat the change";
+                let problem = "this principal was changed concurrently: review it, then repeat the change";
                 Err(Reason::AccessChanged.of("principals", problem).into())
             }
             RequestOutcome::Rejected(rejection) => Err(rejection.into()),

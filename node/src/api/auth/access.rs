@@ -335,14 +335,14 @@ impl Caller {
         }
         if need == Need::Administer {
             return Reason::OperatorOnly.refuse(format!(
-                "{call} is for administrators: show the certificate of an operator (--cert and --cert-key; `quorate init` made \
-                 it in the folder operator), or the key of somebody with the role administrator"
+                "{call} is for administrators: use an operator certificate (--cert and --cert-key; `quorate init` wrote one \
+                 to the operator directory), or the key of a principal with the role administrator"
             ));
         }
         if need == Need::Operate || (need.is_of_operators() && !self.is_proven()) {
             return Reason::OperatorOnly.refuse(format!(
-                "{call} is for operators: show the certificate of one (--cert and --cert-key; `quorate init` made it in the \
-                 folder operator)"
+                "{call} is for operators: use an operator certificate (--cert and --cert-key; `quorate init` wrote one to the \
+                 operator directory)"
             ));
         }
         if self.name != ANONYMOUS {
@@ -354,8 +354,9 @@ impl Caller {
         }
         let why = self.problem.as_deref().unwrap_or("it showed no key and no certificate");
         Reason::Unauthenticated.refuse(format!(
-            "this cluster is closed and does not know the caller: {why}; give an API key (QUORATE_API_KEY_FILE, or `quorate \
-             login`), or the certificate in the folder client that `quorate init` made (QUORATE_CERT, QUORATE_CERT_KEY)"
+            "access control is enabled and this cluster does not know the caller: {why}; give an API key \
+             (QUORATE_API_KEY_FILE, or `quorate login`), or the certificate that `quorate init` wrote to the client directory \
+             (QUORATE_CERT, QUORATE_CERT_KEY)"
         ))
     }
 }

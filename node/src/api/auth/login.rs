@@ -39,7 +39,7 @@ impl Api {
         if self.0.announcements.admit(caller.address, self.parts().node.clock.monotonic()) {
             return Ok(());
         }
-        let problem = "too many callers without a name are about to log in: try again in a few seconds";
+        let problem = "too many unauthenticated callers are logging in: try again in a few seconds";
         Err(Reason::TooManyLogins.refuse(problem).into())
     }
 

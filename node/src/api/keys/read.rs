@@ -185,7 +185,7 @@ fn answers(
         let answer = v1::KeyAnswer { state_proof: state_proof.into(), item };
         bytes = bytes.saturating_add(answer.encoded_len());
         if bytes > most {
-            let problem = format!("the answer is larger than {most} bytes: ask for fewer keys at once");
+            let problem = format!("the response is larger than {most} bytes: request fewer keys at once");
             return Err(Reason::AnswerTooLarge.of("keys", problem).into());
         }
         answers.push(answer);

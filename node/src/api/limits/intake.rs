@@ -400,7 +400,8 @@ impl HttpBody for Leaving {
 
 /// The end of an answer that there is no room for.
 fn unread() -> HeaderMap {
-    let problem = "too many large answers wait to be read: read them faster, or ask for less at once";
+    let problem =
+        "too many large responses are waiting to be read: read them faster, or request less at once";
     let mut trailers = HeaderMap::new();
     // Only a message that no header can hold fails here.
     Reason::AnswersUnread.refuse(problem).add_header(&mut trailers).ok();

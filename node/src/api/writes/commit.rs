@@ -151,7 +151,7 @@ impl Api {
         let record = caller.credential.and_then(|id| view.cluster().access.credentials().get(&id));
         let key = record.filter(|record| record.signs).and_then(|record| ed25519_key(&record.public_key));
         let key = key.ok_or_else(|| {
-            let problem = "the caller showed no signing key that this cluster knows: `quorate access key NAME --sign` makes one";
+            let problem = "the caller presented no signing key that this cluster knows: `quorate access key NAME --sign` creates one";
             Reason::SignatureInvalid.of("signature", problem)
         })?;
         let statement = signatures::statement(request, self.parts().node.cluster.origin.ledger(ledger));

@@ -14,7 +14,7 @@ async fn a_missing_value_needs_its_erasure() {
     put(&writer, "k", "withheld").await;
     operate(&stage.cluster, &["erase", "k", "--revision", "1", "--i-understand", "k"]);
     for (lie, code, words) in [
-        (Lie::None, 0, "everything follows from the entries"),
+        (Lie::None, 0, "all checkpoints match the recomputed entries"),
         (Lie::WithheldValues, 10, "nothing proves that it was erased"),
     ] {
         let liar = stage.lie(lie, &[2]);

@@ -71,7 +71,10 @@ impl Blobs {
                 let from = path.parent().filter(|_| kind.is_symlink()).unwrap_or(Path::new(""));
                 let target = inside(&from.join(entry.link_name()?.unwrap_or_default()))?;
                 if blobs.files.range(path.clone()..).next().is_some_and(|(next, _)| next.starts_with(&path)) {
-                    return Err(io::Error::other(format!("{} is a folder and a link", path.display())));
+                    return Err(io::Error::other(format!(
+                        "{} is both a directory and a link",
+                        path.display()
+                    )));
                 }
                 blobs.links.insert(path, target);
             } else if !kind.is_dir() {

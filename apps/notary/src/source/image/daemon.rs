@@ -127,7 +127,7 @@ fn fetch(socket: &Path, image: &str) -> Result<Export, Failure> {
 async fn inspect(client: &Client, image: &str) -> Result<Inspection, Failure> {
     let body = get(client, image, "json").await?.bytes().await?;
     Ok(serde_json::from_slice(&body)
-        .map_err(|_| "what answers there does not speak the Docker Engine API")?)
+        .map_err(|_| "the service at this socket does not speak the Docker Engine API")?)
 }
 
 async fn get(client: &Client, image: &str, call: &str) -> Result<Response, Failure> {

@@ -82,7 +82,7 @@ impl Reader<'_> {
 
     pub(super) fn json<T: DeserializeOwned>(&self, name: &str, blob: &Blob) -> Result<T, ImageError> {
         if blob.json.is_empty() {
-            return Err(self.malformed(&format!("{name} is no JSON of at most 16 MiB")));
+            return Err(self.malformed(&format!("{name} is not a JSON document of at most 16 MiB")));
         }
         serde_json::from_slice(&blob.json)
             .map_err(|error| self.malformed(&format!("{name} does not describe a container image: {error}")))
