@@ -2,27 +2,27 @@
 //!
 //! The modules, from the bottom up (ARCHITECTURE.md follows a write and a read through them):
 //!
-//! * [`context`]: what every part of a node needs
+//! * [`context`]: resources shared by all parts of a node
 //! * [`host`]: threads and the network, or a simulator in their place
 //! * [`config`]: the configuration and the cluster file; [`setup`]: creates a cluster's files
 //! * [`store`]: the Raft log in append-only files, and the resulting state in RocksDB
-//! * [`consensus`]: all of openraft: agreement on the order of blocks
-//! * [`blocks`]: signed, chained blocks; [`sequencer`]: puts requests into them, on the leader
-//! * [`state_machine`]: committed blocks in, the next state out, through the pure `quorate-ledger`
-//! * [`signer`]: cosigns what was computed here, and counts the cosignatures of the other nodes
-//! * [`agent`]: a cosigner key in another process
-//! * [`witness`]: asks outside witnesses to cosign too
-//! * [`membership`]: who belongs to the cluster, and how that changes
-//! * [`tls`], [`peer`], [`http`], [`api`]: who may connect, and what is served to them
-//! * [`audit_trail`]: the ledger `_audit`: who changed the cluster, and who was refused
-//! * [`oidc`]: whether an identity provider signed a token
-//! * [`health`]: whether this node may serve, and take writes
+//! * [`consensus`]: agrees on the order of blocks; the only module that uses openraft
+//! * [`blocks`]: signed, chained blocks; [`sequencer`]: batches requests into blocks on the leader
+//! * [`state_machine`]: applies committed blocks, using the pure `quorate-ledger`
+//! * [`signer`]: cosigns locally computed roots, and collects the cosignatures of the other nodes
+//! * [`agent`]: uses a cosigner key held by another process
+//! * [`witness`]: requests cosignatures from external witnesses
+//! * [`membership`]: tracks and changes the cluster's members
+//! * [`tls`], [`peer`], [`http`], [`api`]: authenticate connections and serve peers and clients
+//! * [`audit_trail`]: records administrative actions and denied calls in the ledger `_audit`
+//! * [`oidc`]: verifies the tokens of identity providers
+//! * [`health`]: decides whether this node may serve and accept writes
 //! * [`background`]: work that yields to writes, such as scrubbing; [`throttle`] limits its rate, [`activity`] reports it
-//! * [`stages`]: where the time of a slow call went; [`traces`]: the same for OpenTelemetry
-//! * [`mod@evidence`]: proofs that another node lied, in files
-//! * [`lifecycle`]: starts, runs and stops all of it
+//! * [`stages`]: times the stages of slow calls; [`traces`]: exports spans to OpenTelemetry
+//! * [`mod@evidence`]: stores proof that another node lied
+//! * [`lifecycle`]: starts, runs and stops the node
 //! * [`join`]: turns an invitation into a new node
-//! * [`doctor`]: checks the machine of a node
+//! * [`doctor`]: checks a node's host
 #![forbid(unsafe_code)]
 
 pub mod activity;
