@@ -12,38 +12,44 @@ TEST := cargo test --locked --workspace
 
 .PHONY: help
 help:
-	@echo 'make demo            three nodes, real files, a killed leader, every answer proven'
-	@echo 'make build           the quorate binary: $(QUORATE)'
-	@echo 'make page            the page for browsers, which the next build contains, and the npm package (docs/web.md)'
-	@echo 'make monitoring      regenerates deploy/monitoring after a change of metrics or of tools/monitoring'
-	@echo 'packaging (docs/install.md):'
-	@echo 'make package         a Debian package; package-test runs a cluster from it, as root'
-	@echo 'make archive         a tar archive for any Linux with glibc 2.28; archive-test runs it on Debian 11, as root'
-	@echo 'make wheel           the client-only command, for pip and pipx; wheel-test uses it against a cluster'
-	@echo 'testing (CONTRIBUTING.md):'
-	@echo 'make check           format, lints and unit tests'
-	@echo 'make test            that, and every feature end to end'
-	@echo 'make test-long       takes hours and needs root: $(LONG_TESTS)'
-	@echo 'make release-test    the cluster tests against the release build'
-	@echo 'make traces-test     nodes with the feature otel send to a real receiver (docs/operations/traces.md)'
-	@echo 'make life            the whole life of a cluster with a million keys (KEYS=20000: fewer)'
-	@echo 'make hostile         ten minutes of hostile input while an honest client writes (SECONDS_OF_INPUT=60: less)'
-	@echo 'make drills          each fault of the runbook and each task of an operator; is all true that the nodes say?'
-	@echo 'make lies            each lie of docs/trust.md is told; a table of how it is caught'
-	@echo 'make jepsen          faults on five real nodes, for three hours and more; needs root (docs/reliability.md)'
-	@echo 'make network-matrix  idle clusters and the largest transaction at 2 to 250 ms and 10 to 100 Mbit/s; needs root'
-	@echo 'make simulation      a hundred simulated hours of faults, from 2,000 seeds (SEEDS=100: fewer)'
-	@echo 'make planted-bugs    bugs are planted in a copy; a table of what finds each; needs root'
-	@echo 'make fuzz            ten million inputs for each decoder and verifier; half an hour where each input takes long'
-	@echo 'make kubernetes      the operator under a real control plane, as a table of scenarios; needs root and micromamba'
-	@echo 'make completeness    scans and histories of a million keys'
-	@echo 'make import          a real immudb is imported and compared; how fast imports are (docs/import.md)'
-	@echo 'measuring (docs/performance.md):'
-	@echo 'make bench           parts that need no cluster'
-	@echo 'make compare         whole clusters, compared with etcd'
-	@echo 'make curves          how cost grows with clients, values, keys, ledgers and nodes'
-	@echo 'make audit-figures   what an auditor costs'
-	@echo 'make sick-nodes      what one sick node costs everybody; needs root (docs/reliability.md)'
+	@echo 'Building:'
+	@echo '  make demo            Run a tour on three local nodes: notarize files, kill the leader, verify every response'
+	@echo '  make build           Build the optimised binary, $(QUORATE)'
+	@echo '  make page            Build the npm package, and the web console that the next build embeds (docs/web.md)'
+	@echo '  make clean           Remove the build outputs'
+	@echo 'Documentation and generated files:'
+	@echo '  make site            Build the manual as a searchable site in $(CARGO_TARGET_DIR)/site, and check its links'
+	@echo '  make reference       Regenerate docs/reference from the help texts, deploy/quorate.toml and the .proto files'
+	@echo '  make screenshots     Regenerate the screenshots of the console'
+	@echo '  make monitoring      Regenerate deploy/monitoring after a change to the metrics or to tools/monitoring'
+	@echo 'Packaging (docs/install.md):'
+	@echo '  make package         Build a Debian package; package-test runs a cluster from it (needs root)'
+	@echo '  make archive         Build a tarball for Linux with glibc 2.28 or later; archive-test runs it on Debian 11 (needs root)'
+	@echo '  make wheel           Build the client-only binary for pip and pipx; wheel-test runs it against a cluster'
+	@echo 'Testing (CONTRIBUTING.md):'
+	@echo '  make check           Check formatting, and run the lints and unit tests'
+	@echo '  make test            Run those checks and the end-to-end tests'
+	@echo '  make test-long       Run for hours (needs root): $(LONG_TESTS)'
+	@echo '  make release-test    Run the cluster tests against the release build'
+	@echo '  make traces-test     Send traces from a build with the otel feature to a real receiver (docs/operations/traces.md)'
+	@echo '  make life            Take a cluster with a million keys through its whole life cycle (KEYS=20000 for fewer)'
+	@echo '  make hostile         Send malicious input for ten minutes while a client writes (SECONDS_OF_INPUT=60 for less)'
+	@echo '  make drills          Rehearse every runbook fault and administrative task, and check what the nodes report'
+	@echo '  make lies            Inject each Byzantine fault in docs/trust.md, and print how it is detected'
+	@echo '  make jepsen          Inject faults into five real nodes for at least three hours (needs root; docs/fault-testing.md)'
+	@echo '  make network-matrix  Test idle clusters and the largest transaction at 2 to 250 ms and 10 to 100 Mbit/s (needs root)'
+	@echo '  make simulation      Simulate 100 hours of faults from 2,000 seeds (SEEDS=100 for fewer)'
+	@echo '  make planted-bugs    Plant bugs in a copy of the source, and print which test finds each (needs root)'
+	@echo '  make fuzz            Fuzz each decoder and verifier with ten million inputs, or for half an hour if it is slow'
+	@echo '  make kubernetes      Test the Kubernetes operator against a real control plane (needs root and micromamba)'
+	@echo '  make completeness    Verify scans and histories of a million keys'
+	@echo '  make import          Import from a real immudb, compare the data, and measure the throughput (docs/import.md)'
+	@echo 'Benchmarks (docs/benchmarking.md):'
+	@echo '  make bench           Run the microbenchmarks, which need no cluster'
+	@echo '  make compare         Compare a cluster with etcd'
+	@echo '  make curves          Measure scaling with the number of clients, keys, ledgers and nodes, and with the value size'
+	@echo '  make audit-figures   Measure the overhead of an auditor'
+	@echo '  make sick-nodes      Measure how one degraded node affects the cluster (needs root; docs/fault-testing.md)'
 
 # Building
 
@@ -54,7 +60,7 @@ setup:
 setup-tests: setup
 	@tools/setup --tests
 
-# Before cargo, which embeds the page: otherwise the program would be compiled twice.
+# Before cargo, which embeds the page: otherwise the binary would be compiled twice.
 page: setup
 	client/web/build
 
@@ -76,13 +82,25 @@ build-examples: build
 demo: setup
 	cargo build --locked --workspace --bin quorate --bin quorate-liar --example notarize
 	tools/demo $(DEBUG)/quorate $(DEBUG)/quorate-liar
-	@echo "These are the times of a debug build. 'make build' builds the optimised program."
+	@echo "These are the times of a debug build. 'make build' builds the optimised binary."
 
 monitoring: build-all
 	tools/monitoring/generate.py $(DEBUG)/quorate deploy/monitoring
 
 clean:
 	cargo clean
+
+# Documentation
+
+.PHONY: site reference screenshots
+site:
+	tools/build-site
+
+reference: build-all
+	tools/reference/run $(DEBUG)/quorate
+
+screenshots: build-all
+	client/web/screenshots $(DEBUG)/quorate
 
 # Packaging
 
@@ -95,7 +113,7 @@ package: build
 
 # Builds the last commit with the command that docs/install.md gives to users without a clone.
 portable: page
-	@git diff --quiet HEAD || { echo 'the archive is built from the last commit: commit or stash your changes' >&2; exit 1; }
+	@git diff --quiet HEAD || { echo 'the tarball is built from the last commit: commit or stash your changes' >&2; exit 1; }
 	QUORATE_PAGE=$(CURDIR)/client/web/embedded tools/portable cargo install --locked --git file://$(CURDIR) --rev $$(git rev-parse HEAD) \
 		--config .cargo/config.toml --root $(CARGO_TARGET_DIR)/portable quorate-cli
 
@@ -128,7 +146,8 @@ background-%:
 
 # make test
 
-.PHONY: test end-to-end integration deploy-test web python cpu-bound lint-client doc-test audit version-check python-build operator simulation-short
+.PHONY: test end-to-end integration deploy-test web python cpu-bound lint-client doc-test audit python-build operator simulation-short
+.PHONY: version-check site-check reference-check
 # Tests of clusters sometimes leave the CPUs idle, so the checks that do not depend on timing run at the same time. The Python
 # tests come last, because python-build writes to their virtual environment.
 test: setup-tests fmt build-all
@@ -138,7 +157,7 @@ test: setup-tests fmt build-all
 end-to-end:
 	@$(MAKE) -j1 --assume-old=build-all unit integration deploy-test web
 
-cpu-bound: version-check python-build lint lint-client doc-test audit operator simulation-short
+cpu-bound: version-check site-check reference-check python-build lint lint-client doc-test audit operator simulation-short
 
 integration: setup-tests build-all
 	$(TEST) --no-fail-fast --test '*'
@@ -168,6 +187,12 @@ audit:
 
 version-check:
 	tools/set-version --check
+
+site-check:
+	tools/build-site --self-test
+
+reference-check: build-all
+	tools/reference/run $(DEBUG)/quorate --check
 
 operator:
 	deploy/operator/check

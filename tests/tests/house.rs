@@ -183,20 +183,3 @@ fn check_licences(workspace: &str) {
         .collect();
     assert!(refused.is_empty(), "licences not allowed:\n{}", refused.join("\n"));
 }
-
-#[test]
-fn links_between_documents_lead_somewhere() {
-    let mut broken = Vec::new();
-    for path in files(&[".md"]) {
-        let folder = root().join(&path).parent().unwrap().to_path_buf();
-        for link in
-            read(&path).split("](").skip(1).filter_map(|rest| rest.split(')').next().map(str::to_owned))
-        {
-            let target = link.split('#').next().unwrap_or("").to_owned();
-            if !target.is_empty() && !target.contains("://") && !folder.join(&target).exists() {
-                broken.push(format!("{path}: {link}"));
-            }
-        }
-    }
-    assert!(broken.is_empty(), "broken links:\n{}", broken.join("\n"));
-}
