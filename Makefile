@@ -157,7 +157,7 @@ test: setup-tests fmt build-all
 end-to-end:
 	@$(MAKE) -j1 --assume-old=build-all unit integration deploy-test web
 
-cpu-bound: version-check site-check reference-check python-build lint lint-client doc-test audit operator simulation-short
+cpu-bound: python-build lint lint-client doc-test audit operator simulation-short version-check site-check reference-check
 
 integration: setup-tests build-all
 	$(TEST) --no-fail-fast --test '*'
