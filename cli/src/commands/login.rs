@@ -120,7 +120,7 @@ pub(crate) fn logout(global: &Global, _: &LogoutArgs) -> Result<Exit, CliError> 
     let file = contexts.save_api_key(&name, None, &path)?;
     let document = Forgotten { context: name, api_key_file: file.map(|file| file.display().to_string()) };
     global.output().result("logout", &document, |document| match &document.api_key_file {
-        Some(_) => format!("removed the API key from context {}", document.context),
+        Some(_) => format!("removed the API key from context {}\n", document.context),
         None => format!("context {} had no API key\n", document.context),
     })
 }

@@ -293,7 +293,7 @@ fn all_notes(status: &Document) -> String {
         ));
     }
     if status.closed == Some(false) {
-        notes.push_str("access control is disabled (`quorate access close` enables it)");
+        notes.push_str("access control is disabled (`quorate access close` enables it)\n");
     }
     if let Some(file) = &status.evidence {
         notes.push_str(&format!("evidence: {}\n", text::line(file)));

@@ -21,6 +21,9 @@ fn sboms() -> Target {
         r#"<bom><components><component><name>a&amp;b</name><hashes><hash alg="SHA-256">HEX</hash></hashes></component></components></bom>"#,
         "SPDXVersion: 2\nPackageName: a\nPackageComment: <text>\n</text>\nExternalRef: x purl pkg:npm/%40a/b@1\nFileName: c\n\
          FileChecksum: SHA256: HEX\nRelationship: SPDXRef-DOCUMENT DESCRIBES a",
+        "spdxVersion: SPDX-2.3\npackages:\n- name: a\n  checksums:\n  - {algorithm: SHA256, checksumValue: 'HEX'}\n",
+        "pkg:deb/debian/a@1:2?epoch=1\npkg:oci/a@sha256:HEX\n",
+        r#"{"linux/amd64":{"SPDX":{"spdxVersion":"2","packages":[{"name":"a"}]}}}"#,
     ];
     Target::new("sbom", seeds.map(|seed| seed.replace("HEX", &sha256(&[]).to_string())), |input| {
         let Ok(Sbom { components, .. }) = Sbom::parse(input) else { return false };

@@ -44,7 +44,7 @@ class Transaction:
         return self
 
     def erase(self, key: Text, revision: int) -> "Transaction":
-        """Destroy the value that this revision of a key wrote, on every node and permanently. For operators."""
+        """Destroy the value of one revision of a key on every node, permanently. Requires the role ``eraser``."""
         self._native.erase(to_bytes(key), revision)
         return self
 
