@@ -28,7 +28,7 @@ const LEDGER: LedgerId = LedgerId(0);
 /// Roots of recent checkpoints that are remembered, to compare them with what replicas show.
 const ROOTS: usize = 65_536;
 
-/// How much memory an audit may use, besides about 25 bytes per key.
+/// How much memory an audit may use, besides about 15 bytes per key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Bounds {
     /// Cached pages of the database, bytes.

@@ -18,7 +18,7 @@
 //!
 //! Each ledger has one database file with the position and the state needed to go on. It holds each block as a
 //! whole or not at all, so after a crash the audit continues where the file ends. Memory is bounded: the
-//! branches of the state tree (about 25 bytes per key), and two caches of a given size.
+//! branches of the state tree (about 15 bytes per key), and two caches of a given size.
 //!
 //! [`follow()`] feeds an auditor from a cluster. The entries come from any replica, each under a certified
 //! root, and the checkpoints from *every* replica over its own connection.
