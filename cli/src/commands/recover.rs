@@ -28,7 +28,7 @@ elect a leader, and consider restoring the latest backup first (`quorate backup 
 The new cluster takes all entries from the survivor with the longest Raft log. Later writes that
 only the lost nodes acknowledged are lost. The cluster has its own ID, origin and keys, and a system
 record under lineage/ in _system permanently documents the recovery. Clients need the new policies
-in OUT/client.
+and authority.crt from OUT/client.
 
 The survivors' directories are not modified. The command refuses to run if a survivor is running or
 if a majority of the cluster still responds. Keep the old directories, and never start the old nodes

@@ -67,7 +67,8 @@ impl Assessment {
             (Verdict::Trusted, _) => String::new(),
             (Verdict::Invalid, Some(index)) => format!("the value at index {index} is not a record of it"),
             (_, Some(index)) => {
-                format!("recorded so at index {index} by {} (claimed)", signer.unwrap_or("nobody"))
+                let by = signer.map(|signer| format!(" by {signer} (claimed)")).unwrap_or_default();
+                format!("recorded at index {index}{by}")
             }
         };
         Self {
@@ -171,14 +172,14 @@ mod tests {
     #[test]
     fn the_reason_names_the_place_and_that_the_signer_is_claimed() {
         let assessment = assess(&artifact(), Status::Untrusted, "me");
-        assert_eq!(assessment.reason, "recorded so at index 7 by me (claimed)");
+        assert_eq!(assessment.reason, "recorded at index 7 by me (claimed)");
     }
 
     #[test]
     fn an_answer_about_the_same_bytes_names_the_file_that_was_recorded() {
         let other = Artifact { name: "new/a".into(), ..artifact() };
         let assessment = assess(&other, Status::Untrusted, "me");
-        assert_eq!(assessment.reason, "recorded so at index 7 by me (claimed), as a");
+        assert_eq!(assessment.reason, "recorded at index 7 by me (claimed), as a");
         let assessment = assess(&other, Status::Trusted, "me");
         assert_eq!((assessment.verdict.word(), assessment.reason.as_str()), ("trusted", "recorded as a"));
         assert_eq!(assessment.recorded_as.as_deref(), Some("a"));

@@ -19,8 +19,8 @@ use crate::error::{CliError, Exit};
 #[command(after_help = "\
 The backup is verified first. The new cluster contains every entry of the old one, but has its own
 ID, origin, keys and certificates. A system record under lineage/ in _system permanently identifies
-the history that it continues. Clients need the new policies in OUT/client. Never start the old
-cluster again, because two clusters would then continue the same history.
+the history that it continues. Clients need the new policies and authority.crt from OUT/client.
+Never start the old cluster again, because two clusters would then continue the same history.
 
   quorate backup restore /backup/prod --out cluster --policy old.policy \\
     --node 1=ledger-1.example --node 2=ledger-2.example --node 3=ledger-3.example
@@ -130,8 +130,8 @@ impl Continued {
         let ledgers = ledgers.len();
         format!(
             "{lineage_kind} in {out}: the cluster {cluster} continues {previous} ({ledgers} ledgers), as recorded in _system \
-             under lineage/{lineage}\n\n{steps}\nClients of {previous} do not trust it until they are given the policies in \
-             {out}/client. No key of {previous} is valid here: if that cluster had access control enabled, create new keys \
+             under lineage/{lineage}\n\n{steps}\nClients of {previous} do not trust it until they are given the policies \
+             and authority.crt in {out}/client. No key of {previous} is valid here: if that cluster had access control enabled, create new keys \
              with `quorate access key NAME`.\n"
         )
     }
