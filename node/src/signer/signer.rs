@@ -242,14 +242,15 @@ impl Signer {
             let origin = cluster.origin.ledger(&ledger);
             let change = lock(&self.0.cosignatures).computed(&ledger, &origin, size, root, in_force);
             self.act_on(&ledger, change);
-            if sets.len() > 1 {
+            let begins_epoch = self
+                .begins_epoch(&ledger, size, &sets)
+                .map_err(|fault| health.fail(fault.to_string()))
+                .ok()?;
+            // After a replay, the checkpoint in memory hides the stored one, and its signers may have left since.
+            if begins_epoch {
                 self.reload_cosignatures(size).map_err(|fault| health.fail(fault.to_string())).ok()?;
             }
             if counts {
-                let begins_epoch = self
-                    .begins_epoch(&ledger, size, &sets)
-                    .map_err(|fault| health.fail(fault.to_string()))
-                    .ok()?;
                 batch.push(CheckpointToSign { begins_epoch, ..to_sign(ledger, size, root) });
             }
         }

@@ -18,7 +18,7 @@ use quorate_core::{
     checkpoint::Checkpoint,
     hash::sha256,
     name::LedgerName,
-    position::{Micros, NodeId, TreeSize},
+    position::{Epoch, Micros, NodeId, TreeSize},
 };
 use quorate_ledger::{outcome::NewCheckpoint, registry::COSIGNERS_KEY};
 use quorate_proto::peer::v1 as pb;
@@ -223,4 +223,23 @@ async fn a_snapshot_waits_until_the_change_of_epoch_before_it_is_certified() {
     let mut snapshot = Call::waiting(node.signer.certificates(Vec::new()).map(|notes| drop(notes.unwrap())));
     (1..=2).for_each(|signer| node.hear(signer, &change));
     assert!(snapshot.is_answered());
+}
+
+/// Clients need this checkpoint to follow any later change, and the nodes that signed it may have left.
+#[tokio::test]
+async fn the_beginning_of_the_first_epoch_stays_certified_when_it_is_replayed() {
+    let node = Learner::start().await;
+    let (state, later) = (&node.signer.0.context.state, node.apply("a"));
+    let view = state.view();
+    let (system, size) = (view.system().unwrap(), view.epoch_size(Epoch::new(1)).unwrap().unwrap());
+    let (root, sets) = (system.root_at(size).unwrap().unwrap(), view.certifiers(system, size).unwrap());
+    let beginning = NewCheckpoint { size, root, sets: sets.to_vec(), ..later.clone() };
+    let stored = [1, 2].map(|signer| {
+        let SignedRoot { time, signature, .. } = signed(signer, &beginning);
+        StoredCosignature { node: NodeId::new(signer.into()), time_s: time, signature }
+    });
+    state.put_cosignatures(system.id(), size, &stored).unwrap();
+    node.signer.checkpoint(beginning);
+    node.enter(&later).await;
+    assert!(node.signer.is_certified(&later.ledger, size, root).await);
 }
