@@ -233,7 +233,10 @@ test('a search by name, author and time shows the status as it is now', () =>
     await page.getByLabel('Name contains').fill('APP-2.4.0')
     await page.getByLabel('Author').fill('release')
     await leaving(page, () => press(page, 'Search'))
-    await says(page, /cannot prove that no result is missing.*app-2.4.0.tar.gz\s+untrusted\s+trusted\s+release.*\n1 record found/s)
+    await says(
+      page,
+      /cannot prove that no result is missing.*app-2.4.0.tar.gz\s+untrusted\s+trusted\s+release.*\n1 record found/s,
+    )
     const day = (await text(page, 'td time')).slice(0, 10)
     for (const [times, found] of [
       [`from=${day}&to=${day}`, 3],
