@@ -228,7 +228,8 @@ pub async fn wait_equal(cluster: &Cluster, client: &Client) -> Vec<LedgerStatus>
     let start = now();
     loop {
         let mut seen = BTreeMap::new();
-        for status in client.status().await.into_iter().filter_map(|(_, status)| status.ok()) {
+        // `status` asks only the replicas that the client knows, and it may not have met a new member yet.
+        for status in client.health().await.nodes.into_iter().filter_map(|node| node.answer.ok()) {
             assert_eq!(status.fault, "", "node {}", status.node_id);
             if cluster.nodes.contains_key(&status.node_id) {
                 // How many signatures have arrived is not compared.
@@ -238,10 +239,10 @@ pub async fn wait_equal(cluster: &Cluster, client: &Client) -> Vec<LedgerStatus>
         }
         let is_equal =
             seen.len() == cluster.nodes.len() && seen.values().is_sorted_by(|one, next| one == next);
-        if let Some((_, ledgers)) = seen.pop_first().filter(|_| is_equal) {
+        if is_equal && let Some((_, ledgers)) = seen.pop_first() {
             return ledgers;
         }
-        assert!(now() - start < Duration::from_secs(60), "the replicas do not become equal");
+        assert!(now() - start < Duration::from_secs(60), "the replicas do not become equal: {seen:?}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
