@@ -8,10 +8,10 @@ use quorate_context::variables::Variable;
 
 use crate::args::{Global, without_empty_variables};
 use crate::commands::{
-    access, audit, authenticate, backup, bench, certificates, checkpoint, completions, console, context,
-    delete, doctor, erase, evidence, get, health, history, import, init, inspect, ledger, list, login,
-    manual, member, metrics, notarize, notary, plan, policy, put, scan, signer, status, tx, untrust, verify,
-    watch,
+    access, attest, audit, authenticate, backup, bench, certificates, checkpoint, completions, console,
+    context, delete, doctor, erase, evidence, gateway, get, health, history, import, init, inspect, ledger,
+    list, login, manual, member, metrics, notarize, notary, plan, policy, put, scan, signer, sigstore,
+    status, tx, untrust, verify, watch,
 };
 #[cfg(feature = "server")]
 use crate::commands::{dev, downgrade, join, recover, server};
@@ -79,6 +79,9 @@ enum Command {
     Inspect(inspect::Args),
     List(list::Args),
     Notary(notary::Args),
+    Attest(attest::Args),
+    Sigstore(sigstore::Args),
+    Gateway(gateway::Args),
 
     Init(init::Args),
     #[cfg(feature = "server")]
@@ -149,6 +152,9 @@ impl Cli {
             Command::Inspect(args) => inspect::run(global, args),
             Command::List(args) => list::run(global, args),
             Command::Notary(args) => notary::run(global, args),
+            Command::Attest(args) => attest::run(global, args),
+            Command::Sigstore(args) => sigstore::run(global, args),
+            Command::Gateway(args) => gateway::run(global, args),
             Command::Init(args) => init::run(global, args),
             #[cfg(feature = "server")]
             Command::Server(args) => server::run(global, args),

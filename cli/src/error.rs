@@ -30,6 +30,7 @@ use crate::output::text;
 
 mod notary;
 mod settings;
+mod sigstore;
 
 /// How the program ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -6,6 +6,7 @@ use std::io::Read as _;
 use std::pin::{Pin, pin};
 use std::time::Duration;
 
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::runtime::Builder;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::oneshot;
@@ -16,6 +17,17 @@ use crate::output::text;
 /// How this program was called, for commands that are printed to be pasted.
 pub(crate) fn program() -> String {
     text::shell_word(&std::env::args().next().unwrap_or_else(|| "quorate".to_owned()))
+}
+
+/// Raises the limit of open files and connections to what the administrator allows. Shells start processes with a much lower
+/// one, for programs that cannot handle large descriptors.
+pub(crate) fn raise_open_file_limit() -> rustix::io::Result<()> {
+    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    if current == maximum {
+        Ok(())
+    } else {
+        setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })
+    }
 }
 
 pub(crate) fn fill_random(bytes: &mut [u8]) -> Result<(), CliError> {

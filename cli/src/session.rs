@@ -108,14 +108,8 @@ impl Session {
     fn open_as(global: &Global, key: Option<ApiKey>) -> Result<Self, CliError> {
         let settings = global.settings()?;
         let output = global.output();
-        let builder = client_builder(global, &settings)?;
-        let builder = key.into_iter().fold(builder, ClientBuilder::api_key);
-        let builder = if global.known_only { builder.known_only() } else { builder };
-        let trust = settings.trust(global.known_only)?;
-        let client = builder.trust(Arc::clone(&trust.store)).build()?;
-        if let Some(warning) = &trust.warning {
-            output.warn(warning);
-        }
+        let (builder, trust) = trusting_builder(global, &settings)?;
+        let client = key.into_iter().fold(builder, ClientBuilder::api_key).build()?;
         if global.no_verify {
             output.warn(
                 "--no-verify: responses are shown as one node returns them, without checking their proofs",
@@ -126,7 +120,7 @@ impl Session {
         }
         let ledger_name = global.ledger_name()?.to_string();
         let ledger = client.ledger(&ledger_name);
-        Ok(Self { client, trust: trust.store, ledger, ledger_name, output, verify: !global.no_verify })
+        Ok(Self { client, trust, ledger, ledger_name, output, verify: !global.no_verify })
     }
 
     /// How this session reads: now, or as of a log index.
@@ -150,6 +144,20 @@ impl Session {
         }
         Ok(())
     }
+}
+
+/// A client with all settings, and its trust store.
+pub(crate) fn trusting_builder(
+    global: &Global,
+    settings: &Context,
+) -> Result<(ClientBuilder, Arc<dyn TrustStore>), CliError> {
+    let builder = client_builder(global, settings)?;
+    let builder = if global.known_only { builder.known_only() } else { builder };
+    let trust = settings.trust(global.known_only)?;
+    if let Some(warning) = &trust.warning {
+        global.output().warn(warning);
+    }
+    Ok((builder.trust(Arc::clone(&trust.store)), trust.store))
 }
 
 /// A client with everything but its trust store.

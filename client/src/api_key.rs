@@ -69,6 +69,12 @@ impl ApiKey {
         Ok(Self { signs_as: Some(principal.to_owned()), ..self })
     }
 
+    /// Whether a client with this key signs its transactions.
+    #[must_use]
+    pub const fn is_signing_key(&self) -> bool {
+        self.signs_as.is_some()
+    }
+
     /// Of a signing key: the principal, and what it signs with.
     pub(crate) fn author(&self) -> Option<(String, AuthorKey)> {
         Some((self.signs_as.clone()?, AuthorKey::from_seed(&self.seed)))

@@ -138,6 +138,13 @@ impl ClientBuilder {
         self
     }
 
+    /// Sets for how long the cluster recognises a repeated idempotency key, from 1 to 14 minutes, unless a transaction has its own
+    /// [`not_after`](crate::Transaction::not_after). Default: twice the timeout, which is also the minimum.
+    pub const fn idempotency_window(mut self, window: Duration) -> Self {
+        self.settings.idempotency_window = window;
+        self
+    }
+
     /// Sets the consistency of reads that do not choose their own. Default: [`Consistency::Linearizable`].
     pub const fn consistency(mut self, consistency: Consistency) -> Self {
         self.settings.consistency = consistency;

@@ -184,6 +184,7 @@ impl Agreement {
 #[derive(Debug, Clone)]
 pub(crate) struct Settings {
     pub(crate) timeout: Duration,
+    pub(crate) idempotency_window: Duration,
     pub(crate) consistency: Consistency,
     pub(crate) freshness: Option<Duration>,
     pub(crate) author: Option<String>,
@@ -200,6 +201,7 @@ impl Default for Settings {
     fn default() -> Self {
         Self {
             timeout: Duration::from_secs(10),
+            idempotency_window: Duration::ZERO,
             consistency: Consistency::Linearizable,
             freshness: None,
             author: None,

@@ -54,8 +54,10 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
         &["quorate-core", "quorate-client", "quorate-config", "quorate-net", "quorate-runtime"],
     ),
     (
-        "apps/console/Cargo.toml",
+        "apps/gateway/Cargo.toml",
         &[
+            "quorate-notary",
+            "quorate-sigstore",
             "quorate-core",
             "quorate-proto",
             "quorate-client",
@@ -95,7 +97,8 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "quorate-client",
             "quorate-cluster",
             "quorate-config",
-            "quorate-console",
+            "quorate-gateway",
+            "quorate-sigstore",
             "quorate-net",
             "quorate-pkcs11",
             "quorate-runtime",
@@ -111,7 +114,12 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     ("deploy/operator/Cargo.toml", &["quorate-client"]),
     ("client/context/Cargo.toml", &["quorate-core", "quorate-client"]),
     ("apps/admin/Cargo.toml", &["quorate-core", "quorate-archive", "quorate-client", "quorate-context"]),
-    ("apps/audit/Cargo.toml", &["quorate-core", "quorate-ledger", "quorate-client", "quorate-net"]),
+    (
+        "apps/audit/Cargo.toml",
+        &["quorate-core", "quorate-ledger", "quorate-client", "quorate-net", "quorate-sigstore"],
+    ),
+    ("apps/sigstore/Cargo.toml", &["quorate-core", "quorate-client", "quorate-notary", "quorate-signature"]),
+    ("apps/sigstore/signature/Cargo.toml", &["quorate-core"]),
     ("jepsen/Cargo.toml", &["quorate-core", "quorate-client", "quorate-tests"]),
 ];
 

@@ -4,6 +4,7 @@
 //! <dir>/<ledger>.audit        the recomputed state
 //! <dir>/<ledger>.values       the log index up to which values were checked
 //! <dir>/<ledger>.signatures   the log index up to which the signatures of authors were checked
+//! <dir>/<ledger>.sigstore     the log index up to which its Sigstore log was recomputed
 //! <dir>/witness.key           if it exists, recomputed checkpoints are cosigned
 //! ```
 
@@ -19,6 +20,7 @@ use futures::stream::FuturesUnordered;
 use quorate_client::files::{FileError, create_directory, write_atomically};
 use quorate_client::{Client, Error, Ledger, LogIndex, Policy};
 use quorate_core::name::LedgerName;
+use quorate_sigstore::Log;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 
@@ -27,6 +29,7 @@ use crate::follow::{FollowError, Followed, Options, Submissions, follow};
 use crate::log_witness::LogWitness;
 use crate::progress::Progress;
 use crate::signatures::SignatureCheck;
+use crate::sigstore::{self, GatewayError, SigstoreConfig};
 use crate::store::StoreError;
 use crate::values::check_values;
 use crate::witness::Witness;
@@ -35,6 +38,7 @@ use crate::witness_server::{self, Witnesses};
 
 /// Submissions of a ledger that wait for its audit, at most.
 const SUBMISSIONS: usize = 64;
+const GATEWAY_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The configuration of a [`Service`].
 #[derive(Debug, Clone)]
@@ -53,6 +57,8 @@ pub struct ServiceConfig {
     pub bounds: Bounds,
     /// Also serve as a witness. This requires a [key](crate::ensure_witness_key).
     pub witness: Option<WitnessConfig>,
+    /// Also audit a Sigstore log.
+    pub sigstore: Option<SigstoreConfig>,
 }
 
 /// The configuration of the witness endpoint, `POST /add-checkpoint` (c2sp.org/tlog-witness).
@@ -69,6 +75,8 @@ pub struct WitnessConfig {
 pub enum Event<'a> {
     /// The state of a ledger was opened, and its audit starts at `next`.
     Opened { ledger: &'a LedgerName, next: LogIndex },
+    /// A gateway will be asked for its checkpoint again later.
+    GatewayUnchecked(&'a GatewayError),
     /// A restart will repeat some checks of values or signatures.
     ProgressNotSaved(&'a FileError),
     /// The signatures of authors cannot be checked at the moment.
@@ -101,6 +109,10 @@ pub enum ServiceError {
     Key(#[from] WitnessKeyError),
     #[error(transparent)]
     Task(#[from] tokio::task::JoinError),
+    #[error(transparent)]
+    Sigstore(#[from] quorate_sigstore::Error),
+    #[error(transparent)]
+    Gateway(#[from] GatewayError),
     #[error("the policy does not list the log of ledger {0}")]
     NotInPolicy(LedgerName),
     #[error("a witness needs a key, and there is none")]
@@ -220,11 +232,36 @@ impl LedgerAudit {
             let hindered = |error: &Error| report(Event::SignaturesUnchecked { ledger: &name, error });
             check.run(&name, bookmark.read(), |next| bookmark.write(next, report), hindered).await
         };
-        let result = tokio::try_join!(follow(&ledger, auditor, options, &progress), values, signatures);
-        match result {
-            Ok((followed, (), signatures)) => Ok(AuditedLedger { name, followed, signatures }),
-            Err(error) => Err(ServiceError::Ledger { name, source: Box::new(error) }),
-        }
+        let failed = |error| ServiceError::Ledger { name: name.clone(), source: Box::new(error) };
+        let ledger_checks = async {
+            tokio::try_join!(follow(&ledger, auditor, options, &progress), values, signatures).map_err(failed)
+        };
+        let sigstore_checks = async {
+            let Some(sigstore) = config.sigstore.as_ref().filter(|it| it.ledger == name) else {
+                return Ok(());
+            };
+            let (log, bookmark) = (Log::open(ledger.clone()).await?, bookmark("sigstore"));
+            let entries = sigstore::check_entries(&ledger, bookmark.read(), config.once, |next| {
+                bookmark.write(next, report)
+            });
+            let gateways = async {
+                loop {
+                    for gateway in &sigstore.gateways {
+                        match sigstore::check_gateway(&ledger, &log, gateway).await.map_err(failed)? {
+                            Err(error) if !config.once => report(Event::GatewayUnchecked(&error)),
+                            result => result?,
+                        }
+                    }
+                    if config.once {
+                        return Ok(());
+                    }
+                    tokio::time::sleep(GATEWAY_INTERVAL).await;
+                }
+            };
+            tokio::try_join!(async { entries.await.map_err(failed) }, gateways).map(drop)
+        };
+        let ((followed, (), signatures), ()) = tokio::try_join!(ledger_checks, sigstore_checks)?;
+        Ok(AuditedLedger { name, followed, signatures })
     }
 }
 

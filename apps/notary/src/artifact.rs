@@ -92,6 +92,12 @@ impl Artifact {
         package.cloned().unwrap_or(Identity::Digest(self.sha256))
     }
 
+    /// The digests by which a signature can cover the whole artifact: its own and, for an image, those of its manifests and indexes.
+    pub fn content_digests(&self) -> impl Iterator<Item = Hash> {
+        let manifests = self.aliases.iter().filter(|alias| self.kind == Kind::Image && alias.is_digest());
+        std::iter::once(self.sha256).chain(manifests.filter_map(Identity::key))
+    }
+
     /// The aliases that name the artifact itself, and that the ledger may therefore remember. The other hashes of a component can
     /// belong to other files of its package, and those of a directory belong to its files.
     pub(crate) fn storable_aliases(&self) -> impl Iterator<Item = &Identity> {

@@ -57,8 +57,8 @@ pub use verdict::{Outcome, Verdict};
 pub use {
     error::{Error, GitError, ImageError, SourceError},
     notary::{
-        Assessment, Authentication, Claim, Filter, Finding, Inspection, ListedRecord, Migration,
-        NotarizeOptions, Notary, Recorded, Records, Requirements, RetrustPolicy, receipt_file,
+        Assessment, Authentication, Claim, Endorsement, Filter, Finding, Inspection, ListedRecord, Migration,
+        NotarizeOptions, Notary, Recorded, Records, Requirements, RetrustPolicy, StoredFile, receipt_file,
     },
     observer::{Notice, Observer, Skipped, Stage},
     source::{Artifacts, Source, Unchecked},

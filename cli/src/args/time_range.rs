@@ -15,7 +15,7 @@ const DAY_US: i64 = 86_400_000_000;
 pub(crate) struct TimeRangeArgs {
     /// Include only writes at or after this time: 2026-12-01, 2026-12-01T09:30:00+01:00, or 7d for seven days ago; UTC unless a
     /// time zone is given
-    #[arg(long, value_name = "TIME", value_parser = |text: &str| parse(text, 0), conflicts_with = "no_verify")]
+    #[arg(long, value_name = "TIME", value_parser = parse_since, conflicts_with = "no_verify")]
     pub(crate) since: Option<Micros>,
 
     /// Include only writes before this time; a date without a time includes that whole day
@@ -38,7 +38,11 @@ impl TimeRangeArgs {
 
 #[derive(Debug, thiserror::Error)]
 #[error("expected 2026-12-01, 2026-12-01T09:30:00+01:00, or a duration such as 7d for seven days ago")]
-struct TimeError;
+pub(crate) struct TimeError;
+
+pub(crate) fn parse_since(text: &str) -> Result<Micros, TimeError> {
+    parse(text, 0)
+}
 
 /// A date alone stands for the time `into_day_us` after its beginning.
 fn parse(text: &str, into_day_us: i64) -> Result<Micros, TimeError> {

@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures::future::Either;
 use quorate_audit::{
     AuditError, AuditedLedger, Bounds, Event, FollowError, Service, ServiceConfig, ServiceError,
-    WitnessConfig, all_ledgers,
+    SigstoreConfig, WitnessConfig, all_ledgers,
 };
 use quorate_client::files::{create_directory, write_atomically};
 use quorate_context::policy_files;
@@ -66,6 +66,14 @@ pub(crate) struct Args {
     #[arg(long)]
     values: bool,
 
+    /// Also audit this ledger, and rebuild the tree and search index of its Sigstore log; needs the role reader
+    #[arg(long, value_name = "LEDGER", value_parser = LedgerName::new)]
+    sigstore_log: Option<LedgerName>,
+
+    /// Check that the checkpoints served at this log URL are in the ledger; may be repeated
+    #[arg(long, value_name = "URL", requires = "sigstore_log")]
+    sigstore_url: Vec<reqwest::Url>,
+
     /// Serve /metrics, /readyz and, if the auditor has a key, cosigned checkpoints over HTTP at this address
     #[arg(long, value_name = "IP:PORT")]
     listen: Option<SocketAddr>,
@@ -118,8 +126,13 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
 
 async fn audit(global: &Global, session: &Session, args: &Args) -> Result<Exit, CliError> {
     let mut stop = StopSignal::listen()?;
-    let ledgers =
+    let mut ledgers =
         if args.all_ledgers { all_ledgers(&session.client).await? } else { vec![global.ledger_name()?] };
+    let sigstore = args
+        .sigstore_log
+        .clone()
+        .map(|ledger| SigstoreConfig { ledger, gateways: args.sigstore_url.clone() });
+    ledgers.extend(args.sigstore_log.clone().filter(|ledger| !ledgers.contains(ledger)));
     let witness = match args.witness_listen {
         Some(listen) => Some(WitnessConfig { listen, logs: policy_files::load(&args.witness_logs)? }),
         None => None,
@@ -133,6 +146,7 @@ async fn audit(global: &Global, session: &Session, args: &Args) -> Result<Exit, 
         compare_every: args.compare_every,
         bounds: Bounds { store_cache: half, tree_cache: half },
         witness,
+        sigstore,
     };
     let report = |event: Event<'_>| show(session.output, event);
     let service =
@@ -154,6 +168,7 @@ async fn audit(global: &Global, session: &Session, args: &Args) -> Result<Exit, 
 fn show(output: Output, event: Event<'_>) {
     match event {
         Event::Opened { ledger, next } => output.hint(&format!("{ledger}: from log index {next} on")),
+        Event::GatewayUnchecked(error) => output.warn(&error.to_string()),
         Event::ProgressNotSaved(error) => output.warn(&format!("cannot save the audit's progress: {error}")),
         Event::SignaturesUnchecked { ledger, error } => {
             output.warn(&format!("{ledger}: the signatures of authors cannot be checked now: {error}"));
@@ -165,6 +180,7 @@ fn stopped(global: &Global, error: ServiceError) -> CliError {
     match error {
         ServiceError::Ledger { name, source } => failed(global, &name, *source),
         ServiceError::Client(error) => error.into(),
+        ServiceError::Sigstore(error) => error.into(),
         ServiceError::File(error) => error.into(),
         ServiceError::Key(error) => error.into(),
         ServiceError::NoKey => CliError::usage(error, "`quorate audit key` creates one"),

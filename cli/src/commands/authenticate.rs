@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use quorate_client::Hash;
 use quorate_notary::{Authentication, Finding, Outcome, Requirements, Verdict, receipt_file};
+use quorate_sigstore::{Bundle, VerifiedBundle};
 use serde::Serialize;
 
 use super::notarize::LISTED;
-use crate::args::{ArtifactArgs, Global, parse_key_id};
+use crate::args::{ArtifactArgs, Global, LogArgs, parse_key_id, read_file};
 use crate::clock::Stopwatch;
 use crate::error::{CliError, Exit};
 use crate::output::json::{self, Checkpoint};
@@ -28,6 +29,7 @@ artifact fails if any of its identities is untrusted. A directory fails if it co
 file, or a symbolic link whose target is not also checked.
 
   quorate authenticate release.tar.gz --author ci
+  quorate authenticate release.tar.gz --bundle release.sigstore.json --bundle-signer release
   quorate authenticate dist/ --receipt-dir receipts/
   quorate authenticate docker://app:1.0 --components
   quorate authenticate sbom://app.cdx.json --allow unknown
@@ -48,6 +50,18 @@ pub(crate) struct Args {
     /// Require that the latest record is signed by the key with this ID; may be repeated to accept any of several keys
     #[arg(long, value_name = "KEY_ID", value_delimiter = ',', value_parser = parse_key_id, conflicts_with = "no_verify")]
     signed_by: Vec<Hash>,
+
+    /// Require a signature in this Sigstore bundle instead of a record. It must be in the log, and neither the artifact nor the
+    /// signer may be untrusted; may be repeated
+    #[arg(long, value_name = "FILE", conflicts_with = "no_verify")]
+    bundle: Vec<PathBuf>,
+
+    /// Require that the bundle's signer has this registered name or identity; may be repeated [default: any registered signer]
+    #[arg(long, value_name = "NAME", requires = "bundle")]
+    bundle_signer: Vec<String>,
+
+    #[command(flatten)]
+    log: LogArgs,
 
     /// Also check every component in each artifact's attached SBOM; an artifact without an SBOM fails
     #[arg(long)]
@@ -126,12 +140,34 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             allow_unsupported_components: args.allow.contains(&Allow::Unsupported),
         };
         let notary = session.notary();
-        let authentication = notary.authenticate(&artifacts, &requirements).await?;
+        let authentication = if args.bundle.is_empty() {
+            notary.authenticate(&artifacts, &requirements).await?
+        } else {
+            let bundles = verify_bundles(session, args).await?;
+            quorate_sigstore::authenticate(&notary, &artifacts, &requirements, &bundles, &args.bundle_signer)
+                .await?
+        };
         if let Some(directory) = &args.receipt_dir {
             notary.save_receipts(&authentication, directory).await?;
         }
         report(session, args, &authentication, warnings(&artifacts), watch.elapsed())
     })
+}
+
+async fn verify_bundles(session: &Session, args: &Args) -> Result<Vec<VerifiedBundle>, CliError> {
+    let (log, mut verified) = (args.log.open(&session.client).await?, Vec::new());
+    for path in &args.bundle {
+        for bundle in read_file(path, |file| Bundle::parse_all(&file))? {
+            match log.verify_bundle(&bundle).await {
+                // An image can also carry its vendor's signatures. They count for nothing here.
+                Err(error @ quorate_sigstore::Error::NotLogged(_)) => {
+                    session.output.warn(&format!("{}: {error}", path.display()))
+                }
+                result => verified.push(result.map_err(CliError::in_file(path))?),
+            }
+        }
+    }
+    Ok(verified)
 }
 
 fn report(

@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 
 use quorate_client::files::write_atomically;
-use quorate_console::ConsoleError;
 use quorate_context::policy_files;
 use quorate_core::name::{LedgerName, Origin};
 use quorate_core::policy::{Log, Policy};
+use quorate_gateway::console::ConsoleError;
 use reqwest::Url;
 use serde::Serialize;
 
@@ -56,7 +56,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let ledger = global.ledger.as_ref().map(|_| global.ledger_name()).transpose()?;
     if let Some(path) = &args.export {
         let policy = exported_policy(global, policy_files::load(&settings.policy)?, ledger.as_ref())?;
-        let page = quorate_console::single_file(&policy, ledger.as_ref(), args.relay.as_ref());
+        let page = quorate_gateway::console::single_file(&policy, ledger.as_ref(), args.relay.as_ref());
         write_atomically(path, page.as_bytes())?;
         let file = path.display().to_string();
         let said = format!("the page is in {}\n", text::line(&file));
@@ -64,7 +64,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     }
     block_on(async {
         let mut stop = StopSignal::listen()?.or_terminal_closes()?;
-        let url = quorate_console::serve_for_user(
+        let url = quorate_gateway::console::serve_for_user(
             client_builder(global, &settings)?,
             args.port.unwrap_or(0),
             ledger,
@@ -79,7 +79,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
 }
 
 pub(super) fn require_built() -> Result<(), CliError> {
-    quorate_console::IS_BUILT.then_some(()).ok_or_else(|| {
+    quorate_gateway::console::IS_BUILT.then_some(()).ok_or_else(|| {
         CliError::usage(
             "this binary was built without the console's page",
             "install a package of it, or run `make build` with Node.js, npm and rustup installed (docs/install.md)",

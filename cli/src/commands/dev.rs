@@ -11,12 +11,13 @@
 //! DIR/dev.lock     held while the cluster runs: one `quorate dev` per folder
 //! DIR/authority/   DIR/client/   DIR/node-N/    as `quorate init` makes them
 //! DIR/node-N/quorate.log                        the log of the node
+//! DIR/sigstore/    the key and the client files of the Sigstore log
 //! DIR/trust/       the trust store of the context `dev`
 //! ```
 
 use std::path::{Path, PathBuf};
 
-use quorate_client::Client;
+use quorate_client::{Client, ClientBuilder};
 use quorate_context::policy_files;
 use quorate_context::{Context, Contexts, contexts_file, default_dev_dir};
 
@@ -26,12 +27,14 @@ use crate::output::Output;
 use crate::process::{StopSignal, block_on, program};
 
 mod folder;
+mod gateway;
 mod node;
 mod ports;
 mod report;
 mod supervisor;
 
 use folder::{Folder, NewCluster};
+use gateway::DevGateway;
 use report::{Document, Written};
 use supervisor::{Event, Supervisor};
 
@@ -43,7 +46,8 @@ const CONTEXT: &str = "dev";
 #[command(after_help = "\
 Starts three nodes as separate processes, each with its own data directory, keys and ports, and with
 TLS enabled. Commands in other terminals connect through the dev context, which becomes the default
-unless another cluster's context already is.
+unless another cluster's context already is. A gateway on the loopback address serves the JSON API and
+a transparency log for cosign.
 
 Press Ctrl-C to stop the cluster, and run the same command to resume it. A node that crashes is
 restarted after a short delay. A node that is shut down gracefully (`kill PID`) stays stopped.
@@ -109,8 +113,12 @@ async fn watch(
     let written =
         contexts_file().ok().map(|path| write_context(&path, folder.path(), &document)).transpose()?;
     document.tell_context(written, &program);
-    if quorate_console::IS_BUILT {
-        // The cluster is of use without it.
+    // The cluster is of use without the gateway and the console.
+    let gateway = async {
+        DevGateway::start(operator_client(&document)?, &document.endpoints, folder.path(), output).await
+    };
+    document.gateway = gateway.await.inspect_err(|error| output.warn(&format!("no gateway: {error}"))).ok();
+    if quorate_gateway::console::IS_BUILT {
         let served = serve_console(&document).await;
         document.console = served.inspect_err(|error| output.warn(&format!("no console: {error}"))).ok();
     }
@@ -129,14 +137,17 @@ async fn watch(
 
 /// Serves the page with the operator's rights, which the context has too. Gives its address.
 async fn serve_console(document: &Document) -> Result<String, CliError> {
+    Ok(quorate_gateway::console::serve_for_user(operator_client(document)?, 0, None).await?)
+}
+
+fn operator_client(document: &Document) -> Result<ClientBuilder, CliError> {
     let read = |path: &String| std::fs::read(path).map_err(CliError::io("read", path));
     let policy = policy_files::load(&document.policies.iter().map(PathBuf::from).collect::<Vec<_>>())?;
-    let builder = Client::builder()
+    Ok(Client::builder()
         .endpoints(&document.endpoints)
         .policy(policy)
         .ca_pem(read(&document.cacert)?)
-        .identity_pem(read(&document.cert)?, read(&document.cert_key)?);
-    Ok(quorate_console::serve_for_user(builder, 0, None).await?)
+        .identity_pem(read(&document.cert)?, read(&document.cert_key)?))
 }
 
 /// Writes the context of the cluster in the folder. It becomes the default, so that commands need no flags, unless the default is

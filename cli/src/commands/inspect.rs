@@ -8,17 +8,21 @@ use quorate_client::files::write_atomically;
 use quorate_notary::{Inspection, Record, Verdict};
 use serde::Serialize;
 
-use crate::args::{Global, TimeRangeArgs};
+use crate::args::{Global, LogArgs, TimeRangeArgs};
 use crate::error::{CliError, Exit};
 use crate::output::json::{Artifact, Bytes, Checkpoint, Item};
 use crate::output::{Table, text, time};
 use crate::session::online;
 
+mod signed;
+
+use signed::Signed;
+
 /// Show everything recorded about a key or an artifact
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 For a key, shows the current value and every revision. For an artifact, shows every status that it
-has been given and the claimed signer.
+has been given, the claimed signer, its attestations and its entries in the Sigstore log.
 
 The argument is treated as an artifact if it is the name of an existing file, git://PATH@REV,
 hash:HEX or 64 hex digits. The other forms that `notarize` accepts, such as docker://IMAGE, are also
@@ -38,6 +42,13 @@ pub(crate) struct Args {
     /// Save the SBOM attached to the artifact's latest record to this file
     #[arg(long, value_name = "FILE")]
     save_sbom: Option<PathBuf>,
+
+    /// Save the artifact's attestations in this directory, unchanged, as SHA256.json
+    #[arg(long, value_name = "DIR", conflicts_with = "no_verify")]
+    save_attestations: Option<PathBuf>,
+
+    #[command(flatten)]
+    log: LogArgs,
 }
 
 /// The document `inspection`.
@@ -53,6 +64,8 @@ struct Document {
     /// For an artifact: its verdict over all identities.
     #[serde(skip_serializing_if = "Option::is_none")]
     status_now: Option<&'static str>,
+    #[serde(flatten)]
+    signed: Signed,
     verified: bool,
     checkpoint: Option<Checkpoint>,
 }
@@ -93,12 +106,16 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
                 })
                 .collect(),
             status_now: inspection.finding.as_ref().map(|finding| finding.assessment.verdict.word()),
+            signed: Signed::find(session, &inspection, &args.log, range, args.save_attestations.as_deref())
+                .await?,
             verified: read.checkpoint.is_some(),
             checkpoint: read.checkpoint.as_deref().map(Checkpoint::of),
         };
-        session.output.result("inspection", &document, |_| table(&inspection, &writes))?;
+        session
+            .output
+            .result("inspection", &document, |it| table(&inspection, &writes) + &it.signed.tables())?;
         session.output.hint(&text::proof(read.checkpoint.as_deref()));
-        Ok(if read.written.is_none() { Exit::NotFound } else { Exit::Done })
+        Ok(if read.written.is_none() && document.signed.is_empty() { Exit::NotFound } else { Exit::Done })
     })
 }
 
@@ -169,6 +186,7 @@ mod tests {
             writes: Vec::new(),
             notarizations: vec![artifact()],
             status_now: None,
+            signed: Signed::default(),
             verified: true,
             checkpoint: None,
         };

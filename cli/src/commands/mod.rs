@@ -8,6 +8,7 @@
 //! than 0, when what they found is wrong.
 
 pub(crate) mod access;
+pub(crate) mod attest;
 pub(crate) mod audit;
 pub(crate) mod authenticate;
 pub(crate) mod backup;
@@ -25,6 +26,7 @@ pub(crate) mod doctor;
 pub(crate) mod downgrade;
 pub(crate) mod erase;
 pub(crate) mod evidence;
+pub(crate) mod gateway;
 pub(crate) mod get;
 pub(crate) mod health;
 pub(crate) mod history;
@@ -50,6 +52,7 @@ pub(crate) mod scan;
 #[cfg(feature = "server")]
 pub(crate) mod server;
 pub(crate) mod signer;
+pub(crate) mod sigstore;
 pub(crate) mod status;
 pub(crate) mod tx;
 pub(crate) mod untrust;

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use quorate_config::{NodeConfig, SharedQuotas};
 use quorate_context::policy_files;
 use quorate_node::{api, health::abort, lifecycle, traces};
-use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio::signal::unix::SignalKind;
 use tokio::sync::Notify;
 
@@ -49,7 +48,9 @@ pub(crate) fn run(_: &Global, args: &Args) -> Result<Exit, CliError> {
     })?;
     let logging = Logging::start(&config.log, &args.config)?;
     abort::install_panic_hook();
-    raise_open_file_limit();
+    if let Err(error) = crate::process::raise_open_file_limit() {
+        tracing::warn!(%error, "the limit of open files stays low: connections may be refused");
+    }
     if api::recorder().is_none() {
         tracing::warn!("metrics cannot be recorded: /metrics stays empty");
     }
@@ -107,7 +108,8 @@ async fn serve_console(config: &NodeConfig) -> Result<(), CliError> {
         return Ok(());
     }
     let policy = if console.policy.is_empty() { None } else { Some(policy_files::load(&console.policy)?) };
-    let address = quorate_console::serve_for_node(config, console, policy, api::is_for_everybody).await?;
+    let address =
+        quorate_gateway::console::serve_for_node(config, console, policy, api::is_for_everybody).await?;
     tracing::info!("the console is at http://{address}/console/");
     Ok(())
 }
@@ -127,19 +129,6 @@ async fn exit_at_once(mut stop: StopSignal) {
     let reason = stop.received().await;
     tracing::warn!(reason, "asked again: stopping at once");
     std::process::exit(1);
-}
-
-/// Raises the limit of open files and connections to what the administrator allows. Shells start processes with a much lower
-/// one, for programs that cannot handle large descriptors.
-fn raise_open_file_limit() {
-    let mut limit = getrlimit(Resource::Nofile);
-    if limit.current == limit.maximum {
-        return;
-    }
-    limit.current = limit.maximum;
-    if let Err(error) = setrlimit(Resource::Nofile, limit) {
-        tracing::warn!(%error, "the limit of open files stays low: connections may be refused");
-    }
 }
 
 #[cfg(test)]

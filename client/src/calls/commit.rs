@@ -55,7 +55,8 @@ impl Ledger {
         let idempotency_key = transaction.prepare()?;
         let mut session = self.begin_write(&transaction).await?;
         let timeout = transaction.timeout.unwrap_or(session.state.shared.settings.timeout);
-        let known_for = timeout.saturating_mul(2).clamp(MIN_KNOWN, MAX_KNOWN);
+        let window = session.state.shared.settings.idempotency_window;
+        let known_for = timeout.saturating_mul(2).max(window).clamp(MIN_KNOWN, MAX_KNOWN);
         let sent = Sent {
             attributes: encoded_attributes(&transaction.writes),
             not_after: transaction.not_after.unwrap_or_else(|| clock::from_now(known_for)),

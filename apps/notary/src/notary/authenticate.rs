@@ -37,6 +37,17 @@ pub struct Requirements {
     pub allow_unsupported_components: bool,
 }
 
+/// The result of checking an artifact by other means than its record, such as a Sigstore bundle.
+#[derive(Debug, Clone)]
+pub struct Endorsement {
+    /// [`Verdict::Trusted`] if the check passed.
+    pub verdict: Verdict,
+    /// An explanation for users.
+    pub reason: String,
+}
+
+type Endorse<'a> = &'a (dyn Fn(&Artifact) -> Endorsement + Sync);
+
 /// The result of [`Notary::authenticate`].
 #[derive(Debug, Clone)]
 #[must_use = "an untrusted artifact is not an error: check `passed`"]
@@ -78,6 +89,10 @@ impl Authentication {
 }
 
 impl Requirements {
+    const fn need_record(&self) -> bool {
+        self.signer.is_some() || self.author.is_some() || !self.signed_by.is_empty() || self.components
+    }
+
     fn outcome(&self, kind: Kind, verdict: Verdict) -> Outcome {
         match (kind, verdict.outcome()) {
             (Kind::Component, Outcome::Unknown) if self.allow_unknown_components => Outcome::Passed,
@@ -94,6 +109,26 @@ impl Notary {
         artifacts: &Artifacts,
         requirements: &Requirements,
     ) -> Result<Authentication, Error> {
+        self.check(artifacts, requirements, None).await
+    }
+
+    /// Like [`Notary::authenticate`], but each artifact needs an endorsement. That takes the place of a record, unless the
+    /// requirements refer to one. It never overrides an untrust.
+    pub async fn authenticate_endorsed(
+        &self,
+        artifacts: &Artifacts,
+        requirements: &Requirements,
+        endorse: Endorse<'_>,
+    ) -> Result<Authentication, Error> {
+        self.check(artifacts, requirements, Some(endorse)).await
+    }
+
+    async fn check(
+        &self,
+        artifacts: &Artifacts,
+        requirements: &Requirements,
+        endorse: Option<Endorse<'_>>,
+    ) -> Result<Authentication, Error> {
         let mut check = Check { notary: self, requirements, lookup: Lookup::default(), rows: Vec::new() };
         check.add(artifacts.all(), None).await?;
         check.use_wrapper_records().await?;
@@ -106,6 +141,17 @@ impl Notary {
         }
         if !requirements.signed_by.is_empty() {
             check.require_signature(&requirements.signed_by).await?;
+        }
+        if let Some(endorse) = endorse {
+            for (Row { own, .. }, artifact) in check.rows.iter_mut().zip(artifacts.all()) {
+                let Endorsement { verdict, reason } = endorse(artifact);
+                let replaces_record = own.verdict == Verdict::Unknown && !requirements.need_record();
+                let severity =
+                    |verdict: Verdict| (requirements.outcome(artifact.kind, verdict), verdict.outcome());
+                if replaces_record || severity(verdict) >= severity(own.verdict) {
+                    (own.verdict, own.reason) = (verdict, reason);
+                }
+            }
         }
         Ok(Authentication {
             findings: check.rows.into_iter().map(|row| row.finding(requirements, &check.lookup)).collect(),

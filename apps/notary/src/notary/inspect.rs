@@ -10,6 +10,7 @@ use super::authenticate::{Finding, Requirements};
 use super::handle::{Notary, record_in};
 use crate::artifact::Artifact;
 use crate::error::Error;
+use crate::identity::Identity;
 use crate::record::Record;
 use crate::source::{Artifacts, Source, blocking};
 
@@ -29,6 +30,19 @@ pub struct Inspection {
 }
 
 impl Inspection {
+    /// The hex digests under which signatures and attestations of the artifact are stored. A key has none, unless it is a digest.
+    pub fn digests(&self) -> Vec<String> {
+        let Some(Finding { artifact, .. }) = &self.finding else {
+            let digest = hex::decode(&self.key).ok().filter(|digest| matches!(digest.len(), 20 | 48 | 64));
+            return digest.map(hex::encode).into_iter().collect();
+        };
+        let commits = artifact.aliases.iter().filter_map(|alias| match alias {
+            Identity::Commit(id) => Some(id.clone()),
+            _ => None,
+        });
+        artifact.content_digests().map(|digest| digest.to_string()).chain(commits).collect()
+    }
+
     /// The current value, if it is a record.
     pub fn record(&self) -> Option<Record> {
         record_in(&self.key, &self.read)

@@ -12,10 +12,11 @@ mod migrate;
 mod notarize;
 mod receipts;
 mod retrust;
+mod stored_file;
 mod write;
 
 pub use assessment::Assessment;
-pub use authenticate::{Authentication, Finding, Requirements};
+pub use authenticate::{Authentication, Endorsement, Finding, Requirements};
 pub use handle::Notary;
 pub use inspect::Inspection;
 pub use list::{Filter, ListedRecord, Records};
@@ -23,6 +24,7 @@ pub use migrate::Migration;
 pub use notarize::{Claim, NotarizeOptions};
 pub use receipts::receipt_file;
 pub use retrust::RetrustPolicy;
+pub use stored_file::StoredFile;
 pub use write::Recorded;
 
 #[cfg(test)]

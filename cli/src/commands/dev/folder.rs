@@ -13,6 +13,7 @@ use quorate_config::NodeConfig;
 use quorate_config::cluster::{Cluster, SettingsFile};
 use quorate_config::provision::{CONFIG_FILE, NodePlan, OPERATOR, Plan, provision};
 
+use super::gateway::SIGSTORE;
 use super::node::DevNode;
 use super::ports::{Claims, NodePorts};
 use crate::clock;
@@ -119,6 +120,7 @@ impl Folder {
         };
         let making = self.path.join(MAKING);
         provision(&plan, &making, clock::now()).map_err(CliError::other)?;
+        fs::create_dir(making.join(SIGSTORE)).map_err(CliError::io("create", making.join(SIGSTORE)))?;
         let entries = fs::read_dir(&making).map_err(CliError::io("list", &making))?;
         for entry in entries {
             let entry = entry.map_err(CliError::io("list", &making))?;
@@ -140,7 +142,7 @@ impl Folder {
 /// Whether a file in the folder belongs to the cluster.
 fn is_ours(name: &str) -> bool {
     let is_node = name.strip_prefix("node-").is_some_and(|id| id.parse::<u16>().is_ok());
-    is_node || ["authority", "client", OPERATOR, "trust", MAKING].contains(&name)
+    is_node || ["authority", "client", OPERATOR, "trust", SIGSTORE, MAKING].contains(&name)
 }
 
 /// Whether a cluster runs in the folder. One that is there without a lock file is not of `quorate dev`, so nobody can tell.

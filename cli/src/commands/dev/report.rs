@@ -6,6 +6,7 @@ use std::path::Path;
 use quorate_config::provision::OPERATOR;
 use serde::Serialize;
 
+use super::gateway::DevGateway;
 use super::node::DevNode;
 use super::supervisor::{Ended, Next};
 use crate::output::text;
@@ -31,6 +32,8 @@ pub(super) struct Document {
     first_command: String,
     /// The address of the page for browsers; `null` if the program was built without it.
     pub(super) console: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) gateway: Option<DevGateway>,
 }
 
 /// A context that was written for the cluster.
@@ -78,6 +81,7 @@ impl Document {
             nodes,
             first_command: format!("{program} put greeting hello && {program} get greeting"),
             console: None,
+            gateway: None,
         }
     }
 
@@ -125,7 +129,8 @@ impl Document {
         write!(
             text,
             "\n  policy   {policy}\n  context  {context}\n  console  {console}\n\nIn another terminal:\n\n  \
-             {command}\n\nCtrl-C stops the cluster; the same command resumes it.\n",
+             {command}\n\n{gateway}Ctrl-C stops the cluster; the same command resumes it.\n",
+            gateway = self.gateway.as_ref().map(DevGateway::examples).unwrap_or_default(),
             console = self.console.as_deref().unwrap_or("none; `quorate console` says why"),
             context = self.about_context,
             command = self.first_command

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use quorate_config::{Limits, Log, NodeConfig, Raft, Storage};
 use rustix::process::{Resource, getrlimit};
 
-use super::{logging::Logging, raise_open_file_limit};
+use super::logging::Logging;
+use crate::process::raise_open_file_limit;
 
 const DOCUMENTED: &str = include_str!("../../../../deploy/quorate.toml");
 
@@ -79,7 +80,7 @@ fn a_filter_that_is_none_is_named() {
 
 #[test]
 fn the_limit_becomes_what_is_allowed() {
-    raise_open_file_limit();
+    raise_open_file_limit().unwrap();
     let limit = getrlimit(Resource::Nofile);
     assert_eq!(limit.current, limit.maximum);
 }

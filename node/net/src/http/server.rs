@@ -74,7 +74,7 @@ pub async fn serve<S: HttpSource>(
     serve_with(incoming, handler, deadlines, shutdown).await;
 }
 
-/// The same limits for a port with other paths: `handler` answers its requests.
+/// The same limits for a port with other paths: `handler` answers its requests, whose extensions hold a `ConnectionInfo`.
 pub async fn serve_with<A: Future<Output = Response<Full<Bytes>>> + Send + 'static>(
     mut incoming: Incoming,
     handler: impl Fn(Request<RequestBody>) -> A + Clone + Send + 'static,
@@ -134,8 +134,10 @@ async fn serve_connection<A: Future<Output = Response<Full<Bytes>>>>(
     deadlines: Deadlines,
     mut stopping: watch::Receiver<()>,
 ) {
-    let remote = connection.info().remote;
-    let service = service_fn(move |request: Request<RequestBody>| {
+    let info = connection.info();
+    let remote = info.remote;
+    let service = service_fn(move |mut request: Request<RequestBody>| {
+        request.extensions_mut().insert(info);
         used.note();
         let answer = handler(request);
         async move {

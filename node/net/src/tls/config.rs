@@ -22,7 +22,7 @@ use super::{
     files::{self, FileError},
 };
 
-/// The one protocol spoken behind TLS here (RFC 9113): gRPC over HTTP/2.
+/// The protocol of a node's TLS ports (RFC 9113): gRPC over HTTP/2.
 pub(super) const ALPN_HTTP2: &[u8] = b"h2";
 
 pub(super) fn provider() -> Arc<CryptoProvider> {
@@ -198,6 +198,21 @@ impl ServerTls {
     pub fn new(credentials: &Credentials) -> Result<Self, TlsError> {
         let config = server_config(credentials, None)?;
         Ok(Self { config: Arc::new(RwLock::new(Arc::new(config))), operators: None })
+    }
+
+    /// Like [`ServerTls::new`], for a port that serves HTTP/1.1 instead of gRPC.
+    ///
+    /// # Errors
+    /// As for [`ServerTls::new`].
+    pub fn for_http1(credentials: &Credentials) -> Result<Self, TlsError> {
+        let mut config = server_config(credentials, None)?;
+        config.alpn_protocols = vec![b"http/1.1".to_vec()];
+        Ok(Self { config: Arc::new(RwLock::new(Arc::new(config))), operators: None })
+    }
+
+    /// Uses the configuration of `other` from the next handshake on.
+    pub fn replace_with(&self, other: &Self) {
+        *self.config.write().unwrap_or_else(PoisonError::into_inner) = other.current();
     }
 
     /// Clients may show a certificate ([`super::clients`]). Who shows one issued by `roots` that names an operator of this

@@ -13,10 +13,10 @@ use quorate_core::name::LedgerName;
 use serde_json::json;
 use tokio::sync::watch;
 
-use crate::error::ConsoleError;
-use crate::guard::Guard;
-use crate::host::{Host, Refusal, Route};
-use crate::server;
+use super::error::ConsoleError;
+use super::guard::Guard;
+use super::host::{Host, Refusal, Route};
+use super::server;
 
 struct User {
     /// Hashes are compared, so the time that it takes tells nothing about the secret.

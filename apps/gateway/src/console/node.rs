@@ -17,10 +17,10 @@ use quorate_core::name::LedgerName;
 use quorate_proto::v1;
 use serde_json::json;
 
-use crate::error::ConsoleError;
-use crate::guard::Guard;
-use crate::host::{Host, Refusal, Route};
-use crate::server;
+use super::error::ConsoleError;
+use super::guard::Guard;
+use super::host::{Host, Refusal, Route};
+use super::server;
 
 /// How long a replica may take.
 const TIMEOUT: Duration = Duration::from_secs(10);

@@ -14,12 +14,13 @@ use quorate_client::{NodeId, RelayTarget};
 use quorate_net::http::{self, Deadlines};
 use quorate_net::tls::{self, Limits, Security};
 use serde_json::json;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::Semaphore;
 
-use crate::error::ConsoleError;
-use crate::guard::Guard;
-use crate::host::{Host, Refusal, Route};
-use crate::page::{File, security_policy};
+use super::error::ConsoleError;
+use super::guard::Guard;
+use super::host::{Host, Refusal, Route};
+use super::page::{File, security_policy};
+use crate::budget::Budget;
 
 /// Half of them are served at a time.
 const CONNECTIONS: usize = 512;
@@ -36,11 +37,11 @@ const JSON: &str = "application/json";
 
 type Response = hyper::Response<Full<Bytes>>;
 
-struct Server<H> {
+pub(crate) struct Server<H> {
     host: H,
     guard: Guard,
     calls: Semaphore,
-    unsent: Arc<Semaphore>,
+    unsent: Budget,
 }
 
 /// Serves until the process ends. Gives the address that was bound.
@@ -51,8 +52,7 @@ pub(crate) async fn spawn(
 ) -> Result<SocketAddr, ConsoleError> {
     let limits = Limits { connections: CONNECTIONS, ..Limits::default() };
     let port = tls::listen("console", &address.to_string(), Security::Plaintext, limits).await?;
-    let (calls, unsent) = (Semaphore::new(CALLS), Arc::new(Semaphore::new(UNSENT_BYTES)));
-    let server = Arc::new(Server { host, guard, calls, unsent });
+    let server = Server::new(host, guard);
     let handler = move |request| Arc::clone(&server).respond(request);
     let deadlines = Deadlines { answer: ANSWER_WITHIN, ..Deadlines::default() };
     let bound = port.local_addr();
@@ -61,7 +61,11 @@ pub(crate) async fn spawn(
 }
 
 impl<H: Host> Server<H> {
-    async fn respond(self: Arc<Self>, request: Request<Incoming>) -> Response {
+    pub(crate) fn new(host: H, guard: Guard) -> Arc<Self> {
+        Arc::new(Self { host, guard, calls: Semaphore::new(CALLS), unsent: Budget::new(UNSENT_BYTES) })
+    }
+
+    pub(crate) async fn respond(self: Arc<Self>, request: Request<Incoming>) -> Response {
         let other_site = match self.guard.admit(request.headers()) {
             Ok(origin) => origin,
             Err(refusal) => return refused(refusal),
@@ -108,23 +112,10 @@ impl<H: Host> Server<H> {
             percent_decode_str(query.strip_prefix("replica=").unwrap_or_default()).decode_utf8_lossy();
         let _turn = self.calls.acquire().await;
         let bytes = self.host.relay().call(&replica, call, request).await?;
-        let room =
-            Arc::clone(&self.unsent).try_acquire_many_owned(u32::try_from(bytes.len()).unwrap_or(u32::MAX));
         let busy = "this console has too many responses in flight: try again in a moment";
-        let room = room.map_err(|_| Refusal::new(StatusCode::SERVICE_UNAVAILABLE, busy))?;
-        Ok(response("application/x-protobuf", Bytes::from_owner(Unsent { bytes, _room: room })))
-    }
-}
-
-/// An answer that counts against [`UNSENT_BYTES`] until the connection lets go of it.
-struct Unsent {
-    bytes: Vec<u8>,
-    _room: OwnedSemaphorePermit,
-}
-
-impl AsRef<[u8]> for Unsent {
-    fn as_ref(&self) -> &[u8] {
-        &self.bytes
+        let bytes =
+            self.unsent.hold(bytes).ok_or_else(|| Refusal::new(StatusCode::SERVICE_UNAVAILABLE, busy))?;
+        Ok(response("application/x-protobuf", bytes))
     }
 }
 

@@ -5,10 +5,10 @@ use std::net::IpAddr;
 use hyper::header::{HOST, HeaderMap, HeaderValue, ORIGIN};
 use hyper::http::uri::Authority;
 
-use crate::host::Refusal;
+use super::host::Refusal;
 
 /// Whom a port answers besides its own page at an address or at `localhost`.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Guard {
     pub(crate) hosts: Vec<String>,
     pub(crate) origins: Vec<String>,
@@ -20,7 +20,7 @@ impl Guard {
         let host = headers.get(HOST).and_then(|host| Authority::try_from(host.as_bytes()).ok());
         // A site can point its own name at this address (DNS rebinding), and would then be of the same origin.
         let host = host.filter(|host| self.is_own(host.host())).ok_or_else(|| {
-            Refusal::forbidden("this console is not known by this host name: use its address; on a node, console.hosts lists names")
+            Refusal::forbidden("this console is not known by this host name: use its address; on a node, console.hosts lists names, and on a gateway --host")
         })?;
         let Some(header) = headers.get(ORIGIN) else { return Ok(None) };
         let origin = header.to_str().unwrap_or_default();
@@ -37,7 +37,7 @@ impl Guard {
             true => Ok(None),
             false => Err(Refusal::forbidden(
                 "other sites may not read through this console; on a node, console.allow_origins lists those that may, and \
-                 console.hosts its own names",
+                 console.hosts its own names (on a gateway: --allow-origin and --host)",
             )),
         }
     }

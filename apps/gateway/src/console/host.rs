@@ -3,7 +3,7 @@
 use hyper::{HeaderMap, Method, StatusCode};
 use quorate_client::{Error, Relay};
 
-use crate::page::File;
+use super::page::File;
 
 /// Whoever serves the page.
 pub(crate) trait Host: Send + Sync + 'static {

@@ -1,6 +1,6 @@
 //! Serves the page for browsers (`client/web`), and relays its reads to the replicas.
 //!
-//! Contract: nothing is verified here and nothing is written to a ledger, but for a login; the browser verifies. A node's process
+//! Contract: nothing is verified here and nothing is written to a ledger, but for a login; the browser verifies. A node or a gateway
 //! relays without a key, so it shows what is public, and it takes no key from anybody. `quorate console` and `quorate dev` relay
 //! with the user's rights, for whoever shows the secret in the address that they print
 //! (docs/decisions/0032-no-key-goes-to-a-nodes-page.md).
@@ -11,14 +11,15 @@
 //! | `GET config.json` | who serves it, and the policy |
 //! | `GET relay` | the replicas |
 //! | `POST relay/<call>?replica=<endpoint>` | that replica's answer; both bodies are messages of `quorate.v1` |
-//! | `POST session` | signs in with the key or token in the body, or out without one; not on nodes |
+//! | `POST session` | signs in with the key or token in the body, or out without one; not on nodes or gateways |
 
 mod error;
-mod guard;
+pub(crate) mod guard;
 mod host;
 mod node;
 mod page;
-mod server;
+pub(crate) mod public;
+pub(crate) mod server;
 mod user;
 
 pub use error::ConsoleError;

@@ -1,0 +1,102 @@
+//! Audits a Sigstore log: its tree and index against its entries, and the checkpoints that gateways serve against the ledger.
+
+use std::time::Duration;
+
+use quorate_client::{Ledger, LogIndex};
+use quorate_core::name::LedgerName;
+use quorate_core::note::MAX_NOTE_BYTES;
+use quorate_sigstore::{Error, Log, Replay};
+use reqwest::Url;
+
+use crate::auditor::AuditError;
+use crate::finding::Finding;
+use crate::follow::FollowError;
+use crate::transactions::check_transactions;
+
+const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The Sigstore log to audit. This needs the role `reader`, because the log is stored in values.
+#[derive(Debug, Clone)]
+pub struct SigstoreConfig {
+    /// The ledger that holds it, which must be among the audited ones.
+    pub ledger: LedgerName,
+    /// The base URLs of gateways whose checkpoints are compared with the ledger.
+    pub gateways: Vec<Url>,
+}
+
+/// A gateway did not serve a checkpoint of the log. That proves nothing about the log.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot check the checkpoint at {url}: {cause}")]
+pub struct GatewayError {
+    url: String,
+    cause: String,
+}
+
+pub(crate) async fn check_entries(
+    ledger: &Ledger,
+    from: LogIndex,
+    once: bool,
+    reached: impl Fn(LogIndex),
+) -> Result<(), FollowError> {
+    let mut replay = Replay::resume(ledger, from).await.map_err(|error| finding(ledger, from, error))?;
+    check_transactions(ledger, from, once, reached, |transaction| {
+        std::future::ready(
+            replay.apply(&transaction).map_err(|error| finding(ledger, transaction.index, error)),
+        )
+    })
+    .await
+}
+
+/// Compares one gateway's checkpoint with the ledger. The outer error ends the audit.
+pub(crate) async fn check_gateway(
+    ledger: &Ledger,
+    log: &Log,
+    gateway: &Url,
+) -> Result<Result<(), GatewayError>, FollowError> {
+    let url = format!("{}/api/v2/checkpoint", gateway.as_str().trim_end_matches('/'));
+    let cause = match fetch(&url).await {
+        Err(error) => {
+            let causes =
+                std::iter::successors(Some(&error as &dyn std::error::Error), |error| error.source());
+            causes.last().map(ToString::to_string).unwrap_or_default()
+        }
+        Ok(note) => match log.verify_checkpoint(&note).await {
+            Ok(_) => return Ok(Ok(())),
+            Err(
+                error @ (Error::Invalid { .. }
+                | Error::Unverified(_)
+                | Error::Client(quorate_client::Error::Unavailable { .. })),
+            ) => error.to_string(),
+            Err(error) => return Err(finding(ledger, LogIndex::default(), error)),
+        },
+    };
+    Ok(Err(GatewayError { url, cause }))
+}
+
+async fn fetch(url: &str) -> reqwest::Result<String> {
+    rustls::crypto::ring::default_provider().install_default().ok();
+    let mut response = reqwest::Client::builder()
+        .timeout(FETCH_TIMEOUT)
+        .build()?
+        .get(url)
+        .send()
+        .await?
+        .error_for_status()?;
+    let mut note = Vec::new();
+    while note.len() <= MAX_NOTE_BYTES
+        && let Some(chunk) = response.chunk().await?
+    {
+        note.extend_from_slice(&chunk);
+    }
+    Ok(String::from_utf8_lossy(&note).into_owned())
+}
+
+fn finding(ledger: &Ledger, index: LogIndex, error: Error) -> FollowError {
+    let note = match &error {
+        Error::Client(error) => return error.clone().into(),
+        Error::ForeignCheckpoint(note) => Some(note.to_string()),
+        _ => None,
+    };
+    let finding = Finding { ledger: ledger.name().to_owned(), index, what: error.to_string() };
+    FollowError::Audit { source: Box::new(AuditError::from(finding)), note }
+}

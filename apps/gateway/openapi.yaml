@@ -1,0 +1,472 @@
+openapi: 3.0.3
+info:
+  title: Quorate JSON API
+  version: "1"
+  description: |
+    The gateway executes each request with the caller's API key, and verifies the cluster's proofs before it responds.
+    Callers trust the gateway. Indexes, sizes and revisions are strings of digits. Responses may gain new fields.
+  license: {name: Apache-2.0}
+servers:
+  - url: /v1
+security:
+  - apiKey: []
+  - {}
+paths:
+  /ledgers/{ledger}/keys:
+    parameters:
+      - $ref: "#/components/parameters/ledger"
+    get:
+      operationId: scan
+      summary: List keys and their values
+      description: All pages show the ledger as of one log index. A page can be short or empty without being the last.
+      parameters:
+        - {name: prefix, in: query, description: Percent-encoded bytes., schema: {type: string}}
+        - {name: reverse, in: query, schema: {type: boolean, default: false}}
+        - $ref: "#/components/parameters/limit"
+        - $ref: "#/components/parameters/at"
+        - name: cursor
+          in: query
+          description: The next_cursor of the previous page. Repeat the other parameters.
+          schema: {type: string, pattern: '^[0-9]{1,18}\.([0-9a-fA-F]{2})+$'}
+      responses:
+        "200": {$ref: "#/components/responses/Page"}
+        default: {$ref: "#/components/responses/Problem"}
+  /ledgers/{ledger}/keys/{key}:
+    parameters:
+      - $ref: "#/components/parameters/ledger"
+      - $ref: "#/components/parameters/key"
+    get:
+      operationId: get
+      summary: Read a key
+      description: A key without a value gives status 404, with the reason never_written, deleted, expired or erased.
+      parameters:
+        - $ref: "#/components/parameters/at"
+      responses:
+        "200":
+          description: The value.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Item"}}}
+        default: {$ref: "#/components/responses/Problem"}
+    put:
+      operationId: put
+      summary: Write a key
+      parameters:
+        - $ref: "#/components/parameters/idempotencyKey"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            example: {value: hello}
+            schema:
+              type: object
+              additionalProperties: false
+              required: [value]
+              properties:
+                value: {$ref: "#/components/schemas/Value"}
+                content_type: {type: string}
+                attributes: {$ref: "#/components/schemas/Attributes"}
+                expires_at: {type: string, format: date-time, nullable: true}
+      responses:
+        "200": {$ref: "#/components/responses/Committed"}
+        default: {$ref: "#/components/responses/Problem"}
+    delete:
+      operationId: delete
+      summary: Delete a key, keeping its history
+      parameters:
+        - $ref: "#/components/parameters/idempotencyKey"
+      responses:
+        "200": {$ref: "#/components/responses/Committed"}
+        default: {$ref: "#/components/responses/Problem"}
+  /ledgers/{ledger}/history/{key}:
+    get:
+      operationId: history
+      summary: List the writes of a key, newest first
+      parameters:
+        - $ref: "#/components/parameters/ledger"
+        - $ref: "#/components/parameters/key"
+        - $ref: "#/components/parameters/limit"
+        - $ref: "#/components/parameters/cursor"
+      responses:
+        "200": {$ref: "#/components/responses/Page"}
+        default: {$ref: "#/components/responses/Problem"}
+  /ledgers/{ledger}/transactions:
+    post:
+      operationId: commit
+      summary: Write up to 4,096 keys atomically
+      description: If a precondition fails, the status is 409 and nothing is written.
+      parameters:
+        - $ref: "#/components/parameters/ledger"
+        - $ref: "#/components/parameters/idempotencyKey"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            example: {writes: [{put: {key: greeting, value: hello}}], preconditions: [{absent: greeting}]}
+            schema:
+              type: object
+              additionalProperties: false
+              required: [writes]
+              properties:
+                writes: {type: array, minItems: 1, items: {$ref: "#/components/schemas/Write"}}
+                preconditions: {type: array, items: {$ref: "#/components/schemas/Precondition"}}
+      responses:
+        "200": {$ref: "#/components/responses/Committed"}
+        default: {$ref: "#/components/responses/Problem"}
+  /ledgers/{ledger}/transactions/{index}:
+    get:
+      operationId: getTransaction
+      summary: Read a transaction
+      parameters:
+        - $ref: "#/components/parameters/ledger"
+        - $ref: "#/components/parameters/index"
+      responses:
+        "200":
+          description: The transaction.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [index, time, author, writes]
+                properties:
+                  index: {$ref: "#/components/schemas/Decimal"}
+                  time: {type: string, format: date-time}
+                  author: {type: string, nullable: true}
+                  writes: {type: array, items: {$ref: "#/components/schemas/Item"}}
+        default: {$ref: "#/components/responses/Problem"}
+  /ledgers/{ledger}/receipts/{index}:
+    get:
+      operationId: getReceipt
+      summary: Fetch the receipt of a transaction
+      parameters:
+        - $ref: "#/components/parameters/ledger"
+        - $ref: "#/components/parameters/index"
+      responses:
+        "200":
+          description: A file that `quorate verify` checks offline, without trusting the gateway.
+          content: {text/plain: {schema: {type: string}}}
+        default: {$ref: "#/components/responses/Problem"}
+  /ledgers/{ledger}/notarize:
+    post:
+      operationId: notarize
+      summary: Record up to 500 artifacts as trusted
+      parameters:
+        - $ref: "#/components/parameters/ledger"
+        - $ref: "#/components/parameters/idempotencyKey"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [artifacts]
+              properties:
+                artifacts: {$ref: "#/components/schemas/Artifacts"}
+                signer: {type: string, description: A claim that is recorded and not verified.}
+                metadata: {type: object, additionalProperties: {type: string}}
+                retrust: {type: boolean, nullable: true, description: Lifts an untrust deliberately.}
+      responses:
+        "200": {$ref: "#/components/responses/Recorded"}
+        default: {$ref: "#/components/responses/Problem"}
+  /ledgers/{ledger}/untrust:
+    post:
+      operationId: untrust
+      summary: Record up to 500 artifacts as untrusted
+      description: Repeating the request adds another record with the same effect.
+      parameters:
+        - $ref: "#/components/parameters/ledger"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [artifacts]
+              properties:
+                artifacts: {$ref: "#/components/schemas/Artifacts"}
+                signer: {type: string, description: A claim that is recorded and not verified.}
+                metadata: {type: object, additionalProperties: {type: string}}
+      responses:
+        "200": {$ref: "#/components/responses/Recorded"}
+        default: {$ref: "#/components/responses/Problem"}
+  /ledgers/{ledger}/authenticate:
+    post:
+      operationId: authenticate
+      summary: Check whether up to 20,000 artifacts are trusted
+      parameters:
+        - $ref: "#/components/parameters/ledger"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [artifacts]
+              properties:
+                artifacts: {$ref: "#/components/schemas/Artifacts"}
+                signer: {type: string, nullable: true, description: The signer that each record must claim.}
+                author: {type: string, nullable: true, description: The principal that must have written each record.}
+                signed_by:
+                  description: The IDs of signing keys, one of which must have signed each record.
+                  type: array
+                  items: {type: string, pattern: "^[0-9a-fA-F]{64}$"}
+                components: {type: boolean, description: Also checks the components of each attached SBOM.}
+                allow_unknown_components: {type: boolean}
+                allow_unsupported_components: {type: boolean}
+      responses:
+        "200":
+          description: The check ran. Use the artifacts only if `passed` is true.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [passed, verdict, artifacts, checkpoint]
+                properties:
+                  passed: {type: boolean}
+                  verdict: {type: string, enum: [passed, unsupported, unknown, untrusted]}
+                  artifacts: {type: array, items: {$ref: "#/components/schemas/ArtifactStatus"}}
+                  checkpoint: {$ref: "#/components/schemas/Checkpoint"}
+        default: {$ref: "#/components/responses/Problem"}
+  /ledgers/{ledger}/signatures/{query}:
+    get:
+      operationId: searchSignatures
+      summary: Search the Sigstore log in this ledger, newest first
+      parameters:
+        - $ref: "#/components/parameters/ledger"
+        - name: query
+          in: path
+          required: true
+          description: digest:HEX, key:ID or identity:NAME.
+          schema: {type: string, pattern: "^(digest:([0-9a-fA-F]{32}){2,4}$|key:[0-9a-fA-F]{64}$|identity:)"}
+        - $ref: "#/components/parameters/limit"
+        - $ref: "#/components/parameters/cursor"
+      responses:
+        "200":
+          description: A page of entries.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [entries, next_cursor]
+                properties:
+                  entries: {type: array, items: {$ref: "#/components/schemas/LogEntry"}}
+                  next_cursor: {type: string, nullable: true}
+        default: {$ref: "#/components/responses/Problem"}
+components:
+  securitySchemes:
+    apiKey: {type: http, scheme: bearer, description: An API key that is not a signing key. Without one the caller is anonymous.}
+  parameters:
+    ledger:
+      name: ledger
+      in: path
+      required: true
+      example: default
+      schema: {type: string, pattern: "^([a-z0-9][a-z0-9._-]{0,63}|_system|_audit)$"}
+    key:
+      name: key
+      in: path
+      required: true
+      description: 1 to 1,024 percent-encoded bytes. Slashes need no encoding.
+      example: greeting
+      schema: {type: string, minLength: 1}
+    index: {name: index, in: path, required: true, example: "0", schema: {$ref: "#/components/schemas/Decimal"}}
+    at: {name: at, in: query, description: Reads as of this log index., schema: {$ref: "#/components/schemas/Decimal"}}
+    cursor: {name: cursor, in: query, description: The next_cursor of the previous page., schema: {$ref: "#/components/schemas/Decimal"}}
+    limit: {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
+    idempotencyKey:
+      name: Idempotency-Key
+      in: header
+      description: For ten minutes, repeating the request with this key returns the first result, at any gateway.
+      schema: {type: string, pattern: "^[!-~]{1,64}$"}
+  responses:
+    Problem:
+      description: An error, as RFC 9457 describes.
+      content:
+        application/problem+json:
+          schema:
+            type: object
+            required: [title, status, reason, detail]
+            properties:
+              title: {type: string}
+              status: {type: integer}
+              reason: {type: string, description: A stable name for the cause.}
+              detail: {type: string}
+    Page:
+      description: A page. It is the last one if next_cursor is null.
+      content:
+        application/json:
+          schema:
+            type: object
+            required: [items, next_cursor, checkpoint]
+            properties:
+              items: {type: array, items: {$ref: "#/components/schemas/Item"}}
+              next_cursor: {type: string, nullable: true}
+              checkpoint: {$ref: "#/components/schemas/Checkpoint"}
+    Committed:
+      description: The transaction is certified.
+      content:
+        application/json:
+          schema:
+            type: object
+            required: [index, time, revisions, replayed, checkpoint]
+            properties:
+              index: {$ref: "#/components/schemas/Decimal"}
+              time: {type: string, format: date-time}
+              revisions: {type: array, items: {$ref: "#/components/schemas/Decimal"}}
+              replayed: {type: boolean, description: Whether an earlier attempt had committed it.}
+              checkpoint: {$ref: "#/components/schemas/Checkpoint"}
+    Recorded:
+      description: The records are certified.
+      content:
+        application/json:
+          schema:
+            type: object
+            required: [artifacts, warnings, checkpoint]
+            properties:
+              artifacts: {type: array, items: {$ref: "#/components/schemas/ArtifactStatus"}}
+              warnings: {type: array, items: {type: string}}
+              checkpoint: {$ref: "#/components/schemas/Checkpoint"}
+  schemas:
+    Decimal: {type: string, pattern: "^[0-9]{1,18}$"}
+    Base64:
+      type: string
+      pattern: "^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/]{4}|[A-Za-z0-9+/]{2}[AEIMQUYcgkosw048]=|[A-Za-z0-9+/][AQgw]==)$"
+    Key:
+      description: 1 to 1,024 bytes.
+      oneOf:
+        - {type: string, minLength: 1}
+        - {type: object, additionalProperties: false, required: [utf8], properties: {utf8: {type: string, minLength: 1}}}
+        - {type: object, additionalProperties: false, required: [base64], properties: {base64: {$ref: "#/components/schemas/Base64"}}}
+    Value:
+      description: Up to 4 MiB, unless the cluster has another limit.
+      oneOf:
+        - {type: string}
+        - {type: object, additionalProperties: false, required: [utf8], properties: {utf8: {type: string}}}
+        - type: object
+          additionalProperties: false
+          required: [base64]
+          properties:
+            base64: {anyOf: [{$ref: "#/components/schemas/Base64"}, {type: string, maxLength: 0}]}
+    Bytes:
+      description: Has utf8 if the bytes are valid UTF-8, and base64 otherwise.
+      type: object
+      nullable: true
+      properties:
+        utf8: {type: string}
+        base64: {type: string, format: byte}
+    Attributes:
+      type: array
+      items:
+        type: object
+        additionalProperties: false
+        required: [name, value]
+        properties:
+          name: {type: string}
+          value: {type: string}
+    Write:
+      type: object
+      additionalProperties: false
+      minProperties: 1
+      maxProperties: 1
+      properties:
+        delete: {$ref: "#/components/schemas/Key"}
+        put:
+          type: object
+          additionalProperties: false
+          required: [key, value]
+          properties:
+            key: {$ref: "#/components/schemas/Key"}
+            value: {$ref: "#/components/schemas/Value"}
+            content_type: {type: string}
+            attributes: {$ref: "#/components/schemas/Attributes"}
+            expires_at: {type: string, format: date-time, nullable: true}
+    Precondition:
+      type: object
+      additionalProperties: false
+      minProperties: 1
+      maxProperties: 1
+      properties:
+        exists: {$ref: "#/components/schemas/Key"}
+        absent: {$ref: "#/components/schemas/Key"}
+        revision_equals:
+          description: Revision 0 means that the key was never written.
+          type: object
+          additionalProperties: false
+          required: [key, revision]
+          properties:
+            key: {$ref: "#/components/schemas/Key"}
+            revision: {$ref: "#/components/schemas/Decimal"}
+        not_modified_after:
+          type: object
+          additionalProperties: false
+          required: [key, index]
+          properties:
+            key: {$ref: "#/components/schemas/Key"}
+            index: {$ref: "#/components/schemas/Decimal"}
+    Item:
+      type: object
+      required: [key, state, value, content_type, attributes, index, revision, expires_at]
+      properties:
+        key: {$ref: "#/components/schemas/Bytes"}
+        state: {type: string, enum: [written, deleted, erased]}
+        value: {$ref: "#/components/schemas/Bytes"}
+        content_type: {type: string, nullable: true}
+        attributes: {$ref: "#/components/schemas/Attributes"}
+        index: {$ref: "#/components/schemas/Decimal"}
+        revision: {$ref: "#/components/schemas/Decimal"}
+        expires_at: {type: string, nullable: true}
+        time: {type: string, format: date-time, nullable: true, description: Only in a history.}
+        checkpoint: {$ref: "#/components/schemas/Checkpoint"}
+    Checkpoint:
+      description: The certified checkpoint against which the gateway verified the result.
+      type: object
+      required: [origin, size, log_root]
+      properties:
+        origin: {type: string}
+        size: {$ref: "#/components/schemas/Decimal"}
+        log_root: {type: string}
+    Artifacts:
+      type: array
+      minItems: 1
+      items:
+        type: object
+        additionalProperties: false
+        required: [id]
+        properties:
+          id:
+            description: sha256:HEX, or a package URL.
+            type: string
+            pattern: "^(sha256:[0-9a-fA-F]{64}|pkg:[a-z][a-z0-9.-]*/[A-Za-z0-9][!-~]*)$"
+            example: pkg:pypi/demo@1.0
+          name: {type: string, description: The name under which a digest is recorded. A package is named by its URL.}
+    ArtifactStatus:
+      type: object
+      required: [name, sha256, status, index]
+      properties:
+        name: {type: string}
+        sha256: {type: string}
+        status: {type: string, enum: [trusted, untrusted, unsupported, unknown, invalid, other_signer, other_author, no_sbom]}
+        index: {type: string, nullable: true, description: The transaction that wrote the deciding record.}
+        reason: {type: string}
+        component_of: {type: string, nullable: true}
+    LogEntry:
+      type: object
+      required: [entry, index, time, type, digest, signers]
+      properties:
+        entry: {type: string, description: The index in the Sigstore log.}
+        index: {type: string, description: The ledger transaction that appended it.}
+        time: {type: string, format: date-time}
+        type: {type: string, enum: [hashedrekord, dsse]}
+        digest: {type: string}
+        signers:
+          type: array
+          items:
+            type: object
+            required: [key_id, identity, issuer, status, names]
+            properties:
+              key_id: {type: string}
+              identity: {type: string, nullable: true}
+              issuer: {type: string, nullable: true}
+              status: {type: string, enum: [registered, unregistered, untrusted]}
+              names: {type: array, items: {type: string}}

@@ -1,0 +1,174 @@
+//! Notarizes and authenticates artifacts. Callers name them by digest or package URL, so the gateway never opens a file or a URL.
+
+use std::collections::BTreeMap;
+
+use quorate_client::Hash;
+use quorate_notary::{
+    Artifact, Artifacts, Claim, Finding, Kind, Notary, Notice, Package, Record, Recorded, Requirements,
+    Status,
+};
+use quorate_sigstore::{Log, Search, SignerId};
+use serde::Deserialize;
+use serde_json::{Value as Json, json};
+
+use super::input::{Call, Object};
+use super::output::checkpoint;
+use crate::problem::Problem;
+
+/// As many as the notary writes in one transaction, which an idempotency key then covers.
+const MAX_RECORDED: usize = 500;
+const MAX_AUTHENTICATED: usize = 20_000;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Named {
+    id: String,
+    #[serde(default)]
+    name: String,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RecordBody {
+    artifacts: Vec<Object<Named>>,
+    #[serde(default)]
+    signer: String,
+    #[serde(default)]
+    metadata: BTreeMap<String, String>,
+    retrust: Option<bool>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct AuthenticateBody {
+    artifacts: Vec<Object<Named>>,
+    signer: Option<String>,
+    author: Option<String>,
+    #[serde(default)]
+    signed_by: Vec<String>,
+    #[serde(default)]
+    components: bool,
+    #[serde(default)]
+    allow_unknown_components: bool,
+    #[serde(default)]
+    allow_unsupported_components: bool,
+}
+
+fn sha256(hex: &str) -> Option<Hash> {
+    Hash::from_hex(&hex.to_ascii_lowercase()).ok()
+}
+
+fn identify(artifacts: Vec<Object<Named>>, limit: usize) -> Result<Vec<Artifact>, Problem> {
+    if !(1..=limit).contains(&artifacts.len()) {
+        return Err(Problem::invalid(format!(
+            "artifacts: expected 1 to {limit}; send more in several requests"
+        )));
+    }
+    let each = artifacts.into_iter().enumerate().map(|(position, Object(Named { id, name }))| {
+        let artifact = match id.strip_prefix("sha256:").and_then(sha256) {
+            Some(digest) if name.is_empty() => Some(Artifact::from_hash(digest)),
+            Some(digest) => Some(Artifact::new(name, Kind::Hash, digest)),
+            None => Package::parse(&id).map(|package| Artifact::from_package(package, Kind::Package)),
+        };
+        artifact.ok_or_else(|| {
+            Problem::invalid(format!("artifacts[{position}].id: expected sha256:HEX or a package URL"))
+        })
+    });
+    each.collect()
+}
+
+pub(super) async fn notarize(call: &Call<'_>) -> Result<Json, Problem> {
+    let RecordBody { artifacts, signer, metadata, retrust } = call.body()?;
+    let attributes = Vec::from_iter(metadata);
+    let records = identify(artifacts, MAX_RECORDED)?.into_iter().map(|artifact| {
+        let record = Record::new(&artifact, Status::Trusted, &signer, &attributes).to_bytes();
+        (artifact, record)
+    });
+    let records = records.collect();
+    Ok(recorded(
+        &Notary::new(call.ledger.clone())
+            .notarize_encoded(records, retrust == Some(true), call.idempotency_key()?)
+            .await?,
+    ))
+}
+
+pub(super) async fn untrust(call: &Call<'_>) -> Result<Json, Problem> {
+    let RecordBody { artifacts, signer, metadata, retrust: None } = call.body()? else {
+        return Err(Problem::invalid("body: retrust applies only to notarize"));
+    };
+    let (artifacts, claim) =
+        (identify(artifacts, MAX_RECORDED)?.into(), Claim { signer, attributes: Vec::from_iter(metadata) });
+    Ok(recorded(&Notary::new(call.ledger.clone()).untrust(&artifacts, &claim).await?))
+}
+
+fn recorded(recorded: &Recorded) -> Json {
+    let artifacts = recorded.artifacts.all().iter().map(|artifact| {
+        let index = recorded.position(artifact).map(|(index, _)| index.to_string());
+        json!({"name": artifact.name, "sha256": artifact.key(), "status": recorded.status.word(), "index": index})
+    });
+    let warnings = recorded.artifacts.notices().iter().filter_map(|notice| match notice {
+        Notice::UntrustLifted { name, was, now } => {
+            Some(format!("{name} was {} and is now {}", was.word(), now.word()))
+        }
+        Notice::StillWithdrawn { name, withdrawal } => {
+            Some(format!("{name} is still {} as {}", withdrawal.verdict.word(), withdrawal.identity))
+        }
+        Notice::AliasDropped { name, withdrawal } => {
+            Some(format!("{name} is no longer linked to {}", withdrawal.identity))
+        }
+        Notice::WrittenUnchecked(_) => {
+            Some("this key cannot read records, so an untrust may have been lifted".to_owned())
+        }
+        // The others are about files, SBOMs and repositories.
+        _ => None,
+    });
+    json!({"artifacts": artifacts.collect::<Json>(), "warnings": warnings.collect::<Json>(), "checkpoint": checkpoint(recorded.checkpoint.as_deref())})
+}
+
+pub(super) async fn authenticate(call: &Call<'_>) -> Result<Json, Problem> {
+    let body: AuthenticateBody = call.body()?;
+    let signed_by = body.signed_by.iter().map(|id| sha256(id)).collect::<Option<_>>();
+    let requirements = Requirements {
+        signer: body.signer,
+        author: body.author,
+        signed_by: signed_by
+            .ok_or_else(|| Problem::invalid("signed_by: expected key IDs of 64 hex digits"))?,
+        components: body.components,
+        allow_unknown_components: body.allow_unknown_components,
+        allow_unsupported_components: body.allow_unsupported_components,
+    };
+    let artifacts = Artifacts::from(identify(body.artifacts, MAX_AUTHENTICATED)?);
+    let result = Notary::new(call.ledger.clone()).authenticate(&artifacts, &requirements).await?;
+    let findings = result.findings.iter().map(|Finding { artifact, assessment, component_of, .. }| {
+        json!({
+            "name": artifact.name,
+            "sha256": artifact.key(),
+            "status": assessment.verdict.word(),
+            "index": assessment.written.map(|(index, _)| index.to_string()),
+            "reason": assessment.reason,
+            "component_of": component_of,
+        })
+    });
+    Ok(json!({
+        "passed": result.passed(),
+        "verdict": result.outcome(),
+        "artifacts": findings.collect::<Json>(),
+        "checkpoint": checkpoint(result.checkpoint.as_deref()),
+    }))
+}
+
+pub(super) async fn signatures(call: &Call<'_>, query: &[u8]) -> Result<Json, Problem> {
+    let search = match str::from_utf8(query).unwrap_or_default().split_once(':') {
+        Some(("digest", hex)) => Search::digest(hex),
+        Some(("key", id)) => sha256(id).map(SignerId::key).map(Search::Signer),
+        Some(("identity", name)) => Some(Search::Signer(SignerId::identity(name))),
+        _ => None,
+    };
+    let search =
+        search.ok_or_else(|| Problem::invalid("query: expected digest:HEX, key:ID or identity:NAME"))?;
+    let (before, limit) = (call.index("cursor")?.unwrap_or(u64::MAX), usize::from(call.limit()?));
+    let entries = Log::open(call.ledger.clone()).await?.search_page(&search, before, limit).await?;
+    Ok(
+        json!({"next_cursor": entries.get(limit - 1).map(|oldest| oldest.index.to_string()), "entries": entries}),
+    )
+}

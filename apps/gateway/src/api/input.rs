@@ -1,0 +1,173 @@
+//! Parses the parameters and bodies of requests. Unknown names are errors, because ignoring a misspelt condition would drop it.
+
+use std::collections::BTreeMap;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use hyper::StatusCode;
+use hyper::header::CONTENT_TYPE;
+use percent_encoding::percent_decode_str;
+use quorate_client::{Ledger, LogIndex, ReadOptions};
+use serde::de::value::MapAccessDeserializer;
+use serde::de::{DeserializeOwned, Error as _, MapAccess, Visitor};
+use serde::{Deserialize, Deserializer};
+
+use crate::message::{JSON, Request};
+use crate::problem::Problem;
+
+const DEFAULT_LIMIT: u16 = 100;
+const MAX_LIMIT: u16 = 1_000;
+
+/// A request, with the ledger as its caller sees it.
+pub(super) struct Call<'a> {
+    pub(super) ledger: Ledger,
+    request: &'a Request,
+    parameters: BTreeMap<&'a str, Vec<u8>>,
+}
+
+impl<'a> Call<'a> {
+    pub(super) fn new(ledger: Ledger, request: &'a Request, known: &[&str]) -> Result<Self, Problem> {
+        let mut parameters = BTreeMap::new();
+        for pair in request.uri().query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty()) {
+            let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
+            // Form decoders produce text, but a key prefix can be any bytes.
+            if !known.contains(&name)
+                || parameters.insert(name, percent_decode_str(&value.replace('+', " ")).collect()).is_some()
+            {
+                return Err(Problem::invalid(format!(
+                    "the parameter {name:?} is unknown or repeated; this operation takes {known:?}"
+                )));
+            }
+        }
+        Ok(Self { ledger, request, parameters })
+    }
+
+    pub(super) fn bytes(&self, name: &str) -> Option<&[u8]> {
+        self.parameters.get(name).map(Vec::as_slice)
+    }
+
+    pub(super) fn parameter<T>(
+        &self,
+        name: &str,
+        expected: &str,
+        parse: fn(&str) -> Option<T>,
+    ) -> Result<Option<T>, Problem> {
+        let invalid = || Problem::invalid(format!("{name}: expected {expected}"));
+        self.bytes(name)
+            .map(|value| str::from_utf8(value).ok().and_then(parse).ok_or_else(invalid))
+            .transpose()
+    }
+
+    pub(super) fn limit(&self) -> Result<u16, Problem> {
+        let parse =
+            |text: &str| decimal(text)?.try_into().ok().filter(|limit| (1..=MAX_LIMIT).contains(limit));
+        Ok(self
+            .parameter("limit", &format!("a number from 1 to {MAX_LIMIT}"), parse)?
+            .unwrap_or(DEFAULT_LIMIT))
+    }
+
+    pub(super) fn index(&self, name: &str) -> Result<Option<u64>, Problem> {
+        self.parameter(name, "an index", decimal)
+    }
+
+    pub(super) fn idempotency_key(&self) -> Result<Option<&[u8]>, Problem> {
+        match self.request.headers().get("idempotency-key").map(|value| value.as_bytes()) {
+            Some(key) if !(1..=64).contains(&key.len()) || !key.iter().all(u8::is_ascii_graphic) => {
+                Err(Problem::invalid(
+                    "Idempotency-Key: expected 1 to 64 visible ASCII characters, such as a UUID",
+                ))
+            }
+            key => Ok(key),
+        }
+    }
+
+    pub(super) fn body<T: DeserializeOwned>(&self) -> Result<T, Problem> {
+        let media_type =
+            self.request.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok()?.split(';').next());
+        if !media_type.is_some_and(|it| it.trim().eq_ignore_ascii_case(JSON)) {
+            let detail = "send the body with `Content-Type: application/json`, as `curl --json` does";
+            return Err(Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "invalid_argument", detail));
+        }
+        // .NET's writers begin UTF-8 with a byte order mark.
+        let body = self.request.body();
+        let parsed = serde_json::from_slice(body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body));
+        parsed.map(|Object(body)| body).map_err(|error| Problem::invalid(format!("body: {error}")))
+    }
+}
+
+pub(super) fn decimal(text: &str) -> Option<u64> {
+    text.parse().ok().filter(|_| text.len() <= 18 && !text.starts_with('+'))
+}
+
+pub(super) fn log_index(text: &str) -> Result<LogIndex, Problem> {
+    decimal(text).map(LogIndex::new).ok_or_else(|| Problem::invalid("index: expected a log index"))
+}
+
+pub(super) fn as_of(index: Option<u64>) -> ReadOptions {
+    index.map(LogIndex::new).into_iter().fold(ReadOptions::new(), ReadOptions::at)
+}
+
+/// A JSON object. Serde would also accept a struct as an array of its fields.
+pub(super) struct Object<T>(pub(super) T);
+
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for Object<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct Fields<T>(std::marker::PhantomData<T>);
+        impl<'de, T: Deserialize<'de>> Visitor<'de> for Fields<T> {
+            type Value = T;
+
+            fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                f.write_str("an object")
+            }
+
+            fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<T, A::Error> {
+                T::deserialize(MapAccessDeserializer::new(map))
+            }
+        }
+        deserializer.deserialize_map(Fields(std::marker::PhantomData)).map(Self)
+    }
+}
+
+/// A key or a value: a string, `{"utf8": …}` or `{"base64": …}`.
+pub(super) struct Data(pub(super) Vec<u8>);
+
+impl<'de> Deserialize<'de> for Data {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct Forms;
+        impl<'de> Visitor<'de> for Forms {
+            type Value = Vec<u8>;
+
+            fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                f.write_str("a string, or an object with either utf8 or base64")
+            }
+
+            fn visit_str<E>(self, text: &str) -> Result<Vec<u8>, E> {
+                Ok(text.into())
+            }
+
+            fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Vec<u8>, A::Error> {
+                match (map.next_entry::<String, String>()?, map.next_key::<String>()?) {
+                    (Some((form, text)), None) if form == "utf8" => Ok(text.into()),
+                    (Some((form, text)), None) if form == "base64" => {
+                        STANDARD.decode(text).map_err(|_| A::Error::custom("expected padded standard base64"))
+                    }
+                    _ => Err(A::Error::invalid_value(serde::de::Unexpected::Map, &self)),
+                }
+            }
+        }
+        deserializer.deserialize_any(Forms).map(Self)
+    }
+}
+
+/// An index or a revision. It is a string, because JavaScript's numbers cannot hold 64 bits.
+#[derive(Deserialize)]
+#[serde(try_from = "String")]
+pub(super) struct Decimal(pub(super) u64);
+
+impl TryFrom<String> for Decimal {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        decimal(&text).map(Self).ok_or("expected a string of up to 18 digits")
+    }
+}

@@ -1,0 +1,12 @@
+//! The JSON API, which `openapi.yaml` describes. Each request is executed with its caller's own API key.
+
+mod artifacts;
+mod callers;
+mod input;
+mod output;
+mod reads;
+mod routes;
+mod writes;
+
+pub(crate) use callers::IDLE_CALLER;
+pub(crate) use routes::Api;

@@ -1,0 +1,110 @@
+//! Reads keys, histories and transactions. A cursor holds the whole position, so any gateway can serve the next page.
+
+use hyper::StatusCode;
+use quorate_client::{Entry, KeyState, LogIndex, OpKind, Query};
+use quorate_core::answer::KeyRange;
+use quorate_sigstore::rfc3339;
+use serde_json::{Value as Json, json};
+
+use super::input::{Call, as_of, decimal};
+use super::output::{checkpoint, item};
+use crate::problem::Problem;
+
+pub(super) async fn get(call: &Call<'_>, key: &[u8]) -> Result<Json, Problem> {
+    let read = call.ledger.get(key, as_of(call.index("at")?)).await?;
+    let Some(value) = &read.value else {
+        let reason = match read.state {
+            KeyState::NeverWritten | KeyState::Present => "never_written",
+            KeyState::Deleted => "deleted",
+            KeyState::Expired => "expired",
+            KeyState::Erased { .. } => "erased",
+        };
+        return Err(Problem::new(
+            StatusCode::NOT_FOUND,
+            reason,
+            format!("the key has no value, as proven at size {}", read.size),
+        ));
+    };
+    let mut body = item(key, OpKind::Put, value.index, value.revision, Some(value));
+    body["checkpoint"] = checkpoint(read.checkpoint.as_deref());
+    Ok(body)
+}
+
+pub(super) async fn scan(call: &Call<'_>) -> Result<Json, Problem> {
+    let limit = call.limit()?;
+    let reverse = call.parameter("reverse", "true or false", |text| text.parse().ok())?.unwrap_or(false);
+    let cursor = call.parameter("cursor", "the next_cursor of the previous page", |text| {
+        let (index, key) = text.split_once('.')?;
+        Some((decimal(index)?, hex::decode(key).ok().filter(|key| !key.is_empty())?))
+    })?;
+    let at = cursor.as_ref().map(|(index, _)| *index).or(call.index("at")?);
+    let prefix = call.bytes("prefix").unwrap_or_default();
+    let (first, end) = (prefix.to_vec(), KeyRange::prefix(prefix).end().map(<[u8]>::to_vec));
+    let query = match cursor {
+        None => Query::Prefix(first),
+        Some((_, key)) if key.strip_prefix(prefix).is_none_or(<[u8]>::is_empty) => {
+            return Err(Problem::not_found("the cursor belongs to a scan of another prefix"));
+        }
+        Some((_, key)) if reverse => Query::Range { first, end: Some(key) },
+        Some((_, key)) => Query::Range { first: key, end },
+    };
+    // One more key shows whether there is a next page. Deleted keys count towards the limit, which bounds the work for a page.
+    let scan = call.ledger.scan(query, as_of(at)).with_absent().page_size((u32::from(limit) + 1).min(1_000));
+    let mut scan = if reverse { scan.reverse() } else { scan };
+    let (mut entries, mut at, mut certified) = (Vec::<Entry>::new(), at, None);
+    let next = loop {
+        let Some(page) = scan.next_page().await? else { break None };
+        at = at.or(page.size.last_index().map(LogIndex::get));
+        certified = page.checkpoint;
+        // A node ends a page early if its values are large, and so does the gateway.
+        let length = if entries.is_empty() { limit.into() } else { entries.len() };
+        entries.extend(page.entries);
+        if entries.len() > length {
+            // A range includes its first key and excludes its end.
+            let boundary = entries[length - usize::from(reverse)].key.clone();
+            entries.truncate(length);
+            break Some(boundary);
+        }
+    };
+    let items =
+        entries.iter().filter(|entry| matches!(entry.state, KeyState::Present | KeyState::Erased { .. }));
+    let items = items.filter_map(|entry| {
+        entry.written.map(|it| item(&entry.key, OpKind::Put, it.index, it.revision, entry.value.as_ref()))
+    });
+    Ok(json!({
+        "items": items.collect::<Json>(),
+        "next_cursor": at.zip(next).map(|(at, next)| format!("{at}.{}", hex::encode(next))),
+        "checkpoint": checkpoint(certified.as_deref()),
+    }))
+}
+
+pub(super) async fn history(call: &Call<'_>, key: &[u8]) -> Result<Json, Problem> {
+    let mut history =
+        call.ledger.history(key).options(as_of(call.index("cursor")?)).page_size(call.limit()?.into());
+    let (writes, certified) = history.next_page().await?.map(|page| (page.entries, page.checkpoint)).unzip();
+    let writes = writes.unwrap_or_default();
+    let items = writes.iter().map(|write| {
+        let mut item = item(key, write.kind, write.index, write.revision, write.value.as_ref());
+        item["time"] = write.time.map(rfc3339).into();
+        item
+    });
+    let next =
+        writes.last().filter(|oldest| oldest.revision.get() > 1).and_then(|oldest| oldest.index.previous());
+    Ok(json!({
+        "items": items.collect::<Json>(),
+        "next_cursor": next.map(|index| index.to_string()),
+        "checkpoint": checkpoint(certified.as_deref()),
+    }))
+}
+
+pub(super) async fn transaction(call: &Call<'_>, index: LogIndex) -> Result<Json, Problem> {
+    let transaction = call.ledger.transaction(index).await?;
+    let writes =
+        transaction.operations.iter().map(|it| item(&it.key, it.kind, index, it.revision, it.value.as_ref()));
+    Ok(json!({
+        "index": index.to_string(),
+        "time": rfc3339(transaction.time),
+        "author": transaction.author,
+        "writes": writes.collect::<Json>(),
+    }))
+}

@@ -1,0 +1,64 @@
+//! The settings of a gateway.
+
+use std::net::SocketAddr;
+use std::num::NonZeroU32;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use quorate_sigstore::SecretKey;
+
+/// The settings of a [`Gateway`](crate::Gateway).
+#[derive(Debug, Clone)]
+pub struct Config {
+    pub listen: SocketAddr,
+    /// Without these, the gateway serves plain HTTP.
+    pub tls: Option<TlsFiles>,
+    /// The cluster's endpoints, of which one must be reachable for the gateway to be ready.
+    pub endpoints: Vec<String>,
+    /// Enables the JSON API.
+    pub api: bool,
+    /// Enables the console.
+    pub console: bool,
+    /// Enables the Rekor v2 log.
+    pub log: Option<LogConfig>,
+    /// The DNS names under which the console, and API requests without a key, are served.
+    pub hosts: Vec<String>,
+    /// Other sites that may read through the console.
+    pub allow_origins: Vec<String>,
+    pub limits: Limits,
+}
+
+/// A certificate chain and its key in PEM. They are reloaded while the gateway runs.
+#[derive(Debug, Clone)]
+pub struct TlsFiles {
+    pub certificate: PathBuf,
+    pub key: PathBuf,
+}
+
+/// The Sigstore log that a gateway serves.
+#[derive(Debug, Clone)]
+pub struct LogConfig {
+    pub ledger: String,
+    pub key: SecretKey,
+}
+
+/// Limits on size, rate and time.
+#[derive(Debug, Clone, Copy)]
+pub struct Limits {
+    pub body_bytes: usize,
+    /// For each client address. Probes and metrics are exempt.
+    pub requests_per_second: NonZeroU32,
+    /// For receiving a request's body and producing its response.
+    pub request_timeout: Duration,
+    /// How long the gateway keeps serving after it is asked to stop, so that load balancers notice first.
+    pub shutdown_delay: Duration,
+}
+
+impl Limits {
+    pub const DEFAULT: Self = Self {
+        body_bytes: 64 << 20,
+        requests_per_second: NonZeroU32::new(10_000).unwrap(),
+        request_timeout: Duration::from_secs(30),
+        shutdown_delay: Duration::ZERO,
+    };
+}

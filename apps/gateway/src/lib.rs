@@ -1,0 +1,26 @@
+//! A stateless HTTP server in front of a cluster. It verifies everything that it reads, and any number of copies may run.
+//!
+//! | Path | Interface | Identity towards the cluster |
+//! |---|---|---|
+//! | `/api/v2/` | a Rekor v2 log | the gateway's own |
+//! | `/v1/` | the JSON API (`openapi.yaml`) | the caller's API key, or none |
+//! | `/console/` | the [`console`], whose page verifies for itself | none |
+//! | `/livez`, `/readyz`, `/metrics` | probes and metrics | |
+//!
+//! Only the log is given the gateway's credentials, so no other interface can use them by mistake.
+
+mod api;
+mod budget;
+mod certificate;
+mod config;
+pub mod console;
+mod message;
+mod problem;
+mod rekor;
+mod router;
+mod server;
+mod telemetry;
+
+pub use config::{Config, Limits, LogConfig, TlsFiles};
+pub use server::{Gateway, GatewayError};
+pub use telemetry::METRICS;

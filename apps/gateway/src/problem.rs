@@ -1,0 +1,175 @@
+//! Errors as problem details (RFC 9457). The member `reason` is stable, and uses the words of the command line.
+
+use hyper::StatusCode;
+use hyper::header::{self, HeaderName, HeaderValue};
+use quorate_client::{Error as ClientError, Outcome};
+use quorate_core::display::shorten;
+use quorate_notary::Error as NotaryError;
+use quorate_sigstore::Error as SigstoreError;
+use serde_json::json;
+
+use crate::message::{Response, response};
+
+const UNVERIFIED: &str = "unverified";
+/// Parsers quote their input, which can be as long as the request.
+const MAX_DETAIL: usize = 1_000;
+
+#[derive(Debug, Clone)]
+pub(crate) struct Problem {
+    status: StatusCode,
+    reason: String,
+    pub(crate) detail: String,
+    headers: Vec<(HeaderName, HeaderValue)>,
+}
+
+impl Problem {
+    pub(crate) fn new(status: StatusCode, reason: &str, detail: impl ToString) -> Self {
+        let problem = Self {
+            status,
+            reason: reason.to_owned(),
+            detail: shorten(&detail.to_string(), MAX_DETAIL),
+            headers: Vec::new(),
+        };
+        match status {
+            StatusCode::UNAUTHORIZED => {
+                problem.with(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"))
+            }
+            StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => {
+                problem.with(header::RETRY_AFTER, 1.into())
+            }
+            _ => problem,
+        }
+    }
+
+    pub(crate) fn invalid(detail: impl ToString) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, "invalid_argument", detail)
+    }
+
+    pub(crate) fn not_found(detail: impl ToString) -> Self {
+        Self::new(StatusCode::NOT_FOUND, "not_found", detail)
+    }
+
+    pub(crate) fn overloaded(detail: impl ToString) -> Self {
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, "overloaded", detail)
+    }
+
+    pub(crate) fn wrong_method(allowed: &'static str) -> Self {
+        Self::new(
+            StatusCode::METHOD_NOT_ALLOWED,
+            "method_not_allowed",
+            format!("this path accepts {allowed}"),
+        )
+        .with(header::ALLOW, HeaderValue::from_static(allowed))
+    }
+
+    fn with(mut self, name: HeaderName, value: HeaderValue) -> Self {
+        self.headers.push((name, value));
+        self
+    }
+
+    /// Whether the cluster's data failed verification.
+    pub(crate) fn is_unverified(&self) -> bool {
+        self.reason == UNVERIFIED
+    }
+
+    pub(crate) fn is_server_error(&self) -> bool {
+        self.status.is_server_error()
+    }
+
+    pub(crate) fn into_response(self) -> Response {
+        let Self { status, reason, detail, headers } = self;
+        let body = json!({"title": status.canonical_reason(), "status": status.as_u16(), "reason": reason, "detail": detail});
+        let mut response = response(status, "application/problem+json", format!("{body}\n"));
+        response.headers_mut().extend(headers);
+        response
+    }
+}
+
+impl From<ClientError> for Problem {
+    fn from(error: ClientError) -> Self {
+        let (status, reason) = match &error {
+            ClientError::Unavailable { outcome: Outcome::Unknown, .. } => {
+                (StatusCode::SERVICE_UNAVAILABLE, "outcome_unknown")
+            }
+            ClientError::Unavailable { .. } | ClientError::NotAgreed { .. } => {
+                (StatusCode::SERVICE_UNAVAILABLE, "unavailable")
+            }
+            ClientError::Rejected(why) => match why.reason.as_str() {
+                reason @ ("unknown_ledger" | "delete_of_absent") => (StatusCode::NOT_FOUND, reason),
+                reason => (StatusCode::CONFLICT, reason),
+            },
+            ClientError::Frozen { .. } => (StatusCode::CONFLICT, "ledger_frozen"),
+            ClientError::IdempotencyKeyReused { .. } => (StatusCode::CONFLICT, "idempotency_key_reused"),
+            ClientError::InvalidArgument { field, message } if message.starts_with(field) => {
+                return Self::invalid(message);
+            }
+            ClientError::InvalidArgument { .. } => return Self::invalid(error),
+            ClientError::NotFound { reason, .. } if reason.is_empty() => return Self::not_found(error),
+            ClientError::NotFound { reason, .. } => (StatusCode::NOT_FOUND, reason.as_str()),
+            ClientError::Denied { .. } => match error.denial().unwrap_or_default() {
+                reason @ "unauthenticated" => (StatusCode::UNAUTHORIZED, reason),
+                reason => (StatusCode::FORBIDDEN, reason),
+            },
+            ClientError::Untrusted { .. } => (StatusCode::BAD_GATEWAY, UNVERIFIED),
+            ClientError::Server { .. } => (StatusCode::BAD_GATEWAY, "node_failed"),
+            ClientError::TrustStore(_) | ClientError::Config(_) => {
+                (StatusCode::INTERNAL_SERVER_ERROR, "failed")
+            }
+        };
+        Self::new(status, reason, &error)
+    }
+}
+
+impl From<&NotaryError> for Problem {
+    fn from(error: &NotaryError) -> Self {
+        match error {
+            NotaryError::Client(error) => error.clone().into(),
+            NotaryError::Incomplete { source, .. } => {
+                Self { detail: error.to_string(), ..source.as_ref().into() }
+            }
+            NotaryError::RetrustRequired { .. } => Self::new(StatusCode::CONFLICT, "retrust_required", error),
+            NotaryError::CannotCheckUntrusts => Self::new(StatusCode::FORBIDDEN, "not_permitted", error),
+            NotaryError::Authorship(_) | NotaryError::Receipt { .. } | NotaryError::SbomChanged(_) => {
+                Self::new(StatusCode::BAD_GATEWAY, UNVERIFIED, error)
+            }
+            _ => Self::new(StatusCode::INTERNAL_SERVER_ERROR, "failed", error),
+        }
+    }
+}
+
+impl From<&SigstoreError> for Problem {
+    fn from(error: &SigstoreError) -> Self {
+        match error {
+            SigstoreError::Client(error) => error.clone().into(),
+            SigstoreError::Notary(error) => error.into(),
+            SigstoreError::File(_) => Self::new(StatusCode::INTERNAL_SERVER_ERROR, "failed", error),
+            SigstoreError::Invalid { .. } | SigstoreError::Unverified(_) | SigstoreError::NotLogged(_) => {
+                Self::invalid(error)
+            }
+            SigstoreError::NoLog(_) => Self::not_found(error),
+            SigstoreError::SignerRefused(_) => Self::new(
+                StatusCode::FORBIDDEN,
+                "signer_refused",
+                format!("{error}; `quorate sigstore signers` lists who may sign"),
+            ),
+            SigstoreError::Duplicate(index) => Self::new(StatusCode::CONFLICT, "already_exists", error)
+                .with(HeaderName::from_static("x-log-index"), (*index).into()),
+            SigstoreError::Overloaded => Self::overloaded(error),
+            SigstoreError::Damaged(_) | SigstoreError::ForeignCheckpoint(_) => {
+                Self::new(StatusCode::BAD_GATEWAY, UNVERIFIED, error)
+            }
+        }
+    }
+}
+
+impl From<NotaryError> for Problem {
+    fn from(error: NotaryError) -> Self {
+        (&error).into()
+    }
+}
+
+impl From<SigstoreError> for Problem {
+    fn from(error: SigstoreError) -> Self {
+        (&error).into()
+    }
+}

@@ -1,0 +1,229 @@
+//! Applies the limits to a request, and passes it to its interface.
+
+use std::net::IpAddr;
+use std::num::NonZeroU32;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use governor::{DefaultDirectRateLimiter, DefaultKeyedRateLimiter, Quota, RateLimiter};
+use http_body_util::{BodyExt as _, Full};
+use hyper::StatusCode;
+use hyper::body::{Body as _, Incoming};
+use hyper::header::EXPECT;
+use quorate_client::ClientBuilder;
+use quorate_net::tls::ConnectionInfo;
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout};
+
+use crate::api::Api;
+use crate::budget::Budget;
+use crate::config::{Config, Limits};
+use crate::console::{guard::Guard, public::Public, server::Server};
+use crate::message::{Request, TEXT, response};
+use crate::problem::Problem;
+use crate::rekor::Rekor;
+use crate::telemetry::Telemetry;
+
+/// The memory for request bodies, and again for unsent responses.
+const BUFFERED_BYTES: usize = 256 << 20;
+
+type Response = hyper::Response<Full<Bytes>>;
+pub(crate) type Warn = Box<dyn Fn(&str) + Send + Sync>;
+
+pub(crate) struct Router {
+    pub(crate) rekor: Option<Rekor>,
+    pub(crate) api: Option<Api>,
+    console: Option<Arc<Server<Public>>>,
+    pub(crate) telemetry: Telemetry,
+    /// Why the gateway is not ready.
+    pub(crate) unready: watch::Sender<Option<String>>,
+    pub(crate) warn: Warn,
+    /// Keeps an outage under load from flooding the log.
+    warnings: DefaultDirectRateLimiter,
+    limits: Limits,
+    rates: DefaultKeyedRateLimiter<IpAddr>,
+    requests: Budget,
+    responses: Budget,
+}
+
+impl Router {
+    pub(crate) fn new(
+        own: ClientBuilder,
+        config: &Config,
+        telemetry: Telemetry,
+        warn: Warn,
+    ) -> Result<Self, quorate_client::Error> {
+        let anonymous = own.clone().anonymous();
+        let guard = Guard { hosts: config.hosts.clone(), origins: config.allow_origins.clone() };
+        let public = Public::new(&anonymous.clone().build()?);
+        let own = own.build()?;
+        Ok(Self {
+            rekor: config.log.clone().map(|log| Rekor::new(own.ledger(log.ledger), log.key)),
+            api: config.api.then(|| Api::new(anonymous, config.hosts.clone())),
+            console: config.console.then(|| Server::new(public, guard)),
+            telemetry,
+            unready: watch::Sender::new(Some("the gateway is starting".to_owned())),
+            warn,
+            warnings: RateLimiter::direct(Quota::per_second(NonZeroU32::MIN)),
+            limits: config.limits,
+            rates: RateLimiter::keyed(Quota::per_second(config.limits.requests_per_second)),
+            requests: Budget::new(BUFFERED_BYTES.max(config.limits.body_bytes)),
+            responses: Budget::new(BUFFERED_BYTES),
+        })
+    }
+
+    pub(crate) async fn respond(self: Arc<Self>, request: hyper::Request<Incoming>) -> Response {
+        let text = |status, text: &str| response(status, TEXT, format!("{text}\n")).map(Full::from);
+        let interface = match request.uri().path() {
+            "/livez" => return text(StatusCode::OK, "ok"),
+            "/readyz" if let Some(reason) = &*self.unready.borrow() => {
+                return text(StatusCode::SERVICE_UNAVAILABLE, reason);
+            }
+            "/readyz" => return text(StatusCode::OK, "ok"),
+            "/metrics" => return text(StatusCode::OK, &self.telemetry.render()),
+            path => Interface::of(path),
+        };
+        let (started, limit) = (Instant::now(), self.limits.request_timeout);
+        let result = timeout(limit, Box::pin(self.route(interface, request))).await.unwrap_or_else(|_| {
+            let detail = format!(
+                "the request took longer than {limit:?} (--request-timeout); a write may still be committed"
+            );
+            Err(Problem::new(StatusCode::GATEWAY_TIMEOUT, "outcome_unknown", detail))
+        });
+        let response = result.unwrap_or_else(|problem| {
+            self.report(&problem);
+            problem.into_response().map(Full::from)
+        });
+        self.telemetry.request(interface.label(), response.status(), started.elapsed());
+        response
+    }
+
+    /// Only server errors are logged. The others can quote the request, in which a caller may have misplaced a key.
+    pub(crate) fn report(&self, problem: &Problem) {
+        if problem.is_unverified() {
+            self.telemetry.verification_failure();
+        }
+        if problem.is_server_error() && self.warnings.check().is_ok() {
+            (self.warn)(&problem.detail);
+        }
+    }
+
+    pub(crate) fn upkeep(&self) {
+        self.rates.retain_recent();
+        self.telemetry.upkeep();
+    }
+
+    async fn route(
+        &self,
+        interface: Interface,
+        request: hyper::Request<Incoming>,
+    ) -> Result<Response, Problem> {
+        if request
+            .extensions()
+            .get::<ConnectionInfo>()
+            .is_some_and(|from| self.rates.check_key(&from.remote.ip()).is_err())
+        {
+            let detail = format!(
+                "this address exceeds {} requests per second (--rate-limit)",
+                self.limits.requests_per_second
+            );
+            return Err(Problem::new(StatusCode::TOO_MANY_REQUESTS, "rate_limited", detail));
+        }
+        let disabled = |flag| Problem::not_found(format!("this gateway was started without {flag}"));
+        let response = match interface {
+            Interface::Rekor => {
+                self.rekor
+                    .as_ref()
+                    .ok_or_else(|| disabled("--sigstore-key"))?
+                    .respond(&self.read(request).await?)
+                    .await?
+            }
+            Interface::Api => {
+                self.api
+                    .as_ref()
+                    .ok_or_else(|| disabled("--api"))?
+                    .respond(&self.read(request).await?)
+                    .await?
+            }
+            Interface::Console => {
+                return Ok(self.console.clone().ok_or_else(|| disabled("--console"))?.respond(request).await);
+            }
+            Interface::Other => {
+                return Err(Problem::not_found(
+                    "a gateway serves /v1/ (JSON), /api/v2/ (Rekor v2) and /console/",
+                ));
+            }
+        };
+        let (head, body) = response.into_parts();
+        let unread = || {
+            Problem::new(
+                StatusCode::SERVICE_UNAVAILABLE,
+                "outcome_unknown",
+                "too many responses are unread; try again later",
+            )
+        };
+        Ok(Response::from_parts(head, self.responses.hold(body).ok_or_else(unread)?.into()))
+    }
+
+    async fn read(&self, request: hyper::Request<Incoming>) -> Result<Request, Problem> {
+        let (head, mut body) = request.into_parts();
+        let limit = self.limits.body_bytes;
+        let too_large = || {
+            Problem::new(
+                StatusCode::PAYLOAD_TOO_LARGE,
+                "request_too_large",
+                format!("the body exceeds {limit} bytes (--max-body-bytes)"),
+            )
+        };
+        let busy = || Problem::overloaded("too many large requests are in progress; try again later");
+        let mut buffer = if body.size_hint().lower() > limit as u64 {
+            Err(too_large())
+        } else {
+            self.requests.buffer(Vec::new()).ok_or_else(busy)
+        };
+        // A refused body is read to its end, unless the client waits for permission to send it. Most clients would otherwise
+        // report a broken connection instead of the reason.
+        let is_sent = buffer.is_ok() || !head.headers.contains_key(EXPECT);
+        while is_sent && let Some(frame) = body.frame().await {
+            let data = frame
+                .map_err(|_| Problem::invalid("the body is incomplete"))?
+                .into_data()
+                .unwrap_or_default();
+            buffer = buffer.and_then(|mut buffer| {
+                if buffer.as_ref().len() + data.len() > limit {
+                    return Err(too_large());
+                }
+                self.requests.append(&mut buffer, &data).map(|()| buffer).ok_or_else(busy)
+            });
+        }
+        Ok(Request::from_parts(head, Bytes::from_owner(buffer?)))
+    }
+}
+
+#[derive(Clone, Copy)]
+enum Interface {
+    Rekor,
+    Api,
+    Console,
+    Other,
+}
+
+impl Interface {
+    fn of(path: &str) -> Self {
+        match path {
+            _ if path.starts_with(Rekor::PREFIX) => Self::Rekor,
+            _ if path.starts_with(Api::PREFIX) => Self::Api,
+            _ if path == "/" || path.starts_with("/console") => Self::Console,
+            _ => Self::Other,
+        }
+    }
+
+    const fn label(self) -> &'static str {
+        match self {
+            Self::Rekor => "sigstore",
+            Self::Api => "api",
+            Self::Console => "console",
+            Self::Other => "other",
+        }
+    }
+}

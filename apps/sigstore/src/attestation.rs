@@ -1,0 +1,219 @@
+//! Stores in-toto attestations under the digests of their subjects, and lists them.
+//!
+//! A document is written before the keys that refer to it, so a crash leaves no dangling reference. Any writer of the ledger can
+//! write these keys, so listing trusts none of them: it checks each document's hash, subjects and signatures again.
+
+use std::collections::BTreeMap;
+
+use quorate_client::{Hash, Ledger, LogIndex, Micros, PutOptions, Query, ReadOptions, Transaction};
+use quorate_core::hash::sha256;
+use quorate_notary::StoredFile;
+use quorate_signature::PublicKey;
+use serde::{Deserialize, Serialize};
+
+use crate::error::Error;
+use crate::format::document::{Document, Format};
+use crate::format::envelope::MAX_SIGNATURES;
+use crate::format::json::{self, Base64};
+use crate::log::handle::{Log, write_at};
+use crate::signer::credential::Credential;
+use crate::signer::registry::{Rule, Signers};
+use crate::signer::report::Signer;
+use crate::time::now;
+
+const DOCUMENTS: &str = "attestation-document";
+const SUBJECTS_PER_TRANSACTION: usize = 500;
+
+/// The attestations in one ledger.
+#[derive(Debug, Clone)]
+pub struct Attestations {
+    ledger: Ledger,
+    log: Option<Log>,
+    signers: Signers,
+}
+
+/// A document that is unsigned, or has at least one valid signature.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Attestation {
+    /// The SHA-256 of the document.
+    pub sha256: Hash,
+    /// The document.
+    pub document: Document,
+    /// The signers whose signatures are valid; empty if it is unsigned.
+    pub signers: Vec<Signer>,
+    /// Its index in the Sigstore log, if it is a bundle of that log.
+    pub log_entry: Option<u64>,
+}
+
+/// An attestation that the ledger lists for a subject.
+#[derive(Debug)]
+pub struct ListedAttestation {
+    /// The ledger key that lists it.
+    pub key: String,
+    /// The transaction that wrote that key.
+    pub index: LogIndex,
+    /// The attestation, or why it does not count.
+    pub verified: Result<Attestation, Error>,
+}
+
+/// The value of `attestation/<subject>/<document>`.
+#[derive(Serialize, Deserialize)]
+struct Reference {
+    size: usize,
+    format: Format,
+    predicate_type: String,
+    /// An envelope does not contain the keys that verify it.
+    keys: Vec<Base64>,
+}
+
+impl Attestations {
+    /// Reads the signers of `log`. Without a log, every signer is unregistered.
+    pub async fn open(ledger: Ledger, log: Option<Log>) -> Result<Self, Error> {
+        let signers = match &log {
+            Some(log) => log.signers().await?,
+            None => Signers::default(),
+        };
+        Ok(Self { ledger, log, signers })
+    }
+
+    /// Verifies a document. If `keys` are given, one of them must have signed it. Otherwise, the registered keys are tried.
+    pub async fn verify(&self, document: Document, keys: &[PublicKey]) -> Result<Attestation, Error> {
+        if keys.is_empty() {
+            let registered: Vec<_> = self.signers.rules().values().filter_map(Rule::public_key).collect();
+            return self.verify_at(document, &registered, now()).await;
+        }
+        let attestation = self.verify_at(document, keys, now()).await?;
+        let is_signed = attestation
+            .signers
+            .iter()
+            .any(|signer| keys.iter().any(|key| key.der() == signer.credential.key().der()));
+        is_signed
+            .then_some(attestation)
+            .ok_or(Error::Unverified("the attestation is not signed with a given key"))
+    }
+
+    /// `stored_at` stands in for the time of signing, unless the document is in the log.
+    async fn verify_at(
+        &self,
+        document: Document,
+        keys: &[PublicKey],
+        stored_at: Micros,
+    ) -> Result<Attestation, Error> {
+        let sha256 = sha256(&[&document.bytes]);
+        if let (Some(log), Some(bundle)) = (&self.log, &document.bundle) {
+            match log.verify_bundle(bundle).await.map(|verified| verified.entry) {
+                Ok(entry) => {
+                    return Ok(Attestation {
+                        sha256,
+                        document,
+                        signers: entry.signers,
+                        log_entry: Some(entry.index),
+                    });
+                }
+                Err(Error::NotLogged(_)) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        let signers = self.signers.assess(&valid_signers(&document, keys)?, stored_at);
+        Ok(Attestation { sha256, document, signers, log_entry: None })
+    }
+
+    /// Stores an attestation under each of its subjects. Repeating this writes nothing, so the original time stands.
+    pub async fn store(&self, attestation: &Attestation) -> Result<(), Error> {
+        let Attestation { sha256, document, signers, .. } = attestation;
+        let reference = json::encode(&Reference {
+            size: document.bytes.len(),
+            format: document.format(),
+            predicate_type: document.statement.predicate_type.clone(),
+            keys: signers.iter().map(|signer| Base64(signer.credential.key().der().into())).collect(),
+        });
+        StoredFile::store(&self.ledger, ReadOptions::new(), DOCUMENTS, &document.bytes).await?;
+        let keys: Vec<String> = document
+            .statement
+            .subjects
+            .iter()
+            .map(|subject| format!("{}{sha256}", prefix(subject)))
+            .collect();
+        for keys in keys.chunks(SUBJECTS_PER_TRANSACTION) {
+            let mut transaction = Transaction::new();
+            for (key, read) in keys.iter().zip(self.ledger.get_many(keys, ReadOptions::new()).await?) {
+                if read.value.is_none_or(|stored| stored.value != reference || stored.expires_at.is_some()) {
+                    transaction = transaction.put_with(
+                        key.clone(),
+                        reference.clone(),
+                        PutOptions::new().content_type("application/json"),
+                    );
+                }
+            }
+            if !transaction.is_empty() {
+                self.ledger.commit(transaction).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// All attestations about any of these digests, which are in lowercase hex. The list is proven complete, oldest first.
+    pub async fn list(&self, subjects: &[String]) -> Result<Vec<ListedAttestation>, Error> {
+        let mut found = BTreeMap::<String, ListedAttestation>::new();
+        for subject in subjects {
+            let prefix = prefix(subject);
+            for entry in
+                self.ledger.scan(Query::Prefix(prefix.clone().into()), ReadOptions::new()).all().await?
+            {
+                let key = String::from_utf8_lossy(&entry.key).into_owned();
+                let document = key[prefix.len()..].to_owned();
+                let is_new = found.get(&document).is_none_or(|known| known.verified.is_err());
+                let Some(index) = entry.value.map(|value| value.index).filter(|_| is_new) else { continue };
+                let verified = match self.load(subject, &document, index).await {
+                    Err(error @ (Error::Client(_) | Error::ForeignCheckpoint(_))) => return Err(error),
+                    verified => verified,
+                };
+                found.insert(document, ListedAttestation { key, index, verified });
+            }
+        }
+        let mut found: Vec<_> = found.into_values().collect();
+        found.sort_by_key(|listed| listed.index);
+        Ok(found)
+    }
+
+    async fn load(&self, subject: &str, document: &str, index: LogIndex) -> Result<Attestation, Error> {
+        Hash::from_hex(document).map_err(|error| Error::invalid("attestation key", error))?;
+        let (value, time) = write_at(&self.ledger, &format!("{}{document}", prefix(subject)), index).await?;
+        let Reference { size, keys, .. } = json::parse("attestation reference", &value.value)?;
+        let file = StoredFile { prefix: DOCUMENTS, sha256: document.to_owned(), size };
+        let bytes = file.fetch(&self.ledger, ReadOptions::new()).await?;
+        let document = Document::parse(
+            bytes.ok_or(Error::Unverified("the stored document is missing or was changed"))?,
+        )?;
+        if !document.statement.subjects.contains(subject) {
+            return Err(Error::Unverified("the stored document is about another artifact"));
+        }
+        let keys: Vec<_> =
+            keys.iter().take(MAX_SIGNATURES).filter_map(|der| PublicKey::from_der(&der.0).ok()).collect();
+        self.verify_at(document, &keys, time).await
+    }
+}
+
+fn prefix(subject: &str) -> String {
+    format!("attestation/{subject}/")
+}
+
+/// The signers of a document, among its own certificate and `keys`. A signed document must have at least one.
+fn valid_signers(document: &Document, keys: &[PublicKey]) -> Result<Vec<Credential>, Error> {
+    let Some(envelope) = &document.envelope else { return Ok(Vec::new()) };
+    let certificate = document.bundle.as_ref().and_then(|bundle| bundle.certificate.as_deref());
+    let certificate = certificate.map(Credential::from_certificate).transpose()?;
+    // A key counts once, and with its certificate if it has one.
+    let candidates: BTreeMap<_, _> =
+        keys.iter().cloned().map(Credential::from).chain(certificate).map(|it| (it.key().id(), it)).collect();
+    let (message, signatures) = (envelope.signed_message(), envelope.signatures()?);
+    let has_signed = |it: &Credential| {
+        signatures.iter().any(|signature| it.key().verifies_message(&message, &signature.0))
+    };
+    let signers: Vec<_> = candidates.into_values().filter(has_signed).collect();
+    if signers.is_empty() && !signatures.is_empty() {
+        return Err(Error::Unverified("no registered or given key verifies the attestation's signature"));
+    }
+    Ok(signers)
+}

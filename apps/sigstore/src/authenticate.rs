@@ -1,0 +1,74 @@
+//! Authenticates artifacts by their Sigstore bundles.
+
+use quorate_notary::{Artifact, Artifacts, Authentication, Endorsement, Notary, Requirements, Verdict};
+use quorate_signature::HashAlgorithm;
+
+use crate::error::Error;
+use crate::log::verify::{Signed, VerifiedBundle};
+use crate::rehash::rehash;
+use crate::signer::registry::Standing;
+
+/// Checks that a bundle covers each artifact, and that neither the artifact nor that bundle's signer is untrusted.
+///
+/// If `signers` is not empty, the signer must have one of these registered names or identities. An artifact needs a record as well
+/// only if `requirements` refer to one.
+pub async fn authenticate(
+    notary: &Notary,
+    artifacts: &Artifacts,
+    requirements: &Requirements,
+    bundles: &[VerifiedBundle],
+    signers: &[String],
+) -> Result<Authentication, Error> {
+    let endorse = |artifact: &Artifact| {
+        let covering = bundles.iter().filter(|bundle| covers(&bundle.signed, artifact));
+        let all: Vec<_> = covering.map(|bundle| endorsement(bundle, signers)).collect();
+        // Signing again with a good key is how an artifact recovers from the loss of another.
+        let best = all
+            .iter()
+            .find(|it| it.verdict == Verdict::Trusted)
+            .or_else(|| all.iter().max_by_key(|it| it.verdict.outcome()));
+        best.cloned().unwrap_or_else(|| Endorsement {
+            verdict: Verdict::Unknown,
+            reason: "no bundle of this log covers it".to_owned(),
+        })
+    };
+    Ok(notary.authenticate_endorsed(artifacts, requirements, &endorse).await?)
+}
+
+fn endorsement(bundle: &VerifiedBundle, required: &[String]) -> Endorsement {
+    let signers = &bundle.entry.signers;
+    let is_accepted = signers.iter().filter(|signer| !signer.standing.names().is_empty()).any(|signer| {
+        let is_it = |name: &String| {
+            signer.standing.names().contains(name) || signer.credential.identity() == Some(name)
+        };
+        required.is_empty() || required.iter().any(is_it)
+    });
+    let verdict = if signers.iter().any(|signer| matches!(signer.standing, Standing::Untrusted(_))) {
+        Verdict::Untrusted
+    } else if is_accepted {
+        Verdict::Trusted
+    } else {
+        Verdict::OtherAuthor
+    };
+    let signers = signers.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ");
+    let mut reason = format!("log entry {} is signed by {signers}", bundle.entry.index);
+    if verdict == Verdict::OtherAuthor && !required.is_empty() {
+        reason.push_str(&format!("; required: {}", required.join(" or ")));
+    }
+    Endorsement { verdict, reason }
+}
+
+fn covers(signed: &Signed, artifact: &Artifact) -> bool {
+    let mut digests = artifact.content_digests();
+    match signed {
+        Signed::Statement(statement) => {
+            digests.any(|digest| statement.subjects.contains(&digest.to_string()))
+        }
+        Signed::Digest(signed) if signed.algorithm == HashAlgorithm::Sha256 => {
+            digests.any(|digest| signed.digest.0 == digest.as_bytes())
+        }
+        Signed::Digest(signed) => {
+            rehash(artifact, &[signed.algorithm]).is_ok_and(|digests| digests.contains(&signed.digest.0))
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! The errors of this crate.
+
+use std::fmt::Display;
+
+use quorate_client::files::FileError;
+use quorate_core::note::SignedNote;
+
+/// Why an operation failed. Messages can quote the input, so escape them before displaying them.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// A call to the cluster failed.
+    #[error(transparent)]
+    Client(#[from] quorate_client::Error),
+    /// The records of an artifact could not be read.
+    #[error(transparent)]
+    Notary(#[from] quorate_notary::Error),
+    /// A file could not be read or written.
+    #[error(transparent)]
+    File(#[from] FileError),
+    /// The input is malformed or unsupported.
+    #[error("{what}: {problem}")]
+    Invalid {
+        /// The document or field.
+        what: &'static str,
+        /// What is wrong with it.
+        problem: String,
+    },
+    /// A signature or a proof in the input is wrong.
+    #[error("{0}")]
+    Unverified(&'static str),
+    /// The ledger with this name does not exist, or holds no log.
+    #[error("there is no Sigstore log in ledger {0}")]
+    NoLog(String),
+    /// The bundle was not submitted to the log at this URL.
+    #[error("the bundle has no entry of the log at {0}")]
+    NotLogged(String),
+    /// The log does not accept entries from this signer.
+    #[error("{0}")]
+    SignerRefused(String),
+    /// The same entry is in the log, at this index.
+    #[error("an equivalent entry already exists in the transparency log with index {0}")]
+    Duplicate(u64),
+    /// Too many submissions are waiting.
+    #[error("too many submissions are waiting for the log; try again later")]
+    Overloaded,
+    /// A principal with write access has changed what only the log's own code may write.
+    #[error("the Sigstore log is damaged: {0}")]
+    Damaged(String),
+    /// The note proves that the log key was used outside an honest gateway.
+    #[error("the log key signed a checkpoint of size {} that is not in the ledger", .0.checkpoint().size)]
+    ForeignCheckpoint(Box<SignedNote>),
+}
+
+impl Error {
+    pub(crate) fn invalid(what: &'static str, problem: impl Display) -> Self {
+        Self::Invalid { what, problem: problem.to_string() }
+    }
+
+    pub(crate) fn damaged_key(key: &str) -> Self {
+        Self::Damaged(format!("the key {key} is missing or has been overwritten"))
+    }
+}
+
+/// Whether another writer came first, so that the transaction has to be built again.
+pub(crate) fn is_conflict(error: &quorate_client::Error) -> bool {
+    matches!(error, quorate_client::Error::Rejected(why) if why.precondition.is_some())
+}

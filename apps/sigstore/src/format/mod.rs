@@ -1,0 +1,8 @@
+//! The documents of Sigstore and in-toto. Nothing here performs I/O.
+
+pub(crate) mod bundle;
+pub(crate) mod document;
+pub(crate) mod entry;
+pub(crate) mod envelope;
+pub(crate) mod json;
+pub(crate) mod statement;

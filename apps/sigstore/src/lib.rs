@@ -1,0 +1,46 @@
+//! Sigstore on a Quorate ledger: a Rekor v2 transparency log, the verification of bundles, and in-toto attestations.
+//!
+//! A Sigstore log needs other leaves and another origin than a ledger's own log, so it is a second Merkle tree that is stored in a
+//! ledger (`docs/decisions/0037-a-sigstore-log-in-a-ledger.md`). Every read is verified by the client library.
+//!
+//! | To do this | use this |
+//! |---|---|
+//! | create a log, manage its signers, search it, read its tiles | [`Log`] |
+//! | append entries | [`Sequencer`] |
+//! | check artifacts against bundles | [`Log::verify_bundle`], [`authenticate`] |
+//! | store and list attestations | [`Attestations`] |
+//! | recompute a log and its index | [`Replay`] |
+
+#![deny(missing_docs)]
+
+mod attestation;
+mod authenticate;
+mod error;
+mod format;
+mod log;
+mod rehash;
+mod signer;
+mod time;
+
+#[cfg(test)]
+mod tests;
+
+pub use attestation::{Attestation, Attestations, ListedAttestation};
+pub use authenticate::authenticate;
+pub use error::Error;
+pub use format::bundle::Bundle;
+pub use format::document::{Document, Format};
+pub use format::entry::{Entry, Submission};
+pub use format::statement::Statement;
+pub use log::descriptor::Descriptor;
+pub use log::handle::Log;
+pub use log::replay::Replay;
+pub use log::search::{LoggedEntry, Search};
+pub use log::sequencer::{Inclusion, Sequencer};
+pub use log::setup::Setup;
+pub use log::verify::VerifiedBundle;
+pub use quorate_signature::{PublicKey, SecretKey};
+pub use signer::credential::{Credential, SignerId, read_public_key};
+pub use signer::registry::{Rule, Signers, Standing};
+pub use signer::report::Signer;
+pub use time::rfc3339;

@@ -1,0 +1,66 @@
+//! The keys under which a log is stored. Their format is stable, and `docs/sigstore.md` describes it.
+
+use quorate_client::{Hash, TreeSize};
+use quorate_core::hash::sha256;
+use quorate_core::tree::Frontier;
+
+use crate::error::Error;
+use crate::format::entry::Entry;
+use crate::signer::credential::SignerId;
+
+pub(crate) const PREFIX: &str = "sigstore/";
+pub(crate) const DESCRIPTOR: &str = "sigstore/log";
+pub(crate) const SIGNERS: &str = "sigstore/signers";
+pub(crate) const HEAD: &str = "sigstore/head";
+pub(crate) const TURN: &str = "sigstore/turn";
+pub(crate) const ENTRIES: &str = "sigstore/entry/";
+
+pub(crate) fn entry(index: u64) -> String {
+    format!("{ENTRIES}{index:016x}")
+}
+
+/// The root of a complete subtree of 256^`level` entries.
+pub(crate) fn subtree(level: u8, index: u64) -> String {
+    format!("sigstore/subtree/{level}/{index:016x}")
+}
+
+pub(crate) fn digest_prefix(digest: &[u8]) -> String {
+    format!("sigstore/digest/{}/", hex::encode(digest))
+}
+
+/// The key does not depend on the entry's index, so it also detects duplicates.
+pub(crate) fn by_digest(entry: &Entry) -> String {
+    format!("{}{}", digest_prefix(entry.digest()), entry.leaf_hash())
+}
+
+pub(crate) fn signer_prefix(signer: &SignerId) -> String {
+    format!("sigstore/signer/{}/", sha256(&[signer.to_string().as_bytes()]))
+}
+
+pub(crate) fn by_signer(signer: &SignerId, index: u64) -> String {
+    format!("{}{index:016x}", signer_prefix(signer))
+}
+
+/// Parses the value of an index key.
+pub(crate) fn decode_index(value: &[u8]) -> Option<u64> {
+    str::from_utf8(value).ok()?.parse().ok()
+}
+
+/// The tree size as 8 big-endian bytes, followed by the roots of the tree's complete subtrees from left to right.
+pub(crate) fn encode_head(tree: &Frontier) -> Vec<u8> {
+    tree.size()
+        .to_be_bytes()
+        .into_iter()
+        .chain(tree.peaks().iter().flat_map(|peak| *peak.as_bytes()))
+        .collect()
+}
+
+pub(crate) fn decode_head(value: &[u8]) -> Result<Frontier, Error> {
+    let decode = || {
+        let (size, peaks) = value.split_first_chunk()?;
+        let (peaks, []) = peaks.as_chunks() else { return None };
+        Frontier::from_parts(TreeSize::from_be_bytes(*size), peaks.iter().copied().map(Hash::new).collect())
+            .ok()
+    };
+    decode().ok_or_else(|| Error::damaged_key(HEAD))
+}

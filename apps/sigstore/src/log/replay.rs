@@ -1,0 +1,107 @@
+//! Audits a log by recomputing it from the transactions of its ledger.
+//!
+//! Each batch must write exactly the tree and the index keys that follow from its entries. Each entry must have a valid signature,
+//! as far as it shows one, by a signer that was registered at the time. Only the head and the signers may ever be rewritten.
+
+use std::collections::BTreeMap;
+
+use quorate_client::{Ledger, LogIndex, OpKind, ReadOptions, Revision, TransactionRecord};
+use quorate_core::tree::Frontier;
+
+use super::batch::Batch;
+use super::descriptor::Descriptor;
+use super::handle::decode_signers;
+use super::layout;
+use crate::error::Error;
+use crate::format::entry::Entry;
+use crate::signer::registry::Signers;
+
+/// The state of a log after the transactions that have been checked.
+#[derive(Debug, Clone, Default)]
+pub struct Replay {
+    tree: Frontier,
+    signers: Signers,
+}
+
+impl Replay {
+    /// Continues an audit that has checked everything before `next`.
+    pub async fn resume(ledger: &Ledger, next: LogIndex) -> Result<Self, Error> {
+        let mut replay = Self::default();
+        let Some(last) = next.previous() else { return Ok(replay) };
+        if let Some(head) = ledger.get(layout::HEAD, ReadOptions::new().at(last)).await?.value {
+            replay.tree = layout::decode_head(&head.value)?;
+        }
+        if let Some(signers) = ledger.get(layout::SIGNERS, ReadOptions::new().at(last)).await?.value {
+            replay.signers = decode_signers(&signers.value)?;
+        }
+        Ok(replay)
+    }
+
+    /// Checks the next transaction, which must include its values. Every error is a finding.
+    pub fn apply(&mut self, transaction: &TransactionRecord) -> Result<(), Error> {
+        let mut writes = log_writes(transaction)?;
+        let signers = writes.remove(layout::SIGNERS).map(|value| decode_signers(&value)).transpose()?;
+        writes.remove(layout::DESCRIPTOR).map(|value| Descriptor::decode(&value)).transpose()?;
+        if !writes.is_empty() {
+            let mut entries = Vec::new();
+            for (key, body) in writes.iter().filter(|(key, _)| key.starts_with(layout::ENTRIES)) {
+                entries.push(
+                    self.check_entry(body, transaction)
+                        .map_err(|error| Error::Damaged(format!("{key}: {error}")))?,
+                );
+            }
+            let batch = Batch::new(&self.tree, &entries);
+            if let Some(key) = batch
+                .writes
+                .keys()
+                .chain(writes.keys())
+                .find(|key| batch.writes.get(*key) != writes.get(*key))
+            {
+                let problem = if writes.contains_key(key) {
+                    "does not follow from the entries"
+                } else {
+                    "was not written"
+                };
+                return Err(Error::Damaged(format!("{key} {problem}")));
+            }
+            self.tree = batch.tree;
+        }
+        if let Some(signers) = signers {
+            self.signers = signers;
+        }
+        Ok(())
+    }
+
+    fn check_entry(&self, body: &[u8], transaction: &TransactionRecord) -> Result<Entry, Error> {
+        let entry = Entry::parse(body)?;
+        entry.verify_digest_signature()?;
+        match self
+            .signers
+            .assess(entry.credentials(), transaction.time)
+            .iter()
+            .find(|it| it.standing.names().is_empty())
+        {
+            Some(signer) => Err(Error::SignerRefused(format!("it is signed by {signer}"))),
+            None => Ok(entry),
+        }
+    }
+}
+
+fn log_writes(transaction: &TransactionRecord) -> Result<BTreeMap<String, Vec<u8>>, Error> {
+    let mut writes = BTreeMap::new();
+    for operation in &transaction.operations {
+        let key = String::from_utf8_lossy(&operation.key);
+        if !key.starts_with(layout::PREFIX) || key == layout::TURN {
+            continue;
+        }
+        let is_permanent = operation.kind == OpKind::Put && operation.expires_at.is_none();
+        let may_write =
+            operation.revision == Revision::FIRST || key == layout::HEAD || key == layout::SIGNERS;
+        let value = operation.value.as_ref().filter(|_| is_permanent && may_write);
+        let value = value.ok_or_else(|| {
+            Error::Damaged(format!("{key} was overwritten, deleted, erased or set to expire"))
+        })?;
+        writes.insert(key.into_owned(), value.value.to_vec());
+    }
+    Ok(writes)
+}

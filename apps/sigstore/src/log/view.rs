@@ -1,0 +1,75 @@
+//! A sequencer's cached view of its log. It may be stale, because each batch is conditional on it.
+
+use std::time::Duration;
+
+use quorate_client::{Precondition, ReadOptions, Transaction};
+use quorate_core::tree::Frontier;
+use tokio::time::{Instant, sleep};
+
+use super::handle::{Log, decode_signers};
+use super::layout;
+use crate::error::Error;
+use crate::signer::registry::Signers;
+
+/// How long to wait for a sequencer that claimed the turn, and may have crashed since.
+const TURN_TIMEOUT: Duration = Duration::from_secs(1);
+const TURN_POLL: Duration = Duration::from_millis(2);
+
+/// The default view admits no signer, so the first submission refreshes it.
+#[derive(Default)]
+pub(super) struct View {
+    pub(super) tree: Frontier,
+    pub(super) signers: Signers,
+    pub(super) head_revision: u64,
+    pub(super) signers_revision: u64,
+    turn_revision: u64,
+}
+
+impl View {
+    /// The position of the precondition that the next entry is unwritten. Those before it fail when the view is stale.
+    pub(super) const NEXT_ENTRY: u32 = 3;
+
+    pub(super) fn preconditions(&self) -> [Precondition; 4] {
+        [
+            Precondition::at_revision(layout::HEAD, self.head_revision),
+            Precondition::at_revision(layout::SIGNERS, self.signers_revision),
+            Precondition::at_revision(layout::TURN, self.turn_revision),
+            // If an old head were put back, appending to it would fork the log.
+            Precondition::at_revision(layout::entry(self.tree.size().get()), 0),
+        ]
+    }
+
+    pub(super) async fn claim_turn(&mut self, log: &Log) -> Result<(), Error> {
+        self.turn_revision =
+            log.ledger.commit(Transaction::new().put(layout::TURN, "")).await?.revisions[0].get();
+        Ok(())
+    }
+
+    /// Reads the log again, after waiting for the batch of another sequencer that has claimed the turn.
+    pub(super) async fn refresh(&mut self, log: &Log) -> Result<(), Error> {
+        let deadline = Instant::now() + TURN_TIMEOUT;
+        loop {
+            let reads = log
+                .ledger
+                .get_many(&[layout::HEAD, layout::SIGNERS, layout::TURN], ReadOptions::new())
+                .await?;
+            let head = reads[0].value.as_ref().ok_or_else(|| Error::damaged_key(layout::HEAD))?;
+            let signers = reads[1].value.as_ref().ok_or_else(|| Error::damaged_key(layout::SIGNERS))?;
+            let turn = reads[2].written;
+            let is_claimed =
+                turn.is_some_and(|turn| turn.revision.get() != self.turn_revision && turn.index > head.index);
+            if is_claimed && Instant::now() < deadline {
+                sleep(TURN_POLL).await;
+                continue;
+            }
+            *self = Self {
+                tree: layout::decode_head(&head.value)?,
+                signers: decode_signers(&signers.value)?,
+                head_revision: head.revision.get(),
+                signers_revision: signers.revision.get(),
+                turn_revision: turn.map_or(0, |turn| turn.revision.get()),
+            };
+            return Ok(());
+        }
+    }
+}

@@ -1,0 +1,6 @@
+//! Who made a signature, and whether the log accepts that signer.
+
+pub(crate) mod certificate;
+pub(crate) mod credential;
+pub(crate) mod registry;
+pub(crate) mod report;

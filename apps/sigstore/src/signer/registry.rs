@@ -1,0 +1,238 @@
+//! The signers of a log. A signer that matches no rule is refused, and an untrust overrides every rule.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::Duration;
+
+use quorate_client::Micros;
+use quorate_core::hash::sha256;
+use quorate_signature::PublicKey;
+use serde::{Deserialize, Serialize};
+
+use super::certificate::read_authorities;
+use super::credential::{Credential, SignerId};
+use crate::error::Error;
+use crate::format::json::Base64;
+use crate::time::{now, rfc3339};
+
+/// How far a gateway's clock may differ from that of the certificate authority.
+const SUBMISSION_SKEW: Duration = Duration::from_secs(60);
+/// The same for the ledger's time of an entry. It is wider, so that an entry that was just admitted also verifies.
+const VERIFICATION_SKEW: Duration = Duration::from_secs(300);
+
+/// The rules and untrusts of a log. Unknown fields are an error, because they could be restrictions.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Signers {
+    rules: BTreeMap<String, Rule>,
+    /// The ledger time, in microseconds, from which each signer's entries are untrusted.
+    untrusted: BTreeMap<SignerId, u64>,
+}
+
+/// Admits one key, or the certificates of an authority whose identity matches a pattern.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rule(Kind);
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase", deny_unknown_fields)]
+enum Kind {
+    Key(Base64),
+    Identity { pattern: String, issuer: String, authorities: Vec<Base64> },
+}
+
+/// The status of a signature's signer.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Standing {
+    /// The rules with these names admit it.
+    Registered(Vec<String>),
+    /// No rule admits it. If a pattern matches, this says what is wrong with the certificate.
+    Unregistered(Option<String>),
+    /// It is untrusted from this time on; zero covers all its signatures.
+    Untrusted(Micros),
+}
+
+impl Rule {
+    /// Admits signatures that name this key directly.
+    pub fn key(key: &PublicKey) -> Self {
+        Self(Kind::Key(Base64(key.der().into())))
+    }
+
+    /// Admits certificates from the authorities in a PEM file. In `pattern`, `*` matches any text.
+    pub fn identity(pattern: &str, issuer: &str, chain_pem: &[u8]) -> Result<Self, Error> {
+        if pattern.is_empty() || issuer.is_empty() {
+            return Err(Error::invalid("identity", "neither the pattern nor the issuer may be empty"));
+        }
+        Ok(Self(Kind::Identity {
+            pattern: pattern.into(),
+            issuer: issuer.into(),
+            authorities: read_authorities(chain_pem)?,
+        }))
+    }
+
+    /// The key that it admits, unless it is a rule for certificates.
+    pub fn public_key(&self) -> Option<PublicKey> {
+        match &self.0 {
+            Kind::Key(der) => PublicKey::from_der(&der.0).ok(),
+            Kind::Identity { .. } => None,
+        }
+    }
+
+    fn admits(&self, credential: &Credential, time: Micros, skew: Duration) -> Result<bool, webpki::Error> {
+        match (&self.0, &credential.certificate) {
+            // Not within a certificate: anyone can wrap a registered key in one that names another identity.
+            (Kind::Key(der), None) => Ok(der.0 == credential.key().der()),
+            (Kind::Identity { pattern, issuer, authorities }, Some(certificate))
+                if credential.issuer() == Some(issuer)
+                    && credential.identity().is_some_and(|it| matches(pattern, it)) =>
+            {
+                certificate.chains_to(authorities, time, skew).map(|()| true)
+            }
+            _ => Ok(false),
+        }
+    }
+}
+
+fn matches(pattern: &str, identity: &str) -> bool {
+    let mut escaped = pattern.split('*').map(glob::Pattern::escape).collect::<Vec<_>>().join("*");
+    while escaped.contains("**") {
+        escaped = escaped.replace("**", "*");
+    }
+    glob::Pattern::new(&escaped).is_ok_and(|pattern| pattern.matches(identity))
+}
+
+impl Signers {
+    /// The rules by name.
+    pub const fn rules(&self) -> &BTreeMap<String, Rule> {
+        &self.rules
+    }
+
+    /// The untrusted signers, each with the time from which its entries are untrusted.
+    pub fn untrusted(&self) -> impl Iterator<Item = (&SignerId, Micros)> {
+        self.untrusted.iter().map(|(signer, since)| (signer, Micros::new(*since)))
+    }
+
+    /// Adds a rule. It never replaces a different rule, and never lifts an untrust.
+    pub fn allow(&mut self, name: &str, rule: &Rule) -> Result<(), Error> {
+        if !(1..=64).contains(&name.len())
+            || !name.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c))
+        {
+            return Err(Error::invalid("signer name", "expected 1 to 64 letters, digits, '.', '_' or '-'"));
+        }
+        if self.rules.get(name).is_some_and(|existing| existing != rule) {
+            return Err(Error::invalid(
+                "signer name",
+                format!("{name} is in use; choose another name, or remove it first"),
+            ));
+        }
+        let signer = match &rule.0 {
+            Kind::Key(der) => SignerId::key(sha256(&[&der.0])),
+            Kind::Identity { pattern, .. } => SignerId::identity(pattern),
+        };
+        if self.untrusted.contains_key(&signer) {
+            return Err(Error::invalid(
+                "signer",
+                format!("{signer} is untrusted; `quorate sigstore retrust` lifts that"),
+            ));
+        }
+        self.rules.insert(name.to_owned(), rule.clone());
+        Ok(())
+    }
+
+    /// Removes a rule, so that the signatures that it admitted no longer authenticate anything.
+    pub fn remove(&mut self, name: &str) -> Result<(), Error> {
+        self.rules
+            .remove(name)
+            .map(drop)
+            .ok_or_else(|| Error::invalid("signer name", format!("{name} is not registered")))
+    }
+
+    /// Untrusts the entries of a signer from a time on. Repeating this can only move that time back.
+    pub fn untrust(&mut self, signer: &SignerId, since: Micros) -> Result<(), Error> {
+        if since > now() {
+            return Err(Error::invalid(
+                "time",
+                format!("{} is in the future; times without a zone are UTC", rfc3339(since)),
+            ));
+        }
+        let earliest = self.untrusted.entry(signer.clone()).or_insert(u64::MAX);
+        *earliest = since.get().min(*earliest);
+        Ok(())
+    }
+
+    /// Lifts an untrust.
+    pub fn retrust(&mut self, signer: &SignerId) -> Result<(), Error> {
+        self.untrusted
+            .remove(signer)
+            .map(drop)
+            .ok_or_else(|| Error::invalid("signer", format!("{signer} is not untrusted")))
+    }
+
+    /// The status of a signature that the ledger recorded at `time`.
+    pub fn standing(&self, credential: &Credential, time: Micros) -> Standing {
+        match self.untrusted_since(credential) {
+            Some(since) if since <= time => Standing::Untrusted(since),
+            _ => self.registration(credential, time, VERIFICATION_SKEW),
+        }
+    }
+
+    /// Decides whether the log accepts a new entry. An untrusted signer is refused whatever the clock says.
+    pub(crate) fn admit(&self, credential: &Credential, now: Micros) -> Result<(), Error> {
+        let registration = || self.registration(credential, now, SUBMISSION_SKEW);
+        match self.untrusted_since(credential).map_or_else(registration, Standing::Untrusted) {
+            Standing::Registered(_) => Ok(()),
+            refused => Err(Error::SignerRefused(format!("the signer, {credential}, is {refused}"))),
+        }
+    }
+
+    fn untrusted_since(&self, credential: &Credential) -> Option<Micros> {
+        credential.ids().filter_map(|id| self.untrusted.get(&id).copied()).min().map(Micros::new)
+    }
+
+    fn registration(&self, credential: &Credential, time: Micros, skew: Duration) -> Standing {
+        let (mut names, mut problem) = (Vec::new(), None);
+        for (name, rule) in &self.rules {
+            match rule.admits(credential, time, skew) {
+                Ok(admits) => names.extend(admits.then(|| name.clone())),
+                Err(error) => problem = Some(format!("its certificate is not valid for {name}: {error}")),
+            }
+        }
+        if names.is_empty() { Standing::Unregistered(problem) } else { Standing::Registered(names) }
+    }
+}
+
+impl Standing {
+    /// The stable name that is used in JSON output.
+    pub const fn word(&self) -> &'static str {
+        match self {
+            Self::Registered(_) => "registered",
+            Self::Unregistered(_) => "unregistered",
+            Self::Untrusted(_) => "untrusted",
+        }
+    }
+
+    /// The names under which the signer is registered; empty unless its signature counts.
+    pub fn names(&self) -> &[String] {
+        if let Self::Registered(names) = self { names } else { &[] }
+    }
+}
+
+impl fmt::Display for Standing {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Registered(names) => write!(f, "registered as {}", names.join(", ")),
+            Self::Unregistered(None) => f.write_str("not registered"),
+            Self::Unregistered(Some(problem)) => write!(f, "not registered ({problem})"),
+            Self::Untrusted(since) if since.get() == 0 => f.write_str("untrusted"),
+            Self::Untrusted(since) => write!(f, "untrusted since {}", rfc3339(*since)),
+        }
+    }
+}
+
+impl fmt::Display for Rule {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.0 {
+            Kind::Key(der) => SignerId::key(sha256(&[&der.0])).fmt(f),
+            Kind::Identity { pattern, issuer, .. } => write!(f, "identity:{pattern} (issuer {issuer})"),
+        }
+    }
+}

@@ -1,0 +1,90 @@
+//! Options that name a Sigstore log and its signers.
+
+use std::path::{Path, PathBuf};
+
+use quorate_client::files::read_list;
+use quorate_client::{Client, Hash};
+use quorate_core::name::LedgerName;
+use quorate_sigstore::{Error, Log, SignerId, read_public_key};
+
+use crate::error::CliError;
+use crate::output::Output;
+
+#[derive(Debug, Clone, clap::Args)]
+pub(crate) struct LogArgs {
+    /// Ledger that holds the Sigstore log [default: sigstore]
+    #[arg(long, global = true, value_name = "LEDGER", value_parser = LedgerName::new)]
+    log: Option<LedgerName>,
+}
+
+impl LogArgs {
+    pub(crate) fn ledger(&self) -> &str {
+        self.log.as_ref().map_or(Log::DEFAULT_LEDGER, LedgerName::as_str)
+    }
+
+    pub(crate) async fn open(&self, client: &Client) -> Result<Log, Error> {
+        Log::open(client.ledger(self.ledger())).await
+    }
+
+    /// For commands that also work without a log, unless one was named.
+    pub(crate) async fn open_if_readable(
+        &self,
+        client: &Client,
+        output: Output,
+    ) -> Result<Option<Log>, Error> {
+        use quorate_client::Error::{Config, Denied, TrustStore};
+        match self.open(client).await {
+            Err(Error::NoLog(_) | Error::Client(Config(_))) if self.log.is_none() => Ok(None),
+            Err(Error::Client(error @ (Denied { .. } | TrustStore(_)))) if self.log.is_none() => {
+                output.hint(&format!("the Sigstore log is not consulted: {error}"));
+                Ok(None)
+            }
+            opened => opened.map(Some),
+        }
+    }
+}
+
+#[derive(Debug, Clone, clap::Args)]
+#[group(id = "who", required = true, multiple = false)]
+pub(crate) struct SignerArgs {
+    /// The signer's key: a public key file, a key ID, or the name under which it is registered
+    #[arg(long, value_name = "KEY")]
+    key: Option<PathBuf>,
+
+    /// The signer's email address or URI, as in its certificates
+    #[arg(long, value_name = "NAME")]
+    identity: Option<String>,
+}
+
+impl SignerArgs {
+    pub(crate) async fn resolve(&self, log: &Log) -> Result<SignerId, CliError> {
+        let Some(key) = &self.key else {
+            let identity =
+                self.identity.as_deref().filter(|name| name.contains(['@', ':']) && !name.contains('*'));
+            return identity.map(SignerId::identity).ok_or_else(|| {
+                CliError::usage(
+                    "--identity takes one email address or URI, not a pattern or a name",
+                    "`quorate sigstore remove NAME` withdraws a whole pattern",
+                )
+            });
+        };
+        let text = key.to_string_lossy();
+        if let Ok(id) = Hash::from_hex(&text.trim_start_matches("key:").to_ascii_lowercase()) {
+            return Ok(SignerId::key(id));
+        }
+        let registered = log.signers().await?.rules().get(&*text).and_then(|rule| rule.public_key());
+        let key = match registered.filter(|_| !key.is_file()) {
+            Some(key) => key,
+            None => read_file(key, |file| read_public_key(&file))?,
+        };
+        Ok(SignerId::key(key.id()))
+    }
+}
+
+/// Parses a file, or stdin for `-`, and names it in the error.
+pub(crate) fn read_file<T>(
+    path: &Path,
+    parse: impl FnOnce(Vec<u8>) -> Result<T, Error>,
+) -> Result<T, CliError> {
+    parse(read_list(path)?).map_err(CliError::in_file(path))
+}

@@ -1,0 +1,86 @@
+//! The attestations and log entries that `quorate inspect` shows for an artifact.
+
+use std::ops::Range;
+use std::path::Path;
+
+use quorate_client::Micros;
+use quorate_client::files::{create_directory, write_atomically};
+use quorate_notary::Inspection;
+use quorate_sigstore::{Attestations, LoggedEntry};
+use serde::Serialize;
+
+use crate::args::LogArgs;
+use crate::error::CliError;
+use crate::output::sigstore::{self, AttestationRow};
+use crate::output::text;
+use crate::session::Session;
+
+#[derive(Debug, Default, Serialize)]
+pub(super) struct Signed {
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    attestations: Vec<AttestationRow>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    signatures: Vec<LoggedEntry>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
+}
+
+impl Signed {
+    pub(super) async fn find(
+        session: &Session,
+        inspection: &Inspection,
+        log: &LogArgs,
+        times: Range<Micros>,
+        save_to: Option<&Path>,
+    ) -> Result<Self, CliError> {
+        let (mut found, digests) = (Self::default(), inspection.digests());
+        let mut listed = Vec::new();
+        if session.verify && !digests.is_empty() {
+            let log = log.open_if_readable(&session.client, session.output).await?;
+            if let (Some(log), Some(finding)) = (&log, &inspection.finding) {
+                found.signatures = log.search_artifact(&finding.artifact, times).await?;
+            }
+            listed = Attestations::open(session.ledger.clone(), log).await?.list(&digests).await?;
+        }
+        for listed in listed {
+            match listed.verified {
+                Ok(attestation) => {
+                    if let Some(directory) = save_to {
+                        create_directory(directory)?;
+                        write_atomically(
+                            &directory.join(format!("{}.json", attestation.sha256)),
+                            attestation.document.bytes(),
+                        )?;
+                    }
+                    found.attestations.push((&attestation).into());
+                }
+                Err(error) => found
+                    .warnings
+                    .push(format!("{}, written at index {}, is ignored: {error}", listed.key, listed.index)),
+            }
+        }
+        found.warnings.iter().for_each(|warning| session.output.warn(&text::line(warning)));
+        if save_to.is_some() && found.attestations.is_empty() {
+            return Err(CliError::not_found(
+                format!("{} has no attestation", text::key(&inspection.key)),
+                "`quorate attest FILE` stores one",
+            ));
+        }
+        Ok(found)
+    }
+
+    pub(super) const fn is_empty(&self) -> bool {
+        self.attestations.is_empty() && self.signatures.is_empty()
+    }
+
+    pub(super) fn tables(&self) -> String {
+        let mut text = String::new();
+        if !self.attestations.is_empty() {
+            text += &format!("\n{}", sigstore::attestations(&self.attestations));
+        }
+        if !self.signatures.is_empty() {
+            text += &format!("\n{}", sigstore::entries(&self.signatures));
+        }
+        text
+    }
+}

@@ -1,0 +1,100 @@
+//! The subcommands of `quorate sigstore` that register and untrust signers.
+
+use std::path::PathBuf;
+
+use quorate_client::Micros;
+use quorate_sigstore::{Log, Rule, Search, Signers, Standing, read_public_key};
+use serde_json::json;
+
+use super::search::show_entries;
+use crate::args::{SignerArgs, parse_since, read_file};
+use crate::error::{CliError, Exit};
+use crate::output::{Output, Table, time};
+
+/// Register a key, or certificate identities, that may submit entries
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  quorate sigstore allow release --key cosign.pub
+  quorate sigstore allow ci --ca fulcio.pem --issuer https://gitlab.example.org \\
+      --identity 'https://gitlab.example.org/platform/*@refs/heads/main'")]
+pub(super) struct AllowArgs {
+    /// A name for the signer
+    name: String,
+
+    /// Public key (PEM)
+    #[arg(long, value_name = "FILE", required_unless_present = "identity", conflicts_with_all = ["identity", "issuer", "ca"])]
+    key: Option<PathBuf>,
+
+    /// Email address or URI in the certificate; * matches any text
+    #[arg(long, value_name = "PATTERN", requires_all = ["issuer", "ca"])]
+    identity: Option<String>,
+
+    /// OIDC issuer in the certificate
+    #[arg(long, value_name = "URL")]
+    issuer: Option<String>,
+
+    /// Root and intermediate certificates of the certificate authority (PEM)
+    #[arg(long, value_name = "FILE")]
+    ca: Option<PathBuf>,
+}
+
+/// Untrust a key or identity, and list the entries that this affects
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+The log refuses new entries from the signer, and `quorate authenticate --bundle` rejects the listed
+ones. cosign itself still accepts them. To retire a key and keep its signatures, use --since 0s.")]
+pub(super) struct UntrustArgs {
+    #[command(flatten)]
+    signer: SignerArgs,
+
+    /// Keep trusting entries logged before this time: 2026-12-01, 2026-12-01T09:30:00+01:00, or 7d for seven days ago
+    #[arg(long, value_name = "TIME", value_parser = parse_since)]
+    since: Option<Micros>,
+}
+
+pub(super) async fn allow(log: &Log, args: &AllowArgs, output: Output) -> Result<Exit, CliError> {
+    let rule = match args {
+        AllowArgs { key: Some(key), .. } => Rule::key(&read_file(key, |file| read_public_key(&file))?),
+        AllowArgs { identity: Some(pattern), issuer: Some(issuer), ca: Some(ca), .. } => {
+            read_file(ca, |chain| Rule::identity(pattern, issuer, &chain))?
+        }
+        _ => unreachable!("clap requires one of the two forms"),
+    };
+    show(&log.change_signers(|signers| signers.allow(&args.name, &rule)).await?, output)
+}
+
+pub(super) async fn untrust(log: &Log, args: &UntrustArgs, output: Output) -> Result<Exit, CliError> {
+    let signer = args.signer.resolve(log).await?;
+    let signers =
+        log.change_signers(|signers| signers.untrust(&signer, args.since.unwrap_or_default())).await?;
+    // An earlier untrust may reach further back.
+    let since =
+        signers.untrusted().find(|(id, _)| **id == signer).map(|(_, since)| since).unwrap_or_default();
+    output.hint(&format!("{signer} is {}", Standing::Untrusted(since)));
+    show_entries(&log.search(&Search::Signer(signer), since..Micros::new(u64::MAX)).await?, output)
+}
+
+pub(super) async fn retrust(log: &Log, args: &SignerArgs, output: Output) -> Result<Exit, CliError> {
+    let signer = args.resolve(log).await?;
+    show(&log.change_signers(|signers| signers.retrust(&signer)).await?, output)
+}
+
+pub(super) fn show(signers: &Signers, output: Output) -> Result<Exit, CliError> {
+    let registered: Vec<_> = signers
+        .rules()
+        .iter()
+        .map(|(name, rule)| json!({"name": name, "signer": rule.to_string()}))
+        .collect();
+    let untrusted: Vec<_> =
+        signers.untrusted().map(|(id, since)| json!({"signer": id, "since": time::rfc3339(since)})).collect();
+    output.result("sigstore_signers", &json!({"registered": registered, "untrusted": untrusted}), |_| {
+        let mut table = Table::new(["NAME", "SIGNER"]);
+        signers.rules().iter().for_each(|(name, rule)| table.row([name, &rule.to_string()]));
+        let mut untrusted = Table::new(["UNTRUSTED SIGNER", "STATUS"]);
+        signers.untrusted().for_each(|(id, since)| {
+            untrusted.row([&id.to_string(), &Standing::Untrusted(since).to_string()])
+        });
+        if signers.untrusted().next().is_some() { format!("{table}\n{untrusted}") } else { table.to_string() }
+    })
+}
