@@ -3,6 +3,7 @@
 import { QuorateError, sha256 } from '../src/index.js'
 import { parseHash, parseIdentity } from '../src/ledger.js'
 import { address, type Context } from './context.js'
+import { commitDocuments, documents } from './documents.js'
 import { type Child, code, field, fill, form, h, heading, name, p, submit, VERBATIM } from './dom.js'
 import { card, failure, later } from './parts.js'
 import { type Checked, summarize } from './summary.js'
@@ -11,6 +12,8 @@ import { matchCard, receiptCard, verdictCard } from './verdict.js'
 const RECEIPT = 'c2sp.org/tlog-proof@'
 const MAX_RECEIPT = 256 << 20
 const MAX_FILES = 100
+
+type Checking = Context & { isOneOfMany?: boolean }
 
 export function check(context: Context): Child {
   const results = h('div', { class: 'stack', id: 'results', 'aria-live': 'polite' })
@@ -78,10 +81,14 @@ function dropZone(signal: AbortSignal, take: (files: File[]) => void): HTMLEleme
   return zone
 }
 
-async function checkHash({ ledger, relay }: Context, hash: string, subject: Child, caveat?: Child): Promise<HTMLElement> {
+async function checkHash(context: Checking, hash: string, subject: Child, caveat?: Child): Promise<HTMLElement> {
+  const { ledger, relay, isOneOfMany } = context
   if (!relay)
     throw new QuorateError('input', 'this page is not connected to a cluster: choose the file together with its receipt')
-  return verdictCard(ledger.name, await ledger.check(hash), subject, caveat)
+  const verdict = await ledger.check(hash)
+  const result = verdictCard(ledger.name, verdict, subject, caveat)
+  result.append(documents(context, verdict, !isOneOfMany))
+  return result
 }
 
 async function checkText(context: Context, pasted: string): Promise<Child> {
@@ -117,7 +124,12 @@ async function findCommit(context: Context, commit: string): Promise<Child> {
     const caveat = ['Found by a search: the id is what this record’s author wrote. To check the commit itself, ', better]
     if (hit) return checkHash(context, hit.record.sha256, 'a commit with this id', caveat)
   }
-  return card('plain', 'No record found', p('A search cannot prove that there is none. For a proof, ', better))
+  return card(
+    'plain',
+    'No record found',
+    p('A search cannot prove that there is none. For a proof, ', better),
+    commitDocuments(context, commit),
+  )
 }
 
 async function isReceipt(file: File): Promise<boolean> {
@@ -147,12 +159,13 @@ async function checkFiles(context: Context, files: File[]): Promise<Child> {
   }
   const progress = h('progress', { value: '0', 'aria-label': 'Hashed' })
   const current = h('span', {})
+  const checking = { ...context, isOneOfMany: artifacts.length > 1 }
   // Nothing is shown until all are checked: a first green card would be taken for the result.
   const checkAll = async () => {
     const checked: Checked[] = []
     for (const file of artifacts) {
       fill(current, name(file.name), artifacts.length > 1 && ` (${checked.length + 1} of ${artifacts.length})`)
-      const cards = await checkFile(context, file, receipts, progress).catch((error) => [failure(error)])
+      const cards = await checkFile(checking, file, receipts, progress).catch((error) => [failure(error)])
       context.signal.throwIfAborted()
       checked.push({ file: file.name, cards })
     }
@@ -162,7 +175,7 @@ async function checkFiles(context: Context, files: File[]): Promise<Child> {
 }
 
 async function checkFile(
-  context: Context,
+  context: Checking,
   file: File,
   receipts: Uint8Array[],
   progress: HTMLProgressElement,

@@ -4,16 +4,19 @@ import type { Client, Ledger } from '../src/index.js'
 import type { Relay } from '../src/relay.js'
 import { type Child, h } from './dom.js'
 
-/** From whoever serves the page (`apps/console`). */
+/** From whoever serves the page (`apps/gateway/src/console`). */
 export interface Config {
   source: 'node' | 'user' | 'file'
   policy: string
-  node?: number
+  /** `null` if a gateway serves the page. */
+  node?: number | null
   ledger?: string | null
   principal?: string | null
   relay?: string | null
   wasm?: string
 }
+
+export const isGateway = ({ source, node }: Config) => source === 'node' && typeof node !== 'number'
 
 export interface App {
   config: Config

@@ -87,10 +87,10 @@ export function table(label: string, columns: string[], rows: Child[][] = []) {
   return { element, add }
 }
 
-export function saveButton(label: string, file: string, content: string | Uint8Array): HTMLElement {
-  return button(label, () => {
-    const href = URL.createObjectURL(new Blob([content as BlobPart], { type: 'application/octet-stream' }))
-    h('a', { href, download: file }).click()
-    setTimeout(() => URL.revokeObjectURL(href), 60_000)
-  })
+export function save(file: string, content: string | Uint8Array | Blob): void {
+  const href = URL.createObjectURL(new Blob([content as BlobPart], { type: 'application/octet-stream' }))
+  h('a', { href, download: file }).click()
+  setTimeout(() => URL.revokeObjectURL(href), 60_000)
 }
+
+export const saveButton = (label: string, file: string, content: string | Uint8Array) => button(label, () => save(file, content))

@@ -7,7 +7,18 @@ import { Relay } from '../src/relay.js'
 import { browse, key, transaction } from './browse.js'
 import { check } from './check.js'
 import { cluster } from './cluster.js'
-import { type App, address, type Config, type Context, go, link, OWN_POLICY, policyStorage, storage } from './context.js'
+import {
+  type App,
+  address,
+  type Config,
+  type Context,
+  go,
+  isGateway,
+  link,
+  OWN_POLICY,
+  policyStorage,
+  storage,
+} from './context.js'
 import { byId, type Child, code, fill, h, heading, muted, row, saveButton } from './dom.js'
 import { byLedgerName, capital, card, hostOf, replicaName, sentence } from './parts.js'
 import { search } from './search.js'
@@ -35,7 +46,8 @@ function showLie(error: QuorateError, config: Config): void {
   const { replica, message, evidence } = error
   const known = replica && lies.get(replica.endpoint)
   if (!replica || (known && (known.hasEvidence || !evidence))) return
-  const relayed = config.source !== 'user' && ' The node that relayed it may have changed it on the way.'
+  const relayed =
+    config.source !== 'user' && ` The ${isGateway(config) ? 'gateway' : 'node'} that relayed it may have changed it on the way.`
   const element = card(
     'bad',
     `${replicaName(replica)} (${hostOf(replica)}) returned a false response`,

@@ -62,17 +62,25 @@ const FAILURES: Record<ErrorKind, [Tone, title: string, advice?: string]> = {
 /** A message in the style of the command line, as a sentence. */
 export const sentence = (message: string) => p(`${capital(message)}.`.split('`').map((part, at) => (at % 2 ? code(part) : part)))
 
-export function failure(error: unknown): HTMLElement {
-  if (!(error instanceof QuorateError)) return card('plain', 'This did not work', p(String(error)))
-  const [tone, title, advice] = FAILURES[error.kind]
+export function reason(error: unknown): HTMLElement {
   // The nodes' advice after it is about the command line's variables.
-  return card(tone, title, sentence(error.message.replace(/; give an API key.*/s, '')), advice && muted(advice))
+  return error instanceof QuorateError ? sentence(error.message.replace(/; give an API key.*/s, '')) : p(String(error))
+}
+
+export function failure(error: unknown): HTMLElement {
+  if (!(error instanceof QuorateError)) return card('plain', 'This did not work', reason(error))
+  const [tone, title, advice] = FAILURES[error.kind]
+  return card(tone, title, reason(error), advice && muted(advice))
 }
 
 /** A place that shows the result of some work when it is there, or why there is none. */
-export function later(work: Promise<Child>, waiting: Child = 'Verifying…'): HTMLElement {
+export function later(
+  work: Promise<Child>,
+  waiting: Child = 'Verifying…',
+  failed: (error: unknown) => Child = failure,
+): HTMLElement {
   const place = h('div', { class: 'stack', 'aria-busy': 'true' }, muted(waiting))
-  void work.catch(failure).then((result) => fill(place, result).removeAttribute('aria-busy'))
+  void work.catch(failed).then((result) => fill(place, result).removeAttribute('aria-busy'))
   return place
 }
 
@@ -168,6 +176,8 @@ interface Listing<P extends { items: unknown[] }> {
   cells(item: P['items'][number]): Child[]
   /** What is proven so far. */
   summary(shown: number, page: P): Child
+  /** Replaces the card that reports a failure. */
+  failed?(error: unknown): Child
 }
 
 /** A table that grows by a page at a time. */
@@ -196,7 +206,7 @@ export function listing<P extends { items: unknown[]; last: boolean }>(
       }
       more.hidden = last
     } catch (error) {
-      fill(summary, failure(error))
+      fill(summary, (how.failed ?? failure)(error))
     }
     place.removeAttribute('aria-busy')
     if (hadFocus) (more.hidden ? summary : more).focus({ preventScroll: true })

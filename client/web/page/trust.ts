@@ -1,7 +1,7 @@
 /** What the answers rest on: where the page came from, the policy, and who is reading. */
 
 import { Client, QuorateError } from '../src/index.js'
-import { type App, OWN_POLICY, policyStorage } from './context.js'
+import { type App, isGateway, OWN_POLICY, policyStorage } from './context.js'
 import {
   button,
   type Child,
@@ -27,6 +27,7 @@ const POLICY_BYTES = (1 << 20) + 1
 
 /** For the top of every view. */
 export function source({ config, hasOwnPolicy }: App): string {
+  if (isGateway(config)) return 'A gateway served this page, so the results depend on trusting that gateway.'
   if (config.source === 'node') return `Node ${config.node} served this page, so the results depend on trusting that node.`
   const from = config.source === 'user' ? 'your own machine' : location.host || 'a file'
   const policy = hasOwnPolicy ? 'the policy that you chose' : config.source === 'user' ? 'your policy' : 'its owner’s policy'
@@ -48,8 +49,9 @@ function section(title: string, body: (act: (work: () => Promise<unknown>) => vo
 }
 
 export function trust(app: App): Child {
+  const server = isGateway(app.config) ? 'gateway' : 'node'
   const warning = p(
-    'A compromised node could serve a modified page, whatever the policy. To avoid trusting any node, run ',
+    `A compromised ${server} could serve a modified page, whatever the policy. To avoid trusting any ${server}, run `,
     code('quorate console'),
     ' on your machine, or get this page from the ledger’s owner.',
   )
@@ -68,7 +70,8 @@ async function keepPolicy(files: File[]): Promise<void> {
 }
 
 function policy({ client: { policy }, config, hasOwnPolicy }: App): HTMLElement {
-  const from = { node: `Node ${config.node}`, user: 'The command line', file: 'The page’s owner' }[config.source]
+  const node = isGateway(config) ? 'A gateway' : `Node ${config.node}`
+  const from = { node, user: 'The command line', file: 'The page’s owner' }[config.source]
   return section('Policy', (act) => {
     const input = h('input', { type: 'file', multiple: true, hidden: true })
     input.addEventListener('change', () => act(() => keepPolicy([...(input.files ?? [])])))
@@ -92,12 +95,13 @@ function policy({ client: { policy }, config, hasOwnPolicy }: App): HTMLElement 
   })
 }
 
-function signIn({ config: { source, principal }, relay }: App): HTMLElement {
+function signIn({ config, relay }: App): HTMLElement {
+  const { source, principal } = config
   return section('Sign in', (act) => {
     if (source !== 'user') {
       return [
         p(
-          'You can see public data only. This page never asks for a key, because a node that received it could impersonate you. To read more, sign in on your own machine:',
+          `You can see public data only. This page never asks for a key, because a ${isGateway(config) ? 'gateway' : 'node'} that received it could impersonate you. To read more, sign in on your own machine:`,
         ),
         h('pre', {}, 'quorate login\nquorate console'),
       ]

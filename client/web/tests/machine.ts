@@ -80,7 +80,7 @@ export const startConsole = async (options = '') => (await start(`quorate consol
 /** Below the ports that the system takes for outgoing connections. */
 let nextPort = randomInt(10_000, 30_000)
 
-async function freePort(): Promise<number> {
+export async function freePort(): Promise<number> {
   const port = nextPort++
   const server = createServer().listen(port, '127.0.0.1')
   if (!(await once(server, 'listening').catch(() => null))) return freePort()

@@ -63,7 +63,7 @@ test('a file is hashed in the browser, and each answer can be verified offline',
     await says(page, /^Untrusted\s+operator recorded.*did not sign/s, '#results')
     assert.match(await verifyOffline(page, 4), /: untrusted/)
     await choose(page, 'never')
-    await says(page, /^Unknown\s+Nobody has ever/, '#results')
+    await says(page, /^Unknown\s+Nobody has ever.*reports no ledger sigstore/s, '#results')
     assert.match(await verifyOffline(page), /never written/)
   }))
 

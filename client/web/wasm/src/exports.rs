@@ -60,6 +60,7 @@ impl Instance {
                 exchange.rest().iter().for_each(|chunk| self.hasher.update(chunk));
                 Ok(Hash::new(self.hasher.clone().finalize().into()).to_string().into())
             }
+            "digest" => Ok(Hash::new(Sha256::digest(exchange.rest().concat()).into()).to_string().into()),
             "policy" => offline::policy(exchange),
             "receipt" => offline::receipt(exchange),
             "origin" => offline::origin(exchange),
