@@ -19,7 +19,7 @@ x-node: &node
   depends_on:
     init:
       condition: service_completed_successfully
-  healthcheck:
+  healthcheck: &health
     test: [CMD, /usr/bin/quorate, health, --http, "127.0.0.1:7402"]
     interval: 5s
     timeout: 3s
@@ -36,6 +36,7 @@ services:
       - |
         test -e cluster/client || quorate init --name compose.example/quorate --out cluster \
           --data-dir /var/lib/quorate/data --node 1=node-1 --node 2=node-2 --node 3=node-3
+        install -D -m 0644 -t cluster/gateway cluster/client/authority.crt cluster/client/*.policy
     volumes:
       - cluster:/var/lib/quorate
 
@@ -69,7 +70,7 @@ services:
     <<: *common
     profiles: [client]
     command: [status]
-    environment:
+    environment: &client-settings
       QUORATE_ENDPOINTS: https://node-1:7400,https://node-2:7400,https://node-3:7400
       QUORATE_POLICY: /etc/quorate/default.policy,/etc/quorate/_system.policy
       QUORATE_CACERT: /etc/quorate/authority.crt
@@ -78,9 +79,43 @@ services:
       - { type: volume, source: cluster, target: /etc/quorate, read_only: true, volume: { subpath: cluster/client } }
       - trust:/var/lib/quorate
 
+  # The same with the operator certificate, for example to create API keys.
+  admin:
+    <<: *common
+    profiles: [admin]
+    command: [access, list]
+    environment:
+      <<: *client-settings
+      QUORATE_CERT: /etc/operator/operator.crt
+      QUORATE_CERT_KEY: /etc/operator/operator.key
+    volumes:
+      - { type: volume, source: cluster, target: /etc/quorate, read_only: true, volume: { subpath: cluster/client } }
+      - { type: volume, source: cluster, target: /etc/operator, read_only: true, volume: { subpath: cluster/operator } }
+      - trust:/var/lib/quorate
+
+  # The JSON API over HTTP: docker compose --profile gateway up
+  gateway:
+    <<: *common
+    profiles: [gateway]
+    restart: unless-stopped
+    stop_grace_period: 60s
+    depends_on:
+      init:
+        condition: service_completed_successfully
+    command: [gateway, --api, --listen, "0.0.0.0:7480", --insecure-http, --host, gateway]
+    environment: *client-settings
+    ports: ["127.0.0.1:7480:7480"]
+    healthcheck:
+      <<: *health
+      test: [CMD, /usr/bin/quorate, health, --http, "127.0.0.1:7480"]
+    volumes:
+      - { type: volume, source: cluster, target: /etc/quorate, read_only: true, volume: { subpath: cluster/gateway } }
+      - gateway-trust:/var/lib/quorate
+
 volumes:
   cluster:
   data-1:
   data-2:
   data-3:
   trust:
+  gateway-trust:

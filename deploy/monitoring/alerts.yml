@@ -108,6 +108,15 @@ groups:
           summary: "QuorateCluster {{ $labels.name }} does not serve"
           description: "quorate_operator_cluster_condition: 1 for the present status of each condition of a QuorateCluster."
           runbook_url: "https://github.com/quorate/quorate/tree/main/docs/operations/operator.md#alerts"
+      - alert: QuorateGatewayVerificationFailed
+        expr: |-
+          quorate_gateway_verification_failures_total > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "A gateway received a response from the cluster that failed verification"
+          description: "quorate_gateway_verification_failures_total: Responses of the cluster that failed verification."
+          runbook_url: "https://github.com/quorate/quorate/tree/main/docs/operations/monitoring.md#gateways"
   - name: quorate-warning
     rules:
       - alert: QuorateNotScraped
@@ -354,3 +363,13 @@ groups:
           summary: "The audit of ledger {{ $labels.ledger }} is not up to date"
           description: "quorate_audit_ready: 1 while the audit is up to date and nothing is wrong."
           runbook_url: "https://github.com/quorate/quorate/tree/main/docs/operations/auditor.md#monitoring-it"
+      - alert: QuorateGatewayUnavailable
+        expr: |-
+          quorate_gateway_ready == 0 or (up == 0 and on (job) last_over_time(quorate_gateway_ready[7d]))
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A gateway is unreachable or not ready"
+          description: "quorate_gateway_ready: 1 while the gateway can reach the cluster."
+          runbook_url: "https://github.com/quorate/quorate/tree/main/docs/operations/monitoring.md#gateways"

@@ -13,3 +13,7 @@ scrape_configs:
   - job_name: quorate-auditor
     static_configs:
       - targets: ["auditor.example:7490"]
+  # Optional. Add `scheme: https` if the gateways use TLS.
+  - job_name: quorate-gateway
+    static_configs:
+      - targets: ["gateway.example:7480"]

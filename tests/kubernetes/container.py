@@ -3,7 +3,7 @@
 An image is this machine's /usr, read-only, with one program added as its entry point.
 """
 
-import contextlib, http.client, json, os, re, signal, time
+import contextlib, http.client, json, os, re, signal, ssl, time
 
 from commands import start
 from control_plane import HOST, PORT
@@ -123,6 +123,10 @@ class Container:
     def answers(self, probe):
         (port,) = [port["containerPort"] for port in self.spec["ports"] if port["name"] == probe["httpGet"]["port"]]
         connection = http.client.HTTPConnection(self.pod.address, port, timeout=probe["timeoutSeconds"])
+        if probe["httpGet"]["scheme"] == "HTTPS":
+            # Like the real kubelet, it does not verify the certificate.
+            connection = http.client.HTTPSConnection(
+                self.pod.address, port, timeout=probe["timeoutSeconds"], context=ssl._create_unverified_context())
         with contextlib.closing(connection), contextlib.suppress(OSError):
             connection.request("GET", probe["httpGet"]["path"])
             return connection.getresponse().status < 400

@@ -69,6 +69,9 @@ def validation(world):
         ("must have no tag", {"image": "registry.example:5000/quorate:1"}),
         ("either s3 or volume", {"backup": {"schedule": "@daily", "target": {}}}),
         ("inside the volume", {"backup": {"schedule": "@daily", "target": {"volume": {"claimName": "a", "path": "../b"}}}}),
+        ("at least one of api", {"gateway": {"insecureHttp": True}}),
+        ("either tlsSecretName or", {"gateway": {"api": True}}),
+        ("either tlsSecretName or", {"gateway": {"api": True, "insecureHttp": True, "tlsSecretName": "a"}}),
         ("are reserved", {"access": {"principals": [APP | {"name": "operator"}]}}),
         ("all others need one", {"access": {"principals": [APP | {"grants": [{"role": "reader"}]}]}}),
     ]:
@@ -105,9 +108,3 @@ def newcomer(world):
         if heading == "back up":
             world.writer.cluster.quorate("put", "w/late", "w/late")
             world.stop_writer()
-
-
-def statefulset(world):
-    list(sections(world, "docs/operations/statefulset.md"))
-    run("kubectl", "delete", "-n", "ledger", "-k", f"{MANIFESTS}/plain")
-    yield "three nodes without an operator: start, write, renew certificates"

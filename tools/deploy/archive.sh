@@ -24,6 +24,7 @@ archive() {
 
 # Runs in the root, with processes and a network of its own.
 archive_inside() {
+  test -s /usr/local/share/quorate/systemd/quorate-gateway.service
   for value in first second; do
     quorate dev &
     timeout 300 sh -c 'until quorate status; do sleep 1; done'

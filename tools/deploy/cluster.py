@@ -1,6 +1,8 @@
 """Three real nodes, and other servers beside them, for the tests in this folder."""
 
 import contextlib
+import http.client
+import json
 import os
 import socket
 import subprocess
@@ -18,6 +20,14 @@ def until(what, problem):
         time.sleep(0.5)
 
 
+def put_over_http(gateway, api_key, key, value, host="localhost"):
+    with contextlib.closing(http.client.HTTPConnection(gateway, timeout=300)) as connection:
+        headers = {"Host": host, "Authorization": f"Bearer {api_key}", "Content-Type": "application/json"}
+        connection.request("PUT", f"/v1/ledgers/default/keys/{key}", json.dumps({"value": value}), headers)
+        response = connection.getresponse()
+        assert response.status == 200, response.read()
+
+
 class Cluster(contextlib.ExitStack):
     """The files of a cluster in a new folder. What is started through it ends with the `with`."""
 
@@ -28,7 +38,7 @@ class Cluster(contextlib.ExitStack):
         # A loopback address of its own, so that nobody takes a port before its server has started.
         self.host = socket.inet_ntoa((0x7F400000 + os.getpid()).to_bytes(4, "big"))
         with contextlib.ExitStack() as held:
-            self.ports = [held.enter_context(socket.create_server((self.host, 0))).getsockname()[1] for _ in range(12)]
+            self.ports = [held.enter_context(socket.create_server((self.host, 0))).getsockname()[1] for _ in range(13)]
         ports = {node: [str(self.ports.pop()) for _ in range(3)] for node in (1, 2, 3)}
         self.clients = {node: f"https://{self.host}:{three[0]}" for node, three in ports.items()}
         self.http = {node: f"{self.host}:{three[2]}" for node, three in ports.items()}
@@ -44,7 +54,7 @@ class Cluster(contextlib.ExitStack):
         return super().__exit__(kind, *rest)
 
     def address(self):
-        """One for another server; there are three."""
+        """One for another server; there are four."""
         return f"{self.host}:{self.ports.pop()}"
 
     def run(self, *words, check=True):
@@ -52,6 +62,9 @@ class Cluster(contextlib.ExitStack):
         if check and ran.returncode:
             sys.exit(f"quorate {' '.join(words)}: {ran.stderr}")
         return ran
+
+    def administer(self, *words):
+        return self.run(*words, "--cert", "cluster/operator/operator.crt", "--cert-key", "cluster/operator/operator.key")
 
     def start(self, name, *command, **variables):
         with open(self.folder / f"{name}.log", "w") as log:
@@ -70,3 +83,9 @@ class Cluster(contextlib.ExitStack):
         nodes = {node: self.start_node(node, **variables) for node in self.http}
         until("the nodes", lambda: [at for at in self.http.values() if self.run("health", "--http", at, check=False).returncode])
         return nodes
+
+    def start_gateway(self, address, *words, **variables):
+        gateway = self.start("gateway", self.quorate, *words, **variables)
+        until("the gateway", lambda: gateway.poll() is None and self.run("health", "--http", address, check=False).returncode)
+        assert gateway.poll() is None, "the gateway exited"
+        return gateway

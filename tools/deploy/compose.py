@@ -42,6 +42,16 @@ def check_node(name, service, probe):
     return [v.split(":")[0] for v in service["volumes"] if isinstance(v, str)]
 
 
+def check_gateway(service, probe):
+    """The gateway is optional, sees no private keys, and publishes plain HTTP only on loopback."""
+    if service.get("profiles") != ["gateway"] or service["ports"] != ["127.0.0.1:7480:7480"]:
+        fail("gateway: it starts by default, or is open to others")
+    if service["healthcheck"]["test"] != ["CMD", *probe[:-1], "127.0.0.1:7480"] or "--insecure-http" not in service["command"]:
+        fail("gateway: its health check cannot succeed")
+    if [v["volume"]["subpath"] for v in service["volumes"] if isinstance(v, dict)] != ["cluster/gateway"]:
+        fail("gateway: it sees more than the public files")
+
+
 def main(compose_path, containerfile_path):
     """Checks the file."""
     with open(compose_path, encoding="utf-8") as file:
@@ -56,6 +66,7 @@ def main(compose_path, containerfile_path):
         fail(f"nodes: {nodes}")
     for name, service in services.items():
         check_everyone(name, service)
+    check_gateway(services["gateway"], probe)
     data = [volume for name in nodes for volume in check_node(name, services[name], probe)]
     if len(set(data)) != len(nodes) or not set(data) <= set(compose["volumes"]):
         fail(f"data volumes: {data}")

@@ -12,7 +12,7 @@ debian() {
     { skip "debian: debhelper, debootstrap or systemd-container is missing and cannot be installed"; return; }
   local MACHINES=(ledger-{1..5} admin) work="$work/booted" ns="$ns-booted" machine_mode=booted tar name block names
   mkdir -p "$work/blocks"
-  tar="$(base_system "" systemd)" && machines_network || { skip "debian: no base system or no network namespaces"; return; }
+  tar="$(base_system "" systemd,curl)" && machines_network || { skip "debian: no base system or no network namespaces"; return; }
   DEB_BUILD_OPTIONS=noautodbgsym tools/package "$quorate" "$work/home" 0.0.1 >/dev/null
   DEB_BUILD_OPTIONS=noautodbgsym tools/package "$quorate" "$work/home/new" >/dev/null
   for name in "${MACHINES[@]}"; do debian_boot "$name" "$tar"; done

@@ -1,4 +1,4 @@
-"""Prometheus scrapes three nodes and an auditor that is their witness: every panel shows a number, every rule finds its series, and
+"""Prometheus scrapes three nodes, a gateway and a witnessing auditor: every panel shows a number, every rule finds its series, and
 the alerts follow when processes are killed. Usage: monitoring.py QUORATE PROMETHEUS NEW_FOLDER"""
 
 import json
@@ -10,7 +10,7 @@ import urllib.parse
 import urllib.request
 from pathlib import Path
 
-from cluster import Cluster, until
+from cluster import Cluster, put_over_http, until
 
 SHIPPED = Path(__file__).resolve().parents[2] / "deploy/monitoring"
 
@@ -18,8 +18,9 @@ SHIPPED = Path(__file__).resolve().parents[2] / "deploy/monitoring"
 class Prometheus:
     """One with the shipped configuration, but for addresses and times."""
 
-    def __init__(self, program, cluster, auditor):
+    def __init__(self, program, cluster, auditor, gateway):
         config = (SHIPPED / "prometheus.yml").read_text().replace("15s", "2s").replace("auditor.example:7490", auditor)
+        config = config.replace("gateway.example:7480", gateway)
         config = re.sub(r"ledger-(\d)\.example:7402", lambda node: cluster.http[int(node[1])], config)
         (cluster.folder / "prometheus.yml").write_text(config)
         # How long an alert waits is tested by promtool.
@@ -71,9 +72,16 @@ def start_cluster(cluster):
     return nodes, auditor, metrics
 
 
+def start_gateway(cluster):
+    """Returns a gateway that serves the JSON API and a Sigstore log, and its address."""
+    address = cluster.address()
+    cluster.administer("sigstore", "create", "--url", f"http://{address}", "--out", "sigstore")
+    return cluster.start_gateway(address, "gateway", "--listen", address, "--api", "--sigstore-key", "sigstore/log.key"), address
+
+
 def dashboard_queries(node):
     """Each with the labels that its legend or variable needs."""
-    chosen = {"job": "quorate", "auditor": "quorate-auditor", "instance": node, "__rate_interval": "5m"}
+    chosen = {"job": "quorate", "auditor": "quorate-auditor", "gateway": "quorate-gateway", "instance": node, "__rate_interval": "5m"}
     for file in SHIPPED.glob("*.json"):
         dashboard = json.loads(file.read_text())
         for target in (target for panel in dashboard["panels"] for target in panel["targets"]):
@@ -96,13 +104,16 @@ def rule_queries(rules):
 def main(quorate, program, folder):
     with Cluster(quorate, folder) as cluster:
         nodes, auditor, metrics = start_cluster(cluster)
-        prometheus = Prometheus(program, cluster, metrics)
+        gateway, address = start_gateway(cluster)
+        api_key = cluster.administer("access", "add", "app", "--role", "notary", "--ledger", "default").stdout.strip()
+        prometheus = Prometheus(program, cluster, metrics, address)
         queries = [*dashboard_queries(cluster.http[1]), *rule_queries(prometheus.rules())]
         assert len(queries) > 80, queries
 
         def empty():
             for command in (["put", "key", "value"], ["get", "key"], ["status"]):
                 cluster.run(*command, check=False)
+            put_over_http(address, api_key, "key", "value")
             return [query for query in queries if not prometheus.shows(*query)]
 
         until("a number from every query", empty)
@@ -112,9 +123,11 @@ def main(quorate, program, folder):
         prometheus.expect("one node killed", "NodeDown")
         nodes[2].kill()
         auditor.kill()
-        prometheus.expect("two nodes and the auditor killed", "NodeDown", "NodeNotReady", "NoLeader", "AuditorDown")
+        gateway.kill()
+        prometheus.expect("two nodes, the auditor and the gateway killed",
+                          "NodeDown", "NodeNotReady", "NoLeader", "AuditorDown", "GatewayUnavailable")
         nodes[1].kill()
-        prometheus.expect("all killed", "NodeDown", "NoLeader", "AuditorDown", "NotScraped")
+        prometheus.expect("all killed", "NodeDown", "NoLeader", "AuditorDown", "GatewayUnavailable", "NotScraped")
 
 
 if __name__ == "__main__":

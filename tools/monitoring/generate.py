@@ -135,6 +135,9 @@ def dashboard(name, sources, metrics):
         scope += ',instance="$instance"'
     if name == "trust":
         variables.append(variable("auditor", "Auditor", "quorate_audit_ready, job"))
+    if name == "gateway":
+        variables[-1] = variable("gateway", "Gateways", "quorate_gateway_ready, job")
+        scope = 'job="$gateway"'
     panels, x, y = [], 0, 0
     for number, (title, source) in enumerate(sources.items(), 1):
         width, height = (6, 4) if "stat" in source else (12, 8)

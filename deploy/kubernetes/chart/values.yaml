@@ -21,6 +21,27 @@ cluster:
       cpu: 500m
       memory: 1Gi
 
+# The HTTP gateway (docs/gateway.md), as the Service RELEASE-gateway on port 7480. In the mode statefulset, first create its
+# ConfigMap (docs/operations/statefulset.md).
+gateway:
+  enabled: false
+  replicas: 2
+  # The interfaces. At least one is required.
+  api: true
+  console: false
+  # sigstore:
+  #   secretName: sigstore   # contains log.key
+  #   principal: log         # its API key is api-key in the Secret RELEASE-key-PRINCIPAL
+  # Set one of these: a Secret with tls.crt and tls.key, or plain HTTP behind an ingress that terminates TLS.
+  # tlsSecretName: gateway-tls
+  insecureHttp: false
+  # Additional options of `quorate gateway`, such as --host=ledger.example.
+  args: []
+  resources:
+    requests:
+      cpu: 100m
+      memory: 128Mi
+
 operator:
   # Turn it off where an operator manages this namespace already.
   install: true

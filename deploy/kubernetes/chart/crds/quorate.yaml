@@ -205,6 +205,96 @@ spec:
                 required:
                 - domain
                 type: object
+              gateway:
+                description: >-
+                  Runs `quorate gateway` as the Deployment and Service CLUSTER-gateway, on port
+                  7480.
+                nullable: true
+                properties:
+                  api:
+                    default: false
+                    description: Serves the JSON API. Callers send their own API keys.
+                    type: boolean
+                  args:
+                    default: []
+                    description: >-
+                      Additional options of `quorate gateway`, such as --host=ledger.example or
+                      --rate-limit=100.
+                    items:
+                      type: string
+                    type: array
+                  console:
+                    default: false
+                    description: Serves the console, which shows only public data.
+                    type: boolean
+                  insecureHttp:
+                    default: false
+                    description: Serves plain HTTP, for an ingress or service mesh that terminates TLS.
+                    type: boolean
+                  replicas:
+                    default: 2
+                    description: Number of Pods.
+                    format: int32
+                    maximum: 1000.0
+                    minimum: 0.0
+                    type: integer
+                  resources:
+                    default:
+                      limits: {}
+                      requests: {}
+                    description: CPU and memory of each Pod.
+                    properties:
+                      limits:
+                        additionalProperties:
+                          description: >-
+                            IntOrString is a type that can hold an int32 or a string.  When used in JSON or
+                            YAML marshalling and unmarshalling, it produces or consumes the inner type. 
+                            This allows you to have, for example, a JSON field that can accept a name or number.
+                          x-kubernetes-int-or-string: true
+                        default: {}
+                        description: As for a container.
+                        type: object
+                      requests:
+                        additionalProperties:
+                          description: >-
+                            IntOrString is a type that can hold an int32 or a string.  When used in JSON or
+                            YAML marshalling and unmarshalling, it produces or consumes the inner type. 
+                            This allows you to have, for example, a JSON field that can accept a name or number.
+                          x-kubernetes-int-or-string: true
+                        default: {}
+                        description: "As for a container, such as cpu: 500m and memory: 1Gi."
+                        type: object
+                    type: object
+                  sigstore:
+                    description: Serves a Rekor v2 log that `quorate sigstore create` has created.
+                    nullable: true
+                    properties:
+                      principal:
+                        description: >-
+                          The principal in spec.access that writes the log. It needs the role notary on
+                          the log's ledger.
+                        maxLength: 63
+                        pattern: ^[a-z0-9]([a-z0-9-]*[a-z0-9])?$
+                        type: string
+                      secretName:
+                        description: Secret with the log's signing key, log.key.
+                        minLength: 1
+                        type: string
+                    required:
+                    - principal
+                    - secretName
+                    type: object
+                  tlsSecretName:
+                    description: Secret with the gateway's tls.crt and tls.key.
+                    minLength: 1
+                    nullable: true
+                    type: string
+                type: object
+                x-kubernetes-validations:
+                - message: enable at least one of api, console and sigstore
+                  rule: self.api || self.console || has(self.sigstore)
+                - message: set either tlsSecretName or insecureHttp
+                  rule: has(self.tlsSecretName) != self.insecureHttp
               image:
                 description: Container image of the nodes, without a tag.
                 maxLength: 512

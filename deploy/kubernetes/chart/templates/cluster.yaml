@@ -10,4 +10,10 @@ spec:
   origin: {{ required "set cluster.origin to a domain of yours and a path, such as ledger.example/prod" .Values.cluster.origin | quote }}
   version: {{ .Values.cluster.version | default .Chart.AppVersion | quote }}
   {{- omit .Values.cluster "origin" "version" | toYaml | nindent 2 }}
+  {{- if (.Values.gateway).enabled }}
+  {{- if .Values.cluster.gateway }}
+  {{- fail "set either gateway or cluster.gateway, not both" }}
+  {{- end }}
+  gateway: {{- omit .Values.gateway "enabled" | toYaml | nindent 4 }}
+  {{- end }}
 {{- end }}

@@ -75,6 +75,8 @@ pub(crate) struct ClusterSpec {
     pub(crate) tls: Tls,
     /// Gives each member a name that clients outside Kubernetes reach.
     pub(crate) expose: Option<Expose>,
+    /// Runs `quorate gateway` as the Deployment and Service CLUSTER-gateway, on port 7480.
+    pub(crate) gateway: Option<Gateway>,
     /// Whether to make a NetworkPolicy that admits only members to the peer port. Turn it off to write a stricter one.
     #[serde(default)]
     #[schemars(extend("default" = true))]
@@ -191,6 +193,50 @@ pub(crate) struct Expose {
     /// More annotations of these Services.
     #[serde(default)]
     pub(crate) annotations: BTreeMap<String, String>,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-validations" = [
+    {"rule": "self.api || self.console || has(self.sigstore)", "message": "enable at least one of api, console and sigstore"},
+    {"rule": "has(self.tlsSecretName) != self.insecureHttp", "message": "set either tlsSecretName or insecureHttp"},
+]))]
+pub(crate) struct Gateway {
+    /// Number of Pods.
+    #[serde(default)]
+    #[schemars(range(min = 0, max = 1000), extend("default" = 2))]
+    pub(crate) replicas: i32,
+    /// Serves the JSON API. Callers send their own API keys.
+    #[serde(default)]
+    pub(crate) api: bool,
+    /// Serves the console, which shows only public data.
+    #[serde(default)]
+    pub(crate) console: bool,
+    /// Serves a Rekor v2 log that `quorate sigstore create` has created.
+    pub(crate) sigstore: Option<Sigstore>,
+    /// Secret with the gateway's tls.crt and tls.key.
+    #[schemars(length(min = 1))]
+    pub(crate) tls_secret_name: Option<String>,
+    /// Serves plain HTTP, for an ingress or service mesh that terminates TLS.
+    #[serde(default)]
+    pub(crate) insecure_http: bool,
+    /// Additional options of `quorate gateway`, such as --host=ledger.example or --rate-limit=100.
+    #[serde(default)]
+    pub(crate) args: Vec<String>,
+    /// CPU and memory of each Pod.
+    #[serde(default)]
+    pub(crate) resources: Resources,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Sigstore {
+    /// Secret with the log's signing key, log.key.
+    #[schemars(length(min = 1))]
+    pub(crate) secret_name: String,
+    /// The principal in spec.access that writes the log. It needs the role notary on the log's ledger.
+    #[schemars(length(max = 63), pattern(r"^[a-z0-9]([a-z0-9-]*[a-z0-9])?$"))]
+    pub(crate) principal: String,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]

@@ -7,6 +7,7 @@ mod access;
 mod certificates;
 pub(crate) mod connection;
 mod found;
+mod gateway;
 mod observe;
 pub(crate) mod reconcile;
 mod report;

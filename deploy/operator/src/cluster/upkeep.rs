@@ -6,9 +6,9 @@ use kube::ResourceExt as _;
 use quorate_client::NodeId;
 use serde_json::{Value, json};
 
-use super::access;
 use super::connection::{Connection, address};
 use super::observe::{Leader, Observation};
+use super::{access, gateway};
 use crate::api::cluster::QuorateCluster;
 use crate::kubernetes::Kubernetes;
 use crate::objects::names::{FENCED, FOUNDER, SERVING};
@@ -47,6 +47,7 @@ impl Upkeep<'_> {
                 results.push(self.client_settings(leader).await);
             }
         }
+        results.push(gateway::apply(kube, cluster).await.context("spec.gateway"));
         results.into_iter().filter_map(Result::err).collect()
     }
 

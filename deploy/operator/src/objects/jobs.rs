@@ -3,7 +3,7 @@
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
-use super::names::{API_KEY, BACKUP_PRINCIPAL, CLIENT_PORT, SCHEDULE, owned_by};
+use super::names::{BACKUP_PRINCIPAL, SCHEDULE, owned_by};
 use super::pod::PodBuilder;
 use crate::api::backup::{Location, QuorateBackup, QuorateScheduledBackup, Schedule};
 use crate::api::cluster::QuorateCluster;
@@ -11,13 +11,7 @@ use crate::api::cluster::QuorateCluster;
 fn job_spec(cluster: &QuorateCluster, target: &Location) -> Value {
     let mut pod = PodBuilder::new(cluster);
     pod.backup(target);
-    pod.mount("home", "/var/lib/quorate", json!({"emptyDir": {}}));
-    pod.mount("client", "/etc/quorate/client", json!({"configMap": {"name": cluster.child("client")}}));
-    pod.secret("key", json!({"secretName": cluster.key_secret(BACKUP_PRINCIPAL)}));
-    pod.env("QUORATE_ENDPOINTS", &format!("https://{}:{CLIENT_PORT}", cluster.service_host()));
-    pod.env("QUORATE_POLICY", "/etc/quorate/client/policy");
-    pod.env("QUORATE_CACERT", "/etc/quorate/client/authority.crt");
-    pod.env("QUORATE_API_KEY_FILE", &format!("/etc/quorate/key/{API_KEY}"));
+    pod.client(Some(BACKUP_PRINCIPAL));
     let mut container = pod.container("backup");
     container["args"] = json!(["backup", "create", "--to", "$(BACKUP)"]);
     json!({

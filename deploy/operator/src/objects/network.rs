@@ -3,6 +3,7 @@
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
+use super::gateway;
 use super::names::{CLIENT_PORT, HTTP_PORT, MEMBER, PEER_PORT, SERVING};
 use crate::api::cluster::QuorateCluster;
 use crate::plan::state::Id;
@@ -18,7 +19,8 @@ pub(crate) fn services(cluster: &QuorateCluster, ids: &[Id]) -> Vec<Value> {
         "ports": [port("client", CLIENT_PORT), port("peer", PEER_PORT), port("http", HTTP_PORT)],
     });
     let exposed = ids.iter().copied().map(Some).chain([None]).filter_map(|id| external(cluster, id));
-    [members, service(cluster, &cluster.name_any(), None)].into_iter().chain(exposed).collect()
+    let gateway = cluster.spec.gateway.is_some().then(|| gateway::service(cluster));
+    [members, service(cluster, &cluster.name_any(), None)].into_iter().chain(exposed).chain(gateway).collect()
 }
 
 fn port(name: &str, port: u16) -> Value {

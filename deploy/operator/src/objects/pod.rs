@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use super::names::{API_KEY, CLIENT_PORT};
 use crate::api::backup::Location;
 use crate::api::cluster::QuorateCluster;
 
@@ -37,6 +38,20 @@ impl<'a> PodBuilder<'a> {
     pub(super) fn env(&mut self, name: &str, value: &str) {
         // The kubelet would replace $(NAME).
         self.env.push(json!({"name": name, "value": value.replace('$', "$$")}));
+    }
+
+    /// Makes the Pod a client of the cluster, which is anonymous without a principal.
+    pub(super) fn client(&mut self, principal: Option<&str>) {
+        let cluster = self.cluster;
+        self.mount("home", "/var/lib/quorate", json!({"emptyDir": {}}));
+        self.mount("client", "/etc/quorate/client", json!({"configMap": {"name": cluster.child("client")}}));
+        self.env("QUORATE_ENDPOINTS", &format!("https://{}:{CLIENT_PORT}", cluster.service_host()));
+        self.env("QUORATE_POLICY", "/etc/quorate/client/policy");
+        self.env("QUORATE_CACERT", "/etc/quorate/client/authority.crt");
+        if let Some(principal) = principal {
+            self.secret("key", json!({"secretName": cluster.key_secret(principal)}));
+            self.env("QUORATE_API_KEY_FILE", &format!("/etc/quorate/key/{API_KEY}"));
+        }
     }
 
     /// Makes `$BACKUP` the place of a backup.

@@ -1,0 +1,43 @@
+//! Reconciles the Deployment for `spec.gateway`. Its Service is reconciled with the cluster's other Services.
+
+use anyhow::{Context as _, Result, ensure};
+use k8s_openapi::api::apps::v1::Deployment;
+use k8s_openapi::api::core::v1::Secret;
+use kube::ResourceExt as _;
+
+use crate::api::cluster::{Gateway, QuorateCluster};
+use crate::kubernetes::Kubernetes;
+use crate::objects::gateway::{deployment, name};
+
+/// Fails until the rollout is complete, so that the condition Ready covers the gateway.
+pub(super) async fn apply(kube: &Kubernetes, cluster: &QuorateCluster) -> Result<()> {
+    let Some(gateway) = &cluster.spec.gateway else {
+        return kube.delete(&deployment(cluster, &Gateway::default(), None)).await;
+    };
+    let key_version = match &gateway.sigstore {
+        Some(sigstore) => key_secret(kube, cluster, &sigstore.principal).await?.resource_version(),
+        None => None,
+    };
+    kube.apply(&deployment(cluster, gateway, key_version.as_deref())).await?;
+    let name = name(cluster);
+    ensure!(
+        kube.get(&name).await?.is_some_and(|found| is_rolled_out(found, gateway.replicas)),
+        "the Deployment {name} is not ready: if this lasts, check the events and logs of its Pods"
+    );
+    Ok(())
+}
+
+async fn key_secret(kube: &Kubernetes, cluster: &QuorateCluster, principal: &str) -> Result<Secret> {
+    kube.get(&cluster.key_secret(principal)).await?.with_context(|| {
+        format!(
+            "sigstore.principal {principal} has no API key yet: it must be listed in spec.access.principals"
+        )
+    })
+}
+
+fn is_rolled_out(found: Deployment, replicas: i32) -> bool {
+    let status = found.status.unwrap_or_default();
+    let counts = [status.replicas, status.updated_replicas, status.available_replicas];
+    status.observed_generation == found.metadata.generation
+        && counts.iter().all(|count| count.unwrap_or(0) == replicas)
+}
