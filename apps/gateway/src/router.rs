@@ -168,13 +168,7 @@ impl Router {
     async fn read(&self, request: hyper::Request<Incoming>) -> Result<Request, Problem> {
         let (head, mut body) = request.into_parts();
         let limit = self.limits.body_bytes;
-        let too_large = || {
-            Problem::new(
-                StatusCode::PAYLOAD_TOO_LARGE,
-                "request_too_large",
-                format!("the body exceeds {limit} bytes (--max-body-bytes)"),
-            )
-        };
+        let too_large = || Problem::too_large(format!("the body exceeds {limit} bytes (--max-body-bytes)"));
         let busy = || Problem::overloaded("too many large requests are in progress; try again later");
         let mut buffer = if body.size_hint().lower() > limit as u64 {
             Err(too_large())

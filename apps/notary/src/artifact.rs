@@ -65,6 +65,8 @@ pub struct Artifact {
     pub sha256: Hash,
     /// The other identities of the artifact. It fails if any of them is untrusted.
     pub aliases: Vec<Identity>,
+    /// For an image, the manifests and indexes that were hashed and found to list it. Unlike an alias, a signature can rely on these.
+    pub manifests: Vec<Hash>,
     /// What is recorded about it without being asked for: the id and the subject of a commit.
     pub metadata: BTreeMap<String, String>,
 }
@@ -72,7 +74,15 @@ pub struct Artifact {
 impl Artifact {
     /// Creates an artifact without a size, aliases or metadata.
     pub fn new(name: String, kind: Kind, sha256: Hash) -> Self {
-        Self { name, kind, size: 0, sha256, aliases: Vec::new(), metadata: BTreeMap::new() }
+        Self {
+            name,
+            kind,
+            size: 0,
+            sha256,
+            aliases: Vec::new(),
+            manifests: Vec::new(),
+            metadata: BTreeMap::new(),
+        }
     }
 
     /// Creates an artifact of which only the digest is known.
@@ -94,8 +104,7 @@ impl Artifact {
 
     /// The digests by which a signature can cover the whole artifact: its own and, for an image, those of its manifests and indexes.
     pub fn content_digests(&self) -> impl Iterator<Item = Hash> {
-        let manifests = self.aliases.iter().filter(|alias| self.kind == Kind::Image && alias.is_digest());
-        std::iter::once(self.sha256).chain(manifests.filter_map(Identity::key))
+        std::iter::once(self.sha256).chain(self.manifests.iter().copied())
     }
 
     /// The aliases that name the artifact itself, and that the ledger may therefore remember. The other hashes of a component can

@@ -22,6 +22,7 @@ pub fn artifact(id: &str, object: &[u8]) -> Artifact {
     let subject = text.split_once("\n\n").and_then(|(_, message)| message.lines().next()).unwrap_or_default();
     let metadata = [("git.commit", id), ("git.subject", subject)];
     Artifact {
+        manifests: Vec::new(),
         name: format!("git:{id}"),
         kind: Kind::Git,
         size: u64::try_from(object.len()).unwrap_or(u64::MAX),

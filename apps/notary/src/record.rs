@@ -192,6 +192,7 @@ mod tests {
 
     fn artifact() -> Artifact {
         Artifact {
+            manifests: Vec::new(),
             name: "a \"quoted\" file".into(),
             kind: Kind::File,
             size: 3,

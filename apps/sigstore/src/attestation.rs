@@ -3,9 +3,9 @@
 //! A document is written before the keys that refer to it, so a crash leaves no dangling reference. Any writer of the ledger can
 //! write these keys, so listing trusts none of them: it checks each document's hash, subjects and signatures again.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_client::{Hash, Ledger, LogIndex, Micros, PutOptions, Query, ReadOptions, Transaction};
+use quorate_client::{Hash, Ledger, LogIndex, Micros, PutOptions, Query, ReadOptions, Transaction, Value};
 use quorate_core::hash::sha256;
 use quorate_notary::StoredFile;
 use quorate_signature::PublicKey;
@@ -64,7 +64,7 @@ struct Reference {
     format: Format,
     predicate_type: String,
     /// An envelope does not contain the keys that verify it.
-    keys: Vec<Base64>,
+    keys: BTreeSet<Base64>,
 }
 
 impl Attestations {
@@ -122,12 +122,22 @@ impl Attestations {
     /// Stores an attestation under each of its subjects. Repeating this writes nothing, so the original time stands.
     pub async fn store(&self, attestation: &Attestation) -> Result<(), Error> {
         let Attestation { sha256, document, signers, .. } = attestation;
-        let reference = json::encode(&Reference {
-            size: document.bytes.len(),
-            format: document.format(),
-            predicate_type: document.statement.predicate_type.clone(),
-            keys: signers.iter().map(|signer| Base64(signer.credential.key().der().into())).collect(),
-        });
+        let reference = |stored: Option<&Value>| {
+            // An earlier call may have verified other signatures of the same envelope.
+            let earlier = stored.and_then(|it| serde_json::from_slice::<Reference>(&it.value).ok());
+            let mut keys: BTreeSet<_> =
+                signers.iter().map(|signer| Base64(signer.credential.key().der().into())).collect();
+            for key in earlier.into_iter().flat_map(|it| it.keys) {
+                keys.extend((keys.len() < MAX_SIGNATURES).then_some(key));
+            }
+            let predicate_type = document.statement.predicate_type.clone();
+            json::encode(&Reference {
+                size: document.bytes.len(),
+                format: document.format(),
+                predicate_type,
+                keys,
+            })
+        };
         StoredFile::store(&self.ledger, ReadOptions::new(), DOCUMENTS, &document.bytes).await?;
         let keys: Vec<String> = document
             .statement
@@ -138,10 +148,11 @@ impl Attestations {
         for keys in keys.chunks(SUBJECTS_PER_TRANSACTION) {
             let mut transaction = Transaction::new();
             for (key, read) in keys.iter().zip(self.ledger.get_many(keys, ReadOptions::new()).await?) {
+                let reference = reference(read.value.as_ref());
                 if read.value.is_none_or(|stored| stored.value != reference || stored.expires_at.is_some()) {
                     transaction = transaction.put_with(
                         key.clone(),
-                        reference.clone(),
+                        reference,
                         PutOptions::new().content_type("application/json"),
                     );
                 }
@@ -158,17 +169,19 @@ impl Attestations {
         let mut found = BTreeMap::<String, ListedAttestation>::new();
         for subject in subjects {
             let prefix = prefix(subject);
-            for entry in
-                self.ledger.scan(Query::Prefix(prefix.clone().into()), ReadOptions::new()).all().await?
-            {
+            let scan = self.ledger.scan(Query::Prefix(prefix.clone().into()), ReadOptions::new());
+            for entry in scan.with_absent().all().await? {
                 let key = String::from_utf8_lossy(&entry.key).into_owned();
                 let document = key[prefix.len()..].to_owned();
                 let is_new = found.get(&document).is_none_or(|known| known.verified.is_err());
-                let Some(index) = entry.value.map(|value| value.index).filter(|_| is_new) else { continue };
-                let verified = match self.load(subject, &document, index).await {
-                    Err(error @ (Error::Client(_) | Error::ForeignCheckpoint(_))) => return Err(error),
-                    verified => verified,
+                let Some(index) = entry.written.map(|it| it.index).filter(|_| is_new) else { continue };
+                let verified = match entry.value {
+                    Some(_) => self.load(subject, &document, index).await,
+                    None => Err(Error::Unverified("it was deleted or erased, or has expired")),
                 };
+                if let Err(Error::Client(error)) = verified {
+                    return Err(error.into());
+                }
                 found.insert(document, ListedAttestation { key, index, verified });
             }
         }

@@ -59,16 +59,38 @@ fn endorsement(bundle: &VerifiedBundle, required: &[String]) -> Endorsement {
 }
 
 fn covers(signed: &Signed, artifact: &Artifact) -> bool {
-    let mut digests = artifact.content_digests();
-    match signed {
-        Signed::Statement(statement) => {
-            digests.any(|digest| statement.subjects.contains(&digest.to_string()))
-        }
-        Signed::Digest(signed) if signed.algorithm == HashAlgorithm::Sha256 => {
-            digests.any(|digest| signed.digest.0 == digest.as_bytes())
-        }
-        Signed::Digest(signed) => {
-            rehash(artifact, &[signed.algorithm]).is_ok_and(|digests| digests.contains(&signed.digest.0))
-        }
+    let subjects = match signed {
+        Signed::Statement(statement) => &statement.subjects,
+        Signed::Digest(signed) => &[hex::encode(&signed.digest.0)].into(),
+    };
+    let mut longer = vec![HashAlgorithm::Sha384, HashAlgorithm::Sha512];
+    longer.retain(|algorithm| subjects.iter().any(|subject| subject.len() == 2 * algorithm.digest_len()));
+    artifact.content_digests().any(|digest| subjects.contains(&digest.to_string()))
+        || rehash(artifact, &longer)
+            .into_iter()
+            .flatten()
+            .any(|digest| subjects.contains(&hex::encode(digest)))
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_core::hash::sha256;
+    use quorate_notary::{Identity, Kind};
+
+    use super::*;
+    use crate::format::statement::Statement;
+
+    #[test]
+    fn a_digest_that_a_daemon_merely_reports_does_not_cover_an_image() {
+        let manifest = sha256(&[b"manifest"]);
+        let signed = Signed::Statement(Statement {
+            predicate_type: String::new(),
+            subjects: [manifest.to_string()].into(),
+        });
+        let mut image = Artifact::new("app".to_owned(), Kind::Image, sha256(&[b"configuration"]));
+        image.aliases.push(Identity::Digest(manifest));
+        assert!(!covers(&signed, &image));
+        image.manifests.push(manifest);
+        assert!(covers(&signed, &image));
     }
 }

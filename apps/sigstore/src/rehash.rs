@@ -9,7 +9,7 @@ use quorate_signature::{HashAlgorithm, Hasher};
 
 /// The digests of a file. Other artifacts have none.
 pub(crate) fn rehash(artifact: &Artifact, algorithms: &[HashAlgorithm]) -> Result<Vec<Vec<u8>>, FileError> {
-    if artifact.kind != Kind::File {
+    if artifact.kind != Kind::File || algorithms.is_empty() {
         return Ok(Vec::new());
     }
     let read = || {

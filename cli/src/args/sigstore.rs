@@ -8,7 +8,6 @@ use quorate_core::name::LedgerName;
 use quorate_sigstore::{Error, Log, SignerId, read_public_key};
 
 use crate::error::CliError;
-use crate::output::Output;
 
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct LogArgs {
@@ -26,20 +25,16 @@ impl LogArgs {
         Log::open(client.ledger(self.ledger())).await
     }
 
-    /// For commands that also work without a log, unless one was named.
-    pub(crate) async fn open_if_readable(
-        &self,
-        client: &Client,
-        output: Output,
-    ) -> Result<Option<Log>, Error> {
+    /// For commands that also work without a log, unless one was named. The inner error says why there is none to use.
+    pub(crate) async fn open_if_readable(&self, client: &Client) -> Result<Result<Log, Error>, Error> {
         use quorate_client::Error::{Config, Denied, TrustStore};
         match self.open(client).await {
-            Err(Error::NoLog(_) | Error::Client(Config(_))) if self.log.is_none() => Ok(None),
-            Err(Error::Client(error @ (Denied { .. } | TrustStore(_)))) if self.log.is_none() => {
-                output.hint(&format!("the Sigstore log is not consulted: {error}"));
-                Ok(None)
-            }
-            opened => opened.map(Some),
+            Err(
+                reason @ (Error::NoLog(_)
+                | Error::Damaged(_)
+                | Error::Client(Config(_) | Denied { .. } | TrustStore(_))),
+            ) if self.log.is_none() => Ok(Err(reason)),
+            opened => opened.map(Ok),
         }
     }
 }
@@ -73,7 +68,13 @@ impl SignerArgs {
             return Ok(SignerId::key(id));
         }
         let registered = log.signers().await?.rules().get(&*text).and_then(|rule| rule.public_key());
-        let key = match registered.filter(|_| !key.is_file()) {
+        let key = match registered {
+            Some(_) if key.is_file() => {
+                return Err(CliError::usage(
+                    format!("{text} is both a file and a registered signer"),
+                    format!("write ./{text} for the file, or give the key ID"),
+                ));
+            }
             Some(key) => key,
             None => read_file(key, |file| read_public_key(&file))?,
         };

@@ -50,11 +50,19 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let files =
         args.files.iter().map(|path| read_file(path, Document::parse_all)).collect::<Result<Vec<_>, _>>()?;
     online(global, async |session| {
-        let log = args.log.open_if_readable(&session.client, session.output).await?;
-        let (store, mut verified) = (Attestations::open(session.ledger.clone(), log).await?, Vec::new());
+        let log = args.log.open_if_readable(&session.client).await?;
+        // Without any key to try, a failure does not show that the document was altered.
+        let no_keys = log.as_ref().err().filter(|_| keys.is_empty()).map(ToString::to_string);
+        let (store, mut verified) = (Attestations::open(session.ledger.clone(), log.ok()).await?, Vec::new());
         for (path, documents) in args.files.iter().zip(files) {
             for document in documents {
-                verified.push(store.verify(document, &keys).await.map_err(CliError::in_file(path))?);
+                verified.push(store.verify(document, &keys).await.map_err(|error| match &no_keys {
+                    Some(reason) => CliError::usage(
+                        format!("{}: {error}; {reason}", path.display()),
+                        "give the signer's public key with --key, or use a principal that may read the log",
+                    ),
+                    None => CliError::in_file(path)(error),
+                })?);
             }
         }
         for attestation in &verified {

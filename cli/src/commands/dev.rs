@@ -11,7 +11,7 @@
 //! DIR/dev.lock     held while the cluster runs: one `quorate dev` per folder
 //! DIR/authority/   DIR/client/   DIR/node-N/    as `quorate init` makes them
 //! DIR/node-N/quorate.log                        the log of the node
-//! DIR/sigstore/    the key and the client files of the Sigstore log
+//! DIR/dev-log/     the key and the client files of the Sigstore log
 //! DIR/trust/       the trust store of the context `dev`
 //! ```
 

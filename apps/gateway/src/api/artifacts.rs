@@ -17,7 +17,9 @@ use crate::problem::Problem;
 
 /// As many as the notary writes in one transaction, which an idempotency key then covers.
 const MAX_RECORDED: usize = 500;
+const MAX_RECORD_BYTES: usize = 512 << 10;
 const MAX_AUTHENTICATED: usize = 20_000;
+const MAX_AUTHENTICATE_BYTES: usize = 8 << 20;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -77,28 +79,43 @@ fn identify(artifacts: Vec<Object<Named>>, limit: usize) -> Result<Vec<Artifact>
     each.collect()
 }
 
+/// Each record has its own copy of the claim, so their total size is checked as they are built.
+fn records(
+    artifacts: Vec<Object<Named>>,
+    status: Status,
+    claim: &Claim,
+) -> Result<Vec<(Artifact, Vec<u8>)>, Problem> {
+    let (mut records, mut bytes) = (Vec::new(), 0);
+    for artifact in identify(artifacts, MAX_RECORDED)? {
+        let record = Record::new(&artifact, status, &claim.signer, &claim.attributes).to_bytes();
+        bytes += record.len();
+        if bytes > MAX_RECORD_BYTES {
+            return Err(Problem::too_large(format!(
+                "the records exceed {MAX_RECORD_BYTES} bytes; send fewer artifacts at a time"
+            )));
+        }
+        records.push((artifact, record));
+    }
+    Ok(records)
+}
+
 pub(super) async fn notarize(call: &Call<'_>) -> Result<Json, Problem> {
-    let RecordBody { artifacts, signer, metadata, retrust } = call.body()?;
-    let attributes = Vec::from_iter(metadata);
-    let records = identify(artifacts, MAX_RECORDED)?.into_iter().map(|artifact| {
-        let record = Record::new(&artifact, Status::Trusted, &signer, &attributes).to_bytes();
-        (artifact, record)
-    });
-    let records = records.collect();
-    Ok(recorded(
-        &Notary::new(call.ledger.clone())
-            .notarize_encoded(records, retrust == Some(true), call.idempotency_key()?)
-            .await?,
-    ))
+    let RecordBody { artifacts, signer, metadata, retrust } = call.body_within(MAX_RECORD_BYTES)?;
+    let records =
+        records(artifacts, Status::Trusted, &Claim { signer, attributes: Vec::from_iter(metadata) })?;
+    let notary = Notary::new(call.ledger.clone());
+    Ok(recorded(&notary.notarize_encoded(records, retrust == Some(true), call.idempotency_key()?).await?))
 }
 
 pub(super) async fn untrust(call: &Call<'_>) -> Result<Json, Problem> {
-    let RecordBody { artifacts, signer, metadata, retrust: None } = call.body()? else {
+    let RecordBody { artifacts, signer, metadata, retrust: None } = call.body_within(MAX_RECORD_BYTES)?
+    else {
         return Err(Problem::invalid("body: retrust applies only to notarize"));
     };
-    let (artifacts, claim) =
-        (identify(artifacts, MAX_RECORDED)?.into(), Claim { signer, attributes: Vec::from_iter(metadata) });
-    Ok(recorded(&Notary::new(call.ledger.clone()).untrust(&artifacts, &claim).await?))
+    let claim = Claim { signer, attributes: Vec::from_iter(metadata) };
+    let artifacts: Vec<_> =
+        records(artifacts, Status::Untrusted, &claim)?.into_iter().map(|(artifact, _)| artifact).collect();
+    Ok(recorded(&Notary::new(call.ledger.clone()).untrust(&artifacts.into(), &claim).await?))
 }
 
 fn recorded(recorded: &Recorded) -> Json {
@@ -126,7 +143,7 @@ fn recorded(recorded: &Recorded) -> Json {
 }
 
 pub(super) async fn authenticate(call: &Call<'_>) -> Result<Json, Problem> {
-    let body: AuthenticateBody = call.body()?;
+    let body: AuthenticateBody = call.body_within(MAX_AUTHENTICATE_BYTES)?;
     let signed_by = body.signed_by.iter().map(|id| sha256(id)).collect::<Option<_>>();
     let requirements = Requirements {
         signer: body.signer,

@@ -81,6 +81,16 @@ impl<'a> Call<'a> {
         }
     }
 
+    /// For bodies that grow severalfold when they are parsed, before the cluster has authorised the caller.
+    pub(super) fn body_within<T: DeserializeOwned>(&self, limit: usize) -> Result<T, Problem> {
+        if self.request.body().len() > limit {
+            return Err(Problem::too_large(format!(
+                "the body of this operation may have at most {limit} bytes"
+            )));
+        }
+        self.body()
+    }
+
     pub(super) fn body<T: DeserializeOwned>(&self) -> Result<T, Problem> {
         let media_type =
             self.request.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok()?.split(';').next());

@@ -44,7 +44,7 @@ struct TransactionBody {
 #[derive(Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Write {
-    Put(Object<Put>),
+    Put(Object<Box<Put>>),
     Delete(Data),
 }
 

@@ -49,6 +49,7 @@ pub(crate) async fn blocking<T: Send + 'static>(
 pub(super) fn file(path: PathBuf) -> Result<Artifact, Error> {
     let (sha256, size) = sha256_of_file(&path)?;
     Ok(Artifact {
+        manifests: Vec::new(),
         name: path.to_string_lossy().into_owned(),
         kind: Kind::File,
         size,

@@ -42,6 +42,7 @@ pub(super) fn artifact(root: &Path, mut paths: Vec<PathBuf>) -> Result<Artifact,
         files.extend((letter != 'l').then_some(Identity::Digest(hash)));
     }
     Ok(Artifact {
+        manifests: Vec::new(),
         name: format!("dir://{}", root.display()),
         kind: Kind::Folder,
         size,

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use sha2::digest::DynDigest;
 
 /// A hash function, serialised under its name in Sigstore's messages.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum HashAlgorithm {
     /// SHA-256.
     #[serde(rename = "SHA2_256")]

@@ -3,6 +3,8 @@
 //! Clients rebuild an entry's body to compute its leaf hash, so it must be canonical JSON (RFC 8785). The fields of the serialised
 //! types are therefore declared in alphabetical order. No string in a body needs escaping.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use quorate_core::entry::MAX_LEAF;
 use quorate_core::hash::{Hash, leaf_hash};
 use quorate_signature::{HashAlgorithm, PublicKey};
@@ -159,18 +161,20 @@ impl Entry {
         if verifiers.len() > MAX_SIGNATURES {
             return Err(Error::invalid("verifiers", format!("at most {MAX_SIGNATURES} are allowed")));
         }
-        let parsed = verifiers.iter().map(Verifier::parse).collect::<Result<Vec<_>, _>>()?;
-        let (message, mut contents) = (envelope.signed_message(), envelope.signatures()?);
-        contents.sort();
-        contents.dedup();
+        // The sender is not authorised yet, so a large message is hashed only once with each algorithm.
+        let (message, mut digests, mut candidates) = (envelope.signed_message(), BTreeMap::new(), Vec::new());
+        for verifier in verifiers {
+            let (credential, algorithm) = verifier.parse()?;
+            let digest = digests.entry(algorithm).or_insert_with(|| algorithm.digest(&message));
+            candidates.push((verifier, credential, digest.clone()));
+        }
         let (mut signatures, mut credentials) = (Vec::new(), Vec::new());
-        for content in contents {
-            let (verifier, (credential, _)) = verifiers
+        for content in BTreeSet::from_iter(envelope.signatures()?) {
+            let signer = candidates
                 .iter()
-                .zip(&parsed)
-                .find(|(_, (credential, _))| credential.key().verifies_message(&message, &content.0))
-                .ok_or(BAD_SIGNATURE)?;
-            signatures.push(Signature { content: content.clone(), verifier: verifier.clone() });
+                .find(|(_, credential, digest)| credential.key().verifies_digest(digest, &content.0));
+            let (verifier, credential, _) = signer.ok_or(BAD_SIGNATURE)?;
+            signatures.push(Signature { content: content.clone(), verifier: Verifier::clone(verifier) });
             credentials.push(credential.clone());
         }
         let payload_hash = Digest::of(HashAlgorithm::Sha256, &envelope.payload.0);
@@ -205,6 +209,15 @@ impl Entry {
     /// The keys and certificates of its signers; at least one.
     pub fn credentials(&self) -> &[Credential] {
         &self.credentials
+    }
+
+    pub(crate) fn has_certificate(&self, der: &[u8]) -> bool {
+        self.spec
+            .parts()
+            .2
+            .iter()
+            .flat_map(|signature| &signature.verifier.x509_certificate)
+            .any(|it| it.bytes.0 == der)
     }
 
     pub(crate) fn leaf_hash(&self) -> Hash {

@@ -63,7 +63,10 @@ impl Log {
         let proof = claimed.inclusion_proof.as_ref().ok_or(BAD_PROOF)?;
         let checkpoint = self.verify_checkpoint(&proof.checkpoint.envelope).await?;
 
-        let entry = Entry::parse(&claimed.canonicalized_body.0)?;
+        let entry = Entry::parse(&claimed.canonicalized_body.0).map_err(|_| BAD_PROOF)?;
+        if bundle.certificate.as_ref().is_some_and(|der| !entry.has_certificate(der)) {
+            return Err(Error::Unverified("the bundle's certificate is not the one that was logged"));
+        }
         let path = proof.hashes.iter().map(|hash| Hash::try_from(hash.0.as_slice()).map_err(|_| BAD_PROOF));
         let (index, path) = (LogIndex::new(claimed.log_index), path.collect::<Result<Vec<_>, _>>()?);
         inclusion::verify(&entry.leaf_hash(), index, checkpoint.size, &path, &checkpoint.root)

@@ -26,6 +26,7 @@ pub(crate) struct Certificate {
     /// The first email address or URI among its alternative names. Fulcio writes exactly one.
     pub(crate) identity: Option<String>,
     pub(crate) issuer: Option<String>,
+    pub(crate) is_for_code_signing: bool,
     not_before_secs: u64,
     not_after_secs: u64,
 }
@@ -48,10 +49,22 @@ impl Certificate {
         };
         let [not_before_secs, not_after_secs] = [parsed.validity().not_before, parsed.validity().not_after]
             .map(|time| time.timestamp().max(0).unsigned_abs());
-        Ok((Self { der: der.to_vec().into(), identity, issuer, not_before_secs, not_after_secs }, key))
+        let is_for_code_signing =
+            matches!(parsed.extended_key_usage(), Ok(Some(usage)) if usage.value.code_signing);
+        Ok((
+            Self {
+                der: der.to_vec().into(),
+                identity,
+                issuer,
+                is_for_code_signing,
+                not_before_secs,
+                not_after_secs,
+            },
+            key,
+        ))
     }
 
-    /// Verifies that one of the authorities issued it for code signing, and that it was valid within `skew` of `time`.
+    /// Verifies that one of the authorities issued it, and that it was valid within `skew` of `time`.
     pub(crate) fn chains_to(
         &self,
         authorities: &[Base64],
@@ -75,7 +88,8 @@ impl Certificate {
                 &anchors.collect::<Result<Vec<_>, _>>()?,
                 &authorities,
                 UnixTime::since_unix_epoch(Duration::from_secs(secs)),
-                webpki::KeyUsage::required(CODE_SIGNING),
+                // An intermediate need not state a usage, so `is_for_code_signing` covers the leaf.
+                webpki::KeyUsage::required_if_present(CODE_SIGNING),
                 None,
                 None,
             )

@@ -85,7 +85,7 @@ impl Rule {
                 if credential.issuer() == Some(issuer)
                     && credential.identity().is_some_and(|it| matches(pattern, it)) =>
             {
-                certificate.chains_to(authorities, time, skew).map(|()| true)
+                certificate.chains_to(authorities, time, skew).map(|()| certificate.is_for_code_signing)
             }
             _ => Ok(false),
         }

@@ -13,7 +13,8 @@ use crate::error::CliError;
 use crate::output::{Output, text};
 
 /// The directory of the Sigstore log's files. Clusters of earlier releases lack it, and no ledger is added to them.
-pub(super) const SIGSTORE: &str = "sigstore";
+/// `--fresh` deletes it, so its name differs from the one that the manual uses for a real log.
+pub(super) const SIGSTORE: &str = "dev-log";
 
 #[derive(Debug, Serialize)]
 pub(super) struct DevGateway {

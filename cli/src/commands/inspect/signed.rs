@@ -6,7 +6,7 @@ use std::path::Path;
 use quorate_client::Micros;
 use quorate_client::files::{create_directory, write_atomically};
 use quorate_notary::Inspection;
-use quorate_sigstore::{Attestations, LoggedEntry};
+use quorate_sigstore::{Attestations, Error, LoggedEntry, Search};
 use serde::Serialize;
 
 use crate::args::LogArgs;
@@ -34,13 +34,22 @@ impl Signed {
         save_to: Option<&Path>,
     ) -> Result<Self, CliError> {
         let (mut found, digests) = (Self::default(), inspection.digests());
-        let mut listed = Vec::new();
+        let (mut listed, mut no_log) = (Vec::new(), None);
         if session.verify && !digests.is_empty() {
-            let log = log.open_if_readable(&session.client, session.output).await?;
-            if let (Some(log), Some(finding)) = (&log, &inspection.finding) {
-                found.signatures = log.search_artifact(&finding.artifact, times).await?;
+            let log =
+                log.open_if_readable(&session.client).await?.map_err(|reason| no_log = Some(reason)).ok();
+            let lookup = async {
+                for search in digests.iter().filter_map(|digest| Search::digest(digest)) {
+                    let Some(log) = &log else { break };
+                    found.signatures.extend(log.search(&search, times.clone()).await?);
+                }
+                Attestations::open(session.ledger.clone(), log).await?.list(&digests).await
+            };
+            match lookup.await {
+                // The artifact's records are still worth showing.
+                Err(error @ Error::Damaged(_)) => found.warnings.push(error.to_string()),
+                result => listed = result?,
             }
-            listed = Attestations::open(session.ledger.clone(), log).await?.list(&digests).await?;
         }
         for listed in listed {
             match listed.verified {
@@ -60,6 +69,15 @@ impl Signed {
             }
         }
         found.warnings.iter().for_each(|warning| session.output.warn(&text::line(warning)));
+        if let Some(reason) = no_log.filter(|it| !matches!(it, Error::NoLog(_))) {
+            let message =
+                format!("the Sigstore log is not consulted, so signers appear as not registered: {reason}");
+            if found.attestations.is_empty() {
+                session.output.hint(&message)
+            } else {
+                session.output.warn(&message)
+            }
+        }
         if save_to.is_some() && found.attestations.is_empty() {
             return Err(CliError::not_found(
                 format!("{} has no attestation", text::key(&inspection.key)),

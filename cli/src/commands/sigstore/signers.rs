@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use quorate_client::Micros;
-use quorate_sigstore::{Log, Rule, Search, Signers, Standing, read_public_key};
+use quorate_sigstore::{Log, Rule, Search, SignerId, Signers, Standing, read_public_key};
 use serde_json::json;
 
 use super::search::show_entries;
@@ -68,6 +68,11 @@ pub(super) async fn untrust(log: &Log, args: &UntrustArgs, output: Output) -> Re
     let signer = args.signer.resolve(log).await?;
     let signers =
         log.change_signers(|signers| signers.untrust(&signer, args.since.unwrap_or_default())).await?;
+    let is_registered =
+        signers.rules().values().filter_map(Rule::public_key).any(|key| SignerId::key(key.id()) == signer);
+    if !is_registered && log.search_page(&Search::Signer(signer.clone()), u64::MAX, 1).await?.is_empty() {
+        output.warn("this signer has no entry in the log and is not a registered key: check that you named the right one");
+    }
     // An earlier untrust may reach further back.
     let since =
         signers.untrusted().find(|(id, _)| **id == signer).map(|(_, since)| since).unwrap_or_default();

@@ -22,7 +22,8 @@ pub(super) fn images(
         let mut image = check(reader, listed)?;
         if seen.insert(image.sha256) {
             let above = listing.above(&format!("sha256:{}", image.sha256));
-            image.aliases = above.into_iter().filter_map(parse_digest).map(Identity::Digest).collect();
+            image.manifests = above.into_iter().filter_map(parse_digest).collect();
+            image.aliases = image.manifests.iter().copied().map(Identity::Digest).collect();
             images.push(image);
         }
     }
