@@ -31,6 +31,7 @@ help:
 	@echo '  make test            Run those checks and the end-to-end tests'
 	@echo '  make test-long       Run for hours (needs root): $(LONG_TESTS)'
 	@echo '  make release-test    Run the cluster tests against the release build'
+	@echo '  make gateway-long    Test the gateway with two versions of cosign, Fulcio and a timestamp authority'
 	@echo '  make traces-test     Send traces from a build with the otel feature to a real receiver (docs/operations/traces.md)'
 	@echo '  make life            Take a cluster with a million keys through its whole life cycle (KEYS=20000 for fewer)'
 	@echo '  make hostile         Send malicious input for ten minutes while a client writes (SECONDS_OF_INPUT=60 for less)'
@@ -47,6 +48,7 @@ help:
 	@echo 'Benchmarks (docs/benchmarking.md):'
 	@echo '  make bench           Run the microbenchmarks, which need no cluster'
 	@echo '  make compare         Compare a cluster with etcd'
+	@echo '  make compare-rekor   Compare the Sigstore log with rekor-tiles'
 	@echo '  make curves          Measure scaling with the number of clients, keys, ledgers and nodes, and with the value size'
 	@echo '  make audit-figures   Measure the overhead of an auditor'
 	@echo '  make sick-nodes      Measure how one degraded node affects the cluster (needs root; docs/fault-testing.md)'
@@ -147,15 +149,15 @@ background-%:
 # make test
 
 .PHONY: test end-to-end integration deploy-test web python cpu-bound lint-client doc-test audit python-build operator simulation-short
-.PHONY: version-check site-check reference-check
-# Tests of clusters sometimes leave the CPUs idle, so the checks that do not depend on timing run at the same time. The Python
-# tests come last, because python-build writes to their virtual environment.
+.PHONY: gateway version-check site-check reference-check
+# Tests of clusters sometimes leave the CPUs idle, so the checks that do not depend on timing run at the same time. The suites
+# that run one test at a time come last, two at once. By then python-build has finished writing to its virtual environment.
 test: setup-tests fmt build-all
 	@$(MAKE) -j end-to-end background-cpu-bound
-	@$(MAKE) --assume-old=build-all python
+	@$(MAKE) -j2 --output-sync=target --assume-old=build-all web gateway python
 
 end-to-end:
-	@$(MAKE) -j1 --assume-old=build-all unit integration deploy-test web
+	@$(MAKE) -j1 --assume-old=build-all unit integration deploy-test
 
 cpu-bound: python-build lint lint-client doc-test audit operator simulation-short version-check site-check reference-check
 
@@ -168,6 +170,9 @@ deploy-test: build-all
 # The page and the npm package, in Chromium.
 web: setup-tests build-all
 	client/web/check $(DEBUG)/quorate
+
+gateway: setup-tests build-all
+	tests/gateway/run $(DEBUG)/quorate
 
 python: build-all
 	client/python/check $(DEBUG)/quorate
@@ -205,7 +210,7 @@ simulation-short: build-all
 # make test-long
 
 LONG_TESTS := doc lint-features release-test fuzz-short wheel-test package-test archive-test traces-test import kubernetes completeness life hostile \
-	network-matrix simulation jepsen
+	gateway-long network-matrix simulation jepsen
 .PHONY: test-long $(LONG_TESTS) fuzz planted-bugs lies drills
 KEYS ?= 1000000
 SEED ?= 1
@@ -231,6 +236,9 @@ lint-features:
 
 release-test: setup-tests build-tools build-examples build-all
 	QUORATE_BIN=$(QUORATE) $(TEST) --test cluster -- --include-ignored
+
+gateway-long: setup-tests build-tools
+	tests/gateway/run $(QUORATE) --long
 
 fuzz-short: setup
 	tests/fuzz/run short
@@ -301,12 +309,15 @@ drills: build build-all
 
 # Measuring
 
-.PHONY: bench compare curves audit-figures sick-nodes
+.PHONY: bench compare compare-rekor curves audit-figures sick-nodes
 bench: setup
 	cargo bench --locked -p quorate-core -p quorate-ledger --benches
 
 compare: build-examples
 	tests/compare/run --quorate $(QUORATE)
+
+compare-rekor: build
+	tests/compare/rekor $(QUORATE)
 
 # Takes about twenty minutes; `tests/compare/curves --help` shows how to measure less or more.
 curves: build

@@ -85,8 +85,15 @@ func (o *outcome) mustNot(tool, what string, err error) {
 
 func main() {
 	flag.Parse()
+	if flag.NArg() == 3 && flag.Arg(0) == "fsck" {
+		if err := fsckRekor(flag.Arg(1), flag.Arg(2)); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
+		return
+	}
 	if flag.NArg() != 1 {
-		fmt.Fprintln(os.Stderr, "usage: conformance CASES.json")
+		fmt.Fprintln(os.Stderr, "usage: conformance (CASES.json | fsck REKOR_URL VERIFIER_KEY)")
 		os.Exit(2)
 	}
 	text, err := os.ReadFile(flag.Arg(0))

@@ -105,6 +105,15 @@ func fsckAltered(cases *Cases, origin, path string, verifier note.Verifier, alte
 	return runFsck(proxy.URL, cases.Ledger, origin, verifier)
 }
 
+// fsckRekor runs fsck on the Sigstore log that a gateway serves.
+func fsckRekor(gateway, key string) error {
+	verifier, err := note.NewVerifier(key)
+	if err != nil {
+		return err
+	}
+	return runFsck(gateway, "api/v2", verifier.Name(), verifier)
+}
+
 func runFsck(node, ledger, origin string, verifier note.Verifier) error {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()

@@ -124,7 +124,10 @@ impl Drop for Machine {
 }
 
 /// Pages whose blocks other tests run, and those tests.
-const RUN_ELSEWHERE: [(&str, &str); 6] = [
+const RUN_ELSEWHERE: [(&str, &str); 9] = [
+    ("docs/sigstore.md", "tests/gateway/test_server.py"),
+    ("docs/attestations.md", "tests/gateway/test_server.py"),
+    ("docs/http-api.md", "tests/gateway/test_server.py"),
     ("docs/notarizing.md", "tests/tests/notarizing.rs"),
     ("docs/operations/runbook/", "tests/tests/runbook.rs"),
     ("docs/benchmarking.md", "tests/tests/bench.rs"),

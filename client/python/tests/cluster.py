@@ -21,9 +21,9 @@ READY_WITHIN = 240
 
 
 def free_ports(count: int) -> list[int]:
-    """Find ports that nobody listens on, below those that the operating system takes for outgoing connections."""
+    """Find free ports below those of outgoing connections and of the suites that run at the same time."""
     found: list[int] = []
-    for port in random.sample(range(10_000, 30_000), 1_000):
+    for port in random.sample(range(4_000, 7_000), 1_000):
         with socket.socket() as tried, contextlib.suppress(OSError):
             tried.bind(("127.0.0.1", port))
             found.append(port)

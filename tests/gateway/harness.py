@@ -1,0 +1,139 @@
+"""Runs commands, clusters and gateways, and stops the processes that it started."""
+
+import itertools
+import json
+import os
+import shutil
+import socket
+import subprocess
+import time
+from pathlib import Path
+
+import pytest
+import requests
+
+ROOT = Path(__file__).resolve().parents[2]
+NUMBERS = itertools.count()
+
+
+def require(tool):
+    if not shutil.which(tool):
+        (pytest.fail if os.environ.get("QUORATE_NO_SKIP") else pytest.skip)(f"{tool} is not installed")
+    return tool
+
+
+def free_port():
+    """A port below the ephemeral range, so that no outgoing connection takes it before it is used."""
+    while True:
+        with socket.socket() as probe:
+            if probe.connect_ex(("127.0.0.1", port := 8000 + next(NUMBERS))) != 0:
+                return port
+
+
+def eventually(condition, seconds=60):
+    deadline = time.monotonic() + seconds
+    while True:
+        try:
+            if result := condition():
+                return result
+        except requests.ConnectionError:
+            if time.monotonic() > deadline:
+                raise
+        assert time.monotonic() < deadline, "the condition did not come true"
+        time.sleep(0.05)
+
+
+def http(method, url, **options):
+    with requests.Session() as session:
+        session.trust_env = False
+        return session.request(method, url, timeout=60, **options)
+
+
+class Shell:
+    def __init__(self, directory, home):
+        self.dir, self.processes = directory, []
+        self.env = {
+            "HOME": str(home),
+            "PATH": f"{Path(os.environ['QUORATE_BIN']).parent}:{os.environ['PATH']}",
+            "COSIGN_PASSWORD": "",
+            # A tool that falls back to a public service fails instead.
+            "HTTPS_PROXY": f"http://127.0.0.1:{free_port()}",
+            "NO_PROXY": "127.0.0.1,localhost",
+        }
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        for process in reversed(self.processes):
+            process.terminate()
+            process.communicate(timeout=60)
+
+    def run(self, command, code=0):
+        options = {"cwd": self.dir, "env": self.env, "input": "", "capture_output": True, "text": True}
+        ran = subprocess.run(["bash", "-ec", command], timeout=900, **options)
+        assert code in (None, ran.returncode), f"{command}: exit code {ran.returncode}\n{ran.stdout}{ran.stderr}"
+        return ran
+
+    def sh(self, command, code=0):
+        ran = self.run(command, code)
+        return ran.stdout + ran.stderr
+
+    def json(self, command, code=0):
+        return json.loads(self.run(f"{command} -o json", code).stdout)
+
+    def write(self, name, content):
+        (self.dir / name).write_bytes(content if isinstance(content, bytes) else json.dumps(content).encode())
+
+    def read(self, name):
+        return (self.dir / name).read_bytes()
+
+    def start(self, command):
+        """Starts a server. Its standard error is in the file `process.log`."""
+        log = self.dir / f"process-{next(NUMBERS)}.log"
+        with log.open("w") as errors:
+            streams = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": errors, "text": True}
+            process = subprocess.Popen(["bash", "-c", f"exec {command}"], cwd=self.dir, env=self.env, **streams)
+        process.log = log
+        self.processes.append(process)
+        return process
+
+    def gateway(self, options, port=0):
+        process = self.start(f"quorate gateway --listen 127.0.0.1:{port} {options}")
+        line = process.stdout.readline()
+        assert line.startswith("listening on"), process.log.read_text()
+        process.url = line.split()[-1]
+        return process
+
+
+class Cluster(Shell):
+    def __init__(self, directory, nodes=3):
+        super().__init__(directory, directory)
+        process = self.start(f"quorate dev --dir cluster --nodes {nodes} -o json")
+        text = "".join(itertools.takewhile(lambda line: line != "}\n", process.stdout))
+        assert text, process.log.read_text()
+        self.dev = json.loads(text + "}")
+
+
+class Workspace(Shell):
+    """An administrator's shell, whose default ledger is a new one."""
+
+    def __init__(self, cluster, directory):
+        super().__init__(directory, cluster.dir)
+        self.cluster, self.ledger = cluster, f"ledger-{next(NUMBERS)}"
+        self.sh(f"quorate ledger create {self.ledger}")
+        self.env["QUORATE_LEDGER"] = self.ledger
+
+    def principal(self, role, options=""):
+        """Adds a principal, and returns its name, which is also the file of its key."""
+        name = f"{role}-{next(NUMBERS)}"
+        self.sh(f"quorate access add {name} --role {role} --out {name} {options}")
+        return name
+
+    def registry(self):
+        address = f"127.0.0.1:{free_port()}"
+        storage = {"filesystem": {"rootdirectory": str(self.dir / "registry")}}
+        self.write("registry.yml", {"version": "0.1", "storage": storage, "http": {"addr": address}})
+        self.start(f"{require('docker-registry')} serve registry.yml >&2")
+        eventually(lambda: http("GET", f"http://{address}/v2/").ok)
+        return address

@@ -1,0 +1,142 @@
+"""The JSON API. The gateways run with an operator certificate, so any use of their own identity would show."""
+
+import pytest
+
+from harness import ROOT, http, require
+from signing import b64, sha256
+
+
+class Caller:
+    def __init__(self, work, gateway, role="notary", options=""):
+        self.gateway, self.base = gateway, f"{gateway.url}/v1/ledgers/{work.ledger}"
+        self.name = work.principal(role, options)
+        self.key = work.read(self.name).decode().strip()
+
+    def __call__(self, method, path, body=None, status=200, headers=None, **parameters):
+        headers = {"Authorization": f"Bearer {self.key}"} | (headers or {})
+        response = http(method, f"{self.base}/{path}", json=body, headers=headers, params=parameters)
+        assert response.status_code == status, response.text
+        return response.json() if "json" in response.headers["Content-Type"] else response.content
+
+    def pages(self, path, **parameters):
+        page = self("GET", path, **parameters)
+        yield from page["items"]
+        if page["next_cursor"]:
+            yield from self.pages(path, **parameters | {"cursor": page["next_cursor"]})
+
+
+@pytest.fixture
+def api(work):
+    return Caller(work, work.gateway("--api"))
+
+
+def test_keys_transactions_and_receipts(work, api):
+    first = api("PUT", "keys/a/b%20+%FF", {"value": {"base64": "/w=="}, "content_type": "image/png"})
+    item = api("GET", "keys/a%2Fb%20%2B%FF")
+    assert (item["key"], item["value"], item["content_type"]) == (
+        {"base64": b64(b"a/b +\xff")},
+        {"base64": "/w=="},
+        "image/png",
+    )
+
+    writes = [{"put": {"key": "new", "value": "é"}}, {"delete": item["key"]}]
+    body = {"writes": writes, "preconditions": [{"revision_equals": {"key": item["key"], "revision": "1"}}]}
+    index = api("POST", "transactions", body)["index"]
+    assert api("POST", "transactions", body, 409)["reason"] == "precondition_failed"
+    api("POST", "transactions", {"writes": writes[:1], "precondition": []}, 400)
+    assert api("GET", "keys/a/b%20+%FF", status=404)["reason"] == "deleted"
+    assert api("GET", "keys/a/b%20+%FF", at=first["index"])["value"] == item["value"]
+    assert [it["state"] for it in api.pages("history/a/b%20+%FF", limit=1)] == ["deleted", "written"]
+    transaction = api("GET", f"transactions/{index}")
+    assert (transaction["author"], transaction["writes"][0]["value"]) == (api.name, {"utf8": "é"})
+    work.write("receipt", api("GET", f"receipts/{index}"))
+    work.sh("quorate policy export >policy; quorate verify --receipt receipt --policy policy")
+
+
+def test_scans_are_paged_as_of_one_index(api):
+    keys = ["k" * 1024, "k" * 1023 + "l", *(f"k{number}" for number in range(5))]
+    api("POST", "transactions", {"writes": [{"put": {"key": key, "value": ""}} for key in [*keys, "j", "l"]]})
+    api("DELETE", f"keys/{keys.pop()}")
+    for reverse in [False, True]:
+        pages = api.pages("keys", prefix="k", limit=1, reverse=str(reverse).lower())
+        found = [next(pages)]
+        api("PUT", "keys/k2-later", {"value": ""})
+        assert [it["key"]["utf8"] for it in [*found, *pages]] == sorted(keys, reverse=reverse)
+        api("DELETE", "keys/k2-later")
+
+
+def test_the_largest_value(api):
+    value = {"base64": b64(b"\xff" * (4 << 20))}
+    api(
+        "POST", "transactions", {"writes": [{"put": {"key": "a", "value": value}}, {"put": {"key": "b", "value": "b"}}]}
+    )
+    assert [it["value"] for it in api.pages("keys")] == [value, {"utf8": "b"}]
+    assert "4194304" in api("PUT", "keys/a", {"value": "x" * ((4 << 20) + 1)}, 400)["detail"]
+
+
+def test_a_retry_at_another_gateway_writes_once(work, api):
+    once, twice = {"Idempotency-Key": "one"}, {"Idempotency-Key": "two"}
+    artifacts = {"artifacts": [{"id": "pkg:pypi/demo@1"}, {"id": f"sha256:{sha256(b'')}"}]}
+    first, recorded = (
+        api("PUT", "keys/k", {"value": "v"}, headers=once),
+        api("POST", "notarize", artifacts, headers=twice),
+    )
+    api.base = api.base.replace(api.gateway.url, work.gateway("--api").url)
+    again = api("PUT", "keys/k", {"value": "v"}, headers=once)
+    assert (again["index"], again["revisions"], again["replayed"]) == (first["index"], ["1"], True)
+    assert api("PUT", "keys/k", {"value": "w"}, 409, once)["reason"] == "idempotency_key_reused"
+    assert api("POST", "notarize", artifacts, headers=twice)["artifacts"] == recorded["artifacts"]
+
+
+def test_verdicts(work, api):
+    work.write("app", b"app")
+    app = {"artifacts": [{"id": f"sha256:{sha256(b'app').upper()}", "name": "app"}]}
+    assert api("POST", "authenticate", app)["verdict"] == "unknown"
+    api("POST", "notarize", app | {"metadata": {"purl": "pkg:pypi/app@1"}})
+    work.sh(f"quorate authenticate app --author {api.name}")
+    assert [api("POST", "authenticate", app | {"author": name})["passed"] for name in [api.name, ""]] == [True, False]
+    api("POST", "untrust", {"artifacts": [{"id": "pkg:pypi/App@1.0"}]})
+    assert api("POST", "authenticate", app)["verdict"] == "untrusted"
+    assert "still untrusted" in api("POST", "notarize", app)["warnings"][0]
+    for operation in ["notarize", "untrust"]:
+        api("POST", operation, {"artifacts": app["artifacts"] * 500, "signer": "x" * 1000}, 413)
+    most = {"artifacts": [{"id": f"sha256:{number:064x}"} for number in range(500)], "signer": "x" * 800}
+    assert len({it["index"] for it in api("POST", "notarize", most)["artifacts"]}) == 1
+    for name in [str(work.dir / "app"), "dir://.", "sbom://app"]:
+        api("POST", "authenticate", {"artifacts": [{"id": name}]}, 400)
+
+
+def test_callers_get_exactly_their_own_rights(work, api):
+    reader, signer = Caller(work, api.gateway, "reader"), Caller(work, api.gateway, options="--sign")
+    api("PUT", "keys/k", {"value": "v"})
+    reader("GET", "keys/k")
+    assert reader("PUT", "keys/k", {"value": "w"}, 403)["reason"] == "not_permitted"
+    assert signer("GET", "keys/k", status=403)["reason"] == "signing_key"
+    for header in [None, "", "Bearer", f"Basic {api.key}", f"Bearer {api.key}0", f"Bearer {signer.key[:84]}"]:
+        assert api.key not in str(api("GET", "keys/k", status=401, headers={"Authorization": header}))
+    work.sh(f"quorate access revoke {reader.name} --all")
+    reader("GET", "keys/k", status=401)
+
+    metrics = http("GET", f"{api.gateway.url}/metrics").text
+    assert 'quorate_gateway_requests_total{interface="api",code="403"} 2' in metrics
+    assert "quorate_key_" not in metrics + api.gateway.log.read_text()
+    work.sh(f"grep -rqsF {api.key[12:]} {work.cluster.dev['trust_dir']}", 1)
+
+
+def test_java(work, api):
+    work.write("app", b"app")
+    program = f"{require('java')} {ROOT}/examples/Notarize.java"
+    assert '"passed":true' in work.sh(f"QUORATE_API_KEY={api.key} {program} {api.base} app")
+    work.sh(f"quorate authenticate app --author {api.name}")
+
+
+def test_schemathesis_finds_nothing(work, api, pytestconfig):
+    work.sh(f"quorate access grant {api.name} --role notary --ledger default")
+    work.sh(f"quorate sigstore --log default create --url {api.gateway.url} --out log")
+    run = f"schemathesis run {api.gateway.url}/v1/openapi.yaml --header 'Authorization: Bearer {api.key}'"
+    run += " --checks all --seed 1 --suppress-health-check all"
+    work.sh(f"{run} --phases examples,coverage")
+    if pytestconfig.option.long:
+        # Random ledgers do not exist, so most requests would end with status 404.
+        work.write("schemathesis.toml", b'parameters."path.ledger" = "default"')
+        work.sh(f"{run} --phases fuzzing,stateful --max-examples 200")
