@@ -27,6 +27,14 @@ def test_nothing_is_served_unless_it_is_configured(work):
         assert flag in http("GET", f"{url}/{path}").json()["detail"]
 
 
+def test_readiness_needs_a_working_connection(work):
+    work.sh("quorate init --name other.example --node 1=127.0.0.1 --out other")
+    url = work.gateway("--api --cacert other/client/authority.crt").url
+    eventually(lambda: "certificate" in http("GET", f"{url}/readyz").text)
+    url = work.gateway("--api").url
+    eventually(lambda: http("GET", f"{url}/readyz"))
+
+
 def test_limits(work):
     gateway = work.gateway("--api --max-body-bytes 100 --request-timeout 1s")
     for body in [b"x" * 101, b"x" * (8 << 20), iter([b"x" * 60] * 2)]:

@@ -13,8 +13,6 @@ pub struct Config {
     pub listen: SocketAddr,
     /// Without these, the gateway serves plain HTTP.
     pub tls: Option<TlsFiles>,
-    /// The cluster's endpoints, of which one must be reachable for the gateway to be ready.
-    pub endpoints: Vec<String>,
     /// Enables the JSON API.
     pub api: bool,
     /// Enables the console.

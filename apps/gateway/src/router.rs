@@ -10,7 +10,7 @@ use http_body_util::{BodyExt as _, Full};
 use hyper::StatusCode;
 use hyper::body::{Body as _, Incoming};
 use hyper::header::EXPECT;
-use quorate_client::ClientBuilder;
+use quorate_client::{Client, ClientBuilder};
 use quorate_net::tls::ConnectionInfo;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
@@ -34,6 +34,7 @@ pub(crate) struct Router {
     pub(crate) rekor: Option<Rekor>,
     pub(crate) api: Option<Api>,
     console: Option<Arc<Server<Public>>>,
+    pub(crate) anonymous: Client,
     pub(crate) telemetry: Telemetry,
     /// Why the gateway is not ready.
     pub(crate) unready: watch::Sender<Option<String>>,
@@ -55,12 +56,13 @@ impl Router {
     ) -> Result<Self, quorate_client::Error> {
         let anonymous = own.clone().anonymous();
         let guard = Guard { hosts: config.hosts.clone(), origins: config.allow_origins.clone() };
-        let public = Public::new(&anonymous.clone().build()?);
+        let public = anonymous.clone().build()?;
         let own = own.build()?;
         Ok(Self {
             rekor: config.log.clone().map(|log| Rekor::new(own.ledger(log.ledger), log.key)),
             api: config.api.then(|| Api::new(anonymous, config.hosts.clone())),
-            console: config.console.then(|| Server::new(public, guard)),
+            console: config.console.then(|| Server::new(Public::new(&public), guard)),
+            anonymous: public,
             telemetry,
             unready: watch::Sender::new(Some("the gateway is starting".to_owned())),
             warn,

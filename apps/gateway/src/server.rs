@@ -3,13 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::StreamExt as _;
-use futures::stream::FuturesUnordered;
 use hyper::StatusCode;
 use quorate_client::ClientBuilder;
 use quorate_net::http::{Deadlines, serve_with};
 use quorate_net::tls::{self, ListenError, Listener, Security, TlsError};
-use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
 use crate::certificate::Certificate;
@@ -89,7 +86,7 @@ impl Gateway {
         let stopping = async {
             tokio::select! {
                 () = stop => {}
-                () = watch_cluster(&router, &config.endpoints) => {}
+                () = watch_cluster(&router) => {}
                 () = maintain(&router, certificate) => {}
             }
             router.unready.send_replace(Some("the gateway is stopping".to_owned()));
@@ -110,12 +107,10 @@ impl Gateway {
     }
 }
 
-async fn watch_cluster(router: &Router, endpoints: &[String]) {
+async fn watch_cluster(router: &Router) {
     loop {
-        let problem = timeout(CHECK_TIMEOUT, check_cluster(router, endpoints))
-            .await
-            .unwrap_or_else(|_| Err(unreachable()))
-            .err();
+        let problem =
+            timeout(CHECK_TIMEOUT, check_cluster(router)).await.unwrap_or_else(|_| Err(unreachable())).err();
         if problem.as_ref().is_some_and(Problem::is_unverified) {
             router.telemetry.verification_failure();
         }
@@ -130,24 +125,12 @@ async fn watch_cluster(router: &Router, endpoints: &[String]) {
     }
 }
 
-async fn check_cluster(router: &Router, endpoints: &[String]) -> Result<(), Problem> {
+async fn check_cluster(router: &Router) -> Result<(), Problem> {
     if let Some(rekor) = &router.rekor {
         router.telemetry.log_size(rekor.sequencer().await?.checkpoint().await?.checkpoint().size.get());
         return Ok(());
     }
-    // Without a log, the gateway needs no identity, so the cluster may refuse every call that it makes for itself.
-    let mut attempts = FuturesUnordered::new();
-    for endpoint in endpoints {
-        attempts.push(TcpStream::connect(
-            endpoint.rsplit("://").next().unwrap_or_default().trim_end_matches('/'),
-        ));
-    }
-    while let Some(attempt) = attempts.next().await {
-        if attempt.is_ok() {
-            return Ok(());
-        }
-    }
-    Err(unreachable())
+    Ok(router.anonymous.ping().await?)
 }
 
 fn unreachable() -> Problem {

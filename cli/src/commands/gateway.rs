@@ -112,7 +112,6 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             .clone()
             .zip(args.tls_key.clone())
             .map(|(certificate, key)| TlsFiles { certificate, key }),
-        endpoints: settings.endpoints.clone(),
         api: args.api,
         console: args.console,
         log: args.sigstore_key.as_deref().map(|path| log_config(args.log.ledger(), path)).transpose()?,

@@ -17,7 +17,7 @@ use crate::clock::{self, Deadline};
 use crate::error::{Distrust, Error, Outcome};
 use crate::options::ReadOptions;
 use crate::random;
-use crate::transport::{Replica, Rpc as _};
+use crate::transport::{HealthCheck, Replica, Rpc as _};
 
 pub use quorate_proto::v1::{
     ErasureStatus, LedgerStatus, Member, RefusedPeer, SnapshotTransfer, StatusResponse as Status,
@@ -141,6 +141,22 @@ impl Client {
     /// and dashboards.
     pub async fn status(&self) -> Vec<(String, Result<Status, Error>)> {
         self.status_of(self.shared.replicas.all()).await
+    }
+
+    /// Checks that at least one known replica says that it is ready. This needs no permission, is not retried and is not proven.
+    ///
+    /// # Errors
+    /// The failure of the last replica, usually [`Error::Unavailable`].
+    pub async fn ping(&self) -> Result<(), Error> {
+        let (replicas, timeout) = (self.shared.replicas.all(), self.shared.settings.timeout.min(ANSWER));
+        // All are awaited, because a node closes the connection of an unauthenticated client that abandons calls.
+        let results = join_all(replicas.iter().map(|replica| HealthCheck.send(replica, timeout))).await;
+        results
+            .into_iter()
+            .reduce(Result::or)
+            .transpose()
+            .map(drop)
+            .map_err(|failure| failure.into_error(1, Outcome::NotDone))
     }
 
     pub(super) async fn status_of(

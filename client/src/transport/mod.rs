@@ -15,5 +15,5 @@ mod tls;
 pub(crate) use connect::{Connector, Dialling, EndpointAddress};
 pub(crate) use failure::Failure;
 pub(crate) use replica::Replica;
-pub(crate) use rpc::{EntryStream, FeedStream, Route, Rpc, StreamableCommit};
+pub(crate) use rpc::{EntryStream, FeedStream, HealthCheck, Route, Rpc, StreamableCommit};
 pub(crate) use tls::{Identity, TlsFiles, client_tls};

@@ -26,6 +26,7 @@ pub(crate) struct Replica {
     /// Whether it last showed a certificate of another authority.
     is_of_other_authority: Arc<AtomicBool>,
     answers: AtomicUsize,
+    pub(super) channel: Channel,
     client: LedgerClient<Channel>,
     admin: AdminClient<Channel>,
     commits: CommitSender,
@@ -37,7 +38,7 @@ impl Replica {
         let is_of_other_authority = Arc::default();
         let channel = address.channel(dialling, Arc::clone(&is_of_other_authority))?;
         let admin = AdminClient::new(channel.clone());
-        let client = LedgerClient::new(channel)
+        let client = LedgerClient::new(channel.clone())
             .max_decoding_message_size(MAX_ANSWER)
             .max_encoding_message_size(MAX_REQUEST);
         Ok(Self {
@@ -47,6 +48,7 @@ impl Replica {
             has_left: AtomicBool::new(false),
             is_of_other_authority,
             answers: AtomicUsize::new(0),
+            channel,
             client,
             admin,
         })

@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use futures::stream::BoxStream;
 use futures::{FutureExt as _, StreamExt as _};
+use quorate_proto::codec::SizedCodec;
 use quorate_proto::v1;
+use tonic::codegen::http::uri::PathAndQuery;
 use tonic::{Request, Status};
 
 use super::Replica;
@@ -197,6 +199,33 @@ macro_rules! streams {
 streams! {
     ListTransactionsRequest => list_transactions -> EntryStream;
     SubscribeRequest [min_cosigners] => subscribe -> FeedStream;
+}
+
+/// The standard gRPC health check. It fails unless the replica is ready.
+#[derive(Clone)]
+pub(crate) struct HealthCheck;
+
+impl Rpc for HealthCheck {
+    type Response = ();
+
+    const ROUTE: Route = Route::Any;
+
+    fn send(self, replica: &Replica, timeout: Duration) -> impl Future<Output = Result<(), Failure>> {
+        const SERVING: i32 = 1;
+        let check = async {
+            let mut grpc = tonic::client::Grpc::new(replica.channel.clone());
+            grpc.ready().await.map_err(|error| Status::from_error(error.into()))?;
+            // The request is empty and the response has one integer, so neither needs a generated type.
+            let path = PathAndQuery::from_static("/grpc.health.v1.Health/Check");
+            let response = grpc.unary(Request::new(()), path, SizedCodec::<(), i32>::default()).await?;
+            if *response.get_ref() == SERVING {
+                Ok(response.map(drop))
+            } else {
+                Err(Status::unavailable("it is not ready"))
+            }
+        };
+        within(replica, timeout, check).boxed()
+    }
 }
 
 /// Waits for an answer, but not longer. The server's own notice of the same deadline may come first.

@@ -48,7 +48,6 @@ impl DevGateway {
         let config = Config {
             listen,
             tls: None,
-            endpoints: endpoints.to_vec(),
             api: true,
             console: quorate_gateway::console::IS_BUILT,
             log,

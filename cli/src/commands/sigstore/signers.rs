@@ -86,6 +86,9 @@ pub(super) async fn retrust(log: &Log, args: &SignerArgs, output: Output) -> Res
 }
 
 pub(super) fn show(signers: &Signers, output: Output) -> Result<Exit, CliError> {
+    if signers.rules().is_empty() {
+        output.hint("no signer is registered, so the log accepts nothing; `quorate sigstore allow` adds one");
+    }
     let registered: Vec<_> = signers
         .rules()
         .iter()
