@@ -61,7 +61,7 @@ impl Kubernetes {
         }
     }
 
-    fn api<K: Object>(&self) -> Api<K> {
+    pub(crate) fn api<K: Object>(&self) -> Api<K> {
         Api::namespaced(self.client.clone(), &self.namespace)
     }
 
