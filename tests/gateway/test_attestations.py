@@ -41,6 +41,7 @@ def test_documents_come_back_byte_for_byte(work, log):
 def test_signatures_accumulate_and_a_deletion_is_reported(work):
     first, second = (Key(work, name).envelope(statement(b"app")) for name in ["first", "second"])
     work.write("both.json", first | {"signatures": first["signatures"] + second["signatures"]})
+    work.sh("quorate sigstore create --url http://127.0.0.1 --out log")
     as_job = f"--api-key-file {work.principal('notary')}"
     assert "not allowed" in work.sh(f"quorate attest both.json {as_job}", 2)
     work.sh(f"quorate attest both.json --key first.pub {as_job}; quorate attest both.json --key second.pub")

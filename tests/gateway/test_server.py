@@ -87,10 +87,12 @@ def test_an_open_cluster_that_lies_and_then_fails(tmp_path):
         assert "quorate_gateway_verification_failures_total 1" in http("GET", f"{deceived.url}/metrics").text
 
         request = Key(cluster, "me").request(b"app")
+        assert [it["name"] for it in cluster.json("quorate ledger list")["ledgers"]] == ["default"]
+        cluster.sh("quorate sigstore create --url http://127.0.0.1 --out log")
         cluster.sh("quorate sigstore allow me --key me.pub")
         os.kill(node["pid"], signal.SIGSTOP)
         try:
-            url = cluster.gateway("--api --sigstore-key cluster/dev-log/log.key --timeout 1s").url
+            url = cluster.gateway("--api --sigstore-key log/log.key --timeout 1s").url
             assert [http("GET", f"{url}/{it}").status_code for it in ["livez", "readyz", path]] == [200, 503, 503]
             assert http("POST", f"{url}/api/v2/log/entries", json=request).status_code == 503
         finally:

@@ -38,6 +38,8 @@ pub struct TlsFiles {
 pub struct LogConfig {
     pub ledger: String,
     pub key: SecretKey,
+    /// Whether the gateway needs the log to start and to be ready. Otherwise, the log may be created later.
+    pub required: bool,
 }
 
 /// Limits on size, rate and time.

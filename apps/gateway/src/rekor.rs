@@ -2,10 +2,11 @@
 
 use hyper::header::{CACHE_CONTROL, HeaderValue};
 use hyper::{Method, StatusCode};
-use quorate_client::Ledger;
-use quorate_sigstore::{Error, Log, SecretKey, Sequencer, Submission};
+use quorate_client::{Client, Ledger};
+use quorate_sigstore::{Error, Log, Sequencer, Submission};
 use tokio::sync::OnceCell;
 
+use crate::config::LogConfig;
 use crate::message::{Request, Response, TEXT, json, response};
 use crate::problem::Problem;
 
@@ -14,7 +15,7 @@ const INLINE_BYTES: usize = 16 << 10;
 
 pub(crate) struct Rekor {
     ledger: Ledger,
-    key: SecretKey,
+    pub(crate) config: LogConfig,
     /// Started on first use, so that a gateway can start while the cluster is down.
     sequencer: OnceCell<Sequencer>,
 }
@@ -22,12 +23,13 @@ pub(crate) struct Rekor {
 impl Rekor {
     pub(crate) const PREFIX: &str = "/api/v2/";
 
-    pub(crate) fn new(ledger: Ledger, key: SecretKey) -> Self {
-        Self { ledger, key, sequencer: OnceCell::new() }
+    pub(crate) fn new(client: &Client, config: LogConfig) -> Self {
+        Self { ledger: client.ledger(&config.ledger), config, sequencer: OnceCell::new() }
     }
 
     pub(crate) async fn sequencer(&self) -> Result<&Sequencer, Error> {
-        let start = || async { Sequencer::start(Log::open(self.ledger.clone()).await?, self.key.clone()) };
+        let start =
+            || async { Sequencer::start(Log::open(self.ledger.clone()).await?, self.config.key.clone()) };
         self.sequencer.get_or_try_init(start).await
     }
 

@@ -31,7 +31,7 @@ type Response = hyper::Response<Full<Bytes>>;
 pub(crate) type Warn = Box<dyn Fn(&str) + Send + Sync>;
 
 pub(crate) struct Router {
-    pub(crate) rekor: Option<Rekor>,
+    rekor: Option<Rekor>,
     pub(crate) api: Option<Api>,
     console: Option<Arc<Server<Public>>>,
     pub(crate) anonymous: Client,
@@ -59,7 +59,7 @@ impl Router {
         let public = anonymous.clone().build()?;
         let own = own.build()?;
         Ok(Self {
-            rekor: config.log.clone().map(|log| Rekor::new(own.ledger(log.ledger), log.key)),
+            rekor: config.log.clone().map(|log| Rekor::new(&own, log)),
             api: config.api.then(|| Api::new(anonymous, config.hosts.clone())),
             console: config.console.then(|| Server::new(Public::new(&public), guard)),
             anonymous: public,
@@ -108,6 +108,10 @@ impl Router {
         if problem.is_server_error() && self.warnings.check().is_ok() {
             (self.warn)(&problem.detail);
         }
+    }
+
+    pub(crate) fn required_log(&self) -> Option<&Rekor> {
+        self.rekor.as_ref().filter(|rekor| rekor.config.required)
     }
 
     pub(crate) fn upkeep(&self) {

@@ -58,7 +58,7 @@ impl Gateway {
     ) -> Result<Self, GatewayError> {
         let certificate = config.tls.clone().map(Certificate::load).transpose()?;
         let router = Arc::new(Router::new(client, &config, Telemetry::new()?, Box::new(warn))?);
-        if let Some(rekor) = &router.rekor
+        if let Some(rekor) = router.required_log()
             && let Ok(Err(error)) = timeout(CHECK_TIMEOUT, rekor.sequencer()).await
             && !matches!(error, quorate_sigstore::Error::Client(quorate_client::Error::Unavailable { .. }))
         {
@@ -126,7 +126,7 @@ async fn watch_cluster(router: &Router) {
 }
 
 async fn check_cluster(router: &Router) -> Result<(), Problem> {
-    if let Some(rekor) = &router.rekor {
+    if let Some(rekor) = router.required_log() {
         router.telemetry.log_size(rekor.sequencer().await?.checkpoint().await?.checkpoint().size.get());
         return Ok(());
     }

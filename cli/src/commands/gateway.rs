@@ -142,6 +142,7 @@ pub(super) fn log_config(ledger: &str, key: &Path) -> Result<LogConfig, CliError
     let parsed = SecretKey::from_pem(&read_secret(key).map_err(CliError::other)?);
     Ok(LogConfig {
         ledger: ledger.to_owned(),
+        required: true,
         key: parsed.map_err(|error| CliError::other(format!("{}: {error}", key.display())))?,
     })
 }

@@ -120,7 +120,6 @@ impl Folder {
         };
         let making = self.path.join(MAKING);
         provision(&plan, &making, clock::now()).map_err(CliError::other)?;
-        fs::create_dir(making.join(SIGSTORE)).map_err(CliError::io("create", making.join(SIGSTORE)))?;
         let entries = fs::read_dir(&making).map_err(CliError::io("list", &making))?;
         for entry in entries {
             let entry = entry.map_err(CliError::io("list", &making))?;

@@ -4,22 +4,23 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::Path;
 
 use quorate_client::ClientBuilder;
-use quorate_gateway::{Config, Gateway, Limits};
-use quorate_sigstore::{Log, Setup};
+use quorate_client::files::{create_directory, write_secret};
+use quorate_gateway::{Config, Gateway, Limits, LogConfig};
+use quorate_sigstore::{Log, SecretKey, Setup};
 use serde::Serialize;
 
 use crate::commands::gateway::log_config;
 use crate::error::CliError;
 use crate::output::{Output, text};
 
-/// The directory of the Sigstore log's files. Clusters of earlier releases lack it, and no ledger is added to them.
+/// The directory of the Sigstore log's files.
 /// `--fresh` deletes it, so its name differs from the one that the manual uses for a real log.
 pub(super) const SIGSTORE: &str = "dev-log";
 
 #[derive(Debug, Serialize)]
 pub(super) struct DevGateway {
     pub(super) url: String,
-    sigstore_dir: Option<String>,
+    sigstore_dir: String,
 }
 
 impl DevGateway {
@@ -37,14 +38,14 @@ impl DevGateway {
         let listen = TcpListener::bind(candidates.as_slice())
             .and_then(|it| it.local_addr())
             .map_err(CliError::other)?;
-        let (url, directory) =
-            (format!("http://{listen}"), Some(folder.join(SIGSTORE)).filter(|it| it.exists()));
-        let mut log = None;
-        if let Some(directory) = &directory {
-            let setup = Setup { url: url.clone(), directory: directory.clone(), ..Setup::default() };
-            setup.run(&client.clone().build()?, Log::DEFAULT_LEDGER).await?;
-            log = Some(log_config(Log::DEFAULT_LEDGER, &directory.join(Setup::KEY))?);
+        let directory = folder.join(SIGSTORE);
+        let key = directory.join(Setup::KEY);
+        if !key.exists() {
+            create_directory(&directory)?;
+            write_secret(&key, SecretKey::generate_pem().map_err(CliError::other)?.as_bytes())?;
         }
+        // Scripts rely on which ledgers a new cluster has, so the user creates the log. That reuses this key.
+        let log = Some(LogConfig { required: false, ..log_config(Log::DEFAULT_LEDGER, &key)? });
         let config = Config {
             listen,
             tls: None,
@@ -57,21 +58,24 @@ impl DevGateway {
         };
         let gateway =
             Gateway::bind(client, config, move |message| output.warn(&format!("gateway: {message}"))).await?;
+        let url = gateway.url();
         tokio::spawn(gateway.serve(std::future::pending()));
-        Ok(Self { url, sigstore_dir: directory.map(|it| it.display().to_string()) })
+        Ok(Self { url, sigstore_dir: directory.display().to_string() })
     }
 
     pub(super) fn examples(&self) -> String {
-        let mut text =
-            format!("Through the gateway:\n\n  curl {}/v1/ledgers/default/keys/greeting\n", self.url);
-        if let Some(directory) = &self.sigstore_dir {
-            let [config, root] = [Setup::SIGNING_CONFIG, Setup::TRUSTED_ROOT]
-                .map(|name| text::shell_word(&format!("{directory}/{name}")));
-            text += &format!(
-                "  quorate sigstore allow me --key cosign.pub\n  cosign sign-blob FILE --key cosign.key --bundle FILE.sigstore.json \\\n    \
-                 --signing-config {config} \\\n    --trusted-root {root}\n"
-            );
-        }
-        text + "\n"
+        let (url, directory) = (&self.url, text::shell_word(&self.sigstore_dir));
+        format!(
+            r"Through the gateway:
+
+  curl {url}/v1/ledgers/default/keys/greeting
+  quorate sigstore create --url {url} --out {directory}
+  quorate sigstore allow me --key cosign.pub
+  cosign sign-blob FILE --key cosign.key --bundle FILE.sigstore.json \
+    --signing-config {directory}/signing_config.json \
+    --trusted-root {directory}/trusted_root.json
+
+"
+        )
     }
 }
