@@ -7,7 +7,7 @@
 //! |---|---|
 //! | create a log, manage its signers, search it, read its tiles | [`Log`] |
 //! | append entries | [`Sequencer`] |
-//! | check artifacts against bundles | [`Log::verify_bundle`], [`authenticate`] |
+//! | check artifacts against bundles | [`Log::verify_bundle`], [`authenticate()`] |
 //! | store and list attestations | [`Attestations`] |
 //! | recompute a log and its index | [`Replay`] |
 
