@@ -114,9 +114,8 @@ async fn watch(
         contexts_file().ok().map(|path| write_context(&path, folder.path(), &document)).transpose()?;
     document.tell_context(written, &program);
     // The cluster is of use without the gateway and the console.
-    let gateway = async {
-        DevGateway::start(operator_client(&document)?, &document.endpoints, folder.path(), output).await
-    };
+    let gateway =
+        async { DevGateway::start(operator_client(&document)?, &document.endpoints, folder.path()).await };
     document.gateway = gateway.await.inspect_err(|error| output.warn(&format!("no gateway: {error}"))).ok();
     if quorate_gateway::console::IS_BUILT {
         let served = serve_console(&document).await;

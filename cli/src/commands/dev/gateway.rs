@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use crate::commands::gateway::log_config;
 use crate::error::CliError;
-use crate::output::{Output, text};
+use crate::output::text;
 
 /// The directory of the Sigstore log's files.
 /// `--fresh` deletes it, so its name differs from the one that the manual uses for a real log.
@@ -29,7 +29,6 @@ impl DevGateway {
         client: ClientBuilder,
         endpoints: &[String],
         folder: &Path,
-        output: Output,
     ) -> Result<Self, CliError> {
         let preferred =
             endpoints.first().and_then(|it| it.rsplit(':').next()?.parse::<u16>().ok()?.checked_add(3));
@@ -56,8 +55,8 @@ impl DevGateway {
             allow_origins: Vec::new(),
             limits: Limits::DEFAULT,
         };
-        let gateway =
-            Gateway::bind(client, config, move |message| output.warn(&format!("gateway: {message}"))).await?;
+        // Its warnings name endpoints, which scripts extract from the output of `dev`. Callers get their errors in the responses.
+        let gateway = Gateway::bind(client, config, |_| ()).await?;
         let url = gateway.url();
         tokio::spawn(gateway.serve(std::future::pending()));
         Ok(Self { url, sigstore_dir: directory.display().to_string() })
