@@ -257,6 +257,9 @@ test('the keyboard is enough', () =>
     const keys = async (...all: string[]) => {
       for (const key of all) await page.keyboard.press(key)
     }
+    // Playwright starts to intercept file choosers in the background, and on a busy page a key press can overtake that.
+    // The evaluations in `leaving` queue behind it.
+    page.on('filechooser', () => {})
     await leaving(page, () => keys('Tab', 'Enter'))
     assert.equal(await text(page, ':focus'), 'Check an artifact')
     const [chooser] = await Promise.all([page.waitForEvent('filechooser'), keys('Tab', 'Space')])
