@@ -108,8 +108,9 @@ async fn whatever_a_witness_answers_the_cluster_goes_on_and_says_what_is_wrong()
         let before = named();
         put(&plain, "other", "for those who ask no witness").await.unwrap();
         wait_until(&format!("{behaviour:?} is counted as {result}"), || named() > before);
-        naive.behaves(Behaviour::Honest);
+        // Counted first: there is only one new checkpoint, and an honest witness can cosign it at once.
         let before = accepted();
+        naive.behaves(Behaviour::Honest);
         wait_until(&format!("it cosigns again after {behaviour:?}"), || accepted() > before);
     }
     naive.behaves(Behaviour::Refuses(404, "no such log"));
