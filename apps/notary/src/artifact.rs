@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use quorate_core::hash::Hash;
+use quorate_core::hash::{Hash, sha256};
 
 use crate::identity::Identity;
 use crate::package::Package;
 
 /// The metadata that holds the package URL of a component that is identified by its SHA-256.
 pub(crate) const PURL: &str = "purl";
+const SUBJECT: &[u8] = b"quorate subject v1\n";
 
 /// The type of an artifact, which determines what is hashed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,7 +26,7 @@ pub enum Kind {
     Image,
     /// A package that was named by its URL.
     Package,
-    /// A package or a file that an SBOM lists.
+    /// A package or a file that an SBOM or a package repository lists.
     Component,
 }
 
@@ -96,6 +97,16 @@ impl Artifact {
         Self { aliases: vec![Identity::Package(package)], ..artifact }
     }
 
+    /// Stands for what an SBOM describes. Its key never has a record, so only its aliases count.
+    pub fn sbom_subject(sbom: &str) -> Self {
+        Self::new(format!("the subject of {sbom}"), Kind::Component, sha256(&[SUBJECT]))
+    }
+
+    /// Whether [`Artifact::sbom_subject`] created it.
+    pub fn is_sbom_subject(&self) -> bool {
+        self.sha256 == sha256(&[SUBJECT])
+    }
+
     /// The identity that [`Artifact::sha256`] is the key of.
     pub fn identity(&self) -> Identity {
         let package = self.aliases.iter().find(|alias| alias.key() == Some(self.sha256));
@@ -105,6 +116,15 @@ impl Artifact {
     /// The digests by which a signature can cover the whole artifact: its own and, for an image, those of its manifests and indexes.
     pub fn content_digests(&self) -> impl Iterator<Item = Hash> {
         std::iter::once(self.sha256).chain(self.manifests.iter().copied())
+    }
+
+    /// The hex digests under which attestations of the artifact are stored: its content digests, and the id of a commit.
+    pub fn subject_digests(&self) -> Vec<String> {
+        let commits = self.aliases.iter().filter_map(|alias| match alias {
+            Identity::Commit(id) => Some(id.clone()),
+            _ => None,
+        });
+        self.content_digests().map(|digest| digest.to_string()).chain(commits).collect()
     }
 
     /// The aliases that name the artifact itself, and that the ledger may therefore remember. The other hashes of a component can

@@ -28,6 +28,14 @@ pub enum Error {
     /// A container image could not be read.
     #[error(transparent)]
     Image(#[from] ImageError),
+    /// The metadata of a package repository cannot be read.
+    #[error("{file}: {problem}")]
+    Repository {
+        /// The path, or the URL without its credentials.
+        file: String,
+        /// What is wrong with it.
+        problem: String,
+    },
     /// The signature of a transaction could not be verified.
     #[error(transparent)]
     Authorship(#[from] AuthorshipError),

@@ -16,6 +16,7 @@
 //! |---|---|
 //! | `client` | [`Notary`], and the [`Source`]s for files, directories, git repositories and lists of hashes |
 //! | `images` | container images as a source; implies `client` |
+//! | `repositories` | the packages of apt and yum repositories as a source; implies `images` |
 //! | `sbom` | the parsers for CycloneDX and SPDX, which perform no I/O either |
 //!
 //! Input that needs a disabled feature is an error; it is never skipped.
@@ -50,16 +51,19 @@ pub use package::Package;
 pub use record::{Record, Size, Status};
 #[cfg(feature = "sbom")]
 pub use sbom::{Sbom, SbomError};
+#[cfg(feature = "repositories")]
+pub use source::RepositoryPlace;
 #[cfg(feature = "images")]
-pub use source::ImagePlace;
+pub use source::{ImagePlace, Layers, PullSecret, RegistryImage};
 pub use verdict::{Outcome, Verdict};
 #[cfg(feature = "client")]
 pub use {
     error::{Error, GitError, ImageError, SourceError},
     notary::{
-        Assessment, Authentication, Claim, Endorsement, Filter, Finding, Inspection, ListedRecord, Migration,
-        NotarizeOptions, Notary, Recorded, Records, Requirements, RetrustPolicy, StoredFile, receipt_file,
+        Assessment, Authentication, Background, Claim, Endorsement, Filter, Finding, Inspection,
+        ListedRecord, Migration, NotarizeOptions, Notary, Recorded, Records, Requirements, RetrustPolicy,
+        Review, StoredFile, TrustedRecord, receipt_file,
     },
     observer::{Notice, Observer, Skipped, Stage},
-    source::{Artifacts, Source, Unchecked},
+    source::{Artifacts, ParsedSbom, Source, Unchecked, parse_sbom},
 };

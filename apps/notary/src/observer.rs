@@ -56,6 +56,8 @@ pub enum Notice {
     Skipped(Skipped),
     /// The SBOM that is being attached has no components.
     EmptySbom(PathBuf),
+    /// The `Release` file of an apt repository lists an index in this directory, but the repository does not have it.
+    MissingIndex(String),
     /// This many components were not notarized because they have a record already, or are untrusted.
     ComponentsKept(usize),
     /// One of the components that were kept is not trusted.

@@ -44,6 +44,8 @@ pub struct Attestation {
     pub signers: Vec<Signer>,
     /// Its index in the Sigstore log, if it is a bundle of that log.
     pub log_entry: Option<u64>,
+    /// The ledger's time of that entry, which a signer cannot backdate.
+    pub logged_at: Option<Micros>,
 }
 
 /// An attestation that the ledger lists for a subject.
@@ -109,6 +111,7 @@ impl Attestations {
                         document,
                         signers: entry.signers,
                         log_entry: Some(entry.index),
+                        logged_at: Some(entry.time),
                     });
                 }
                 Err(Error::NotLogged(_)) => {}
@@ -116,7 +119,7 @@ impl Attestations {
             }
         }
         let signers = self.signers.assess(&valid_signers(&document, keys)?, stored_at);
-        Ok(Attestation { sha256, document, signers, log_entry: None })
+        Ok(Attestation { sha256, document, signers, log_entry: None, logged_at: None })
     }
 
     /// Stores an attestation under each of its subjects. Repeating this writes nothing, so the original time stands.

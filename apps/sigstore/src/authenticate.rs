@@ -37,11 +37,9 @@ pub async fn authenticate(
 
 fn endorsement(bundle: &VerifiedBundle, required: &[String]) -> Endorsement {
     let signers = &bundle.entry.signers;
-    let is_accepted = signers.iter().filter(|signer| !signer.standing.names().is_empty()).any(|signer| {
-        let is_it = |name: &String| {
-            signer.standing.names().contains(name) || signer.credential.identity() == Some(name)
-        };
-        required.is_empty() || required.iter().any(is_it)
+    let is_accepted = signers.iter().any(|signer| match required {
+        [] => !signer.standing.names().is_empty(),
+        names => names.iter().any(|name| signer.is_registered_as(name)),
     });
     let verdict = if signers.iter().any(|signer| matches!(signer.standing, Standing::Untrusted(_))) {
         Verdict::Untrusted

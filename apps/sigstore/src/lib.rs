@@ -41,6 +41,6 @@ pub use log::setup::Setup;
 pub use log::verify::VerifiedBundle;
 pub use quorate_signature::{PublicKey, SecretKey};
 pub use signer::credential::{Credential, SignerId, read_public_key};
-pub use signer::registry::{Rule, Signers, Standing};
+pub use signer::registry::{Rule, Signers, Standing, matches_wildcard};
 pub use signer::report::Signer;
 pub use time::rfc3339;

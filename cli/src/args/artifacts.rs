@@ -19,6 +19,8 @@ pub(crate) struct ArtifactArgs {
     /// docker://IMAGE    a local Docker image; also podman://IMAGE
     /// oci://PATH        the images in an OCI layout, a skopeo directory or a saved archive; :TAG selects one
     /// sbom://FILE       each component of an SBOM
+    /// apt://DIR         each package of an apt suite or Packages file, by its metadata; DIR may be a URL
+    /// yum://DIR         each package of a yum repository, by its metadata; DIR may be a URL
     /// pkg:TYPE/NAME@V   a package, by its package URL
     /// hash:HEX          a SHA-256 hash
     #[arg(value_name = "ARTIFACT", verbatim_doc_comment, required_unless_present_any = ["git", "hashes"])]

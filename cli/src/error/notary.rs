@@ -15,6 +15,11 @@ impl From<Error> for CliError {
             Error::Source(error) => source_error(&error),
             Error::Git(error) => git_error(&error),
             Error::Image(error) => image_error(&error),
+            Error::Repository { .. } => Self::message(
+                Exit::Error,
+                error,
+                "name a suite as apt://DIR/dists/SUITE, or a yum repository as yum://DIR; DIR may be an https URL",
+            ),
             Error::Receipt { .. } => {
                 Self::unverified(error, "`quorate policy show` shows whose signatures are required")
             }

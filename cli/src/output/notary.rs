@@ -79,6 +79,9 @@ fn message(notice: &Notice) -> String {
         ),
         Notice::Skipped(skipped) => skipped.to_string(),
         Notice::EmptySbom(path) => format!("the SBOM {} lists no component", path.display()),
+        Notice::MissingIndex(directory) => {
+            format!("the repository has no index in {}, so its packages are left out", text::line(directory))
+        }
         Notice::ComponentsKept(count) => {
             format!("already recorded, and left unchanged: {}", text::count(*count, "component"))
         }

@@ -28,12 +28,16 @@ pub(crate) fn notary_to_python(py: Python<'_>, error: NotaryError) -> PyErr {
             untrusted(py, &message)
         }
         NotaryError::File(_) => PyOSError::new_err(message),
+        NotaryError::FeatureDisabled("repositories") => {
+            PyValueError::new_err("this package does not read package repositories: use the command line")
+        }
         NotaryError::FeatureDisabled(_) => PyValueError::new_err(
             "this package does not read container images: name one by its digest, as hash:HEX",
         ),
         NotaryError::Source(_)
         | NotaryError::Git(_)
         | NotaryError::Image(_)
+        | NotaryError::Repository { .. }
         | NotaryError::SbomWithoutSubject => PyValueError::new_err(message),
         NotaryError::UnknownLeaf(_) | NotaryError::Internal(_) => plain("QuorateError"),
     }

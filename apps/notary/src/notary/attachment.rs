@@ -20,6 +20,10 @@ impl Attachment {
         Some(Self(StoredFile { prefix: PREFIX, sha256: text("sbom.sha256")?.to_owned(), size }))
     }
 
+    pub(super) fn into_file(self) -> StoredFile {
+        self.0
+    }
+
     /// The metadata that [`Attachment::of`] reads.
     pub(super) fn attributes(self) -> [(String, String); 2] {
         [("sbom.sha256".to_owned(), self.0.sha256), ("sbom.size".to_owned(), self.0.size.to_string())]

@@ -100,6 +100,11 @@ impl Requirements {
             (_, outcome) => outcome,
         }
     }
+
+    /// Orders verdicts by their outcome after the allowances, and then by their own.
+    fn severity(&self, kind: Kind, verdict: Verdict) -> (Outcome, Outcome) {
+        (self.outcome(kind, verdict), verdict.outcome())
+    }
 }
 
 impl Notary {
@@ -129,9 +134,7 @@ impl Notary {
         requirements: &Requirements,
         endorse: Option<Endorse<'_>>,
     ) -> Result<Authentication, Error> {
-        let mut check = Check { notary: self, requirements, lookup: Lookup::default(), rows: Vec::new() };
-        check.add(artifacts.all(), None).await?;
-        check.use_wrapper_records().await?;
+        let mut check = Check::start(self, requirements, artifacts.all()).await?;
         check.add_withdrawn(&artifacts.subjects).await?;
         if requirements.components {
             check.add_components().await?;
@@ -146,8 +149,7 @@ impl Notary {
             for (Row { own, .. }, artifact) in check.rows.iter_mut().zip(artifacts.all()) {
                 let Endorsement { verdict, reason } = endorse(artifact);
                 let replaces_record = own.verdict == Verdict::Unknown && !requirements.need_record();
-                let severity =
-                    |verdict: Verdict| (requirements.outcome(artifact.kind, verdict), verdict.outcome());
+                let severity = |verdict| requirements.severity(artifact.kind, verdict);
                 if replaces_record || severity(verdict) >= severity(own.verdict) {
                     (own.verdict, own.reason) = (verdict, reason);
                 }
@@ -158,6 +160,13 @@ impl Notary {
             unchecked: artifacts.unchecked().to_vec(),
             checkpoint: check.lookup.checkpoint,
         })
+    }
+
+    /// One row for each artifact, without any requirements.
+    pub(super) async fn rows(&self, artifacts: &[Artifact]) -> Result<(Vec<Row>, Lookup), Error> {
+        let requirements = Requirements::default();
+        let Check { rows, lookup, .. } = Check::start(self, &requirements, artifacts).await?;
+        Ok((rows, lookup))
     }
 
     /// Finds the most severe withdrawal under the other identities of an artifact. Its own record is left to the caller.
@@ -206,18 +215,18 @@ struct Check<'a> {
 }
 
 /// A finding in progress.
-struct Row {
-    artifact: Artifact,
+pub(super) struct Row {
+    pub(super) artifact: Artifact,
     component_of: Option<String>,
     /// The requirements apply to this alone, so they cannot hide a withdrawal.
-    own: Assessment,
-    withdrawal: Option<Withdrawal>,
+    pub(super) own: Assessment,
+    pub(super) withdrawal: Option<Withdrawal>,
 }
 
 impl Row {
     fn finding(self, requirements: &Requirements, lookup: &Lookup) -> Finding {
         let Self { artifact, component_of, own, withdrawal } = self;
-        let severity = |verdict: Verdict| (requirements.outcome(artifact.kind, verdict), verdict.outcome());
+        let severity = |verdict| requirements.severity(artifact.kind, verdict);
         let assessment = match withdrawal.filter(|it| severity(it.verdict) > severity(own.verdict)) {
             Some(withdrawal) => {
                 Assessment::withdrawn(&artifact, &withdrawal, lookup.keys.get(&withdrawal.slot))
@@ -229,7 +238,18 @@ impl Row {
     }
 }
 
-impl Check<'_> {
+impl<'a> Check<'a> {
+    async fn start(
+        notary: &'a Notary,
+        requirements: &'a Requirements,
+        artifacts: &[Artifact],
+    ) -> Result<Self, Error> {
+        let mut check = Self { notary, requirements, lookup: Lookup::default(), rows: Vec::new() };
+        check.add(artifacts, None).await?;
+        check.use_wrapper_records().await?;
+        Ok(check)
+    }
+
     async fn add(&mut self, artifacts: &[Artifact], component_of: Option<&str>) -> Result<(), Error> {
         let judgements = self.notary.judge(&mut self.lookup, artifacts, &*self.notary.observer).await?;
         for (artifact, judgement) in artifacts.iter().zip(judgements) {

@@ -10,7 +10,6 @@ use super::authenticate::{Finding, Requirements};
 use super::handle::{Notary, record_in};
 use crate::artifact::Artifact;
 use crate::error::Error;
-use crate::identity::Identity;
 use crate::record::Record;
 use crate::source::{Artifacts, Source, blocking};
 
@@ -36,11 +35,7 @@ impl Inspection {
             let digest = hex::decode(&self.key).ok().filter(|digest| matches!(digest.len(), 20 | 48 | 64));
             return digest.map(hex::encode).into_iter().collect();
         };
-        let commits = artifact.aliases.iter().filter_map(|alias| match alias {
-            Identity::Commit(id) => Some(id.clone()),
-            _ => None,
-        });
-        artifact.content_digests().map(|digest| digest.to_string()).chain(commits).collect()
+        artifact.subject_digests()
     }
 
     /// The current value, if it is a record.

@@ -15,7 +15,7 @@ use crate::rule::{Judgement, Slot, Stored, View};
 /// A scan for alias entries is abandoned once it has returned one entry for this many wanted keys.
 const KEYS_PER_SCANNED_ENTRY: usize = 8;
 /// Histories that are read concurrently. Each needs a call of its own.
-const HISTORIES_IN_FLIGHT: usize = 32;
+pub(super) const HISTORIES_IN_FLIGHT: usize = 32;
 
 /// The keys that have been read so far.
 #[derive(Debug, Default)]

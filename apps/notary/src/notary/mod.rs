@@ -12,6 +12,7 @@ mod migrate;
 mod notarize;
 mod receipts;
 mod retrust;
+mod review;
 mod stored_file;
 mod write;
 
@@ -24,6 +25,7 @@ pub use migrate::Migration;
 pub use notarize::{Claim, NotarizeOptions};
 pub use receipts::receipt_file;
 pub use retrust::RetrustPolicy;
+pub use review::{Background, Review, TrustedRecord};
 pub use stored_file::StoredFile;
 pub use write::Recorded;
 

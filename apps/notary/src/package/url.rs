@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use percent_encoding::percent_decode_str;
+use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use quorate_core::hash::{Hash, sha256};
 
 /// A normalized package URL.
@@ -68,6 +68,12 @@ impl Package {
             subpath: String::new(),
             epoch: None,
         }
+    }
+
+    /// A `deb` or `rpm` package of any distribution. Returns `None` if the name or the version is empty.
+    pub fn of_distribution(kind: &str, name: &str, version: &str) -> Option<Self> {
+        let [name, encoded] = [name, version].map(|part| utf8_percent_encode(part, NON_ALPHANUMERIC));
+        Self::parse(&format!("pkg:{kind}/{name}@{encoded}")).filter(|it| !it.version.is_empty())
     }
 
     /// The key of the package's record.

@@ -53,6 +53,11 @@ impl View {
         if search.missing.is_empty() { Ok(search.judgement) } else { Err(search.missing) }
     }
 
+    /// The keys of all records that count for an artifact, including its own.
+    pub fn records_of(&self, artifact: &Artifact) -> BTreeSet<Hash> {
+        self.search(artifact).records
+    }
+
     pub(super) fn search(&self, artifact: &Artifact) -> Search<'_> {
         let mut search = Search::new(self, artifact.sha256);
         search.own_record();
@@ -81,15 +86,16 @@ pub(super) struct Search<'a> {
     view: &'a View,
     own_key: Hash,
     missing: Vec<Slot>,
+    records: BTreeSet<Hash>,
     /// The alias entries that are unreadable.
     pub(super) damaged: Vec<Slot>,
     pub(super) judgement: Judgement,
 }
 
 impl<'a> Search<'a> {
-    const fn new(view: &'a View, own_key: Hash) -> Self {
+    fn new(view: &'a View, own_key: Hash) -> Self {
         let judgement = Judgement { own: Verdict::Unknown, withdrawal: None };
-        Self { view, own_key, missing: Vec::new(), damaged: Vec::new(), judgement }
+        Self { view, own_key, missing: Vec::new(), records: [own_key].into(), damaged: Vec::new(), judgement }
     }
 
     fn own_record(&mut self) {
@@ -146,6 +152,7 @@ impl<'a> Search<'a> {
 
     fn check_record(&mut self, identity: &Identity) {
         let Some(key) = identity.key().filter(|key| *key != self.own_key) else { return };
+        self.records.insert(key);
         if let Some(record) = self.record(key).filter(|record| record.verdict.is_withdrawn()) {
             self.withdraw(identity, Slot::Record(key), record.verdict);
         }

@@ -58,6 +58,11 @@ impl Artifacts {
         &self.distinct
     }
 
+    /// What the SBOMs among the sources describe. Only a withdrawal under one of its aliases counts.
+    pub fn subjects(&self) -> &[Artifact] {
+        &self.subjects
+    }
+
     /// The notices that were reported for these artifacts.
     pub fn notices(&self) -> &[Notice] {
         &self.notices

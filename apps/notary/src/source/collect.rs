@@ -62,6 +62,10 @@ pub(crate) fn collect(sources: &[Source], excluded: &[String]) -> Result<Collect
             }
             #[cfg(feature = "images")]
             Source::Image(place) => collected.found.extend(place.read()?.into_iter().map(Found::Ready)),
+            #[cfg(feature = "repositories")]
+            Source::Repository(place) => {
+                collected.found.extend(place.read(&mut collected.warnings)?.into_iter().map(Found::Ready));
+            }
             Source::Package(package) => {
                 let artifact = Artifact::from_package(package.clone(), Kind::Package);
                 if package.version.is_empty() {
@@ -107,29 +111,31 @@ impl Artifact {
 }
 
 /// The contents of an SBOM.
-pub(crate) struct ParsedSbom {
+#[derive(Debug)]
+pub struct ParsedSbom {
     pub(crate) format: &'static str,
-    pub(crate) components: Vec<Artifact>,
+    /// What the SBOM lists.
+    pub components: Vec<Artifact>,
     /// What the SBOM describes. It needs no record, and its key has none: only its aliases count.
-    pub(crate) subject: Option<Artifact>,
+    pub subject: Option<Artifact>,
     pub(crate) notices: Vec<Notice>,
 }
 
-/// `name` identifies the document in errors and notices.
+/// Parses an SBOM. `name` identifies the document in errors and notices.
 #[cfg(feature = "sbom")]
-pub(crate) fn parse_sbom(name: impl ToString, bytes: &[u8]) -> Result<ParsedSbom, Error> {
+pub fn parse_sbom(name: impl ToString, bytes: &[u8]) -> Result<ParsedSbom, Error> {
     let sbom = crate::sbom::Sbom::parse(bytes)
         .map_err(|source| SourceError::Sbom { name: name.to_string(), source })?;
     let notice = |component| Notice::UnnamedComponent { sbom: name.to_string(), component };
     let notices = sbom.unnamed.into_iter().map(notice).collect();
-    let unrecorded = quorate_core::hash::sha256(&[b"quorate subject v1\n"]);
-    let subject = Artifact::new(format!("the subject of {}", name.to_string()), Kind::Component, unrecorded);
+    let subject = Artifact::sbom_subject(&name.to_string());
     let subject = Some(Artifact { aliases: sbom.subject, ..subject }).filter(|it| !it.aliases.is_empty());
     Ok(ParsedSbom { format: sbom.format, components: sbom.components, subject, notices })
 }
 
+/// Fails, because the feature `sbom` is disabled.
 #[cfg(not(feature = "sbom"))]
-pub(crate) fn parse_sbom(_: impl ToString, _: &[u8]) -> Result<ParsedSbom, Error> {
+pub fn parse_sbom(_: impl ToString, _: &[u8]) -> Result<ParsedSbom, Error> {
     Err(Error::FeatureDisabled("sbom"))
 }
 

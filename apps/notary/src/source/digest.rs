@@ -46,6 +46,13 @@ pub(crate) async fn blocking<T: Send + 'static>(
     result.map_err(|error| Error::Internal(format!("{task} failed: {error}")))?
 }
 
+/// Runs `work`, which starts a runtime, on a thread of its own: the caller may be within another runtime.
+#[cfg(feature = "images")]
+pub(super) fn outside_runtime<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+    std::thread::scope(|scope| scope.spawn(work).join())
+        .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+}
+
 pub(super) fn file(path: PathBuf) -> Result<Artifact, Error> {
     let (sha256, size) = sha256_of_file(&path)?;
     Ok(Artifact {

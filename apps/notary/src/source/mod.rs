@@ -9,12 +9,16 @@ mod git;
 #[cfg(feature = "images")]
 mod image;
 mod parse;
+#[cfg(feature = "repositories")]
+mod repository;
 mod unchecked;
 
 pub use artifacts::Artifacts;
-pub(crate) use collect::{ParsedSbom, parse_sbom};
+pub use collect::{ParsedSbom, parse_sbom};
 pub(crate) use digest::blocking;
 #[cfg(feature = "images")]
-pub use image::ImagePlace;
+pub use image::{ImagePlace, Layers, PullSecret, RegistryImage};
 pub use parse::Source;
+#[cfg(feature = "repositories")]
+pub use repository::RepositoryPlace;
 pub use unchecked::Unchecked;

@@ -8,6 +8,8 @@ use quorate_core::hash::Hash;
 use super::git;
 #[cfg(feature = "images")]
 use super::image::ImagePlace;
+#[cfg(feature = "repositories")]
+use super::repository::RepositoryPlace;
 use crate::error::{Error, SourceError};
 use crate::package::Package;
 
@@ -35,6 +37,9 @@ pub enum Source {
     /// Container images.
     #[cfg(feature = "images")]
     Image(ImagePlace),
+    /// The packages that an apt or yum repository lists.
+    #[cfg(feature = "repositories")]
+    Repository(RepositoryPlace),
     /// A package that is identified by its URL.
     Package(Package),
     /// The components of an SBOM.
@@ -75,11 +80,17 @@ impl Source {
                 .ok_or_else(|| SourceError::InvalidPackage(text.to_owned()).into());
         }
         match text.split_once("://") {
-            Some((scheme @ ("dir" | "sbom" | "oci"), "")) => {
+            Some((scheme @ ("dir" | "sbom" | "oci" | "apt" | "yum"), "")) => {
                 Err(SourceError::MissingPath(scheme.to_owned()).into())
             }
             Some(("dir", path)) => Ok(Self::Folder(path.into())),
             Some(("sbom", path)) => Ok(Self::Components(path.into())),
+            #[cfg(feature = "repositories")]
+            Some(("apt", place)) => Ok(Self::Repository(RepositoryPlace::Apt(place.into()))),
+            #[cfg(feature = "repositories")]
+            Some(("yum", place)) => Ok(Self::Repository(RepositoryPlace::Yum(place.into()))),
+            #[cfg(not(feature = "repositories"))]
+            Some(("apt" | "yum", _)) => Err(Error::FeatureDisabled("repositories")),
             #[cfg(feature = "images")]
             _ if let Some(place) = ImagePlace::parse(text) => Ok(Self::Image(place)),
             #[cfg(not(feature = "images"))]

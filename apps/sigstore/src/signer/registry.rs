@@ -83,7 +83,7 @@ impl Rule {
             (Kind::Key(der), None) => Ok(der.0 == credential.key().der()),
             (Kind::Identity { pattern, issuer, authorities }, Some(certificate))
                 if credential.issuer() == Some(issuer)
-                    && credential.identity().is_some_and(|it| matches(pattern, it)) =>
+                    && credential.identity().is_some_and(|it| matches_wildcard(pattern, it)) =>
             {
                 certificate.chains_to(authorities, time, skew).map(|()| certificate.is_for_code_signing)
             }
@@ -92,12 +92,13 @@ impl Rule {
     }
 }
 
-fn matches(pattern: &str, identity: &str) -> bool {
+/// Whether a pattern matches the whole text. In the pattern, `*` matches any text and no other character is special.
+pub fn matches_wildcard(pattern: &str, text: &str) -> bool {
     let mut escaped = pattern.split('*').map(glob::Pattern::escape).collect::<Vec<_>>().join("*");
     while escaped.contains("**") {
         escaped = escaped.replace("**", "*");
     }
-    glob::Pattern::new(&escaped).is_ok_and(|pattern| pattern.matches(identity))
+    glob::Pattern::new(&escaped).is_ok_and(|pattern| pattern.matches(text))
 }
 
 impl Signers {

@@ -18,6 +18,14 @@ pub struct Signer {
     pub standing: Standing,
 }
 
+impl Signer {
+    /// Whether its signature counts, and it has this registered name or identity.
+    pub fn is_registered_as(&self, name: &str) -> bool {
+        let names = self.standing.names();
+        names.iter().any(|own| own == name) || (!names.is_empty() && self.credential.identity() == Some(name))
+    }
+}
+
 impl Signers {
     /// Looks up the signers of signatures that the ledger recorded at `time`.
     pub(crate) fn assess(&self, credentials: &[Credential], time: Micros) -> Vec<Signer> {

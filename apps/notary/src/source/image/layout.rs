@@ -8,7 +8,7 @@ use std::sync::Arc;
 use super::blobs::{Blob, Blobs};
 use super::documents::{Descriptor, Saved};
 use super::listing::Listing;
-use super::manifests::images;
+use super::manifests::{Layers, images};
 use super::store::{Part, Pointer, Reader, Store};
 use crate::artifact::Artifact;
 use crate::error::ImageError;
@@ -46,7 +46,7 @@ pub(super) fn read(place: &str, blobs: Blobs, wanted: Option<&str>) -> Result<Ve
     if listing.images.is_empty() {
         return Err(reader.malformed("it has no index.json or manifest.json that lists an image"));
     }
-    images(&mut reader, &listing, wanted)
+    images(&mut reader, &listing, wanted, Layers::Verify)
 }
 
 struct Layout<'a> {

@@ -9,17 +9,32 @@ use crate::artifact::{Artifact, Kind};
 use crate::error::ImageError;
 use crate::identity::Identity;
 
+/// Whether the layers of an image are compared with its configuration.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Layers {
+    /// Reads and unpacks every layer.
+    Verify,
+    /// Reads only manifests and configurations. Another manifest can combine a trusted configuration with other layers, so the
+    /// caller must know that the manifest is one whose layers were verified.
+    Skip,
+}
+
 /// The images with a tag or a digest, or all: at least one, and one for each configuration.
 pub(super) fn images(
     reader: &mut Reader,
     listing: &Listing,
     wanted: Option<&str>,
+    layers: Layers,
 ) -> Result<Vec<Artifact>, ImageError> {
+    // An artifact stands for all manifests with its configuration, so their layers must be known to be the same.
+    let configurations: BTreeSet<_> =
+        listing.images.iter().map(|image| image.config.name.to_ascii_lowercase()).collect();
+    let layers = if configurations.len() < listing.images.len() { Layers::Verify } else { layers };
     let place = reader.place;
     let (mut images, mut seen) = (Vec::new(), BTreeSet::new());
     for listed in listing.images.iter().filter(|image| wanted.is_none_or(|name| listing.selects(name, image)))
     {
-        let mut image = check(reader, listed)?;
+        let mut image = check(reader, listed, layers)?;
         if seen.insert(image.sha256) {
             let above = listing.above(&format!("sha256:{}", image.sha256));
             image.manifests = above.into_iter().filter_map(parse_digest).collect();
@@ -42,7 +57,7 @@ pub(super) fn images(
 }
 
 /// The image, if its layers are those that its configuration names.
-fn check(reader: &mut Reader, image: &Listed) -> Result<Artifact, ImageError> {
+fn check(reader: &mut Reader, image: &Listed, layers: Layers) -> Result<Artifact, ImageError> {
     let config = reader.blob(&image.config)?;
     let Configuration { platform, rootfs } = reader.json(&image.config.name, &config)?;
     let expected = rootfs.diff_ids.unwrap_or_default();
@@ -51,7 +66,7 @@ fn check(reader: &mut Reader, image: &Listed) -> Result<Artifact, ImageError> {
         return Err(reader.corrupt(&format!("it has {has} layers, and its configuration names {named}")));
     }
     let mut size = 0_u64;
-    for (layer, expected) in image.layers.iter().zip(expected) {
+    for (layer, expected) in image.layers.iter().zip(expected).filter(|_| layers == Layers::Verify) {
         size = size.saturating_add(check_layer(reader, layer, &expected)?);
     }
     let platform: Vec<String> =

@@ -5,7 +5,8 @@
 //! digests of the manifests and indexes that lead to the configuration are aliases, which can only withdraw trust.
 //!
 //! The key is never taken from a name, a header or a daemon's response. Every layer is unpacked, hashed and compared with the
-//! configuration, because some runtimes omit that comparison when they pull.
+//! configuration, because some runtimes omit that comparison when they pull. Only a caller that passes [`Layers::Skip`] takes
+//! over that duty.
 
 mod attachment;
 mod blobs;
@@ -24,4 +25,8 @@ mod store;
 mod tests;
 mod zstd;
 
+pub use manifests::Layers;
 pub use place::ImagePlace;
+pub use registry::{PullSecret, RegistryImage};
+#[cfg(feature = "repositories")]
+pub(super) use {compression::unpack, registry::fetch};

@@ -8,10 +8,12 @@ use quorate_client::files::FileError;
 
 use super::blobs::Blobs;
 use super::daemon::{Daemon, Export};
+use super::manifests::Layers;
 use super::{layout, registry};
 use crate::artifact::Artifact;
 use crate::error::{Error, ImageError};
 use crate::identity::Identity;
+use crate::source::digest::outside_runtime;
 
 /// The location of container images. [`Source::parse`](crate::Source::parse) creates it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,7 +53,9 @@ impl ImagePlace {
             Scheme::Daemon(daemon) => Ok(outside_runtime(|| self.read_daemon(daemon))?),
             Scheme::Registry => {
                 let settings = registry::Settings::from_environment();
-                Ok(outside_runtime(|| registry::read(&self.written, &self.reference, &settings))?)
+                Ok(outside_runtime(|| {
+                    registry::read(&self.written, &self.reference, &settings, Layers::Verify)
+                })?)
             }
         }
     }
@@ -78,12 +82,6 @@ impl ImagePlace {
         let blobs = blobs.map_err(|source| ImageError::Archive { place: self.written.clone(), source })?;
         Ok(layout::read(&self.written, blobs, wanted)?)
     }
-}
-
-/// Runs `work`, which starts a runtime, on a thread of its own: the caller may be within another runtime.
-fn outside_runtime<T: Send>(work: impl FnOnce() -> T + Send) -> T {
-    std::thread::scope(|scope| scope.spawn(work).join())
-        .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
 /// Tells the path from a tag or a digest. Both may hold `:` and `@`, so the path is the longest that exists.

@@ -46,8 +46,26 @@ struct HelperResponse {
     secret: String,
 }
 
+/// The credentials in a Kubernetes pull secret. Credential helpers that it names are never run.
+pub struct PullSecret(BTreeMap<String, Entry>);
+
+impl PullSecret {
+    /// Parses the content of `.dockerconfigjson`, or of the older `.dockercfg`.
+    pub fn parse(json: &[u8]) -> Option<Self> {
+        let current = serde_json::from_slice::<AuthFile>(json).ok().and_then(|file| file.auths);
+        current.or_else(|| serde_json::from_slice(json).ok()).map(Self)
+    }
+
+    pub(super) fn credential(&self, image: &Reference) -> Option<Credential> {
+        best_match(Some(&self.0), image)?.credential().ok()?
+    }
+}
+
 /// Returns the credential from the first file that has one for the repository.
 pub(super) async fn find(settings: &Settings, image: &Reference) -> Result<Option<Credential>, ImageError> {
+    if settings.credential.is_some() {
+        return Ok(settings.credential.clone());
+    }
     for path in &settings.auth_files {
         let Some(file) = read(path)? else { continue };
         let helper = best_match(file.cred_helpers.as_ref(), image).or(file.creds_store.as_ref());
@@ -85,12 +103,22 @@ fn best_match<'a, T>(entries: Option<&'a BTreeMap<String, T>>, image: &Reference
         let key = url.unwrap_or(key).trim_end_matches('/');
         let (host, path) = key.split_once('/').unwrap_or((key, ""));
         let namespace = if url.is_some() { "" } else { path };
-        let applies =
-            canonical_host(host) == image.registry && Path::new(&image.repository).starts_with(namespace);
-        applies.then_some((namespace.len(), url.is_none()))
+        let applies = is_host(host, &image.registry) && Path::new(&image.repository).starts_with(namespace);
+        applies.then_some((namespace.len(), !host.contains('*'), url.is_none()))
     };
     let ranked = entries?.iter().filter_map(|(key, entry)| Some((rank(key)?, entry)));
     ranked.max_by_key(|(rank, _)| *rank).map(|(_, entry)| entry)
+}
+
+/// As in Kubernetes, a `*` matches within one label of the host name, and never a port.
+fn is_host(key: &str, registry: &str) -> bool {
+    let key = canonical_host(key);
+    let (patterns, labels) = (key.split_inclusive(['.', ':']), registry.split_inclusive(['.', ':']));
+    let matches = |(pattern, label): (&str, &str)| match pattern.split_once('*') {
+        Some((start, end)) => label.strip_prefix(start).is_some_and(|rest| rest.ends_with(end)),
+        None => pattern == label,
+    };
+    patterns.clone().count() == labels.clone().count() && patterns.zip(labels).all(matches)
 }
 
 impl Entry {
@@ -199,6 +227,23 @@ mod tests {
             ("r.example.org/app", None),
         ] {
             assert_eq!(found(&files, image).await.unwrap().as_deref(), expected, "{image}");
+        }
+    }
+
+    #[test]
+    fn a_pull_secret_has_either_format_and_may_use_wildcards() {
+        let auths = json!({"*.r.example": login("any"), "eu.r.example": login("eu")});
+        for json in [json!({"auths": auths, "credsStore": "sh"}), auths] {
+            let secret = PullSecret::parse(json.to_string().as_bytes()).unwrap();
+            let user = |image| match secret.credential(&Reference::parse(image).unwrap()) {
+                Some(Credential::Password { username, .. }) => username,
+                _ => String::new(),
+            };
+            assert_eq!(["us.r.example/a", "eu.r.example/a"].map(user), ["any", "eu"]);
+            assert_eq!(
+                ["r.example/a", "a.b.r.example/a", "us.r.example:1/a", "us.r.example.org/a"].map(user),
+                [""; 4]
+            );
         }
     }
 

@@ -10,6 +10,9 @@ mod auth_files;
 mod client;
 mod credential;
 mod download;
+#[cfg(feature = "repositories")]
+mod fetch;
+mod image;
 mod reference;
 mod repository;
 mod settings;
@@ -17,5 +20,9 @@ mod settings;
 mod tests;
 mod transport;
 
+pub use auth_files::PullSecret;
+#[cfg(feature = "repositories")]
+pub(in super::super) use fetch::fetch;
+pub use image::RegistryImage;
 pub(super) use repository::read;
 pub(super) use settings::Settings;

@@ -10,7 +10,7 @@ use crate::error::ImageError;
 
 pub(super) const DOCKER_HUB: &str = "docker.io";
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Reference {
     /// The host and the optional port, as `docker login` takes them.
     pub(super) registry: String,

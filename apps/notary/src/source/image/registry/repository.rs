@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::io::Read as _;
 use std::sync::Arc;
 
+use quorate_core::hash::Hash;
 use tokio::runtime::{Builder, Runtime};
 
 use super::super::blobs::Blob;
 use super::super::documents::{Descriptor, IMAGE_NAME, parse_digest};
 use super::super::listing::Listing;
-use super::super::manifests::images;
+use super::super::manifests::{Layers, images};
 use super::super::store::{Part, Pointer, Reader, Store};
 use super::auth_files;
 use super::client::Client;
@@ -32,15 +33,38 @@ pub(in super::super) fn read(
     place: &str,
     reference: &str,
     settings: &Settings,
+    layers: Layers,
 ) -> Result<Vec<Artifact>, ImageError> {
-    let image = Reference::parse(reference)?;
+    open(place, &Reference::parse(reference)?, settings, |mut reader, top| {
+        let mut listing = Listing::default();
+        listing.add(&mut reader, top)?;
+        if listing.images.is_empty() {
+            return Err(reader.malformed("it is an attachment or an empty index, not an image"));
+        }
+        images(&mut reader, &listing, None, layers)
+    })
+}
+
+/// The digest of the manifest or index that `image` names. Blocks like [`read`].
+pub(super) fn resolve(image: &Reference, settings: &Settings) -> Result<Hash, ImageError> {
+    open(&image.to_string(), image, settings, |mut reader, top| {
+        Ok(reader.blob(&reader.pointer(Part::Manifest, &top))?.stored)
+    })
+}
+
+fn open<T>(
+    place: &str,
+    image: &Reference,
+    settings: &Settings,
+    work: impl FnOnce(Reader<'_>, Descriptor) -> Result<T, ImageError>,
+) -> Result<T, ImageError> {
     let runtime = Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| failed(&image, error))?;
-    let credential = async || auth_files::find(settings, &image).await;
-    let client = runtime.block_on(Client::connect(&image, settings.tls(&image.registry)?, credential));
+    let runtime = runtime.map_err(|error| failed(image, error))?;
+    let credential = async || auth_files::find(settings, image).await;
+    let client = runtime.block_on(Client::connect(image, settings.tls(&image.registry)?, credential));
     let mut repository = Repository {
         place,
-        image: &image,
+        image,
         client,
         runtime: &runtime,
         documents: BTreeMap::new(),
@@ -48,12 +72,7 @@ pub(in super::super) fn read(
         layers: BTreeMap::new(),
     };
     let top = repository.resolve()?;
-    let (mut reader, mut listing) = (Reader { place, store: &mut repository }, Listing::default());
-    listing.add(&mut reader, top)?;
-    if listing.images.is_empty() {
-        return Err(reader.malformed("it is an attachment or an empty index, not an image"));
-    }
-    images(&mut reader, &listing, None)
+    work(Reader { place, store: &mut repository }, top)
 }
 
 struct Repository<'a, C> {

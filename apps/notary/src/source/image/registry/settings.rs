@@ -6,11 +6,14 @@ use std::{fs, io};
 
 use reqwest::{Certificate, Identity};
 
+use super::credential::Credential;
 use super::transport::Tls;
 use crate::error::ImageError;
 
 #[derive(Default)]
 pub(in super::super) struct Settings {
+    /// Replaces the files, if it is set.
+    pub(super) credential: Option<Credential>,
     /// In order of precedence.
     pub(super) auth_files: Vec<PathBuf>,
     /// Each may have a subdirectory for a registry.
@@ -46,6 +49,7 @@ impl Settings {
             Some("/etc/docker/certs.d".into()),
         ];
         Self {
+            credential: None,
             auth_files: [podman, docker].into_iter().chain(defaults).flatten().collect(),
             certificate_directories: directories.into_iter().flatten().collect(),
             path: variable("PATH"),

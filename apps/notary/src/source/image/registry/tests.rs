@@ -17,9 +17,14 @@ use serde_json::{Value, json};
 use super::super::fixture::{
     Fixture, Identities, Image, LAYER, MANIFEST, digest, identities, is_installed, tar, with,
 };
-use super::repository::read;
+use super::super::manifests::Layers;
 use super::settings::Settings;
+use crate::artifact::Artifact;
 use crate::error::ImageError;
+
+fn read(place: &str, reference: &str, settings: &Settings) -> Result<Vec<Artifact>, ImageError> {
+    super::repository::read(place, reference, settings, Layers::Verify)
+}
 
 /// The user `ci` with the password `secret`.
 const HTPASSWD: &str = "ci:$2y$04$abcdefghijklmnopqrstuu2r9OfJnfCsdneAXAGHnS4UpFFP8WIrW";
@@ -58,7 +63,7 @@ impl Setup {
         let settings = Settings {
             auth_files: vec![layout.path().join("config.json")],
             certificate_directories: vec![layout.path().join("certs.d")],
-            path: None,
+            ..Settings::default()
         };
         let setup = Self { layout, images, index, settings };
         let registry = setup.start(json!({}));
