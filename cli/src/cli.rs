@@ -9,9 +9,9 @@ use quorate_context::variables::Variable;
 use crate::args::{Global, without_empty_variables};
 use crate::commands::{
     access, attest, audit, authenticate, backup, bench, certificates, checkpoint, completions, console,
-    context, delete, doctor, erase, evidence, gateway, get, health, history, import, init, inspect, ledger,
-    list, login, manual, member, metrics, notarize, notary, plan, policy, put, scan, signer, sigstore,
-    status, tx, untrust, verify, watch,
+    context, delete, doctor, erase, evidence, gate, gateway, get, health, history, import, init, inspect,
+    ledger, list, login, manual, member, metrics, notarize, notary, plan, policy, put, scan, signer,
+    sigstore, status, tx, untrust, verify, watch,
 };
 #[cfg(feature = "server")]
 use crate::commands::{dev, downgrade, join, recover, server};
@@ -81,6 +81,7 @@ enum Command {
     Notary(notary::Args),
     Attest(attest::Args),
     Sigstore(sigstore::Args),
+    Gate(gate::Args),
     Gateway(gateway::Args),
 
     Init(init::Args),
@@ -154,6 +155,7 @@ impl Cli {
             Command::Notary(args) => notary::run(global, args),
             Command::Attest(args) => attest::run(global, args),
             Command::Sigstore(args) => sigstore::run(global, args),
+            Command::Gate(args) => gate::run(global, args),
             Command::Gateway(args) => gateway::run(global, args),
             Command::Init(args) => init::run(global, args),
             #[cfg(feature = "server")]

@@ -13,6 +13,7 @@
 //! session       a connected client, set up from all these
 //! identity      who the client says it is: API keys and certificates
 //! evidence      signed contradictions, kept in files
+//! gate          the decisions of gate policies, as output and exit codes
 //! artifact      files, commits, images and SBOMs to be hashed, and the records about them
 //! policy_files  trust policies of several ledgers as one
 //! files         reading and writing files
@@ -32,6 +33,7 @@ mod commands;
 mod confirm;
 mod error;
 mod evidence;
+mod gate;
 mod output;
 mod process;
 mod session;

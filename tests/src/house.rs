@@ -56,6 +56,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     (
         "apps/gateway/Cargo.toml",
         &[
+            "quorate-gate",
             "quorate-notary",
             "quorate-sigstore",
             "quorate-core",
@@ -66,6 +67,10 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "quorate-context",
             "quorate-net",
         ],
+    ),
+    (
+        "apps/gate/Cargo.toml",
+        &["quorate-core", "quorate-client", "quorate-context", "quorate-notary", "quorate-sigstore"],
     ),
     ("apps/signer/Cargo.toml", &["quorate-net"]),
     ("node/ledger/Cargo.toml", &["quorate-core"]),
@@ -97,6 +102,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "quorate-client",
             "quorate-cluster",
             "quorate-config",
+            "quorate-gate",
             "quorate-gateway",
             "quorate-sigstore",
             "quorate-net",

@@ -1,10 +1,12 @@
 //! The settings of a gateway.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::num::NonZeroU32;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use quorate_gate::GatePolicy;
 use quorate_sigstore::SecretKey;
 
 /// The settings of a [`Gateway`](crate::Gateway).
@@ -19,6 +21,8 @@ pub struct Config {
     pub console: bool,
     /// Enables the Rekor v2 log.
     pub log: Option<LogConfig>,
+    /// Enables admission control for Kubernetes.
+    pub admission: Option<AdmissionConfig>,
     /// The DNS names under which the console, and API requests without a key, are served.
     pub hosts: Vec<String>,
     /// Other sites that may read through the console.
@@ -40,6 +44,23 @@ pub struct LogConfig {
     pub key: SecretKey,
     /// Whether the gateway needs the log to start and to be ready. Otherwise, the log may be created later.
     pub required: bool,
+}
+
+/// The gates that a gateway applies in a Kubernetes cluster.
+#[derive(Debug, Clone)]
+pub struct AdmissionConfig {
+    /// By the names that namespaces select them with.
+    pub gates: BTreeMap<String, GatePolicy>,
+    /// The ledger of policies that name none.
+    pub default_ledger: String,
+    /// The directory in which results are kept for an outage.
+    pub results: Option<PathBuf>,
+    /// The URL of the Kubernetes API server.
+    pub api_server: String,
+    /// The directory with the service account's `token`, `ca.crt` and `namespace`.
+    pub credentials: PathBuf,
+    /// Namespaces in which everything is admitted, besides `kube-system` and the gateway's own.
+    pub exempt: Vec<String>,
 }
 
 /// Limits on size, rate and time.

@@ -5,15 +5,19 @@
 //! | `/api/v2/` | a Rekor v2 log | the gateway's own |
 //! | `/v1/` | the JSON API (`openapi.yaml`) | the caller's API key, or none |
 //! | `/console/` | the [`console`], whose page verifies for itself | none |
+//! | `/admission/` | admission control for Kubernetes | the gateway's own |
 //! | `/livez`, `/readyz`, `/metrics` | probes and metrics | |
 //!
-//! Only the log is given the gateway's credentials, so no other interface can use them by mistake.
+//! Only the log and admission control are given the gateway's credentials, so no other interface can use them by mistake.
 
+mod admission;
 mod api;
 mod budget;
 mod certificate;
+mod clock;
 mod config;
 pub mod console;
+mod error;
 mod message;
 mod problem;
 mod rekor;
@@ -21,6 +25,7 @@ mod router;
 mod server;
 mod telemetry;
 
-pub use config::{Config, Limits, LogConfig, TlsFiles};
-pub use server::{Gateway, GatewayError};
+pub use config::{AdmissionConfig, Config, Limits, LogConfig, TlsFiles};
+pub use error::GatewayError;
+pub use server::Gateway;
 pub use telemetry::METRICS;

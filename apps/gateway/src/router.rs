@@ -1,11 +1,10 @@
 //! Applies the limits to a request, and passes it to its interface.
 
 use std::net::IpAddr;
-use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use governor::{DefaultDirectRateLimiter, DefaultKeyedRateLimiter, Quota, RateLimiter};
+use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
 use http_body_util::{BodyExt as _, Full};
 use hyper::StatusCode;
 use hyper::body::{Body as _, Incoming};
@@ -15,10 +14,12 @@ use quorate_net::tls::ConnectionInfo;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
+use crate::admission::Admission;
 use crate::api::Api;
 use crate::budget::Budget;
 use crate::config::{Config, Limits};
 use crate::console::{guard::Guard, public::Public, server::Server};
+use crate::error::GatewayError;
 use crate::message::{Request, TEXT, response};
 use crate::problem::Problem;
 use crate::rekor::Rekor;
@@ -28,19 +29,16 @@ use crate::telemetry::Telemetry;
 const BUFFERED_BYTES: usize = 256 << 20;
 
 type Response = hyper::Response<Full<Bytes>>;
-pub(crate) type Warn = Box<dyn Fn(&str) + Send + Sync>;
 
 pub(crate) struct Router {
     rekor: Option<Rekor>,
     pub(crate) api: Option<Api>,
     console: Option<Arc<Server<Public>>>,
+    pub(crate) admission: Option<Admission>,
     pub(crate) anonymous: Client,
     pub(crate) telemetry: Telemetry,
     /// Why the gateway is not ready.
     pub(crate) unready: watch::Sender<Option<String>>,
-    pub(crate) warn: Warn,
-    /// Keeps an outage under load from flooding the log.
-    warnings: DefaultDirectRateLimiter,
     limits: Limits,
     rates: DefaultKeyedRateLimiter<IpAddr>,
     requests: Budget,
@@ -52,21 +50,20 @@ impl Router {
         own: ClientBuilder,
         config: &Config,
         telemetry: Telemetry,
-        warn: Warn,
-    ) -> Result<Self, quorate_client::Error> {
+    ) -> Result<Self, GatewayError> {
         let anonymous = own.clone().anonymous();
         let guard = Guard { hosts: config.hosts.clone(), origins: config.allow_origins.clone() };
         let public = anonymous.clone().build()?;
         let own = own.build()?;
+        let admission = config.admission.clone().map(|config| Admission::new(&own, config)).transpose();
         Ok(Self {
             rekor: config.log.clone().map(|log| Rekor::new(&own, log)),
             api: config.api.then(|| Api::new(anonymous, config.hosts.clone())),
             console: config.console.then(|| Server::new(Public::new(&public), guard)),
+            admission: admission.map_err(|error| GatewayError::Kubernetes(error.to_string()))?,
             anonymous: public,
             telemetry,
             unready: watch::Sender::new(Some("the gateway is starting".to_owned())),
-            warn,
-            warnings: RateLimiter::direct(Quota::per_second(NonZeroU32::MIN)),
             limits: config.limits,
             rates: RateLimiter::keyed(Quota::per_second(config.limits.requests_per_second)),
             requests: Budget::new(BUFFERED_BYTES.max(config.limits.body_bytes)),
@@ -105,8 +102,8 @@ impl Router {
         if problem.is_unverified() {
             self.telemetry.verification_failure();
         }
-        if problem.is_server_error() && self.warnings.check().is_ok() {
-            (self.warn)(&problem.detail);
+        if problem.is_server_error() {
+            self.telemetry.warn_sparingly(&problem.detail);
         }
     }
 
@@ -151,12 +148,16 @@ impl Router {
                     .respond(&self.read(request).await?)
                     .await?
             }
+            Interface::Admission => {
+                let admission = self.admission.as_ref().ok_or_else(|| disabled("--admission"))?;
+                admission.respond(&self.read(request).await?, &self.telemetry).await?
+            }
             Interface::Console => {
                 return Ok(self.console.clone().ok_or_else(|| disabled("--console"))?.respond(request).await);
             }
             Interface::Other => {
                 return Err(Problem::not_found(
-                    "a gateway serves /v1/ (JSON), /api/v2/ (Rekor v2) and /console/",
+                    "a gateway serves /v1/ (JSON), /api/v2/ (Rekor v2), /console/ and /admission/",
                 ));
             }
         };
@@ -204,6 +205,7 @@ impl Router {
 enum Interface {
     Rekor,
     Api,
+    Admission,
     Console,
     Other,
 }
@@ -213,6 +215,7 @@ impl Interface {
         match path {
             _ if path.starts_with(Rekor::PREFIX) => Self::Rekor,
             _ if path.starts_with(Api::PREFIX) => Self::Api,
+            _ if path.starts_with(Admission::PREFIX) => Self::Admission,
             _ if path == "/" || path.starts_with("/console") => Self::Console,
             _ => Self::Other,
         }
@@ -222,6 +225,7 @@ impl Interface {
         match self {
             Self::Rekor => "sigstore",
             Self::Api => "api",
+            Self::Admission => "admission",
             Self::Console => "console",
             Self::Other => "other",
         }

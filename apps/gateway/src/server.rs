@@ -6,11 +6,12 @@ use std::time::Duration;
 use hyper::StatusCode;
 use quorate_client::ClientBuilder;
 use quorate_net::http::{Deadlines, serve_with};
-use quorate_net::tls::{self, ListenError, Listener, Security, TlsError};
+use quorate_net::tls::{self, Listener, Security};
 use tokio::time::{sleep, timeout};
 
 use crate::certificate::Certificate;
 use crate::config::Config;
+use crate::error::GatewayError;
 use crate::problem::Problem;
 use crate::router::Router;
 use crate::telemetry::Telemetry;
@@ -31,21 +32,6 @@ pub struct Gateway {
     router: Arc<Router>,
 }
 
-/// The gateway cannot start.
-#[derive(Debug, thiserror::Error)]
-pub enum GatewayError {
-    #[error(transparent)]
-    Listen(#[from] ListenError),
-    #[error(transparent)]
-    Tls(#[from] TlsError),
-    #[error(transparent)]
-    Client(#[from] quorate_client::Error),
-    #[error(transparent)]
-    Log(#[from] quorate_sigstore::Error),
-    #[error(transparent)]
-    Metrics(#[from] metrics_exporter_prometheus::BuildError),
-}
-
 impl Gateway {
     /// Binds the port. `client` carries the gateway's own identity, and `warn` receives messages for the administrator.
     ///
@@ -57,7 +43,7 @@ impl Gateway {
         warn: impl Fn(&str) + Send + Sync + 'static,
     ) -> Result<Self, GatewayError> {
         let certificate = config.tls.clone().map(Certificate::load).transpose()?;
-        let router = Arc::new(Router::new(client, &config, Telemetry::new()?, Box::new(warn))?);
+        let router = Arc::new(Router::new(client, &config, Telemetry::new(Box::new(warn))?)?);
         if let Some(rekor) = router.required_log()
             && let Ok(Err(error)) = timeout(CHECK_TIMEOUT, rekor.sequencer()).await
             && !matches!(error, quorate_sigstore::Error::Client(quorate_client::Error::Unavailable { .. }))
@@ -83,6 +69,8 @@ impl Gateway {
     /// Serves until `stop` completes, and then finishes the requests that are in progress.
     pub async fn serve(self, stop: impl Future<Output = ()>) {
         let Self { config, listener, certificate, router } = self;
+        // A task of its own, so that a large recheck does not delay new connections.
+        let monitor = tokio::spawn(monitor_pods(Arc::clone(&router)));
         let stopping = async {
             tokio::select! {
                 () = stop => {}
@@ -103,7 +91,14 @@ impl Gateway {
             stopping,
         )
         .await;
+        monitor.abort();
         release_callers(&router, Duration::ZERO).await;
+    }
+}
+
+async fn monitor_pods(router: Arc<Router>) {
+    if let Some(admission) = &router.admission {
+        admission.monitor(&router.telemetry).await;
     }
 }
 
@@ -119,7 +114,7 @@ async fn watch_cluster(router: &Router) {
         if router.unready.send_replace(reason.clone()) != reason
             && let Some(reason) = reason
         {
-            (router.warn)(&format!("not ready: {reason}"));
+            router.telemetry.warn(&format!("not ready: {reason}"));
         }
         sleep(CHECK_INTERVAL).await;
     }
@@ -151,7 +146,7 @@ async fn maintain(router: &Router, mut certificate: Option<Certificate>) {
         if error != reported
             && let Some(error) = &error
         {
-            (router.warn)(&format!("the previous TLS certificate stays in use: {error}"));
+            router.telemetry.warn(&format!("the previous TLS certificate stays in use: {error}"));
         }
         reported = error;
     }

@@ -1,7 +1,11 @@
-//! The metrics of a gateway.
+//! The metrics of a gateway, and its messages for the administrator.
 
-use std::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU32;
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, SystemTime};
 
+use governor::{DefaultDirectRateLimiter, Quota, RateLimiter};
 use hyper::StatusCode;
 use metrics_exporter_prometheus::{BuildError, PrometheusBuilder, PrometheusRecorder};
 
@@ -10,24 +14,45 @@ const DURATION: &str = "quorate_gateway_request_seconds";
 const READY: &str = "quorate_gateway_ready";
 const LOG_SIZE: &str = "quorate_gateway_log_size";
 const FAILURES: &str = "quorate_gateway_verification_failures_total";
+const ADMISSIONS: &str = "quorate_gateway_admissions_total";
+const FLAGGED_PODS: &str = "quorate_gateway_flagged_pods";
+const BREAK_GLASS: &str = "quorate_gateway_break_glass_namespaces";
+const RECHECKED: &str = "quorate_gateway_recheck_timestamp_seconds";
 
 /// The name, Prometheus type and description of each metric.
-pub const METRICS: [[&str; 3]; 5] = [
+pub const METRICS: [[&str; 3]; 9] = [
     [REQUESTS, "counter", "Requests by interface and HTTP status code"],
     [DURATION, "histogram", "Time to produce a response, by interface"],
     [READY, "gauge", "1 while the gateway can reach the cluster"],
     [LOG_SIZE, "gauge", "Entries in the Sigstore log"],
     [FAILURES, "counter", "Responses of the cluster that failed verification"],
+    [ADMISSIONS, "counter", "Admission checks by gate and result"],
+    [FLAGGED_PODS, "gauge", "Running Pods that fail their gate, by the Pods' namespace and the verdict"],
+    [BREAK_GLASS, "gauge", "Namespaces whose gate is overridden"],
+    [RECHECKED, "gauge", "Unix time of the last complete recheck of the running Pods; 0 before the first"],
 ];
 
 const BUCKETS: [f64; 12] = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0, 30.0];
 
-/// Has its own recorder, so that a gateway can run inside another application.
-pub(crate) struct Telemetry(PrometheusRecorder);
+pub(crate) type Warn = Box<dyn Fn(&str) + Send + Sync>;
+
+pub(crate) struct Telemetry {
+    /// Not the global one, so that a gateway can run inside another application.
+    recorder: PrometheusRecorder,
+    warn: Warn,
+    warnings: DefaultDirectRateLimiter,
+    /// The series of flagged Pods that are not zero.
+    flagged: Mutex<BTreeSet<(String, &'static str)>>,
+}
 
 impl Telemetry {
-    pub(crate) fn new() -> Result<Self, BuildError> {
-        let telemetry = Self(PrometheusBuilder::new().set_buckets(&BUCKETS)?.build_recorder());
+    pub(crate) fn new(warn: Warn) -> Result<Self, BuildError> {
+        let telemetry = Self {
+            recorder: PrometheusBuilder::new().set_buckets(&BUCKETS)?.build_recorder(),
+            warn,
+            warnings: RateLimiter::direct(Quota::per_second(NonZeroU32::MIN)),
+            flagged: Mutex::default(),
+        };
         telemetry.record(|| {
             for [name, kind, help] in METRICS {
                 match kind {
@@ -41,6 +66,48 @@ impl Telemetry {
             metrics::gauge!(READY).set(0);
         });
         Ok(telemetry)
+    }
+
+    pub(crate) fn warn(&self, message: &str) {
+        (self.warn)(message);
+    }
+
+    /// Drops all but one message per second, so that an outage under load does not flood the log.
+    pub(crate) fn warn_sparingly(&self, message: &str) {
+        if self.warnings.check().is_ok() {
+            self.warn(message);
+        }
+    }
+
+    pub(crate) fn admission(&self, gate: &str, result: &'static str) {
+        self.record(|| {
+            metrics::counter!(ADMISSIONS, "gate" => gate.to_owned(), "result" => result).increment(1)
+        });
+    }
+
+    /// `pods` has the namespace, the verdict and the UID of each flagged Pod.
+    pub(crate) fn recheck(
+        &self,
+        pods: BTreeSet<(&str, &'static str, &str)>,
+        break_glass_namespaces: usize,
+        checked_at: Option<SystemTime>,
+    ) {
+        let mut flagged = self.flagged.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut counts: BTreeMap<_, u32> =
+            std::mem::take(&mut *flagged).into_iter().map(|it| (it, 0)).collect();
+        for (namespace, verdict, _) in pods {
+            flagged.insert((namespace.to_owned(), verdict));
+            *counts.entry((namespace.to_owned(), verdict)).or_default() += 1;
+        }
+        let checked_at = checked_at.and_then(|time| time.duration_since(SystemTime::UNIX_EPOCH).ok());
+        self.record(|| {
+            for ((namespace, verdict), count) in counts {
+                // Prometheus gives the label `namespace` to the target itself.
+                metrics::gauge!(FLAGGED_PODS, "pod_namespace" => namespace, "verdict" => verdict).set(count);
+            }
+            metrics::gauge!(BREAK_GLASS).set(break_glass_namespaces as f64);
+            metrics::gauge!(RECHECKED).set(checked_at.unwrap_or_default());
+        });
     }
 
     pub(crate) fn request(&self, interface: &'static str, status: StatusCode, elapsed: Duration) {
@@ -65,14 +132,14 @@ impl Telemetry {
 
     /// Folds samples into their buckets, so that memory stays bounded when nothing scrapes the metrics.
     pub(crate) fn upkeep(&self) {
-        self.0.handle().run_upkeep();
+        self.recorder.handle().run_upkeep();
     }
 
     pub(crate) fn render(&self) -> String {
-        self.0.handle().render()
+        self.recorder.handle().render()
     }
 
     fn record(&self, change: impl FnOnce()) {
-        metrics::with_local_recorder(&self.0, change);
+        metrics::with_local_recorder(&self.recorder, change);
     }
 }

@@ -1,5 +1,6 @@
 //! Options that several commands take.
 
+mod admission;
 mod artifacts;
 mod global;
 mod key;
@@ -9,6 +10,7 @@ mod time_range;
 mod variables;
 mod write;
 
+pub(crate) use admission::AdmissionArgs;
 pub(crate) use artifacts::{ArtifactArgs, RecordArgs, parse_attribute, parse_key_id};
 pub(crate) use global::Global;
 pub(crate) use key::{KeyArgs, KeyAs};

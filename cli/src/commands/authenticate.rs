@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use quorate_client::Hash;
+use quorate_gate::GatePolicy;
 use quorate_notary::{Authentication, Finding, Outcome, Requirements, Verdict, receipt_file};
 use quorate_sigstore::{Bundle, VerifiedBundle};
 use serde::Serialize;
@@ -12,6 +13,7 @@ use super::notarize::LISTED;
 use crate::args::{ArtifactArgs, Global, LogArgs, parse_key_id, read_file};
 use crate::clock::Stopwatch;
 use crate::error::{CliError, Exit};
+use crate::gate::{BreakGlassArgs, Checks, with_session};
 use crate::output::json::{self, Checkpoint};
 use crate::output::notary::warnings;
 use crate::output::{Table, text, time};
@@ -29,6 +31,7 @@ artifact fails if any of its identities is untrusted. A directory fails if it co
 file, or a symbolic link whose target is not also checked.
 
   quorate authenticate release.tar.gz --author ci
+  quorate authenticate release.tar.gz --gate gate.toml
   quorate authenticate release.tar.gz --bundle release.sigstore.json --bundle-signer release
   quorate authenticate dist/ --receipt-dir receipts/
   quorate authenticate docker://app:1.0 --components
@@ -37,6 +40,17 @@ file, or a symbolic link whose target is not also checked.
 pub(crate) struct Args {
     #[command(flatten)]
     artifacts: ArtifactArgs,
+
+    /// Apply this gate policy (docs/gates.md), instead of requirements given as options
+    #[arg(
+        long,
+        value_name = "FILE",
+        conflicts_with_all = ["signer", "author", "signed_by", "bundle", "log", "components", "allow", "receipt_dir"]
+    )]
+    gate: Option<PathBuf>,
+
+    #[command(flatten)]
+    break_glass: BreakGlassArgs,
 
     /// Require that the latest record claims this signer
     #[arg(long, value_name = "NAME")]
@@ -128,6 +142,20 @@ struct UncheckedEntry {
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
+    let mut checks = Checks::new(&args.break_glass);
+    if let Some(path) = &args.gate {
+        let policy = GatePolicy::read(path)?;
+        with_session(global, async |session| {
+            checks.check(global, session, policy, &args.artifacts.hash(session.output).await?).await
+        })?;
+        return checks.finish(global, args.detailed_exit_codes);
+    }
+    if checks.is_break_glass() {
+        return Err(CliError::usage(
+            "--break-glass (or QUORATE_BREAK_GLASS) applies only to a gate",
+            "add --gate",
+        ));
+    }
     online(global, async |session| {
         let watch = Stopwatch::start();
         let artifacts = args.artifacts.hash(session.output).await?;

@@ -1,22 +1,24 @@
-//! `quorate gateway`: serves a Rekor v2 log, the JSON API and the console over HTTP.
+//! `quorate gateway`: serves a Rekor v2 log, the JSON API, the console and admission control over HTTP.
 
 use std::net::SocketAddr;
 use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use quorate_gateway::{Config, Gateway, Limits, LogConfig, TlsFiles};
+use quorate_gate::GatePolicy;
+use quorate_gateway::{AdmissionConfig, Config, Gateway, Limits, LogConfig, TlsFiles};
 use quorate_net::tls::files::read_secret;
 use quorate_sigstore::SecretKey;
 use serde::Serialize;
 
 use super::console::require_built;
-use crate::args::{Global, LogArgs, parse_duration, parse_nonzero_duration};
+use crate::args::{AdmissionArgs, Global, LogArgs, parse_duration, parse_nonzero_duration};
 use crate::error::{CliError, Exit};
+use crate::gate::{check_settings, results_directory};
 use crate::process::{StopSignal, block_on, raise_open_file_limit};
 use crate::session::trusting_builder;
 
-/// Serve a transparency log for cosign, a JSON API and the console over HTTP
+/// Serve a transparency log for cosign, a JSON API, the console and Kubernetes admission control
 #[derive(Debug, clap::Args)]
 #[command(
     group = clap::ArgGroup::new("interfaces").required(true).multiple(true),
@@ -24,8 +26,8 @@ use crate::session::trusting_builder;
 A gateway is a stateless, verifying client of the cluster; run as many as you need. Each interface
 is off until you enable it. /livez, /readyz and /metrics are always served.
 
-Only the Sigstore log uses the gateway's own credentials. API callers send their own keys, so they
-must trust the gateway (docs/gateway.md).
+Only the Sigstore log and admission control use the gateway's own credentials. API callers send their
+own keys, so they must trust the gateway (docs/gateway.md).
 
   quorate gateway --api
   quorate gateway --sigstore-key log.key --listen 0.0.0.0:7480 --tls-cert tls.crt --tls-key tls.key"
@@ -45,6 +47,9 @@ pub(crate) struct Args {
 
     #[command(flatten)]
     log: LogArgs,
+
+    #[command(flatten)]
+    admission: AdmissionArgs,
 
     /// Address to listen on
     #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:7480")]
@@ -115,6 +120,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         api: args.api,
         console: args.console,
         log: args.sigstore_key.as_deref().map(|path| log_config(args.log.ledger(), path)).transpose()?,
+        admission: admission_config(global, &args.admission)?,
         hosts: args.host.clone(),
         allow_origins: args.allow_origin.clone(),
         limits: Limits {
@@ -136,6 +142,33 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         gateway.serve(async { output.hint(&format!("stopping: {}", stop.received().await)) }).await;
         Ok(Exit::Done)
     })
+}
+
+fn admission_config(global: &Global, args: &AdmissionArgs) -> Result<Option<AdmissionConfig>, CliError> {
+    let files = args.files().map_err(|path| {
+        let next = "give each policy file a different name of letters, digits and hyphens";
+        CliError::usage(format!("{} cannot be the name of a gate", path.display()), next)
+    })?;
+    if files.is_empty() {
+        return Ok(None);
+    }
+    let gates = files.into_iter().map(|(name, path)| {
+        let policy = GatePolicy::read(path)?;
+        check_settings(global, &policy).map(|()| (name, policy))
+    });
+    Ok(Some(AdmissionConfig {
+        gates: gates.collect::<Result<_, _>>()?,
+        default_ledger: global.ledger_name()?.to_string(),
+        results: results_directory(global),
+        api_server: args.api_server().ok_or_else(|| {
+            CliError::usage(
+                "this is not a Kubernetes Pod",
+                "give --kubernetes-url and --kubernetes-credentials",
+            )
+        })?,
+        credentials: args.kubernetes_credentials.clone(),
+        exempt: args.admission_exempt.clone(),
+    }))
 }
 
 pub(super) fn log_config(ledger: &str, key: &Path) -> Result<LogConfig, CliError> {

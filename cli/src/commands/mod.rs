@@ -26,6 +26,7 @@ pub(crate) mod doctor;
 pub(crate) mod downgrade;
 pub(crate) mod erase;
 pub(crate) mod evidence;
+pub(crate) mod gate;
 pub(crate) mod gateway;
 pub(crate) mod get;
 pub(crate) mod health;

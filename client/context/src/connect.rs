@@ -60,7 +60,8 @@ impl Context {
         Ok(EvidenceDir::new(self.trust_path()?.parent().unwrap_or(Path::new(".")).join("evidence")))
     }
 
-    fn trust_path(&self) -> Result<PathBuf, ContextError> {
+    /// The directory of the trust store.
+    pub fn trust_path(&self) -> Result<PathBuf, ContextError> {
         self.trust_dir.clone().map_or_else(default_trust_dir, Ok)
     }
 }

@@ -56,6 +56,7 @@ variables! {
     OUTPUT: None,
     TIMEOUT: None,
     SIGNER: None,
+    BREAK_GLASS: None,
     PKCS11_MODULE: None,
     PKCS11_TOKEN: None,
     PKCS11_PIN_FILE: None,

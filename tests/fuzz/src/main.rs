@@ -12,6 +12,7 @@ mod blocks;
 mod choices;
 mod decoders;
 mod follower;
+mod gate;
 mod history;
 mod import;
 mod node;
@@ -27,7 +28,11 @@ use target::Target;
 
 static TARGET: LazyLock<Target> = LazyLock::new(|| {
     let pure = decoders::targets().into_iter().chain(verifiers::targets()).chain(node::targets());
-    let pure = pure.chain(artifact::targets()).chain(sigstore::targets()).chain(import::targets());
+    let pure = pure
+        .chain(artifact::targets())
+        .chain(sigstore::targets())
+        .chain(gate::targets())
+        .chain(import::targets());
     let mut all = pure.chain([blocks::target(), backup::target(), snapshot::target(), peer::target()]);
     let name = std::env::var("FUZZ_TARGET").unwrap_or_default();
     if name.is_empty() {

@@ -51,6 +51,7 @@ impl DevGateway {
             api: true,
             console: quorate_gateway::console::IS_BUILT,
             log,
+            admission: None,
             hosts: Vec::new(),
             allow_origins: Vec::new(),
             limits: Limits::DEFAULT,

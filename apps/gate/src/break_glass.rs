@@ -1,0 +1,44 @@
+//! The record that an emergency override leaves on the machine where it was used.
+
+use std::fs::OpenOptions;
+use std::io::Write as _;
+use std::path::Path;
+
+use quorate_client::files::{FileError, create_directory};
+use quorate_client::to_micros;
+use quorate_sigstore::rfc3339;
+use serde_json::json;
+
+use crate::clock::now;
+use crate::decision::Decision;
+
+/// The name of the log in its directory.
+pub const LOG: &str = "break-glass.jsonl";
+
+/// Appends one line to the log, and flushes it. The caller must not let the artifacts pass if this fails.
+pub fn record(
+    directory: &Path,
+    reason: &str,
+    ledger: &str,
+    overridden: &[&Decision],
+) -> Result<(), FileError> {
+    let artifacts = overridden.iter().map(
+        |it| json!({"name": it.name, "sha256": it.sha256.map(|it| it.to_string()), "refusals": it.refusals}),
+    );
+    let user = ["SUDO_USER", "USER", "LOGNAME"].into_iter().find_map(|name| std::env::var(name).ok());
+    let line = json!({
+        "time": rfc3339(to_micros(now())),
+        "user": user,
+        "reason": reason,
+        "ledger": ledger,
+        "artifacts": artifacts.collect::<Vec<_>>(),
+    });
+    create_directory(directory)?;
+    let path = directory.join(LOG);
+    let append = || {
+        let mut file = OpenOptions::new().create(true).append(true).open(&path)?;
+        file.write_all(format!("{line}\n").as_bytes())?;
+        file.sync_all()
+    };
+    append().map_err(FileError::io("append to", &path))
+}

@@ -1,0 +1,98 @@
+//! The errors of this crate.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use quorate_client::Error as ClientError;
+use quorate_client::files::read_text;
+use quorate_notary::Error as NotaryError;
+use quorate_sigstore::Error as SigstoreError;
+
+use crate::decision::{Refusal, Rule};
+
+/// A gate policy or a list of repositories is unreadable or invalid.
+#[derive(Debug, thiserror::Error)]
+#[error("{}: {problem}", path.display())]
+pub struct ConfigError {
+    /// The file.
+    pub path: PathBuf,
+    /// What is wrong with it.
+    pub problem: String,
+}
+
+impl ConfigError {
+    /// Reads a file in any encoding that an editor may have saved it in, and parses its text.
+    pub(crate) fn read<T>(path: &Path, parse: impl FnOnce(&str) -> Result<T, String>) -> Result<T, Self> {
+        let parsed = read_text(path).map_err(|error| error.to_string()).and_then(|text| parse(&text));
+        parsed.map_err(|problem| Self { path: path.to_owned(), problem: problem.trim_end().to_owned() })
+    }
+}
+
+/// Why a gate could not evaluate its policy.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// A call to the cluster failed.
+    #[error(transparent)]
+    Client(#[from] ClientError),
+    /// The records could not be read.
+    #[error(transparent)]
+    Notary(NotaryError),
+    /// The signatures or attestations could not be read.
+    #[error(transparent)]
+    Sigstore(SigstoreError),
+    /// The newest checkpoint that the cluster offers is older than the policy allows.
+    #[error("the newest proof of ledger {ledger} was signed {} s ago", age.as_secs())]
+    Stale {
+        /// The ledger.
+        ledger: String,
+        /// By this machine's clock.
+        age: Duration,
+    },
+}
+
+impl From<NotaryError> for Error {
+    fn from(error: NotaryError) -> Self {
+        match error {
+            NotaryError::Client(error) => Self::Client(error),
+            error => Self::Notary(error),
+        }
+    }
+}
+
+impl From<SigstoreError> for Error {
+    fn from(error: SigstoreError) -> Self {
+        match error {
+            SigstoreError::Client(error) => Self::Client(error),
+            SigstoreError::Notary(error) => error.into(),
+            error => Self::Sigstore(error),
+        }
+    }
+}
+
+impl Error {
+    /// The rule under which artifacts are refused because of this error.
+    pub const fn rule(&self) -> Rule {
+        match self {
+            Self::Client(ClientError::Unavailable { .. }) => Rule::Unavailable,
+            Self::Client(ClientError::Untrusted { .. })
+            | Self::Notary(NotaryError::Authorship(_) | NotaryError::Receipt { .. })
+            | Self::Sigstore(SigstoreError::Damaged(_) | SigstoreError::ForeignCheckpoint(_)) => {
+                Rule::Unverified
+            }
+            Self::Stale { .. } => Rule::MaxAge,
+            _ => Rule::Failed,
+        }
+    }
+
+    pub(crate) fn refusal(&self, artifact: &str) -> Refusal {
+        let next = match self.rule() {
+            Rule::Unavailable => "restore the cluster, or use the break-glass procedure (docs/gates.md)",
+            Rule::Unverified => {
+                "a node sent a false response, or the trust policy is wrong; run `quorate status`"
+            }
+            Rule::MaxAge => "check this machine's clock, and run `quorate status`",
+            _ => "check the gate's ledger, and that its key has the role reader there",
+        };
+        Refusal::new(self.rule(), artifact, format!("it could not be checked: {self}"), next)
+    }
+}

@@ -1,0 +1,175 @@
+//! What apt tells a `DPkg::Pre-Install-Pkgs` hook, in version 3 of that protocol (apt.conf(5)).
+//!
+//! The protocol does not say where a file came from, so `apt-cache` is asked which repositories offer its version.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use percent_encoding::percent_decode_str;
+
+use super::file::PackageFile;
+
+/// Why a transaction cannot be checked.
+#[derive(Debug, thiserror::Error)]
+pub enum AptError {
+    /// The input is not version 3 of the protocol.
+    #[error("expected version 3 of apt's hook protocol, but got {0:?}")]
+    Protocol(String),
+    /// `apt-cache` failed.
+    #[error("apt-cache cannot list the repositories of the packages: {0}")]
+    Cache(String),
+}
+
+/// The files that apt is about to pass to dpkg.
+#[derive(Debug)]
+pub struct Transaction {
+    /// The options that select apt's directories and architectures, as `NAME=VALUE`.
+    options: Vec<String>,
+    /// Each file, with its package as apt's commands take it.
+    files: Vec<(String, PackageFile)>,
+}
+
+impl Transaction {
+    /// Parses the hook's standard input. A line that is not understood is an error, because it could name a file.
+    pub fn parse(input: &str) -> Result<Self, AptError> {
+        let malformed = |line: &str| AptError::Protocol(quorate_core::display::shorten(line, 200));
+        let (head, actions) = input
+            .split_once("\n\n")
+            .filter(|(head, _)| head.lines().next() == Some("VERSION 3"))
+            .ok_or_else(|| malformed(input))?;
+        let is_needed =
+            |line: &&str| ["Dir", "RootDir", "APT::Architecture"].iter().any(|it| line.starts_with(it));
+        let options =
+            head.lines().filter(is_needed).map(|it| percent_decode_str(it).decode_utf8_lossy().into());
+        let mut files = Vec::new();
+        for line in actions.lines() {
+            let [name, _, _, _, _, version, architecture, _, action] =
+                line.splitn(9, ' ').collect::<Vec<_>>()[..]
+            else {
+                return Err(malformed(line));
+            };
+            match action {
+                "**CONFIGURE**" | "**REMOVE**" => {}
+                path if path.starts_with('/') => {
+                    let file = PackageFile {
+                        path: path.into(),
+                        kind: "deb".to_owned(),
+                        name: name.to_owned(),
+                        version: version.to_owned(),
+                        repositories: Vec::new(),
+                    };
+                    let argument = if architecture == "all" {
+                        name.to_owned()
+                    } else {
+                        format!("{name}:{architecture}")
+                    };
+                    files.push((argument, file));
+                }
+                _ => return Err(malformed(line)),
+            }
+        }
+        Ok(Self { options: options.collect(), files })
+    }
+
+    /// The files, without their repositories.
+    pub fn into_files(self) -> Vec<PackageFile> {
+        self.files.into_iter().map(|(_, file)| file).collect()
+    }
+
+    /// The files with the URIs of their repositories. Blocks while `apt-cache` runs.
+    pub fn into_located_files(self) -> Result<Vec<PackageFile>, AptError> {
+        if self.files.is_empty() {
+            return Ok(Vec::new());
+        }
+        let archives = self.run("apt-config", ["shell", "A", "Dir::Cache::archives/d"])?;
+        let archives = archives.trim_end().trim_start_matches("A='").trim_end_matches('\'').to_owned();
+        let packages = self.files.iter().map(|(argument, _)| argument.as_str());
+        let table = self.run("apt-cache", ["madison", "--"].into_iter().chain(packages))?;
+        let mut files = self.into_files();
+        locate(&mut files, &table, archives.as_ref());
+        Ok(files)
+    }
+
+    fn run<'a>(
+        &self,
+        program: &str,
+        arguments: impl IntoIterator<Item = &'a str>,
+    ) -> Result<String, AptError> {
+        let options = self.options.iter().flat_map(|option| ["-o", option]);
+        let mut command = Command::new(program);
+        command.args(options).args(arguments).env("LC_ALL", "C").stdin(Stdio::null());
+        let output = command.output().map_err(|error| AptError::Cache(format!("{program}: {error}")))?;
+        if !output.status.success() {
+            return Err(AptError::Cache(String::from_utf8_lossy(&output.stderr).trim().to_owned()));
+        }
+        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+    }
+}
+
+/// `table` has lines such as `xz | 5.4-1 | https://deb.example/debian stable/main amd64 Packages`.
+fn locate(files: &mut [PackageFile], table: &str, archives: &Path) {
+    let mut offers = BTreeMap::<_, Vec<_>>::new();
+    for line in table.lines().filter(|line| line.ends_with(" Packages")) {
+        if let [package, version, source] = line.splitn(3, " | ").map(str::trim).collect::<Vec<_>>()[..] {
+            let name = package.split(':').next().unwrap_or(package);
+            offers.entry((name, version)).or_default().extend(source.split(' ').next());
+        }
+    }
+    for file in files {
+        // A file that the user named can claim the name and version of any package, but it is not where apt keeps that one.
+        let is_from = |uri: &&&str| match uri.strip_prefix("file:") {
+            Some(directory) => file.path.starts_with(&*percent_decode_str(directory).decode_utf8_lossy()),
+            None => false,
+        };
+        let offered = offers.get(&(file.name.as_str(), file.version.as_str())).into_iter().flatten();
+        let is_downloaded = file.path.parent() == Some(archives);
+        file.repositories =
+            offered.filter(|uri| is_downloaded || is_from(uri)).map(|it| (*it).to_owned()).collect();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const INPUT: &str = "VERSION 3\nAPT::Architecture=amd64\nDir=/my%20root\nAcquire::x=y\n\n\
+        a - - none < 1:2-3 i386 same /cache/a 1.deb\nb 1 all none > - - none **REMOVE**\n\
+        a - - none < 1:2-3 i386 same **CONFIGURE**\n";
+
+    #[test]
+    fn only_files_to_unpack_are_listed() {
+        let transaction = Transaction::parse(INPUT).unwrap();
+        assert_eq!(transaction.options, ["APT::Architecture=amd64", "Dir=/my root"]);
+        let [(argument, file)] = &transaction.files[..] else { panic!("{transaction:?}") };
+        assert_eq!((argument.as_str(), file.version.as_str()), ("a:i386", "1:2-3"));
+        assert_eq!(file.path, Path::new("/cache/a 1.deb"));
+    }
+
+    #[test]
+    fn another_protocol_or_an_unknown_line_is_an_error() {
+        let changed = [("VERSION 3", "VERSION 2"), ("**REMOVE**", "**ERROR**"), (" i386 same /", " /")];
+        for input in changed
+            .map(|(old, new)| INPUT.replace(old, new))
+            .into_iter()
+            .chain(["".into(), "/a.deb\n".into()])
+        {
+            Transaction::parse(&input).unwrap_err();
+        }
+    }
+
+    #[test]
+    fn a_local_file_does_not_belong_to_the_repository_whose_version_it_claims() {
+        let table = " a:i386 | 1:2-3 | https://r.example/d s/main i386 Packages\n\
+            a:i386 | 1:2-3 | file:/srv/r ./ Packages\n a | 1:2-3 | https://s.example s/main Sources\n\
+            a:i386 | 9 | https://t.example s/main i386 Packages\n";
+        let repositories = |path: &str| {
+            let mut files = Transaction::parse(&INPUT.replace("/cache/a 1.deb", path)).unwrap().into_files();
+            locate(&mut files, table, "/cache/".as_ref());
+            files[0].repositories.join(" ")
+        };
+        assert_eq!(repositories("/cache/a.deb"), "https://r.example/d file:/srv/r");
+        assert_eq!(repositories("/srv/r/./a.deb"), "file:/srv/r");
+        assert_eq!(repositories("/home/a.deb"), "");
+    }
+}

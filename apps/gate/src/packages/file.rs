@@ -1,0 +1,39 @@
+//! A package file that is about to be installed.
+
+use std::path::PathBuf;
+
+use quorate_notary::{Artifacts, Error, Identity, Package, Source, SourceError};
+use serde::Deserialize;
+
+/// A package file, as its package manager describes it.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct PackageFile {
+    /// Where the file is.
+    pub path: PathBuf,
+    /// The type of its package URL: `deb` or `rpm`.
+    #[serde(rename = "type")]
+    pub kind: String,
+    /// The name of the package.
+    pub name: String,
+    /// Its version, with the epoch and the release.
+    pub version: String,
+    /// The repositories that offer it. It is empty for a file that was named directly.
+    pub repositories: Vec<String>,
+}
+
+/// Hashes package files. Each also gets its package URL as an identity, so an untrust of the URL stops a file that has no record.
+pub async fn hash(files: &[&PackageFile]) -> Result<Artifacts, Error> {
+    // A directory would yield several artifacts, and the names would no longer line up.
+    if let Some(file) = files.iter().find(|file| file.path.is_dir()) {
+        return Err(SourceError::NotSingle(file.path.display().to_string()).into());
+    }
+    let sources: Vec<_> = files.iter().map(|file| Source::Path(file.path.clone())).collect();
+    let mut artifacts = Artifacts::hash(sources).await?.all().to_vec();
+    for (artifact, PackageFile { kind, name, version, .. }) in artifacts.iter_mut().zip(files) {
+        let package = Package::of_distribution(kind, name, version)
+            .ok_or_else(|| SourceError::InvalidPackage(format!("pkg:{kind}/{name}@{version}")))?;
+        artifact.aliases.push(Identity::Package(package));
+    }
+    Ok(artifacts.into())
+}

@@ -1,0 +1,22 @@
+//! Admission control for Kubernetes (`docs/admission.md`).
+//!
+//! | Path | Called by | Effect |
+//! |---|---|---|
+//! | `/admission/GATE/pin` | the mutating webhook | adds the digest to each tag, and never refuses |
+//! | `/admission/GATE/check` | the validating webhook | applies the gate policy |
+//! | `/admission/GATE/break-glass` | the validating webhook | refuses only what is proven untrusted |
+//! | `/admission/pods`, `/admission/pods.json` | administrators | lists the running Pods that fail their policy now |
+//!
+//! Only the validating webhook decides, because it sees the object after every other webhook has changed it.
+
+mod findings;
+mod images;
+mod kubernetes;
+mod mirror;
+mod monitor;
+mod secrets;
+mod service;
+mod webhook;
+mod workload;
+
+pub(crate) use service::Admission;

@@ -1,0 +1,299 @@
+//! Applies the gates again, every second, to the Pods that are running. It only reports: no Pod is changed or evicted.
+//!
+//! A recheck costs one read for each ledger that has not changed. Registries and Events are handled by other tasks, so that a slow
+//! one does not delay the findings.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use quorate_client::Hash;
+use quorate_gate::Refusal;
+use quorate_notary::{Artifact, Kind, Outcome, RegistryImage};
+use serde::Deserialize;
+use serde_json::json;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
+
+use super::findings::{Event, Finding, Findings};
+use super::images::{ImageGate, unreadable};
+use super::kubernetes::Api;
+use super::mirror::{Mirror, Object};
+use super::secrets::PullSecrets;
+use super::workload::{ImageUse, PodSpec, list};
+use crate::clock::now;
+use crate::telemetry::Telemetry;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+/// How long a resolved tag or a registry's failure stands.
+const REREAD_AFTER: Duration = Duration::from_secs(60);
+const EVENTS_IN_FLIGHT: usize = 8;
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
+struct Pod {
+    spec: PodSpec,
+    status: PodStatus,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct PodStatus {
+    #[serde(deserialize_with = "list")]
+    container_statuses: Vec<ContainerStatus>,
+    #[serde(deserialize_with = "list")]
+    init_container_statuses: Vec<ContainerStatus>,
+    #[serde(deserialize_with = "list")]
+    ephemeral_container_statuses: Vec<ContainerStatus>,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
+struct ContainerStatus {
+    name: String,
+    #[serde(rename = "imageID")]
+    image_id: String,
+}
+
+#[derive(Debug, Clone, Deserialize)]
+struct Namespace {}
+
+/// An image as one namespace uses it. Its pull secrets, and so the result of reading it, differ between namespaces.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct ImageKey {
+    gate: String,
+    namespace: String,
+    reference: String,
+}
+
+/// What is known of an image.
+struct Content {
+    read_at: Instant,
+    artifacts: Vec<Artifact>,
+    /// Why its registry did not provide it. Then only its digest can be checked.
+    unread: Option<Refusal>,
+}
+
+pub(super) struct Monitor {
+    pods: Mirror<Pod>,
+    namespaces: Mirror<Namespace>,
+    contents: watch::Sender<BTreeMap<ImageKey, Content>>,
+    pub(super) findings: watch::Sender<Findings>,
+}
+
+/// What the monitor's tasks work with.
+#[derive(Clone, Copy)]
+pub(super) struct Surroundings<'a> {
+    pub(super) gates: &'a BTreeMap<String, ImageGate>,
+    pub(super) api: &'a Api,
+    pub(super) telemetry: &'a Telemetry,
+}
+
+impl Monitor {
+    pub(super) fn new() -> Self {
+        Self {
+            pods: Mirror::new("pods", ("fieldSelector", "status.phase!=Succeeded,status.phase!=Failed")),
+            namespaces: Mirror::new("namespaces", ("labelSelector", "quorate.dev/gate")),
+            contents: watch::Sender::default(),
+            findings: watch::Sender::default(),
+        }
+    }
+
+    /// Never returns.
+    pub(super) async fn run(&self, with: Surroundings<'_>) {
+        tokio::join!(
+            self.pods.follow(with.api, with.telemetry),
+            self.namespaces.follow(with.api, with.telemetry),
+            self.read_images(with),
+            self.recheck(with),
+            self.create_events(with),
+        );
+    }
+
+    /// Calls `visit` for each image of each Pod in a gated namespace, and returns the number of those Pods.
+    fn each_image(&self, mut visit: impl FnMut(ImageKey, &Object<Pod>, &str)) -> usize {
+        let (namespaces, pods) = (self.namespaces.state(), self.pods.state());
+        let labelled = namespaces.objects.values().map(|it| &it.metadata);
+        let gates: BTreeMap<_, _> =
+            labelled.filter_map(|it| Some((&it.name, it.labels.gate.as_ref()?))).collect();
+        let mut count = 0;
+        for pod in pods.objects.values() {
+            let namespace = &pod.metadata.namespace;
+            let Some(gate) = gates.get(namespace) else { continue };
+            count += 1;
+            for image in pod.body.spec.images() {
+                let reference = pod.body.running_image(&image).to_owned();
+                visit(
+                    ImageKey { gate: (*gate).clone(), namespace: namespace.clone(), reference },
+                    pod,
+                    image.name,
+                );
+            }
+        }
+        count
+    }
+
+    async fn read_images(&self, with: Surroundings<'_>) {
+        let (mut reading, mut reads) = (BTreeSet::new(), FuturesUnordered::new());
+        let mut ticks = tokio::time::interval(INTERVAL);
+        loop {
+            tokio::select! {
+                Some((key, content)) = reads.next() => {
+                    reading.remove(&key);
+                    self.contents.send_modify(|contents| drop(contents.insert(key, content)));
+                    continue;
+                }
+                _ = ticks.tick() => {}
+            }
+            let mut used = BTreeSet::new();
+            self.each_image(|key, pod, _| {
+                let is_due =
+                    self.contents.borrow().get(&key).is_none_or(|it| it.read_at.elapsed() > REREAD_AFTER);
+                if is_due && reading.insert(key.clone()) {
+                    let secrets = PullSecrets::new(with.api, with.telemetry, &key.namespace, &pod.body.spec);
+                    reads.push(Content::read(with.gates.get(&key.gate), key.clone(), secrets));
+                }
+                used.insert(key);
+            });
+            self.contents.send_modify(|contents| contents.retain(|key, _| used.contains(key)));
+        }
+    }
+
+    async fn recheck(&self, with: Surroundings<'_>) {
+        let mut refusals = BTreeMap::new();
+        loop {
+            let mut is_complete = self.pods.state().is_current && self.namespaces.state().is_current;
+            for (name, gate) in with.gates {
+                is_complete &= self.evaluate(name, gate, with.telemetry, &mut refusals).await;
+            }
+            let mut containers = Vec::new();
+            let pods = self.each_image(|key, pod, container| {
+                let unread = self.contents.borrow().get(&key).and_then(|it| it.unread.clone());
+                let refusals: Vec<_> =
+                    refusals.get(&key).into_iter().flatten().cloned().chain(unread).collect();
+                let ImageKey { gate, namespace, reference: image } = key;
+                let (uid, pod, container) =
+                    (pod.metadata.uid.clone(), pod.metadata.name.clone(), container.to_owned());
+                if !refusals.is_empty() {
+                    containers.push(Finding { namespace, pod, uid, container, gate, image, refusals });
+                }
+            });
+            refusals.retain(|key, _| self.contents.borrow().contains_key(key));
+            containers.sort_by(|one, other| (&one.namespace, &one.pod).cmp(&(&other.namespace, &other.pod)));
+            let checked_at = is_complete.then(now).or(self.findings.borrow().checked_at);
+            let flagged = containers.iter().map(|it| (it.namespace.as_str(), it.verdict(), it.uid.as_str()));
+            with.telemetry.recheck(flagged.collect(), self.break_glass_events().len(), checked_at);
+            self.findings.send_replace(Findings { checked_at, pods, containers });
+            sleep(INTERVAL).await;
+        }
+    }
+
+    /// Replaces the refusals of one gate's images. While the gate cannot be evaluated, it keeps them and returns `false`.
+    async fn evaluate(
+        &self,
+        name: &str,
+        gate: &ImageGate,
+        telemetry: &Telemetry,
+        refusals: &mut BTreeMap<ImageKey, Vec<Refusal>>,
+    ) -> bool {
+        let (mut images, mut artifacts) = (Vec::new(), Vec::new());
+        for (key, content) in self.contents.borrow().iter().filter(|(key, _)| key.gate == name) {
+            images.push((key.clone(), content.artifacts.len(), content.unread.is_some()));
+            artifacts.extend_from_slice(&content.artifacts);
+        }
+        let report = gate.evaluate(artifacts, telemetry).await;
+        if report.failure.is_some() {
+            return false;
+        }
+        let mut decisions = report.decisions.into_iter();
+        for (key, platforms, is_unread) in images {
+            let mut found: Vec<_> = decisions.by_ref().take(platforms).flat_map(|it| it.refusals).collect();
+            // A manifest digest has no record of its own, so only an untrust says anything about the image.
+            found.retain(|it| !is_unread || it.outcome == Outcome::Untrusted);
+            found.sort_by_key(|it| std::cmp::Reverse(it.outcome));
+            refusals.insert(key, found);
+        }
+        true
+    }
+
+    async fn create_events(&self, with: Surroundings<'_>) {
+        let mut created = BTreeSet::new();
+        loop {
+            sleep(INTERVAL / 4).await;
+            let mut events = self.break_glass_events();
+            events.extend(self.findings.borrow().containers.iter().map(Finding::event));
+            let current: BTreeSet<_> = events.iter().map(|event| event.name.clone()).collect();
+            created.retain(|name| current.contains(name));
+            events.retain(|event| !created.contains(&event.name));
+            let calls: Vec<_> = events.into_iter().map(|event| create(with.api, event)).collect();
+            let mut calls = futures::stream::iter(calls).buffer_unordered(EVENTS_IN_FLIGHT);
+            while let Some(result) = calls.next().await {
+                match result {
+                    Ok(name) => drop(created.insert(name)),
+                    Err(error) => {
+                        with.telemetry.warn_sparingly(&format!("cannot create an Event: {error}"));
+                        sleep(INTERVAL).await;
+                    }
+                }
+            }
+        }
+    }
+
+    fn break_glass_events(&self) -> Vec<Event> {
+        let namespaces = self.namespaces.state();
+        let events = namespaces.objects.values().map(|it| &it.metadata).filter_map(|it| {
+            let message = format!("the gate is overridden: {}", it.labels.break_glass.as_ref()?);
+            let involved = json!({"apiVersion": "v1", "kind": "Namespace", "namespace": it.name, "name": it.name, "uid": it.uid});
+            Some(Event::new(&it.name, involved, "BreakGlass", message))
+        });
+        events.collect()
+    }
+}
+
+async fn create(api: &Api, event: Event) -> Result<String, super::kubernetes::ApiError> {
+    api.create(&["namespaces", &event.namespace, "events"], &event.to_object(now())).await?;
+    Ok(event.name)
+}
+
+impl Pod {
+    /// A tag may have moved since the container started, so the digest that the kubelet reports takes its place.
+    fn running_image<'a>(&'a self, image: &ImageUse<'a>) -> &'a str {
+        let statuses = match image.list {
+            "containers" => self.status.container_statuses.as_slice(),
+            "initContainers" => &self.status.init_container_statuses,
+            "ephemeralContainers" => &self.status.ephemeral_container_statuses,
+            _ => &[],
+        };
+        let reported = statuses.iter().find(|it| it.name == image.name).map(|it| it.image_id.as_str());
+        let reported = reported.map(|id| id.split_once("://").map_or(id, |(_, rest)| rest));
+        reported
+            .filter(|id| id.contains("sha256:") && !image.reference.contains('@'))
+            .unwrap_or(image.reference)
+    }
+}
+
+impl Content {
+    async fn read(gate: Option<&ImageGate>, key: ImageKey, secrets: PullSecrets<'_>) -> (ImageKey, Self) {
+        let reference = &key.reference;
+        let by_digest = |digest| Artifact::new(reference.clone(), Kind::Image, digest);
+        // The runtime reports only the image ID for an image that did not come from a registry.
+        let image_id = reference.strip_prefix("sha256:").and_then(|hex| Hash::from_hex(hex).ok());
+        let (artifacts, unread) = match (gate, image_id) {
+            (None, _) => {
+                let reason = format!("its namespace selects the gate {:?}, which does not exist", key.gate);
+                let next = "correct the label quorate.dev/gate";
+                (Vec::new(), Some(Refusal::new(quorate_gate::Rule::Failed, reference, reason, next)))
+            }
+            (Some(_), Some(id)) => (vec![by_digest(id)], None),
+            (Some(gate), None) => match gate.read(reference, &secrets).await {
+                Ok(found) => (found.artifacts, None),
+                Err(error) => {
+                    let digest = RegistryImage::parse(reference).ok().and_then(|it| it.digest());
+                    (digest.map(by_digest).into_iter().collect(), Some(unreadable(reference, &error)))
+                }
+            },
+        };
+        (key, Self { read_at: Instant::now(), artifacts, unread })
+    }
+}

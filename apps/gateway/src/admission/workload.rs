@@ -1,0 +1,120 @@
+//! The images of a Pod, or of the Pod template in a workload.
+
+use serde::{Deserialize, Deserializer};
+use serde_json::Value;
+
+/// The fields of a Pod's specification that concern its images.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(super) struct PodSpec {
+    #[serde(deserialize_with = "list")]
+    containers: Vec<Container>,
+    #[serde(deserialize_with = "list")]
+    init_containers: Vec<Container>,
+    #[serde(deserialize_with = "list")]
+    ephemeral_containers: Vec<Container>,
+    #[serde(deserialize_with = "list")]
+    volumes: Vec<Volume>,
+    #[serde(deserialize_with = "list")]
+    pub(super) image_pull_secrets: Vec<Named>,
+    pub(super) service_account_name: String,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Named {
+    pub(super) name: String,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
+struct Container {
+    name: String,
+    image: String,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
+struct Volume {
+    name: String,
+    image: Option<ImageVolume>,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
+struct ImageVolume {
+    reference: String,
+}
+
+/// One place where a specification names an image.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct ImageUse<'a> {
+    /// The field of the specification: `containers`, `initContainers`, `ephemeralContainers` or `volumes`.
+    pub(super) list: &'static str,
+    position: usize,
+    /// The name of the container or volume.
+    pub(super) name: &'a str,
+    pub(super) reference: &'a str,
+}
+
+/// The JSON pointer of the Pod specification in an object of this kind.
+pub(super) fn spec_pointer(kind: &str) -> &'static str {
+    match kind {
+        "Pod" => "/spec",
+        "CronJob" => "/spec/jobTemplate/spec/template/spec",
+        _ => "/spec/template/spec",
+    }
+}
+
+impl PodSpec {
+    /// An object without a template has no images.
+    pub(super) fn of(kind: &str, object: &Value) -> Result<Self, serde_json::Error> {
+        object.pointer(spec_pointer(kind)).map_or_else(|| Ok(Self::default()), Self::deserialize)
+    }
+
+    pub(super) fn images(&self) -> Vec<ImageUse<'_>> {
+        let mut images = Vec::new();
+        for (list, containers) in [
+            ("initContainers", &self.init_containers),
+            ("containers", &self.containers),
+            ("ephemeralContainers", &self.ephemeral_containers),
+        ] {
+            for (position, Container { name, image }) in containers.iter().enumerate() {
+                images.push(ImageUse { list, position, name, reference: image });
+            }
+        }
+        for (position, Volume { name, image }) in self.volumes.iter().enumerate() {
+            images.extend(image.iter().map(|it| ImageUse {
+                list: "volumes",
+                position,
+                name,
+                reference: &it.reference,
+            }));
+        }
+        images
+    }
+
+    /// The images that an update adds or changes. The others are left alone, so that a workload with an untrusted image can
+    /// still be scaled down, relabelled and deleted.
+    pub(super) fn images_since(&self, old: &Self) -> Vec<ImageUse<'_>> {
+        let (old, mut images) = (old.images(), self.images());
+        images
+            .retain(|new| !old.iter().any(|old| ImageUse { position: new.position, ..old.clone() } == *new));
+        images
+    }
+}
+
+impl ImageUse<'_> {
+    /// The JSON pointer of the reference, below the specification.
+    pub(super) fn pointer(&self) -> String {
+        let field = if self.list == "volumes" { "image/reference" } else { "image" };
+        format!("/{}/{}/{field}", self.list, self.position)
+    }
+}
+
+/// Go encodes an empty list as `null`.
+pub(super) fn list<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
+    deserializer: D,
+) -> Result<Vec<T>, D::Error> {
+    Ok(Option::deserialize(deserializer)?.unwrap_or_default())
+}

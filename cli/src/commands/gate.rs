@@ -1,0 +1,80 @@
+//! `quorate gate`: the commands that the hooks of package managers call.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use clap::Subcommand;
+use quorate_client::files::read_list;
+use quorate_gate::packages::{PackageFile, Repositories, apt, hash};
+use quorate_gate::{Decision, GatePolicy};
+
+use crate::args::Global;
+use crate::error::{CliError, Exit};
+use crate::gate::{BreakGlassArgs, Checks, with_session};
+
+/// Check the package files of an apt or dnf transaction
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+The packages quorate-apt and quorate-dnf call these commands (docs/packages.md). Each file must pass
+the gate policy of its repository. To check other artifacts, use `quorate authenticate --gate`.")]
+pub(crate) struct Args {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Read a transaction from stdin, as apt passes it to a DPkg::Pre-Install-Pkgs hook of version 3
+    Apt(Options),
+    /// Read a transaction from stdin as a JSON array; each file has path, type, name, version and repositories
+    Packages(Options),
+}
+
+#[derive(Debug, clap::Args)]
+struct Options {
+    /// File that assigns a gate policy to each repository
+    #[arg(long, value_name = "FILE")]
+    repositories: PathBuf,
+
+    #[command(flatten)]
+    break_glass: BreakGlassArgs,
+}
+
+pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
+    let (Command::Apt(options) | Command::Packages(options)) = &args.command;
+    let input = read_list(Path::new("-"))?;
+    let repositories = Repositories::read(&options.repositories)?;
+    let files = match args.command {
+        Command::Apt(_) => apt_files(&input, &repositories).map_err(CliError::other)?,
+        Command::Packages(_) => serde_json::from_slice(&input).map_err(|error| {
+            CliError::usage(format!("stdin: {error}"), "`quorate gate packages --help` describes the input")
+        })?,
+    };
+    let (mut checks, mut by_policy) = (Checks::new(&options.break_glass), BTreeMap::<_, Vec<_>>::new());
+    for file in &files {
+        match repositories.policies(file) {
+            Ok(paths) => paths.into_iter().for_each(|path| by_policy.entry(path).or_default().push(file)),
+            Err(refusal) => checks.refuse(Decision::refused(refusal)),
+        }
+    }
+    let policies = by_policy.keys().map(|path| GatePolicy::read(path)).collect::<Result<Vec<_>, _>>()?;
+    // Removing packages, or installing unchecked ones, needs no connection settings.
+    if !by_policy.is_empty() {
+        with_session(global, async |session| {
+            for (policy, files) in policies.into_iter().zip(by_policy.values()) {
+                checks.check(global, session, policy, &hash(files).await?).await?;
+            }
+            Ok(())
+        })?;
+    }
+    if checks.is_empty() && !global.output().is_document() {
+        Ok(Exit::Done)
+    } else {
+        checks.finish(global, false)
+    }
+}
+
+fn apt_files(input: &[u8], repositories: &Repositories) -> Result<Vec<PackageFile>, apt::AptError> {
+    let transaction = apt::Transaction::parse(&String::from_utf8_lossy(input))?;
+    if repositories.is_uniform() { Ok(transaction.into_files()) } else { transaction.into_located_files() }
+}

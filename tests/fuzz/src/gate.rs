@@ -1,0 +1,38 @@
+//! What a gate reads from its administrator and from apt.
+
+use quorate_gate::packages::apt::Transaction;
+use quorate_gate::{Enforcement, GatePolicy};
+
+use crate::target::Target;
+
+pub(crate) fn targets() -> [Target; 2] {
+    [policies(), apt_transactions()]
+}
+
+/// No policy leaves enforcement unless it has the key for that.
+fn policies() -> Target {
+    let seeds = [
+        "mode = \"report\"\nmax_age = \"1h30m\"\nunknown = \"allow\"\n",
+        "ledger = \"a\"\n[approvals]\ncount = 2\nauthors = [\"ci\", \"qa\"]\n[[attestations]]\ntype = \"a:b\"\n",
+    ];
+    Target::new("gate-policy", seeds, |input| {
+        let text = String::from_utf8_lossy(input);
+        let Ok(policy) = GatePolicy::parse(&text) else { return false };
+        let has_mode = text.contains("mode") || text.contains('\\');
+        assert!(has_mode || policy.enforcement(false) == Enforcement::Enforce);
+        true
+    })
+}
+
+/// Every line that is neither a removal nor a configuration yields a file to check.
+fn apt_transactions() -> Target {
+    let seed = "VERSION 3\nDir=/\n\na - - none < 1:2 all none /a.deb\nb 1 all none > - - none **REMOVE**\n";
+    Target::new("apt-hook", [seed], |input| {
+        let text = String::from_utf8_lossy(input);
+        let Ok(transaction) = Transaction::parse(&text) else { return false };
+        let actions = text.split_once("\n\n").expect("it has a header").1.lines();
+        let has_no_file = |line: &&str| line.ends_with(" **REMOVE**") || line.ends_with(" **CONFIGURE**");
+        assert!(transaction.into_files().len() >= actions.filter(|line| !has_no_file(line)).count());
+        true
+    })
+}
