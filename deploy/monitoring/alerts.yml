@@ -117,6 +117,15 @@ groups:
           summary: "A gateway received a response from the cluster that failed verification"
           description: "quorate_gateway_verification_failures_total: Responses of the cluster that failed verification."
           runbook_url: "https://github.com/quorate/quorate/tree/main/docs/operations/monitoring.md#gateways"
+      - alert: QuorateUntrustedImageRunning
+        expr: |-
+          max by (job, pod_namespace) (quorate_gateway_flagged_pods{verdict="untrusted"}) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "A running Pod has an untrusted image or component"
+          description: "quorate_gateway_flagged_pods: Running Pods that fail their gate, by the Pods' namespace and the verdict."
+          runbook_url: "https://github.com/quorate/quorate/tree/main/docs/operations/monitoring.md#gates"
   - name: quorate-warning
     rules:
       - alert: QuorateNotScraped
@@ -373,3 +382,23 @@ groups:
           summary: "A gateway is unreachable or not ready"
           description: "quorate_gateway_ready: 1 while the gateway can reach the cluster."
           runbook_url: "https://github.com/quorate/quorate/tree/main/docs/operations/monitoring.md#gateways"
+      - alert: QuorateGateOverridden
+        expr: |-
+          max by (job) (quorate_gateway_break_glass_namespaces) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "The gate of a namespace is overridden by break-glass"
+          description: "quorate_gateway_break_glass_namespaces: Namespaces whose gate is overridden."
+          runbook_url: "https://github.com/quorate/quorate/tree/main/docs/operations/monitoring.md#gates"
+      - alert: QuoratePodsNotRechecked
+        expr: |-
+          group by (job) (time() - quorate_gateway_recheck_timestamp_seconds > 60)
+          or group by (job) (quorate_gateway_flagged_pods{verdict="unchecked"} > 0)
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Some running Pods cannot be rechecked, so an untrust may go unnoticed"
+          description: "quorate_gateway_recheck_timestamp_seconds: Unix time of the last complete recheck of the running Pods; 0 before the first. quorate_gateway_flagged_pods: Running Pods that fail their gate, by the Pods' namespace and the verdict."
+          runbook_url: "https://github.com/quorate/quorate/tree/main/docs/operations/monitoring.md#gates"

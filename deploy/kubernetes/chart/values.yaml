@@ -57,3 +57,34 @@ operator:
     requests:
       cpu: 50m
       memory: 64Mi
+
+# Admission control (docs/admission.md). A namespace selects a gate with the label quorate.dev/gate=NAME. Enable it in one release
+# for each Kubernetes cluster.
+admission:
+  enabled: false
+  replicas: 2
+  # The text of each gate policy (docs/gates.md), by name.
+  gates: {}
+  # A Secret whose api-key has the role reader on the gates' ledgers. The operator writes RELEASE-key-PRINCIPAL.
+  apiKeySecretName: ""
+  # For a ledger that is not part of this release: its nodes, and a ConfigMap with authority.crt and policy.
+  endpoints: []
+  clientConfigMapName: ""
+  # Namespaces that are never gated, besides kube-system, the release's own, and those in the endpoints.
+  exemptNamespaces: []
+  # If it is not empty, pull secrets can be read only in these namespaces. Otherwise, any Secret of the cluster can be read.
+  pullSecretNamespaces: []
+  # By default, the chart generates a certificate that is valid for ten years. To bring your own, name a Secret with tls.crt and
+  # tls.key for RELEASE-admission.NAMESPACE.svc, and give its authority as PEM or have it injected through an annotation.
+  tlsSecretName: ""
+  caBundle: ""
+  webhookAnnotations: {}
+  # For example, a registry's CA certificate below /etc/docker/certs.d, or HTTPS_PROXY.
+  args: []
+  env: []
+  volumes: []
+  volumeMounts: []
+  resources:
+    requests:
+      cpu: 100m
+      memory: 256Mi

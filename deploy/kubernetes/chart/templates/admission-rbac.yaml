@@ -1,0 +1,44 @@
+{{- if (.Values.admission).enabled }}
+{{- $name := printf "%s-admission" .Release.Name }}
+{{- $global := printf "%s-%s" .Release.Namespace $name }}
+{{- $subjects := printf "[{kind: ServiceAccount, name: %q, namespace: %q}]" $name .Release.Namespace }}
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: {{ $name }}
+---
+# It can neither change nor evict a Pod.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $global }}
+rules:
+  - {apiGroups: [""], resources: [pods, namespaces], verbs: [list, watch]}
+  - {apiGroups: [""], resources: [events], verbs: [create]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: {{ $global }}
+subjects: {{ $subjects }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $global }}}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $global }}-pull-secrets
+rules:
+  - {apiGroups: [""], resources: [secrets, serviceaccounts], verbs: [get]}
+{{- range .Values.admission.pullSecretNamespaces | default (list "") }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: {{ ternary "ClusterRoleBinding" "RoleBinding" (empty .) }}
+metadata:
+  name: {{ $global }}-pull-secrets
+  {{- with . }}
+  namespace: {{ quote . }}
+  {{- end }}
+subjects: {{ $subjects }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $global }}-pull-secrets}
+{{- end }}
+{{- end }}

@@ -1,0 +1,153 @@
+{{- if (.Values.admission).enabled }}
+{{- $admission := .Values.admission }}
+{{- $cluster := .Values.cluster }}
+{{- $release := .Release.Name }}
+{{- $namespace := .Release.Namespace }}
+{{- $name := printf "%s-admission" $release }}
+{{- $labels := printf "{app.kubernetes.io/name: quorate-admission, app.kubernetes.io/instance: %q}" $release }}
+{{- $endpoints := $admission.endpoints }}
+{{- $policy := "/etc/quorate/client/policy" }}
+{{- if and (not $endpoints) (eq .Values.mode "operator") }}
+{{- $endpoints = list (printf "https://%s.%s.svc:7400" $release $namespace) }}
+{{- else if and (not $endpoints) (eq .Values.mode "statefulset") }}
+{{- range until (int $cluster.members) }}
+{{- $endpoints = append $endpoints (printf "https://%s-%d.%s.%s.svc:7400" $release (add1 .) $release $namespace) }}
+{{- end }}
+{{- $policy = "/etc/quorate/client/default.policy,/etc/quorate/client/_system.policy" }}
+{{- else if not $endpoints }}
+{{- fail "admission: set endpoints, because this release has no nodes" }}
+{{- end }}
+{{- if not $admission.gates }}
+{{- fail "admission: define at least one policy in gates" }}
+{{- end }}
+{{- /* A gate that stopped the nodes' Pods could never reach them again. */}}
+{{- $exempt := concat (list "kube-system" $namespace) $admission.exemptNamespaces }}
+{{- range $endpoints }}
+{{- with regexFind "[a-z0-9-]+\\.svc[.:]" . }}
+{{- $exempt = append $exempt (splitList "." . | first) }}
+{{- end }}
+{{- end }}
+{{- $exempt = uniq $exempt }}
+{{- $authority := $admission.caBundle | b64enc }}
+{{- $tls := dict }}
+{{- if not $admission.tlsSecretName }}
+{{- /* An upgrade keeps the certificate, or the webhooks would not trust the Pods that are still running. */}}
+{{- $tls = (lookup "v1" "Secret" $namespace $name).data }}
+{{- if not $tls }}
+{{- $host := printf "%s.%s.svc" $name $namespace }}
+{{- $ca := genCA $name 3650 }}
+{{- $leaf := genSignedCert $name nil (list $host) 3650 $ca }}
+{{- $tls = dict "ca.crt" (b64enc $ca.Cert) "tls.crt" (b64enc $leaf.Cert) "tls.key" (b64enc $leaf.Key) }}
+{{- end }}
+{{- $authority = get $tls "ca.crt" }}
+apiVersion: v1
+kind: Secret
+type: kubernetes.io/tls
+metadata:
+  name: {{ $name }}
+data: {{ toJson $tls }}
+---
+{{- end }}
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}
+data:
+  {{- range $gate, $text := $admission.gates }}
+  {{- if not (regexMatch "^[a-z0-9]([a-z0-9-]{0,38}[a-z0-9])?$" $gate) }}
+  {{- fail (printf "admission.gates: the name %q must have at most 40 lowercase letters, digits and hyphens" $gate) }}
+  {{- end }}
+  {{ $gate }}.toml: {{ toJson $text }}
+  {{- end }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}
+  labels: {{ $labels }}
+spec:
+  selector: {{ $labels }}
+  ports:
+    - {name: gateway, port: 7480}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ $name }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {{ $labels }}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: {{ $name }}
+spec:
+  replicas: {{ $admission.replicas }}
+  selector:
+    matchLabels: {{ $labels }}
+  template:
+    metadata:
+      labels: {{ $labels }}
+      annotations:
+        # A gateway reads its policies when it starts.
+        quorate.dev/gates: {{ toJson $admission.gates | sha256sum | quote }}
+    spec:
+      serviceAccountName: {{ $name }}
+      enableServiceLinks: false
+      terminationGracePeriodSeconds: 60
+      imagePullSecrets: {{ toJson $cluster.imagePullSecrets }}
+      {{- include "quorate.podSecurity" . | nindent 6 }}
+      {{- include "quorate.spread" $labels | nindent 6 }}
+      containers:
+        - name: gateway
+          image: {{ printf "%s:%v" $cluster.image ($cluster.version | default .Chart.AppVersion) | quote }}
+          args:
+            - gateway
+            - --listen=0.0.0.0:7480
+            - --shutdown-delay=5s
+            # An outage must be recognised well within the webhooks' timeout.
+            - --timeout=5s
+            - {{ printf "--endpoints=%s" (join "," $endpoints) | quote }}
+            - --policy={{ $policy }}
+            - --cacert=/etc/quorate/client/authority.crt
+            - --api-key-file=/etc/quorate/key/api-key
+            - --tls-cert=/etc/quorate/tls/tls.crt
+            - --tls-key=/etc/quorate/tls/tls.key
+            {{- range $gate, $_ := $admission.gates }}
+            - --admission=/etc/quorate/gates/{{ $gate }}.toml
+            {{- end }}
+            {{- range $exempt }}
+            - {{ printf "--admission-exempt=%s" . | quote }}
+            {{- end }}
+            {{- range $admission.args }}
+            - {{ quote . }}
+            {{- end }}
+          env: {{ toJson $admission.env }}
+          ports:
+            - {name: gateway, containerPort: 7480}
+          livenessProbe: {httpGet: {scheme: HTTPS, path: /livez, port: gateway}, timeoutSeconds: 5}
+          # Not /readyz: the webhook must stay reachable while the ledger is down, to allow what it has just allowed.
+          readinessProbe: {httpGet: {scheme: HTTPS, path: /livez, port: gateway}, timeoutSeconds: 5, periodSeconds: 2}
+          volumeMounts:
+            - {name: home, mountPath: /var/lib/quorate}
+            {{- range list "client" "gates" "key" "tls" }}
+            - {name: {{ . }}, mountPath: /etc/quorate/{{ . -}} }
+            {{- end }}
+            {{- range $admission.volumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
+          resources: {{- toYaml $admission.resources | nindent 12 }}
+          {{- include "quorate.containerSecurity" . | nindent 10 }}
+      volumes:
+        - {name: home, emptyDir: {}}
+        - {name: client, configMap: {name: {{ $admission.clientConfigMapName | default (printf "%s-client" $release) | quote }}}}
+        - {name: gates, configMap: {name: {{ $name }}}}
+        - {name: key, secret: {secretName: {{ required "set admission.apiKeySecretName" $admission.apiKeySecretName | quote }}, defaultMode: 288}} # 0440
+        - {name: tls, secret: {secretName: {{ $admission.tlsSecretName | default $name | quote }}, defaultMode: 288}}
+        {{- range $admission.volumes }}
+        - {{ toJson . }}
+        {{- end }}
+{{ include "quorate.admissionWebhooks" (dict "name" $name "namespace" $namespace "authority" $authority "exempt" $exempt "values" $admission) }}
+{{- end }}
