@@ -14,6 +14,7 @@ TEST := cargo test --locked --workspace
 help:
 	@echo 'Building:'
 	@echo '  make demo            Run a tour on three local nodes: notarize files, kill the leader, verify every response'
+	@echo '  make gate-demo       Untrust one library, and watch apt, dnf and Kubernetes refuse what contains it (docs/gates.md)'
 	@echo '  make build           Build the optimised binary, $(QUORATE)'
 	@echo '  make page            Build the npm package, and the web console that the next build embeds (docs/web.md)'
 	@echo '  make clean           Remove the build outputs'
@@ -26,6 +27,7 @@ help:
 	@echo '  make package         Build a Debian package; package-test runs a cluster from it (needs root)'
 	@echo '  make archive         Build a tarball for Linux with glibc 2.28 or later; archive-test runs it on Debian 11 (needs root)'
 	@echo '  make wheel           Build the client-only binary for pip and pipx; wheel-test runs it against a cluster'
+	@echo '  make gate-packages   Build the packages quorate-apt and quorate-dnf (docs/packages.md)'
 	@echo 'Testing (CONTRIBUTING.md):'
 	@echo '  make check           Check formatting, and run the lints and unit tests'
 	@echo '  make test            Run those checks and the end-to-end tests'
@@ -49,13 +51,14 @@ help:
 	@echo '  make bench           Run the microbenchmarks, which need no cluster'
 	@echo '  make compare         Compare a cluster with etcd'
 	@echo '  make compare-rekor   Compare the Sigstore log with rekor-tiles'
+	@echo '  make gate-figures    Measure the latency of admission control, and the package gate against sha256sum'
 	@echo '  make curves          Measure scaling with the number of clients, keys, ledgers and nodes, and with the value size'
 	@echo '  make audit-figures   Measure the overhead of an auditor'
 	@echo '  make sick-nodes      Measure how one degraded node affects the cluster (needs root; docs/fault-testing.md)'
 
 # Building
 
-.PHONY: setup setup-tests page build build-all build-tools build-examples demo monitoring clean
+.PHONY: setup setup-tests page build build-all build-tools build-examples demo gate-demo monitoring clean
 setup:
 	@tools/setup
 
@@ -86,6 +89,10 @@ demo: setup
 	tools/demo $(DEBUG)/quorate $(DEBUG)/quorate-liar
 	@echo "These are the times of a debug build. 'make build' builds the optimised binary."
 
+gate-demo: setup-tests
+	cargo build --locked --workspace --bin quorate --example notarize
+	QUORATE_NO_SKIP=1 tests/gateway/run $(DEBUG)/quorate --capture=no test_scenario.py
+
 monitoring: build-all
 	tools/monitoring/generate.py $(DEBUG)/quorate deploy/monitoring
 
@@ -106,7 +113,7 @@ screenshots: build-all
 
 # Packaging
 
-.PHONY: package portable archive wheel
+.PHONY: package portable archive wheel gate-packages
 PORTABLE := $(CARGO_TARGET_DIR)/portable/bin/quorate
 
 package: build
@@ -124,6 +131,14 @@ archive: portable
 
 wheel: page
 	tools/wheel $(CARGO_TARGET_DIR)/package
+
+GATE_BINARY := $(CARGO_TARGET_DIR)/portable/quorate-client
+
+gate-packages: setup-tests
+	tools/portable cargo build --locked --release --no-default-features
+	strip -o $(GATE_BINARY) $(CARGO_TARGET_DIR)/portable/release/quorate
+	tools/gate-packages apt $(GATE_BINARY) $(CARGO_TARGET_DIR)/package
+	tools/gate-packages dnf $(GATE_BINARY) $(CARGO_TARGET_DIR)/package
 
 # make check
 
@@ -309,7 +324,7 @@ drills: build build-all
 
 # Measuring
 
-.PHONY: bench compare compare-rekor curves audit-figures sick-nodes
+.PHONY: bench compare compare-rekor gate-figures curves audit-figures sick-nodes
 bench: setup
 	cargo bench --locked -p quorate-core -p quorate-ledger --benches
 
@@ -318,6 +333,9 @@ compare: build-examples
 
 compare-rekor: build
 	tests/compare/rekor $(QUORATE)
+
+gate-figures: setup-tests build
+	tests/gateway/run $(QUORATE) --capture=no bench_gates.py
 
 # Takes about twenty minutes; `tests/compare/curves --help` shows how to measure less or more.
 curves: build

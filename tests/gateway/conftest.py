@@ -2,6 +2,7 @@
 
 import pytest
 
+from admission import Kubernetes
 from harness import Cluster, Workspace
 from signing import Cosign, Log
 
@@ -24,6 +25,12 @@ def cluster(tmp_path_factory):
     with Cluster(tmp_path_factory.mktemp("cluster")) as cluster:
         cluster.sh("quorate access close --yes")
         yield cluster
+
+
+@pytest.fixture(scope="session")
+def kubernetes(tmp_path_factory):
+    with Kubernetes(tmp_path_factory.mktemp("kubernetes")) as kubernetes:
+        yield kubernetes
 
 
 @pytest.fixture

@@ -65,7 +65,8 @@ class Shell:
         return self
 
     def __exit__(self, *_):
-        for process in reversed(self.processes):
+        while self.processes:
+            process = self.processes.pop()
             process.terminate()
             process.communicate(timeout=60)
 
@@ -118,10 +119,11 @@ class Cluster(Shell):
 class Workspace(Shell):
     """An administrator's shell, whose default ledger is a new one."""
 
-    def __init__(self, cluster, directory):
+    def __init__(self, cluster, directory, ledger=None):
         super().__init__(directory, cluster.dir)
-        self.cluster, self.ledger = cluster, f"ledger-{next(NUMBERS)}"
-        self.sh(f"quorate ledger create {self.ledger}")
+        self.cluster, self.ledger = cluster, ledger or f"ledger-{next(NUMBERS)}"
+        if not ledger:
+            self.sh(f"quorate ledger create {self.ledger}")
         self.env["QUORATE_LEDGER"] = self.ledger
 
     def principal(self, role, options=""):
@@ -130,10 +132,34 @@ class Workspace(Shell):
         self.sh(f"quorate access add {name} --role {role} --out {name} {options}")
         return name
 
-    def registry(self):
+    def connection(self, endpoints=None):
+        """The options of a client that has no context."""
+        dev = self.cluster.dev
+        endpoints, policies = endpoints or ",".join(dev["endpoints"]), ",".join(dev["policies"])
+        return f"--endpoints {endpoints} --cacert {dev['cacert']} --policy {policies}"
+
+    def reader(self, *more_ledgers):
+        """The options of a client that may only read, as the manual sets up a gate."""
+        name = self.principal("reader")
+        for ledger in more_ledgers:
+            self.sh(f"quorate access grant {name} --role reader --ledger {ledger}")
+        return f"{self.connection()} --api-key-file {self.dir / name}"
+
+    def sbom(self, *purls):
+        """Writes sbom.json, and returns its content."""
+        components = [{"type": "library", "name": purl, "purl": purl} for purl in purls]
+        self.write("sbom.json", sbom := {"bomFormat": "CycloneDX", "specVersion": "1.5", "components": components})
+        return sbom
+
+    def registry(self, private=False):
+        """All registries of a workspace have the same images. A private one accepts `ci` with the password `secret`."""
         address = f"127.0.0.1:{free_port()}"
         storage = {"filesystem": {"rootdirectory": str(self.dir / "registry")}}
-        self.write("registry.yml", {"version": "0.1", "storage": storage, "http": {"addr": address}})
+        settings = {"version": "0.1", "storage": storage, "http": {"addr": address}}
+        if private:
+            self.write("htpasswd", b"ci:$2y$04$abcdefghijklmnopqrstuu2r9OfJnfCsdneAXAGHnS4UpFFP8WIrW")
+            settings["auth"] = {"htpasswd": {"realm": "test", "path": str(self.dir / "htpasswd")}}
+        self.write("registry.yml", settings)
         self.start(f"{require('docker-registry')} serve registry.yml >&2")
-        eventually(lambda: http("GET", f"http://{address}/v2/").ok)
+        eventually(lambda: http("GET", f"http://{address}/v2/").status_code == (401 if private else 200))
         return address

@@ -34,6 +34,8 @@ class ControlPlane:
               f"--service-account-issuer=https://{HOST}", f"--service-account-key-file={self.key}",
               f"--service-account-signing-key-file={self.key}", "--service-cluster-ip-range=10.98.0.0/24",
               f"--token-auth-file={work}/tokens.csv", "--authorization-mode=RBAC",
+              # No proxy serves the addresses of Services, so webhooks are called at their endpoints.
+              "--enable-aggregator-routing",
               f"--admission-control-config-file={work}/admission.json")
         until("the API server is ready", lambda: attempt("kubectl", "get", "--raw", "/readyz").returncode == 0)
         common = [f"--kubeconfig={work}/kubeconfig", "--leader-elect=false", "--secure-port=0"]

@@ -3,7 +3,7 @@
 import contextlib, http.client, json, ssl
 
 from cluster import APP, Cluster
-from commands import refused, run, until
+from commands import attempt, refused, run, until
 from documents import MANIFESTS, install_operator, sections
 
 KEY = "/v1/ledgers/default/keys/greeting"
@@ -94,6 +94,38 @@ def operator(world):
     assert cluster.pods() == members
     yield "remove the gateway; no member was restarted"
     cluster.delete()
+
+
+def admission(world):
+    """The chart's Pods with the manual's values. tests/gateway covers the rules, with a registry."""
+    install_operator(world)
+    cluster = Cluster(world, "gated", "gated")
+    values = (world.root / "docs/admission.md").read_text().split("```yaml\n")[1].split("```")[0]
+    values = values.replace("builds", "default").replace("quorate-key", "gated-key")
+    helm = ["helm", "upgrade", "--install", cluster.name, f"{MANIFESTS}/chart", "-n", cluster.namespace, "--skip-crds",
+            "--create-namespace", "--set=cluster.origin=example,operator.install=false", "-f", "-"]
+    run(*helm, input=values)
+    cluster.ready()
+    cluster.kubectl("rollout", "status", "deployment", "gated-admission")
+    listing = f"/api/v1/namespaces/{cluster.namespace}/services/https:gated-admission:gateway/proxy/admission/pods"
+    until("the webhook has read the ledger and the Pods", lambda: "check: 2" in attempt("kubectl", "get", "--raw", listing).stdout)
+    run("kubectl", "create", "namespace", "shop")
+    for namespace in ["shop", cluster.namespace]:
+        run("kubectl", "label", "namespace", namespace, "quorate.dev/gate=production")
+    # The name is invalid, so that no registry is asked.
+    create = ["kubectl", "create", "deployment", "app", "--image=INVALID", "--dry-run=server", "-n"]
+    until("the webhook refuses", lambda: 'fails the rule "unreadable"' in attempt(*create, "shop").stderr)
+    run(*create, cluster.namespace)
+    yield "the chart's webhook refuses a workload, but not in its own namespace"
+
+    certificate = cluster.secret("admission", "tls.crt")
+    run(*helm, input=values.replace("trial", "staging"))
+    cluster.kubectl("rollout", "status", "deployment", "gated-admission")
+    assert cluster.secret("admission", "tls.crt") == certificate
+    until("the new Pods refuse", lambda: 'fails the rule "unreadable"' in attempt(*create, "shop").stderr)
+    yield "a new policy replaces the Pods, and keeps the certificate"
+    run("helm", "uninstall", cluster.name, "-n", cluster.namespace)
+    run("kubectl", "delete", "namespace", "shop")
 
 
 def statefulset(world):

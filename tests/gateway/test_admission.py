@@ -1,0 +1,168 @@
+"""Admission control at a real API server, with images in a real registry."""
+
+import json
+
+import pytest
+
+from admission import Admission, pod, pull_secret, refusal
+from harness import eventually, http
+from signing import push_image
+
+GATES = {"strict": "", "trial": 'mode = "report"'}
+LIBRARY = "pkg:npm/left-pad@1.3.0"
+
+
+@pytest.fixture
+def admission(work, kubernetes):
+    with Admission(work, kubernetes, GATES) as admission:
+        yield admission
+
+
+def workloads(image):
+    labels = {"app": "app"}
+    template = {"metadata": {"labels": labels}, "spec": pod(image)["spec"]}
+    selected = {"selector": {"matchLabels": labels}, "template": template}
+    job = {"template": {"spec": template["spec"] | {"restartPolicy": "Never"}}}
+    kinds = [("apps/v1", kind, selected) for kind in ["Deployment", "StatefulSet", "DaemonSet"]]
+    kinds += [("apps/v1", "ReplicaSet", selected | {"replicas": 0}), ("batch/v1", "Job", job)]
+    kinds += [("batch/v1", "CronJob", {"schedule": "0 0 1 1 *", "jobTemplate": {"spec": job}})]
+    kinds += [("v1", "ReplicationController", {"template": template})]
+    return [{"apiVersion": api, "kind": kind, "metadata": {"name": "app"}, "spec": spec} for api, kind, spec in kinds]
+
+
+def test_every_image_of_every_workload_is_pinned_and_checked(work, kubernetes, admission):
+    registry, team = work.registry(), kubernetes.namespace("strict")
+    good, bad = f"{registry}/good:1", f"{registry}/bad:1"
+    digest = push_image(registry, "good").split("@")[1]
+    push_image(registry, "bad")
+    work.sh(f"quorate notarize registry://{good}")
+
+    created = admission.admits(team, pod(good, initContainers=[{"name": "init", "image": good}])).json()
+    assert {created["spec"][it][0]["image"] for it in ["containers", "initContainers"]} == {f"{good}@{digest}"}
+    assert f"{bad}@sha256:" in admission.refuses(team, pod(bad))
+    for spec in [
+        {"initContainers": [{"name": "init", "image": bad}]},
+        {"volumes": [{"name": "v", "image": {"reference": bad}}]},
+    ]:
+        assert '"unknown"' in admission.refuses(team, pod(good, **spec))
+    assert "has no image" in admission.refuses(team, pod(f"{registry}/good:2"))
+    path = f"/api/v1/namespaces/{team}/pods/{created['metadata']['name']}"
+    for subresource, field, name in [
+        ("", "containers", "app"),
+        ("/ephemeralcontainers", "ephemeralContainers", "debug"),
+    ]:
+        refusal(kubernetes.patch(path + subresource, {"spec": {field: [{"name": name, "image": bad}]}}))
+        changed = kubernetes.patch(path + subresource, {"spec": {field: [{"name": name, "image": good}]}})
+        assert changed.json()["spec"][field][0]["image"] == f"{good}@{digest}"
+    for refused, admitted in zip(workloads(bad), workloads(good), strict=True):
+        admission.refuses(team, refused)
+        assert f"{good}@{digest}" in json.dumps(admission.admits(team, admitted).json()["spec"])
+
+    work.sh(f"quorate untrust hash:{digest[7:]}")
+    assert '"untrusted"' in admission.refuses(team, pod(good))
+    assert kubernetes.patch(f"/apis/apps/v1/namespaces/{team}/deployments/app", {"spec": {"replicas": 0}}).ok
+    assert kubernetes.patch(path, {"spec": {"activeDeadlineSeconds": 60}}).ok
+
+    reported = admission.admits(kubernetes.namespace("trial"), pod(bad))
+    assert "report only" in reported.headers["Warning"] and reported.json()["spec"]["containers"][0]["image"] == bad
+    for name in [None, "kube-system", "ledger", admission.namespace]:
+        admission.admits(kubernetes.namespace(name and "strict", name), pod(bad))
+    review = {"uid": "1", "kind": {"kind": "Pod"}, "object": pod(bad)}
+    for namespace, allowed in [("kube-system", True), (admission.namespace, True), (team, False)]:
+        response = admission.request(
+            "POST", "/admission/strict/check", json={"request": review | {"namespace": namespace}}
+        )
+        assert response.json()["response"]["allowed"] == allowed
+
+
+def test_a_trusted_configuration_with_other_layers_is_refused(work, kubernetes, admission):
+    registry, team = work.registry(), kubernetes.namespace("strict")
+    good, evil = push_image(registry, "app"), push_image(registry, "app", "evil", b"backdoor")
+    work.sh(f"quorate notarize registry://{good}")
+    kind = {"Accept": "application/vnd.oci.image.manifest.v1+json"}
+    url = f"http://{registry}/v2/app/manifests"
+    manifest, other = (http("GET", f"{url}/{it.split('@')[1]}", headers=kind).json() for it in [good, evil])
+    for tag, change in [("forged", {"layers": other["layers"]}), ("annotated", {"annotations": {"a": "b"}})]:
+        http("PUT", f"{url}/{tag}", json=manifest | change, headers={"Content-Type": kind["Accept"]}).raise_for_status()
+    assert "damaged or was changed" in admission.refuses(team, pod(f"{registry}/app:forged"))
+    admission.admits(team, pod(f"{registry}/app:annotated"))
+    # The manifest that was notarized needs no download.
+    layer = manifest["layers"][0]["digest"][7:]
+    next(work.dir.glob(f"registry/**/{layer}/data")).unlink()
+    admission.admits(team, pod(good))
+
+
+def test_pull_secrets(work, kubernetes, admission):
+    public, team = work.registry(), kubernetes.namespace("strict")
+    work.sh(f"quorate notarize registry://{push_image(public, 'app')}")
+    private = work.registry(private=True)
+    image = f"{private}/app:1"
+    assert "imagePullSecrets" in admission.refuses(team, pod(image))
+    for name, login in [("wrong", "ci:guess"), ("right", "ci:secret")]:
+        admission.admits(team, pull_secret(name, private, login))
+    secrets = [{"name": name} for name in ["missing", "wrong", "right"]]
+    admission.refuses(team, pod(image, imagePullSecrets=secrets[:2]))
+    admission.admits(team, pod(image, imagePullSecrets=secrets))
+    admission.refuses(kubernetes.namespace("strict"), pod(image, imagePullSecrets=secrets))
+    admission.refuses(team, workloads(image)[0])
+    kubernetes.patch(f"/api/v1/namespaces/{team}/serviceaccounts/default", {"imagePullSecrets": secrets[2:]})
+    admission.admits(team, workloads(image)[0])
+
+
+def test_pods_that_predate_the_gate_are_rechecked_by_the_digest_that_they_run(work, kubernetes, admission):
+    registry, team = work.registry(), kubernetes.namespace()
+    running, tag = push_image(registry, "app"), f"{registry}/app:1"
+    work.sbom(LIBRARY)
+    work.sh(f"quorate notarize registry://{running} --sbom sbom.json")
+    name = admission.admits(team, pod(tag)).json()["metadata"]["name"]
+    status = {"name": "app", "image": tag, "imageID": f"docker-pullable://{running}", "ready": True, "restartCount": 0}
+    path = f"/api/v1/namespaces/{team}/pods/{name}"
+    kubernetes.patch(
+        f"{path}/status", {"status": {"phase": "Running", "containerStatuses": [status]}}
+    ).raise_for_status()
+    admission.admits(team, pod(f"{registry}/gone@sha256:{'0' * 64}"))
+    work.sh(f"quorate notarize registry://{push_image(registry, 'app', content=b'new')}")
+    deployment = workloads(tag)[0]
+    admission.admits(team, deployment)
+    replica_sets = f"/apis/apps/v1/namespaces/{team}/replicasets"
+    eventually(lambda: kubernetes.items(replica_sets))
+    kubernetes.label(team, "gate", "strict")
+    eventually(lambda: f"unchecked {team}/" in admission.listing())
+
+    # The controller creates a ReplicaSet from a template that is not pinned. A pinned copy would make it create more.
+    kubernetes.call("DELETE", f"{replica_sets}/{(old := kubernetes.items(replica_sets)[0]['metadata'])['name']}")
+    eventually(lambda: [it for it in kubernetes.items(replica_sets) if it["metadata"]["uid"] != old["uid"]])
+    assert [it["spec"]["template"]["spec"]["containers"][0]["image"] for it in kubernetes.items(replica_sets)] == [tag]
+
+    assert f"untrusted {team}/" not in admission.listing()
+    work.sh(f"quorate untrust {LIBRARY}")
+    (event,) = eventually(lambda: kubernetes.events(team, "ImageUntrusted"))
+    assert event["involvedObject"]["name"] == name and LIBRARY in event["message"]
+    assert f"untrusted {team}/{name} app: {running} fails" in admission.listing()
+    series = f'quorate_gateway_flagged_pods{{pod_namespace="{team}",verdict="untrusted"}}'
+    assert f"{series} 1" in admission.metrics()
+    assert "deletionTimestamp" not in kubernetes.call("GET", path).json()["metadata"]
+    kubernetes.call("DELETE", path)
+    eventually(lambda: f"{series} 0" in admission.metrics())
+    work.sh(f"quorate untrust hash:{'0' * 64}")
+    eventually(lambda: f"untrusted {team}/" in admission.listing())
+
+
+def test_break_glass_leaves_a_trace_and_works_without_the_webhook(work, kubernetes, admission):
+    registry, team, other = work.registry(), kubernetes.namespace("strict"), kubernetes.namespace("strict")
+    trial = kubernetes.namespace("trial")
+    unknown, untrusted, good = (push_image(registry, name) for name in ["unknown", "untrusted", "good"])
+    work.sh(f"quorate untrust registry://{untrusted}; quorate notarize registry://{good}")
+    name = admission.admits(other, pod(good)).json()["metadata"]["name"]
+    kubernetes.label(team, "break-glass", "INC-7")
+    assert "break-glass" in eventually(lambda: kubernetes.create(team, pod(unknown)) or None).headers["Warning"]
+    admission.refuses(team, pod(untrusted))
+    assert "INC-7" in eventually(lambda: kubernetes.events(team, "BreakGlass"))[0]["message"]
+    eventually(lambda: "quorate_gateway_break_glass_namespaces 1" in admission.metrics())
+    assert f"break-glass: Pod {team}/" in admission.gateway.log.read_text()
+
+    admission.stop()
+    assert kubernetes.create(other, pod(good)).status_code == 500
+    for namespace in [team, trial]:
+        admission.admits(namespace, pod(unknown))
+    assert kubernetes.patch(f"/api/v1/namespaces/{other}/pods/{name}", {"metadata": {"labels": {"a": "b"}}}).ok
