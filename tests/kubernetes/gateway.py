@@ -113,7 +113,7 @@ def admission(world):
     for namespace in ["shop", cluster.namespace]:
         run("kubectl", "label", "namespace", namespace, "quorate.dev/gate=production")
     # The name is invalid, so that no registry is asked.
-    create = ["kubectl", "create", "deployment", "app", "--image=INVALID", "--dry-run=server", "-n"]
+    create = ["kubectl", "create", "deployment", "app", "--image=team/INVALID/app", "--dry-run=server", "-n"]
     until("the webhook refuses", lambda: 'fails the rule "unreadable"' in attempt(*create, "shop").stderr)
     run(*create, cluster.namespace)
     yield "the chart's webhook refuses a workload, but not in its own namespace"
