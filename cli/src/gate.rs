@@ -53,7 +53,10 @@ struct Row {
 
 impl From<ConfigError> for CliError {
     fn from(error: ConfigError) -> Self {
-        Self::usage(error, "docs/gates.md describes the file")
+        Self::usage(
+            error,
+            "docs/gates.md describes gate policies, and docs/packages.md the list of repositories",
+        )
     }
 }
 

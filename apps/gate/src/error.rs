@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use quorate_client::Error as ClientError;
-use quorate_client::files::read_text;
+use quorate_client::files::{FileError, read_text};
 use quorate_notary::Error as NotaryError;
 use quorate_sigstore::Error as SigstoreError;
 
@@ -12,19 +12,27 @@ use crate::decision::{Refusal, Rule};
 
 /// A gate policy or a list of repositories is unreadable or invalid.
 #[derive(Debug, thiserror::Error)]
-#[error("{}: {problem}", path.display())]
-pub struct ConfigError {
-    /// The file.
-    pub path: PathBuf,
-    /// What is wrong with it.
-    pub problem: String,
+pub enum ConfigError {
+    /// The file cannot be read as text.
+    #[error(transparent)]
+    File(#[from] FileError),
+    /// Its content is wrong.
+    #[error("{}: {problem}", path.display())]
+    Invalid {
+        /// The file.
+        path: PathBuf,
+        /// What is wrong with it.
+        problem: String,
+    },
 }
 
 impl ConfigError {
     /// Reads a file in any encoding that an editor may have saved it in, and parses its text.
     pub(crate) fn read<T>(path: &Path, parse: impl FnOnce(&str) -> Result<T, String>) -> Result<T, Self> {
-        let parsed = read_text(path).map_err(|error| error.to_string()).and_then(|text| parse(&text));
-        parsed.map_err(|problem| Self { path: path.to_owned(), problem: problem.trim_end().to_owned() })
+        parse(&read_text(path)?).map_err(|problem| Self::Invalid {
+            path: path.to_owned(),
+            problem: problem.trim_end().to_owned(),
+        })
     }
 }
 

@@ -7,6 +7,8 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
+use futures::FutureExt as _;
+use futures::future::OptionFuture;
 use quorate_client::{CertifiedCheckpoint, Checkpoint, CheckpointOptions, Client, Hash, Ledger, ReadOptions};
 use quorate_core::hash::sha256;
 use quorate_notary::{Artifact, Artifacts};
@@ -34,7 +36,7 @@ pub struct Gate {
     ledger: Ledger,
     log: Option<Ledger>,
     results: Option<Results>,
-    memo: Mutex<Option<Memo>>,
+    memo: Mutex<Memo>,
 }
 
 /// The result of [`Gate::check`].
@@ -53,10 +55,10 @@ pub struct Report {
 }
 
 /// The decisions for one state of the ledgers, by fingerprint and name.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Memo {
     heads: Vec<Checkpoint>,
-    since: Instant,
+    since: Option<Instant>,
     decisions: BTreeMap<(Hash, String), Decision>,
 }
 
@@ -122,9 +124,7 @@ impl Gate {
         decisions: &mut [Decision],
     ) -> Result<Head, Error> {
         // The client refuses any later response that is older than these, so a node cannot hide a write before them.
-        let log = async {
-            futures::future::OptionFuture::from(self.log.as_ref().map(|it| self.head(it))).await.transpose()
-        };
+        let log = OptionFuture::from(self.log.as_ref().map(|it| self.head(it))).map(Option::transpose);
         let (mut head, log) = futures::try_join!(self.head(&self.ledger), log)?;
         let heads: Vec<_> =
             [&head].into_iter().chain(&log).map(|it| it.checkpoint.checkpoint().clone()).collect();
@@ -132,14 +132,15 @@ impl Gate {
 
         let key = |position: usize| (fingerprints[position], artifacts[position].name.clone());
         let mut missing = Vec::new();
-        self.with_memo(&heads, |memo| {
+        {
+            let memo = self.memo(&heads);
             for (position, decision) in decisions.iter_mut().enumerate() {
-                match memo.get(&key(position)) {
+                match memo.decisions.get(&key(position)) {
                     Some(known) => decision.clone_from(known),
                     None => missing.push(position),
                 }
             }
-        });
+        }
         if missing.is_empty() {
             return Ok(head);
         }
@@ -154,10 +155,8 @@ impl Gate {
         result?;
         // Concurrent responses are proven consistent with each other only now.
         self.client.flush().await?;
-        if let Some(memo) = self.memo().as_mut().filter(|memo| memo.heads == heads) {
-            memo.decisions
-                .extend(missing.iter().map(|position| (key(*position), decisions[*position].clone())));
-        }
+        let decided = missing.iter().map(|position| (key(*position), decisions[*position].clone()));
+        self.memo(&heads).decisions.extend(decided);
         Ok(head)
     }
 
@@ -173,24 +172,17 @@ impl Gate {
         }
     }
 
-    fn with_memo(&self, heads: &[Checkpoint], read: impl FnOnce(&BTreeMap<(Hash, String), Decision>)) {
-        let mut guard = self.memo();
-        let is_old = guard.as_ref().is_none_or(|memo| memo.since.elapsed() >= MEMO_LIFETIME);
-        let since = guard.as_ref().filter(|_| !is_old).map_or_else(Instant::now, |memo| memo.since);
-        guard.take_if(|memo| is_old || memo.heads != heads);
-        read(
-            &guard
-                .get_or_insert_with(|| Memo { heads: heads.to_vec(), since, decisions: BTreeMap::new() })
-                .decisions,
-        );
-        drop(guard);
-        if is_old && let Some(results) = &self.results {
-            results.prune(now());
+    /// The memo for these checkpoints. It is emptied if it belongs to others, or is too old.
+    fn memo(&self, heads: &[Checkpoint]) -> MutexGuard<'_, Memo> {
+        let mut memo = self.memo.lock().unwrap_or_else(PoisonError::into_inner);
+        if memo.since.is_none_or(|since| since.elapsed() >= MEMO_LIFETIME) {
+            *memo = Memo { since: Some(Instant::now()), ..Memo::default() };
+            self.results.iter().for_each(|results| results.prune(now()));
         }
-    }
-
-    fn memo(&self) -> MutexGuard<'_, Option<Memo>> {
-        self.memo.lock().unwrap_or_else(PoisonError::into_inner)
+        if memo.heads != heads {
+            (memo.heads, memo.decisions) = (heads.to_vec(), BTreeMap::new());
+        }
+        memo
     }
 
     /// A proven refusal removes an earlier result even if the evaluation failed afterwards.

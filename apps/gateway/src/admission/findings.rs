@@ -10,7 +10,7 @@ use quorate_sigstore::rfc3339;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-/// The limit of the API server is 1,024 bytes, and a character can have four.
+/// The API server limits the message of an Event to 1,024 bytes.
 const MAX_NOTE_BYTES: usize = 1_000;
 
 /// The result of the last recheck.

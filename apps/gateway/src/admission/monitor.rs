@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use quorate_client::Hash;
-use quorate_gate::Refusal;
+use quorate_gate::{Refusal, Rule};
 use quorate_notary::{Artifact, Kind, Outcome, RegistryImage};
 use serde::Deserialize;
 use serde_json::json;
@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 
 use super::findings::{Event, Finding, Findings};
 use super::images::{ImageGate, unreadable};
-use super::kubernetes::Api;
+use super::kubernetes::{Api, ApiError};
 use super::mirror::{Mirror, Object};
 use super::secrets::PullSecrets;
 use super::workload::{ImageUse, PodSpec, list};
@@ -84,7 +84,7 @@ pub(super) struct Monitor {
 
 /// What the monitor's tasks work with.
 #[derive(Clone, Copy)]
-pub(super) struct Surroundings<'a> {
+pub(super) struct Services<'a> {
     pub(super) gates: &'a BTreeMap<String, ImageGate>,
     pub(super) api: &'a Api,
     pub(super) telemetry: &'a Telemetry,
@@ -101,7 +101,7 @@ impl Monitor {
     }
 
     /// Never returns.
-    pub(super) async fn run(&self, with: Surroundings<'_>) {
+    pub(super) async fn run(&self, with: Services<'_>) {
         tokio::join!(
             self.pods.follow(with.api, with.telemetry),
             self.namespaces.follow(with.api, with.telemetry),
@@ -134,7 +134,7 @@ impl Monitor {
         count
     }
 
-    async fn read_images(&self, with: Surroundings<'_>) {
+    async fn read_images(&self, with: Services<'_>) {
         let (mut reading, mut reads) = (BTreeSet::new(), FuturesUnordered::new());
         let mut ticks = tokio::time::interval(INTERVAL);
         loop {
@@ -160,7 +160,7 @@ impl Monitor {
         }
     }
 
-    async fn recheck(&self, with: Surroundings<'_>) {
+    async fn recheck(&self, with: Services<'_>) {
         let mut refusals = BTreeMap::new();
         loop {
             let mut is_complete = self.pods.state().is_current && self.namespaces.state().is_current;
@@ -217,7 +217,7 @@ impl Monitor {
         true
     }
 
-    async fn create_events(&self, with: Surroundings<'_>) {
+    async fn create_events(&self, with: Services<'_>) {
         let mut created = BTreeSet::new();
         loop {
             sleep(INTERVAL / 4).await;
@@ -251,7 +251,7 @@ impl Monitor {
     }
 }
 
-async fn create(api: &Api, event: Event) -> Result<String, super::kubernetes::ApiError> {
+async fn create(api: &Api, event: Event) -> Result<String, ApiError> {
     api.create(&["namespaces", &event.namespace, "events"], &event.to_object(now())).await?;
     Ok(event.name)
 }
@@ -283,7 +283,7 @@ impl Content {
             (None, _) => {
                 let reason = format!("its namespace selects the gate {:?}, which does not exist", key.gate);
                 let next = "correct the label quorate.dev/gate";
-                (Vec::new(), Some(Refusal::new(quorate_gate::Rule::Failed, reference, reason, next)))
+                (Vec::new(), Some(Refusal::new(Rule::Failed, reference, reason, next)))
             }
             (Some(_), Some(id)) => (vec![by_digest(id)], None),
             (Some(gate), None) => match gate.read(reference, &secrets).await {

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::images::ImageGate;
 use super::kubernetes::{Api, ApiError};
-use super::monitor::{Monitor, Surroundings};
+use super::monitor::{Monitor, Services};
 use super::webhook::{Call, Step};
 use crate::config::AdmissionConfig;
 use crate::message::{Request, Response, TEXT, json, response};
@@ -46,7 +46,7 @@ impl Admission {
 
     /// Rechecks the running Pods. Never returns.
     pub(crate) async fn monitor(&self, telemetry: &Telemetry) {
-        self.monitor.run(Surroundings { gates: &self.gates, api: &self.api, telemetry }).await;
+        self.monitor.run(Services { gates: &self.gates, api: &self.api, telemetry }).await;
     }
 
     pub(crate) async fn respond(

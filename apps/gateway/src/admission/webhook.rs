@@ -6,7 +6,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use futures::future::join_all;
 use quorate_core::display::{line, shorten};
-use quorate_gate::{Decision, Enforcement, Refusal, Rule};
+use quorate_gate::{Enforcement, Refusal, Rule};
 use quorate_notary::RegistryImage;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -116,7 +116,7 @@ impl Call<'_> {
         let references = Vec::from_iter(uses.iter().map(|it| it.reference).collect::<BTreeSet<_>>());
         let decisions = self.images.admit(&references, secrets, self.telemetry, self.deadline).await;
         let is_reused = decisions.iter().any(|it| it.is_reused);
-        let mut refusals: Vec<_> = decisions.into_iter().flat_map(|it: Decision| it.refusals).collect();
+        let mut refusals: Vec<_> = decisions.into_iter().flat_map(|it| it.refusals).collect();
         let enforcement = self.enforcement();
         // The kubelet resolves a tag later, and could get another image. A template is safe, because its Pods are checked.
         if refusals.is_empty() && request.is_pod() && enforcement != Enforcement::Report {
