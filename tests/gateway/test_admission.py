@@ -159,6 +159,8 @@ def test_break_glass_leaves_a_trace_and_works_without_the_webhook(work, kubernet
     admission.refuses(team, pod(untrusted))
     assert "INC-7" in eventually(lambda: kubernetes.events(team, "BreakGlass"))[0]["message"]
     eventually(lambda: "quorate_gateway_break_glass_namespaces 1" in admission.metrics())
+    assert 'quorate_gateway_admissions_total{gate="strict",result="break_glass"} 1' in admission.metrics()
+    eventually(lambda: float(admission.metrics().split("\nquorate_gateway_recheck_timestamp_seconds ")[1].split()[0]))
     assert f"break-glass: Pod {team}/" in admission.gateway.log.read_text()
 
     admission.stop()

@@ -13,6 +13,8 @@ from pathlib import Path
 from cluster import Cluster, put_over_http, until
 
 SHIPPED = Path(__file__).resolve().parents[2] / "deploy/monitoring"
+# These need a Kubernetes API server. tests/gateway/test_admission.py checks their names and labels.
+ADMISSION = re.compile(r"quorate_gateway_(admissions|flagged_pods|break_glass|recheck)")
 
 
 class Prometheus:
@@ -108,6 +110,7 @@ def main(quorate, program, folder):
         api_key = cluster.administer("access", "add", "app", "--role", "notary", "--ledger", "default").stdout.strip()
         prometheus = Prometheus(program, cluster, metrics, address)
         queries = [*dashboard_queries(cluster.http[1]), *rule_queries(prometheus.rules())]
+        queries = [(query, labels) for query, labels in queries if not ADMISSION.search(query)]
         assert len(queries) > 80, queries
 
         def empty():
