@@ -47,7 +47,7 @@ def test_statuses_and_modes(work):
     assert '"failed"' in work.sh(f"quorate authenticate gate.toml --gate gate.toml --api-key-file {stranger}", 1)
 
 
-def test_an_old_proof_is_refused_and_not_replaced_by_an_earlier_result(work):
+def test_an_old_proof_is_refused(work):
     work.write("app", b"app")
     work.sh(f"quorate notarize app; cc -shared -fPIC -o skew.so {ROOT}/tests/clock/skew.c")
     an_hour_later = "LD_PRELOAD=./skew.so QUORATE_SKEW_S=3600"
