@@ -97,7 +97,17 @@ impl ClientBuilder {
     /// Sets this client's certificate chain and private key: the contents of two PEM files. Takes the place of an
     /// [API key](Self::api_key).
     pub fn identity_pem(mut self, chain: impl Into<Vec<u8>>, key: impl Into<Vec<u8>>) -> Self {
-        self.tls.identity = Some(Identity::Pem { chain: chain.into(), key: Zeroizing::new(key.into()) });
+        self.tls.identity =
+            Some(Identity::Pem { chain: chain.into(), key: Zeroizing::new(key.into()), files: None });
+        self
+    }
+
+    /// Reads the [certificate and key](Self::identity_pem) from these files again for every new connection, so that a
+    /// long-running client picks up short-lived certificates when they are renewed. Call it after [`Self::identity_pem`].
+    pub fn reload_identity_from(mut self, chain: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Self {
+        if let Some(Identity::Pem { files, .. }) = &mut self.tls.identity {
+            *files = Some([chain.into(), key.into()]);
+        }
         self
     }
 

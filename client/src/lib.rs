@@ -105,7 +105,7 @@ mod values;
 pub use api_key::{ApiKey, ApiKeyError};
 pub use builder::ClientBuilder;
 pub use calls::Login;
-pub use calls::{Access, AccessChange, Credential, Grant, Principal, UnnamedCaller};
+pub use calls::{Access, AccessChange, BackupReport, Credential, Grant, Principal, UnnamedCaller};
 pub use calls::{Admin, Frozen, InvitationInfo, Invited, MemberInfo, Members, MovedNode, PeerAddress};
 pub use calls::{ClaimPattern, Issuer, LoginRule};
 pub use calls::{ClusterHealth, NodeHealth, NodeState};

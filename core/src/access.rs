@@ -18,6 +18,10 @@ pub const ACCESS_KEY: &[u8] = b"access";
 pub const PRINCIPAL_PREFIX: &[u8] = b"principals/";
 /// What the key of a [`CredentialRecord`] begins with, before the [`credential_id`] in hex.
 pub const CREDENTIAL_PREFIX: &[u8] = b"credentials/";
+/// The prefix of the key of a [`RevocationRecord`]. The [`credential_id`] follows in hex.
+pub const REVOCATION_PREFIX: &[u8] = b"revocations/";
+/// The prefix of the keys in `_audit` that record who logged in. Only these values of `_audit` can be erased.
+pub const AUDIT_LOGIN_PREFIX: &str = "logins/";
 
 /// What the key of a ledger's record begins with, before the ledger's name. Who may write to all of a ledger may create it.
 pub const LEDGER_PREFIX: &[u8] = b"ledgers/";
@@ -186,6 +190,20 @@ pub struct CredentialRecord {
     /// Whether it is a *signing key*: requests are [signed](crate::authorship) with it. Only Ed25519 keys can be.
     #[prost(bool, tag = "7")]
     pub signs: bool,
+}
+
+/// Revokes a key that has no [`CredentialRecord`], such as that of an operator certificate. It holds in a restored cluster too.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct RevocationRecord {
+    /// The [`credential_id`] of the key, 32 bytes.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub key_id: Bytes,
+}
+
+/// The key of a [`RevocationRecord`].
+#[must_use]
+pub fn revocation_key(id: &Hash) -> Vec<u8> {
+    [REVOCATION_PREFIX, id.to_string().as_bytes()].concat()
 }
 
 /// The id of a credential: SHA-256 over its public key.

@@ -9,7 +9,7 @@ use crate::transport::Rpc as _;
 
 pub use quorate_proto::v1::{
     ChangeAccessRequest as AccessChange, ClaimPattern, Credential, Grant, Issuer,
-    ListAccessResponse as Access, LoginRule, Principal, UnnamedCaller,
+    ListAccessResponse as Access, LoginRule, Principal, ReportBackupRequest as BackupReport, UnnamedCaller,
 };
 
 impl Client {
@@ -32,6 +32,14 @@ impl Client {
     /// revision is another one, or `nodes_too_old` if a replica runs a release without permissions.
     pub async fn change_access(&self, change: AccessChange) -> Result<u64, Error> {
         Ok(self.shared.replicas.call(&change, self.deadline()).await?.response.index)
+    }
+
+    /// Records a completed backup in the cluster's audit trail, if it has one.
+    ///
+    /// # Errors
+    /// [`Error::Denied`] if the caller cannot read all ledgers. [`Error::Server`] if the leader runs an earlier release.
+    pub async fn report_backup(&self, report: BackupReport) -> Result<(), Error> {
+        self.shared.replicas.call(&report, self.deadline()).await.map(drop)
     }
 
     /// Asks every replica who called it without a known key while the cluster was open ([`Access::unnamed`]), and returns

@@ -40,6 +40,14 @@ impl Client {
     /// [`Error::Denied`] says what is wrong with the token. [`Error::Rejected`] with the reason `precondition_failed` if the
     /// token is tied to another key: the provider has to make a new one.
     pub async fn login(&self, key: &ApiKey, token: &str) -> Result<Login, Error> {
+        Ok(self.login_with_groups(key, token).await?.0)
+    }
+
+    /// Like [`Client::login`], but also returns the principals of a person's other groups. The client has the roles of all of them.
+    ///
+    /// # Errors
+    /// As [`Client::login`].
+    pub async fn login_with_groups(&self, key: &ApiKey, token: &str) -> Result<(Login, Vec<String>), Error> {
         let read = Token::read(token).map_err(|error| Error::invalid("token", error.to_string()))?;
         let public_key = Bytes::from(key.public_key()?);
         if !read.is_for_key(&credential_id(&public_key)) {
@@ -47,7 +55,8 @@ impl Client {
         }
         let request = v1::LoginRequest { token: token.to_owned(), public_key };
         let response = self.shared.replicas.call(&request, self.deadline()).await?.response;
-        Ok(Login { principal: response.principal, expires_at: Micros::new(response.expires_at) })
+        let login = Login { principal: response.principal, expires_at: Micros::new(response.expires_at) };
+        Ok((login, response.other_principals))
     }
 
     /// Ties a token to this client's key, or finds that it is.
@@ -62,7 +71,7 @@ impl Client {
             Err(error @ Error::Rejected(_)) => error,
             Err(error) => return Err(error),
         };
-        // By an earlier login of this client, perhaps. Who is logged in may look.
+        // By an earlier login of this client, perhaps. The holder of the announced key may look.
         let read = system.get(token.key(), ReadOptions::new()).await.ok().and_then(|read| read.value);
         let record = read.and_then(|value| LoginRecord::decode(value.value).ok());
         match record {

@@ -20,7 +20,8 @@ mod scan;
 mod subscribe;
 
 pub use access::{
-    Access, AccessChange, ClaimPattern, Credential, Grant, Issuer, LoginRule, Principal, UnnamedCaller,
+    Access, AccessChange, BackupReport, ClaimPattern, Credential, Grant, Issuer, LoginRule, Principal,
+    UnnamedCaller,
 };
 pub use cluster::{
     ErasureStatus, Freeze, LedgerInfo, LedgerStatus, Member, RefusedPeer, SnapshotTransfer, Status,

@@ -30,6 +30,20 @@ impl Ledger {
         })
     }
 
+    /// Reads a transaction without its values, which the role `auditor` permits, and makes a receipt of it.
+    ///
+    /// # Errors
+    /// As [`Ledger::transaction`].
+    pub async fn transaction_without_values(
+        &self,
+        id: impl Into<TransactionId>,
+    ) -> Result<(TransactionRecord, Receipt), Error> {
+        let (accepted, proven, proof) = self.proven_transaction(&id.into(), false, None).await?;
+        let record = verify::transaction_record(&proven, proof.index);
+        let record = record.map_err(|error| Error::untrusted(&"the answer".into(), error))?;
+        Ok((record, Receipt::of_transaction(accepted.checkpoint.certified.note().clone(), &proof)))
+    }
+
     /// Verifies who signed the transaction at a log index; `None` if its request was not signed. Compare
     /// [`Signer::key_id`] with a key that you know: then no node has to be believed about the author.
     ///

@@ -133,6 +133,7 @@ unary! {
     ThawRequest => thaw -> FreezeResponse;
     ListAccessRequest => list_access -> ListAccessResponse;
     ChangeAccessRequest => change_access -> ChangeAccessResponse;
+    ReportBackupRequest => report_backup -> ReportBackupResponse;
 }
 
 /// A commit that may share a stream with others, see [`commit_stream`](super::commit_stream). Cheap to clone, since the stream

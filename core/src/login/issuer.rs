@@ -1,8 +1,11 @@
-//! Identity providers: whose tokens a cluster accepts, and whom they stand for.
+//! Issuers: the identity providers and certificate authorities whose tokens and certificates a cluster accepts.
 
 use prost::{Message, bytes::Bytes};
 
-use super::token::{Token, TokenError, audience_for};
+use super::{
+    rule::{CERTIFICATE_NAMES, ClaimPattern, LoginRule},
+    token::{Token, TokenError, audience_for},
+};
 use crate::{
     access::{ANONYMOUS, AccessError, validate_principal},
     hash::Hash,
@@ -19,10 +22,10 @@ pub const MAX_KEYS: usize = 64 << 10;
 const MAX_TEXT: usize = 512;
 /// Maximum number of rules of an issuer, and of claims in a rule.
 const MAX_RULES: usize = 256;
-/// By how much the clock of an issuer may be ahead.
-const CLOCK_SKEW_S: u64 = 60;
+/// By how much the clock of an issuer may be ahead. Kubernetes and Microsoft's libraries allow as much.
+const CLOCK_SKEW_S: u64 = 300;
 
-/// An identity provider whose tokens are accepted, and whom they stand for.
+/// An identity provider or a certificate authority, and the principals to which its tokens or certificates map.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct IssuerRecord {
     /// The cluster that it is for, 16 bytes, as in a [credential](crate::access::CredentialRecord::cluster_id).
@@ -46,31 +49,33 @@ pub struct IssuerRecord {
     /// Jobs choose the audience of their tokens, and have it name their key ([`audience_for`]). Other tokens are refused.
     #[prost(bool, tag = "7")]
     pub key_in_audience: bool,
-    /// The first one that fits decides. Without any, nobody is let in.
+    /// The first matching rule applies, or every one if there is a `client_id`. Without rules, the issuer is removed.
     #[prost(message, repeated, tag = "8")]
     pub rules: Vec<LoginRule>,
+    /// The OAuth client ID with which people log in. Empty if the issuer is only for jobs.
+    #[prost(string, tag = "9")]
+    pub client_id: String,
+    /// The scopes that people request, separated by spaces. If empty, the client chooses them.
+    #[prost(string, tag = "10")]
+    pub scopes: String,
+    /// The certificates of a CA, in DER. If there are any, the issuer issues client certificates instead of tokens.
+    #[prost(bytes = "bytes", repeated, tag = "11")]
+    pub certificates: Vec<Bytes>,
+    /// Whether another issuer may have the same URL. Earlier releases reject that, so the record must differ from theirs.
+    #[prost(bool, tag = "12")]
+    pub shares_url: bool,
+    /// Whether the issuer is kept, but not accepted until an administrator enables it.
+    #[prost(bool, tag = "13")]
+    pub disabled: bool,
 }
 
-/// Whom a token stands for that makes all of these claims.
-#[derive(Clone, PartialEq, Eq, Message)]
-pub struct LoginRule {
-    /// The name of the principal.
-    #[prost(string, tag = "1")]
-    pub principal: String,
-    /// At least one.
-    #[prost(message, repeated, tag = "2")]
-    pub claims: Vec<ClaimPattern>,
-}
-
-/// A claim that a token must make.
-#[derive(Clone, PartialEq, Eq, Message)]
-pub struct ClaimPattern {
-    /// Its name, such as `repository`.
-    #[prost(string, tag = "1")]
-    pub name: String,
-    /// Its value, or the beginning of values and `*`.
-    #[prost(string, tag = "2")]
-    pub value: String,
+/// Whether the `iss` claim of a token, or of a provider's metadata, names the issuer with this URL.
+///
+/// Administrators often add or omit a final slash, and Google omits the scheme in some tokens.
+#[must_use]
+pub fn is_same_issuer(url: &str, claim: &str) -> bool {
+    let (url, claim) = (url.trim_end_matches('/'), claim.trim_end_matches('/'));
+    !url.is_empty() && (url == claim || url.strip_prefix("https://") == Some(claim))
 }
 
 /// The key of an issuer's document.
@@ -80,20 +85,81 @@ pub fn issuer_key(name: &str) -> Vec<u8> {
 }
 
 impl IssuerRecord {
-    /// Judges the claims of a token that this issuer signed, for a caller with this key. Returns whom it stands for.
+    /// Whether its tokens or certificates are accepted.
+    #[must_use]
+    pub const fn is_enabled(&self) -> bool {
+        !self.disabled && !self.rules.is_empty()
+    }
+
+    /// Whether it is a certificate authority.
+    #[must_use]
+    pub const fn is_ca(&self) -> bool {
+        !self.certificates.is_empty()
+    }
+
+    /// Whether people log in through it with the device flow.
+    #[must_use]
+    pub const fn is_for_people(&self) -> bool {
+        !self.client_id.is_empty()
+    }
+
+    /// Whether it has a field that releases without single sign-on do not know.
+    #[must_use]
+    pub const fn is_extended(&self) -> bool {
+        self.is_for_people() || !self.scopes.is_empty() || self.is_ca() || self.shares_url || self.disabled
+    }
+
+    /// The principal of a certificate with these [names](CERTIFICATE_NAMES). The caller must verify that this CA issued it.
+    #[must_use]
+    pub fn principal_of_certificate(&self, names: &[(&str, String)]) -> Option<&str> {
+        let rule = self.rules.iter().find(|rule| rule.matches_certificate(names));
+        rule.filter(|_| self.is_ca()).map(|rule| rule.principal.as_str())
+    }
+
+    /// Like [`Self::principals_of`], but returns only the first principal.
     ///
     /// # Errors
     /// [`TokenError`].
     pub fn judge(&self, token: &Token<'_>, key: &Hash, now: Micros) -> Result<&str, TokenError> {
-        let wanted = match self.key_in_audience || token.is_for_key(key) {
+        let principals = self.principals_of(token, key, &self.audience, now)?;
+        principals.first().copied().ok_or_else(|| TokenError::NoRule { issuer: self.name.clone() })
+    }
+
+    /// Checks the audience of a token that is presented with this key.
+    ///
+    /// A token that names the key may be for `cluster`, the cluster's origin, instead of the configured audience: a job that
+    /// chooses its own audience cannot read the configuration before it has logged in.
+    ///
+    /// # Errors
+    /// [`TokenError::Audience`].
+    pub fn check_audience(&self, token: &Token<'_>, key: &Hash, cluster: &str) -> Result<(), TokenError> {
+        let names_key = token.is_for_key(key);
+        let wanted = match self.key_in_audience || names_key {
             true => audience_for(&self.audience, key),
             false => self.audience.clone(),
         };
         let audiences = token.audiences();
-        if !audiences.contains(&wanted.as_str()) {
-            let got = if audiences.is_empty() { "nobody".to_owned() } else { audiences.join(", ") };
-            return Err(TokenError::Audience { wanted, got });
+        let has = |audience: &str| audiences.contains(&audience);
+        if has(&wanted) || (names_key && has(&audience_for(cluster, key))) {
+            return Ok(());
         }
+        let got = if audiences.is_empty() { "nobody".to_owned() } else { audiences.join(", ") };
+        Err(TokenError::Audience { wanted, got })
+    }
+
+    /// Validates the claims of a token that this issuer signed, and returns its principals in the order of the rules. There is at
+    /// least one, and only a person can have several.
+    ///
+    /// # Errors
+    /// [`TokenError`].
+    pub fn principals_of(
+        &self,
+        token: &Token<'_>,
+        key: &Hash,
+        cluster: &str,
+        now: Micros,
+    ) -> Result<Vec<&str>, TokenError> {
+        self.check_audience(token, key, cluster)?;
         let (now_s, ends_s) = (now.as_secs(), token.id().expires_at().as_secs());
         if ends_s <= now_s {
             return Err(TokenError::Expired { ago_s: now_s.saturating_sub(ends_s) });
@@ -104,10 +170,18 @@ impl IssuerRecord {
                 return Err(TokenError::Early { in_s });
             }
         }
-        let fits =
-            |pattern: &ClaimPattern| token.claim(&pattern.name).is_some_and(|claim| pattern.fits(&claim));
-        let rule = self.rules.iter().find(|rule| !rule.claims.is_empty() && rule.claims.iter().all(fits));
-        rule.map(|rule| &*rule.principal).ok_or_else(|| TokenError::NoRule { issuer: self.name.clone() })
+        let mut principals = Vec::new();
+        for rule in self.rules.iter().filter(|rule| rule.matches_token(token)) {
+            if principals.is_empty()
+                || (self.is_for_people() && !principals.contains(&rule.principal.as_str()))
+            {
+                principals.push(rule.principal.as_str());
+            }
+        }
+        if principals.is_empty() {
+            return Err(TokenError::NoRule { issuer: self.name.clone() });
+        }
+        Ok(principals)
     }
 
     /// Checks the form, and that it is for this cluster.
@@ -119,6 +193,23 @@ impl IssuerRecord {
             return Err(IssuerError::WrongCluster { cluster: *cluster });
         }
         validate_principal(&self.name).map_err(IssuerError::Name)?;
+        if self.is_ca() { self.validate_ca() } else { self.validate_provider() }?;
+        if self.rules.len() > MAX_RULES {
+            return Err(IssuerError::TooManyRules { count: self.rules.len() });
+        }
+        self.rules.iter().try_for_each(|rule| self.validate_rule(rule))
+    }
+
+    fn validate_ca(&self) -> Result<(), IssuerError> {
+        let settings = [&self.url, &self.audience, &self.keys_url, &self.keys, &self.client_id, &self.scopes];
+        if self.key_in_audience || settings.iter().any(|setting| !setting.is_empty()) {
+            return Err(IssuerError::TokenSettingsOfCa);
+        }
+        let len = self.certificates.iter().map(Bytes::len).sum();
+        if len > MAX_KEYS { Err(IssuerError::CertificatesTooLong { len }) } else { Ok(()) }
+    }
+
+    fn validate_provider(&self) -> Result<(), IssuerError> {
         validate_url(&self.url).map_err(IssuerError::Url)?;
         if !self.keys_url.is_empty() {
             validate_url(&self.keys_url).map_err(IssuerError::KeysUrl)?;
@@ -129,48 +220,45 @@ impl IssuerRecord {
         if self.keys.len() > MAX_KEYS {
             return Err(IssuerError::KeysTooLong { len: self.keys.len() });
         }
-        if self.rules.len() > MAX_RULES {
-            return Err(IssuerError::TooManyRules { count: self.rules.len() });
+        if self.client_id.len().max(self.scopes.len()) > MAX_TEXT {
+            return Err(IssuerError::ClientTooLong);
         }
-        self.rules.iter().try_for_each(LoginRule::validate)
+        match self.is_for_people() {
+            true if self.key_in_audience => Err(IssuerError::KeyInAudienceOfPeople),
+            false if !self.scopes.is_empty() => Err(IssuerError::ScopesWithoutClient),
+            _ => Ok(()),
+        }
+    }
+
+    fn validate_rule(&self, rule: &LoginRule) -> Result<(), IssuerError> {
+        validate_principal(&rule.principal)?;
+        if rule.principal == ANONYMOUS {
+            return Err(IssuerError::AnonymousRule);
+        }
+        if !(1..=MAX_RULES).contains(&rule.claims.len()) {
+            return Err(IssuerError::ClaimCount { principal: rule.principal.clone() });
+        }
+        let is_valid = |pattern: &&ClaimPattern| {
+            let is_valid = if self.is_ca() {
+                pattern.is_valid_for_certificates()
+            } else {
+                pattern.is_valid_for_tokens()
+            };
+            is_valid && pattern.name.len().max(pattern.value.len()) <= MAX_TEXT
+        };
+        match rule.claims.iter().find(|pattern| !is_valid(pattern)).cloned() {
+            Some(ClaimPattern { name, value }) if self.is_ca() => {
+                Err(IssuerError::NamePattern { name, value })
+            }
+            Some(ClaimPattern { name, value }) => Err(IssuerError::ClaimPattern { name, value }),
+            None => Ok(()),
+        }
     }
 
     /// Like [`Self::validate`], with the error as text.
     #[deprecated = "use `validate`"]
     pub fn check(&self, cluster: &ClusterId) -> Result<(), String> {
         self.validate(cluster).map_err(|error| error.to_string())
-    }
-}
-
-impl LoginRule {
-    fn validate(&self) -> Result<(), IssuerError> {
-        validate_principal(&self.principal)?;
-        if self.principal == ANONYMOUS {
-            return Err(IssuerError::AnonymousRule);
-        }
-        if !(1..=MAX_RULES).contains(&self.claims.len()) {
-            return Err(IssuerError::ClaimCount { principal: self.principal.clone() });
-        }
-        self.claims.iter().try_for_each(ClaimPattern::validate)
-    }
-}
-
-impl ClaimPattern {
-    fn validate(&self) -> Result<(), IssuerError> {
-        let Self { name, value } = self;
-        let beginning = value.strip_suffix('*').unwrap_or(value);
-        let is_good = !name.is_empty() && !beginning.is_empty() && !beginning.contains('*');
-        if is_good && name.len().max(value.len()) <= MAX_TEXT {
-            return Ok(());
-        }
-        Err(IssuerError::ClaimPattern { name: name.clone(), value: value.clone() })
-    }
-
-    fn fits(&self, claim: &str) -> bool {
-        match self.value.strip_suffix('*') {
-            Some(beginning) => claim.starts_with(beginning),
-            None => claim == self.value,
-        }
     }
 }
 
@@ -227,6 +315,24 @@ pub enum IssuerError {
     ClaimCount { principal: String },
     #[error("claim {name}={value}: expected a name and its value, or the beginning of values and \"*\"")]
     ClaimPattern { name: String, value: String },
+    #[error(
+        "claim {name}={value}: a rule for certificates matches {}, exactly or by a prefix and \"*\"; dns takes \"*.\" and a \
+         domain instead",
+        CERTIFICATE_NAMES.join(", ")
+    )]
+    NamePattern { name: String, value: String },
+    #[error(
+        "an issuer has either CA certificates or settings for tokens: add the other kind under a new name"
+    )]
+    TokenSettingsOfCa,
+    #[error("certificates: at most {MAX_KEYS} bytes, not {len}")]
+    CertificatesTooLong { len: usize },
+    #[error("client_id and scopes: at most {MAX_TEXT} bytes each")]
+    ClientTooLong,
+    #[error("key_in_audience: people cannot choose the audience of their tokens, so it excludes a client ID")]
+    KeyInAudienceOfPeople,
+    #[error("scopes: only people request scopes, so the issuer needs a client ID")]
+    ScopesWithoutClient,
 }
 
 /// A URL from which keys must not be fetched.

@@ -6,7 +6,10 @@
 //! credential for that key and for no other.
 
 mod issuer;
+mod key_set;
+mod providers;
 mod record;
+mod rule;
 #[cfg(test)]
 mod tests;
 mod token;
@@ -14,8 +17,10 @@ mod token;
 #[expect(deprecated, reason = "released applications use it")]
 pub use issuer::check_url;
 pub use issuer::{
-    ClaimPattern, ISSUER_PREFIX, IssuerError, IssuerRecord, LoginRule, MAX_KEYS, UrlError, issuer_key,
-    validate_url,
+    ISSUER_PREFIX, IssuerError, IssuerRecord, MAX_KEYS, UrlError, is_same_issuer, issuer_key, validate_url,
 };
-pub use record::{LoginError, LoginRecord, MAX_LOGIN};
+pub use key_set::{KeySetError, validate_key_set};
+pub use providers::{PROVIDERS_KEY, Provider, ProvidersRecord};
+pub use record::{LoginError, LoginMeta, LoginRecord, MAX_LOGIN, MAX_TOKEN_LIFE};
+pub use rule::{CERTIFICATE_NAMES, ClaimPattern, LoginRule};
 pub use token::{LOGIN_PREFIX, Token, TokenError, TokenId, audience_for};

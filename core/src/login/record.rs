@@ -12,8 +12,8 @@ use crate::{
 
 /// The longest time that a login holds, microseconds.
 pub const MAX_LOGIN: u64 = 3_600 * Micros::PER_SECOND;
-/// Documents are written only about tokens that expire within this time, microseconds.
-const MAX_TOKEN_LIFE: u64 = 24 * MAX_LOGIN;
+/// A login is recorded under a [`TokenId`] that expires within this time, microseconds. That bounds what a node reads at its start.
+pub const MAX_TOKEN_LIFE: u64 = 24 * MAX_LOGIN;
 /// Longest public key, bytes: those of elliptic curves fit.
 const MAX_PUBLIC_KEY: usize = 160;
 
@@ -35,6 +35,25 @@ pub struct LoginRecord {
     /// The name of the issuer; empty in an announcement.
     #[prost(string, tag = "5")]
     pub issuer: String,
+    /// The principals of a person's other groups.
+    #[prost(string, repeated, tag = "6")]
+    pub other_principals: Vec<String>,
+}
+
+/// The field of a transaction's meta that identifies the login of its author. Like the author, it is the leader's claim.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct LoginMeta {
+    /// The ID of the login's key, 32 bytes. Empty if the author did not log in with a token.
+    #[prost(bytes = "vec", tag = "3")]
+    pub key_id: Vec<u8>,
+}
+
+impl LoginMeta {
+    /// The key ID in the bytes of a meta, if there is one.
+    #[must_use]
+    pub fn key_id_in(meta: &[u8]) -> Option<Hash> {
+        Hash::try_from(&*Self::decode(meta).ok()?.key_id).ok()
+    }
 }
 
 impl LoginRecord {
@@ -51,6 +70,12 @@ impl LoginRecord {
             && self.principal.is_empty()
             && self.expires_at == 0
             && self.issuer.is_empty()
+            && self.other_principals.is_empty()
+    }
+
+    /// All principals of the login, in the order of the issuer's rules.
+    pub fn principals(&self) -> impl Iterator<Item = &String> {
+        std::iter::once(&self.principal).chain(&self.other_principals)
     }
 
     /// Checks what is written about a token at `time`.
@@ -71,8 +96,11 @@ impl LoginRecord {
         if *self.cluster_id != *cluster.as_bytes() {
             return Err(LoginError::WrongCluster { cluster: *cluster });
         }
-        validate_principal(&self.principal)?;
-        if self.principal == ANONYMOUS || self.expires_at == 0 || self.expires_at > ends.get() {
+        self.principals().try_for_each(|principal| validate_principal(principal))?;
+        if self.principals().any(|principal| principal == ANONYMOUS)
+            || self.expires_at == 0
+            || self.expires_at > ends.get()
+        {
             return Err(LoginError::Scope);
         }
         Ok(())

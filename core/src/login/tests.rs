@@ -60,9 +60,11 @@ fn the_first_rule_that_fits_decides() {
     assert_eq!(judged(&issuer(), json!({})).unwrap(), "ci:app");
     assert_eq!(judged(&issuer(), json!({"ref": "refs/tags/v1.2"})).unwrap(), "ci:release");
     assert_eq!(judged(&issuer(), json!({"ref": "refs/tags/v1.2", "protected": false})).unwrap(), "ci:app");
-    for other in
-        [json!({"repository": "team/app2"}), json!({"repository": ["team/app"]}), json!({"repository": null})]
-    {
+    for other in [
+        json!({"repository": "team/app2"}),
+        json!({"repository": [["team/app"]]}),
+        json!({"repository": null}),
+    ] {
         assert!(matches!(judged(&issuer(), other), Err(TokenError::NoRule { .. })));
     }
     let without_rules = IssuerRecord { rules: vec![], ..issuer() };
@@ -78,8 +80,10 @@ fn a_token_is_good_for_its_audience_and_in_its_time() {
     assert!(judged(&issuer(), json!({"aud": ["other", "ledger.example/test"]})).is_ok());
     assert_eq!(judged(&issuer(), json!({"exp": NOW_S})), Err(TokenError::Expired { ago_s: 0 }));
     for name in ["nbf", "iat"] {
-        assert!(judged(&issuer(), json!({name: NOW_S + 60})).is_ok());
-        assert_eq!(judged(&issuer(), json!({name: NOW_S + 61})), Err(TokenError::Early { in_s: 61 }));
+        for time in [json!(NOW_S + 300), json!(1_790_000_000.25), json!("1790000000"), json!(null)] {
+            assert!(judged(&issuer(), json!({name: time})).is_ok(), "{name}: {time}");
+        }
+        assert_eq!(judged(&issuer(), json!({name: NOW_S + 301})), Err(TokenError::Early { in_s: 301 }));
         assert!(matches!(judged(&issuer(), json!({name: "now"})), Err(TokenError::Form(_))));
     }
     for text in ["", "a.b", "a.b.c.d", "a.!.c", "a.e30.c", &token(&claims(json!({"exp": "soon"})))] {
@@ -194,4 +198,112 @@ fn a_login_ends_with_its_token() {
     ] {
         assert!(wrong.validate(&CLUSTER, &id, now()).is_err(), "{wrong:?}");
     }
+}
+
+#[test]
+fn an_expiry_time_may_have_a_fraction_or_be_far_away() {
+    let expiry = |exp: Value| Token::read(&token(&claims(json!({"exp": exp})))).unwrap().id();
+    assert_eq!(expiry(json!(1_790_000_300.9)).expires_at().as_secs(), NOW_S + 300);
+    let year_9999 = expiry(json!(253_402_300_799_u64));
+    assert_eq!(TokenId::of_key(&year_9999.key()), Some(year_9999));
+}
+
+#[test]
+fn rules_match_lists_and_nested_claims() {
+    let claims = json!({
+        "groups": ["staff", "audit"],
+        "realm_access": {"roles": ["release"]},
+        "kubernetes.io": {"namespace": "ci", "serviceaccount": {"name": "build"}},
+        "https://corp.example/teams": ["db"],
+        "a.b": "flat", "a": {"b": "nested"},
+    });
+    for (name, value, matches) in [
+        ("groups", "audit", true),
+        ("groups", "aud*", true),
+        ("groups", "staff,audit", false),
+        ("realm_access.roles", "release", true),
+        ("realm_access", "release", false),
+        ("kubernetes.io.serviceaccount.name", "build", true),
+        ("kubernetes.io.namespace", "other", false),
+        ("https://corp.example/teams", "db", true),
+        ("a.b", "flat", true),
+        ("a.b", "nested", false),
+    ] {
+        let issuer = IssuerRecord { rules: vec![rule("p", &[(name, value)])], ..issuer() };
+        assert_eq!(judged(&issuer, claims.clone()).is_ok(), matches, "{name}={value}");
+    }
+}
+
+#[test]
+fn only_people_get_the_principals_of_all_matching_rules() {
+    let rules = [("dev", "a"), ("ops", "b"), ("dev", "c"), ("other", "d")];
+    let jobs = IssuerRecord {
+        rules: rules.map(|(name, group)| rule(name, &[("groups", group)])).into(),
+        ..issuer()
+    };
+    let people = IssuerRecord { client_id: "quorate".into(), ..jobs.clone() };
+    let text = token(&claims(json!({"groups": ["c", "b", "a"]})));
+    let token = Token::read(&text).unwrap();
+    assert_eq!(jobs.principals_of(&token, &key(), "", now()).unwrap(), ["dev"]);
+    assert_eq!(people.principals_of(&token, &key(), "", now()).unwrap(), ["dev", "ops"]);
+}
+
+#[test]
+fn the_origin_replaces_the_audience_only_in_a_token_that_names_its_key() {
+    let origin = "ledger.example/prod/07070707";
+    for key_in_audience in [false, true] {
+        let accepts = |audience: Value| {
+            let text = token(&claims(json!({"aud": audience})));
+            let issuer = IssuerRecord { key_in_audience, ..issuer() };
+            issuer.check_audience(&Token::read(&text).unwrap(), &key(), origin).is_ok()
+        };
+        assert!(accepts(json!(audience_for(origin, &key()))));
+        assert!(!accepts(json!(origin)) && !accepts(json!(audience_for("other", &key()))));
+        assert!(!accepts(json!([audience_for(origin, &key()), "other"])));
+    }
+}
+
+#[test]
+fn rules_of_a_ca_match_the_names_in_a_certificate() {
+    let ca = |name, value| IssuerRecord {
+        cluster_id: issuer().cluster_id,
+        name: "corp".into(),
+        certificates: vec![b"der".to_vec().into()],
+        rules: vec![rule("app", &[(name, value)])],
+        ..IssuerRecord::default()
+    };
+    let names = [("uri", "spiffe://corp/ns/ci/sa/app".to_owned()), ("dns", "App.ci.corp.example".to_owned())];
+    for (name, value, matches) in [
+        ("uri", "spiffe://corp/ns/ci/*", true),
+        ("uri", "spiffe://corp/ns/prod/*", false),
+        ("cn", "spiffe://corp/ns/ci/*", false),
+        ("dns", "app.ci.corp.example", true),
+        ("dns", "*.ci.corp.example", true),
+        ("dns", "*.corp.example", false),
+    ] {
+        assert_eq!(ca(name, value).validate(&CLUSTER), Ok(()));
+        assert_eq!(ca(name, value).principal_of_certificate(&names).is_some(), matches, "{name}={value}");
+    }
+    for invalid in [ca("dns", "app.*"), ca("sub", "a"), IssuerRecord { url: issuer().url, ..ca("cn", "a") }] {
+        assert!(invalid.validate(&CLUSTER).is_err(), "{invalid:?}");
+    }
+    let provider = IssuerRecord { rules: ca("uri", "spiffe:*").rules, ..issuer() };
+    assert_eq!(provider.principal_of_certificate(&names), None);
+}
+
+#[test]
+fn a_key_set_must_be_public() {
+    assert_eq!(validate_key_set(r#"{"keys":[{"kty":"OKP","x":"a"}]}"#), Ok(()));
+    assert_eq!(validate_key_set(r#"{"keys":[{"x":"a"},{"d":"a"}]}"#), Err(KeySetError::Private("d")));
+    assert_eq!(validate_key_set(r#"{"keys":[{"kty":"oct","k":"a"}]}"#), Err(KeySetError::Private("k")));
+    assert_eq!(validate_key_set(r#"{"keys":[]}"#), Err(KeySetError::Empty));
+    assert_eq!(validate_key_set("-----BEGIN"), Err(KeySetError::Malformed));
+}
+
+#[test]
+fn an_issuer_url_has_several_spellings() {
+    for claim in ["https://sso.example", "https://sso.example/", "sso.example"] {
+        assert!(is_same_issuer("https://sso.example/", claim), "{claim}");
+    }
+    assert!(!is_same_issuer("https://sso.example", "http://sso.example") && !is_same_issuer("", ""));
 }

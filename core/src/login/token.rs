@@ -14,9 +14,11 @@ use crate::{
 pub const LOGIN_PREFIX: &[u8] = b"logins/";
 
 /// Longest token that is read, bytes.
-const MAX_TOKEN: usize = 16 << 10;
+const MAX_TOKEN: usize = 48 << 10;
 /// Digits of the time in a [`TokenId`]: enough until the year 2286.
 const TIME_DIGITS: usize = 10;
+/// The latest time that fits. A token that expires later is treated as if it expired then.
+const LATEST_S: u64 = 9_999_999_999;
 
 /// A JSON Web Token (RFC 7519) as its text says. Whether an issuer signed it is found out elsewhere.
 #[derive(Clone)]
@@ -79,7 +81,7 @@ impl<'a> Token<'a> {
     pub fn read(text: &'a str) -> Result<Self, TokenError> {
         let form = |problem: &str| TokenError::Form(problem.to_owned());
         if text.len() > MAX_TOKEN {
-            return Err(form("it is longer than 16 KiB"));
+            return Err(form("it is longer than 48 KiB"));
         }
         let three = || form("expected three parts with \".\" between them");
         let (signed, _) = text.rsplit_once('.').ok_or_else(three)?;
@@ -89,7 +91,7 @@ impl<'a> Token<'a> {
             BASE64_URL_SAFE_NO_PAD.decode(claims).map_err(|_| form("its claims are not base64url"))?;
         let claims: Map<String, Value> =
             serde_json::from_slice(&claims).map_err(|_| form("its claims are no JSON object"))?;
-        let expires_s = claims.get("exp").and_then(Value::as_u64);
+        let expires_s = claims.get("exp").and_then(seconds).map(|expires_s| expires_s.min(LATEST_S));
         let expires_s = expires_s.ok_or_else(|| form("it does not say when it expires (exp)"))?;
         Ok(Self { signed, claims, expires_s })
     }
@@ -103,19 +105,23 @@ impl<'a> Token<'a> {
     /// A claim, if it is a text, a number or a truth value.
     #[must_use]
     pub fn claim(&self, name: &str) -> Option<Cow<'_, str>> {
-        match self.claims.get(name)? {
-            Value::String(text) => Some(Cow::Borrowed(text)),
-            simple @ (Value::Number(_) | Value::Bool(_)) => Some(Cow::Owned(simple.to_string())),
-            _ => None,
+        text_of(self.claims.get(name)?)
+    }
+
+    /// The value of a claim, or each of its values if it is a list. Dots in the name select members of nested objects.
+    pub(super) fn values(&self, name: &str) -> Vec<Cow<'_, str>> {
+        match member(&self.claims, name) {
+            Some(Value::Array(values)) => values.iter().filter_map(text_of).collect(),
+            value => value.and_then(text_of).into_iter().collect(),
         }
     }
 
     /// A claim that is a time, seconds since the Unix epoch; `None` if it is not made.
     pub(super) fn time(&self, name: &str) -> Result<Option<u64>, TokenError> {
-        let read = |claim: &Value| {
-            claim.as_u64().ok_or_else(|| TokenError::Form(format!("{name} is not in whole seconds")))
+        let read = |claim| {
+            seconds(claim).ok_or_else(|| TokenError::Form(format!("{name} is not a time in seconds")))
         };
-        self.claims.get(name).map(read).transpose()
+        self.claims.get(name).filter(|claim| !claim.is_null()).map(read).transpose()
     }
 
     /// Whom it is for.
@@ -137,6 +143,31 @@ impl<'a> Token<'a> {
     }
 }
 
+fn text_of(value: &Value) -> Option<Cow<'_, str>> {
+    match value {
+        Value::String(text) => Some(Cow::Borrowed(text)),
+        Value::Number(_) | Value::Bool(_) => Some(Cow::Owned(value.to_string())),
+        _ => None,
+    }
+}
+
+/// The member with this name, or else the one at this dotted path. Names may contain dots too, as in `kubernetes.io.namespace`.
+fn member<'v>(object: &'v Map<String, Value>, path: &str) -> Option<&'v Value> {
+    object.get(path).or_else(|| {
+        path.rmatch_indices('.').find_map(|(dot, _)| {
+            let (name, rest) = path.split_at_checked(dot)?;
+            member(object.get(name)?.as_object()?, rest.strip_prefix('.')?)
+        })
+    })
+}
+
+/// Whole seconds of a NumericDate, which may have a fraction (RFC 7519 §2). Some providers write it as a string.
+fn seconds(value: &Value) -> Option<u64> {
+    let text = text_of(value)?;
+    let (whole, fraction) = text.split_once('.').unwrap_or((&text, ""));
+    whole.parse().ok().filter(|_| fraction.bytes().all(|byte| byte.is_ascii_digit()))
+}
+
 /// Leaves out the token.
 impl fmt::Debug for Token<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -155,6 +186,12 @@ impl TokenId {
     #[must_use]
     pub fn expires_at(&self) -> Micros {
         Micros::new(self.expires_s.saturating_mul(Micros::PER_SECOND))
+    }
+
+    /// The ID under which a login with a long-lived token is recorded: that of the same token, had it expired with the login.
+    #[must_use]
+    pub fn expiring_at(self, time: Micros) -> Self {
+        Self { expires_s: time.get().div_ceil(Micros::PER_SECOND), ..self }
     }
 
     /// The key of the [`LoginRecord`](super::LoginRecord).

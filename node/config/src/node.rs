@@ -66,6 +66,23 @@ pub struct NodeConfig {
     /// What is logged.
     #[serde(default)]
     pub log: Log,
+    /// What `/metrics` reveals. Not written by default, because earlier releases refuse the section.
+    #[serde(default, skip_serializing_if = "Metrics::is_default")]
+    pub metrics: Metrics,
+}
+
+/// Settings of `/metrics`, which anyone who reaches the HTTP port can read.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct Metrics {
+    /// Combines all ledgers that are not public under one label.
+    pub hide_private_ledgers: bool,
+}
+
+impl Metrics {
+    fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 /// Who a node is.

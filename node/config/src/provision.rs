@@ -355,6 +355,7 @@ pub fn config_text(
         console: None,
         raft: crate::Raft::default(),
         log: crate::Log::default(),
+        metrics: crate::node::Metrics::default(),
     };
     toml::to_string(&config).map_err(|error| ProvisionError::Plan(error.to_string()))
 }

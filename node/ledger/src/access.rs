@@ -14,11 +14,11 @@ use prost::Message;
 use quorate_core::{
     access::{
         ACCESS_KEY, AccessRecord, CLUSTER, CREDENTIAL_PREFIX, CredentialRecord, Grant, LEDGER_PREFIX,
-        OPERATOR, PRINCIPAL_PREFIX, PrincipalRecord, Right,
+        OPERATOR, PRINCIPAL_PREFIX, PrincipalRecord, REVOCATION_PREFIX, RevocationRecord, Right,
     },
     authorship::{SignatureError, SignedMeta},
     hash::Hash,
-    login::{ISSUER_PREFIX, IssuerRecord, LOGIN_PREFIX, LoginRecord, TokenId},
+    login::{ISSUER_PREFIX, IssuerRecord, LOGIN_PREFIX, LoginRecord, MAX_TOKEN_LIFE, PROVIDERS_KEY, TokenId},
     name::{ClusterId, ClusterOrigin, LedgerName},
     position::Micros,
 };
@@ -36,8 +36,14 @@ pub struct Access {
     credentials: Arc<BTreeMap<Hash, CredentialRecord>>,
     /// The principals that write only with a signature, by `credentials`.
     signers: Arc<BTreeSet<String>>,
-    /// Those with rules, by name.
+    /// The credentials of the clusters whose history this one continues. Blocks are never judged by them.
+    inherited: Arc<BTreeMap<Hash, CredentialRecord>>,
+    /// Revoked keys that need not have a credential.
+    revocations: Arc<BTreeSet<Hash>>,
+    /// The enabled ones, by name.
     issuers: Arc<BTreeMap<String, IssuerRecord>>,
+    /// Those that have rules, but were disabled by a restore.
+    disabled_issuers: Arc<BTreeMap<String, IssuerRecord>>,
     /// By the id of the key, then by token. Those that had not expired when `_system` last grew.
     logins: Arc<BTreeMap<Hash, BTreeMap<TokenId, LoginRecord>>>,
 }
@@ -48,6 +54,7 @@ pub struct AccessDocuments {
     pub mode: Option<AccessRecord>,
     pub principals: Vec<PrincipalRecord>,
     pub credentials: Vec<CredentialRecord>,
+    pub revocations: Vec<RevocationRecord>,
     pub issuers: Vec<IssuerRecord>,
     /// At least those of tokens that had not expired at `time`.
     pub logins: Vec<(TokenId, LoginRecord)>,
@@ -88,25 +95,32 @@ pub enum Denial {
 }
 
 impl Access {
-    /// The state that documents describe. Credentials for another cluster, whose history this one continues, are left out, and so
-    /// are its issuers and logins.
+    /// The state that documents describe. The credentials, issuers and logins of another cluster, whose history this one continues,
+    /// are not accepted: the backup may predate their revocation.
     #[must_use]
     pub fn from_documents(cluster: &ClusterId, documents: AccessDocuments) -> Self {
-        let AccessDocuments { mode, principals, credentials, issuers, logins, time } = documents;
+        let AccessDocuments { mode, principals, credentials, revocations, issuers, logins, time } = documents;
         let is_own = |id: &[u8]| id == cluster.as_bytes();
-        let credentials = credentials.into_iter().filter(|record| is_own(&record.cluster_id));
+        let credentials = credentials.into_iter().map(|record| (record.id(), record));
+        let (credentials, inherited) = credentials.partition(|(_, record)| is_own(&record.cluster_id));
         let mut access = Self {
             closed: mode.unwrap_or_default().closed,
             principals: Arc::new(
                 principals.into_iter().map(|record| (record.name.clone(), record)).collect(),
             ),
-            credentials: Arc::new(credentials.map(|record| (record.id(), record)).collect()),
+            credentials: Arc::new(credentials),
+            inherited: Arc::new(inherited),
             ..Self::default()
         };
-        issuers
-            .into_iter()
-            .filter(|record| is_own(&record.cluster_id))
-            .for_each(|one| access.put_issuer(one));
+        for id in revocations.iter().filter_map(|record| Hash::try_from(&*record.key_id).ok()) {
+            access.revoke(id);
+        }
+        for issuer in issuers {
+            access.put_issuer(IssuerRecord {
+                disabled: issuer.disabled || !is_own(&issuer.cluster_id),
+                ..issuer
+            });
+        }
         for (token, record) in logins.into_iter().filter(|(_, record)| is_own(&record.cluster_id)) {
             access.put_login(token, record);
         }
@@ -131,7 +145,39 @@ impl Access {
         &self.credentials
     }
 
-    /// Whose tokens are accepted.
+    /// The credentials of the clusters whose history this one continues.
+    #[must_use]
+    pub fn inherited_credentials(&self) -> &BTreeMap<Hash, CredentialRecord> {
+        &self.inherited
+    }
+
+    /// The keys that were revoked by their ID.
+    #[must_use]
+    pub fn revocations(&self) -> &BTreeSet<Hash> {
+        &self.revocations
+    }
+
+    /// Whether a key was ever revoked, in this cluster or before a restore.
+    #[must_use]
+    pub fn is_revoked(&self, key: &Hash) -> bool {
+        let record = self.credentials.get(key).or_else(|| self.inherited.get(key));
+        record.is_some_and(|record| record.revoked) || self.revocations.contains(key)
+    }
+
+    /// Whether a principal had to sign before a restore, and has had no key since. It must not write unsigned in the meantime.
+    #[must_use]
+    pub fn awaits_signing_key(&self, principal: &str) -> bool {
+        self.inherited.values().any(|key| key.demands_signatures() && key.principal == principal)
+            && !self.credentials.values().any(|key| key.principal == principal && !key.revoked)
+    }
+
+    /// The issuers that a restore has disabled.
+    #[must_use]
+    pub fn disabled_issuers(&self) -> &BTreeMap<String, IssuerRecord> {
+        &self.disabled_issuers
+    }
+
+    /// Whose tokens and certificates are accepted.
     #[must_use]
     pub fn issuers(&self) -> &BTreeMap<String, IssuerRecord> {
         &self.issuers
@@ -139,13 +185,20 @@ impl Access {
 
     /// Who is logged in by a token.
     pub fn logins(&self) -> impl Iterator<Item = &LoginRecord> {
-        self.logins.values().flat_map(BTreeMap::values)
+        self.logins.keys().filter_map(|key| self.login(key))
+    }
+
+    /// The login of a key that is not registered. A renewal replaces the earlier login, which may have had other principals.
+    #[must_use]
+    pub fn login(&self, key: &Hash) -> Option<&LoginRecord> {
+        let logins = self.logins.get(key).filter(|_| !self.credentials.contains_key(key))?;
+        logins.values().max_by_key(|login| login.expires_at)
     }
 
     /// Whether everybody may announce a key: there are tokens that do not name theirs.
     #[must_use]
     pub fn takes_announcements(&self) -> bool {
-        self.issuers.values().any(|issuer| !issuer.key_in_audience)
+        self.issuers.values().any(|issuer| !issuer.key_in_audience && !issuer.is_ca())
     }
 
     pub(crate) fn set_closed(&mut self, closed: bool) {
@@ -158,10 +211,17 @@ impl Access {
 
     pub(crate) fn put_credential(&mut self, record: CredentialRecord) {
         let signs = record.signs;
+        if self.inherited.contains_key(&record.id()) {
+            Arc::make_mut(&mut self.inherited).remove(&record.id());
+        }
         let before = Arc::make_mut(&mut self.credentials).insert(record.id(), record);
         if signs || before.is_some_and(|before| before.signs) {
             self.find_signers();
         }
+    }
+
+    pub(crate) fn revoke(&mut self, key: Hash) {
+        Arc::make_mut(&mut self.revocations).insert(key);
     }
 
     fn find_signers(&mut self) {
@@ -170,11 +230,12 @@ impl Access {
     }
 
     pub(crate) fn put_issuer(&mut self, record: IssuerRecord) {
-        let issuers = Arc::make_mut(&mut self.issuers);
-        if record.rules.is_empty() {
-            issuers.remove(&record.name);
-        } else {
-            issuers.insert(record.name.clone(), record);
+        let (enabled, disabled) =
+            (Arc::make_mut(&mut self.issuers), Arc::make_mut(&mut self.disabled_issuers));
+        enabled.remove(&record.name);
+        disabled.remove(&record.name);
+        if !record.rules.is_empty() {
+            if record.disabled { disabled } else { enabled }.insert(record.name.clone(), record);
         }
     }
 
@@ -207,9 +268,8 @@ impl Access {
     /// # Errors
     /// [`BadCredential`].
     pub fn owner(&self, credential: &Hash, now: Micros) -> Result<&str, BadCredential> {
-        let logins = self.logins.get(credential).into_iter().flat_map(BTreeMap::values);
-        let login = logins.max_by_key(|login| login.expires_at);
-        let (principal, expires_at) = match (self.credentials.get(credential), login) {
+        let (principal, expires_at) = match (self.credentials.get(credential), self.login(credential)) {
+            _ if self.revocations.contains(credential) => return Err(BadCredential::Revoked),
             (Some(record), _) if record.revoked => return Err(BadCredential::Revoked),
             (Some(record), _) => (&record.principal, record.expires_at),
             (None, Some(login)) => (&login.principal, login.expires_at),
@@ -309,11 +369,11 @@ impl Access {
             return Ok(());
         }
         let principal = || request.author.clone();
-        let owner = Hash::try_from(&*request.credential)
-            .map_err(|_| BadCredential::Unknown)
-            .and_then(|credential| self.owner(&credential, time));
-        match owner {
+        let key = Hash::try_from(&*request.credential).map_err(|_| BadCredential::Unknown);
+        let login = key.ok().and_then(|key| self.login(&key));
+        match key.and_then(|key| self.owner(&key, time)) {
             Ok(owner) if owner == request.author => Ok(()),
+            Ok(_) if login.is_some_and(|login| login.other_principals.contains(&request.author)) => Ok(()),
             Ok(owner) => Err(Denial::OtherOwner { principal: principal(), owner: owner.to_owned() }),
             Err(why) => Err(Denial::Credential { principal: principal(), why }),
         }
@@ -367,6 +427,24 @@ pub(crate) fn is_in(request: &Request) -> bool {
     !request.credential.is_empty()
         || (request.ledger == LedgerName::SYSTEM
             && request.writes.iter().any(|write| is_about_access(&write.key)))
+}
+
+/// Whether a request needs the [feature](crate::features) `single sign-on`.
+pub(crate) fn needs_single_sign_on(request: &Request) -> bool {
+    // Clients make a request valid for a minute by default, so this is about the time at which it was sent.
+    let sent_at = request.not_after.saturating_sub(60 * Micros::PER_SECOND);
+    let is_new = |write: &Write| {
+        let value = write.put.as_ref().map(|put| put.value.clone()).unwrap_or_default();
+        if let Some(token) = TokenId::of_key(&write.key) {
+            return token.expires_at().get().saturating_sub(sent_at) > MAX_TOKEN_LIFE
+                || LoginRecord::decode(value).is_ok_and(|login| !login.other_principals.is_empty());
+        }
+        if write.key.starts_with(ISSUER_PREFIX) {
+            return IssuerRecord::decode(value).is_ok_and(|issuer| issuer.is_extended());
+        }
+        write.key == PROVIDERS_KEY || write.key.starts_with(REVOCATION_PREFIX)
+    };
+    request.ledger == LedgerName::SYSTEM && request.writes.iter().any(is_new)
 }
 
 fn shown(key: &[u8]) -> String {

@@ -311,6 +311,7 @@ where
             SystemChange::Closed(closed) => self.after.access.set_closed(closed),
             SystemChange::Principal(record) => self.after.access.put_principal(record),
             SystemChange::Credential(record) => self.after.access.put_credential(record),
+            SystemChange::Revocation(key) => self.after.access.revoke(key),
             SystemChange::Issuer(record) => self.after.access.put_issuer(record),
             SystemChange::Login(token, record) => self.after.access.put_login(token, record),
         }

@@ -28,6 +28,10 @@ pub const ACCESS: u32 = 1;
 /// it is never recorded.
 pub const SIGNED_REMOVAL: u32 = 4;
 
+/// Number of the feature `single sign-on`: logins of people, long-lived tokens, certificate authorities, issuers that share a URL,
+/// and the revocation of operator certificates.
+pub const SINGLE_SIGN_ON: u32 = 5;
+
 /// The features that a release knows. Each has a number, the same in every release: its place in the list, from 1.
 #[derive(Debug, Clone, Copy)]
 pub struct Features(&'static [Feature]);
@@ -39,6 +43,7 @@ impl Features {
         Feature { name: "nodes that move", is_in: has_moved_node },
         Feature { name: "signing keys", is_in: signatures::is_in },
         Feature { name: "signed removal", is_in: |_| false },
+        Feature { name: "single sign-on", is_in: access::needs_single_sign_on },
     ]);
 
     /// The features of another release, to see how that one and this one get along.

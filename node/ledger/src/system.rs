@@ -15,7 +15,9 @@
 //! | `access` | [`AccessRecord`] | whether the cluster asks who is calling, from the next block on |
 //! | `principals/<name>` | [`PrincipalRecord`] | what a principal may do |
 //! | `credentials/<id>` | [`CredentialRecord`] | by which key a principal is known |
-//! | `issuers/<name>` | [`IssuerRecord`] | whose tokens buy a credential |
+//! | `revocations/<id>` | [`RevocationRecord`] | the key is no longer accepted, whoever presents it |
+//! | `issuers/<name>` | [`IssuerRecord`] | whose tokens and certificates are accepted |
+//! | `providers` | [`ProvidersRecord`] | none; clients read it to find out where people log in |
 //! | `logins/<token>` | [`LoginRecord`] | the one key that a token is good for, and whose it is |
 //! | `features` | [`FeaturesRecord`] | which [features](crate::features) blocks may hold from now on |
 //! | `lineage/<n>` | [`Lineage`] | where the history comes from; written by the first transaction of a cluster that continues another |
@@ -35,11 +37,14 @@
 //!
 //! Who may write here is judged before, by [`crate::access`].
 
+mod access;
+
 use std::{collections::BTreeSet, fmt::Display};
 
 use prost::{Message, bytes::Bytes};
 use quorate_core::{
     entry::MAX_NOT_AFTER,
+    hash::Hash,
     key::{KeyError, SignatureType, VerifierKey},
     name::{ClusterId, ClusterOrigin, LedgerName, Origin},
     position::{Epoch, Micros},
@@ -61,11 +66,14 @@ pub use crate::{
 pub use quorate_core::{
     access::{
         ACCESS_KEY, AccessRecord, CREDENTIAL_PREFIX, CredentialRecord, LEDGER_PREFIX, PRINCIPAL_PREFIX,
-        PrincipalRecord, credential_key, principal_key,
+        PrincipalRecord, REVOCATION_PREFIX, RevocationRecord, credential_key, principal_key, revocation_key,
     },
     frozen::{FROZEN_PREFIX, FreezeRecord, FreezeState, MAX_FREEZE_REASON, frozen_key},
     lineage::{LINEAGE_PREFIX, Lineage, LineageLedger},
-    login::{ISSUER_PREFIX, IssuerRecord, LOGIN_PREFIX, LoginRecord, TokenId, issuer_key},
+    login::{
+        ISSUER_PREFIX, IssuerRecord, LOGIN_PREFIX, LoginRecord, PROVIDERS_KEY, ProvidersRecord, TokenId,
+        issuer_key,
+    },
 };
 
 /// Key of the [`SettingsRecord`].
@@ -129,6 +137,7 @@ pub(crate) enum SystemChange {
     Closed(bool),
     Principal(PrincipalRecord),
     Credential(CredentialRecord),
+    Revocation(Hash),
     Issuer(IssuerRecord),
     Login(TokenId, LoginRecord),
 }
@@ -279,26 +288,12 @@ fn change_of(
         }
         key if key.starts_with(FROZEN_PREFIX) => freeze(write, rules).map(Some),
         ACCESS_KEY => Ok(Some(SystemChange::Closed(write.document::<AccessRecord>()?.closed))),
-        key if key.starts_with(PRINCIPAL_PREFIX) => {
-            let record: PrincipalRecord = write.document()?;
-            record.validate().map_err(|error| write.invalid(error))?;
-            if key != principal_key(&record.name) {
-                return Err(write.invalid(format!("name is {:?}, which is not in the key", record.name)));
-            }
-            Ok(Some(SystemChange::Principal(record)))
-        }
-        key if key.starts_with(CREDENTIAL_PREFIX) => {
-            let record: CredentialRecord = write.document()?;
-            record.validate(write.cluster(rules)?).map_err(|error| write.invalid(error))?;
-            if key != credential_key(&record.id()) {
-                return Err(
-                    write.invalid(format!("the key names another public key than this one, {}", record.id()))
-                );
-            }
-            Ok(Some(SystemChange::Credential(record)))
-        }
-        key if key.starts_with(ISSUER_PREFIX) => issuer(write, rules).map(Some),
-        key if key.starts_with(LOGIN_PREFIX) => login(write, rules).map(Some),
+        key if key.starts_with(PRINCIPAL_PREFIX) => access::principal(write).map(Some),
+        key if key.starts_with(CREDENTIAL_PREFIX) => access::credential(write, rules).map(Some),
+        key if key.starts_with(REVOCATION_PREFIX) => access::revocation(write).map(Some),
+        key if key.starts_with(ISSUER_PREFIX) => access::issuer(write, rules).map(Some),
+        PROVIDERS_KEY => write.document::<ProvidersRecord>().map(|_| None),
+        key if key.starts_with(LOGIN_PREFIX) => access::login(write, rules).map(Some),
         key if key.starts_with(LINEAGE_PREFIX) => {
             let problem = "only the first transaction of a cluster that continues another writes it";
             Err(write.wrong("key", problem))
@@ -328,31 +323,6 @@ fn check_features(record: &FeaturesRecord, known: Features) -> Result<(), Unread
         "{} allows features up to number {newest}, and this version knows {known}",
         shown(FEATURES_KEY)
     )))
-}
-
-fn issuer(write: &DocumentWrite<'_>, rules: &SystemRules<'_>) -> Result<SystemChange, NotCommitted> {
-    let record: IssuerRecord = write.document()?;
-    record.validate(write.cluster(rules)?).map_err(|problem| write.invalid(problem))?;
-    if write.key != issuer_key(&record.name) {
-        return Err(write.invalid(format!("name is {:?}, which is not in the key", record.name)));
-    }
-    let is_same = |other: &&IssuerRecord| other.url == record.url && other.name != record.name;
-    match rules.cluster.access.issuers().values().find(is_same) {
-        Some(other) if !record.rules.is_empty() => {
-            Err(write.invalid(format!("url: it is that of the issuer {} already", other.name)))
-        }
-        _ => Ok(SystemChange::Issuer(record)),
-    }
-}
-
-fn login(write: &DocumentWrite<'_>, rules: &SystemRules<'_>) -> Result<SystemChange, NotCommitted> {
-    let token = TokenId::of_key(write.key).ok_or_else(|| write.wrong("key", "it names no token"))?;
-    let record: LoginRecord = write.document()?;
-    record.validate(write.cluster(rules)?, &token, rules.time).map_err(|problem| write.invalid(problem))?;
-    if write.exists && record.is_announcement() {
-        return Err(write.wrong("key", "this token was announced already: the first key counts"));
-    }
-    Ok(SystemChange::Login(token, record))
 }
 
 /// The ledger that a key freezes or thaws, if it is such a key with a valid name.
@@ -484,6 +454,8 @@ pub fn check_known(key: &[u8], document: &Bytes, features: Features) -> Result<(
         ACCESS_KEY => decode::<AccessRecord>(key, document).map(drop),
         key if key.starts_with(PRINCIPAL_PREFIX) => decode::<PrincipalRecord>(key, document).map(drop),
         key if key.starts_with(CREDENTIAL_PREFIX) => decode::<CredentialRecord>(key, document).map(drop),
+        key if key.starts_with(REVOCATION_PREFIX) => decode::<RevocationRecord>(key, document).map(drop),
+        PROVIDERS_KEY => decode::<ProvidersRecord>(key, document).map(drop),
         key if key.starts_with(ISSUER_PREFIX) => decode::<IssuerRecord>(key, document).map(drop),
         key if key.starts_with(LOGIN_PREFIX) => decode::<LoginRecord>(key, document).map(drop),
         key if key.starts_with(LINEAGE_PREFIX) => decode::<Lineage>(key, document).map(drop),

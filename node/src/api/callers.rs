@@ -32,7 +32,7 @@ fn agent(headers: &HeaderMap) -> &str {
 }
 
 /// Where a call comes from.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct CallOrigin {
     /// What its connection proved.
     pub(super) connection: Option<ConnectionInfo>,
@@ -45,7 +45,7 @@ impl CallOrigin {
     pub(super) fn of<T>(request: &tonic::Request<T>) -> Self {
         let agent = agent(request.metadata().as_ref());
         let compares_answers = agent.starts_with(FIRST_RELEASE) || agent.starts_with(CLIENT_LIBRARY);
-        Self { connection: request.extensions().get().copied(), compares_answers }
+        Self { connection: request.extensions().get().cloned(), compares_answers }
     }
 }
 

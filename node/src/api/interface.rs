@@ -8,7 +8,10 @@
 use std::{
     collections::BTreeMap,
     path::PathBuf,
-    sync::{Arc, Mutex},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -32,6 +35,7 @@ use crate::{
     audit_trail::AuditTrail,
     clock::Clock,
     config::SharedQuotas,
+    consensus::ReadError,
     context::NodeContext,
     evidence::EvidenceFiles,
     health::DiskGuard,
@@ -77,6 +81,8 @@ pub struct ApiParts {
     /// How much clients write; reads of the log are slower while they do.
     pub load: Load,
     pub quotas: SharedQuotas,
+    /// Whether metrics leave out the names of ledgers that are not public.
+    pub hides_private_ledgers: bool,
 }
 
 /// The interface of a node. Cheap to clone.
@@ -101,10 +107,14 @@ pub(super) struct Inner {
     /// When the signatures of a ledger were last asked to be renewed, monotonic.
     pub(super) renewed: Mutex<BTreeMap<LedgerName, Duration>>,
     /// When the last question to the leader began that was asked before refusing a caller, monotonic.
-    pub(super) caught_up: tokio::sync::Mutex<Duration>,
+    pub(super) caught_up: tokio::sync::Mutex<Option<Duration>>,
+    /// Whether a read barrier has passed since the start, and since the last long time without a leader.
+    pub(super) is_caught_up: AtomicBool,
     pub(super) unnamed: UnnamedCallers,
     /// How many keys were announced of late.
     pub(super) announcements: Announcements,
+    /// The same limit for reports of backups, which any reader of all ledgers can send.
+    pub(super) backup_reports: Announcements,
     /// The public keys of identity providers.
     pub(super) issuer_keys: IssuerKeys,
 }
@@ -155,8 +165,10 @@ impl Api {
             contents_throttle,
             renewed: Mutex::default(),
             caught_up: tokio::sync::Mutex::default(),
+            is_caught_up: AtomicBool::new(false),
             unnamed: UnnamedCallers::default(),
             announcements: Announcements::default(),
+            backup_reports: Announcements::default(),
         }))
     }
 
@@ -171,6 +183,16 @@ impl Api {
     /// The currently applied state.
     pub(super) fn view(&self) -> Arc<ReadView> {
         self.0.parts.node.state.view()
+    }
+
+    /// Waits until the applied state includes everything that was acknowledged before the call, revocations too.
+    pub(super) async fn read_barrier(&self) -> Result<(), ReadError> {
+        self.backend().read_barrier().await?;
+        // Every read passes here, and a store would move the flag's cache line between CPUs each time.
+        if !self.0.is_caught_up.load(Ordering::Relaxed) {
+            self.0.is_caught_up.store(true, Ordering::Release);
+        }
+        Ok(())
     }
 
     /// The view from which a read with these options is answered.
@@ -197,7 +219,7 @@ impl Api {
         };
         loop {
             if !barred {
-                self.backend().read_barrier().await?;
+                self.read_barrier().await?;
             }
             let found = find(&self.view(), name).and_then(|ledger| {
                 check_size(&ledger, options.trusted, "options.trusted_size")?;
@@ -222,7 +244,7 @@ impl Api {
         if let Ok(ledger) = look() {
             return Ok(ledger);
         }
-        self.backend().read_barrier().await?;
+        self.read_barrier().await?;
         Ok(look()?)
     }
 

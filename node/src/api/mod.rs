@@ -43,7 +43,7 @@ mod tests;
 mod validation;
 mod writes;
 
-pub use auth::access::is_for_everybody;
+pub use auth::needs::is_for_everybody;
 pub use backend::{Backend, NodeBackend};
 pub use interface::{Api, ApiParts};
 pub use monitoring::metrics::recorder;

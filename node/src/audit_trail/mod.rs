@@ -1,8 +1,8 @@
-//! The ledger `_audit` of a closed cluster: who changed the cluster, and who was refused (`docs/operations/audit-trail.md`).
+//! The ledger `_audit`: who changed the cluster, who logged in, and who was refused (`docs/operations/audit-trail.md`).
 //!
 //! Contract: a record is a JSON object under `<kind>/<time>/node-<id>`, the word of that node. The leader writes it, for itself
 //! or for a follower, and creates the ledger with the first one. Records are kept permanently, so none holds a secret, a
-//! client's address, or a key or value of a ledger.
+//! client's address, or a key or value of a ledger. Records of logins are the exception: they name people, and can be erased.
 //!
 //! `api::admin::actions` says what is recorded of each action; `denials` counts refusals; `trail` gets both into the ledger.
 

@@ -7,7 +7,13 @@ use std::{
 
 use bytes::Bytes;
 use prost::Message as _;
-use quorate_core::{hash::sha256, name::LedgerName, position::NodeId, precondition::Precondition};
+use quorate_core::{
+    access::AUDIT_LOGIN_PREFIX,
+    hash::{Hash, sha256},
+    name::LedgerName,
+    position::NodeId,
+    precondition::Precondition,
+};
 use quorate_ledger::{block::Request, outcome::RequestOutcome, system::ledger_key};
 use serde_json::Value;
 use tokio::sync::Semaphore;
@@ -79,10 +85,16 @@ impl AuditTrail {
 
     /// A record of this node and this moment.
     pub(crate) fn record(&self, kind: &str, value: Value) -> Record {
-        let node = &self.0.node;
-        let time =
-            humantime::format_rfc3339_micros(UNIX_EPOCH + Duration::from_micros(node.clock.agreed().get()));
-        Record { key: format!("{kind}/{time}/node-{}", node.id), value }
+        Record { key: format!("{kind}/{}/node-{}", self.now(), self.0.node.id), value }
+    }
+
+    /// A record of who logged in with this key.
+    pub(crate) fn login_record(&self, key: &Hash, value: Value) -> Record {
+        Record { key: format!("{AUDIT_LOGIN_PREFIX}{}/{key}", self.now()), value }
+    }
+
+    fn now(&self) -> humantime::Rfc3339Timestamp {
+        humantime::format_rfc3339_micros(UNIX_EPOCH + Duration::from_micros(self.0.node.clock.agreed().get()))
     }
 
     pub(crate) fn count_denial(&self, principal: &str, call: &'static str, reason: String) {
@@ -138,7 +150,9 @@ impl AuditTrail {
 
     async fn put(&self, key: &str, value: String) -> Result<(), SubmitError> {
         self.create_ledger().await?;
-        let once = Bytes::copy_from_slice(sha256(&[key.as_bytes(), value.as_bytes()]).as_bytes());
+        // The request ID and the node's log outlive an erasure, so neither may depend on a login's subject.
+        let permanent = if key.starts_with(AUDIT_LOGIN_PREFIX) { "" } else { &value };
+        let once = Bytes::copy_from_slice(sha256(&[key.as_bytes(), permanent.as_bytes()]).as_bytes());
         let request = documents::request(
             once,
             vec![(key.into(), value.clone().into())],
@@ -151,7 +165,7 @@ impl AuditTrail {
         };
         // What the cluster's settings never allow must not lock its operators out.
         if let RequestOutcome::Rejected(rejection) = self.0.sequencer.submit(request).await? {
-            lost(key, &value, &rejection.to_string());
+            lost(key, permanent, &rejection.to_string());
         }
         Ok(())
     }

@@ -122,6 +122,7 @@ impl Node {
             evidence,
             activity,
             quotas: config.quota.clone(),
+            hides_private_ledgers: config.metrics.hide_private_ledgers,
             load: Load::new(move || log.appended_bytes()),
         });
         let (context, servers) = (node, Servers::new());

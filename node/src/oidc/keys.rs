@@ -6,29 +6,30 @@ use std::{
     time::Duration,
 };
 
-use jsonwebtoken::{
-    decode_header,
-    jwk::{Jwk, JwkSet, PublicKeyUse},
-};
-use quorate_core::login::{IssuerRecord, UrlError, validate_url};
+use jsonwebtoken::{AlgorithmFamily, Header, decode_header, errors::ErrorKind};
+use quorate_core::login::{IssuerRecord, UrlError, is_same_issuer, validate_url};
+use reqwest::redirect::{Attempt, Policy};
 use serde::{Deserialize, de::DeserializeOwned};
 
-use super::signatures;
+use super::{key_set::KeySet, signatures};
 use crate::{clock::Clock, sync::lock};
 
 /// Keys are fetched again after this time, so that one that the issuer has withdrawn is good for no longer.
 const KEEP: Duration = Duration::from_secs(3_600);
 /// An issuer is asked at most this often, whatever tokens name.
-const PAUSE: Duration = Duration::from_secs(10);
+const PAUSE: Duration = Duration::from_secs(1);
 /// Longest time for one answer.
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// Longest answer, bytes.
 const MAX_ANSWER: usize = 256 << 10;
+const MAX_REDIRECTS: usize = 3;
 
 /// Why it is not known whether an issuer signed a token, or known that it did not.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum KeyError {
-    #[error("the token is not signed in a way that is accepted here (RS256, ES256, EdDSA): {0}")]
+    #[error(
+        "the token is not signed in a way that is accepted here (RS256 to RS512, PS256 to PS512, ES256, ES384, EdDSA): {0}"
+    )]
     Form(String),
     #[error("the issuer {issuer} did not sign this token")]
     Signature { issuer: String },
@@ -37,15 +38,6 @@ pub(crate) enum KeyError {
     /// Perhaps later, or from another node.
     #[error("the keys of the issuer {issuer} cannot be read: {problem}")]
     Unreachable { issuer: String, problem: String },
-}
-
-/// Why the keys in the record of an issuer are invalid.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum KeySetError {
-    #[error("keys: no JWK set: {error}")]
-    Json { error: serde_json::Error },
-    #[error("keys: there is none in the set")]
-    Empty,
 }
 
 /// Why the keys of an issuer could not be fetched.
@@ -66,97 +58,95 @@ enum FetchError {
 /// The keys that were fetched.
 pub(crate) struct IssuerKeys {
     clock: Clock,
-    fetched: Mutex<BTreeMap<Place, FetchedOnce>>,
+    sources: Mutex<BTreeMap<Place, Arc<Source>>>,
 }
 
 /// Where keys come from: the issuer's URL, and that of its keys.
 type Place = (String, String);
 
-/// Locked while keys are fetched, so that an issuer is asked once for all who wait.
-type FetchedOnce = Arc<tokio::sync::Mutex<Fetched>>;
-
 /// Times are monotonic.
 #[derive(Default)]
-struct Fetched {
-    keys: JwkSet,
-    since: Option<Duration>,
-    last_try: Option<Duration>,
-    /// Why the last try failed.
-    problem: String,
+struct Source {
+    /// The keys, and when they were fetched. Tokens with a known key do not wait for a fetch.
+    keys: Mutex<Option<(Arc<KeySet>, Duration)>>,
+    /// Locked while keys are fetched, so that an issuer is asked once for all who wait.
+    last_fetch: tokio::sync::Mutex<Option<LastFetch>>,
+}
+
+struct LastFetch {
+    began: Duration,
+    /// Why it failed, if it did.
+    problem: Option<String>,
 }
 
 impl IssuerKeys {
     pub(crate) fn new(clock: Clock) -> Self {
-        Self { clock, fetched: Mutex::default() }
+        Self { clock, sources: Mutex::default() }
     }
 
     /// Checks that this issuer signed a token.
     pub(crate) async fn verify(&self, token: &str, issuer: &IssuerRecord) -> Result<(), KeyError> {
         let header = decode_header(token).map_err(|error| KeyError::Form(error.to_string()))?;
-        let key = self.key(issuer, header.kid.as_deref()).await?;
-        signatures::verify(token, header.alg, &key).map_err(|error| match error.kind() {
-            jsonwebtoken::errors::ErrorKind::InvalidSignature => {
-                KeyError::Signature { issuer: issuer.name.clone() }
-            }
-            _ => KeyError::Form(error.to_string()),
-        })
-    }
-
-    async fn key(&self, issuer: &IssuerRecord, id: Option<&str>) -> Result<Jwk, KeyError> {
-        let unknown =
-            || KeyError::Unknown { issuer: issuer.name.clone(), key: id.unwrap_or_default().to_owned() };
+        if header.alg.family() == AlgorithmFamily::Hmac {
+            return Err(KeyError::Form(format!("{:?} needs a shared secret", header.alg)));
+        }
         let unreachable = |problem: String| KeyError::Unreachable { issuer: issuer.name.clone(), problem };
+        let verify = |keys: &KeySet| verify_with(keys, token, &header, &issuer.name);
         if !issuer.keys.is_empty() {
-            let keys = serde_json::from_str(&issuer.keys).map_err(|error| unreachable(error.to_string()))?;
-            return find(&keys, id).ok_or_else(unknown);
+            return verify(
+                &serde_json::from_str(&issuer.keys).map_err(|error| unreachable(error.to_string()))?,
+            );
         }
         let place = (issuer.url.clone(), issuer.keys_url.clone());
-        let fetched = {
-            let mut all = lock(&self.fetched);
-            Arc::clone(all.entry(place).or_default())
-        };
-        let mut fetched = fetched.lock().await;
-        let now = self.clock.monotonic();
-        let is_within =
-            |since: Option<Duration>, time| since.is_some_and(|since| now.saturating_sub(since) < time);
-        let is_kept = is_within(fetched.since, KEEP);
-        if let Some(key) = find(&fetched.keys, id).filter(|_| is_kept) {
-            return Ok(key);
+        let source = Arc::clone(lock(&self.sources).entry(place).or_default());
+        let kept = lock(&source.keys)
+            .clone()
+            .filter(|(_, since)| self.clock.monotonic().saturating_sub(*since) < KEEP);
+        if kept.is_some_and(|(keys, _)| verify(&keys).is_ok()) {
+            return Ok(());
         }
-        if !is_within(fetched.last_try, PAUSE) {
-            (fetched.last_try, fetched.problem) = (Some(now), "no answer in time".to_owned());
-            match fetch(issuer).await {
-                Ok(keys) => (fetched.keys, fetched.since) = (keys, Some(now)),
-                Err(problem) => fetched.problem = problem.to_string(),
+        // The issuer may have rotated its key a moment ago, even under the same ID.
+        verify(&*self.fetch_again(&source, issuer).await.map_err(unreachable)?)
+    }
+
+    /// The keys from a fetch that began after this call.
+    async fn fetch_again(&self, source: &Source, issuer: &IssuerRecord) -> Result<Arc<KeySet>, String> {
+        let arrived = self.clock.monotonic();
+        let mut last = source.last_fetch.lock().await;
+        if last.as_ref().is_none_or(|last| last.began <= arrived) {
+            if let Some(last) = &*last {
+                tokio::time::sleep(PAUSE.saturating_sub(self.clock.monotonic().saturating_sub(last.began)))
+                    .await;
             }
+            let began = self.clock.monotonic();
+            // Noted first, because this call can be cancelled during the fetch.
+            let last = last.insert(LastFetch { began, problem: Some("no answer in time".to_owned()) });
+            let fetched = fetch(issuer).await.map(|keys| *lock(&source.keys) = Some((Arc::new(keys), began)));
+            last.problem = fetched.err().map(|problem| problem.to_string());
         }
-        match is_within(fetched.since, KEEP) {
-            true => find(&fetched.keys, id).ok_or_else(unknown),
-            false => Err(unreachable(fetched.problem.clone())),
+        match last.as_ref().and_then(|last| last.problem.clone()) {
+            Some(problem) => Err(problem),
+            None => Ok(lock(&source.keys).clone().unwrap_or_default().0),
         }
     }
 }
 
-/// Checks the keys in an issuer's document: none, or a set with keys.
-///
-/// # Errors
-/// What is wrong with them.
-pub(crate) fn check_keys(keys: &str) -> Result<(), KeySetError> {
-    if keys.is_empty() {
-        return Ok(());
+fn verify_with(keys: &KeySet, token: &str, header: &Header, issuer: &str) -> Result<(), KeyError> {
+    let id = header.kid.as_deref().filter(|id| !id.is_empty());
+    let mut refusal = KeyError::Unknown { issuer: issuer.to_owned(), key: id.unwrap_or_default().to_owned() };
+    for key in keys.candidates(id) {
+        match signatures::verify(token, header.alg, key) {
+            Ok(()) => return Ok(()),
+            Err(error) if *error.kind() == ErrorKind::InvalidSignature => {
+                refusal = KeyError::Signature { issuer: issuer.to_owned() };
+            }
+            Err(error) if matches!(refusal, KeyError::Unknown { .. }) => {
+                refusal = KeyError::Form(error.to_string())
+            }
+            Err(_) => {}
+        }
     }
-    let set: JwkSet = serde_json::from_str(keys).map_err(|error| KeySetError::Json { error })?;
-    if set.keys.is_empty() { Err(KeySetError::Empty) } else { Ok(()) }
-}
-
-/// The key with this id. A token that names none can only be signed with the only one.
-fn find(keys: &JwkSet, id: Option<&str>) -> Option<Jwk> {
-    let signs = |key: &&Jwk| key.common.public_key_use != Some(PublicKeyUse::Encryption);
-    let mut keys = keys.keys.iter().filter(signs);
-    match id {
-        Some(id) => keys.find(|key| key.common.key_id.as_deref() == Some(id)).cloned(),
-        None => keys.next().filter(|_| keys.next().is_none()).cloned(),
-    }
+    Err(refusal)
 }
 
 /// The part of an issuer's metadata that is read (OpenID Connect Discovery 1.0 §3).
@@ -166,25 +156,33 @@ struct Metadata {
     jwks_uri: String,
 }
 
-async fn fetch(issuer: &IssuerRecord) -> Result<JwkSet, FetchError> {
+async fn fetch(issuer: &IssuerRecord) -> Result<KeySet, FetchError> {
     if !issuer.keys_url.is_empty() {
         return get(&issuer.keys_url).await;
     }
     let place = format!("{}/.well-known/openid-configuration", issuer.url.trim_end_matches('/'));
     let metadata: Metadata = get(&place).await?;
-    if metadata.issuer != issuer.url {
+    if !is_same_issuer(&issuer.url, &metadata.issuer) {
         return Err(FetchError::WrongIssuer { place, issuer: metadata.issuer });
     }
     get(&metadata.jwks_uri).await
 }
 
-/// Reads a small JSON document. Redirections are not followed.
+/// Follows a redirection only to HTTPS, so that an issuer cannot point the node at a plaintext service on its own machine.
+fn follow(attempt: Attempt<'_>) -> reqwest::redirect::Action {
+    match attempt.url().scheme() == "https" && attempt.previous().len() <= MAX_REDIRECTS {
+        true => attempt.follow(),
+        false => attempt.error("a redirection is not to HTTPS, or there are too many"),
+    }
+}
+
+/// Reads a small JSON document.
 async fn get<T: DeserializeOwned>(url: &str) -> Result<T, FetchError> {
     validate_url(url)?;
     // Only the first call has an effect.
     rustls::crypto::ring::default_provider().install_default().ok();
     let client = reqwest::Client::builder()
-        .redirect(reqwest::redirect::Policy::none())
+        .redirect(Policy::custom(follow))
         .timeout(TIMEOUT)
         .user_agent(concat!("quorate/", env!("CARGO_PKG_VERSION")))
         .build();

@@ -8,7 +8,10 @@ use std::{
     time::Duration,
 };
 
-use base64::{Engine as _, prelude::BASE64_URL_SAFE_NO_PAD};
+use base64::{
+    Engine as _,
+    prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD},
+};
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::{Request, Response, body::Incoming, server::conn::http1, service::service_fn};
@@ -78,10 +81,38 @@ async fn only_what_the_issuer_signed_passes() {
     let (header, _) = signed.split_once('.').unwrap();
     let changed = format!("{header}.{}.{signature}", encode("{\"exp\":2}"));
     assert!(matches!(keys.verify(&changed, &issuer).await, Err(KeyError::Signature { .. })));
-    for header in [json!({"alg": "EdDSA", "kid": "ed9"}), json!({"alg": "EdDSA"})] {
-        let unknown = keys.verify(&token(header, &sign_ed), &issuer).await;
-        assert!(matches!(unknown, Err(KeyError::Unknown { .. })), "{unknown:?}");
+    let unknown = keys.verify(&token(json!({"alg": "EdDSA", "kid": "ed9"}), &sign_ed), &issuer).await;
+    assert!(matches!(unknown, Err(KeyError::Unknown { .. })), "{unknown:?}");
+}
+
+#[tokio::test]
+async fn harmless_deviations_in_a_key_set_are_accepted() {
+    let ((ec, sign), (ed, _)) = (p256(), ed25519(1));
+    let with = |member: &str, value: Value| {
+        let mut key = ec.clone();
+        key[member] = value;
+        key
+    };
+    let x = BASE64_URL_SAFE_NO_PAD.decode(ec["x"].as_str().unwrap()).unwrap();
+    let unknown_type = json!({"kty": "AKP", "kid": "p256", "alg": "ML-DSA-44", "pub": 7});
+    let mut same_id = ed.clone();
+    same_id["kid"] = "p256".into();
+    let (named, unnamed) = (json!({"alg": "ES256", "kid": "p256"}), json!({"alg": "ES256"}));
+    for (set, header) in [
+        (vec![with("x", BASE64_STANDARD.encode(&x).into())], &named),
+        (vec![with("x", encode([&[0], &x[..]].concat()).into())], &named),
+        (vec![with("kid", Value::Null)], &named),
+        (vec![with("alg", "an unknown name".into())], &named),
+        (vec![unknown_type, ec.clone()], &named),
+        (vec![same_id, ec.clone()], &named),
+        (vec![ed, p256().0, ec.clone()], &unnamed),
+    ] {
+        let verified =
+            keys().0.verify(&token(header.clone(), &sign), &issuer(&set.iter().collect::<Vec<_>>())).await;
+        assert!(verified.is_ok(), "{set:?}: {verified:?}");
     }
+    let for_encryption = keys().0.verify(&token(named, &sign), &issuer(&[&with("use", "enc".into())])).await;
+    assert!(matches!(for_encryption, Err(KeyError::Unknown { .. })), "{for_encryption:?}");
 }
 
 #[tokio::test]
@@ -141,15 +172,15 @@ async fn new_keys_are_fetched_now_and_then() {
     let by_two = token(json!({"alg": "EdDSA", "kid": "ed2"}), sign_two);
     assert!(keys.verify(&by_one, &issuer).await.is_ok());
     *served.lock().unwrap() = vec![two];
-    for _ in 0..3 {
-        assert!(matches!(keys.verify(&by_two, &issuer).await, Err(KeyError::Unknown { .. })));
-        assert!(keys.verify(&by_one, &issuer).await.is_ok());
-    }
+    assert!(keys.verify(&by_one, &issuer).await.is_ok());
     assert_eq!(asked.load(Ordering::Relaxed), 1);
-    hand.advance(Duration::from_secs(10));
-    assert!(keys.verify(&by_two, &issuer).await.is_ok());
-    assert!(matches!(keys.verify(&by_one, &issuer).await, Err(KeyError::Unknown { .. })));
+    // The key was rotated a moment after the last fetch. All callers that wait share the next one.
+    let waiting = futures::future::join_all((0..20).map(|_| keys.verify(&by_two, &issuer)));
+    let (verified, ()) = tokio::join!(biased; waiting, async { hand.advance(Duration::from_secs(1)) });
+    assert!(verified.iter().all(Result::is_ok), "{verified:?}");
     assert_eq!(asked.load(Ordering::Relaxed), 2);
+    hand.advance(Duration::from_secs(1));
+    assert!(matches!(keys.verify(&by_one, &issuer).await, Err(KeyError::Unknown { .. })));
     // What is withdrawn is forgotten, although no token asks for another key.
     served.lock().unwrap().clear();
     hand.advance(Duration::from_secs(3_600));

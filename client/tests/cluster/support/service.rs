@@ -86,7 +86,12 @@ impl ledger_server::Ledger for Node {
     async fn login(&self, request: Request<v1::LoginRequest>) -> Result<Response<v1::LoginResponse>, Status> {
         self.admit(true)?;
         self.state().tokens.push(request.into_inner().token);
-        self.answer(v1::LoginResponse { principal: "ci:app".to_owned(), expires_at: 1 }).await
+        self.answer(v1::LoginResponse {
+            principal: "ci:app".to_owned(),
+            expires_at: 1,
+            other_principals: Vec::new(),
+        })
+        .await
     }
 
     type CommitStreamStream = BoxStream<'static, Result<v1::CommitStreamResponse, Status>>;

@@ -75,7 +75,8 @@ fn difference(now: &Access, wanted: &[Wanted], closed: bool) -> AccessChange {
     for Wanted { name, grants, public_key } in wanted {
         grant(name, grants);
         // A key that somebody revoked stays revoked.
-        if now.credentials.iter().all(|known| known.public_key != *public_key) {
+        let revoked_before_restore = now.inherited_credentials.iter().filter(|known| known.revoked);
+        if now.credentials.iter().chain(revoked_before_restore).all(|known| known.public_key != *public_key) {
             let (principal, public_key) = (name.clone(), public_key.clone().into());
             change.credentials.push(Credential {
                 principal,
@@ -114,6 +115,8 @@ mod tests {
     fn a_key_that_somebody_revoked_stays_revoked() {
         let mut now = with_app();
         now.credentials[0].revoked = true;
+        assert_eq!(difference(&now, &app(), true), AccessChange::default());
+        now.inherited_credentials = std::mem::take(&mut now.credentials);
         assert_eq!(difference(&now, &app(), true), AccessChange::default());
     }
 

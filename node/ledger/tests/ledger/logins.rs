@@ -156,3 +156,39 @@ fn what_is_remembered_follows_from_the_newest_documents() {
     assert_eq!(owner(&replica, b"another", 100).unwrap(), "ci:app");
     assert_eq!(replica.store.cluster.access.logins().count(), 1);
 }
+
+/// A replica of an earlier release rejects these records, so it must have stopped at the feature before any of them is accepted.
+#[test]
+fn what_earlier_releases_reject_needs_the_feature() {
+    let put_issuer = |record: IssuerRecord| put(&issuer_key(&record.name), &record.encode_to_vec());
+    let second = IssuerRecord { name: "dev".to_owned(), ..issuer(false) };
+    let long_lived = write(&token("1", 86_700), &announced(b"job"));
+    let groups = LoginRecord { other_principals: vec!["other".to_owned()], ..login(b"job", 9) };
+    for (write, feature) in [
+        (write(&token("1", 86_400), &announced(b"job")), features::ACCESS),
+        (put_issuer(issuer(true)), features::ACCESS),
+        (long_lived.clone(), features::SINGLE_SIGN_ON),
+        (write(&token("1", 9), &groups), features::SINGLE_SIGN_ON),
+        (put_issuer(IssuerRecord { shares_url: true, ..second.clone() }), features::SINGLE_SIGN_ON),
+        (put_issuer(IssuerRecord { client_id: "id".to_owned(), ..issuer(false) }), features::SINGLE_SIGN_ON),
+        (put_issuer(IssuerRecord { disabled: true, ..issuer(false) }), features::SINGLE_SIGN_ON),
+        (
+            put_issuer(IssuerRecord { certificates: vec![Bytes::new()], ..issuer(false) }),
+            features::SINGLE_SIGN_ON,
+        ),
+        (put(b"providers", b""), features::SINGLE_SIGN_ON),
+        (put(b"revocations/00", b""), features::SINGLE_SIGN_ON),
+    ] {
+        let request = by("quorate", "any", START, write);
+        assert_eq!(features::Features::KNOWN.needed_by(&request).unwrap().0, feature, "{request:?}");
+    }
+    let mut replica = with_issuer(&issuer(false));
+    let mut accepts = |name: &str, write| committed(&replica.ask(START, by("quorate", name, START, write)));
+    assert!(!accepts("same url", put_issuer(second)) && !accepts("too early", long_lived.clone()));
+    assert!(accepts(
+        "feature",
+        put(FEATURES_KEY, &FeaturesRecord { newest: features::SINGLE_SIGN_ON }.encode_to_vec())
+    ));
+    assert!(accepts("announcement", long_lived));
+    assert!(!accepts("login", write(&token("1", 86_700), &login(b"job", 9))), "a restart would not find it");
+}

@@ -137,7 +137,7 @@ async fn serve_connection<A: Future<Output = Response<Full<Bytes>>>>(
     let info = connection.info();
     let remote = info.remote;
     let service = service_fn(move |mut request: Request<RequestBody>| {
-        request.extensions_mut().insert(info);
+        request.extensions_mut().insert(info.clone());
         used.note();
         let answer = handler(request);
         async move {

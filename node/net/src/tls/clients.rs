@@ -1,8 +1,8 @@
 //! Verifies the certificates that clients show.
 //!
-//! Contract: a client may show any certificate, and the handshake proves that it has the secret of the key in it. The key is all
-//! that counts: who it belongs to is said by `_system` ([`quorate_core::access`]), so names, issuer and dates of the certificate
-//! mean nothing, and self-signed ones are as good (RFC 8705 §2.2). A certificate with a `quorate:` name is the exception: it claims
+//! Contract: a client may show any certificate, and the handshake proves that it has the secret of the key in it. `_system` says
+//! whose key it is ([`quorate_core::access`]), so self-signed certificates are as good (RFC 8705 §2.2). Names, issuer and dates count
+//! only for a key that is not registered ([`ClientChain`]). A certificate with a `quorate:` name is the exception: it claims
 //! to be issued by the cluster's authority, and the handshake fails if it is not, or has expired.
 //!
 //! The proof is part of the handshake, so it holds for one connection to one node: a node that lies cannot use it with another.
@@ -21,10 +21,13 @@ use rustls::{
     },
 };
 
-use super::identity::{PeerIdentity, has_our_name, names_operator};
+use super::{
+    client_chain::ClientChain,
+    identity::{PeerIdentity, has_our_name, names_operator},
+};
 
 /// What a client proved in the handshake.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct ClientIdentity {
     /// It has an operator's certificate of the cluster.
     pub(super) is_operator: bool,
@@ -32,17 +35,19 @@ pub(super) struct ClientIdentity {
     pub(super) node: Option<NodeId>,
     /// The id of its public key; `None` if it showed no certificate.
     pub(super) credential: Option<Hash>,
+    pub(super) chain: Option<Arc<ClientChain>>,
 }
 
 impl ClientIdentity {
     /// Of a client that showed these certificates, which the handshake accepted.
     pub(super) fn of(shown: Option<&[CertificateDer<'_>]>, cluster: Option<ClusterId>) -> Self {
         let Some(leaf) = shown.and_then(<[_]>::first) else { return Self::default() };
-        let key = x509_parser::parse_x509_certificate(leaf).ok();
-        let credential = key.map(|(_, certificate)| credential_id(certificate.public_key().raw));
+        let parsed = x509_parser::parse_x509_certificate(leaf).ok().map(|(_, certificate)| certificate);
+        let credential = parsed.as_ref().map(|certificate| credential_id(certificate.public_key().raw));
+        let chain = parsed.zip(shown).and_then(|(leaf, shown)| ClientChain::new(&leaf, shown)).map(Arc::new);
         let node = PeerIdentity::of_certificate(leaf).ok().filter(|peer| Some(peer.cluster) == cluster);
         let is_operator = cluster.is_some_and(|cluster| names_operator(leaf, cluster));
-        Self { is_operator, node: node.map(|peer| peer.node), credential }
+        Self { is_operator, node: node.map(|peer| peer.node), credential, chain }
     }
 }
 

@@ -5,6 +5,7 @@ use std::{
     fmt, io,
     net::SocketAddr,
     pin::Pin,
+    sync::Arc,
     task::{Context, Poll},
     time::Duration,
 };
@@ -20,7 +21,7 @@ use tokio::{
 use tokio_rustls::TlsStream;
 use tonic::transport::server::Connected;
 
-use super::clients::ClientIdentity;
+use super::{client_chain::ClientChain, clients::ClientIdentity};
 
 /// A quiet connection is probed after this time...
 const KEEPALIVE_IDLE: Duration = Duration::from_secs(15);
@@ -28,7 +29,7 @@ const KEEPALIVE_IDLE: Duration = Duration::from_secs(15);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// What is known of the other side of a connection.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConnectionInfo {
     pub local: SocketAddr,
     pub remote: SocketAddr,
@@ -39,6 +40,8 @@ pub struct ConnectionInfo {
     pub operator: bool,
     /// The [id](quorate_core::access::credential_id) of the public key whose secret a client proved to have.
     pub credential: Option<Hash>,
+    /// The client's certificate, unless it is self-issued. It is not verified yet.
+    pub chain: Option<Arc<ClientChain>>,
 }
 
 /// An open connection, encrypted or not. It counts towards the listener's limit until it is dropped.
@@ -66,8 +69,15 @@ impl Connection {
     }
 
     fn unencrypted(io: Io, local: SocketAddr, remote: SocketAddr) -> Self {
-        let info =
-            ConnectionInfo { local, remote, encrypted: false, peer: None, operator: false, credential: None };
+        let info = ConnectionInfo {
+            local,
+            remote,
+            encrypted: false,
+            peer: None,
+            operator: false,
+            credential: None,
+            chain: None,
+        };
         Self { io, info, slot: None, share: None }
     }
 
@@ -77,7 +87,15 @@ impl Connection {
         remote: SocketAddr,
         peer: Option<NodeId>,
     ) -> Self {
-        let info = ConnectionInfo { local, remote, encrypted: true, peer, operator: false, credential: None };
+        let info = ConnectionInfo {
+            local,
+            remote,
+            encrypted: true,
+            peer,
+            operator: false,
+            credential: None,
+            chain: None,
+        };
         Self { io: Io::Tls(Box::new(stream)), info, slot: None, share: None }
     }
 
@@ -85,6 +103,7 @@ impl Connection {
     pub(super) fn of_client(mut self, client: ClientIdentity) -> Self {
         (self.info.operator, self.info.credential) = (client.is_operator, client.credential);
         self.info.peer = self.info.peer.or(client.node);
+        self.info.chain = client.chain;
         self
     }
 
@@ -101,8 +120,8 @@ impl Connection {
     }
 
     #[must_use]
-    pub const fn info(&self) -> ConnectionInfo {
-        self.info
+    pub fn info(&self) -> ConnectionInfo {
+        self.info.clone()
     }
 }
 

@@ -21,6 +21,7 @@
 pub mod files;
 
 mod authority;
+mod client_chain;
 mod clients;
 mod config;
 mod connection;
@@ -35,6 +36,7 @@ mod verify;
 mod tests;
 
 pub use authority::{Authority, AuthorityError, ClientCertificate, Issued};
+pub use client_chain::{ChainError, ClientChain};
 pub use config::{Credentials, Roots, ServerTls, TlsError};
 pub use connection::{Connection, ConnectionInfo};
 pub use identity::{IdentityError, PeerIdentity, operator_name, operator_of};

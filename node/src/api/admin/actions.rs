@@ -6,14 +6,27 @@
 
 use std::future::Future;
 
-use quorate_core::access::{credential_id, validate_principal};
+use quorate_core::{
+    access::{credential_id, validate_principal},
+    hash::Hash,
+    name::LedgerName,
+};
 use quorate_proto::{convert, v1};
 use serde_json::{Value, json};
 
 use crate::{
-    api::{auth::access::Caller, errors::Problem, interface::Api},
+    api::{
+        auth::caller::Caller,
+        errors::{Problem, Reason},
+        interface::Api,
+    },
     audit_trail::MAX_RECORD,
 };
+
+/// The most bytes of a backup's destination that are recorded.
+const MAX_DESTINATION: usize = 1_024;
+
+const ERASE: &str = "erase";
 
 /// What somebody asked for, without secrets.
 pub(in crate::api) struct Action {
@@ -35,11 +48,25 @@ impl Action {
         Self { is_recorded_first: false, ..self }
     }
 
+    fn record(&self, caller: &Caller, outcome: &str) -> Value {
+        let mut record = json!({
+            "action": self.name,
+            "by": caller.name,
+            "key_id": caller.shown_key.map(|key| key.to_string()),
+            "details": self.details,
+            "outcome": outcome,
+        });
+        if let Some(issuer) = &caller.issuer {
+            record["issuer"] = issuer.as_str().into();
+        }
+        record
+    }
+
     /// The keys stay in their own ledger, whose log names them.
     pub(in crate::api) fn erase(request: &v1::CommitRequest) -> Option<Self> {
         let erases = |write: &&v1::Write| matches!(write.write, Some(v1::write::Write::Erase(_)));
         let values = request.writes.iter().filter(erases).count();
-        (values > 0).then(|| Self::new("erase", json!({ "ledger": request.ledger, "values": values })))
+        (values > 0).then(|| Self::new(ERASE, json!({ "ledger": request.ledger, "values": values })))
     }
 }
 
@@ -93,6 +120,7 @@ fn access(change: &v1::ChangeAccessRequest) -> Value {
         "principals": each(&change.principals, |one| json!({ "name": name(&one.name), "grants": each(&one.grants, grant) })),
         "keys": each(&change.credentials, key),
         "issuers": each(&change.issuers, |issuer| json!({ "name": issuer.name, "rules": issuer.rules.len() })),
+        "revoked_keys": each(&change.revoked_keys, |id| json!(Hash::try_from(&**id).ok().map(|id| id.to_string()))),
     })
 }
 
@@ -102,7 +130,36 @@ fn name(principal: &str) -> Option<&str> {
 }
 
 impl Api {
-    /// Does the work of an action, and records it if the cluster is closed before or after it.
+    /// Whether actions are recorded. Once there is a trail, disabling access control does not interrupt it.
+    fn keeps_trail(&self) -> bool {
+        let view = self.view();
+        view.cluster().access.is_closed() || view.ledger(&LedgerName::audit()).is_some()
+    }
+
+    /// Records a backup as its client reports it. A node cannot tell a backup from other reads.
+    pub(in crate::api) async fn record_backup(
+        &self,
+        mut report: v1::ReportBackupRequest,
+        caller: &Caller,
+    ) -> Result<v1::ReportBackupResponse, Problem> {
+        let Some(trail) = self.parts().audit_trail.as_ref().filter(|_| self.keeps_trail()) else {
+            return Ok(v1::ReportBackupResponse {});
+        };
+        if !self.0.backup_reports.admit(caller.address, self.parts().node.clock.monotonic()) {
+            return Err(Reason::RateLimited
+                .refuse("too many backups were reported: try again in a few seconds")
+                .into());
+        }
+        self.check_space()?;
+        report.destination.truncate(report.destination.floor_char_boundary(MAX_DESTINATION));
+        let details = json!({ "destination": report.destination, "added": report.added, "encrypted": report.encrypted });
+        trail
+            .write_now(&trail.record("actions", Action::new("backup", details).record(caller, "done")))
+            .await?;
+        Ok(v1::ReportBackupResponse {})
+    }
+
+    /// Does the work of an action, and records it if the cluster keeps a trail before or after it. An erasure starts the trail.
     pub(in crate::api) async fn recorded<A>(
         &self,
         action: Action,
@@ -110,23 +167,15 @@ impl Api {
         work: impl Future<Output = Result<A, Problem>>,
     ) -> Result<A, Problem> {
         let Some(trail) = &self.parts().audit_trail else { return work.await };
-        let is_closed = || self.view().cluster().access.is_closed();
-        let value = json!({
-            "action": action.name,
-            "by": caller.name,
-            "key_id": caller.shown_key.map(|key| key.to_string()),
-            "details": action.details,
-            "outcome": "unknown",
-        });
-        let mut record = trail.record("actions", value);
-        let is_begun = action.is_recorded_first && is_closed();
+        let mut record = trail.record("actions", action.record(caller, "unknown"));
+        let is_begun = action.is_recorded_first && (self.keeps_trail() || action.name == ERASE);
         if is_begun {
             trail.write_now(&record).await?;
         }
         let result = work.await;
         let outcome = outcome(&result);
         // Who is sent on to the leader asks again there.
-        if is_begun || (is_closed() && outcome != "not_leader") {
+        if is_begun || (self.keeps_trail() && outcome != "not_leader") {
             record.value["outcome"] = outcome.into();
             let from = caller.address.map(tracing::field::display);
             tracing::info!(from, record = %record.value, "administrative action");

@@ -15,7 +15,7 @@ use tonic::{Request, Response, Status};
 use super::actions::Administrative;
 use crate::{
     api::{
-        auth::access::{Caller, Subject},
+        auth::{caller::Caller, needs::Subject},
         errors::{Problem, Reason},
         interface::Api,
         writes::ledgers,
@@ -246,6 +246,14 @@ impl Admin for Api {
     ) -> Answer<v1::ChangeAccessResponse> {
         let work = |api: Api, asked, caller| async move { api.change_access(asked, &caller).await };
         self.administer("ChangeAccess", request, work).await
+    }
+
+    async fn report_backup(
+        &self,
+        request: Request<v1::ReportBackupRequest>,
+    ) -> Answer<v1::ReportBackupResponse> {
+        let work = |api: Api, report, _, caller| async move { api.record_backup(report, &caller).await };
+        self.call_by("ReportBackup", request, work).await
     }
 
     async fn drain(&self, request: Request<v1::DrainRequest>) -> Answer<v1::DrainResponse> {

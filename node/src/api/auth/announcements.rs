@@ -1,7 +1,7 @@
 //! How many keys may be announced for tokens (`login`).
 //!
 //! Contract: who announces a key is not known yet, and each announcement stays in `_system`. So their number is limited, for each
-//! address and in total.
+//! address and in total. An announcement that leads to a login does not count, because a whole company can share one address.
 
 use std::{collections::BTreeMap, net::IpAddr, sync::Mutex, time::Duration};
 
@@ -33,6 +33,16 @@ impl Announcements {
         used.extend(shares.into_iter().flatten());
         admitted
     }
+
+    /// Stops counting one announcement.
+    pub(in crate::api) fn refund(&self, address: Option<IpAddr>) {
+        let mut used = lock(&self.0);
+        for (who, (_, every)) in
+            address.map(|address| (Some(address), OF_ADDRESS)).into_iter().chain([(None, ALL)])
+        {
+            used.entry(who).and_modify(|until| *until = until.saturating_sub(every));
+        }
+    }
 }
 
 #[cfg(test)]
@@ -46,6 +56,8 @@ mod tests {
         let address = |last: u8| Some(IpAddr::from([192, 0, 2, last]));
         let admitted = |address, now| (0..1_000).take_while(|_| announcements.admit(address, now)).count();
         assert_eq!(admitted(address(1), now), 100);
+        announcements.refund(address(1));
+        assert_eq!(admitted(address(1), now), 1);
         // Others go on, until all together have had enough.
         assert_eq!((2..10).map(|last| admitted(address(last), now)).sum::<usize>(), 500);
         now += Duration::from_secs(5);

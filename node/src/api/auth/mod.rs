@@ -2,5 +2,8 @@
 
 pub(super) mod access;
 pub(super) mod announcements;
+pub(super) mod caller;
+mod identity;
 mod login;
+pub(super) mod needs;
 pub(super) mod unnamed_callers;

@@ -33,7 +33,7 @@ use super::{
     shares::{Holder, Pool, Share},
 };
 use crate::{
-    api::{auth::access::AnyLedger, callers::CallOrigin, errors::Reason, interface::Api},
+    api::{auth::needs::AnyLedger, callers::CallOrigin, errors::Reason, interface::Api},
     config::Limits,
     health::Health,
     tls::{Connection, ConnectionInfo},
@@ -91,9 +91,12 @@ impl Intake {
         let info = connection.info();
         let holder = self.holder(&info);
         if let Some(share) = self.connections.take(&holder, 1) {
+            let lifetime = self.api.as_ref().and_then(|api| api.lifetime_of(&info));
             let stranger = self.api.clone().filter(|api| is_stranger(api, &info));
             let stranger = stranger.map(|api| Stranger::new(move || is_stranger(&api, &info), self.longest));
-            return Some(Paced::new(connection.also_holding(Box::new(share)), stranger));
+            return Some(
+                Paced::new(connection.also_holding(Box::new(share)), stranger).closing_after(lifetime),
+            );
         }
         let remote = connection.info().remote;
         tracing::debug!(%remote, ?holder, "too many connections of one client");
@@ -143,7 +146,7 @@ where
         let Some(connection) = request.extensions_mut().remove::<Arc<ConnectionHandle>>() else {
             return refuse(Status::internal("a request without a connection"));
         };
-        request.extensions_mut().insert(connection.info);
+        request.extensions_mut().insert(connection.info.clone());
         let (intake, stranger) = (&self.intake, connection.begin_call());
         let (holder, longest) = (intake.holder(&connection.info), intake.longest);
         if let Err(refusal) = check_headers(request.headers()) {
@@ -206,7 +209,7 @@ fn is_stranger(api: &Api, connection: &ConnectionInfo) -> bool {
 /// Dismisses a stranger with the refusal that its call would get, unless this node only had yet to hear of its key or of a grant to all.
 async fn check_known(api: Api, connection: Arc<ConnectionHandle>) -> Result<(), Status> {
     connection.dismiss();
-    let origin = CallOrigin { connection: Some(connection.info), ..CallOrigin::default() };
+    let origin = CallOrigin { connection: Some(connection.info.clone()), ..CallOrigin::default() };
     api.authorise("CommitStream", &origin, &AnyLedger).await.map(|_| connection.wake())
 }
 

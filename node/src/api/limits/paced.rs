@@ -187,6 +187,7 @@ pub(in crate::api) struct Paced {
     connection: Connection,
     handle: Arc<ConnectionHandle>,
     stranger: Option<Stranger>,
+    end: Option<Pin<Box<Sleep>>>,
 }
 
 impl Paced {
@@ -200,10 +201,18 @@ impl Paced {
             is_cut: false.into(),
             task: AtomicWaker::new(),
         };
-        Self { connection, handle: Arc::new(handle), stranger }
+        Self { connection, handle: Arc::new(handle), stranger, end: None }
+    }
+
+    /// Closes the connection after this time, if there is one.
+    pub(in crate::api) fn closing_after(self, lifetime: Option<Duration>) -> Self {
+        Self { end: lifetime.map(|lifetime| Box::pin(sleep(lifetime))), ..self }
     }
 
     fn read(&mut self, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        if self.end.as_mut().is_some_and(|end| end.as_mut().poll(context).is_ready()) {
+            return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
+        }
         if self.stranger.take_if(|stranger| !(stranger.is_still)()).is_some() {
             self.handle.is_stranger.store(false, Ordering::Relaxed);
         }

@@ -75,7 +75,7 @@ impl Api {
     /// Whether a request is committed already.
     async fn is_known(&self, request: &Request, ledger: &LedgerName) -> Result<bool, Problem> {
         // The leader before this one may have committed it.
-        self.backend().read_barrier().await?;
+        self.read_barrier().await?;
         let view = self.view();
         let Some(ledger) = view.ledger(ledger) else { return Ok(false) };
         for author in [request.author.as_str(), ANONYMOUS] {

@@ -38,7 +38,7 @@ impl Api {
                 return Err(Reason::LimitTooLarge.of("limit", problem).into());
             }
         };
-        self.backend().read_barrier().await?;
+        self.read_barrier().await?;
         let view = self.view();
         let first = request.from_epoch.max(view.first_epoch()?.get());
         let last = view.cluster().epoch.get().min(first.saturating_add(u64::from(limit)).saturating_sub(1));

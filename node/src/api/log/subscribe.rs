@@ -20,7 +20,7 @@ use tonic::Status;
 use super::{proofs::consistency_between, transactions::chunk};
 use crate::{
     api::{
-        auth::access::Caller,
+        auth::caller::Caller,
         errors::{Problem, Reason},
         interface::{Api, Deadline, blocking, check_size},
         limits::shares::Share,

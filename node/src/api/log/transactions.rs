@@ -19,7 +19,7 @@ use tonic::Status;
 use super::proofs::{self, Prover, Shown};
 use crate::{
     api::{
-        auth::access::Caller,
+        auth::caller::Caller,
         callers::CallOrigin,
         errors::{Problem, Reason},
         interface::{Api, Deadline, blocking, check_index, check_size},

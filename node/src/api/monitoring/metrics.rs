@@ -5,10 +5,11 @@
 //!
 //! Ledger names are the only labels that callers choose, and creating a ledger is a write.
 
-use std::{path::Path, sync::OnceLock, thread, time::Duration};
+use std::{collections::BTreeMap, path::Path, sync::OnceLock, thread, time::Duration};
 
 use metrics::gauge;
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
+use quorate_core::name::LedgerName;
 
 use super::{resources, status::certification_lag};
 use crate::{
@@ -24,6 +25,9 @@ use crate::{
     consensus::Role,
     health::Ailment,
 };
+
+/// The label of all ledgers whose names are hidden. No ledger can have this name.
+const PRIVATE: &str = "_private";
 
 /// How often values are sorted into buckets.
 const UPKEEP: Duration = Duration::from_secs(5);
@@ -79,19 +83,7 @@ impl Api {
 
     fn measure(&self) {
         let view = self.view();
-        for ledger in view.ledgers() {
-            let head = ledger.head();
-            let name = head.name.as_str().to_owned();
-            let (size, certified) = (ledger.size(), self.backend().certified_size(&head.name));
-            set(gauge!("quorate_ledger_size", "ledger" => name.clone()), size.get());
-            let frozen = view.cluster().frozen.contains_key(&head.name);
-            set(gauge!("quorate_ledger_frozen", "ledger" => name.clone()), u64::from(frozen));
-            set(gauge!("quorate_certified_size", "ledger" => name.clone()), certified.get());
-            set(
-                gauge!("quorate_certification_lag_leaves", "ledger" => name),
-                certification_lag(size, certified),
-            );
-        }
+        self.measure_ledgers();
         set(gauge!("quorate_state_cache_bytes"), view.state_cache_bytes() as u64);
         set(gauge!("quorate_state_cache_limit_bytes"), self.parts().node.state.state_cache_limit() as u64);
         self.measure_raft();
@@ -113,6 +105,34 @@ impl Api {
         self.measure_activity();
         self.measure_witnesses();
         self.measure_usage();
+    }
+
+    /// The value of the label `ledger`.
+    fn label_of(&self, ledger: &LedgerName) -> String {
+        let is_hidden = self.parts().hides_private_ledgers
+            && !ledger.is_system()
+            && !self.is_public("/<ledger>/checkpoint", Some(ledger));
+        if is_hidden { PRIVATE } else { ledger.as_str() }.to_owned()
+    }
+
+    fn measure_ledgers(&self) {
+        let view = self.view();
+        let mut totals = BTreeMap::<String, [u64; 4]>::new();
+        for ledger in view.ledgers() {
+            let name = &ledger.head().name;
+            let (size, certified) = (ledger.size(), self.backend().certified_size(name));
+            let frozen = u64::from(view.cluster().frozen.contains_key(name));
+            let values = [size.get(), frozen, certified.get(), certification_lag(size, certified)];
+            for (total, value) in totals.entry(self.label_of(name)).or_default().iter_mut().zip(values) {
+                *total = total.saturating_add(value);
+            }
+        }
+        for (name, [size, frozen, certified, lag]) in totals {
+            set(gauge!("quorate_ledger_size", "ledger" => name.clone()), size);
+            set(gauge!("quorate_ledger_frozen", "ledger" => name.clone()), frozen);
+            set(gauge!("quorate_certified_size", "ledger" => name.clone()), certified);
+            set(gauge!("quorate_certification_lag_leaves", "ledger" => name), lag);
+        }
     }
 
     fn measure_usage(&self) {
@@ -145,11 +165,16 @@ impl Api {
 
     fn measure_witnesses(&self) {
         let now = self.parts().node.clock.now().as_secs();
+        let mut totals = BTreeMap::<(String, String), (u64, u64, u64)>::new();
         for ((witness, ledger), row) in self.parts().activity.witnesses.now() {
-            let labels = [("witness", witness), ("ledger", ledger.as_str().to_owned())];
             let lag = certification_lag(self.backend().certified_size(&ledger), row.size);
             let age = if lag == 0 || row.time_s == 0 { 0 } else { now.saturating_sub(row.time_s) };
-            set(gauge!("quorate_witness_size", &labels), row.size.get());
+            let total = totals.entry((witness, self.label_of(&ledger))).or_default();
+            *total = (total.0.saturating_add(row.size.get()), total.1.saturating_add(lag), total.2.max(age));
+        }
+        for ((witness, ledger), (size, lag, age)) in totals {
+            let labels = [("witness", witness), ("ledger", ledger)];
+            set(gauge!("quorate_witness_size", &labels), size);
             set(gauge!("quorate_witness_lag_leaves", &labels), lag);
             set(gauge!("quorate_witness_lag_seconds", &labels), age);
         }

@@ -15,7 +15,7 @@ use crate::{
     activity::WitnessStatus,
     activity::{RefusedPeers, Transfer},
     api::{
-        auth::access::Caller,
+        auth::caller::Caller,
         errors::{Problem, Reason},
         interface::Api,
     },

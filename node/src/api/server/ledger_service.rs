@@ -14,7 +14,11 @@ use tonic::{Code, Request, Response, Status, Streaming, metadata::MetadataMap};
 
 use crate::{
     api::{
-        auth::access::{AnyLedger, Caller, Reading, Subject},
+        auth::{
+            access::Reading,
+            caller::Caller,
+            needs::{AnyLedger, Subject},
+        },
         callers::CallOrigin,
         errors::{Problem, Reason},
         interface::{Api, Deadline},
@@ -57,7 +61,7 @@ impl Api {
             .map_err(|over| self.refusal(over))?;
         let (asked, holder) = (timeout_of(request.metadata()), self.holder(&caller));
         let trace = Trace::of_caller(request.metadata().as_ref());
-        let reading = Reading::of(name, origin, request.get_ref());
+        let reading = Reading::of(name, &origin, request.get_ref());
         let work = |deadline| work(self.clone(), request.into_inner(), deadline, caller);
         let mut answer = self.timed(name, (asked, &holder), trace, work).await;
         if let Some(reading) = reading {
@@ -181,8 +185,10 @@ impl Ledger for Api {
 
     async fn commit_stream(&self, request: Request<Streaming<v1::CommitStreamRequest>>) -> Answer<Answers> {
         let origin = CallOrigin::of(&request);
-        let work =
-            move |api: Api, asked: Streaming<_>, _| async move { api.answer_commit_stream(asked, origin) };
+        let of_commits = origin.clone();
+        let work = move |api: Api, asked: Streaming<_>, _| async move {
+            api.answer_commit_stream(asked, of_commits)
+        };
         let answers = self.call("CommitStream", request, work).await?;
         Ok(answers.map(|answers| self.while_permitted("CommitStream", origin, AnyLedger, answers)))
     }

@@ -21,11 +21,12 @@ use tokio::{
 use tonic::{Code, Status, transport::Channel};
 
 use super::{
-    closed::Closed,
+    closed::{Closed, granting},
     world::{SECOND, World, proven, put},
 };
 use crate::{
-    api::auth::access::{TABLE, is_for_everybody},
+    api::auth::needs::{TABLE, is_for_everybody},
+    consensus::ReadError,
     http,
     tls::{
         self, Authority, Security, listen,
@@ -72,7 +73,7 @@ fn every_call_and_every_path_is_in_the_table_and_in_the_file() {
     assert!(rows.values().all(|row| row.len() == columns.len()), "a row of another length");
     let in_table: Vec<&str> = TABLE.iter().map(|(name, _)| *name).collect();
     for (name, ..) in calls() {
-        assert!(in_table.contains(&name.as_str()), "api/auth/access.rs does not say who may call {name}");
+        assert!(in_table.contains(&name.as_str()), "api/auth/needs.rs does not say who may call {name}");
     }
     assert!(calls().len() > 20);
     for name in &in_table {
@@ -338,5 +339,52 @@ async fn a_node_that_hears_no_leader_for_a_minute_serves_only_what_is_public() {
         // Clients take that as a reason to ask another node, and not as a denial.
         assert_eq!(refused.as_deref(), (silence > 60).then_some("no_leader"), "after {silence} s");
         assert!(was_permitted(call(&channel, &checkpoint, "default").await), "after {silence} s");
+    }
+}
+
+#[tokio::test]
+async fn a_node_that_starts_without_a_leader_accepts_no_key_until_it_has_caught_up() {
+    let closed = Closed::new().await;
+    let own = closed.principal("auditor", [Grant::new(Role::Auditor, "default")]).await;
+    let channel = closed.channel(Some(&own.issued));
+    let refusal = async || {
+        call(&channel, "/quorate.v1.Ledger/ListTransactions", "default")
+            .await
+            .err()
+            .map(|refusal| reason(&refusal))
+    };
+    *closed.world.fake.read_error.lock().unwrap() = Some(ReadError::Stopped);
+    assert_eq!(refusal().await.as_deref(), Some("no_leader"));
+    // The role was revoked while the node was down.
+    closed.world.fake.missed.lock().unwrap().push(granting(&closed.world, "auditor", []));
+    *closed.world.fake.read_error.lock().unwrap() = None;
+    assert_eq!(refusal().await.as_deref(), Some("not_permitted"));
+}
+
+#[tokio::test]
+async fn the_public_reads_the_record_of_a_public_ledger_and_no_other_document() {
+    let closed = Closed::new().await;
+    let mut client = LedgerClient::new(closed.channel(None));
+    let mut may_get = async |key: &'static str, at| {
+        let options = Some(v1::ReadOptions { at, ..v1::ReadOptions::default() });
+        let request = v1::GetRequest {
+            ledger: "_system".into(),
+            key: key.into(),
+            options,
+            ..v1::GetRequest::default()
+        };
+        was_permitted(client.get(request).await.map(drop))
+    };
+    assert!(!may_get("ledgers/default", None).await);
+    closed.grant(ANONYMOUS, [Grant::new(Role::Verifier, "de*")]).await;
+    assert!(may_get("ledgers/default", None).await);
+    // A proof of absence would name the neighbouring keys.
+    for (key, at) in [
+        ("ledgers/default", Some(0)),
+        ("ledgers/def", None),
+        ("providers", None),
+        ("principals/anonymous", None),
+    ] {
+        assert!(!may_get(key, at).await, "{key}");
     }
 }

@@ -107,8 +107,15 @@ async fn behind_a_reader<T>(message: T) -> (World, Request<T>) {
     world.fake.missed.lock().unwrap().extend([grant, registration]);
     let (mut request, local, credential) =
         (Request::new(message), ([127, 0, 0, 1], 1).into(), Some(key.id()));
-    let connection =
-        ConnectionInfo { local, remote: local, encrypted: true, peer: None, operator: false, credential };
+    let connection = ConnectionInfo {
+        local,
+        remote: local,
+        encrypted: true,
+        peer: None,
+        operator: false,
+        credential,
+        chain: None,
+    };
     request.extensions_mut().insert(connection);
     (world, request)
 }

@@ -1,11 +1,14 @@
 //! A job buys a login with its token: for the key that the token was tied to before, and for no other.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use prost::Message;
 use quorate_core::{
     access::credential_id,
     login::{LoginRecord, Token, audience_for},
 };
+use quorate_ledger::features::{FEATURES_KEY, FeaturesRecord, SINGLE_SIGN_ON};
 use quorate_proto::{
     convert::detail,
     v1::{self, admin_server::Admin, ledger_server::Ledger},
@@ -13,8 +16,12 @@ use quorate_proto::{
 use serde_json::{Value, json};
 use tonic::{Request, Status};
 
-use super::world::{SECOND, START, World, origin, put};
+use super::{
+    closed::writing,
+    world::{SECOND, START, World, origin, put},
+};
 use crate::{
+    api::Backend as _,
     oidc::tests::{ed25519, token_with},
     tls::ConnectionInfo,
 };
@@ -25,7 +32,15 @@ const LIAR: &[u8] = b"a key of a node that lies";
 fn connection(key: Option<&[u8]>, operator: bool) -> ConnectionInfo {
     let address = "127.0.0.1:1".parse().unwrap();
     let credential = key.map(credential_id);
-    ConnectionInfo { local: address, remote: address, encrypted: true, peer: None, operator, credential }
+    ConnectionInfo {
+        local: address,
+        remote: address,
+        encrypted: true,
+        peer: None,
+        operator,
+        credential,
+        chain: None,
+    }
 }
 
 /// A request of who shows this key.
@@ -141,7 +156,7 @@ async fn every_refusal_says_what_is_wrong() {
         (token(&json!({"iss": "https://other.example"})), "https://other.example"),
         (token(&json!({"aud": "somebody"})), "somebody"),
         (token(&json!({"sub": "other"})), "no rule"),
-        (token(&json!({"nbf": START / SECOND + 90})), "compare the clocks"),
+        (token(&json!({"nbf": START / SECOND + 390})), "compare the clocks"),
         (forged, "did not sign"),
     ] {
         announce(&world, JOB, &token).await.unwrap();
@@ -196,4 +211,26 @@ async fn callers_announce_keys_and_nothing_else_in_the_clusters_ledger() {
         ..LoginRecord::default()
     };
     assert_eq!(why(write_about(&world, LIAR, &token(&json!({})), &record).await).0, "malformed");
+}
+
+#[tokio::test]
+async fn a_long_lived_token_logs_its_key_in_again_after_the_login_has_expired() {
+    let world = closed(false).await;
+    let features = FeaturesRecord { newest: SINGLE_SIGN_ON };
+    world.fake.submit(writing(&world, FEATURES_KEY.to_vec(), &features), Duration::MAX).await.unwrap();
+    let token = token(&json!({"exp": START / SECOND + 365 * 86_400}));
+    announce(&world, JOB, &token).await.unwrap();
+    for hours in [0, 2] {
+        assert_eq!(
+            login(&world, JOB, &token).await.unwrap().expires_at,
+            START + (hours + 1) * 3_600 * SECOND
+        );
+        world.api.commit(with(JOB, world.request(vec![put("a", "1")]))).await.unwrap();
+        world.pass(7_200);
+    }
+    let key = Bytes::from(Token::read(&token).unwrap().id().key());
+    let get = v1::GetRequest { ledger: "_system".to_owned(), key, ..v1::GetRequest::default() };
+    world.api.get(with(JOB, get.clone())).await.unwrap();
+    assert_eq!(why(world.api.get(with(LIAR, get)).await).0, "unauthenticated");
+    assert!(why(login(&world, LIAR, &token).await).1.contains("another key"));
 }

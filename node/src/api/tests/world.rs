@@ -313,6 +313,7 @@ impl World {
             evidence: crate::evidence::EvidenceFiles::open(home.path()),
             activity: crate::activity::Activity::default(),
             quotas: crate::config::SharedQuotas::default(),
+            hides_private_ledgers: false,
             load: Load::new(move || counter.load(Ordering::Relaxed)),
         });
         let requests = AtomicU64::new(0);
@@ -439,6 +440,7 @@ impl World {
             peer: None,
             operator: true,
             credential: None,
+            chain: None,
         };
         let mut request = tonic::Request::new(request);
         request.extensions_mut().insert(caller);

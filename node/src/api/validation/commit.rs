@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use quorate_core::{
+    access::AUDIT_LOGIN_PREFIX,
     entry::MAX_OPS,
     login::LOGIN_PREFIX,
     name::LedgerName,
@@ -60,6 +61,7 @@ impl CheckedCommit {
     pub(crate) fn new(request: v1::CommitRequest, limits: WriteLimits) -> Result<Self, Status> {
         let ledger = match field::ledger(&request.ledger)? {
             system if system == LedgerName::system() && announces_key(&request) => system,
+            audit if audit == LedgerName::audit() && erases_logins(&request) => audit,
             _ => writable(&request.ledger)?,
         };
         field::idempotency_key(&request.idempotency_key, "idempotency_key")?;
@@ -112,6 +114,12 @@ fn announces_key(request: &v1::CommitRequest) -> bool {
     // Of other keys, an outcome would tell whether they exist.
     let asks_only = request.preconditions.iter().all(|precondition| precondition.key == put.key);
     is_small && asks_only && put.key.starts_with(LOGIN_PREFIX)
+}
+
+/// Whether a transaction only erases records of logins, which hold personal data. Nothing else in `_audit` can be erased.
+fn erases_logins(request: &v1::CommitRequest) -> bool {
+    let erases_login = |write: &v1::Write| matches!(&write.write, Some(v1::write::Write::Erase(erase)) if erase.key.starts_with(AUDIT_LOGIN_PREFIX.as_bytes()));
+    !request.writes.is_empty() && request.writes.iter().all(erases_login)
 }
 
 fn signature(request: &v1::CommitRequest) -> Result<Bytes, Status> {

@@ -13,6 +13,7 @@ use quorate_core::{
     access::ed25519_key,
     answer::{Contents, Meta, RevealedOperation, TransactionProof},
     entry::Salt,
+    login::LoginMeta,
     name::LedgerName,
     position::{LogIndex, TreeSize},
     precondition::Precondition,
@@ -28,7 +29,7 @@ use super::same_request;
 use crate::{
     api::{
         admin::actions::Action,
-        auth::access::Caller,
+        auth::caller::Caller,
         errors::{Problem, Reason},
         interface::{Api, Deadline, check_size},
         log::proofs::{self, Prover, Shown, misplaced},
@@ -82,9 +83,10 @@ impl Api {
     ) -> Result<v1::CommitResponse, Problem> {
         let limits = WriteLimits { value_len: self.view().cluster().settings.max_value_len };
         let mut checked = CheckedCommit::new(request, limits)?;
-        if checked.ledger.is_system() {
+        if checked.ledger.is_registry() {
             self.admit_announcement(caller)?;
         }
+        self.check_duty_to_sign(&checked.ledger, caller)?;
         self.check_cosigners(&checked.need, "min_cosigners")?;
         if checked.trusted > TreeSize::ZERO {
             self.find(&checked.ledger, |ledger| check_size(ledger, checked.trusted, "trusted_size")).await?;
@@ -137,6 +139,22 @@ impl Api {
             return Ok(v1::CommitResponse { transaction, checkpoint: None, known });
         }
         self.certify(&ledger, transaction, size, wanted, &deadline, known).await
+    }
+
+    /// A restore invalidates the signing keys that make replicas demand a signature, but must not let logins write in their place.
+    fn check_duty_to_sign(&self, ledger: &LedgerName, caller: &Caller) -> Result<(), Problem> {
+        let name = &caller.name;
+        if caller.issuer.is_none()
+            || ledger.is_system()
+            || !self.view().cluster().access.awaits_signing_key(name)
+        {
+            return Ok(());
+        }
+        let problem = format!(
+            "{name} had a signing key before this cluster was restored, so it must still sign: `quorate access key {name}` creates \
+             its next signing key"
+        );
+        Err(Reason::SignatureMissing.refuse(problem).into())
     }
 
     /// The meta of a signed request. The signature is verified when it is applied, by every replica.
@@ -242,7 +260,12 @@ pub(in crate::api) fn completed(
 ) -> Result<(block::Request, Meta), Problem> {
     let (idempotency_key, not_after) = once;
     let author = caller.name.clone();
-    let meta = Meta { salt: draw()?, bytes: v1::TransactionMeta { author: author.clone() }.encode_to_vec() };
+    let mut meta =
+        Meta { salt: draw()?, bytes: v1::TransactionMeta { author: author.clone() }.encode_to_vec() };
+    if let Some(key) = caller.login() {
+        // Many people and jobs share a principal. The audit trail says whose login this is, until that record is erased.
+        meta.bytes.extend(LoginMeta { key_id: key.as_bytes().to_vec() }.encode_to_vec());
+    }
     let request = block::Request {
         ledger: ledger.to_owned(),
         author,

@@ -196,7 +196,7 @@ where
         {
             let weight = commit.encoded_len();
             self.bytes = self.bytes.saturating_add(weight);
-            self.work.push(self.api.clone().one(commit, weight, self.origin).boxed());
+            self.work.push(self.api.clone().one(commit, weight, self.origin.clone()).boxed());
         }
     }
 

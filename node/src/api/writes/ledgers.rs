@@ -23,7 +23,7 @@ use quorate_proto::v1;
 use super::commit::{completed, draw};
 use crate::{
     api::{
-        auth::access::Caller,
+        auth::caller::Caller,
         callers::CallOrigin,
         errors::{Problem, Reason, key_reused},
         interface::Api,
@@ -112,7 +112,7 @@ impl Api {
         &self,
         origin: &CallOrigin,
     ) -> Result<v1::ListLedgersResponse, Problem> {
-        self.backend().read_barrier().await?;
+        self.read_barrier().await?;
         // Only now: a node that has just joined did not know the caller's key before it caught up.
         let caller = self.permit("ListLedgers", origin, &v1::ListLedgersRequest {})?;
         let view = self.view();

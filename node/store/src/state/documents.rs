@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use prost::Message;
 use quorate_core::{
     answer::KeyRange,
+    login::MAX_TOKEN_LIFE,
     name::LedgerName,
     position::{Micros, Revision},
     state_tree::StateLeaf,
@@ -17,8 +18,8 @@ use quorate_ledger::{
     registry::{COSIGNERS_KEY, INVITATION_PREFIX, NODE_PREFIX, Registry},
     system::{
         ACCESS_KEY, CREDENTIAL_PREFIX, FEATURES_KEY, FROZEN_PREFIX, FeaturesRecord, FreezeRecord,
-        ISSUER_PREFIX, LOGIN_PREFIX, LoginRecord, PRINCIPAL_PREFIX, SETTINGS_KEY, SettingsRecord, TokenId,
-        Unreadable, check_known, frozen_key,
+        ISSUER_PREFIX, LOGIN_PREFIX, LoginRecord, PRINCIPAL_PREFIX, REVOCATION_PREFIX, SETTINGS_KEY,
+        SettingsRecord, TokenId, Unreadable, check_known, frozen_key,
     },
 };
 
@@ -100,6 +101,7 @@ pub(super) fn access(view: &ReadView) -> Result<Access, StoreFault> {
         mode: newest(system, ACCESS_KEY)?,
         principals: all(system, PRINCIPAL_PREFIX)?,
         credentials: all(system, CREDENTIAL_PREFIX)?,
+        revocations: all(system, REVOCATION_PREFIX)?,
         issuers: all(system, ISSUER_PREFIX)?,
         logins: logins(system, time)?,
         time,
@@ -107,9 +109,15 @@ pub(super) fn access(view: &ReadView) -> Result<Access, StoreFault> {
     Ok(Access::from_documents(cluster, documents))
 }
 
-/// What was written about the tokens that had not expired at `time`.
+/// The keys of all logins that can be valid at `time`. Later keys only announce long-lived tokens, and anyone can write those.
+fn login_range(time: Micros) -> Option<KeyRange> {
+    let end = Micros::new(time.get().saturating_add(MAX_TOKEN_LIFE + Micros::PER_SECOND));
+    KeyRange::new(TokenId::first_key(time), Some(TokenId::first_key(end))).ok()
+}
+
+/// The records in the [`login_range`].
 fn logins(system: &LedgerView, time: Micros) -> Result<Vec<(TokenId, LoginRecord)>, StoreFault> {
-    let Ok(range) = KeyRange::new(TokenId::first_key(time), after_prefix(LOGIN_PREFIX)) else {
+    let Some(range) = login_range(time) else {
         return Ok(Vec::new());
     };
     let named = |write: StateLeaf| {
@@ -160,9 +168,10 @@ pub(super) fn check(view: &ReadView) -> Result<(), StoreFault> {
         return Ok(());
     };
     let before = KeyRange::new(Vec::new(), Some(LOGIN_PREFIX.to_vec())).ok();
-    let after = KeyRange::new(TokenId::first_key(system.head().time), None).ok();
+    let logins = login_range(system.head().time);
+    let after = after_prefix(LOGIN_PREFIX).and_then(|start| KeyRange::new(start, None).ok());
     let leaves = |range| system.state_leaves(range, Direction::Ascending, system.size());
-    let scans: Vec<_> = before.iter().chain(&after).map(leaves).collect::<Result<_, _>>()?;
+    let scans: Vec<_> = before.iter().chain(&logins).chain(&after).map(leaves).collect::<Result<_, _>>()?;
     for write in scans.into_iter().flatten() {
         let write = write?;
         let StoredContent::Present(content) = system.written(write.index(), write.key())? else {
