@@ -197,6 +197,20 @@ impl Blocks {
     }
 }
 
+/// Checks an entry without the others of its block.
+pub(crate) fn check_entry(entry: &LogEntry) -> Result<(), BlockError> {
+    match Leaf::decode(&entry.leaf)? {
+        Leaf::Transaction(leaf) => transaction(LogIndex::new(entry.index), leaf, entry.clone()).map(drop),
+        Leaf::Commit(_)
+            if entry.operations.is_empty() && entry.contents.is_empty() && entry.meta_salt.is_empty() =>
+        {
+            Ok(())
+        }
+        Leaf::Commit(_) => Err(BlockError::CommitWithData),
+        Leaf::Opaque(_) => Err(BlockError::UnknownLeaf),
+    }
+}
+
 /// Checks everything that a transaction proves on its own.
 fn transaction(index: LogIndex, leaf: TransactionLeaf, entry: LogEntry) -> Result<Transaction, BlockError> {
     if usize::try_from(leaf.op_count).ok() != Some(entry.operations.len())

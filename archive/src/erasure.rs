@@ -3,6 +3,8 @@
 //! The manifest names the digest of each segment, and the two cannot change at once. So the segment without the values is stored
 //! beside the present one, the manifest names it, and then it takes the place. **If we crash** before the manifest is replaced,
 //! nothing has changed; after that, readers take what the manifest names, and the next run finishes.
+//!
+//! A writer cannot read an encrypted segment, so its caller fetches the segment's entries from the cluster again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,29 +19,54 @@ use quorate_proto::v1::{Content, LogEntry};
 use crate::{
     durable::NEW,
     error::ArchiveError,
-    manifest::{ArchivedLedger, Segment},
+    manifest::{ArchivedLedger, PutPosition, Segment},
     segment::{self, Beside, SegmentWriter},
     storage::{self, NEXT, Storage},
 };
 
-/// Erased values: the log index of the write, and its key.
+/// Values that segments still hold although they were erased.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Erased(BTreeMap<LogIndex, BTreeSet<Vec<u8>>>);
+pub(crate) struct Erased {
+    /// The log index of the write, and its key.
+    stored: BTreeMap<LogIndex, BTreeSet<Vec<u8>>>,
+    /// Writes that were already without their value when this run stored them, so that their erasure changes nothing.
+    never_stored: BTreeSet<(LogIndex, Vec<u8>)>,
+}
+
+/// The puts of an entry that have no value, with their keys.
+pub(crate) fn puts_without_value(entry: &LogEntry) -> impl Iterator<Item = (PutPosition, Vec<u8>)> {
+    let writes = entry.operations.iter().zip(&entry.contents).enumerate();
+    writes.filter(|(_, (_, content))| content.salt.is_empty()).filter_map(|(position, (operation, _))| {
+        let put = Operation::decode(operation).ok().filter(|operation| operation.kind == OpKind::Put)?;
+        Some(((LogIndex::new(entry.index), position), put.key))
+    })
+}
 
 impl Erased {
     /// Adds what the operations of an entry erase.
     pub(crate) fn add(&mut self, entry: &LogEntry) {
+        self.never_stored.extend(puts_without_value(entry).map(|((index, _), key)| (index, key)));
         let operations = entry.operations.iter().filter_map(|operation| Operation::decode(operation).ok());
         for erase in operations.filter(|operation| operation.kind == OpKind::Erase) {
-            if let Some(written) = erase.prev_index {
-                self.0.entry(written).or_default().insert(erase.key);
+            let Some(write) = erase.prev_index.map(|index| (index, erase.key)) else { continue };
+            if !self.never_stored.remove(&write) {
+                self.stored.entry(write.0).or_default().insert(write.1);
             }
         }
     }
 
+    pub(crate) fn contains(&self, index: LogIndex, key: &[u8]) -> bool {
+        self.stored.get(&index).is_some_and(|keys| keys.contains(key))
+    }
+
+    /// Whether a segment holds any of the values.
+    pub(crate) fn is_in(&self, segment: &Segment) -> bool {
+        self.stored.range(segment.leaves()).next().is_some()
+    }
+
     /// Takes the erased values out of an entry, and says how many it had.
-    fn remove_from(&self, entry: &mut LogEntry) -> u64 {
-        let Some(keys) = self.0.get(&LogIndex::new(entry.index)) else { return 0 };
+    pub(crate) fn remove_from(&self, entry: &mut LogEntry) -> u64 {
+        let Some(keys) = self.stored.get(&LogIndex::new(entry.index)) else { return 0 };
         let mut removed = 0_u64;
         for (operation, content) in entry.operations.iter().zip(&mut entry.contents) {
             let is_erased = Operation::decode(operation).is_ok_and(|write| keys.contains(&write.key));
@@ -60,11 +87,7 @@ impl Erased {
         segments: &mut [Segment],
     ) -> Result<(Vec<String>, u64), ArchiveError> {
         let (mut names, mut removed) = (Vec::new(), 0_u64);
-        for segment in segments {
-            let end = segment.first.checked_add(segment.entries).unwrap_or(segment.first);
-            if self.0.range(segment.first..end).next().is_none() {
-                continue;
-            }
+        for segment in segments.iter_mut().filter(|segment| self.is_in(segment)) {
             let name = storage::segment_of(ledger, segment.first);
             let wrong = |problem: String| ArchiveError::file(storage.path(&name), problem);
             let mut entries: Vec<LogEntry> = segment::decode(segment::read_named(storage, &name, segment)?)
@@ -75,7 +98,7 @@ impl Erased {
                 for entry in &entries {
                     next.push(entry, &Beside::default())?;
                 }
-                *segment = next.finish_as_next(storage)?;
+                *segment = next.finish_as_next(storage, None)?;
                 names.push(name);
                 removed = removed.saturating_add(here);
             }

@@ -48,6 +48,19 @@ pub enum ArchiveError {
          is behind, or the cluster lost leaves; ask another replica"
     )]
     Behind { ledger: LedgerName, archived: TreeSize, size: TreeSize },
+    #[error(
+        "{} is encrypted, and {}",
+        path.display(),
+        if *has_identity { "none of the given identities is one of its recipients" } else { "no identity was given" }
+    )]
+    Encrypted { path: PathBuf, has_identity: bool },
+    /// The recipients of a run differ from those of the archive, which has none if it is not encrypted.
+    #[error(
+        "{} holds a backup that is {}, and this run would write it differently",
+        path.display(),
+        if archived.is_empty() { "not encrypted".to_owned() } else { format!("encrypted to {}", archived.join(", ")) }
+    )]
+    OtherRecipients { path: PathBuf, archived: Vec<String> },
     #[error("{}: another process is writing this archive: wait until it has finished{hint}", path.display())]
     Busy {
         path: PathBuf,
@@ -77,6 +90,14 @@ impl ArchiveError {
     /// Whether the archive itself is wrong, and not the disk, the directory or the moment.
     #[must_use]
     pub fn is_refusal(&self) -> bool {
-        !matches!(self, Self::Io { .. } | Self::Absent { .. } | Self::Busy { .. } | Self::NotAnArchive { .. })
+        !matches!(
+            self,
+            Self::Io { .. }
+                | Self::Absent { .. }
+                | Self::Busy { .. }
+                | Self::NotAnArchive { .. }
+                | Self::Encrypted { .. }
+                | Self::OtherRecipients { .. }
+        )
     }
 }

@@ -2,9 +2,9 @@
 //! them instead of reading and storing the same again.
 //!
 //! They are believed as little as the storage itself: their contents are checked here, and that they belong to the
-//! history is known when the ledger's leaves lead to its certified root.
+//! history is known when the ledger's leaves lead to its certified root. Encrypted segments cannot be checked, so they are removed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use quorate_core::{
@@ -19,9 +19,9 @@ use crate::{
     durable::NEW,
     erasure::{self, Erased},
     error::ArchiveError,
-    manifest::{MANIFEST, Manifest, Segment},
+    manifest::{MANIFEST, Manifest, PutPosition, Segment},
     segment,
-    storage::{self, Storage},
+    storage::{self, NEXT, Storage},
 };
 
 /// Where a ledger is continued.
@@ -33,6 +33,7 @@ pub(crate) struct Continued {
     pub(crate) left: usize,
     /// What is erased by leaves that the manifest does not know.
     pub(crate) erased: Erased,
+    pub(crate) without_value: BTreeSet<PutPosition>,
 }
 
 impl Continued {
@@ -44,6 +45,7 @@ impl Continued {
             segments: ledger.segments.clone(),
             left: 0,
             erased: Erased::default(),
+            without_value: ledger.without_value.clone(),
         })
     }
 }
@@ -53,6 +55,7 @@ impl Continued {
 pub(crate) fn take_over(
     storage: &dyn Storage,
     manifest: Option<&Manifest>,
+    is_encrypted: bool,
 ) -> Result<BTreeMap<LedgerName, Continued>, ArchiveError> {
     storage.remove(&format!("{MANIFEST}{NEW}"))?;
     for ledger in manifest.iter().flat_map(|manifest| &manifest.ledgers) {
@@ -64,8 +67,12 @@ pub(crate) fn take_over(
         let mut continued = Continued::of(manifest, &ledger);
         let archived = continued.edge.size().next_index();
         let mut blocks = Blocks::after(archived);
-        let mut fits = true;
+        // An interrupted first run may have been without encryption, and its segments must not stay.
+        let mut fits = !is_encrypted;
         for file in storage.list(&storage::folder_of(&ledger))? {
+            if file.name.strip_suffix(NEXT).and_then(storage::first_of).is_some() {
+                storage.remove(&format!("{}/{}", storage::folder_of(&ledger), file.name))?;
+            }
             let first = storage::first_of(&file.name).filter(|first| *first >= archived);
             let Some(name) = first.map(|first| storage::segment_of(&ledger, first)) else { continue };
             fits = fits && first == Some(blocks.next()) && read(storage, &name, &mut blocks, &mut continued)?;

@@ -20,9 +20,12 @@
 //!
 //! An archive grows: the next run adds the leaves after those that are there, and refuses a cluster whose
 //! leaves do not continue them. With the leaf that erases a value it takes the value out of the segment that has it.
+//!
+//! Segments can be [encrypted](crate::encryption). A writer then needs only the [`Recipients`], and a reader the [`Identities`].
 
 mod block;
 mod durable;
+mod encryption;
 mod epochs;
 mod erasure;
 mod error;
@@ -38,13 +41,14 @@ mod verify;
 mod writer;
 
 pub use block::{Block, Transaction};
+pub use encryption::{Identities, KeyError, Recipients};
 pub use error::ArchiveError;
 pub use export::{
     EXPORT_FORMAT, Export, FrozenLedger, LatestWrite, Lookup, LookupResult, ReceiptLeaf, STATEMENT,
-    STATEMENT_FORMAT, import,
+    STATEMENT_FORMAT, import, import_with,
 };
 pub use folder::Folder;
-pub use manifest::{ArchivedLedger, FORMAT, MANIFEST, Manifest, Segment};
+pub use manifest::{ArchivedLedger, ENCRYPTED_FORMAT, FORMAT, MANIFEST, Manifest, Segment};
 pub use new_directory::{NewDirectory, first_in, work_for};
 pub use reader::Archive;
 pub use storage::{Item, Storage};

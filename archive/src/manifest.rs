@@ -4,6 +4,8 @@
 //! their contents must agree with each other. Whether a policy accepts the checkpoints is checked by
 //! [`Archive::verify`](crate::Archive::verify).
 
+use std::{collections::BTreeSet, ops::Range};
+
 use quorate_core::{
     checkpoint::Checkpoint,
     hash::{Hash, ParseHashError, sha256},
@@ -25,6 +27,12 @@ pub const MANIFEST: &str = "manifest.json";
 /// The format of the manifest and of everything it names.
 pub const FORMAT: &str = "quorate-archive/1";
 
+/// The same format with encrypted segments. It has its own name so that earlier releases refuse it.
+pub const ENCRYPTED_FORMAT: &str = "quorate-archive/1+age";
+
+/// A put: the log index of its transaction, and its position there.
+pub(crate) type PutPosition = (LogIndex, usize);
+
 /// The list of everything in an archive.
 #[derive(Debug, Clone)]
 pub struct Manifest {
@@ -32,6 +40,8 @@ pub struct Manifest {
     /// The policy of whoever wrote the archive, by which the checkpoints were accepted: every ledger's log, and
     /// the cosigners.
     pub policy: Policy,
+    /// The public keys to which the segments are encrypted, sorted. Empty if they are not encrypted.
+    pub recipients: Vec<String>,
     /// The ledgers: `_system` first, the others by name.
     pub ledgers: Vec<ArchivedLedger>,
 }
@@ -46,6 +56,9 @@ pub struct ArchivedLedger {
     pub edge: Frontier,
     /// Its leaves, in order, without gaps.
     pub segments: Vec<Segment>,
+    /// In an encrypted archive, the puts that have no value. A writer that replaces a segment which it cannot read must know
+    /// them, or a replica could withhold other values and so remove them from the archive.
+    pub(crate) without_value: BTreeSet<PutPosition>,
 }
 
 /// A file with consecutive leaves.
@@ -55,6 +68,14 @@ pub struct Segment {
     pub entries: u64,
     pub bytes: u64,
     pub sha256: Hash,
+}
+
+impl Segment {
+    /// The log indexes of its leaves.
+    #[must_use]
+    pub fn leaves(&self) -> Range<LogIndex> {
+        self.first..self.first.checked_add(self.entries).unwrap_or(self.first)
+    }
 }
 
 impl ArchivedLedger {
@@ -82,6 +103,8 @@ struct ManifestFile {
     format: String,
     cluster: String,
     policy: String,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    recipients: Vec<String>,
     ledgers: Vec<LedgerFile>,
     sha256: String,
 }
@@ -93,6 +116,9 @@ struct LedgerFile {
     checkpoint: String,
     edge: Vec<String>,
     segments: Vec<SegmentFile>,
+    /// `INDEX:POSITION` for each put, separated by spaces.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    without_value: String,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -115,7 +141,7 @@ impl Manifest {
 
     fn parse(bytes: &[u8]) -> Result<Self, ManifestError> {
         let file: ManifestFile = serde_json::from_slice(bytes)?;
-        if file.format != FORMAT {
+        if file.format != format_of(&file.recipients) {
             return Err(ManifestError::Format(file.format));
         }
         if file.encode()? != bytes {
@@ -129,9 +155,10 @@ impl Manifest {
 
     pub(crate) fn encode(&self) -> serde_json::Result<Vec<u8>> {
         let mut file = ManifestFile {
-            format: FORMAT.to_owned(),
+            format: format_of(&self.recipients).to_owned(),
             cluster: self.cluster.as_str().to_owned(),
             policy: self.policy.to_string(),
+            recipients: self.recipients.clone(),
             ledgers: self.ledgers.iter().map(LedgerFile::of).collect(),
             sha256: String::new(),
         };
@@ -143,6 +170,10 @@ impl Manifest {
     pub fn ledger(&self, name: &LedgerName) -> Option<&ArchivedLedger> {
         self.ledgers.iter().find(|ledger| ledger.name == *name)
     }
+}
+
+fn format_of(recipients: &[String]) -> &'static str {
+    if recipients.is_empty() { FORMAT } else { ENCRYPTED_FORMAT }
 }
 
 impl ManifestFile {
@@ -178,7 +209,7 @@ impl ManifestFile {
         if ledgers.is_empty() {
             return Err(ManifestError::NoLedgers);
         }
-        Ok(Manifest { cluster, policy, ledgers })
+        Ok(Manifest { cluster, policy, recipients: self.recipients, ledgers })
     }
 }
 
@@ -190,11 +221,14 @@ impl LedgerFile {
             bytes: segment.bytes,
             sha256: segment.sha256.to_string(),
         });
+        let without_value =
+            ledger.without_value.iter().map(|(index, position)| format!("{index}:{position}"));
         Self {
             name: ledger.name.to_string(),
             checkpoint: ledger.note.to_string(),
             edge: ledger.edge.peaks().iter().map(Hash::to_string).collect(),
             segments: segments.collect(),
+            without_value: without_value.collect::<Vec<_>>().join(" "),
         }
     }
 
@@ -230,7 +264,18 @@ impl LedgerFile {
         if next != checkpoint.size {
             return Err(LedgerError::Size { segments: next, checkpoint: checkpoint.size });
         }
-        Ok(ArchivedLedger { name, note, edge, segments })
+        let position = |text: &str| {
+            let (index, position) = text.split_once(':')?;
+            Some((LogIndex::new(index.parse().ok()?), position.parse().ok()?))
+        };
+        let without_value = self.without_value.split_whitespace().map(position).collect::<Option<_>>();
+        Ok(ArchivedLedger {
+            name,
+            note,
+            edge,
+            segments,
+            without_value: without_value.ok_or(LedgerError::WithoutValue)?,
+        })
     }
 }
 
@@ -239,7 +284,9 @@ impl LedgerFile {
 enum ManifestError {
     #[error(transparent)]
     Json(#[from] serde_json::Error),
-    #[error("format: it is {0:?}, and this version reads {FORMAT:?}")]
+    #[error(
+        "format: it is {0:?}, and this version reads {FORMAT:?}, or {ENCRYPTED_FORMAT:?} with recipients"
+    )]
     Format(String),
     #[error("it is not what was written: its spelling is another one")]
     NotCanonical,
@@ -272,6 +319,8 @@ enum LedgerError {
     Edge(FrontierError),
     #[error("edge: it does not lead to the root of the checkpoint")]
     EdgeRoot,
+    #[error("without_value: expected INDEX:POSITION, separated by spaces")]
+    WithoutValue,
     #[error("segments: more leaves than a log can have")]
     TooManyLeaves,
     #[error("segments: {0}")]

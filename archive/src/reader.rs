@@ -21,6 +21,7 @@ use quorate_proto::v1::ListEpochsResponse;
 use crate::{
     block::{Block, Blocks},
     durable::NEW,
+    encryption::Identities,
     epochs,
     error::ArchiveError,
     folder::Folder,
@@ -40,6 +41,8 @@ pub struct Archive {
     storage: Arc<dyn Storage>,
     manifest: Manifest,
     unfinished: bool,
+    /// `None` if the archive is not encrypted.
+    identities: Option<Identities>,
 }
 
 impl Archive {
@@ -67,9 +70,32 @@ impl Archive {
             return Err(ArchiveError::file(storage.path(MANIFEST), problem));
         };
         let unfinished = top.iter().any(|item| item.name == storage::UNFINISHED);
-        let archive = Self { storage, manifest, unfinished };
+        let identities = (!manifest.recipients.is_empty()).then(Identities::default);
+        let archive = Self { storage, manifest, unfinished, identities };
         archive.check_files(&top)?;
         Ok(archive)
+    }
+
+    /// Sets the keys with which an encrypted archive is read.
+    ///
+    /// # Errors
+    /// [`ArchiveError::Encrypted`] if it is encrypted, and none of them can decrypt it.
+    pub fn decrypt_with(mut self, identities: Identities) -> Result<Self, ArchiveError> {
+        if let Some(own) = &mut self.identities {
+            *own = identities;
+            if let Some(ledger) = self.manifest.ledgers.first()
+                && let Some(segment) = ledger.segments.first()
+            {
+                segment::read_bytes(&*self.storage, ledger, segment, Some(own))?;
+            }
+        }
+        Ok(self)
+    }
+
+    /// Whether its segments are encrypted.
+    #[must_use]
+    pub const fn is_encrypted(&self) -> bool {
+        self.identities.is_some()
     }
 
     /// Where it is, for messages.
@@ -114,7 +140,8 @@ impl Archive {
     fn changes_of_replicas(&self) -> Option<ListEpochsResponse> {
         let system = self.manifest.ledgers.first()?;
         let newest = |segment| {
-            let bytes = segment::read_bytes(&*self.storage, system, segment).ok()?;
+            let bytes =
+                segment::read_bytes(&*self.storage, system, segment, self.identities.as_ref()).ok()?;
             let messages: Vec<Beside> = segment::decode(bytes).ok()?;
             messages.into_iter().rev().find(|beside| !beside.epochs.is_empty())
         };
@@ -171,7 +198,7 @@ impl Archive {
         let mut blocks = Blocks::default();
         let mut batch = Vec::new();
         for segment in &ledger.segments {
-            for entry in segment::read(&*self.storage, ledger, segment)? {
+            for entry in segment::read(&*self.storage, ledger, segment, self.identities.as_ref())? {
                 let index = blocks.next();
                 let pushed = blocks.push(entry).map_err(|problem| ArchiveError::Entry {
                     path: self.path(&ledger.file(segment)),

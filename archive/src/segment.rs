@@ -6,6 +6,7 @@ use quorate_core::{hash::sha256, name::LedgerName, position::LogIndex};
 use quorate_proto::v1::LogEntry;
 
 use crate::{
+    encryption::{Identities, Recipients},
     error::ArchiveError,
     manifest::{ArchivedLedger, Segment},
     storage::{self, NEXT, Storage},
@@ -55,17 +56,33 @@ impl SegmentWriter {
     }
 
     /// Ends the segment. It is stored when this returns.
-    pub(crate) fn finish(self, storage: &dyn Storage) -> Result<Segment, ArchiveError> {
-        self.finish_as(storage, "")
+    pub(crate) fn finish(
+        self,
+        storage: &dyn Storage,
+        recipients: Option<&Recipients>,
+    ) -> Result<Segment, ArchiveError> {
+        self.finish_as(storage, recipients, "")
     }
 
     /// The same beside the present segment, whose place it will take.
-    pub(crate) fn finish_as_next(self, storage: &dyn Storage) -> Result<Segment, ArchiveError> {
-        self.finish_as(storage, NEXT)
+    pub(crate) fn finish_as_next(
+        self,
+        storage: &dyn Storage,
+        recipients: Option<&Recipients>,
+    ) -> Result<Segment, ArchiveError> {
+        self.finish_as(storage, recipients, NEXT)
     }
 
-    fn finish_as(self, storage: &dyn Storage, ending: &str) -> Result<Segment, ArchiveError> {
-        let Self { name, first, entries, bytes } = self;
+    fn finish_as(
+        self,
+        storage: &dyn Storage,
+        recipients: Option<&Recipients>,
+        ending: &str,
+    ) -> Result<Segment, ArchiveError> {
+        let Self { name, first, entries, mut bytes } = self;
+        if let Some(recipients) = recipients {
+            bytes = recipients.encrypt(&bytes).map_err(ArchiveError::io("encrypt", storage.path(&name)))?;
+        }
         storage.write(&format!("{name}{ending}"), &bytes)?;
         let len = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
         Ok(Segment { first, entries, bytes: len, sha256: sha256(&[&bytes]) })
@@ -81,17 +98,22 @@ pub(crate) fn decode<M: Message + Default>(mut bytes: Bytes) -> Result<Vec<M>, D
     Ok(messages)
 }
 
-/// Reads a whole segment and checks it against the manifest.
+/// Reads a whole segment, checks it against the manifest, and decrypts it if `identities` are given.
 pub(crate) fn read_bytes(
     storage: &dyn Storage,
     ledger: &ArchivedLedger,
     segment: &Segment,
+    identities: Option<&Identities>,
 ) -> Result<Bytes, ArchiveError> {
     let name = ledger.file(segment);
-    read_named(storage, &name, segment).or_else(|error| {
+    let stored = read_named(storage, &name, segment).or_else(|error| {
         // An interrupted run may not have put it in its place yet.
         read_named(storage, &format!("{name}{NEXT}"), segment).map_err(|_| error)
-    })
+    })?;
+    match identities {
+        Some(identities) => identities.decrypt(&stored, &storage.path(&name)).map(Bytes::from),
+        None => Ok(stored),
+    }
 }
 
 /// Reads a file that has to be this segment.
@@ -121,9 +143,10 @@ pub(crate) fn read(
     storage: &dyn Storage,
     ledger: &ArchivedLedger,
     segment: &Segment,
+    identities: Option<&Identities>,
 ) -> Result<Vec<LogEntry>, ArchiveError> {
     let wrong = |problem: String| ArchiveError::file(storage.path(&ledger.file(segment)), problem);
-    let bytes = read_bytes(storage, ledger, segment)?;
+    let bytes = read_bytes(storage, ledger, segment, identities)?;
     let entries: Vec<LogEntry> = decode(bytes).map_err(|error| wrong(error.to_string()))?;
     if u64::try_from(entries.len()).ok() != Some(segment.entries) {
         return Err(wrong(format!("it has {} leaves, not {}", entries.len(), segment.entries)));

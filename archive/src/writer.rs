@@ -4,7 +4,7 @@
 //! names, synced, then the manifest by rename, and last the mark is removed. Until the rename the archive is
 //! the old one. Segments with values that were erased since are [replaced](crate::erasure) after it.
 
-use std::{collections::BTreeMap, fmt, path::Path, sync::Arc};
+use std::{collections::BTreeMap, fmt, ops::Range, path::Path, sync::Arc};
 
 use quorate_core::{
     hash::leaf_hash,
@@ -16,12 +16,14 @@ use quorate_core::{
 use quorate_proto::v1::LogEntry;
 
 use crate::{
+    block::check_entry,
     durable::NEW,
-    erasure,
+    encryption::Recipients,
+    erasure::{self, puts_without_value},
     error::ArchiveError,
     folder::Folder,
     leftover::{self, Continued},
-    manifest::{ArchivedLedger, MANIFEST, Manifest},
+    manifest::{ArchivedLedger, MANIFEST, Manifest, Segment},
     reader::Archive,
     segment::{Beside, SegmentWriter},
     storage::{self, Storage},
@@ -31,6 +33,7 @@ use crate::{
 pub struct Writer {
     storage: Arc<dyn Storage>,
     cluster: ClusterOrigin,
+    recipients: Option<Recipients>,
     before: Option<Manifest>,
     /// Ledgers that an interrupted run may have continued.
     left: BTreeMap<LedgerName, Continued>,
@@ -79,6 +82,21 @@ impl Writer {
     /// [`ArchiveError::NotAnArchive`], [`ArchiveError::OtherCluster`], [`ArchiveError::Busy`]; or the archive
     /// is damaged, as far as its manifest and the lengths of its files show.
     pub fn open_in(storage: Arc<dyn Storage>, cluster: &ClusterOrigin) -> Result<Self, ArchiveError> {
+        Self::open_for(storage, cluster, None)
+    }
+
+    /// Begins a run that encrypts to these recipients, if there are any.
+    ///
+    /// They must be those of the archive. The manifest is not asked who they are, because anyone who can write to the storage could
+    /// add a recipient to it.
+    ///
+    /// # Errors
+    /// As [`Writer::open_in`], and [`ArchiveError::OtherRecipients`].
+    pub fn open_for(
+        storage: Arc<dyn Storage>,
+        cluster: &ClusterOrigin,
+        recipients: Option<Recipients>,
+    ) -> Result<Self, ArchiveError> {
         let before = Manifest::load(&*storage)?;
         if before.is_none() {
             refuse_foreign(&*storage)?;
@@ -90,14 +108,32 @@ impl Writer {
         let lock = storage.lock(storage::LOCK)?;
         // Read again under the lock, because another run may have ended in the meantime.
         let before = Manifest::load(&*storage)?;
-        if before.is_some() {
+        if let Some(before) = &before {
+            if before.recipients != recipients.as_ref().map(Recipients::names).unwrap_or_default() {
+                return Err(ArchiveError::OtherRecipients {
+                    path: storage.path(""),
+                    archived: before.recipients.clone(),
+                });
+            }
             Archive::open_in(Arc::clone(&storage))?;
         }
         storage.write(storage::UNFINISHED, b"")?;
-        let left = leftover::take_over(&*storage, before.as_ref())?;
+        let left = leftover::take_over(&*storage, before.as_ref(), recipients.is_some())?;
         let (cluster, ledgers, epochs) = (cluster.clone(), Vec::new(), Beside::default());
         let (replaced, added, erased) = (Vec::new(), 0, 0);
-        Ok(Self { storage, cluster, before, left, ledgers, epochs, added, replaced, erased, _lock: lock })
+        Ok(Self {
+            storage,
+            cluster,
+            recipients,
+            before,
+            left,
+            ledgers,
+            epochs,
+            added,
+            replaced,
+            erased,
+            _lock: lock,
+        })
     }
 
     /// Stores the proofs of how the cosigner set changed, a `quorate.v1.ListEpochsResponse`, with what is new in
@@ -139,7 +175,9 @@ impl Writer {
         let path = || self.storage.path(MANIFEST);
         let wrong = |error: serde_json::Error| ArchiveError::file(path(), error);
         let old = self.before.as_ref().map(Manifest::encode).transpose().map_err(wrong)?;
-        let manifest = Manifest { cluster: self.cluster, policy: policy.clone(), ledgers: self.ledgers };
+        let recipients = self.recipients.as_ref().map(Recipients::names).unwrap_or_default();
+        let manifest =
+            Manifest { cluster: self.cluster, policy: policy.clone(), recipients, ledgers: self.ledgers };
         self.storage.replace(MANIFEST, old.as_deref(), &manifest.encode().map_err(wrong)?)?;
         for segment in &self.replaced {
             erasure::put_in_place(&*self.storage, segment)?;
@@ -183,13 +221,84 @@ impl LedgerWriter<'_> {
             if self.name.is_registry() { std::mem::take(&mut self.writer.epochs) } else { Beside::default() };
         let is_full = segment.push(entry, &beside)?;
         self.continued.erased.add(entry);
+        if self.writer.recipients.is_some() {
+            self.continued.without_value.extend(puts_without_value(entry).map(|(put, _)| put));
+        }
         self.continued.edge.push(leaf_hash(&entry.leaf));
         self.writer.added = self.writer.added.saturating_add(1);
-        if is_full {
-            self.continued.segments.push(segment.finish(&*self.writer.storage)?);
-        } else {
-            self.open = Some(segment);
+        self.open = Some(segment);
+        if is_full { self.close_segment() } else { Ok(()) }
+    }
+
+    fn close_segment(&mut self) -> Result<(), ArchiveError> {
+        if let Some(segment) = self.open.take() {
+            self.continued
+                .segments
+                .push(segment.finish(&*self.writer.storage, self.writer.recipients.as_ref())?);
         }
+        Ok(())
+    }
+
+    /// The leaves of each encrypted segment that holds an erased value. Call it after the last [`LedgerWriter::push`], and pass
+    /// the entries of each range to [`LedgerWriter::replace_segment`].
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn segments_to_fetch(&mut self) -> Result<Vec<Range<LogIndex>>, ArchiveError> {
+        self.close_segment()?;
+        let Continued { segments, erased, .. } = &self.continued;
+        let stale =
+            segments.iter().filter(|segment| self.writer.recipients.is_some() && erased.is_in(segment));
+        Ok(stale.map(Segment::leaves).collect())
+    }
+
+    /// Stores a segment again without its erased values. The caller must have proven that the entries are this ledger's.
+    ///
+    /// # Errors
+    /// The entries are not those of one segment, or lack a value that the archive has and no leaf erases; or the disk failed.
+    pub fn replace_segment(&mut self, mut entries: Vec<LogEntry>) -> Result<(), ArchiveError> {
+        let (storage, Continued { segments, erased, without_value, .. }) =
+            (&*self.writer.storage, &mut self.continued);
+        let first = LogIndex::new(entries.first().map_or(0, |entry| entry.index));
+        let name = storage::segment_of(&self.name, first);
+        let failed = |problem: String| {
+            ArchiveError::io("replace", storage.path(&name))(std::io::Error::other(problem))
+        };
+        let is_it = |segment: &&mut Segment| {
+            (first.get()..).take(entries.len()).eq(entries.iter().map(|entry| entry.index))
+                && segment.first == first
+                && usize::try_from(segment.entries) == Ok(entries.len())
+        };
+        let segment = segments
+            .iter_mut()
+            .find(is_it)
+            .ok_or_else(|| failed("the entries are not its own".to_owned()))?;
+        let mut next = SegmentWriter::begin(&self.name, first);
+        for entry in &mut entries {
+            check_entry(entry).map_err(|problem| failed(format!("leaf {}: {problem}", entry.index)))?;
+            erased.remove_from(entry);
+            for (put, key) in
+                puts_without_value(entry).filter(|(put, _)| !without_value.contains(put)).collect::<Vec<_>>()
+            {
+                if !erased.contains(put.0, &key) {
+                    return Err(failed(format!(
+                        "the replica withheld a value of leaf {}, or it was erased during this run; run the command again",
+                        put.0
+                    )));
+                }
+                without_value.insert(put);
+                self.writer.erased = self.writer.erased.saturating_add(1);
+            }
+            // A replica that has not destroyed a value yet must not bring it back.
+            let gone = without_value
+                .range((LogIndex::new(entry.index), 0)..=(LogIndex::new(entry.index), usize::MAX));
+            for (_, position) in gone {
+                entry.contents.get_mut(*position).map(std::mem::take);
+            }
+            next.push(entry, &Beside::default())?;
+        }
+        *segment = next.finish_as_next(storage, self.writer.recipients.as_ref())?;
+        self.writer.replaced.push(name);
         Ok(())
     }
 
@@ -198,8 +307,14 @@ impl LedgerWriter<'_> {
     /// # Errors
     /// [`ArchiveError::OtherHistory`], [`ArchiveError::Behind`]; or the disk failed.
     pub fn finish(mut self, note: SignedNote) -> Result<(), ArchiveError> {
-        if let Some(segment) = self.open.take() {
-            self.continued.segments.push(segment.finish(&*self.writer.storage)?);
+        let is_replaced = |writer: &Writer, leaves: &Range<LogIndex>, name: &LedgerName| {
+            writer.replaced.contains(&storage::segment_of(name, leaves.start))
+        };
+        if let Some(stale) =
+            self.segments_to_fetch()?.iter().find(|leaves| !is_replaced(self.writer, leaves, &self.name))
+        {
+            let path = self.writer.storage.path(&storage::segment_of(&self.name, stale.start));
+            return Err(ArchiveError::file(path, "it would keep a value that was erased"));
         }
         let checkpoint = note.checkpoint();
         let (size, ledger) = (checkpoint.size, self.name.clone());
@@ -211,11 +326,13 @@ impl LedgerWriter<'_> {
             self.discard_left()?;
             return Err(ArchiveError::OtherHistory { ledger, size, expected: checkpoint.root, found });
         }
-        let Continued { edge, mut segments, erased, .. } = self.continued;
-        let (replaced, removed) = erased.remove(&*self.writer.storage, &self.name, &mut segments)?;
-        self.writer.replaced.extend(replaced);
-        self.writer.erased = self.writer.erased.saturating_add(removed);
-        self.writer.ledgers.push(ArchivedLedger { name: self.name, note, edge, segments });
+        let Continued { edge, mut segments, erased, without_value, .. } = self.continued;
+        if self.writer.recipients.is_none() {
+            let (replaced, removed) = erased.remove(&*self.writer.storage, &self.name, &mut segments)?;
+            self.writer.replaced.extend(replaced);
+            self.writer.erased = self.writer.erased.saturating_add(removed);
+        }
+        self.writer.ledgers.push(ArchivedLedger { name: self.name, note, edge, segments, without_value });
         Ok(())
     }
 

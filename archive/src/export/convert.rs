@@ -1,23 +1,19 @@
 //! From an archive to an export, and back.
 
-use std::{
-    fs::File,
-    io::{BufRead as _, BufReader, BufWriter, Write as _},
-    path::Path,
-    sync::Arc,
-};
+use std::{io::BufRead as _, path::Path, sync::Arc};
 
 use quorate_core::{name::LedgerName, note::SignedNote, text};
 
 use super::{
     format::{
-        CHECKPOINT, EXPORT_FORMAT, ExportIndex, INDEX, LEAVES, LeafLine, POLICY, lines_of, must_read,
-        read_index,
+        CHECKPOINT, EXPORT_FORMAT, ExportIndex, INDEX, LeafLine, POLICY, lines_of, must_read, read_index,
     },
+    leaves_file,
     tiles::Tiles,
 };
 use crate::{
     durable,
+    encryption::{Identities, Recipients},
     error::ArchiveError,
     manifest::ArchivedLedger,
     new_directory::{NewDirectory, first_in},
@@ -33,7 +29,20 @@ impl Archive {
     ///
     /// # Errors
     /// [`ArchiveError`]. Then there is nothing at `out`.
-    pub fn export(&self, out: &Path, mut progress: impl FnMut(u64)) -> Result<(), ArchiveError> {
+    pub fn export(&self, out: &Path, progress: impl FnMut(u64)) -> Result<(), ArchiveError> {
+        self.export_for(out, None, progress)
+    }
+
+    /// Like [`Archive::export`], but encrypts the keys and values to these recipients, if there are any.
+    ///
+    /// # Errors
+    /// As [`Archive::export`].
+    pub fn export_for(
+        &self,
+        out: &Path,
+        recipients: Option<&Recipients>,
+        mut progress: impl FnMut(u64),
+    ) -> Result<(), ArchiveError> {
         if let Some(found) = first_in(out)? {
             return Err(ArchiveError::file(out.join(found), "the directory of an export must be empty"));
         }
@@ -43,7 +52,7 @@ impl Archive {
         let manifest = self.manifest();
         durable::write(&making.join(POLICY), manifest.policy.to_string().as_bytes())?;
         for ledger in &manifest.ledgers {
-            self.export_ledger(&making.join(ledger.name.as_str()), ledger, &mut progress)?;
+            self.export_ledger(&making.join(ledger.name.as_str()), ledger, recipients, &mut progress)?;
         }
         let index = ExportIndex {
             format: EXPORT_FORMAT.to_owned(),
@@ -61,28 +70,28 @@ impl Archive {
         &self,
         folder: &Path,
         ledger: &ArchivedLedger,
+        recipients: Option<&Recipients>,
         progress: &mut impl FnMut(u64),
     ) -> Result<(), ArchiveError> {
         durable::create_dir(folder)?;
         durable::write(&folder.join(CHECKPOINT), ledger.note.to_string().as_bytes())?;
-        let path = folder.join(LEAVES);
-        let mut lines = BufWriter::new(File::create(&path).map_err(ArchiveError::io("create", &path))?);
         let mut tiles = Tiles::written(folder.join("tile"));
-        self.walk(ledger, |block| {
-            for line in lines_of(&block) {
-                serde_json::to_writer(&mut lines, &line).map_err(|error| ArchiveError::file(&path, error))?;
-                lines.write_all(b"\n").map_err(ArchiveError::io("write", &path))?;
-            }
-            for transaction in block.transactions() {
-                tiles.push(transaction.leaf_bytes())?;
-            }
-            tiles.push(block.commit_bytes())?;
-            progress(u64::try_from(block.len()).unwrap_or(u64::MAX));
-            Ok::<(), ArchiveError>(())
+        leaves_file::create(folder, recipients, |lines, path| {
+            self.walk(ledger, |block| {
+                for line in lines_of(&block) {
+                    serde_json::to_writer(&mut *lines, &line)
+                        .map_err(|error| ArchiveError::file(path, error))?;
+                    lines.write_all(b"\n").map_err(ArchiveError::io("write", path))?;
+                }
+                for transaction in block.transactions() {
+                    tiles.push(transaction.leaf_bytes())?;
+                }
+                tiles.push(block.commit_bytes())?;
+                progress(u64::try_from(block.len()).unwrap_or(u64::MAX));
+                Ok(())
+            })
         })?;
-        tiles.finish()?;
-        let file = lines.into_inner().map_err(|error| error.into_error());
-        file.and_then(|file| file.sync_all()).map_err(ArchiveError::io("write", &path))
+        tiles.finish()
     }
 }
 
@@ -94,11 +103,23 @@ impl Archive {
 pub fn import(
     export: &Path,
     storage: Arc<dyn Storage>,
+    progress: impl FnMut(u64),
+) -> Result<Published, ArchiveError> {
+    import_with((export, &Identities::default()), (storage, None), progress)
+}
+
+/// Like [`import`], with the identities that decrypt the export and the recipients to which the archive is encrypted.
+///
+/// # Errors
+/// As [`import`].
+pub fn import_with(
+    (export, identities): (&Path, &Identities),
+    (storage, recipients): (Arc<dyn Storage>, Option<Recipients>),
     mut progress: impl FnMut(u64),
 ) -> Result<Published, ArchiveError> {
     let (path, index, cluster, policy) = read_index(export)?;
     let place = storage.path("");
-    let mut writer = Writer::open_in(storage, &cluster)?;
+    let mut writer = Writer::open_for(storage, &cluster, recipients)?;
     if writer.before().is_some() {
         return Err(ArchiveError::file(place, "there is an archive already: import into an empty directory"));
     }
@@ -109,13 +130,12 @@ pub fn import(
         let note =
             text::read(&must_read(&note_path)?).map_err(|error| ArchiveError::file(&note_path, error))?;
         let note = SignedNote::parse(&note).map_err(|error| ArchiveError::file(&note_path, error))?;
-        let leaves = folder.join(LEAVES);
-        let file = File::open(&leaves).map_err(ArchiveError::io("open", &leaves))?;
+        let (leaves, file) = leaves_file::open(&folder, identities)?;
         let mut target = writer.ledger(&name);
         let there = usize::try_from(target.next().get()).unwrap_or(usize::MAX);
         progress(target.next().get());
-        for (number, line) in (1..).zip(BufReader::new(file).lines()).skip(there) {
-            let line = line.map_err(ArchiveError::io("read", &leaves))?;
+        for (number, line) in (1..).zip(file.lines()).skip(there) {
+            let line = line.map_err(|error| leaves_file::unreadable(&leaves, error))?;
             let wrong = |problem: String| ArchiveError::file(&leaves, format!("line {number}: {problem}"));
             let line: LeafLine = serde_json::from_str(&line).map_err(|error| wrong(error.to_string()))?;
             target.push(&line.into_entry().map_err(|error| wrong(error.to_string()))?)?;

@@ -17,6 +17,7 @@ pub(crate) const INDEX: &str = "export.json";
 pub(crate) const POLICY: &str = "policy";
 pub(crate) const CHECKPOINT: &str = "checkpoint";
 pub(crate) const LEAVES: &str = "leaves.jsonl";
+pub(crate) const ENCRYPTED_LEAVES: &str = "leaves.jsonl.age";
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -6,6 +6,7 @@
 //! OUT/<ledger>/checkpoint              c2sp.org/tlog-checkpoint, cosigned
 //! OUT/<ledger>/tile/…                  c2sp.org/tlog-tiles: hashes of all levels, and the leaves
 //! OUT/<ledger>/leaves.jsonl            a line per leaf: the leaf, its operations, what they wrote; bytes in base64
+//! OUT/<ledger>/leaves.jsonl.age        the same, in an encrypted export
 //! ```
 //!
 //! Contract: an export is complete or not there. It proves as much as its archive:
@@ -16,11 +17,12 @@
 mod convert;
 mod format;
 mod frozen_ledger;
+mod leaves_file;
 mod lookup;
 mod tiles;
 mod verify;
 
-pub use convert::import;
+pub use convert::{import, import_with};
 pub use format::EXPORT_FORMAT;
 pub use frozen_ledger::{FrozenLedger, STATEMENT, STATEMENT_FORMAT};
 pub use lookup::{LatestWrite, Lookup, LookupResult, ReceiptLeaf};

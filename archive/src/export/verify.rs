@@ -5,8 +5,8 @@
 //! ledger is fine.
 
 use std::{
-    fs::{self, File},
-    io::{BufRead as _, BufReader},
+    fs,
+    io::{self, BufRead as _},
     path::{Path, PathBuf},
 };
 
@@ -17,11 +17,14 @@ use quorate_core::{
 };
 
 use super::{
-    format::{CHECKPOINT, LEAVES, LeafLine, must_read, read_index},
+    format::{CHECKPOINT, LeafLine, must_read, read_index},
+    leaves_file,
     tiles::Tiles,
 };
 use crate::{
     block::{Block, Blocks},
+    durable,
+    encryption::{Identities, Recipients},
     error::ArchiveError,
     reader::policy_over,
     verify::{LedgerReplay, Verified, VerifiedLedger},
@@ -34,6 +37,7 @@ pub struct Export {
     cluster: ClusterOrigin,
     policy: Policy,
     ledgers: Vec<LedgerName>,
+    identities: Identities,
 }
 
 impl Export {
@@ -45,7 +49,29 @@ impl Export {
         let (path, index, cluster, policy) = read_index(folder)?;
         let names = index.ledgers.iter().map(|name| LedgerName::new(name));
         let ledgers = names.collect::<Result<_, _>>().map_err(|error| ArchiveError::file(path, error))?;
-        Ok(Self { folder: folder.to_owned(), cluster, policy, ledgers })
+        Ok(Self { folder: folder.to_owned(), cluster, policy, ledgers, identities: Identities::default() })
+    }
+
+    /// Sets the keys with which an encrypted export is read.
+    #[must_use]
+    pub fn decrypt_with(self, identities: Identities) -> Self {
+        Self { identities, ..self }
+    }
+
+    /// Encrypts an export that is not encrypted yet, in place.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn encrypt(&self, recipients: &Recipients) -> Result<(), ArchiveError> {
+        for directory in self.ledgers.iter().map(|name| self.folder.join(name.as_str())) {
+            let (plain, mut lines) = leaves_file::open(&directory, &self.identities)?;
+            leaves_file::create(&directory, Some(recipients), |encrypted, path| {
+                io::copy(&mut lines, encrypted).map(drop).map_err(ArchiveError::io("write", path))
+            })?;
+            durable::remove(&plain)?;
+            durable::sync_dir(&directory)?;
+        }
+        Ok(())
     }
 
     /// The path of one of its files.
@@ -110,14 +136,13 @@ impl Export {
         let certified = policy.certify(note);
         let certified =
             certified.map_err(|source| ArchiveError::Policy { path, ledger: name.clone(), source })?;
-        let path = folder.join(LEAVES);
+        let (path, file) = leaves_file::open(&folder, &self.identities)?;
         let wrong =
             |problem: String| ArchiveError::Ledger { path: path.clone(), ledger: name.clone(), problem };
         let (mut blocks, mut state) = (Blocks::default(), LedgerReplay::default());
         let mut tiles = Tiles::compared(folder.join("tile"));
-        let file = File::open(&path).map_err(ArchiveError::io("open", &path))?;
-        for line in BufReader::new(file).split(b'\n') {
-            let line = line.map_err(ArchiveError::io("read", &path))?;
+        for line in file.split(b'\n') {
+            let line = line.map_err(|error| leaves_file::unreadable(&path, error))?;
             let index = blocks.next();
             let at = |problem: String| ArchiveError::Entry {
                 path: path.clone(),

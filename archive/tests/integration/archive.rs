@@ -15,7 +15,7 @@ use quorate_fixtures::archive::{Cluster, entries, name, write};
 use quorate_model::{Op, Stored, put};
 
 /// A cluster in which everything has happened once, but for an erase.
-fn storied() -> Cluster {
+pub(crate) fn storied() -> Cluster {
     let mut cluster = Cluster::new(1);
     let ledger = cluster.default();
     ledger.next_block(&[vec![put("a", "one"), put("b", "two")], vec![put("a", "one again")]]);
@@ -116,7 +116,7 @@ fn missing_and_extra_files_are_refused_by_name() {
 }
 
 /// What is stored of a transaction of the ledger `default`, to be altered.
-fn stored(cluster: &mut Cluster, index: u64) -> &mut Stored {
+pub(crate) fn stored(cluster: &mut Cluster, index: u64) -> &mut Stored {
     cluster.default().transactions.get_mut(&index).unwrap()
 }
 
@@ -178,7 +178,7 @@ fn erased_values_are_absent_and_need_their_erase_operation() {
 }
 
 /// Whether any file of an archive holds these bytes.
-fn holds(dir: &Path, bytes: &[u8]) -> bool {
+pub(crate) fn holds(dir: &Path, bytes: &[u8]) -> bool {
     let holds = |path: &std::path::PathBuf| {
         fs::read(path).unwrap().windows(bytes.len()).any(|window| window == bytes)
     };
@@ -187,7 +187,7 @@ fn holds(dir: &Path, bytes: &[u8]) -> bool {
 
 /// A folder that takes no more changes after so many.
 #[derive(Debug)]
-struct Interrupted(Folder, AtomicUsize);
+pub(crate) struct Interrupted(pub(crate) Folder, pub(crate) AtomicUsize);
 
 impl Interrupted {
     fn change(&self) -> Result<(), ArchiveError> {

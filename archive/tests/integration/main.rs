@@ -2,5 +2,6 @@
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 mod archive;
+mod encryption;
 mod epochs;
 mod export;

@@ -58,6 +58,9 @@ pub(super) async fn copy_ledger(
             progress(Progress::Copied(1));
         }
     }
+    for leaves in target.segments_to_fetch()? {
+        target.replace_segment(ledger.entries(leaves.start, Some(leaves.end)).try_collect().await?)?;
+    }
     target.finish(certified.note().clone())?;
     Ok(LedgerCopy { name: name.clone(), added, certified, policy })
 }

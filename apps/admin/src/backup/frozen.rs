@@ -7,7 +7,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use quorate_archive::{Archive, Export, FrozenLedger, NewDirectory, STATEMENT, Writer, first_in, work_for};
+use quorate_archive::{
+    Archive, Export, FrozenLedger, NewDirectory, Recipients, STATEMENT, Writer, first_in, work_for,
+};
 use quorate_client::files::FileError;
 use quorate_client::{CheckpointOptions, Client, LedgerInfo};
 use quorate_core::name::LedgerName;
@@ -20,11 +22,12 @@ const CHECKPOINT_WITHIN: Duration = Duration::from_secs(30);
 
 /// Exports a frozen ledger and `_system` to the directory `to`, which must be empty or missing, and verifies the result.
 ///
-/// File operations and verification block the calling thread.
+/// With `recipients`, the result is encrypted after it was verified. File operations and verification block the calling thread.
 pub async fn archive_ledger(
     client: &Client,
     name: &str,
     to: &Path,
+    recipients: Option<&Recipients>,
     mut progress: impl FnMut(Progress),
 ) -> Result<FrozenLedger, BackupError> {
     check_empty(to)?;
@@ -38,6 +41,9 @@ pub async fn archive_ledger(
     let after = frozen_ledger(client, name).await?;
     if after.freeze != before.freeze {
         return Err(BackupError::Thawed(name.to_owned()));
+    }
+    if let Some(recipients) = recipients {
+        opened.encrypt(recipients)?;
     }
     NewDirectory::complete(to, export).finish()?;
     fs::remove_dir_all(&work).map_err(FileError::io("remove", &work))?;
