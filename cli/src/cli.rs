@@ -115,12 +115,14 @@ impl Cli {
     /// Parses the arguments and the environment variables of this process.
     pub(crate) fn from_process() -> Result<Self, clap::Error> {
         let mut command = without_empty_variables(Self::command(), &Variable::is_empty);
-        let mut matches = match command.try_get_matches_from_mut(env::args_os()) {
+        let matches = match command.try_get_matches_from_mut(env::args_os()) {
             // The help lists the empty variables too.
             Err(error) if error.kind() == ErrorKind::DisplayHelp => Self::command().try_get_matches()?,
             matches => matches?,
         };
-        Self::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))
+        let mut cli = Self::from_arg_matches(&matches).map_err(|error| error.format(&mut command))?;
+        cli.global.note_flags(&matches);
+        Ok(cli)
     }
 
     pub(crate) fn run(&self) -> Result<Exit, CliError> {

@@ -28,6 +28,7 @@ use quorate_core::receipt::ReceiptError;
 use crate::clock;
 use crate::output::text;
 
+mod access;
 mod notary;
 mod settings;
 mod sigstore;
@@ -246,6 +247,13 @@ fn archive_advice(error: &ArchiveError) -> (Exit, &'static str) {
         ArchiveError::Io { .. } | ArchiveError::Busy { .. } | ArchiveError::Behind { .. } => {
             (Exit::Error, "")
         }
+        ArchiveError::Encrypted { .. } => {
+            (Exit::Usage, "give --identity FILE, with the secret key of one of its recipients")
+        }
+        ArchiveError::OtherRecipients { .. } => (
+            Exit::Usage,
+            "give the same --recipient options in every run; to change them, start a new backup in an empty place",
+        ),
         ArchiveError::Absent { .. } => (Exit::Error, "check the path, and that its file system is mounted"),
         ArchiveError::Policy { .. } => (
             Exit::Unverified,

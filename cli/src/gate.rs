@@ -66,7 +66,7 @@ pub(crate) fn with_session(
     global: &Global,
     checks: impl AsyncFnOnce(&Session) -> Result<(), CliError>,
 ) -> Result<(), CliError> {
-    block_on(async { checks(&Session::open(global)?).await })
+    block_on(async { checks(&Session::open(global).await?).await })
 }
 
 /// Where results are kept for an outage. It is inside the trust store, which only this user can write to.

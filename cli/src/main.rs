@@ -11,6 +11,7 @@
 //! args          options that several commands take, the global ones among them
 //! context       named settings, and where the files of a user are
 //! session       a connected client, set up from all these
+//! renewal       keeps a login with a token alive
 //! identity      who the client says it is: API keys and certificates
 //! evidence      signed contradictions, kept in files
 //! gate          the decisions of gate policies, as output and exit codes
@@ -36,6 +37,7 @@ mod evidence;
 mod gate;
 mod output;
 mod process;
+mod renewal;
 mod session;
 
 use std::process::ExitCode;

@@ -11,6 +11,7 @@ use crate::args::Global;
 use crate::error::CliError;
 use crate::output::Output;
 use crate::output::notary::Reporter;
+use crate::renewal::{explain_expiry, stay_logged_in};
 use crate::{evidence, process};
 
 /// What a command that talks to the cluster works with.
@@ -38,8 +39,9 @@ pub(crate) fn online_as<T, F>(global: &Global, key: Option<ApiKey>, command: F) 
 where
     F: AsyncFnOnce(&Session) -> Result<T, CliError>,
 {
+    let has_own_key = key.is_some();
     let ended = process::block_on(async {
-        let session = Session::open_as(global, key)?;
+        let session = Session::open_as(global, key).await?;
         let ended = command(&session).await;
         // Closing would wait for the lock of the trust store a second time.
         if ended.as_ref().is_err_and(|error| error.reason() == "trust_store") {
@@ -48,7 +50,8 @@ where
         let closed = session.close().await;
         ended.and_then(|result| closed.map(|()| result))
     });
-    ended.map_err(|error| explain(global, evidence::keep_from(global, error)))
+    let ended = ended.map_err(|error| explain(global, evidence::keep_from(global, error)));
+    if has_own_key { ended } else { ended.map_err(|error| explain_expiry(global, error)) }
 }
 
 /// Names the certificate that may have been refused, and the context that it came from.
@@ -101,14 +104,17 @@ impl Session {
     }
 
     /// Sets up a client. It connects with its first call.
-    pub(crate) fn open(global: &Global) -> Result<Self, CliError> {
-        Self::open_as(global, None)
+    pub(crate) async fn open(global: &Global) -> Result<Self, CliError> {
+        Self::open_as(global, None).await
     }
 
-    fn open_as(global: &Global, key: Option<ApiKey>) -> Result<Self, CliError> {
+    async fn open_as(global: &Global, key: Option<ApiKey>) -> Result<Self, CliError> {
         let settings = global.settings()?;
         let output = global.output();
         let (builder, trust) = trusting_builder(global, &settings)?;
+        if key.is_none() {
+            stay_logged_in(global, &builder).await?;
+        }
         let client = key.into_iter().fold(builder, ClientBuilder::api_key).build()?;
         if global.no_verify {
             output.warn(
@@ -151,6 +157,7 @@ pub(crate) fn trusting_builder(
     global: &Global,
     settings: &Context,
 ) -> Result<(ClientBuilder, Arc<dyn TrustStore>), CliError> {
+    global.check_one_identity()?;
     let builder = client_builder(global, settings)?;
     let builder = if global.known_only { builder.known_only() } else { builder };
     let trust = settings.trust(global.known_only)?;

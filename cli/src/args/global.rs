@@ -111,6 +111,19 @@ pub(crate) struct Global {
     /// Connect without TLS
     #[arg(long, global = true)]
     pub(crate) plaintext: bool,
+
+    #[arg(skip)]
+    pub(crate) flags: Flags,
+}
+
+/// Which options were given as flags. Variables apply to many commands, so one that a command ignores is no mistake.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Flags {
+    pub(crate) ledger: bool,
+    pub(crate) api_key_file: bool,
+    pub(crate) certificate: bool,
+    /// Any of the settings that a context holds.
+    pub(crate) settings: bool,
 }
 
 /// A name; or the beginning of names and `*`, where a command is about several ledgers.

@@ -2,9 +2,11 @@
 
 mod admission;
 mod artifacts;
+mod encryption;
 mod global;
 mod key;
 mod nodes;
+mod precedence;
 mod sigstore;
 mod time_range;
 mod variables;
@@ -12,6 +14,7 @@ mod write;
 
 pub(crate) use admission::AdmissionArgs;
 pub(crate) use artifacts::{ArtifactArgs, RecordArgs, parse_attribute, parse_key_id};
+pub(crate) use encryption::{IdentityArgs, RecipientArgs};
 pub(crate) use global::Global;
 pub(crate) use key::{KeyArgs, KeyAs};
 pub(crate) use nodes::{NodeSpec, NodeSpecError, NodesArgs};

@@ -3,17 +3,20 @@
 use std::path::PathBuf;
 
 use clap::Subcommand;
-use quorate_admin::access::{AccessError, MIN_KEY_ID_DIGITS};
+use quorate_admin::access::grants_of;
+use quorate_core::access::ANONYMOUS;
 
 use crate::args::Global;
 use crate::error::{CliError, Exit};
 use crate::session::online;
 
+mod changes;
 mod close;
 mod document;
 mod grants;
 mod issuer;
 mod keys;
+mod logins;
 
 pub(crate) use document::shown_grant;
 use document::{Document, table};
@@ -79,9 +82,11 @@ enum Command {
         #[command(flatten)]
         key: KeyArgs,
     },
-    /// Manage the identity providers through which CI jobs log in without a stored secret
+    /// Manage issuers: the identity providers and certificate authorities that vouch for people and jobs
     #[command(subcommand)]
     Issuer(issuer::Command),
+    Changes(changes::Args),
+    Logins(logins::Args),
     /// Export the current API key as a client certificate and private key, for applications that use mutual TLS
     #[command(after_help = "\
 Writes DIR/client.crt and DIR/client.key. An application that presents them in the TLS handshake is
@@ -105,6 +110,7 @@ for Python does not (see docs/programs.md).
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
+    refuse_ignored_ledger(global, &args.command)?;
     if let Command::Certificate { out } = &args.command {
         return keys::write_certificate(global, out);
     }
@@ -118,6 +124,8 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             Command::Key { name, key } => return keys::add(session, name, None, key).await,
             Command::Grant { name, grant } => grants::grant(session, name, &grant.checked(global)?).await?,
             Command::Revoke(args) => grants::revoke(session, global, args).await?,
+            Command::Changes(args) => return changes::run(session, args).await,
+            Command::Logins(args) => return logins::run(session, args).await,
             Command::Close { yes } => close::close(session, *yes).await?,
             Command::Open => close::open(session).await?,
             Command::Issuer(command) => {
@@ -126,46 +134,25 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             }
             Command::List | Command::Certificate { .. } => session.client.list_access().await?,
         };
+        if let Command::List = args.command {
+            grants::warn_of_public(session, grants_of(&access, ANONYMOUS));
+        }
         session.output.result("access", &Document::of(&access), table)
     })
 }
 
-impl From<AccessError> for CliError {
-    fn from(error: AccessError) -> Self {
-        match error {
-            AccessError::Client(error) => error.into(),
-            AccessError::NotApplied => Self::other(error),
-            AccessError::UnknownPrincipal(_) => {
-                Self::not_found(error, "`quorate access list` lists the principals")
-            }
-            AccessError::PrincipalExists(ref name) => Self::usage(
-                &error,
-                format!(
-                    "`quorate access grant {name}` gives it another role, `quorate access key {name}` another key"
-                ),
-            ),
-            AccessError::NoGrants(ref name) => Self::not_found(
-                &error,
-                format!(
-                    "`quorate access add {name} --role ROLE --ledger NAME` adds a principal with its first role and key"
-                ),
-            ),
-            AccessError::UnknownGrant(_) => Self::not_found(
-                error,
-                "`quorate access list` lists the roles, each with its ledger as it was given",
-            ),
-            AccessError::UnknownKey { .. } => Self::not_found(error, "`quorate access list` lists the keys"),
-            AccessError::AmbiguousKey(_) => {
-                Self::usage(error, format!("give more digits of its id, at least {MIN_KEY_ID_DIGITS}"))
-            }
-            AccessError::KeyInUse { .. } => Self::usage(error, "give each principal its own key"),
-            AccessError::UnknownIssuer(_) => {
-                Self::not_found(error, "`quorate access issuer list` lists them")
-            }
-            AccessError::MissingIssuerUrl(name) => Self::usage(
-                format!("--url is missing: {name} is a new identity provider"),
-                "give --url as the provider's tokens have it, such as https://gitlab.example",
-            ),
-        }
+/// Someone who types `--ledger` expects it to limit the command.
+fn refuse_ignored_ledger(global: &Global, command: &Command) -> Result<(), CliError> {
+    let names_a_role = match command {
+        Command::Add { .. } | Command::Grant { .. } => true,
+        Command::Revoke(args) => args.names_a_role(),
+        _ => false,
+    };
+    if global.flags.ledger && !names_a_role {
+        return Err(CliError::usage(
+            "--ledger would have no effect: this command applies to the whole cluster",
+            "leave it out; only a role is granted and revoked for a ledger (--role ROLE --ledger NAME)",
+        ));
     }
+    Ok(())
 }

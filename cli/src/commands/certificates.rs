@@ -122,11 +122,19 @@ fn renew(global: &Global, renewal: &Renewal<'_>, folders: &[PathBuf]) -> Result<
         }
     }
     let of_nodes = certificates.iter().any(|certificate| certificate.renewed && certificate.node.is_some());
+    let of_operator =
+        certificates.iter().any(|certificate| certificate.renewed && certificate.node.is_none());
     if !certificates.is_empty() {
         global.output().result("certificates", &Document { certificates }, table)?;
     }
     if of_nodes {
         global.output().hint("copy each node's tls/ to its machine; the node loads it within 30 seconds");
+    }
+    if of_operator {
+        global.output().hint(
+            "a new operator certificate does not undo what was done with the old one: if that was stolen, review `quorate access \
+             changes` and `quorate access list` (docs/operations/keys.md)",
+        );
     }
     if failed.is_empty() { Ok(Exit::Done) } else { Err(wrong(failed.join("; "))) }
 }

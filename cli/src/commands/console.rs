@@ -14,6 +14,7 @@ use crate::args::Global;
 use crate::error::{CliError, Exit};
 use crate::output::text;
 use crate::process::{StopSignal, block_on};
+use crate::renewal::stay_logged_in;
 use crate::session::{client_builder, online};
 
 /// Check artifacts, browse ledgers and monitor the cluster in a web browser
@@ -64,12 +65,9 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     }
     block_on(async {
         let mut stop = StopSignal::listen()?.or_terminal_closes()?;
-        let url = quorate_gateway::console::serve_for_user(
-            client_builder(global, &settings)?,
-            args.port.unwrap_or(0),
-            ledger,
-        )
-        .await?;
+        let builder = client_builder(global, &settings)?;
+        stay_logged_in(global, &builder).await?;
+        let url = quorate_gateway::console::serve_for_user(builder, args.port.unwrap_or(0), ledger).await?;
         let said = format!("{url}\n");
         output.result("console", &Document { url: Some(url), file: None }, |_| said)?;
         output.hint("open this address in a browser; anyone who has it can read with your permissions. Ctrl-C stops the console");

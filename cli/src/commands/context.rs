@@ -1,9 +1,11 @@
 //! `quorate context`: named settings.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
+use quorate_context::public::{PublicLedger, PublicLedgerError};
 use quorate_context::{Context, Contexts, contexts_file};
+use quorate_core::hash::{Hash, ParseHashError};
 use serde::Serialize;
 
 use crate::args::Global;
@@ -21,7 +23,8 @@ another cluster, the context's client certificate and policies are not used.
 
   quorate context add prod --endpoints https://ledger-1.example:7400,https://ledger-2.example:7400 \\
     --policy client/default.policy,client/_system.policy --cacert client/authority.crt
-  quorate context use prod")]
+  quorate context use prod
+  quorate context add packages --from https://downloads.example/packages.json --fingerprint HEX")]
 pub(crate) struct Args {
     #[command(subcommand)]
     command: Command,
@@ -36,6 +39,12 @@ enum Command {
         /// Name of the new context
         #[arg(value_name = "NAME")]
         name: String,
+        /// Take the settings of a public ledger from this URL or file instead (see `quorate policy publish`)
+        #[arg(long, value_name = "URL", requires = "fingerprint")]
+        from: Option<String>,
+        /// Fingerprint that the public ledger's trust policy must have
+        #[arg(long, value_name = "HEX", requires = "from", value_parser = parse_fingerprint)]
+        fingerprint: Option<Hash>,
     },
     /// Remove a context, keeping the files that it refers to
     Remove {
@@ -106,8 +115,12 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let mut contexts = Contexts::load(&path)?;
     match &args.command {
         Command::List | Command::Show { .. } => {}
-        Command::Add { name } => {
-            contexts.add(name, checked(global)?)?;
+        Command::Add { name, from, fingerprint } => {
+            let context = match from.as_deref().zip(fingerprint.as_ref()) {
+                Some((from, fingerprint)) => public(global, from, fingerprint, &path)?,
+                None => checked(global)?,
+            };
+            contexts.add(name, context)?;
             contexts.save(&path)?;
             say_default(output, &contexts, name);
         }
@@ -132,6 +145,43 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         ));
     }
     Ok(Exit::Done)
+}
+
+/// Accepts a fingerprint as it is printed for reading out, too.
+fn parse_fingerprint(text: &str) -> Result<Hash, ParseHashError> {
+    Hash::from_hex(&text.split_whitespace().collect::<String>().to_ascii_lowercase())
+}
+
+/// The context of a public ledger. Its files are kept beside the contexts file.
+fn public(global: &Global, from: &str, fingerprint: &Hash, contexts: &Path) -> Result<Context, CliError> {
+    if global.flags.settings {
+        return Err(CliError::usage(
+            "--from gives all settings of the context",
+            "leave out the other settings",
+        ));
+    }
+    let failed = |error: PublicLedgerError| match error {
+        PublicLedgerError::File(error) => error.into(),
+        PublicLedgerError::Fingerprint => CliError::unverified(
+            format!("{from}: {error}"),
+            "nothing was saved; compare the URL and the fingerprint with those that the ledger's owner has published",
+        ),
+        error => {
+            CliError::usage(format!("{from}: {error}"), "give the URL that the ledger's owner has published")
+        }
+    };
+    block_on(async {
+        let directory = contexts.with_file_name("public").join(fingerprint.to_string());
+        let (context, ledger) = PublicLedger::fetch(from)
+            .await
+            .and_then(|file| file.install(fingerprint, &directory))
+            .map_err(failed)?;
+        context.anonymous_builder()?.build()?;
+        global
+            .output()
+            .hint(&format!("the policy is that of ledger {ledger}: give --ledger {ledger} to each command"));
+        Ok(context.with_absolute_paths()?)
+    })
 }
 
 fn say_default(output: Output, contexts: &Contexts, name: &str) {

@@ -78,7 +78,7 @@ async fn examine(global: &Global, args: &Args) -> Result<Diagnosis, CliError> {
         #[cfg(not(feature = "server"))]
         Some(_) => return Err(crate::client_only::unavailable("doctor --config")),
         None => {
-            let session = Session::open(global)?;
+            let session = Session::open(global).await?;
             let mut diagnosis = diagnosis::examine(&session.client, session.ledger_name.as_str(), None).await;
             // Reads from a failing cluster would only delay the report.
             if diagnosis.findings.iter().all(|finding| finding.verdict != Verdict::Fail) {

@@ -16,6 +16,7 @@ use crate::args::{AdmissionArgs, Global, LogArgs, parse_duration, parse_nonzero_
 use crate::error::{CliError, Exit};
 use crate::gate::{check_settings, results_directory};
 use crate::process::{StopSignal, block_on, raise_open_file_limit};
+use crate::renewal::stay_logged_in;
 use crate::session::trusting_builder;
 
 /// Serve a transparency log for cosign, a JSON API, the console and Kubernetes admission control
@@ -136,6 +137,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     block_on(async {
         let mut stop = StopSignal::listen()?;
         let (client, _) = trusting_builder(global, &settings)?;
+        stay_logged_in(global, &client).await?;
         let gateway = Gateway::bind(client, config, move |message| output.warn(message)).await?;
         output
             .result("gateway", &Document { url: gateway.url() }, |it| format!("listening on {}\n", it.url))?;

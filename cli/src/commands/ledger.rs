@@ -6,7 +6,7 @@ use clap::Subcommand;
 use quorate_client::LedgerInfo;
 use serde::Serialize;
 
-use crate::args::Global;
+use crate::args::{Global, RecipientArgs};
 use crate::error::{CliError, Exit};
 use crate::output::{Table, text};
 use crate::session::{Session, online};
@@ -67,6 +67,8 @@ checkpoint and tiles follow c2sp.org/tlog-tiles, so any static web server can se
         /// Output directory; must be empty or not exist
         #[arg(long, value_name = "DIR")]
         to: PathBuf,
+        #[command(flatten)]
+        recipients: RecipientArgs,
     },
     /// Verify an archived ledger offline, and optionally look up a key or a receipt in it
     #[command(after_help = "\
@@ -140,8 +142,9 @@ impl Ledger {
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     match &args.command {
         Command::Verify(args) => archive::verify(global, args),
-        Command::Archive { name, to } => {
-            online(global, async |session| archive::archive(session, name, to).await)
+        Command::Archive { name, to, recipients } => {
+            let recipients = recipients.read()?;
+            online(global, async |session| archive::archive(session, name, to, recipients.as_ref()).await)
         }
         command => online(global, async |session| carry_out(session, command).await),
     }

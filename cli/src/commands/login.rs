@@ -1,4 +1,4 @@
-//! `quorate login` and `quorate logout`: the API key that a context keeps. In a job of a build server, a token brings it.
+//! `quorate login` and `quorate logout`: the API key that a context keeps. For people and CI jobs, a token makes it valid.
 
 use std::io::{self, IsTerminal as _};
 use std::path::{Path, PathBuf};
@@ -7,10 +7,12 @@ use console::Term;
 use quorate_client::files::read_text;
 use quorate_client::{ApiKey, Hash};
 use quorate_context::identity::{keep, key_in_use, parse};
-use quorate_context::job::{JobLogin, LoginError};
-use quorate_context::{Account, AccountError, Context, Contexts, contexts_file};
+use quorate_context::login::{LoginError, TokenLogin};
+use quorate_context::{Account, AccountError, Context, Contexts, contexts_file, variables};
 use serde::Serialize;
 use zeroize::Zeroizing;
+
+mod people;
 
 use super::access::shown_grant;
 use super::context::checked;
@@ -20,24 +22,44 @@ use crate::error::{CliError, Exit};
 use crate::output::{text, time};
 use crate::session::online_as;
 
-/// Log in by saving an API key in the context
+/// Log in through an identity provider, or save an API key in the context
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Reads the key from stdin, --api-key-file, QUORATE_API_KEY or QUORATE_API_KEY_FILE, asks the cluster
-which principal it belongs to, and saves it in a file that only you can read (mode 0600). If there
-is no context, one is created from the given settings. Administrators create keys with `quorate
-access add`.
+If the cluster has an identity provider for people, this prints a link and a code to confirm in a
+browser. Otherwise it asks for an API key, which administrators create with `quorate access add`. A
+key can also come from stdin, --api-key-file, QUORATE_API_KEY or QUORATE_API_KEY_FILE. The
+credentials are saved in files that only you can read (mode 0600). If there is no context, one is
+created from the given settings.
 
-  quorate login                                # prompts for the key
+  quorate login
   quorate login --api-key-file ci.key
   quorate login --context prod < ci.key
 
-A CI job does not need a key. It logs in with an identity token from QUORATE_ID_TOKEN, --token-file
-or GitHub Actions (see docs/operations/jobs.md).")]
+A CI job does not need a key. It logs in with an identity token from QUORATE_ID_TOKEN, --token-file,
+--token-command or GitHub Actions (see docs/operations/jobs.md). Later commands renew the login
+while its source has a newer token.
+
+  quorate login --token-command 'kubectl create token ci --audience \"$AUDIENCE\"'")]
+#[group(multiple = false)]
 pub(crate) struct Args {
     /// File containing a CI job's OpenID Connect token, to use instead of an API key
     #[arg(long, value_name = "FILE")]
     token_file: Option<PathBuf>,
+    /// Shell command that prints a token for the audience in $AUDIENCE; it runs again at each renewal
+    #[arg(long, value_name = "COMMAND")]
+    token_command: Option<String>,
+    /// Log in through the identity provider with this name, if the cluster has several
+    #[arg(long, value_name = "NAME")]
+    issuer: Option<String>,
+    /// Ask for an API key, even if the cluster has an identity provider
+    #[arg(long)]
+    prompt: bool,
+}
+
+/// How the caller proves who it is.
+enum Method {
+    Key(ApiKey),
+    Token(TokenLogin),
 }
 
 /// Remove the saved API key from the context
@@ -69,33 +91,23 @@ struct Forgotten {
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let path = contexts()?;
-    let given = if args.token_file.is_none() { given(global)? } else { None };
-    let job = match (&args.token_file, &given) {
-        (Some(file), _) => Some(JobLogin::with_token(&read_text(file)?, &path)?),
-        (None, None) => JobLogin::from_env(&path)?,
-        (None, Some(_)) => None,
+    let (id, file, owner, cluster) = match method(global, args, &path)? {
+        Method::Token(login) => online_as(global, Some(login.key().clone()), async |session| {
+            let id = login.key().id()?;
+            let done = login.log_in(&session.client, clock::now()).await?;
+            let account = Account::of_login(&session.client, done.login, &done.other_principals).await?;
+            Ok((id, done.key_file, account, session.client.cluster().to_string()))
+        })?,
+        Method::Key(key) => online_as(global, Some(key.clone()), async |session| {
+            let account = Account::of_key(&session.client, key.id()?, clock::now()).await?;
+            Ok((key.id()?, keep(&key, &path)?, account, session.client.cluster().to_string()))
+        })?,
     };
-    let (id, file, (owner, cluster)) = match job {
-        Some(job) => {
-            let known = online_as(global, Some(job.key().clone()), async |session| {
-                let login = job.log_in(&session.client).await?;
-                Ok((Account::of_login(&session.client, login).await?, session.client.cluster().to_string()))
-            })?;
-            (job.key().id()?, job.key_file().to_owned(), known)
-        }
-        None => {
-            let key = match given {
-                Some(key) => key,
-                None => parse(&read_key()?, "the key")?,
-            };
-            let id = key.id()?;
-            let known = online_as(global, Some(key.clone()), async |session| {
-                let account = Account::of_key(&session.client, id, clock::now()).await?;
-                Ok((account, session.client.cluster().to_string()))
-            })?;
-            (id, keep(&key, &path)?, known)
-        }
-    };
+    if variables::CERT.read()?.is_some() {
+        global.output().warn(
+            "other commands will not use this login while QUORATE_CERT is set: unset it and QUORATE_CERT_KEY",
+        );
+    }
     let mut contexts = Contexts::load(&path)?;
     let name = context_for(global, &mut contexts, &cluster)?;
     contexts.save_api_key(&name, Some(file.clone()), &path)?;
@@ -105,6 +117,43 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         let may = if may.is_empty() { "nothing yet".to_owned() } else { may.join("; ") };
         text::lines(&format!("logged in to {cluster} as {principal}: {may}\n"))
     })
+}
+
+fn method(global: &Global, args: &Args, contexts: &Path) -> Result<Method, CliError> {
+    let Args { token_file, token_command, issuer, prompt } = args;
+    if global.flags.api_key_file
+        && (token_file.is_some() || token_command.is_some() || issuer.is_some() || *prompt)
+    {
+        return Err(CliError::usage(
+            "--api-key-file and another option each say how to log in",
+            "give only one of them",
+        ));
+    }
+    let typed = || Ok(Method::Key(parse(&read_key()?, "the key")?));
+    match (token_file, token_command) {
+        (Some(file), _) => return Ok(Method::Token(TokenLogin::from_file(file, contexts)?)),
+        (_, Some(command)) => return Ok(Method::Token(TokenLogin::from_command(command, contexts)?)),
+        _ if *prompt => return typed(),
+        _ => {}
+    }
+    if issuer.is_none() {
+        if let Some(key) = given(global)? {
+            return Ok(Method::Key(key));
+        }
+        if let Some(login) = TokenLogin::from_env(contexts)? {
+            return Ok(Method::Token(login));
+        }
+        if let Some(piped) =
+            (!io::stdin().is_terminal()).then(read_key).transpose()?.filter(|text| !text.trim().is_empty())
+        {
+            return Ok(Method::Key(parse(&piped, "the key")?));
+        }
+        // A job that lacks its token must fail at once, instead of waiting for a person.
+        if std::env::var_os("CI").is_some() && !io::stdin().is_terminal() {
+            return typed();
+        }
+    }
+    people::log_in(global, issuer.as_deref(), contexts)?.map_or_else(typed, |login| Ok(Method::Token(login)))
 }
 
 pub(crate) fn logout(global: &Global, _: &LogoutArgs) -> Result<Exit, CliError> {
@@ -165,6 +214,13 @@ impl From<LoginError> for CliError {
             LoginError::Client(error) => return error.into(),
             LoginError::Malformed(_) => "give the token file or variable that the CI system provides",
             LoginError::GitHub(_) => "the job needs `permissions: { id-token: write }`",
+            LoginError::Command(_) => {
+                "run the command by itself, with AUDIENCE set; it must print only the token"
+            }
+            LoginError::Provider { .. } => {
+                "try again; docs/operations/sso.md lists what the provider must allow"
+            }
+            LoginError::NoNewToken | LoginError::State(_) => "log in again with a new token",
             LoginError::TokenUsed => "restart the job to get a new token from the CI system",
             LoginError::NotAccepted => {
                 "an administrator sees which (`quorate access issuer list`); docs/operations/jobs.md explains it"

@@ -15,6 +15,8 @@ use crate::error::{CliError, Exit};
 use crate::output::{Table, text};
 use crate::session::online;
 
+mod publish;
+
 /// Show or export the trust policy
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
@@ -43,6 +45,18 @@ separate channel, such as by phone.
         /// existing policy are printed offline
         #[arg(long)]
         follow: bool,
+    },
+    /// Write the file from which anyone can set up a client for a public ledger (--ledger)
+    #[command(after_help = "\
+The file holds the current endpoints, the CA certificate and the ledger's trust policy, none of
+which is secret. Put it on any web server, and publish the command that this prints.
+
+  quorate access grant anonymous --role reader --ledger packages
+  quorate policy publish --ledger packages --out packages.json")]
+    Publish {
+        /// Output file
+        #[arg(long, value_name = "FILE")]
+        out: PathBuf,
     },
 }
 
@@ -83,6 +97,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let ledger = ledger.as_str();
     match &args.command {
         Command::Show => show(global, &files, &policy),
+        Command::Publish { out } => publish::run(global, out),
         Command::Export { out, follow } => match policy_files::for_ledger(&policy, ledger) {
             Some(policy) if !follow => export(global, policy, out.as_deref()),
             _ => online(global, async |session| {

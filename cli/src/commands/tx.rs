@@ -3,7 +3,8 @@
 use std::path::PathBuf;
 
 use quorate_client::files::write_atomically;
-use quorate_client::{LogIndex, TransactionId, TransactionRecord};
+use quorate_client::{LogIndex, Receipt, TransactionId, TransactionRecord, VerifiedReceipt};
+use quorate_core::login::LoginMeta;
 use quorate_notary::authorship::signer_of;
 use serde::Serialize;
 
@@ -11,7 +12,7 @@ use crate::args::Global;
 use crate::error::{CliError, Exit};
 use crate::output::json::{Checkpoint, Operation, operation_word};
 use crate::output::{Table, notary, text, time};
-use crate::session::online;
+use crate::session::{Session, online};
 
 /// Show a transaction
 #[derive(Debug, clap::Args)]
@@ -47,6 +48,8 @@ struct Document {
     author: Option<String>,
     /// The id of the key with which the author signed.
     signed_by: Option<String>,
+    /// The key ID of the author's login, if it logged in with a token.
+    login: Option<String>,
     request_id: String,
     operations: Vec<Operation>,
     receipt: Option<String>,
@@ -63,9 +66,8 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
                 idempotency_key: request.clone().unwrap_or_default().into_bytes(),
             },
         };
-        let record = session.ledger.transaction(id).await?;
-        // The receipt carries the checkpoint, which the record does not.
-        let (receipt, verified) = session.notary().receipt(record.index).await?;
+        let (record, receipt, verified) = read(session, id).await?;
+        let login = LoginMeta::key_id_in(&receipt.extra().meta);
         if let Some(path) = &args.receipt {
             write_atomically(path, receipt.to_string().as_bytes())?;
         }
@@ -77,6 +79,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             not_after: time::rfc3339(record.not_after),
             author: record.author.clone(),
             signed_by: signer_of(&verified)?.map(|signer| signer.key_id().to_string()),
+            login: login.map(|key| key.to_string()),
             request_id: record.request_id.to_string(),
             operations: record.operations.iter().map(Operation::of).collect(),
             receipt: args.receipt.as_ref().map(|path| path.display().to_string()),
@@ -86,9 +89,38 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         session
             .output
             .result("transaction", &document, |document| table(&record, document.signed_by.as_deref()))?;
+        if let Some(key) = login {
+            session.output.hint(&format!(
+                "the author logged in with a token: `quorate access logins --key {key}` shows who it was"
+            ));
+        }
         session.output.hint(&text::certified_by(certified));
         Ok(Exit::Done)
     })
+}
+
+/// Reads a transaction with its values, or without them if the caller may read only the log, as an auditor may.
+async fn read(
+    session: &Session,
+    id: TransactionId,
+) -> Result<(TransactionRecord, Receipt, VerifiedReceipt), CliError> {
+    match session.ledger.transaction(id.clone()).await {
+        Err(error) if error.denial() == Some("not_permitted") => {
+            let (record, receipt) = session.ledger.transaction_without_values(id).await?;
+            let verified = receipt.verify(&*session.ledger.policy().await?);
+            let verified = verified.map_err(|error| {
+                CliError::unverified(error, "compare `quorate checkpoint` of each endpoint")
+            })?;
+            session.output.hint("the values are not shown, because this role cannot read them");
+            Ok((record, receipt, verified))
+        }
+        record => {
+            let record = record?;
+            // The receipt carries the checkpoint, which the record does not.
+            let (receipt, verified) = session.notary().receipt(record.index).await?;
+            Ok((record, receipt, verified))
+        }
+    }
 }
 
 fn table(record: &TransactionRecord, signed_by: Option<&str>) -> String {
@@ -135,6 +167,7 @@ mod tests {
             not_after: "2026-11-23T00:36:45.000001Z".into(),
             author: some("anonymous"),
             signed_by: None,
+            login: None,
             request_id: "cd".repeat(32),
             operations: vec![operation],
             receipt: None,
@@ -143,7 +176,7 @@ mod tests {
         };
         let request = "cd".repeat(32);
         let expected = format!(
-            r#"{{"schema": 1,"kind": "transaction","ledger": "default","index": "17","time": "2026-11-23T00:35:45.000001Z","not_after": "2026-11-23T00:36:45.000001Z","author": "anonymous","signed_by": null,"request_id": "{request}","operations": [{{"operation": "put","key": {{"utf8": "k"}},"revision": "1","previous_index": null,"expires_at": null,"value_length": "1","value_digest": "00","value": {{"utf8": "v"}}}}],"receipt": null,"verified": true,"checkpoint": {{{CHECKPOINT}}}}}"#
+            r#"{{"schema": 1,"kind": "transaction","ledger": "default","index": "17","time": "2026-11-23T00:35:45.000001Z","not_after": "2026-11-23T00:36:45.000001Z","author": "anonymous","signed_by": null,"login": null,"request_id": "{request}","operations": [{{"operation": "put","key": {{"utf8": "k"}},"revision": "1","previous_index": null,"expires_at": null,"value_length": "1","value_digest": "00","value": {{"utf8": "v"}}}}],"receipt": null,"verified": true,"checkpoint": {{{CHECKPOINT}}}}}"#
         );
         assert_eq!(compact("transaction", &document), expected);
     }

@@ -45,9 +45,17 @@ impl Account {
         Self::read(client, key.principal, key.expires_at).await
     }
 
-    /// The account that a login with a token gave access to.
-    pub async fn of_login(client: &Client, login: Login) -> Result<Self, AccountError> {
-        Self::read(client, login.principal, login.expires_at.get()).await
+    /// The account that a login with a token gave access to, including the roles of a person's other groups.
+    pub async fn of_login(
+        client: &Client,
+        login: Login,
+        other_principals: &[String],
+    ) -> Result<Self, AccountError> {
+        let mut account = Self::read(client, login.principal, login.expires_at.get()).await?;
+        for name in other_principals {
+            account.grants.extend(Self::read(client, name.clone(), 0).await?.grants);
+        }
+        Ok(account)
     }
 
     async fn read(client: &Client, principal: String, expires_at: u64) -> Result<Self, AccountError> {

@@ -23,6 +23,8 @@ pub const CERTIFICATE: &str = "client.crt";
 pub const KEY: &str = "client.key";
 /// How the names of the files end in which `quorate login` keeps keys.
 pub(crate) const KEPT: &str = "api-key";
+/// The extension of the file beside such a key that says how its login is renewed.
+pub(crate) const LOGIN_STATE: &str = "login";
 
 /// Sets the identity that the settings name, if any.
 ///
@@ -38,7 +40,15 @@ pub fn identify(
         return Ok(builder.api_key(key));
     }
     match (&settings.cert, &settings.cert_key) {
-        (Some(cert), Some(key)) => return Ok(builder.identity_pem(read(cert)?, read(key)?)),
+        (Some(cert), Some(key)) => {
+            let builder = builder.identity_pem(read(cert)?, read(key)?);
+            // A pipe can be read only once.
+            return Ok(if cert.is_file() && key.is_file() {
+                builder.reload_identity_from(cert, key)
+            } else {
+                builder
+            });
+        }
         (None, None) => {}
         _ => return Err(ContextError::IncompleteCertificate),
     }
@@ -126,10 +136,9 @@ fn forget(file: Option<PathBuf>, contexts: &Contexts, path: &Path) -> Result<(),
     let in_use = |file: &PathBuf| {
         contexts.contexts.values().any(|context| context.api_key_file.as_ref() == Some(file))
     };
-    match file.filter(|file| is_kept(file, path) && !in_use(file)) {
-        Some(file) if file.exists() => fs::remove_file(&file).map_err(FileError::io("remove", file)),
-        _ => Ok(()),
-    }
+    let Some(file) = file.filter(|file| is_kept(file, path) && !in_use(file)) else { return Ok(()) };
+    let mut files = [file.with_extension(LOGIN_STATE), file].into_iter().filter(|file| file.exists());
+    files.try_for_each(|file| fs::remove_file(&file).map_err(FileError::io("remove", file)))
 }
 
 /// Whether [`keep`] made this file.

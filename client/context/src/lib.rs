@@ -12,7 +12,8 @@
 //! | open the trust store | [`Context::trust`], [`Trust`] |
 //! | read and store API keys | [`identity`] |
 //! | find out whose key it is | [`Account`] |
-//! | log in from a CI job | `job::JobLogin`, with the feature `job-login` |
+//! | log in as a CI job or a person, and stay logged in | `login::TokenLogin` and `login::Renewal`, with the feature `job-login` |
+//! | use a public ledger | `public::PublicLedger`, with the same feature |
 //! | read trust policies, for example to verify a receipt offline | [`policy_files`] |
 #![deny(missing_docs)]
 
@@ -22,11 +23,15 @@ mod context;
 mod directories;
 mod duration;
 mod error;
+#[cfg(feature = "job-login")]
+pub mod http;
 pub mod identity;
 #[cfg(feature = "job-login")]
-pub mod job;
+pub mod login;
 mod overrides;
 pub mod policy_files;
+#[cfg(feature = "job-login")]
+pub mod public;
 mod trust;
 pub mod variables;
 

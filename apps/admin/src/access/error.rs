@@ -22,6 +22,24 @@ pub enum AccessError {
     AmbiguousKey(String),
     #[error("this key belongs to {owner}")]
     KeyInUse { owner: String },
+    #[error("the key {0} was revoked, and cannot be registered again")]
+    RevokedKey(String),
+    #[error("{0} has no roles, but keys or issuer rules of its previous owner are still valid")]
+    PreviousOwner(String),
+    #[error("this change needs a newer release on every node")]
+    NodesTooOld,
+    #[error("the issuer {issuer} has no rule for {principal}")]
+    UnknownRule { issuer: String, principal: String },
+    #[error("the issuer {0} is new, so it needs a rule")]
+    MissingRule(String),
+    #[error("the issuer {0} has been disabled since the cluster was restored")]
+    DisabledIssuer(String),
+    #[error("the issuer {0} already has this URL, audience and source of keys")]
+    SameIssuer(String),
+    #[error(transparent)]
+    KeySet(#[from] quorate_core::login::KeySetError),
+    #[error("the record {key} of the audit trail cannot be read: {source}")]
+    Record { key: String, source: serde_json::Error },
     #[error("there is no identity provider {0}")]
     UnknownIssuer(String),
     #[error("{0} is a new identity provider and needs a URL")]

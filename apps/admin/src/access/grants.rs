@@ -1,9 +1,11 @@
 //! Grants roles, and revokes roles and keys.
 
-use quorate_client::{Access, AccessChange, Client, Credential, Grant, Principal};
-use quorate_core::access::ANONYMOUS;
+use quorate_client::{Access, AccessChange, Bytes, Client, Credential, Grant, Hash, Principal};
+use quorate_core::access::{ANONYMOUS, Right, Role};
 
+use super::credentials::{all_keys, credential, without_keys};
 use super::error::AccessError;
+use super::issuers::without_rules;
 use super::retry::change;
 
 /// The minimum length of an abbreviated key ID, in hexadecimal digits.
@@ -21,7 +23,9 @@ pub enum Revocation {
     },
     /// The only key whose hexadecimal ID starts with these digits.
     Key(String),
-    /// All roles and all keys.
+    /// A public key (DER) of the principal, which need not be registered: a CA may have issued its certificate.
+    PublicKey(Vec<u8>),
+    /// All roles, keys, logins and issuer rules.
     All,
 }
 
@@ -34,7 +38,8 @@ pub async fn grant(client: &Client, name: &str, grant: &Grant) -> Result<Access,
 pub async fn revoke(client: &Client, name: &str, what: &Revocation) -> Result<Access, AccessError> {
     let known = client.list_access().await?;
     let exists = known.principals.iter().any(|principal| principal.name == name)
-        || known.credentials.iter().any(|key| key.principal == name);
+        || all_keys(&known).any(|key| key.principal == name)
+        || !without_rules(&known, |_, rule| rule.principal == name).is_empty();
     if !exists {
         return Err(AccessError::UnknownPrincipal(name.to_owned()));
     }
@@ -53,14 +58,51 @@ pub async fn revoke(client: &Client, name: &str, what: &Revocation) -> Result<Ac
             let key = key_with(&known, name, id)?;
             change(client, |now| Ok(without_keys(now, |own| own.id == key.id))).await
         }
+        Revocation::PublicKey(public_key) => {
+            change(client, |now| without_public_key(now, name, public_key)).await
+        }
         Revocation::All => {
             change(client, |now| {
                 let AccessChange { principals, .. } = without_grants(now, name, |_| true);
-                Ok(AccessChange { principals, ..without_keys(now, |own| own.principal == name) })
+                let issuers = without_rules(now, |_, rule| rule.principal == name);
+                Ok(AccessChange { principals, issuers, ..without_keys(now, |own| own.principal == name) })
             })
             .await
         }
     }
+}
+
+/// Revokes the operator certificates that have this key, without changing the cluster's CA.
+pub async fn revoke_operator_key(client: &Client, key: Hash) -> Result<Access, AccessError> {
+    let id = Bytes::copy_from_slice(key.as_bytes());
+    change(client, |now| {
+        if let Some(key) = now.credentials.iter().find(|key| key.id == id) {
+            return Err(AccessError::KeyInUse { owner: key.principal.clone() });
+        }
+        let revoked_keys = (!now.revoked_keys.contains(&id)).then(|| id.clone()).into_iter().collect();
+        Ok(AccessChange { revoked_keys, ..AccessChange::default() })
+    })
+    .await
+}
+
+/// What anyone could do if `anonymous` had this grant, unless it only publishes one ledger.
+pub fn public_risk(grant: &Grant) -> Option<String> {
+    let (role, ledger) = (Role::named(&grant.role)?, &grant.ledger);
+    let place = match ledger.strip_suffix('*') {
+        Some("") => "every present and future ledger".to_owned(),
+        Some(prefix) => format!("every present and future ledger whose name begins with {prefix}"),
+        None => format!("ledger {ledger}"),
+    };
+    let action = if role.allows(Right::Erase) {
+        "permanently destroy values in"
+    } else if role.allows(Right::Write) {
+        "write to"
+    } else if role.allows(Right::Log) && (ledger.ends_with('*') || ledger.starts_with('_')) {
+        "read"
+    } else {
+        return None;
+    };
+    Some(format!("anyone who can reach the cluster can {action} {place}, without a key"))
 }
 
 /// Whether the principal has an unrevoked key or a login rule, or needs neither.
@@ -100,16 +142,25 @@ fn without_grants(now: &Access, name: &str, is_gone: impl Fn(&Grant) -> bool) ->
     if kept.len() == grants.len() { AccessChange::default() } else { replace_grants(now, name, kept) }
 }
 
-fn without_keys(now: &Access, is_gone: impl Fn(&Credential) -> bool) -> AccessChange {
-    let gone = now.credentials.iter().filter(|key| !key.revoked && is_gone(key));
-    let credentials = gone.map(|key| Credential { revoked: true, ..key.clone() }).collect();
-    AccessChange { credentials, ..AccessChange::default() }
+fn without_public_key(now: &Access, name: &str, public_key: &[u8]) -> Result<AccessChange, AccessError> {
+    let key = credential(name, public_key.to_vec());
+    let mut known = all_keys(now).filter(|known| known.id == key.id).peekable();
+    match known.peek().copied() {
+        None => Ok(AccessChange {
+            credentials: vec![Credential { revoked: true, ..key }],
+            ..AccessChange::default()
+        }),
+        Some(_) if known.any(|known| known.principal == name) => {
+            Ok(without_keys(now, |known| known.id == key.id))
+        }
+        Some(other) => Err(AccessError::KeyInUse { owner: other.principal.clone() }),
+    }
 }
 
 /// The key of a principal whose id begins with these digits.
 fn key_with<'a>(access: &'a Access, name: &str, id: &str) -> Result<&'a Credential, AccessError> {
     let begins = |key: &&Credential| hex::encode(&key.id).starts_with(&id.to_ascii_lowercase());
-    let mut found = access.credentials.iter().filter(|key| key.principal == name).filter(begins);
+    let mut found = all_keys(access).filter(|key| key.principal == name).filter(begins);
     match (found.next(), found.next()) {
         (Some(key), None) if id.len() >= MIN_KEY_ID_DIGITS => Ok(key),
         (None, _) => Err(AccessError::UnknownKey { principal: name.to_owned(), id: id.to_owned() }),

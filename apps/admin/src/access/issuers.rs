@@ -1,113 +1,221 @@
-//! OpenID Connect identity providers, and the rules that map their tokens to principals.
+//! Issuers, which are identity providers and certificate authorities, and the rules that map their tokens and certificates to
+//! principals.
 
-use quorate_client::{Access, AccessChange, ClaimPattern, Client, Issuer, LoginRule};
+use quorate_client::{Access, AccessChange, Bytes, Client, Issuer, LoginRule};
+use quorate_core::login::validate_key_set;
 
+use super::credentials::without_keys;
 use super::error::AccessError;
 use super::retry::change;
 
-/// A login rule, with the settings of its identity provider. A setting that is `None` keeps its current value.
+/// Where the nodes get the public keys of an identity provider. Setting one source replaces the other.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum KeySource {
+    /// From the URL in the provider's metadata.
+    Discovery,
+    /// From this URL.
+    Url(String),
+    /// From this JWK set, which is stored in the cluster.
+    Stored(String),
+}
+
+/// Adds or changes an issuer. A setting that is `None` keeps its current value.
 #[derive(Debug, Clone, Default)]
-pub struct IssuerRule {
-    /// The name of the identity provider in this cluster.
+pub struct IssuerChange {
+    /// The name of the issuer in this cluster.
     pub issuer: String,
-    /// The `iss` claim of its tokens. Required for a new provider.
+    /// The `iss` claim of its tokens. Required for a new identity provider.
     pub url: Option<String>,
-    /// The `aud` claim of its tokens.
+    /// The `aud` claim of its tokens. The default is the client ID, or else the cluster's origin.
     pub audience: Option<String>,
-    /// The URL of its public keys.
-    pub keys_url: Option<String>,
-    /// Its public keys as a JWK set, for nodes that cannot reach it.
-    pub keys: Option<String>,
-    /// Requires the audience to name the job's key. `false` keeps the current setting.
-    pub key_in_audience: bool,
-    /// The principal that a matching token authenticates.
-    pub principal: String,
-    /// The claims that a token must match.
-    pub claims: Vec<ClaimPattern>,
+    /// The source of its public keys.
+    pub keys: Option<KeySource>,
+    /// Whether the audience must name the job's key.
+    pub key_in_audience: Option<bool>,
+    /// The OAuth client ID with which people log in.
+    pub client_id: Option<String>,
+    /// The scopes that people request, separated by spaces.
+    pub scopes: Option<String>,
+    /// The certificates of a CA, in DER.
+    pub certificates: Option<Vec<Bytes>>,
+    /// A rule to add. Required for a new issuer.
+    pub rule: Option<LoginRule>,
 }
 
-/// Adds a rule, and its identity provider if that is new.
-pub async fn add_issuer_rule(client: &Client, rule: &IssuerRule) -> Result<Access, AccessError> {
-    change(client, |now| with_rule(now, rule)).await
+/// Adds an issuer, changes its settings, or adds a rule to it.
+pub async fn change_issuer(client: &Client, new: &IssuerChange) -> Result<Access, AccessError> {
+    if let Some(KeySource::Stored(keys)) = &new.keys {
+        // Checked here too, so that no node ever sees a private key.
+        validate_key_set(keys)?;
+    }
+    change(client, |now| with_change(now, new)).await
 }
 
-/// Removes the rules of an identity provider: those for one principal, or all of them.
+/// Enables an issuer that a restore has disabled, with all of its rules.
+pub async fn enable_issuer(client: &Client, name: &str) -> Result<Access, AccessError> {
+    change(client, |now| match named(now, name)? {
+        issuer if issuer.disabled => Ok(putting(Issuer { disabled: false, ..issuer.clone() })),
+        _ => Ok(AccessChange::default()),
+    })
+    .await
+}
+
+/// Removes the rules of an issuer, for one principal or for all, and revokes the logins that they granted.
 pub async fn remove_issuer_rules(
     client: &Client,
     issuer: &str,
     principal: Option<&str>,
 ) -> Result<Access, AccessError> {
-    if !client.list_access().await?.issuers.iter().any(|known| known.name == issuer) {
-        return Err(AccessError::UnknownIssuer(issuer.to_owned()));
+    let is_meant = |name: &str| principal.is_none_or(|principal| principal == name);
+    if !named(&client.list_access().await?, issuer)?.rules.iter().any(|rule| is_meant(&rule.principal)) {
+        let principal = principal.unwrap_or_default().to_owned();
+        return Err(AccessError::UnknownRule { issuer: issuer.to_owned(), principal });
     }
-    change(client, |now| Ok(without_rules(now, issuer, principal))).await
+    change(client, |now| {
+        let issuers = without_rules(now, |of, rule| of.name == issuer && is_meant(&rule.principal));
+        Ok(AccessChange {
+            issuers,
+            ..without_keys(now, |key| key.issuer == issuer && is_meant(&key.principal))
+        })
+    })
+    .await
 }
 
-fn with_rule(now: &Access, new: &IssuerRule) -> Result<AccessChange, AccessError> {
+fn named<'a>(now: &'a Access, name: &str) -> Result<&'a Issuer, AccessError> {
+    let mut issuers = now.issuers.iter().chain(&now.disabled_issuers);
+    issuers.find(|issuer| issuer.name == name).ok_or_else(|| AccessError::UnknownIssuer(name.to_owned()))
+}
+
+fn putting(issuer: Issuer) -> AccessChange {
+    AccessChange { issuers: vec![issuer], ..AccessChange::default() }
+}
+
+fn with_change(now: &Access, new: &IssuerChange) -> Result<AccessChange, AccessError> {
     let known = now.issuers.iter().find(|issuer| issuer.name == new.issuer);
     let mut issuer =
         known.cloned().unwrap_or_else(|| Issuer { name: new.issuer.clone(), ..Issuer::default() });
-    for (given, kept) in [
-        (&new.url, &mut issuer.url),
-        (&new.audience, &mut issuer.audience),
-        (&new.keys_url, &mut issuer.keys_url),
-        (&new.keys, &mut issuer.keys),
-    ] {
-        if let Some(given) = given {
-            kept.clone_from(given);
+    new.apply_to(&mut issuer);
+    if issuer.url.is_empty() && issuer.certificates.is_empty() {
+        return Err(match named(now, &new.issuer) {
+            Ok(_) => AccessError::DisabledIssuer(new.issuer.clone()),
+            Err(_) => AccessError::MissingIssuerUrl(new.issuer.clone()),
+        });
+    }
+    if issuer.rules.is_empty() {
+        return Err(AccessError::MissingRule(new.issuer.clone()));
+    }
+    if known == Some(&issuer) {
+        return Ok(AccessChange::default());
+    }
+    let accepts_the_same = |other: &&Issuer| {
+        let same_audience = issuer.audience.is_empty() || other.audience == issuer.audience;
+        same_audience
+            && (&other.url, &other.keys_url, &other.keys) == (&issuer.url, &issuer.keys_url, &issuer.keys)
+    };
+    match now.issuers.iter().find(accepts_the_same) {
+        Some(other)
+            if known.is_none() && issuer.certificates.is_empty() && issuer.client_id == other.client_id =>
+        {
+            Err(AccessError::SameIssuer(other.name.clone()))
         }
+        _ => Ok(putting(issuer)),
     }
-    if issuer.url.is_empty() {
-        return Err(AccessError::MissingIssuerUrl(new.issuer.clone()));
-    }
-    issuer.key_in_audience |= new.key_in_audience;
-    let rule = LoginRule { principal: new.principal.clone(), claims: new.claims.clone() };
-    if !issuer.rules.contains(&rule) {
-        issuer.rules.push(rule);
-    }
-    let is_there = known == Some(&issuer);
-    let issuers = if is_there { Vec::new() } else { vec![issuer] };
-    Ok(AccessChange { issuers, ..AccessChange::default() })
 }
 
-fn without_rules(now: &Access, name: &str, principal: Option<&str>) -> AccessChange {
-    let is_gone = |rule: &LoginRule| principal.is_none_or(|principal| rule.principal == principal);
-    let changed = now.issuers.iter().filter(|issuer| issuer.name == name && issuer.rules.iter().any(is_gone));
-    let issuers = changed.cloned().map(|mut issuer| {
-        issuer.rules.retain(|rule| !is_gone(rule));
-        issuer
-    });
-    AccessChange { issuers: issuers.collect(), ..AccessChange::default() }
+impl IssuerChange {
+    fn apply_to(&self, issuer: &mut Issuer) {
+        // The audience of an ID token is its client ID.
+        let of_client = self.client_id.clone().filter(|id| *id != issuer.client_id);
+        for (given, kept) in [
+            (&self.url, &mut issuer.url),
+            (&self.audience.clone().or(of_client), &mut issuer.audience),
+            (&self.client_id, &mut issuer.client_id),
+            (&self.scopes, &mut issuer.scopes),
+        ] {
+            if let Some(given) = given {
+                kept.clone_from(given);
+            }
+        }
+        match self.keys.clone() {
+            Some(KeySource::Discovery) => (issuer.keys_url, issuer.keys) = Default::default(),
+            Some(KeySource::Url(url)) => (issuer.keys_url, issuer.keys) = (url, String::new()),
+            Some(KeySource::Stored(keys)) => (issuer.keys_url, issuer.keys) = (String::new(), keys),
+            None => {}
+        }
+        issuer.key_in_audience = self.key_in_audience.unwrap_or(issuer.key_in_audience);
+        if let Some(certificates) = &self.certificates {
+            issuer.certificates.clone_from(certificates);
+        }
+        if let Some(rule) = self.rule.as_ref().filter(|rule| !issuer.rules.contains(rule)) {
+            issuer.rules.push(rule.clone());
+        }
+    }
+}
+
+/// The issuers that have any of the selected rules, without them. Disabled issuers count too, since they can be enabled.
+pub(super) fn without_rules(now: &Access, is_gone: impl Fn(&Issuer, &LoginRule) -> bool) -> Vec<Issuer> {
+    let without = |issuer: &Issuer| {
+        let rules: Vec<_> = issuer.rules.iter().filter(|rule| !is_gone(issuer, rule)).cloned().collect();
+        (rules.len() < issuer.rules.len()).then(|| Issuer { rules, ..issuer.clone() })
+    };
+    now.issuers.iter().chain(&now.disabled_issuers).filter_map(without).collect()
 }
 
 #[cfg(test)]
 mod tests {
+    use quorate_client::ClaimPattern;
+
     use super::*;
 
-    fn rule(principal: &str, subject: &str) -> IssuerRule {
+    fn rule(principal: &str, subject: &str) -> IssuerChange {
         let claims = vec![ClaimPattern { name: "sub".into(), value: subject.into() }];
-        IssuerRule { issuer: "ci".into(), principal: principal.into(), claims, ..IssuerRule::default() }
+        let rule = Some(LoginRule { principal: principal.into(), claims });
+        IssuerChange { issuer: "ci".into(), rule, ..IssuerChange::default() }
     }
 
-    fn add(now: &Access, rule: &IssuerRule) -> Access {
-        let issuers = with_rule(now, rule).unwrap().issuers;
-        Access {
-            issuers: if issuers.is_empty() { now.issuers.clone() } else { issuers },
-            ..Access::default()
-        }
+    fn first() -> IssuerChange {
+        IssuerChange { url: Some("https://ci.example".into()), ..rule("ci:app", "a=b") }
+    }
+
+    fn apply(now: &Access, change: &IssuerChange) -> Access {
+        Access { issuers: with_change(now, change).unwrap().issuers, ..Access::default() }
     }
 
     #[test]
     fn rules_are_added_and_taken_back() {
-        let error = with_rule(&Access::default(), &rule("ci:app", "app")).unwrap_err();
+        let error = with_change(&Access::default(), &rule("ci:app", "app")).unwrap_err();
         assert!(matches!(error, AccessError::MissingIssuerUrl(_)));
-        let first = IssuerRule { url: Some("https://ci.example".into()), ..rule("ci:app", "a=b") };
-        let one = add(&Access::default(), &first);
-        assert_eq!(with_rule(&one, &rule("ci:app", "a=b")).unwrap(), AccessChange::default());
-        let two = add(&one, &rule("ci:other", "other/*"));
+        let one = apply(&Access::default(), &first());
+        assert_eq!(with_change(&one, &rule("ci:app", "a=b")).unwrap(), AccessChange::default());
+        let two = apply(&one, &rule("ci:other", "other/*"));
         assert_eq!((two.issuers[0].rules.len(), two.issuers[0].url.as_str()), (2, "https://ci.example"));
-        assert_eq!(without_rules(&two, "ci", Some("ci:other")).issuers, one.issuers);
-        assert_eq!(without_rules(&two, "ci", None).issuers[0].rules, []);
-        assert_eq!(without_rules(&two, "ci", Some("nobody")), AccessChange::default());
+        assert_eq!(without_rules(&two, |_, rule| rule.principal == "ci:other"), one.issuers);
+        assert_eq!(without_rules(&two, |_, _| true)[0].rules, []);
+        assert_eq!(without_rules(&two, |_, _| false), []);
+    }
+
+    #[test]
+    fn one_source_of_keys_replaces_the_other() {
+        let mut now = apply(&Access::default(), &first());
+        for (source, expected) in [
+            (KeySource::Stored("set".into()), ("", "set")),
+            (KeySource::Url("url".into()), ("url", "")),
+            (KeySource::Stored("set".into()), ("", "set")),
+            (KeySource::Discovery, ("", "")),
+        ] {
+            now = apply(&now, &IssuerChange { keys: Some(source), ..first() });
+            assert_eq!((now.issuers[0].keys_url.as_str(), now.issuers[0].keys.as_str()), expected);
+        }
+    }
+
+    #[test]
+    fn issuers_with_one_url_must_differ_in_audience_or_keys() {
+        let now = apply(&Access::default(), &first());
+        let second = IssuerChange { issuer: "dev".into(), ..first() };
+        assert!(matches!(with_change(&now, &second), Err(AccessError::SameIssuer(_))));
+        assert!(with_change(&now, &IssuerChange { audience: Some("dev".into()), ..second.clone() }).is_ok());
+        assert!(
+            with_change(&now, &IssuerChange { keys: Some(KeySource::Url("url".into())), ..second }).is_ok()
+        );
     }
 }

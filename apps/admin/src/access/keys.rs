@@ -1,13 +1,10 @@
 //! Registers public keys.
 
-use quorate_client::{Access, AccessChange, Bytes, Client, Credential, Grant, Micros};
-use quorate_core::access::credential_id;
-use quorate_core::text::restore;
-use x509_parser::error::{PEMError, X509Error};
-use x509_parser::nom;
+use quorate_client::{Access, AccessChange, Client, Credential, Grant, Micros};
 
+use super::credentials::all_keys;
 use super::error::AccessError;
-use super::grants::{grants_of, with_grant};
+use super::grants::{can_authenticate, grants_of, with_grant};
 use super::retry::change;
 
 /// Whether the cluster accepts a registered key.
@@ -32,16 +29,6 @@ impl KeyState {
     }
 }
 
-/// A credential for a public key (DER SubjectPublicKeyInfo). It does not expire, and is not a signing key.
-pub fn credential(principal: &str, public_key: Vec<u8>) -> Credential {
-    Credential {
-        id: Bytes::copy_from_slice(credential_id(&public_key).as_bytes()),
-        principal: principal.to_owned(),
-        public_key: public_key.into(),
-        ..Credential::default()
-    }
-}
-
 /// Registers a key. With `first_grant`, its principal must be new, and gets that role in the same transaction. Otherwise
 /// the principal must already have a role.
 pub async fn add_key(
@@ -54,11 +41,17 @@ pub async fn add_key(
         if now.credentials.contains(credential) {
             return Ok(AccessChange::default());
         }
+        if now.revoked_keys.contains(&credential.id)
+            || all_keys(now).any(|key| key.id == credential.id && key.revoked)
+        {
+            return Err(AccessError::RevokedKey(hex::encode(&credential.id)));
+        }
         refuse_other_owner(&now.credentials, credential)?;
         let change = match first_grant {
             Some(_) if !grants_of(now, name).is_empty() => {
                 return Err(AccessError::PrincipalExists(name.clone()));
             }
+            Some(_) if has_previous_owner(now, name) => return Err(AccessError::PreviousOwner(name.clone())),
             Some(grant) => with_grant(now, name, grant),
             None if grants_of(now, name).is_empty() => return Err(AccessError::NoGrants(name.clone())),
             None => AccessChange::default(),
@@ -66,6 +59,13 @@ pub async fn add_key(
         Ok(AccessChange { credentials: vec![credential.clone()], ..change })
     })
     .await
+}
+
+/// Whether a principal once had roles, and someone can still authenticate as it, or could after an issuer is enabled.
+fn has_previous_owner(now: &Access, name: &str) -> bool {
+    let mut disabled_rules = now.disabled_issuers.iter().flat_map(|issuer| &issuer.rules);
+    now.principals.iter().any(|principal| principal.name == name)
+        && (can_authenticate(now, name) || disabled_rules.any(|rule| rule.principal == name))
 }
 
 /// A key belongs to one principal. Registering it again for the same one changes when it expires.
@@ -76,28 +76,23 @@ fn refuse_other_owner(known: &[Credential], new: &Credential) -> Result<(), Acce
     }
 }
 
-/// A file contains neither a certificate nor a public key.
-#[derive(Debug, thiserror::Error)]
-pub enum PublicKeyError {
-    /// The file is not PEM.
-    #[error(transparent)]
-    Pem(#[from] nom::Err<PEMError>),
-    /// The certificate is malformed.
-    #[error(transparent)]
-    Certificate(#[from] nom::Err<X509Error>),
-    /// The PEM block has another label.
-    #[error("it holds a {0}, not a certificate")]
-    Label(String),
+/// Whether the cluster rejects unsigned writes of a principal.
+pub fn must_sign(access: &Access, name: &str) -> bool {
+    let is_own = |key: &&Credential| key.principal == name && !key.revoked && key.issuer.is_empty();
+    let mut keys = access.credentials.iter().filter(is_own).peekable();
+    match keys.peek() {
+        Some(_) => keys.any(|key| key.signs),
+        None => access.inherited_credentials.iter().filter(is_own).any(|key| key.signs),
+    }
 }
 
-/// Extracts the public key from a PEM certificate or a PEM public key.
-pub fn public_key_from_pem(file: &[u8]) -> Result<Vec<u8>, PublicKeyError> {
-    let (_, pem) = x509_parser::pem::parse_x509_pem(&restore(file))?;
-    match pem.label.as_str() {
-        "PUBLIC KEY" => Ok(pem.contents),
-        "CERTIFICATE" => Ok(pem.parse_x509()?.public_key().raw.to_vec()),
-        _ => Err(PublicKeyError::Label(pem.label)),
-    }
+/// Whether a principal's next key is a signing key unless the administrator says otherwise.
+///
+/// That includes a principal whose keys are all revoked, because a stolen key is revoked before it is replaced.
+pub fn next_key_signs(access: &Access, name: &str) -> bool {
+    let has_key =
+        access.credentials.iter().any(|key| key.principal == name && !key.revoked && key.issuer.is_empty());
+    must_sign(access, name) || (!has_key && all_keys(access).any(|key| key.principal == name && key.signs))
 }
 
 #[cfg(test)]

@@ -4,16 +4,24 @@
 //! it is decided again ([`change`]). So a change whose answer was lost is found done, and not done twice.
 //! Functions that make a change return the resulting [`Access`](quorate_client::Access).
 
+mod certificate;
+mod credentials;
 mod error;
 mod grants;
 mod issuers;
 mod keys;
 mod mode;
 mod retry;
+pub mod trail;
 
+pub use certificate::{CertificateError, ClientKey, ca_certificates, subject_of};
+pub use credentials::credential;
 pub use error::AccessError;
-pub use grants::{MIN_KEY_ID_DIGITS, Revocation, can_authenticate, grant, grants_of, revoke};
-pub use issuers::{IssuerRule, add_issuer_rule, remove_issuer_rules};
-pub use keys::{KeyState, PublicKeyError, add_key, credential, public_key_from_pem};
+pub use grants::{
+    MIN_KEY_ID_DIGITS, Revocation, can_authenticate, grant, grants_of, public_risk, revoke,
+    revoke_operator_key,
+};
+pub use issuers::{IssuerChange, KeySource, change_issuer, enable_issuer, remove_issuer_rules};
+pub use keys::{KeyState, add_key, must_sign, next_key_signs};
 pub use mode::{Lockout, set_closed};
 pub use retry::change;

@@ -1,6 +1,6 @@
 //! One change of who may do what, decided on what the cluster says now.
 
-use quorate_client::{Access, AccessChange, Client, Error, Outcome};
+use quorate_client::{Access, AccessChange, Client, Error, Issuer, Outcome};
 
 use super::error::AccessError;
 
@@ -18,6 +18,13 @@ pub async fn change(
         let wanted = decide(&now)?;
         if wanted == AccessChange::default() {
             return Ok(now);
+        }
+        // An older leader would ignore the new fields, and apply the rest.
+        let is_new = |issuer: &Issuer| {
+            !issuer.client_id.is_empty() || !issuer.certificates.is_empty() || issuer.disabled
+        };
+        if !now.supports_sso && (!wanted.revoked_keys.is_empty() || wanted.issuers.iter().any(is_new)) {
+            return Err(AccessError::NodesTooOld);
         }
         // Without an answer it was perhaps done: that shows when it is decided again.
         if let Err(error) = client.change_access(wanted).await {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_admin::access::{KeyState, grants_of};
+use quorate_admin::access::{KeyState, grants_of, must_sign};
 use quorate_client::{Access, Credential, Micros};
 use quorate_core::access::{self, ANONYMOUS, OPERATOR};
 use serde::Serialize;
@@ -18,6 +18,8 @@ const ID_DIGITS: usize = 16;
 pub(super) struct Document {
     closed: bool,
     principals: Vec<Principal>,
+    /// The key IDs of revoked operator certificates.
+    revoked_operator_keys: Vec<String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -25,6 +27,7 @@ struct Principal {
     name: String,
     grants: Vec<Grant>,
     keys: Vec<Key>,
+    must_sign: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -60,8 +63,13 @@ impl Document {
                 .filter(|key| key.principal == *name)
                 .map(|key| Key::of(key, now))
                 .collect(),
+            must_sign: must_sign(access, name),
         };
-        Self { closed: access.closed, principals: names.into_iter().map(principal).collect() }
+        Self {
+            closed: access.closed,
+            principals: names.into_iter().map(principal).collect(),
+            revoked_operator_keys: access.revoked_keys.iter().map(hex::encode).collect(),
+        }
     }
 }
 
@@ -105,7 +113,10 @@ pub(crate) fn shown_grant(grant: &access::Grant) -> String {
 pub(super) fn table(document: &Document) -> String {
     let mut grants = Table::new(["NAME", "MAY"]);
     let mut keys = Table::new(["KEY", "OF", "STATE", "UNTIL", "NOTE"]);
-    for Principal { name, grants: own, keys: known } in &document.principals {
+    for Principal { name, grants: own, keys: known, must_sign } in &document.principals {
+        if *must_sign {
+            grants.row([name, "write only with a signing key"]);
+        }
         for grant in own {
             grants.row([name, &grant.text()]);
         }
@@ -118,6 +129,9 @@ pub(super) fn table(document: &Document) -> String {
             let state = format!("{}{}", key.state, if key.signs { ", signs" } else { "" });
             keys.row([id, name, &state, until, &key.note]);
         }
+    }
+    for id in &document.revoked_operator_keys {
+        keys.row([id.get(..ID_DIGITS).unwrap_or(id), OPERATOR, "revoked", "-", ""]);
     }
     let mode = match document.closed {
         true => "access control enabled: only known principals are served",
@@ -164,7 +178,7 @@ mod tests {
     fn the_document_keeps_its_form() {
         let id = "ab".repeat(32);
         let expected = format!(
-            r#"{{"schema": 1,"kind": "access","closed": true,"principals": [{{"name": "ci","grants": [{{"role": "writer","ledger": "builds","key_prefix": {{"utf8": "app/"}}}},{{"role": "operator","ledger": null,"key_prefix": null}}],"keys": []}},{{"name": "old","grants": [],"keys": [{{"key_id": "{id}","state": "expired","expires_at": "1970-01-01T00:00:01.000000Z","note": "laptop","signs": false}}]}}]}}"#
+            r#"{{"schema": 1,"kind": "access","closed": true,"principals": [{{"name": "ci","grants": [{{"role": "writer","ledger": "builds","key_prefix": {{"utf8": "app/"}}}},{{"role": "operator","ledger": null,"key_prefix": null}}],"keys": [],"must_sign": false}},{{"name": "old","grants": [],"keys": [{{"key_id": "{id}","state": "expired","expires_at": "1970-01-01T00:00:01.000000Z","note": "laptop","signs": false}}],"must_sign": false}}],"revoked_operator_keys": []}}"#
         );
         assert_eq!(compact("access", &Document::of(&access())), expected);
     }

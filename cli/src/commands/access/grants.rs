@@ -1,12 +1,16 @@
 //! `quorate access grant` and `revoke`.
 
+use std::path::PathBuf;
+
 use clap::builder::PossibleValuesParser;
 use quorate_admin::access::{self as admin, Revocation};
-use quorate_client::{Access, Bytes, Grant};
-use quorate_core::access::{self, Role};
+use quorate_client::{Access, Bytes, Grant, Hash};
+use quorate_core::access::{self, ANONYMOUS, OPERATOR, Role};
 
+use super::keys::client_key_in;
 use crate::args::Global;
 use crate::error::CliError;
+use crate::output::text::shell_word;
 use crate::session::Session;
 
 /// A role, and where it holds. The ledger is the global `--ledger`.
@@ -26,7 +30,8 @@ Active subscriptions end within one or two seconds on every node that is in cont
 
   quorate access revoke ci --role reader --ledger builds
   quorate access revoke ci --key 3f9a01bc
-  quorate access revoke ci --all")]
+  quorate access revoke ci --all
+  quorate access revoke operator --certificate operator/operator.crt")]
 pub(super) struct RevokeArgs {
     /// Name of the principal
     #[arg(value_name = "NAME")]
@@ -34,7 +39,7 @@ pub(super) struct RevokeArgs {
     #[command(flatten)]
     what: Revoked,
     /// Revoke only the grant that has this prefix
-    #[arg(long, value_name = "PREFIX", requires = "role")]
+    #[arg(long, value_name = "PREFIX", requires = "role", conflicts_with_all = ["key", "certificate", "all"])]
     prefix: Option<String>,
 }
 
@@ -45,12 +50,21 @@ struct Revoked {
     /// Revoke this role on the ledger given by --ledger
     #[arg(long, value_name = "ROLE", value_parser = PossibleValuesParser::new(Role::ALL.map(|(_, name)| name)))]
     role: Option<String>,
-    /// Revoke the key with this ID or unique ID prefix (see `access list`)
+    /// Revoke the key with this ID or unique ID prefix (see `access list`); for operator, the full ID (see `access changes`)
     #[arg(long, value_name = "ID")]
     key: Option<String>,
-    /// Revoke all roles and all keys
+    /// Revoke the key of this certificate (PEM), which can be an operator's or one that a trusted CA issued
+    #[arg(long, value_name = "FILE")]
+    certificate: Option<PathBuf>,
+    /// Revoke all roles, keys and logins, and remove the issuer rules that map to the principal
     #[arg(long)]
     all: bool,
+}
+
+impl RevokeArgs {
+    pub(super) const fn names_a_role(&self) -> bool {
+        self.what.role.is_some()
+    }
 }
 
 impl GrantArgs {
@@ -90,7 +104,30 @@ pub(super) async fn grant(session: &Session, name: &str, grant: &Grant) -> Resul
     if !admin::can_authenticate(&access, name) {
         session.output.hint(&format!("{name} has no key yet: `quorate access key {name}` creates one"));
     }
+    if name == ANONYMOUS {
+        warn_of_public(session, std::slice::from_ref(grant));
+        if grant.role == Role::Reader.name() && admin::public_risk(grant).is_none() {
+            let ledger = &grant.ledger;
+            session.output.hint(&format!(
+                "`quorate policy publish --ledger {ledger} --out FILE` writes what its readers need"
+            ));
+        }
+    }
     Ok(access)
+}
+
+/// Warns about each grant to `anonymous` that does more than publish one ledger.
+pub(super) fn warn_of_public(session: &Session, grants: &[Grant]) {
+    for grant in grants {
+        if let Some(risk) = admin::public_risk(grant) {
+            let undo = format!(
+                "quorate access revoke {ANONYMOUS} --role {} --ledger {}",
+                grant.role,
+                shell_word(&grant.ledger)
+            );
+            session.output.warn(&format!("{risk}; `{undo}` ends that"));
+        }
+    }
 }
 
 pub(super) async fn revoke(
@@ -98,16 +135,49 @@ pub(super) async fn revoke(
     global: &Global,
     args: &RevokeArgs,
 ) -> Result<Access, CliError> {
+    if args.name == OPERATOR {
+        return revoke_operator(session, &args.what).await;
+    }
     let what = match &args.what {
         Revoked { role: Some(role), .. } => {
             let grant = grant_of(global, role, args.prefix.as_deref().unwrap_or_default())?;
             Revocation::Role { grant, any_prefix: args.prefix.is_none() }
         }
         Revoked { key: Some(id), .. } => Revocation::Key(id.clone()),
+        Revoked { certificate: Some(path), .. } => Revocation::PublicKey(client_key_in(path)?.public_key),
         Revoked { all, .. } => {
-            assert!(*all, "clap requires one of --role, --key and --all");
+            assert!(*all, "clap requires one of --role, --key, --certificate and --all");
             Revocation::All
         }
     };
-    Ok(admin::revoke(&session.client, &args.name, &what).await?)
+    let (name, before) = (&args.name, session.client.list_access().await?);
+    let after = admin::revoke(&session.client, name, &what).await?;
+    if admin::must_sign(&before, name) && !admin::must_sign(&after, name) && !args.what.all {
+        session.output.warn(&format!(
+            "that was the last signing key of {name}, so its other keys and logins can now write unsigned transactions: \
+             `quorate access key {name} --sign` creates the next one"
+        ));
+    }
+    Ok(after)
+}
+
+async fn revoke_operator(session: &Session, what: &Revoked) -> Result<Access, CliError> {
+    let unclear = || {
+        CliError::usage(
+            format!(
+                "{OPERATOR} is every holder of an operator certificate, so only a single certificate can be revoked"
+            ),
+            "give --certificate FILE, or --key with all 64 digits of its ID (`quorate access changes -o json` lists them)",
+        )
+    };
+    let key = match (&what.key, &what.certificate) {
+        (Some(id), _) => Hash::from_hex(&id.to_ascii_lowercase()).map_err(|_| unclear())?,
+        (_, Some(path)) => client_key_in(path)?.id(),
+        _ => return Err(unclear()),
+    };
+    let access = admin::revoke_operator_key(&session.client, key).await?;
+    session.output.hint(&format!(
+        "what was done with it stays in effect: `quorate access changes --key {key}` lists that"
+    ));
+    Ok(access)
 }

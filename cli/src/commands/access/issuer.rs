@@ -1,11 +1,16 @@
-//! `quorate access issuer`: identity providers whose tokens let jobs log in without a secret.
+//! `quorate access issuer`: the identity providers and certificate authorities that vouch for people and jobs.
 
-use std::path::PathBuf;
+use std::fs;
+use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
-use quorate_admin::access::{IssuerRule, add_issuer_rule, remove_issuer_rules};
+use clap::builder::NonEmptyStringValueParser;
+use quorate_admin::access::{
+    IssuerChange, KeySource, ca_certificates, change_issuer, enable_issuer, remove_issuer_rules, subject_of,
+};
 use quorate_client::files::read_text;
-use quorate_client::{ClaimPattern, Issuer, LoginRule};
+use quorate_client::{Bytes, ClaimPattern, Issuer, LoginRule};
+use quorate_core::login::{KeySetError, validate_key_set};
 use serde::Serialize;
 
 use crate::error::CliError;
@@ -14,23 +19,39 @@ use crate::session::Session;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
-    /// Add an OpenID Connect identity provider, or add a rule to an existing one
+    /// Add an OpenID Connect identity provider or a CA, add a rule to one, or change its settings
     #[command(after_help = "\
 A token maps to the principal of the first rule whose claims all match. A claim value is either
 exact or ends in the wildcard `*`. Put a separator before the wildcard: `team/*` matches team/app,
-whereas `team*` also matches team-x/app.
+whereas `team*` also matches team-x/app. A list matches if any of its values does, and dots select
+nested claims, as in realm_access.roles.
 
   quorate access issuer add github --url https://token.actions.githubusercontent.com \\
     --key-in-audience --name ci:app --claim repository=team/app --claim ref=refs/heads/main
   quorate access issuer add gitlab --url https://gitlab.example \\
     --name ci:app --claim project_path=team/app --claim ref_protected=true
-  quorate access grant ci:app --role notary --ledger builds")]
-    Add(AddArgs),
-    /// List identity providers and the principals to which their tokens map
+  quorate access grant ci:app --role notary --ledger builds
+
+With --client-id, people log in with `quorate login`, and get the roles of every matching rule:
+
+  quorate access issuer add sso --url https://sso.example --client-id quorate \\
+    --name developers --claim groups=engineering
+
+The rules of a CA match the names in a client certificate: uri, dns, email, cn, o and ou.
+
+  quorate access issuer add corp --ca-file ca.crt --name app --claim 'uri=spiffe://corp/ns/ci/*'")]
+    Add(Box<AddArgs>),
+    /// List issuers and the principals to which their tokens and certificates map
     List,
-    /// Remove an identity provider; its existing logins expire within an hour
+    /// Enable an issuer that a restore has disabled, with all of its rules
+    Enable {
+        /// Name of the issuer
+        #[arg(value_name = "ISSUER")]
+        issuer: String,
+    },
+    /// Remove an issuer, and revoke its logins
     Remove {
-        /// Name of the identity provider
+        /// Name of the issuer
         #[arg(value_name = "ISSUER")]
         issuer: String,
         /// Remove only the rules that map to this principal
@@ -41,30 +62,52 @@ whereas `team*` also matches team-x/app.
 
 #[derive(Debug, Clone, clap::Args)]
 pub(super) struct AddArgs {
-    /// Name to give the identity provider in this cluster
+    /// Name to give the issuer in this cluster
     #[arg(value_name = "ISSUER")]
     issuer: String,
     /// Issuer URL, as it appears in the iss claim of its tokens; required for a new provider
     #[arg(long, value_name = "URL")]
     url: Option<String>,
-    /// Required audience (aud claim); use a different value for each cluster [default: the cluster's origin]
-    #[arg(long, value_name = "TEXT")]
+    /// Required audience (aud claim); use a different value for each cluster [default: the client ID, or the cluster's origin]
+    #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
     audience: Option<String>,
-    /// URL of the provider's public keys [default: taken from the provider's metadata]
+    /// URL of the provider's public keys; replaces --keys-file
     #[arg(long, value_name = "URL")]
     keys_url: Option<String>,
-    /// File containing the provider's public keys (a JWK set), for nodes that cannot reach the provider
+    /// File containing the provider's public keys (a JWK set), for nodes that cannot reach the provider; replaces --keys-url
     #[arg(long, value_name = "FILE", conflicts_with = "keys_url")]
     keys_file: Option<PathBuf>,
+    /// Fetch the provider's public keys from the URL in its metadata [default for a new provider]
+    #[arg(long, conflicts_with_all = ["keys_url", "keys_file"])]
+    discover_keys: bool,
     /// Require the token's audience to name the job's key, so that unauthenticated clients cannot write anything. For providers
     /// whose jobs choose the audience, such as GitHub Actions
     #[arg(long)]
     key_in_audience: bool,
-    /// Principal to which a token maps if it matches all of the claims
-    #[arg(long, value_name = "NAME")]
-    name: String,
-    /// Claim that a token must contain; may be repeated
-    #[arg(long = "claim", value_name = "CLAIM=VALUE", required = true, value_parser = parse_claim)]
+    /// Stop requiring that the token's audience names the job's key
+    #[arg(long, conflicts_with = "key_in_audience")]
+    no_key_in_audience: bool,
+    /// OAuth client ID with which people log in through the device flow
+    #[arg(long, value_name = "ID", conflicts_with = "key_in_audience", value_parser = NonEmptyStringValueParser::new())]
+    client_id: Option<String>,
+    /// Scope that people request; may be repeated [default: those of profile, email, groups and offline_access that the provider
+    /// supports]
+    #[arg(long = "scope", value_name = "SCOPE")]
+    scopes: Vec<String>,
+    /// Trust client certificates of the CAs in this file (PEM), instead of tokens; replaces the earlier file
+    #[arg(
+        long,
+        value_name = "FILE",
+        conflicts_with_all = [
+            "url", "audience", "keys_url", "keys_file", "discover_keys", "key_in_audience", "no_key_in_audience", "client_id", "scopes"
+        ]
+    )]
+    ca_file: Option<PathBuf>,
+    /// Principal to which a token or certificate maps if it matches all of the claims
+    #[arg(long, value_name = "NAME", requires = "claims")]
+    name: Option<String>,
+    /// Claim that a token must contain, or name that a certificate must contain; may be repeated
+    #[arg(long = "claim", value_name = "CLAIM=VALUE", requires = "name", value_parser = parse_claim)]
     claims: Vec<ClaimPattern>,
 }
 
@@ -81,6 +124,8 @@ fn parse_claim(text: &str) -> Result<ClaimPattern, ClaimError> {
 #[derive(Debug, Serialize)]
 pub(super) struct Document {
     issuers: Vec<Shown>,
+    /// Those that a restore has disabled.
+    disabled: Vec<Shown>,
 }
 
 #[derive(Debug, Serialize)]
@@ -93,6 +138,10 @@ struct Shown {
     keys_kept: bool,
     key_in_audience: bool,
     rules: Vec<ShownRule>,
+    client_id: Option<String>,
+    scopes: Vec<String>,
+    /// The subjects of a CA's certificates.
+    certificates: Vec<String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -105,20 +154,64 @@ struct ShownRule {
 pub(super) async fn run(session: &Session, command: &Command) -> Result<Document, CliError> {
     let access = match command {
         Command::List => session.client.list_access().await?,
-        Command::Add(args) => {
-            let keys = args.keys_file.as_deref().map(read_text).transpose()?;
-            let AddArgs { issuer, url, audience, keys_url, key_in_audience, name: principal, claims, .. } =
-                args.clone();
-            let keys = keys.map(|keys| keys.to_string()).filter(|keys| !keys.is_empty());
-            let rule =
-                IssuerRule { issuer, url, audience, keys_url, keys, key_in_audience, principal, claims };
-            add_issuer_rule(&session.client, &rule).await?
-        }
+        Command::Add(args) => change_issuer(&session.client, &args.change()?).await?,
+        Command::Enable { issuer } => enable_issuer(&session.client, issuer).await?,
         Command::Remove { issuer, name } => {
             remove_issuer_rules(&session.client, issuer, name.as_deref()).await?
         }
     };
-    Ok(Document { issuers: access.issuers.iter().map(Shown::of).collect() })
+    for warning in access.issuers.iter().filter_map(problem_with_keys) {
+        session.output.warn(&warning);
+    }
+    let shown = |issuers: &[Issuer]| issuers.iter().map(Shown::of).collect();
+    Ok(Document { issuers: shown(&access.issuers), disabled: shown(&access.disabled_issuers) })
+}
+
+/// Finds settings that earlier releases stored without a warning.
+fn problem_with_keys(issuer: &Issuer) -> Option<String> {
+    let name = &issuer.name;
+    if let Err(KeySetError::Private(_)) = validate_key_set(&issuer.keys) {
+        return Some(format!(
+            "the stored keys of {name} include a private key, which every principal can read: rotate it at the provider, then give \
+             --keys-file again"
+        ));
+    }
+    (!issuer.keys.is_empty() && !issuer.keys_url.is_empty()).then(|| {
+        format!(
+            "{name} uses its stored keys, and not {}: give --keys-url or --keys-file again to choose",
+            issuer.keys_url
+        )
+    })
+}
+
+impl AddArgs {
+    fn change(&self) -> Result<IssuerChange, CliError> {
+        let Self { issuer, url, audience, client_id, name, claims, .. } = self.clone();
+        let keys = match (&self.keys_file, self.keys_url.as_deref()) {
+            (Some(path), _) => Some(KeySource::Stored(read_text(path)?.to_string())),
+            (None, Some("")) => Some(KeySource::Discovery),
+            (None, Some(url)) => Some(KeySource::Url(url.to_owned())),
+            (None, None) => self.discover_keys.then_some(KeySource::Discovery),
+        };
+        Ok(IssuerChange {
+            issuer,
+            url,
+            audience,
+            keys,
+            key_in_audience: (self.key_in_audience || self.no_key_in_audience)
+                .then_some(self.key_in_audience),
+            client_id,
+            scopes: (!self.scopes.is_empty()).then(|| self.scopes.join(" ")),
+            certificates: self.ca_file.as_deref().map(read_ca).transpose()?,
+            rule: name.map(|principal| LoginRule { principal, claims }),
+        })
+    }
+}
+
+fn read_ca(path: &Path) -> Result<Vec<Bytes>, CliError> {
+    let next = "give the certificate of the CA that issues the clients' certificates, or of its root";
+    let file = fs::read(path).map_err(CliError::io("read certificate", path))?;
+    ca_certificates(&file).map_err(|problem| CliError::usage(format!("{}: {problem}", path.display()), next))
 }
 
 impl Shown {
@@ -135,24 +228,41 @@ impl Shown {
             keys_kept: !issuer.keys.is_empty(),
             key_in_audience: issuer.key_in_audience,
             rules: issuer.rules.iter().map(rule).collect(),
+            client_id: Some(issuer.client_id.clone()).filter(|id| !id.is_empty()),
+            scopes: issuer.scopes.split_whitespace().map(str::to_owned).collect(),
+            certificates: issuer.certificates.iter().map(|der| subject_of(der)).collect(),
         }
     }
 }
 
 pub(super) fn table(document: &Document) -> String {
-    if document.issuers.is_empty() {
+    if document.issuers.is_empty() && document.disabled.is_empty() {
         return "no identity provider: `quorate access issuer add --help` shows how jobs log in\n".to_owned();
     }
-    let (mut issuers, mut rules) =
-        (Table::new(["ISSUER", "URL", "AUDIENCE"]), Table::new(["ISSUER", "LETS IN", "IF"]));
-    for issuer in &document.issuers {
-        let key = if issuer.key_in_audience { "#KEY" } else { "" };
-        issuers.row([&issuer.name, &issuer.url, &format!("{}{key}", issuer.audience)]);
+    let mut issuers = Table::new(["ISSUER", "URL", "AUDIENCE", "FOR"]);
+    let mut rules = Table::new(["ISSUER", "LETS IN", "IF"]);
+    for issuer in document.issuers.iter().chain(&document.disabled) {
+        let audience = format!("{}{}", issuer.audience, if issuer.key_in_audience { "#KEY" } else { "" });
+        match (issuer.certificates.is_empty(), &issuer.client_id) {
+            (false, _) => issuers.row([
+                &issuer.name,
+                "-",
+                "-",
+                &format!("certificates of {}", issuer.certificates.join("; ")),
+            ]),
+            (true, Some(id)) => {
+                issuers.row([&issuer.name, &issuer.url, &audience, &format!("people, with client ID {id}")])
+            }
+            (true, None) => issuers.row([&issuer.name, &issuer.url, &audience, "jobs"]),
+        }
         for rule in &issuer.rules {
             rules.row([&issuer.name, &rule.principal, &rule.claims.join(", ")]);
         }
     }
-    text::lines(&format!("{issuers}\n{rules}"))
+    let disabled = document.disabled.iter().fold(String::new(), |notes, Shown { name, .. }| {
+        format!("{notes}\n{name} has been disabled since the restore: review its rules, then run `quorate access issuer enable {name}`\n")
+    });
+    text::lines(&format!("{issuers}\n{rules}{disabled}"))
 }
 
 #[cfg(test)]
@@ -175,9 +285,10 @@ mod tests {
         let expected = concat!(
             r#"{"schema": 1,"kind": "issuers","issuers": [{"name": "ci","url": "https://ci.example","audience": "","#,
             r#""keys_url": null,"keys_kept": false,"key_in_audience": false,"#,
-            r#""rules": [{"principal": "ci:app","claims": ["sub=a=b"]}]}]}"#
+            r#""rules": [{"principal": "ci:app","claims": ["sub=a=b"]}],"client_id": null,"scopes": [],"certificates": []}],"#,
+            r#""disabled": []}"#
         );
-        let document = Document { issuers: vec![Shown::of(&issuer)] };
+        let document = Document { issuers: vec![Shown::of(&issuer)], disabled: Vec::new() };
         assert_eq!(compact("issuers", &document), expected);
     }
 }

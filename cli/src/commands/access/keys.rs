@@ -4,10 +4,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use quorate_admin::access::{PublicKeyError, add_key, credential, public_key_from_pem};
+use quorate_admin::access::{ClientKey, add_key, credential, must_sign, next_key_signs};
 use quorate_client::files::{check_place_of_secret, create_directory, write_atomically, write_secret};
 use quorate_client::{ApiKey, Credential, Grant, Micros};
 use quorate_context::identity;
+use quorate_core::access::ed25519_key;
 use serde::Serialize;
 
 use crate::args::{Global, parse_nonzero_duration};
@@ -31,9 +32,13 @@ pub(super) struct KeyArgs {
     /// Register the public key of this certificate (PEM), regardless of its issuer, instead of creating an API key
     #[arg(long, value_name = "FILE", conflicts_with = "out")]
     certificate: Option<PathBuf>,
-    /// Create a signing key, which signs every transaction; the principal can then no longer write unsigned transactions
+    /// Create a signing key, which signs every transaction; the principal can then no longer write unsigned transactions [default:
+    /// if the principal already signs]
     #[arg(long)]
     sign: bool,
+    /// Create an ordinary key for a principal that signs; it cannot write while a signing key is valid
+    #[arg(long, conflicts_with = "sign")]
+    no_sign: bool,
 }
 
 /// The document `api_key`.
@@ -57,19 +62,28 @@ pub(super) async fn add(
     if let Some(path) = &args.out {
         check_place_of_secret(path)?;
     }
-    let (public_key, secret) = match &args.certificate {
-        Some(path) => (public_key_in(path)?, None),
+    let before = session.client.list_access().await?;
+    let signs = args.sign || (!args.no_sign && grant.is_none() && next_key_signs(&before, name));
+    let certificate = args.certificate.as_deref().map(|path| usable_key_in(path, name, signs)).transpose()?;
+    let (public_key, secret) = match &certificate {
+        Some(certificate) => (certificate.public_key.clone(), None),
         None => {
             let key = ApiKey::generate()?;
-            let key = if args.sign { key.signing_as(name)? } else { key };
+            let key = if signs { key.signing_as(name)? } else { key };
             (key.public_key()?, Some(key))
         }
     };
     let lifetime = args.expires.map(|lifetime| u64::try_from(lifetime.as_micros()).unwrap_or(u64::MAX));
     let expires_at = lifetime.map_or(0, |lifetime| clock::now().get().saturating_add(lifetime));
     let credential =
-        Credential { expires_at, note: args.note.clone(), signs: args.sign, ..credential(name, public_key) };
-    add_key(&session.client, &credential, grant.as_ref()).await?;
+        Credential { expires_at, note: args.note.clone(), signs, ..credential(name, public_key) };
+    let after = add_key(&session.client, &credential, grant.as_ref()).await?;
+    if must_sign(&before, name) && !must_sign(&after, name) {
+        session.output.warn(&format!("{name} had to sign its transactions, and no longer has to"));
+    }
+    if let Some(ends) = certificate.and_then(|certificate| certificate.expires_at) {
+        mention_expiry(session, ends, expires_at);
+    }
     tell(session, args, &credential, secret.as_ref())
 }
 
@@ -108,7 +122,7 @@ fn tell(
         ),
         None => format!("the private key of this certificate authenticates as {principal}{until}"),
     });
-    if args.sign {
+    if credential.signs {
         session.output.hint(&format!(
             "from now on {principal} writes only with a signing key; others check that with `--signed-by {}`",
             document.key_id
@@ -117,13 +131,44 @@ fn tell(
     Ok(Exit::Done)
 }
 
+/// The cluster knows only the key, so the dates of a registered certificate have no effect.
+fn mention_expiry(session: &Session, certificate_ends: Micros, key_ends: u64) {
+    let date = time::rfc3339_secs(certificate_ends.as_secs());
+    let advice = "--expires limits a key; `quorate access issuer add --ca-file` trusts a CA, and enforces validity dates";
+    if certificate_ends <= clock::now() {
+        session.output.warn(&format!(
+            "the certificate expired on {date}, but its key is accepted all the same: {advice}"
+        ));
+    } else if key_ends == 0 || key_ends > certificate_ends.get() {
+        session
+            .output
+            .hint(&format!("the key stays valid after the certificate expires on {date}: {advice}"));
+    }
+}
+
 /// The public key of a certificate, or one in a file of its own.
-fn public_key_in(path: &Path) -> Result<Vec<u8>, CliError> {
-    let wrong = |problem: PublicKeyError| {
-        let next = "give a file that begins with -----BEGIN CERTIFICATE----- or -----BEGIN PUBLIC KEY-----";
-        CliError::usage(format!("{}: {problem}", path.display()), next)
-    };
-    public_key_from_pem(&fs::read(path).map_err(CliError::io("read certificate", path))?).map_err(wrong)
+pub(super) fn client_key_in(path: &Path) -> Result<ClientKey, CliError> {
+    let next = "give a file that begins with -----BEGIN CERTIFICATE----- or -----BEGIN PUBLIC KEY-----";
+    let file = fs::read(path).map_err(CliError::io("read certificate", path))?;
+    ClientKey::from_pem(&file)
+        .map_err(|problem| CliError::usage(format!("{}: {problem}", path.display()), next))
+}
+
+fn usable_key_in(path: &Path, name: &str, signs: bool) -> Result<ClientKey, CliError> {
+    let key = client_key_in(path)?;
+    let refused =
+        |problem: String, next: &str| CliError::usage(format!("{}: {problem}", path.display()), next);
+    key.check_usable().map_err(|problem| {
+        refused(problem.to_string(), "no client could connect with it: issue another certificate")
+    })?;
+    if signs && ed25519_key(&key.public_key).is_none() {
+        let problem = format!("the key of {name} is to be a signing key, and only an Ed25519 key can be");
+        return Err(refused(
+            problem,
+            "give an Ed25519 certificate, or --no-sign for a key that does not sign",
+        ));
+    }
+    Ok(key)
 }
 
 /// Writes the API key in use as two PEM files.
@@ -186,10 +231,10 @@ mod tests {
         let (certificate, private) = key.to_pem().unwrap();
         let path = dir.path().join("a.crt");
         fs::write(&path, certificate.replace('\n', "\r\n")).unwrap();
-        assert_eq!(public_key_in(&path).unwrap(), key.public_key().unwrap());
+        assert_eq!(client_key_in(&path).unwrap().public_key, key.public_key().unwrap());
         fs::write(&path, private.as_bytes()).unwrap();
-        assert!(public_key_in(&path).unwrap_err().to_string().contains("PRIVATE KEY"));
+        assert!(client_key_in(&path).unwrap_err().to_string().contains("PRIVATE KEY"));
         fs::write(&path, "no certificate").unwrap();
-        assert!(public_key_in(&path).is_err());
+        assert!(client_key_in(&path).is_err());
     }
 }

@@ -6,11 +6,11 @@ use indicatif::ProgressBar;
 use quorate_admin::backup::{self, Backup, BackupError, LedgerCopy, Progress};
 use quorate_archive::Writer;
 use quorate_archive_s3::Location;
-use quorate_client::{Client, MemoryTrust};
+use quorate_client::{BackupReport, Client, Error, MemoryTrust};
 use quorate_context::Context;
 use serde::Serialize;
 
-use crate::args::Global;
+use crate::args::{Global, RecipientArgs};
 use crate::error::{CliError, Exit};
 use crate::output::Table;
 use crate::output::json::Checkpoint;
@@ -30,6 +30,10 @@ the earlier backup intact, and the next run resumes where it stopped.
   quorate backup create --to /backup/prod
   quorate backup create --to /backup/prod --replica 3
   quorate backup create --to s3://bucket/prod
+  quorate backup create --to s3://bucket/prod --recipients-file recipients.txt
+
+With recipients, all keys and values are encrypted with age. Every run needs the same recipients,
+and none needs their secret keys. An interrupted encrypted run is repeated instead of resumed.
 
 For S3-compatible storage, set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_DEFAULT_REGION. For
 providers other than Amazon, also set AWS_ENDPOINT_URL, and AWS_ALLOW_HTTP=true if that URL uses
@@ -42,6 +46,9 @@ pub(super) struct Args {
     /// Read from this node only [default: any]
     #[arg(long, value_name = "ID", value_parser = clap::value_parser!(u64).range(1..))]
     replica: Option<u64>,
+
+    #[command(flatten)]
+    recipients: RecipientArgs,
 }
 
 /// The document `backup`.
@@ -77,11 +84,15 @@ async fn create(global: &Global, session: &Session, args: &Args) -> Result<Exit,
         None => session.client.clone(),
         Some(node) => client_of(global, session, node).await?,
     };
-    let writer = Writer::open_in(args.to.open()?, client.cluster())?;
+    let recipients = args.recipients.read()?;
+    let encrypted = recipients.is_some();
+    let writer = Writer::open_for(args.to.open()?, client.cluster(), recipients)?;
     let bar = session.output.progress_bar("backing up", 0);
     let epochs = backup::epoch_proofs(&session.client, session.trust.as_ref()).await?;
     let Backup { published, ledgers } = backup::create(&client, writer, epochs, show_progress(&bar)).await?;
     bar.finish_and_clear();
+    report(session, BackupReport { destination: args.to.to_string(), added: published.added, encrypted })
+        .await;
     let ledger = |copy: &LedgerCopy| Ledger {
         ledger: copy.name.to_string(),
         added: copy.added.to_string(),
@@ -98,6 +109,16 @@ async fn create(global: &Global, session: &Session, args: &Args) -> Result<Exit,
     session.output.result("backup", &document, table)?;
     session.output.hint("`quorate backup verify` checks all of it; keep a copy elsewhere");
     Ok(Exit::Done)
+}
+
+/// The backup is complete, so a failure to record it is only a warning.
+async fn report(session: &Session, report: BackupReport) {
+    match session.client.report_backup(report).await {
+        Ok(()) => {}
+        // Earlier releases do not record backups.
+        Err(Error::Server { code, .. }) if code == "Unimplemented" => {}
+        Err(error) => session.output.warn(&format!("the audit trail does not record this backup: {error}")),
+    }
 }
 
 pub(crate) fn show_progress(bar: &ProgressBar) -> impl Fn(Progress) {

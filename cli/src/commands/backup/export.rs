@@ -7,7 +7,7 @@ use quorate_archive_s3::Location;
 use serde::Serialize;
 
 use super::verify::leaves;
-use crate::args::Global;
+use crate::args::{Global, IdentityArgs, RecipientArgs};
 use crate::error::{CliError, Exit};
 
 /// Convert a backup to open formats: JSON lines, tiles and checkpoints
@@ -25,6 +25,12 @@ pub(super) struct ExportArgs {
     /// Output directory; must be empty or not exist
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
+
+    #[command(flatten)]
+    identities: IdentityArgs,
+
+    #[command(flatten)]
+    recipients: RecipientArgs,
 }
 
 /// Convert an export back to a backup
@@ -38,6 +44,12 @@ pub(super) struct ImportArgs {
     /// Destination of the backup: a directory or s3://BUCKET/PREFIX; must be empty or not exist
     #[arg(long, value_name = "PLACE")]
     to: Location,
+
+    #[command(flatten)]
+    identities: IdentityArgs,
+
+    #[command(flatten)]
+    recipients: RecipientArgs,
 }
 
 /// The documents `exported` and `imported`.
@@ -51,13 +63,17 @@ struct Document {
 
 /// Verifies the backup first, so that nothing wrong is passed on.
 pub(super) fn export(global: &Global, args: &ExportArgs) -> Result<Exit, CliError> {
-    let archive = Archive::open_in(args.from.open()?)?;
+    let recipients = args.recipients.read()?;
+    let archive = args.identities.open(&args.from, global.output())?;
+    if archive.is_encrypted() && recipients.is_none() {
+        global.output().warn("the backup is encrypted, but the export will not be: --recipient encrypts it");
+    }
     let extend = |policy: &_| archive.policy_over(policy);
     let (policy, _) = global.archive_policy(&archive.manifest().policy, extend)?;
     let total = leaves(&archive);
     let bar = global.output().progress_bar("exporting", usize::try_from(total).unwrap_or(usize::MAX));
     archive.verify(&policy, |_| {})?;
-    archive.export(&args.out, |done| bar.inc(done))?;
+    archive.export_for(&args.out, recipients.as_ref(), |done| bar.inc(done))?;
     bar.finish_and_clear();
     let document = Document {
         from: args.from.to_string(),
@@ -71,7 +87,11 @@ pub(super) fn export(global: &Global, args: &ExportArgs) -> Result<Exit, CliErro
 pub(super) fn import(global: &Global, args: &ImportArgs) -> Result<Exit, CliError> {
     let output = global.output();
     let bar = output.progress_bar("importing", 0);
-    let published = quorate_archive::import(&args.export, args.to.open()?, |done| bar.inc(done))?;
+    let (identities, recipients) = (args.identities.read()?, args.recipients.read()?);
+    let published =
+        quorate_archive::import_with((&args.export, &identities), (args.to.open()?, recipients), |done| {
+            bar.inc(done)
+        })?;
     bar.finish_and_clear();
     let archive = Archive::open_in(args.to.open()?)?;
     let document = Document {

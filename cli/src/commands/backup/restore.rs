@@ -2,14 +2,13 @@
 
 use std::path::{Path, PathBuf};
 
-use quorate_archive::Archive;
 use quorate_archive_s3::Location;
 use quorate_config::cluster::Cluster;
 use quorate_node::setup::{ContinueError, Lineage, restore};
 use serde::Serialize;
 
 use super::verify::leaves;
-use crate::args::{Global, NodesArgs};
+use crate::args::{Global, IdentityArgs, NodesArgs};
 use crate::clock;
 use crate::commands::init::next_steps;
 use crate::error::{CliError, Exit};
@@ -41,6 +40,9 @@ pub(super) struct Args {
 
     #[command(flatten)]
     nodes: NodesArgs,
+
+    #[command(flatten)]
+    identities: IdentityArgs,
 }
 
 /// The documents `restored` and, with more fields, `recovered`: a cluster that continues the history of another one.
@@ -73,7 +75,7 @@ struct Ledger {
 }
 
 pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    let archive = Archive::open_in(args.from.open()?)?;
+    let archive = args.identities.open(&args.from, global.output())?;
     let extend = |policy: &_| archive.policy_over(policy);
     let (policy, origin) = global.archive_policy(&archive.manifest().policy, extend)?;
     let name = args.name.clone().unwrap_or_else(|| archive.manifest().cluster.name().to_owned());
@@ -131,8 +133,9 @@ impl Continued {
         format!(
             "{lineage_kind} in {out}: the cluster {cluster} continues {previous} ({ledgers} ledgers), as recorded in _system \
              under lineage/{lineage}\n\n{steps}\nClients of {previous} do not trust it until they are given the policies \
-             and authority.crt in {out}/client. No key of {previous} is valid here: if that cluster had access control enabled, create new keys \
-             with `quorate access key NAME`.\n"
+             and authority.crt in {out}/client.\n\nPrincipals keep their roles and their duty to sign, but no key of {previous} is \
+             valid here: create new ones with `quorate access key NAME`. Its issuers (identity providers and CAs) are disabled: \
+             review them with `quorate access issuer list`, then run `quorate access issuer enable NAME`.\n"
         )
     }
 }

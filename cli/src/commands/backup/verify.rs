@@ -4,7 +4,7 @@ use quorate_archive::{Archive, VerifiedLedger};
 use quorate_archive_s3::Location;
 use serde::Serialize;
 
-use crate::args::Global;
+use crate::args::{Global, IdentityArgs};
 use crate::error::{CliError, Exit};
 use crate::output::json::Checkpoint;
 use crate::output::{Table, time};
@@ -22,6 +22,9 @@ pub(super) struct Args {
     /// Location of the backup: a directory or s3://BUCKET/PREFIX
     #[arg(value_name = "PLACE")]
     from: Location,
+
+    #[command(flatten)]
+    identities: IdentityArgs,
 }
 
 /// The document `backup_verified`.
@@ -54,7 +57,7 @@ struct Ledger {
 }
 
 pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    let archive = Archive::open_in(args.from.open()?)?;
+    let archive = args.identities.open(&args.from, global.output())?;
     let extend = |policy: &_| archive.policy_over(policy);
     let (policy, origin) = global.archive_policy(&archive.manifest().policy, extend)?;
     let (output, leaves) = (global.output(), leaves(&archive));

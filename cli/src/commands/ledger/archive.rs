@@ -3,12 +3,12 @@
 use std::path::{Path, PathBuf};
 
 use quorate_admin::backup::archive_ledger;
-use quorate_archive::{Export, FrozenLedger, LatestWrite, Lookup, ReceiptLeaf};
+use quorate_archive::{Export, FrozenLedger, LatestWrite, Lookup, ReceiptLeaf, Recipients};
 use quorate_client::files::read_receipt;
 use quorate_client::{Policy, Receipt};
 use serde::Serialize;
 
-use crate::args::{Global, KeyAs};
+use crate::args::{Global, IdentityArgs, KeyAs};
 use crate::commands::backup::show_progress;
 use crate::error::{CliError, Exit};
 use crate::output::json::{Bytes, Checkpoint};
@@ -28,6 +28,8 @@ pub(super) struct VerifyArgs {
     /// Check that this receipt is part of the archived history
     #[arg(long, value_name = "FILE")]
     receipt: Option<PathBuf>,
+    #[command(flatten)]
+    identities: IdentityArgs,
 }
 
 /// The document `archived_ledger`.
@@ -63,9 +65,14 @@ struct ArchivedValue {
 }
 
 /// Archives a frozen ledger.
-pub(super) async fn archive(session: &Session, name: &str, to: &Path) -> Result<Exit, CliError> {
+pub(super) async fn archive(
+    session: &Session,
+    name: &str,
+    to: &Path,
+    recipients: Option<&Recipients>,
+) -> Result<Exit, CliError> {
     let bar = session.output.progress_bar("copying", 0);
-    let frozen = archive_ledger(&session.client, name, to, show_progress(&bar)).await?;
+    let frozen = archive_ledger(&session.client, name, to, recipients, show_progress(&bar)).await?;
     bar.finish_and_clear();
     session.output.result("archived_ledger", &document(to, &frozen, "inside"), table)?;
     session.output.hint(&format!(
@@ -78,7 +85,7 @@ pub(super) async fn archive(session: &Session, name: &str, to: &Path) -> Result<
 /// Verifies an archived ledger.
 pub(super) fn verify(global: &Global, args: &VerifyArgs) -> Result<Exit, CliError> {
     let key = args.key.as_deref().map(|key| args.key_as.encoding.decode(key)).transpose()?;
-    let export = Export::open(&args.dir)?;
+    let export = Export::open(&args.dir)?.decrypt_with(args.identities.read()?);
     let (policy, origin) = global.archive_policy(export.policy(), |policy| export.policy_over(policy))?;
     let receipt = args.receipt.as_deref().map(|path| verified_receipt(path, &policy)).transpose()?;
     let found = export.look_up(&policy, Lookup { key: key.as_deref(), receipt: receipt.as_ref() })?;

@@ -1,0 +1,68 @@
+//! Options for backups and exports that are encrypted with age.
+
+use std::path::PathBuf;
+
+use quorate_archive::{Archive, Identities, Recipients};
+use quorate_archive_s3::Location;
+use quorate_client::files::read_text;
+
+use crate::error::CliError;
+use crate::output::Output;
+
+const KEYGEN: &str = "`age-keygen -o backup.key` creates an identity, and prints its public key";
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct RecipientArgs {
+    /// Encrypt to this age public key (age1...); may be repeated
+    #[arg(long = "recipient", value_name = "KEY")]
+    recipients: Vec<String>,
+
+    /// Encrypt to the age public keys in this file, one per line; may be repeated
+    #[arg(long = "recipients-file", value_name = "FILE")]
+    recipients_files: Vec<PathBuf>,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct IdentityArgs {
+    /// Decrypt with the age identity in this file; may be repeated
+    #[arg(long = "identity", value_name = "FILE")]
+    identities: Vec<PathBuf>,
+}
+
+impl RecipientArgs {
+    /// `None` if encryption was not asked for.
+    pub(crate) fn read(&self) -> Result<Option<Recipients>, CliError> {
+        if self.recipients.is_empty() && self.recipients_files.is_empty() {
+            return Ok(None);
+        }
+        // An unset variable in a script must not silently drop a recipient.
+        if self.recipients.iter().any(|key| key.trim().is_empty()) {
+            return Err(CliError::usage("--recipient is empty", KEYGEN));
+        }
+        let files =
+            self.recipients_files.iter().map(|path| read_text(path)).collect::<Result<Vec<_>, _>>()?;
+        let lines =
+            self.recipients.iter().map(String::as_str).chain(files.iter().flat_map(|file| file.lines()));
+        Recipients::parse(lines).map(Some).map_err(|error| CliError::usage(error, KEYGEN))
+    }
+}
+
+impl IdentityArgs {
+    /// Opens a backup, which may be encrypted.
+    pub(crate) fn open(&self, location: &Location, output: Output) -> Result<Archive, CliError> {
+        let archive = Archive::open_in(location.open()?)?.decrypt_with(self.read()?)?;
+        if !self.identities.is_empty() && !archive.is_encrypted() {
+            output.warn("the backup is not encrypted, so --identity is not needed");
+        }
+        Ok(archive)
+    }
+
+    pub(crate) fn read(&self) -> Result<Identities, CliError> {
+        let mut identities = Identities::default();
+        for path in &self.identities {
+            let added = identities.add(&read_text(path)?);
+            added.map_err(|error| CliError::usage(format!("{}: {error}", path.display()), KEYGEN))?;
+        }
+        Ok(identities)
+    }
+}

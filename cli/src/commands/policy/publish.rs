@@ -1,0 +1,83 @@
+//! `quorate policy publish`: the settings of a public ledger as one file.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use quorate_client::files::{read_text, write_atomically};
+use quorate_client::{CheckpointOptions, MemoryTrust};
+use quorate_context::public::PublicLedger;
+use quorate_context::{ContextError, policy_files};
+use serde::Serialize;
+
+use crate::args::Global;
+use crate::error::{CliError, Exit};
+use crate::output::text;
+use crate::session::online;
+
+/// The document `policy_published`.
+#[derive(Debug, Serialize)]
+struct Document {
+    ledger: String,
+    fingerprint: String,
+    file: String,
+}
+
+pub(super) fn run(global: &Global, out: &Path) -> Result<Exit, CliError> {
+    let settings = global.settings()?;
+    let cacert = certificates_in(&read_text(settings.cacert.as_ref().ok_or(ContextError::NoCaCertificate)?)?);
+    online(global, async |session| {
+        let ledger = &session.ledger_name;
+        let policy = policy_files::for_ledger(&*session.ledger.policy().await?, ledger);
+        let policy = policy
+            .ok_or_else(|| CliError::other("the policy of the ledger does not list its log"))?
+            .map_err(CliError::other)?;
+        let public = settings
+            .anonymous_builder()?
+            .policy(policy.clone())
+            .trust(Arc::new(MemoryTrust::new()))
+            .build()?;
+        if public
+            .ledger(ledger)
+            .checkpoint(CheckpointOptions::latest())
+            .await
+            .is_err_and(|error| error.denial().is_some())
+        {
+            let next =
+                format!("`quorate access grant anonymous --role reader --ledger {ledger}` makes it public");
+            return Err(CliError::usage(format!("ledger {ledger} is not public"), next));
+        }
+        let file = PublicLedger { endpoints: settings.endpoints.clone(), cacert, policy: policy.to_string() };
+        write_atomically(out, format!("{:#}\n", serde_json::json!(file)).as_bytes())?;
+        let document = Document {
+            ledger: ledger.clone(),
+            fingerprint: policy.fingerprint().to_string(),
+            file: out.display().to_string(),
+        };
+        session.output.result("policy_published", &document, |Document { ledger, fingerprint, file }| {
+            text::lines(&format!(
+                "Put {file} on a web server. With its URL, readers run:\n\n  quorate context add {ledger} --from URL --fingerprint \
+                 {fingerprint}\n"
+            ))
+        })
+    })
+}
+
+/// Only the certificates of a PEM file, which may hold a private key too.
+fn certificates_in(pem: &str) -> String {
+    const BEGIN: &str = "-----BEGIN CERTIFICATE-----";
+    const END: &str = "-----END CERTIFICATE-----";
+    let bodies = pem.split(BEGIN).skip(1).filter_map(|rest| rest.split_once(END));
+    bodies.fold(String::new(), |all, (body, _)| format!("{all}{BEGIN}{body}{END}\n"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_private_key_beside_the_certificate_is_not_published() {
+        let certificate = "-----BEGIN CERTIFICATE-----\nAA==\n-----END CERTIFICATE-----\n";
+        let key = "-----BEGIN PRIVATE KEY-----\nBB==\n-----END PRIVATE KEY-----\n";
+        assert_eq!(certificates_in(&[key, certificate, key, certificate].concat()), certificate.repeat(2));
+    }
+}

@@ -1,0 +1,61 @@
+//! Errors of logins with a token.
+
+use std::path::PathBuf;
+
+use quorate_client::files::FileError;
+use quorate_core::login::{TokenError, UrlError};
+
+use crate::error::ContextError;
+use crate::http::HttpError;
+
+/// A job or a person cannot log in, or a login cannot be renewed.
+#[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages describe the variants and their fields")]
+pub enum LoginError {
+    #[error(transparent)]
+    Context(#[from] ContextError),
+    #[error(transparent)]
+    Client(#[from] quorate_client::Error),
+    #[error(transparent)]
+    Malformed(#[from] TokenError),
+    #[error("GitHub did not issue a token for this job: {0}")]
+    GitHub(HttpError),
+    #[error("the token command failed: {0}")]
+    Command(String),
+    #[error("the identity provider {url}: {problem}")]
+    Provider { url: String, problem: ProviderError },
+    #[error("the token is tied to another key: it was used before, in another place")]
+    TokenUsed,
+    #[error("the cluster accepts no tokens, or only those whose audience names the job's key")]
+    NotAccepted,
+    #[error("no newer token is available")]
+    NoNewToken,
+    #[error("{} is not the record of a login", .0.display())]
+    State(PathBuf),
+}
+
+/// The device flow, or a refresh, failed.
+#[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages describe the variants and their fields")]
+pub enum ProviderError {
+    #[error(transparent)]
+    Http(#[from] HttpError),
+    #[error(transparent)]
+    Url(#[from] UrlError),
+    #[error("its metadata is that of another issuer, {0:?}")]
+    OtherIssuer(String),
+    #[error("it does not support the device flow")]
+    NoDeviceFlow,
+    #[error("it refused with {error}{}", description.as_ref().map_or_else(String::new, |text| format!(" ({text})")))]
+    Refused { error: String, description: Option<String> },
+    #[error("the code expired before it was confirmed")]
+    CodeExpired,
+    #[error("it issued no ID token")]
+    NoIdToken,
+}
+
+impl From<FileError> for LoginError {
+    fn from(error: FileError) -> Self {
+        Self::Context(error.into())
+    }
+}

@@ -1,0 +1,84 @@
+//! The file beside a login's key that says when and how the login is renewed. It can hold a refresh token, so it is private.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use quorate_client::files::{FileError, write_secret};
+use quorate_client::{ApiKey, Client, Error, Login, Micros};
+use quorate_core::login::Token;
+use serde::{Deserialize, Serialize};
+use zeroize::Zeroizing;
+
+use super::error::LoginError;
+use super::source::Source;
+use crate::identity::LOGIN_STATE;
+
+/// A login is renewed when a third of its lifetime is left, but no earlier than this.
+const RENEW_BEFORE: Duration = Duration::from_secs(300);
+
+/// Times are in microseconds since the Unix epoch.
+#[derive(Serialize, Deserialize)]
+pub(super) struct State {
+    pub(super) source: Source,
+    /// The [`name_of`] the token that was last presented with this key.
+    pub(super) token: String,
+    pub(super) renew_at: u64,
+    pub(super) expires_at: u64,
+    /// Why the last renewal failed.
+    pub(super) problem: Option<String>,
+}
+
+/// A name for a token that does not reveal it.
+pub(super) fn name_of(token: &str) -> Result<String, LoginError> {
+    let key = String::from_utf8_lossy(&Token::read(token.trim())?.id().key()).into_owned();
+    Ok(key.rsplit('/').next().and_then(|hash| hash.get(..16)).unwrap_or_default().to_owned())
+}
+
+impl State {
+    pub(super) const fn new(source: Source) -> Self {
+        Self { source, token: String::new(), renew_at: 0, expires_at: 0, problem: None }
+    }
+
+    pub(super) fn path(key_file: &Path) -> PathBuf {
+        key_file.with_extension(LOGIN_STATE)
+    }
+
+    pub(super) fn load(key_file: &Path) -> Result<Self, LoginError> {
+        let path = Self::path(key_file);
+        let bytes = Zeroizing::new(fs::read(&path).map_err(FileError::io("read", &path))?);
+        serde_json::from_slice(&bytes).map_err(|_| LoginError::State(path))
+    }
+
+    /// Replaces the file atomically.
+    pub(super) fn save(&self, key_file: &Path) -> Result<(), LoginError> {
+        let (path, new) = (Self::path(key_file), key_file.with_extension(format!("{LOGIN_STATE}-new")));
+        let bytes = Zeroizing::new(serde_json::to_vec(self).map_err(|_| LoginError::State(path.clone()))?);
+        fs::remove_file(&new).ok();
+        write_secret(&new, &bytes)?;
+        Ok(fs::rename(&new, &path).map_err(FileError::io("replace", &path))?)
+    }
+
+    /// Presents a token to the cluster, and notes until when the login lasts.
+    pub(super) async fn log_in(
+        &mut self,
+        client: &Client,
+        key: &ApiKey,
+        token: &str,
+        now: Micros,
+    ) -> Result<(Login, Vec<String>), LoginError> {
+        self.token = name_of(token)?;
+        let (login, groups) =
+            client.login_with_groups(key, token.trim()).await.map_err(|error| match &error {
+                Error::Rejected(why) if why.precondition.is_some() => LoginError::TokenUsed,
+                // It could not even announce its key.
+                Error::Denied { .. } if error.denial() == Some("unauthenticated") => LoginError::NotAccepted,
+                _ => error.into(),
+            })?;
+        self.expires_at = login.expires_at.get();
+        let margin =
+            (self.expires_at.saturating_sub(now.get()) / 3).min(RENEW_BEFORE.as_secs() * Micros::PER_SECOND);
+        (self.renew_at, self.problem) = (self.expires_at.saturating_sub(margin), None);
+        Ok((login, groups))
+    }
+}
