@@ -1,55 +1,86 @@
-// An identity provider on this machine, as build servers have one: oidc-provider, with a client for each job. It prints its URL.
-// For each line `<job> <audience>` on standard input it prints a token, which it gets from itself as the job would. A job of
-// `team/app` can also ask for one as GitHub Actions has it: `GET /actions?…&audience=<audience>` with the bearer `job`.
+// An identity provider on this machine: oidc-provider, with a client for each job and one for people. It prints its URL, and then
+// one line for each line on standard input:
+//
+//   <job> <audience> [<algorithm>]   a token, which it gets from itself as the job would
+//   groups <person> [<group>...]     sets the groups of a person
+//   confirm <person> <user code>     confirms a device code, in place of the person's browser
+//
+// A job of `team/app` can also ask for a token as on GitHub Actions: `GET /actions?…&audience=<audience>` with the bearer `job`.
 import { generateKeyPairSync } from 'node:crypto'
 import { createServer } from 'node:http'
 import { createInterface } from 'node:readline'
 import Provider from 'oidc-provider'
 
 const jobs = ['team/app', 'team/other']
-const key = generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey.export({ format: 'jwk' })
+const groups = new Map()
+const keys = [
+  ['ec', { namedCurve: 'P-256' }],
+  ['ec', { namedCurve: 'P-384' }],
+  ['rsa', { modulusLength: 2048 }],
+  ['ed25519', {}],
+].map(([type, options]) => generateKeyPairSync(type, options).privateKey.export({ format: 'jwk' }))
 const server = createServer()
 await new Promise((listening) => server.listen(0, '127.0.0.1', listening))
 const url = `http://127.0.0.1:${server.address().port}`
 
 const provider = new Provider(url, {
-  clients: jobs.map((job) => ({
-    client_id: job,
-    client_secret: 'secret',
-    token_endpoint_auth_method: 'client_secret_post',
-    grant_types: ['client_credentials'],
-    redirect_uris: [],
-    response_types: [],
-    id_token_signed_response_alg: 'ES256',
-  })),
-  ttl: { ClientCredentials: 300 },
-  jwks: { keys: [{ ...key, alg: 'ES256', use: 'sig', kid: 'first' }] },
+  clients: [
+    ...jobs.map((job) => ({
+      client_id: job,
+      client_secret: 'secret',
+      token_endpoint_auth_method: 'client_secret_post',
+      grant_types: ['client_credentials'],
+    })),
+    {
+      client_id: 'quorate',
+      token_endpoint_auth_method: 'none',
+      grant_types: ['urn:ietf:params:oauth:grant-type:device_code', 'refresh_token'],
+    },
+  ].map((client) => ({ ...client, redirect_uris: [], response_types: [] })),
+  // ID tokens are short-lived, so that a test sees several renewals.
+  ttl: { ClientCredentials: 300, IdToken: 8, AccessToken: 300, DeviceCode: 300, Grant: 300, RefreshToken: 300 },
+  jwks: { keys },
+  claims: { email: ['email'], groups: ['groups'] },
+  conformIdTokenClaims: false,
+  findAccount: (_, id) => ({
+    accountId: id,
+    claims: () => ({ sub: id, email: `${id}@corp.example`, groups: groups.get(id) }),
+  }),
   features: {
     clientCredentials: { enabled: true },
+    deviceFlow: { enabled: true },
     devInteractions: { enabled: false },
     resourceIndicators: {
       enabled: true,
-      // The resource is the audience in hex digits, because it may have no "#".
+      // The resource is `urn:<algorithm>:<audience>`, with the audience in hex digits because it may have no "#".
       getResourceServerInfo: (_, resource) => ({
         scope: '',
-        audience: Buffer.from(resource.replace('urn:for:', ''), 'hex').toString(),
+        audience: Buffer.from(resource.split(':')[2], 'hex').toString(),
         accessTokenTTL: 300,
         accessTokenFormat: 'jwt',
-        jwt: { sign: { alg: 'ES256' } },
+        jwt: { sign: { alg: resource.split(':')[1] } },
       }),
     },
   },
   extraTokenClaims: (_, token) => ({ repository: token.clientId, ref: 'refs/heads/main' }),
 })
-async function token(job, audience) {
+
+async function token(job, audience, algorithm = 'ES256') {
   const body = new URLSearchParams({
     grant_type: 'client_credentials',
     client_id: job,
     client_secret: 'secret',
-    resource: `urn:for:${Buffer.from(audience).toString('hex')}`,
+    resource: `urn:${algorithm}:${Buffer.from(audience).toString('hex')}`,
   })
   const answer = await fetch(`${url}/token`, { method: 'POST', body })
   return (await answer.json()).access_token
+}
+
+async function confirm(accountId, userCode) {
+  const code = await provider.DeviceCode.findByUserCode(userCode.replace('-', ''))
+  const grant = new provider.Grant({ accountId, clientId: code.clientId })
+  grant.addOIDCScope(code.params.scope)
+  await Object.assign(code, { accountId, scope: code.params.scope, grantId: await grant.save() }).save()
 }
 
 const serve = provider.callback()
@@ -63,6 +94,9 @@ server.on('request', async (request, response) => {
 console.log(url)
 
 for await (const line of createInterface({ input: process.stdin })) {
-  console.log(await token(...line.split(' ')))
+  const [first, ...rest] = line.split(' ')
+  if (first === 'groups') groups.set(rest[0], rest.slice(1))
+  if (first === 'confirm') await confirm(...rest)
+  console.log(jobs.includes(first) ? await token(first, ...rest) : 'done')
 }
 process.exit(0)

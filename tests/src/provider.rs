@@ -74,8 +74,13 @@ impl Provider {
 
     /// A token for a job, `team/app` or `team/other`, with this audience. Good for five minutes.
     pub fn token(&mut self, job: &str, audience: &str) -> String {
+        self.ask(&format!("{job} {audience}"))
+    }
+
+    /// Sends one of the commands that `tests/oidc/provider.js` describes, and returns the response.
+    pub fn ask(&mut self, command: &str) -> String {
         let input = self.input.as_mut().expect("it runs");
-        writeln!(input, "{job} {audience}").expect("it reads");
+        writeln!(input, "{command}").expect("it reads");
         self.line()
     }
 

@@ -95,11 +95,15 @@ impl Shell {
 
     /// Runs `quorate` with these arguments.
     pub fn run<S: AsRef<OsStr>>(&self, arguments: impl IntoIterator<Item = S>) -> Ran {
+        Ran::from(process::output(&mut self.command(arguments), self.limit))
+    }
+
+    /// The command that [`Shell::run`] would run.
+    pub fn command<S: AsRef<OsStr>>(&self, arguments: impl IntoIterator<Item = S>) -> Command {
         let mut command = Command::new(binary());
         command.args(arguments).current_dir(&self.dir);
         command.env_clear().env("HOME", &self.dir).envs(self.variables.clone());
-        let output = process::output(&mut command, self.limit);
-        Ran::from(output)
+        command
     }
 }
 

@@ -110,11 +110,16 @@ fn a_build_machine_notarizes_where_it_may_and_nowhere_else() {
     refused(&by_variable.run(["authenticate", "artifact", "-l", "builds", "-o", "json"]), "unauthenticated");
 }
 
-/// What an administrator does by docs/permissions.md, line by line.
+/// What an administrator does by these pages, line by line.
 #[test]
 fn the_commands_of_the_page_on_permissions_work() {
-    let page = std::fs::read_to_string(house::root().join("docs/permissions.md")).unwrap();
+    let pages =
+        ["permissions.md", "operations/sso.md", "operations/jobs.md", "operations/client-certificates.md"];
+    let page =
+        pages.map(|page| std::fs::read_to_string(house::root().join("docs").join(page)).unwrap()).concat();
     let cluster = closed();
+    std::fs::copy(cluster.path().join("client/authority.crt"), cluster.path().with_file_name("corp-ca.crt"))
+        .unwrap();
     let operator = Shell::of(&cluster).operator();
     let mut ran = BTreeSet::new();
     for (_, line) in code_lines(&page).into_iter().filter(|(kind, _)| *kind == "sh @administrator") {

@@ -99,17 +99,23 @@ fn a_follower_has_its_denials_written_before_it_stops() {
 }
 
 #[test]
-fn the_trail_begins_when_a_cluster_is_closed_and_ends_when_it_is_opened() {
-    let cluster = Cluster::start(1);
-    let operator = Shell::of(&cluster).operator();
-    add(&operator, "before", "reader", "*");
-    assert_eq!(operator.run(["scan", "-l", "_audit"]).code, 4);
-    done(operator.run(["access", "close", "--yes"]));
-    done(operator.run(["access", "open"]));
-    add(&operator, "after", "reader", "*");
-    let records = has_actions(&operator, &["operator access done"; 2]);
-    assert_eq!(
-        records.iter().map(|(_, record)| &record["details"]["closed"]).collect::<Vec<_>>(),
-        [true, false]
-    );
+fn the_trail_begins_with_an_erasure_or_with_access_control_and_never_ends() {
+    for (first, action) in
+        [("access close --yes", "access"), ("erase k --revision 1 --i-understand k", "erase")]
+    {
+        let cluster = Cluster::start(1);
+        let operator = Shell::of(&cluster).operator();
+        add(&operator, "before", "reader", "*");
+        done(operator.run(["put", "k", "v"]));
+        assert_eq!(operator.run(["scan", "-l", "_audit"]).code, 4);
+        done(operator.run(first.split(' ')));
+        let mut expected = vec![format!("operator {action} done")];
+        if action == "access" {
+            done(operator.run(["access", "open"]));
+            expected.push("operator access done".to_owned());
+        }
+        add(&operator, "after", "reader", "*");
+        expected.push("operator access done".to_owned());
+        has_actions(&operator, &expected.iter().map(String::as_str).collect::<Vec<_>>());
+    }
 }

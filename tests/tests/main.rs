@@ -45,6 +45,7 @@ mod bad_input;
 mod bad_start;
 mod bench;
 mod contexts;
+mod credentials;
 mod erasure;
 mod frozen;
 mod images;

@@ -1,0 +1,10 @@
+//! The life of credentials as an administrator meets it: rotation, revocation and restore, identity providers, and a company's CA.
+
+mod certificates;
+mod encryption;
+mod keys;
+mod model;
+mod people;
+mod public;
+mod support;
+mod tokens;
