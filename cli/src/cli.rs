@@ -8,10 +8,10 @@ use quorate_context::variables::Variable;
 
 use crate::args::{Global, without_empty_variables};
 use crate::commands::{
-    access, attest, audit, authenticate, backup, bench, certificates, checkpoint, completions, console,
-    context, delete, doctor, erase, evidence, gate, gateway, get, health, history, import, init, inspect,
-    ledger, list, login, manual, member, metrics, notarize, notary, plan, policy, put, scan, signer,
-    sigstore, status, tx, untrust, verify, watch,
+    access, append, attest, audit, authenticate, backup, bench, certificates, checkpoint, completions,
+    console, context, delete, doctor, erase, events, evidence, export, gate, gateway, get, health, history,
+    import, init, inspect, ledger, list, login, manual, member, metrics, mirror, notarize, notary, plan,
+    policy, put, scan, signer, sigstore, sql, status, tx, untrust, verify, watch,
 };
 #[cfg(feature = "server")]
 use crate::commands::{dev, downgrade, join, recover, server};
@@ -60,6 +60,12 @@ enum Command {
     Watch(watch::Args),
     Ledger(ledger::Args),
     Import(import::Args),
+
+    Append(append::Args),
+    Events(events::Args),
+    Export(export::Args),
+    Sql(sql::Args),
+    Mirror(mirror::Args),
 
     Status(status::Args),
     Top(status::top::Args),
@@ -140,6 +146,11 @@ impl Cli {
             Command::Watch(args) => watch::run(global, args),
             Command::Ledger(args) => ledger::run(global, args),
             Command::Import(args) => import::run(global, args),
+            Command::Append(args) => append::run(global, args),
+            Command::Events(args) => events::run(global, args),
+            Command::Export(args) => export::run(global, args),
+            Command::Sql(args) => sql::run(global, args),
+            Command::Mirror(args) => mirror::run(global, args),
             Command::Status(args) => status::run(global, args),
             Command::Top(args) => status::top::run(global, args),
             Command::Console(args) => console::run(global, args),

@@ -56,6 +56,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     (
         "apps/gateway/Cargo.toml",
         &[
+            "quorate-events",
             "quorate-gate",
             "quorate-notary",
             "quorate-sigstore",
@@ -72,6 +73,9 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
         "apps/gate/Cargo.toml",
         &["quorate-core", "quorate-client", "quorate-context", "quorate-notary", "quorate-sigstore"],
     ),
+    ("apps/events/Cargo.toml", &["quorate-core", "quorate-client"]),
+    ("apps/mirror/Cargo.toml", &["quorate-core", "quorate-client", "quorate-notary"]),
+    ("apps/range/Cargo.toml", &["quorate-core", "quorate-client"]),
     ("apps/signer/Cargo.toml", &["quorate-net"]),
     ("node/ledger/Cargo.toml", &["quorate-core"]),
     (
@@ -113,6 +117,9 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "quorate-admin",
             "quorate-context",
             "quorate-bench",
+            "quorate-events",
+            "quorate-mirror",
+            "quorate-range",
             "quorate-import",
             "quorate-notary",
         ],

@@ -22,6 +22,12 @@ mod streams;
 mod subscribe;
 mod verdicts;
 
+// Audit trails.
+mod append;
+mod ranges;
+mod retention;
+mod sql;
+
 // Nodes that fail.
 mod catch_up;
 mod disk_full;

@@ -8,6 +8,7 @@
 //! than 0, when what they found is wrong.
 
 pub(crate) mod access;
+pub(crate) mod append;
 pub(crate) mod attest;
 pub(crate) mod audit;
 pub(crate) mod authenticate;
@@ -25,7 +26,9 @@ pub(crate) mod doctor;
 #[cfg(feature = "server")]
 pub(crate) mod downgrade;
 pub(crate) mod erase;
+pub(crate) mod events;
 pub(crate) mod evidence;
+pub(crate) mod export;
 pub(crate) mod gate;
 pub(crate) mod gateway;
 pub(crate) mod get;
@@ -42,6 +45,7 @@ pub(crate) mod login;
 pub(crate) mod manual;
 pub(crate) mod member;
 pub(crate) mod metrics;
+pub(crate) mod mirror;
 pub(crate) mod notarize;
 pub(crate) mod notary;
 pub(crate) mod plan;
@@ -54,6 +58,7 @@ pub(crate) mod scan;
 pub(crate) mod server;
 pub(crate) mod signer;
 pub(crate) mod sigstore;
+pub(crate) mod sql;
 pub(crate) mod status;
 pub(crate) mod tx;
 pub(crate) mod untrust;

@@ -1,0 +1,1 @@
+//! Appends events from pipes, files and OpenTelemetry to a ledger.

@@ -1,0 +1,1 @@
+//! Keeps a verified copy of a ledger in SQLite or PostgreSQL.

@@ -1,0 +1,1 @@
+//! Exports a time range of a ledger with a proof that it is complete.
