@@ -117,6 +117,7 @@ fn the_commands_of_the_page_on_permissions_work() {
         ["permissions.md", "operations/sso.md", "operations/jobs.md", "operations/client-certificates.md"];
     let page =
         pages.map(|page| std::fs::read_to_string(house::root().join("docs").join(page)).unwrap()).concat();
+    let page = page.replace("\\\n", "");
     let cluster = closed();
     std::fs::copy(cluster.path().join("client/authority.crt"), cluster.path().with_file_name("corp-ca.crt"))
         .unwrap();

@@ -29,7 +29,7 @@ use quorate_tests::{
     audit, clock,
     cluster::{self, Cluster, binary, small_logs},
     drill::{Drill, ManualPage},
-    folder, http,
+    folder, http, process,
     shell::Ran,
     strace,
     writer::{self, Writers},
@@ -84,7 +84,7 @@ async fn replace(cluster: &mut Cluster, writers: &Writers, id: u64, program: &Pa
 }
 
 /// The old program refuses the node until the page's command has prepared it.
-fn go_back(cluster: &mut Cluster, id: u64, old: &Path, is_older: bool) {
+fn go_back(cluster: &mut Cluster, id: u64, old: &Path) {
     let (page, config) = (ManualPage::read("upgrade"), cluster.nodes[&id].config.clone());
     let commands = page.blocks("sh @back");
     let command = commands.iter().find_map(|line| line.strip_prefix("sudo -u quorate ")).unwrap();
@@ -92,9 +92,12 @@ fn go_back(cluster: &mut Cluster, id: u64, old: &Path, is_older: bool) {
     let early = Drill::on(cluster).run(&command);
     assert!(early.code == 1 && early.stderr.contains("stop it first"), "{}", early.stderr);
     assert_eq!(cluster.terminate(id), Some(0));
-    if is_older {
-        let refused =
-            Ran::from(Command::new(old).args(["server", "--config"]).arg(&config).output().unwrap());
+    let run_old = |arguments: &[&str]| {
+        Ran::from(process::output(Command::new(old).args(arguments), Duration::from_secs(60)))
+    };
+    // A binary that has the command reads the present format of the log.
+    if run_old(&["downgrade", "--help"]).code != 0 {
+        let refused = run_old(&["server", "--config", config.to_str().unwrap()]);
         assert_eq!(refused.code, 1, "{}", refused.stderr);
         page.shown_in(&refused.stderr);
     }
@@ -184,7 +187,7 @@ async fn a_rolling_upgrade_loses_nothing_and_every_receipt_holds() {
         cluster.start_node_by(leader, &mut Command::new(program));
         cluster.wait_ready();
     }
-    go_back(&mut cluster, order[0], &old, is_older);
+    go_back(&mut cluster, order[0], &old);
     receipts.push(receipt(&client, "one went back").await);
     replace(&mut cluster, &writers, order[0], &new).await;
     let acknowledged = writers.stop().await;

@@ -37,8 +37,6 @@
 //!
 //! Who may write here is judged before, by [`crate::access`].
 
-mod access;
-
 use std::{collections::BTreeSet, fmt::Display};
 
 use prost::{Message, bytes::Bytes};
@@ -46,13 +44,14 @@ use quorate_core::{
     entry::MAX_NOT_AFTER,
     hash::Hash,
     key::{KeyError, SignatureType, VerifierKey},
+    login::LoginError,
     name::{ClusterId, ClusterOrigin, LedgerName, Origin},
     position::{Epoch, Micros},
 };
 
 use crate::{
     block::{Put, Request, Write},
-    features::Features,
+    features::{Features, SINGLE_SIGN_ON},
     judge::{Facts, WriteFacts, malformed},
     outcome::Rejection,
     registry::{INVITATION_PREFIX, InvitationRecord, NODE_PREFIX, NodeRecord, Registry, draft::Draft, id_of},
@@ -288,18 +287,72 @@ fn change_of(
         }
         key if key.starts_with(FROZEN_PREFIX) => freeze(write, rules).map(Some),
         ACCESS_KEY => Ok(Some(SystemChange::Closed(write.document::<AccessRecord>()?.closed))),
-        key if key.starts_with(PRINCIPAL_PREFIX) => access::principal(write).map(Some),
-        key if key.starts_with(CREDENTIAL_PREFIX) => access::credential(write, rules).map(Some),
-        key if key.starts_with(REVOCATION_PREFIX) => access::revocation(write).map(Some),
-        key if key.starts_with(ISSUER_PREFIX) => access::issuer(write, rules).map(Some),
+        key if key.starts_with(PRINCIPAL_PREFIX) => principal(write).map(Some),
+        key if key.starts_with(CREDENTIAL_PREFIX) => credential(write, rules).map(Some),
+        key if key.starts_with(REVOCATION_PREFIX) => revocation(write).map(Some),
+        key if key.starts_with(ISSUER_PREFIX) => issuer(write, rules).map(Some),
         PROVIDERS_KEY => write.document::<ProvidersRecord>().map(|_| None),
-        key if key.starts_with(LOGIN_PREFIX) => access::login(write, rules).map(Some),
+        key if key.starts_with(LOGIN_PREFIX) => login(write, rules).map(Some),
         key if key.starts_with(LINEAGE_PREFIX) => {
             let problem = "only the first transaction of a cluster that continues another writes it";
             Err(write.wrong("key", problem))
         }
         unknown => Err(NotCommitted::Newer(shown(unknown))),
     }
+}
+
+fn principal(write: &DocumentWrite<'_>) -> Result<SystemChange, NotCommitted> {
+    let record: PrincipalRecord = write.document()?;
+    record.validate().map_err(|error| write.invalid(error))?;
+    if write.key != principal_key(&record.name) {
+        return Err(write.invalid(format!("name is {:?}, which is not in the key", record.name)));
+    }
+    Ok(SystemChange::Principal(record))
+}
+
+fn credential(write: &DocumentWrite<'_>, rules: &SystemRules<'_>) -> Result<SystemChange, NotCommitted> {
+    let record: CredentialRecord = write.document()?;
+    record.validate(write.cluster(rules)?).map_err(|error| write.invalid(error))?;
+    if write.key != credential_key(&record.id()) {
+        return Err(write.invalid(format!("the key names another public key than this one, {}", record.id())));
+    }
+    Ok(SystemChange::Credential(record))
+}
+
+fn revocation(write: &DocumentWrite<'_>) -> Result<SystemChange, NotCommitted> {
+    let record: RevocationRecord = write.document()?;
+    let id = Hash::try_from(&*record.key_id).ok().filter(|id| write.key == revocation_key(id));
+    id.map(SystemChange::Revocation).ok_or_else(|| write.invalid("key_id is not the ID in the key"))
+}
+
+fn issuer(write: &DocumentWrite<'_>, rules: &SystemRules<'_>) -> Result<SystemChange, NotCommitted> {
+    let record: IssuerRecord = write.document()?;
+    record.validate(write.cluster(rules)?).map_err(|problem| write.invalid(problem))?;
+    if write.key != issuer_key(&record.name) {
+        return Err(write.invalid(format!("name is {:?}, which is not in the key", record.name)));
+    }
+    let is_same = |other: &&IssuerRecord| other.url == record.url && other.name != record.name;
+    match rules.cluster.access.issuers().values().find(is_same) {
+        Some(other) if record.is_enabled() && !record.is_ca() && !record.shares_url => {
+            Err(write.invalid(format!("url: it is that of the issuer {} already", other.name)))
+        }
+        _ => Ok(SystemChange::Issuer(record)),
+    }
+}
+
+fn login(write: &DocumentWrite<'_>, rules: &SystemRules<'_>) -> Result<SystemChange, NotCommitted> {
+    let token = TokenId::of_key(write.key).ok_or_else(|| write.wrong("key", "it names no token"))?;
+    let record: LoginRecord = write.document()?;
+    // Older releases reject the announcement of a long-lived token, and every replica must reach the same outcome.
+    let may_be_long_lived = record.is_announcement() && rules.cluster.features >= SINGLE_SIGN_ON;
+    match record.validate(write.cluster(rules)?, &token, rules.time) {
+        Err(LoginError::TokenLifetime) if may_be_long_lived && token.expires_at() > rules.time => {}
+        validated => validated.map_err(|problem| write.invalid(problem))?,
+    }
+    if write.exists && record.is_announcement() {
+        return Err(write.wrong("key", "this token was announced already: the first key counts"));
+    }
+    Ok(SystemChange::Login(token, record))
 }
 
 fn features(write: &DocumentWrite<'_>, rules: &SystemRules<'_>) -> Result<SystemChange, NotCommitted> {
