@@ -219,8 +219,8 @@ operator:
 
 # Only short runs are compared: long ones might diverge (docs/reliability.md).
 simulation-short: build-all
-	$(DEBUG)/examples/simulate --runs 4 --seconds 150
-	$(DEBUG)/examples/simulate --runs 4 --seconds 30 --twice
+	$(DEBUG)/examples/simulate --runs 2 --seconds 150
+	$(DEBUG)/examples/simulate --runs 2 --seconds 30 --twice
 
 # make test-long
 

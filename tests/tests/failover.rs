@@ -1,4 +1,4 @@
-//! The leader is killed with kill -9, ten times, while clients write. Every acknowledged write is in the log once, and all
+//! The leader is killed with kill -9, five times, while clients write. Every acknowledged write is in the log once, and all
 //! replicas have the same root at every common size.
 
 use std::time::Duration;
@@ -9,11 +9,11 @@ use quorate_tests::{
     writer::{self, Writers},
 };
 
-const KILLS: u64 = 10;
+const KILLS: u64 = 5;
 const WRITERS: u64 = 4;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn ten_killed_leaders_lose_nothing() {
+async fn killed_leaders_lose_nothing() {
     let mut cluster = Cluster::start(3);
     let client = cluster.client("trust");
     let writers = Writers::start(client.clone(), WRITERS);

@@ -11,6 +11,7 @@ fn number(report: &Report, step: &str, fact: &str) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "takes minutes with the debug build: make release-test"]
 async fn nothing_is_lost_in_a_life_of_joins_deaths_backups_and_a_restore() {
     let report = live(PLAN, true).await;
     let all = "the writers stop";
@@ -36,6 +37,7 @@ async fn nothing_is_lost_in_a_life_of_joins_deaths_backups_and_a_restore() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "a benchmark, which suits the release build: make release-test"]
 async fn a_backup_and_a_join_are_measured_beside_writers() {
     let report = costs(PLAN, true).await;
     for step in ["a backup is made", "joins by snapshot"] {
