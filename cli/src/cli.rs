@@ -11,7 +11,7 @@ use crate::commands::{
     access, append, attest, audit, authenticate, backup, bench, certificates, checkpoint, completions,
     console, context, delete, doctor, erase, events, evidence, export, gate, gateway, get, health, history,
     import, init, inspect, ledger, list, login, manual, member, metrics, mirror, notarize, notary, plan,
-    policy, put, scan, signer, sigstore, sql, status, tx, untrust, verify, watch,
+    policy, put, scan, signer, sigstore, sql, status, tx, untrust, verify, watch, where_used,
 };
 #[cfg(feature = "server")]
 use crate::commands::{dev, downgrade, join, recover, server};
@@ -84,6 +84,7 @@ enum Command {
     Unsupport(untrust::Args),
     Inspect(inspect::Args),
     List(list::Args),
+    WhereUsed(where_used::Args),
     Notary(notary::Args),
     Attest(attest::Args),
     Sigstore(sigstore::Args),
@@ -165,6 +166,7 @@ impl Cli {
             Command::Unsupport(args) => untrust::unsupport(global, args),
             Command::Inspect(args) => inspect::run(global, args),
             Command::List(args) => list::run(global, args),
+            Command::WhereUsed(args) => where_used::run(global, args),
             Command::Notary(args) => notary::run(global, args),
             Command::Attest(args) => attest::run(global, args),
             Command::Sigstore(args) => sigstore::run(global, args),

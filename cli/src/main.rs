@@ -32,6 +32,7 @@ mod client_only;
 mod clock;
 mod commands;
 mod confirm;
+mod copy;
 mod error;
 mod evidence;
 mod gate;

@@ -74,7 +74,10 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
         &["quorate-core", "quorate-client", "quorate-context", "quorate-notary", "quorate-sigstore"],
     ),
     ("apps/events/Cargo.toml", &["quorate-core", "quorate-client"]),
-    ("apps/mirror/Cargo.toml", &["quorate-core", "quorate-client", "quorate-notary"]),
+    (
+        "apps/mirror/Cargo.toml",
+        &["quorate-core", "quorate-proto", "quorate-verifier", "quorate-client", "quorate-notary"],
+    ),
     ("apps/range/Cargo.toml", &["quorate-core", "quorate-client"]),
     ("apps/signer/Cargo.toml", &["quorate-net"]),
     ("node/ledger/Cargo.toml", &["quorate-core"]),

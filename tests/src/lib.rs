@@ -32,6 +32,7 @@ pub mod import_cycles;
 pub mod life;
 pub mod members;
 pub mod oracle;
+pub mod postgres;
 pub mod process;
 pub mod provider;
 pub mod python;

@@ -124,10 +124,11 @@ impl Drop for Machine {
 }
 
 /// Pages whose blocks other tests run, and those tests.
-const RUN_ELSEWHERE: [(&str, &str); 9] = [
+const RUN_ELSEWHERE: &[(&str, &str)] = &[
     ("docs/sigstore.md", "tests/gateway/test_server.py"),
     ("docs/attestations.md", "tests/gateway/test_server.py"),
     ("docs/http-api.md", "tests/gateway/test_server.py"),
+    ("docs/sql.md", "tests/tests/sql.rs"),
     ("docs/notarizing.md", "tests/tests/notarizing.rs"),
     ("docs/operations/runbook/", "tests/tests/runbook.rs"),
     ("docs/benchmarking.md", "tests/tests/bench.rs"),

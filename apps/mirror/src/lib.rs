@@ -1,1 +1,35 @@
-//! Keeps a verified copy of a ledger in SQLite or PostgreSQL.
+//! Keeps a verified copy of a ledger in SQLite or PostgreSQL, where it can be queried with SQL.
+//!
+//! * [`Mirror::update`] appends what the client library has proven. Each database transaction holds whole blocks and the new
+//!   position, so after a crash the copy is the ledger at an earlier size.
+//! * [`Mirror::verify`] trusts nothing in the database. It derives every row again from the bytes that the ledger hashes, and
+//!   compares the resulting roots with a certified checkpoint.
+//! * [`Mirror::snapshot`] updates the copy, and then holds it at that checkpoint for queries.
+//!
+//! One table, `operations`, holds every write, and the tables that users query are views of it. An index on it therefore serves
+//! all of them, and an erasure has one row to clear. `docs/sql.md` describes the columns.
+//!
+//! Calls to SQLite block the task that awaits them.
+#![deny(missing_docs)]
+
+mod cell;
+mod database;
+mod documents;
+mod error;
+mod json;
+mod mirror;
+mod rows;
+mod schema;
+mod snapshot;
+mod status;
+mod update;
+mod verify;
+mod where_used;
+
+pub use cell::Cell;
+pub use error::Error;
+pub use mirror::{Mirror, Target};
+pub use snapshot::Snapshot;
+pub use update::Updated;
+pub use verify::Verified;
+pub use where_used::{PackageQuery, Usage, Uses};

@@ -1,11 +1,160 @@
-//! `quorate mirror`.
+//! `quorate mirror`: keeps a verified copy of a ledger in PostgreSQL or SQLite.
+
+use std::time::Duration;
+
+use quorate_context::parse_nonzero_duration;
+use quorate_mirror::{Error, Mirror, Target, Updated};
+use serde::Serialize;
 
 use crate::args::Global;
+use crate::copy;
 use crate::error::{CliError, Exit};
+use crate::output::{json, text};
+use crate::process::StopSignal;
+use crate::session::{Session, online};
 
-#[derive(Debug, clap::Args)]
-pub(crate) struct Args {}
+const DEFAULT_SCHEMA: &str = "quorate";
+const RECONNECT_PAUSE: Duration = Duration::from_secs(1);
 
-pub(crate) fn run(_: &Global, _: &Args) -> Result<Exit, CliError> {
-    Ok(Exit::Usage)
+/// Keep a verified copy of a ledger in PostgreSQL
+#[derive(clap::Args)]
+#[command(after_help = "\
+The copy has the tables that `quorate sql --help` lists. Every row is verified as it arrives, and
+the position is committed with the rows, so the command can be stopped or killed at any time. Once
+it has started, it waits out outages of the cluster and of PostgreSQL. Pass the password in
+PGPASSWORD, because other users of the machine can read the arguments. See docs/sql.md.
+
+  quorate mirror 'postgresql://mirror@db.example.com/audit?sslmode=verify-full'
+  quorate mirror postgresql:///audit --ledger builds --schema builds --once
+  quorate mirror postgresql:///audit --verify")]
+pub(crate) struct Args {
+    /// A postgresql:// URL, or sqlite:FILE
+    database: String,
+
+    /// PostgreSQL schema that holds the tables; each ledger needs its own [default: quorate]
+    #[arg(long, value_name = "NAME")]
+    schema: Option<String>,
+
+    /// Exit once the copy is up to date
+    #[arg(long)]
+    once: bool,
+
+    /// Time between updates
+    #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = parse_nonzero_duration, conflicts_with_all = ["once", "verify"])]
+    interval: Duration,
+
+    /// Do not update; recompute the whole copy, to show that no row was changed, added or removed
+    #[arg(long, conflicts_with = "once")]
+    verify: bool,
+}
+
+impl std::fmt::Debug for Args {
+    /// Leaves out the URL, which can contain a password.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Args").finish_non_exhaustive()
+    }
+}
+
+/// The document `mirror`.
+#[derive(Debug, Serialize)]
+struct Document {
+    ledger: String,
+    operations: String,
+    checkpoint: json::Checkpoint,
+}
+
+pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
+    let target = args.target()?;
+    online(global, async |session| {
+        copy::require_proofs(session)?;
+        let mut stop = StopSignal::listen()?;
+        tokio::select! {
+            ended = work(session, args, &target) => ended,
+            signal = stop.received() => match args.once || args.verify {
+                true => Err(CliError::other(format!("interrupted by {signal}"))),
+                false => Ok(Exit::Done),
+            },
+        }
+    })
+}
+
+impl Args {
+    fn target(&self) -> Result<Target, CliError> {
+        match self.database.split_once(':') {
+            Some(("postgresql" | "postgres", _)) => Ok(Target::Postgres {
+                url: self.database.clone(),
+                password: std::env::var("PGPASSWORD").ok().filter(|password| !password.is_empty()),
+                schema: self.schema.as_deref().unwrap_or(DEFAULT_SCHEMA).to_owned(),
+            }),
+            Some(("sqlite", _)) if self.schema.is_some() => {
+                Err(CliError::usage("an SQLite file has no schemas", "leave out --schema"))
+            }
+            Some(("sqlite", file)) if !file.is_empty() => Ok(Target::Sqlite(file.into())),
+            _ => Err(CliError::usage(
+                "the database is neither a PostgreSQL URL nor an SQLite file",
+                "write postgresql://USER@HOST/DATABASE or sqlite:FILE",
+            )),
+        }
+    }
+}
+
+async fn work(session: &Session, args: &Args, target: &Target) -> Result<Exit, CliError> {
+    let mut mirror = Mirror::open(target).await?;
+    if args.verify {
+        return copy::show_verified(session, &mirror.verify(&session.ledger).await?);
+    }
+    let updated = copy::update(session, &mut mirror).await?;
+    show(session, &updated)?;
+    if args.once {
+        return Ok(Exit::Done);
+    }
+    session.output.hint("following the ledger; Ctrl-C stops");
+    follow(session, target, mirror, args.interval).await
+}
+
+fn show(session: &Session, updated: &Updated) -> Result<(), CliError> {
+    copy::warn_of_erased(session, updated);
+    let document = Document {
+        ledger: session.ledger_name.clone(),
+        operations: updated.operations.to_string(),
+        checkpoint: json::Checkpoint::of(&updated.checkpoint),
+    };
+    session.output.event("mirror", &document, |_| {
+        let added = text::count(usize::try_from(updated.operations).unwrap_or(usize::MAX), "operation");
+        format!("copied {added}; the copy is {}\n", text::certified_by(&updated.checkpoint))
+    })
+}
+
+async fn follow(
+    session: &Session,
+    target: &Target,
+    mirror: Mirror,
+    interval: Duration,
+) -> Result<Exit, CliError> {
+    let (mut open, mut held_erased) = (Some(mirror), false);
+    loop {
+        let was_connected = open.is_some();
+        tokio::time::sleep(if was_connected { interval } else { RECONNECT_PAUSE }).await;
+        let attempt = async {
+            let mut mirror = match open.take() {
+                Some(mirror) => mirror,
+                None => Mirror::open(target).await?,
+            };
+            let updated = mirror.update(&session.ledger, &|_, _| {}).await?;
+            Ok::<_, Error>((mirror, updated))
+        };
+        match attempt.await {
+            Ok((mirror, updated)) => {
+                if !was_connected || updated.holds_erased != held_erased {
+                    show(session, &updated)?;
+                }
+                (open, held_erased) = (Some(mirror), updated.holds_erased);
+            }
+            Err(error) if !error.is_outage() => return Err(error.into()),
+            Err(error) if was_connected => {
+                session.output.warn(&format!("{}; retrying", CliError::from(error).full_message()));
+            }
+            Err(_) => {}
+        }
+    }
 }

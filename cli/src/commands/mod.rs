@@ -64,3 +64,4 @@ pub(crate) mod tx;
 pub(crate) mod untrust;
 pub(crate) mod verify;
 pub(crate) mod watch;
+pub(crate) mod where_used;

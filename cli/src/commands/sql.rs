@@ -1,11 +1,112 @@
-//! `quorate sql`.
+//! `quorate sql`: queries a verified local copy of a ledger.
 
+mod results;
+
+use std::io::Read as _;
+
+use quorate_mirror::{Error, Mirror, Target, Verified};
+
+use self::results::RowFormat;
 use crate::args::Global;
+use crate::copy::{self, LocalCopy};
 use crate::error::{CliError, Exit};
+use crate::output::text;
+use crate::session::{Session, online};
 
+/// Query a ledger with SQL, through a verified local copy
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {}
+#[command(after_help = "\
+The command brings a local SQLite copy of the ledger up to date, runs the query, and names the
+certified checkpoint as of which the result holds. Every row is verified as it arrives. The first
+run copies the whole ledger. The main tables (docs/sql.md lists all of them):
 
-pub(crate) fn run(_: &Global, _: &Args) -> Result<Exit, CliError> {
-    Ok(Exit::Usage)
+  events          stream, key, log_index, position, time, author, value, json, erased_at
+  current_values  key, revision, log_index, time, author, value, json, expires_at
+  history         the same, and operation, superseded_at, erased_at
+  artifacts       sha256, name, kind, status, signer, log_index, time, author, json
+  components      artifact, artifact_name, artifact_status, name, version, purl, sha256
+  attestations    subject, predicate_type, format, document, log_index, time, author
+
+  quorate sql \"SELECT time, value FROM events WHERE json ->> 'user' = ?\" --param alice
+  quorate sql \"CREATE INDEX by_user ON operations (json ->> 'user', time)\"
+  quorate sql --format csv 'SELECT * FROM current_values' > values.csv
+  quorate sql --verify")]
+pub(crate) struct Args {
+    /// A query in SQLite's dialect, CREATE INDEX or DROP INDEX; - reads it from stdin
+    #[arg(required_unless_present = "verify")]
+    statement: Option<String>,
+
+    /// Text to bind to the next ? in the query; may be repeated
+    #[arg(long = "param", value_name = "TEXT", requires = "statement", allow_hyphen_values = true)]
+    parameters: Vec<String>,
+
+    /// Print only the rows, as CSV or as JSON lines; overrides --output
+    #[arg(long, value_name = "FORMAT", requires = "statement")]
+    format: Option<RowFormat>,
+
+    /// Recompute the whole copy first, to show that no row was changed, added or removed
+    #[arg(long)]
+    verify: bool,
+
+    #[command(flatten)]
+    copy: LocalCopy,
+}
+
+pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
+    let statement = args.statement.as_deref().map(read_statement).transpose()?;
+    online(global, async |session| {
+        let target = args.copy.target(session).await?;
+        let Some(statement) = &statement else {
+            return copy::show_verified(session, &update_and_verify(session, &target).await?);
+        };
+        let mut mirror = Mirror::open(&target).await?;
+        let is_query = mirror.prepare(statement).await?;
+        if args.verify {
+            session.output.hint(&copy::describe(&update_and_verify(session, &target).await?));
+        }
+        if !is_query {
+            session.output.hint("the copy's indexes were changed");
+            return Ok(Exit::Done);
+        }
+        let snapshot = copy::snapshot(session, mirror).await?;
+        let checkpoint = &snapshot.updated.checkpoint;
+        let count = snapshot.query(statement, &args.parameters, |columns, rows| {
+            results::print(session, args.format, checkpoint, &columns, rows)
+        })??;
+        let origin = &checkpoint.checkpoint().origin;
+        session.output.hint(&format!(
+            "{} as of {origin}, {}",
+            text::count(count, "row"),
+            text::certified_by(checkpoint)
+        ));
+        Ok(Exit::Done)
+    })
+}
+
+fn read_statement(argument: &str) -> Result<String, CliError> {
+    const MAX_LENGTH: u64 = 16 << 20;
+    if argument != "-" {
+        return Ok(argument.to_owned());
+    }
+    let mut bytes = Vec::new();
+    std::io::stdin().take(MAX_LENGTH + 1).read_to_end(&mut bytes).map_err(CliError::io("read", "stdin"))?;
+    if bytes.len() as u64 > MAX_LENGTH {
+        return Err(CliError::usage(
+            "the statement is longer than 16 MiB",
+            "check what is piped into the command",
+        ));
+    }
+    quorate_core::text::read(&bytes).map_err(|error| CliError::usage(error, "save the statement as UTF-8"))
+}
+
+async fn update_and_verify(session: &Session, target: &Target) -> Result<Verified, CliError> {
+    let updated = copy::update(session, &mut Mirror::open(target).await?).await;
+    // A modified copy can make the update fail, and then verification has the better explanation.
+    let updated = match updated {
+        Err(error @ Error::Client(_)) => return Err(error.into()),
+        updated => updated,
+    };
+    let verified = Mirror::open(target).await?.verify(&session.ledger).await?;
+    copy::warn_of_erased(session, &updated?);
+    Ok(verified)
 }

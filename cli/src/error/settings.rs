@@ -40,6 +40,7 @@ impl From<ContextError> for CliError {
                 UserDirectory::Contexts => "set QUORATE_CONFIG to a file, or set HOME",
                 UserDirectory::Trust => "give --trust-dir DIR (or QUORATE_TRUST_DIR), or set HOME",
                 UserDirectory::DevCluster => "give --dir DIR, or set HOME",
+                UserDirectory::Copies => "give --database FILE, or set HOME",
             }),
             ContextError::EmptyVariable { .. } | ContextError::InvalidVariable { .. } => {
                 usage("give the variable a valid value, or unset it")

@@ -29,6 +29,11 @@ pub fn default_dev_dir() -> Result<PathBuf, ContextError> {
     Ok(user_directory(UserDirectory::DevCluster, ".local/share")?.join("quorate/dev"))
 }
 
+/// The default directory of `quorate sql`: `quorate/sql` in `$XDG_CACHE_HOME` or `~/.cache`.
+pub fn default_copies_dir() -> Result<PathBuf, ContextError> {
+    Ok(user_directory(UserDirectory::Copies, ".cache")?.join("quorate/sql"))
+}
+
 fn user_directory(which: UserDirectory, below_home: &str) -> Result<PathBuf, ContextError> {
     base_directory(variable(which.variable()), variable("HOME"), below_home)
         .ok_or(ContextError::NoHome(which))

@@ -68,6 +68,8 @@ pub enum UserDirectory {
     Trust,
     /// Holds the cluster of `quorate dev`.
     DevCluster,
+    /// Holds the copies that `quorate sql` queries.
+    Copies,
 }
 
 impl UserDirectory {
@@ -76,6 +78,7 @@ impl UserDirectory {
             Self::Contexts => "XDG_CONFIG_HOME",
             Self::Trust => "XDG_STATE_HOME",
             Self::DevCluster => "XDG_DATA_HOME",
+            Self::Copies => "XDG_CACHE_HOME",
         }
     }
 }
@@ -86,6 +89,7 @@ impl fmt::Display for UserDirectory {
             Self::Contexts => "contexts",
             Self::Trust => "the trust store",
             Self::DevCluster => "the cluster",
+            Self::Copies => "the copy of the ledger",
         })
     }
 }

@@ -112,9 +112,9 @@ impl Front {
     }
 
     /// What is read of the log, without its values.
-    pub(crate) fn entries_of(&self, answer: &mut v1::SubscribeResponse) {
+    pub(crate) fn entries_of(&self, entries: &mut [v1::LogEntry]) {
         if self.lie == Lie::WithheldValues {
-            let contents = answer.entries.iter_mut().flat_map(|entry| &mut entry.contents);
+            let contents = entries.iter_mut().flat_map(|entry| &mut entry.contents);
             contents.for_each(|content| *content = v1::Content::default());
         }
     }

@@ -209,7 +209,14 @@ impl Ledger for Front {
         request: Request<v1::ListTransactionsRequest>,
     ) -> Result<Response<Self::ListTransactionsStream>, Status> {
         let request = request.into_inner();
-        Ok(Response::new(honest!(self, list_transactions, request).boxed()))
+        let (front, answers) = (self.clone(), honest!(self, list_transactions, request));
+        let altered = answers.map(move |answer| {
+            answer.map(|mut answer| {
+                front.entries_of(&mut answer.entries);
+                answer
+            })
+        });
+        Ok(Response::new(altered.boxed()))
     }
 
     async fn subscribe(
@@ -220,7 +227,7 @@ impl Ledger for Front {
         let (front, answers) = (self.clone(), honest!(self, subscribe, request));
         let altered = answers.map(move |answer| {
             answer.map(|mut answer| {
-                front.entries_of(&mut answer);
+                front.entries_of(&mut answer.entries);
                 answer
             })
         });

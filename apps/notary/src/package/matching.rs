@@ -26,6 +26,11 @@ impl Package {
             && version.matches(&untrusted_version)
     }
 
+    /// Whether an untrust of `other` would apply to this package if both had the same version.
+    pub fn matches_any_version(&self, other: &Self) -> bool {
+        self.matches(&Self { version: self.version.clone(), epoch: self.epoch, ..other.clone() })
+    }
+
     /// The digest of the image, if this is a `pkg:oci` or `pkg:docker` URL whose version is `sha256:HEX`.
     pub fn digest(&self) -> Option<Hash> {
         if !self.path.starts_with("oci/") && !self.path.starts_with("docker/") {

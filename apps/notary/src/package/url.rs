@@ -76,6 +76,16 @@ impl Package {
         Self::parse(&format!("pkg:{kind}/{name}@{encoded}")).filter(|it| !it.version.is_empty())
     }
 
+    /// The name, without the type and the namespace.
+    pub fn name(&self) -> &str {
+        self.path.trim_end_matches('/').rsplit(['/', ':']).next().unwrap_or_default()
+    }
+
+    /// The version; empty if the URL has none.
+    pub fn version(&self) -> &str {
+        &self.version
+    }
+
     /// The key of the package's record.
     pub fn key(&self) -> Hash {
         sha256(&[b"quorate package v1\n", self.to_string().as_bytes()])

@@ -1,4 +1,4 @@
-//! An auditor that reads values accepts that one is missing only with the proof that it was erased.
+//! An auditor and an SQL copy accept that a value is missing only with the proof that it was erased.
 
 use quorate_liar::{
     lie::Lie,
@@ -22,5 +22,8 @@ async fn a_missing_value_needs_its_erasure() {
         let audit = shell.run(["audit", "--once", "--values", "--dir", lie.name()]);
         let said = format!("{}{}", audit.stdout, audit.stderr);
         assert!(audit.code == code && said.contains(words), "{}: {} {said}", lie.name(), audit.code);
+        let sql =
+            shell.run(["sql", "--database", &format!("{}.db", lie.name()), "SELECT value FROM history"]);
+        assert!(sql.code == code && sql.stdout.contains("withheld") == (code == 0), "{}", sql.stderr);
     }
 }

@@ -1,0 +1,69 @@
+//! Errors of a copy.
+
+use quorate_client::files::FileError;
+use quorate_client::{LogIndex, TreeSize};
+
+/// Why a copy could not be opened, updated, verified or queried.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// The cluster did not respond, or its response failed verification.
+    #[error(transparent)]
+    Client(#[from] quorate_client::Error),
+    /// A file cannot be accessed.
+    #[error(transparent)]
+    File(#[from] FileError),
+    /// SQLite reported an error.
+    #[error("SQLite: {0}")]
+    Sqlite(#[from] rusqlite::Error),
+    /// PostgreSQL reported an error, or cannot be reached.
+    #[error("PostgreSQL: {0}")]
+    Postgres(#[from] tokio_postgres::Error),
+    /// The settings of the database cannot be used.
+    #[error("{0}")]
+    Settings(String),
+    /// The user's statement is invalid or not allowed.
+    #[error("{0}")]
+    Statement(String),
+    /// The copy has a format that this release does not write.
+    #[error("the copy has format {0}, which this release cannot read")]
+    Format(i64),
+    /// The log contains something that only a newer release can interpret.
+    #[error("log index {0} holds an operation that this release does not know")]
+    Newer(LogIndex),
+    /// The copy is not a prefix of the certified log.
+    #[error("the copy, made from {copied} up to size {size}, is not a prefix of the certified log {origin}")]
+    Diverged {
+        /// The origin that the copy names.
+        copied: String,
+        /// The size of the copy.
+        size: TreeSize,
+        /// The origin of the certified log.
+        origin: String,
+    },
+    /// A replica left out a value or an author.
+    #[error("a replica withheld a value or the author of log index {0}, and no erasure accounts for it")]
+    Withheld(LogIndex),
+    /// The copy differs from the ledger.
+    #[error("the copy was modified: {0}")]
+    Modified(String),
+}
+
+impl Error {
+    /// Whether the error is an outage of the cluster or of PostgreSQL, after which a mirror can connect again.
+    #[must_use]
+    pub fn is_outage(&self) -> bool {
+        // Connection exceptions, transaction rollbacks, insufficient resources and operator interventions.
+        const TRANSIENT_CLASSES: [&str; 4] = ["08", "40", "53", "57"];
+        match self {
+            Self::Client(error) => matches!(error, quorate_client::Error::Unavailable { .. }),
+            Self::Postgres(error) => match error.code() {
+                Some(state) => TRANSIENT_CLASSES.iter().any(|class| state.code().starts_with(class)),
+                None => {
+                    let cause = std::error::Error::source(error);
+                    error.is_closed() || cause.is_some_and(|cause| cause.is::<std::io::Error>())
+                }
+            },
+            _ => false,
+        }
+    }
+}

@@ -1,0 +1,43 @@
+//! Opens a copy.
+
+use std::path::PathBuf;
+
+use crate::database::{Database, Postgres, Sqlite};
+use crate::error::Error;
+
+/// Where a copy is kept. It has no `Debug` implementation, because it can hold a password.
+#[derive(Clone)]
+pub enum Target {
+    /// An SQLite file.
+    Sqlite(PathBuf),
+    /// A schema of a PostgreSQL database.
+    Postgres {
+        /// The connection URL.
+        url: String,
+        /// The password to use if the URL has none.
+        password: Option<String>,
+        /// The name of the schema.
+        schema: String,
+    },
+}
+
+/// An open copy of one ledger. After an error or a cancelled call, drop it and open it again.
+pub struct Mirror {
+    pub(crate) database: Database,
+}
+
+impl Mirror {
+    /// Connects to the database. The tables are created by the first update.
+    ///
+    /// # Errors
+    /// [`Error`] if the database cannot be reached or used.
+    pub async fn open(target: &Target) -> Result<Self, Error> {
+        let database = match target {
+            Target::Sqlite(path) => Database::Sqlite(Sqlite::open(path).await?),
+            Target::Postgres { url, password, schema } => {
+                Database::Postgres(Postgres::connect(url, password.as_deref(), schema).await?)
+            }
+        };
+        Ok(Self { database })
+    }
+}

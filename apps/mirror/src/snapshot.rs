@@ -1,0 +1,106 @@
+//! Runs users' statements on an SQLite copy.
+
+use quorate_client::Ledger;
+use rusqlite::{Connection, params_from_iter};
+
+use crate::cell::Cell;
+use crate::database::{Database, Sqlite};
+use crate::error::Error;
+use crate::mirror::Mirror;
+use crate::update::Updated;
+
+/// A copy that is held at one checkpoint, even while other processes update it.
+pub struct Snapshot {
+    pub(crate) database: Database,
+    /// The update that led to this snapshot.
+    pub updated: Updated,
+}
+
+impl Mirror {
+    /// Updates the copy, and holds it at the resulting checkpoint.
+    ///
+    /// # Errors
+    /// As [`Mirror::update`].
+    pub async fn snapshot(mut self, ledger: &Ledger, progress: &dyn Fn(u64, u64)) -> Result<Snapshot, Error> {
+        self.database.lock().await?;
+        let updated = self.update_locked(ledger, progress).await?;
+        self.database.begin_read().await?;
+        self.database.unlock().await?;
+        Ok(Snapshot { database: self.database, updated })
+    }
+
+    /// Checks a statement before a possibly long update, and returns whether it is a query. If it creates or drops an index
+    /// instead, it is executed.
+    ///
+    /// # Errors
+    /// [`Error::Statement`] if the statement is invalid, or would change the copy.
+    pub async fn prepare(&mut self, statement: &str) -> Result<bool, Error> {
+        self.database.lock().await?;
+        self.status_or_create().await?;
+        let words: Vec<_> = statement.split_whitespace().take(2).map(str::to_ascii_uppercase).collect();
+        let changes_index = words == ["CREATE", "INDEX"] || words == ["DROP", "INDEX"];
+        let connection = connection(&self.database)?;
+        if changes_index {
+            connection.execute(statement, []).map_err(invalid)?;
+        } else {
+            prepare_query(connection, statement)?;
+        }
+        self.database.unlock().await?;
+        Ok(!changes_index)
+    }
+}
+
+impl Snapshot {
+    /// Runs a query. `visit` gets the names of the columns and the rows. The parameters are bound as text.
+    ///
+    /// # Errors
+    /// [`Error::Statement`] if the query is invalid or fails.
+    pub fn query<T>(
+        &self,
+        query: &str,
+        parameters: &[String],
+        visit: impl FnOnce(Vec<String>, &mut dyn Iterator<Item = Result<Vec<Cell>, Error>>) -> T,
+    ) -> Result<T, Error> {
+        let mut statement = prepare_query(connection(&self.database)?, query)?;
+        let columns = statement.column_names().into_iter().map(str::to_owned).collect();
+        let rows = statement.query_map(params_from_iter(parameters), Sqlite::cells).map_err(invalid)?;
+        Ok(visit(columns, &mut rows.map(|row| row.map_err(invalid))))
+    }
+}
+
+fn connection(database: &Database) -> Result<&Connection, Error> {
+    match database {
+        Database::Sqlite(database) => Ok(&database.connection),
+        Database::Postgres(_) => {
+            Err(Error::Settings("query a PostgreSQL copy with its own clients".to_owned()))
+        }
+    }
+}
+
+fn prepare_query<'a>(connection: &'a Connection, query: &str) -> Result<rusqlite::Statement<'a>, Error> {
+    let statement = connection.prepare(query).map_err(invalid)?;
+    if statement.column_count() == 0 || !statement.readonly() {
+        return Err(Error::Statement(
+            "the copy is read-only: only a query, CREATE INDEX or DROP INDEX can be run".to_owned(),
+        ));
+    }
+    Ok(statement)
+}
+
+fn invalid(error: rusqlite::Error) -> Error {
+    use rusqlite::Error::{Empty, InvalidParameterCount, MultipleStatement, SqlInputError, SqliteFailure};
+    Error::Statement(match error {
+        SqlInputError { msg, .. } => msg,
+        Empty => "the statement is empty".to_owned(),
+        MultipleStatement => "only one statement can be run at a time".to_owned(),
+        InvalidParameterCount(_, wanted) => {
+            format!("the number of parameters must be {wanted}, as in the query")
+        }
+        SqliteFailure(failure, Some(message))
+            if failure.extended_code.get() == rusqlite::ffi::SQLITE_ERROR =>
+        {
+            message
+        }
+        error => return error.into(),
+    })
+}

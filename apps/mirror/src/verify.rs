@@ -1,0 +1,371 @@
+//! Proves that a copy is exactly the ledger up to some size.
+//!
+//! Each step relies only on the steps before it:
+//!
+//! 1. The leaves in `log` hash to a root that is consistent with a certified checkpoint.
+//! 2. The rows of `operations` hash to the `ops_root` of each transaction, each value matches its digest, and every other column is
+//!    what those bytes yield.
+//! 3. `superseded_at` and `erased_at` follow from later operations, a value is absent exactly if it was erased, and the newest writes
+//!    hash to the state root.
+//! 4. The SBOM tables are what the stored documents yield.
+//!
+//! The views are compared with their definitions. All steps read one snapshot, and stream it.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use quorate_client::{CertifiedCheckpoint, Checkpoint, Hash, Ledger, LogIndex, OpKind, TreeSize};
+use quorate_core::answer::{Contents, Meta};
+use quorate_core::entry::{Leaf, Operation, TransactionLeaf, meta_digest};
+use quorate_core::hash::leaf_hash;
+use quorate_core::state_tree::{self, SortedBuilder, branch_hash};
+use quorate_core::tree::Frontier;
+
+use crate::cell::Cell;
+use crate::database::Database;
+use crate::documents::{self, PREFIXES, document_of};
+use crate::error::Error;
+use crate::mirror::Mirror;
+use crate::rows::{self, Row, Transaction};
+use crate::schema::{DOCUMENTS, LOG, OPERATIONS, SBOM_COMPONENTS, Table};
+use crate::status::{Status, current_checkpoint};
+
+/// A copy that passed verification.
+#[derive(Debug, Clone)]
+pub struct Verified {
+    /// The number of leaves in the copy. The ledger may have grown since.
+    pub size: TreeSize,
+    /// The log root at that size.
+    pub log_root: Hash,
+    /// The state root at that size.
+    pub state_root: Hash,
+    /// The number of operations in the copy.
+    pub operations: u64,
+    /// The checkpoint that the copy is a prefix of.
+    pub checkpoint: Arc<CertifiedCheckpoint>,
+}
+
+impl Mirror {
+    /// Verifies the copy as it is, without changing it.
+    ///
+    /// # Errors
+    /// [`Error::Modified`] or [`Error::Diverged`] if it differs from the ledger.
+    pub async fn verify(&mut self, ledger: &Ledger) -> Result<Verified, Error> {
+        let database = &mut self.database;
+        database.begin_read().await?;
+        if !database.has_copy().await? {
+            return Err(Error::Settings("the database holds no copy of a ledger".to_owned()));
+        }
+        let status = Status::read(database).await?;
+        database.verify_definitions().await?;
+        let log = check_log(database, &status).await?;
+        // Fetched after the snapshot was taken, so it is at least as large as a genuine copy.
+        let checkpoint = current_checkpoint(ledger).await?;
+        status.prove_prefix(ledger, &checkpoint).await?;
+        let operations = check_operations(database, log.transactions).await?;
+        if check_keys(database).await? != log.state_root {
+            return Err(modified("the current values do not lead to the state root"));
+        }
+        check_documents(database).await?;
+        database.run("ROLLBACK").await?;
+        let (size, log_root) = (status.tree.size(), status.tree.root());
+        Ok(Verified { size, log_root, state_root: log.state_root, operations, checkpoint })
+    }
+}
+
+fn modified(what: impl Into<String>) -> Error {
+    Error::Modified(what.into())
+}
+
+/// Names the first column in which a stored row differs from the derived one.
+fn compare(table: &Table, index: LogIndex, stored: &[Cell], derived: &[Cell]) -> Result<(), Error> {
+    match table
+        .columns
+        .iter()
+        .zip(stored.iter().zip(derived))
+        .find(|(_, (stored, derived))| stored != derived)
+    {
+        Some(((column, _), _)) => {
+            Err(modified(format!("{}.{column} was changed at log index {index}", table.name)))
+        }
+        None => Ok(()),
+    }
+}
+
+struct Log {
+    transactions: u64,
+    state_root: Hash,
+}
+
+async fn check_log(database: &mut Database, status: &Status) -> Result<Log, Error> {
+    let (mut tree, mut transactions, mut state_root) = (Frontier::new(), 0, None);
+    let mut visit = |row: Row| {
+        let index = tree.size().next_index();
+        let changed = || modified(format!("a row of log was changed, added or removed at log index {index}"));
+        let [stored_index, .., encoded, meta, salt] = &row[..] else { return Err(changed()) };
+        let encoded =
+            encoded.as_bytes().filter(|_| *stored_index == Cell::index(index)).ok_or_else(changed)?;
+        let leaf = Leaf::decode(encoded).map_err(|_| changed())?;
+        let salt = salt.as_bytes().and_then(|salt| salt.try_into().ok());
+        let meta = meta.as_bytes().zip(salt).map(|(bytes, salt)| Meta { salt, bytes: bytes.to_vec() });
+        state_root = None;
+        match &leaf {
+            Leaf::Transaction(leaf) => {
+                meta.as_ref()
+                    .filter(|meta| meta_digest(&meta.salt, &meta.bytes) == leaf.meta_digest)
+                    .ok_or_else(changed)?;
+                transactions += 1;
+            }
+            Leaf::Commit(leaf) => state_root = Some(leaf.state_root),
+            Leaf::Opaque(_) => {}
+        }
+        tree.push(leaf_hash(encoded));
+        compare(&LOG, index, &row, &rows::log(index, &leaf, encoded.to_vec(), meta))
+    };
+    database
+        .for_each(&format!("SELECT {} FROM log ORDER BY log_index", LOG.column_list()), &[], &mut visit)
+        .await?;
+    let body = Checkpoint { origin: status.origin.clone(), size: tree.size(), root: tree.root() }.body();
+    if tree != status.tree || status.checkpoint.as_ref().is_some_and(|note| !note.starts_with(&body)) {
+        return Err(modified("the table log does not lead to the size and root in copy_status"));
+    }
+    let state_root =
+        state_root.ok_or_else(|| modified("the table log does not end with a complete block"))?;
+    Ok(Log { transactions, state_root })
+}
+
+/// The transaction whose operations are being read.
+struct OpenTransaction {
+    columns: Transaction,
+    leaf: TransactionLeaf,
+    operations: Frontier,
+}
+
+impl OpenTransaction {
+    fn close(self) -> Result<(), Error> {
+        if self.operations.root() == self.leaf.ops_root {
+            return Ok(());
+        }
+        Err(changed_operation(self.columns.index))
+    }
+}
+
+fn changed_operation(index: LogIndex) -> Error {
+    modified(format!("a row of operations was changed, added or removed at log index {index}"))
+}
+
+/// Returns the number of operations.
+async fn check_operations(database: &mut Database, transactions: u64) -> Result<u64, Error> {
+    let columns: String = OPERATIONS.columns.iter().map(|(name, _)| format!("o.{name}, ")).collect();
+    let query = format!(
+        "SELECT {columns}l.leaf, l.time, l.author FROM operations AS o LEFT JOIN log AS l ON l.log_index = o.log_index \
+         ORDER BY o.log_index, o.position"
+    );
+    let layout = Layout::new();
+    let (mut open, mut opened, mut operations) = (None::<OpenTransaction>, 0, 0);
+    let mut visit = |row: Row| {
+        let index =
+            LogIndex::new(row[0].as_u64().ok_or_else(|| modified("a row of operations has no log index"))?);
+        if let Some(previous) = open.take_if(|open| open.columns.index != index) {
+            previous.close()?;
+        }
+        let transaction = match &mut open {
+            Some(transaction) => transaction,
+            none => {
+                let [.., leaf, time, author] = &row[..] else { return Err(changed_operation(index)) };
+                let Some(Ok(Leaf::Transaction(leaf))) = leaf.as_bytes().map(Leaf::decode) else {
+                    return Err(changed_operation(index));
+                };
+                opened += 1;
+                let columns = Transaction { index, time: time.clone(), author: author.clone() };
+                none.insert(OpenTransaction { columns, leaf, operations: Frontier::new() })
+            }
+        };
+        operations += 1;
+        layout.check(transaction, &row)
+    };
+    database.for_each(&query, &[], &mut visit).await?;
+    open.map(OpenTransaction::close).transpose()?;
+    if opened != transactions {
+        let query = "SELECT min(log_index) FROM log AS l WHERE kind = 'transaction' \
+                     AND NOT EXISTS (SELECT 1 FROM operations AS o WHERE o.log_index = l.log_index)";
+        let index = database.rows(query, &[]).await?.iter().flatten().find_map(Cell::as_u64);
+        return Err(changed_operation(LogIndex::new(index.unwrap_or_default())));
+    }
+    Ok(operations)
+}
+
+/// The positions of the columns of `operations` that are inputs of the derivation, or not its output.
+struct Layout {
+    encoded: usize,
+    salt: usize,
+    attributes: usize,
+    value: [usize; 2],
+    later: [usize; 2],
+}
+
+impl Layout {
+    fn new() -> Self {
+        let at = |column| OPERATIONS.position(column);
+        Self {
+            encoded: at("encoded"),
+            salt: at("salt"),
+            attributes: at("encoded_attributes"),
+            value: ["value", "value_bytes"].map(at),
+            later: ["superseded_at", "erased_at"].map(at),
+        }
+    }
+
+    fn check(&self, transaction: &mut OpenTransaction, row: &[Cell]) -> Result<(), Error> {
+        let index = transaction.columns.index;
+        let encoded = row[self.encoded].as_bytes().unwrap_or_default();
+        let operation = Operation::decode(encoded).map_err(|_| changed_operation(index))?;
+        let contents = self.contents(row);
+        if contents.as_ref().is_some_and(|contents| !contents.opens(&operation)) {
+            return Err(modified(format!("a value was changed at log index {index}")));
+        }
+        let position = transaction.operations.push(leaf_hash(encoded)).get();
+        let mut derived = rows::operation(
+            &transaction.columns,
+            usize::try_from(position).unwrap_or(usize::MAX),
+            &operation,
+            contents,
+        );
+        // `check_keys` verifies these.
+        for column in self.later {
+            derived[column] = row[column].clone();
+        }
+        compare(&OPERATIONS, index, row, &derived)
+    }
+
+    fn contents(&self, row: &[Cell]) -> Option<Contents> {
+        Some(Contents {
+            salt: row[self.salt].as_bytes()?.try_into().ok()?,
+            attributes: row[self.attributes].as_bytes()?.to_vec(),
+            value: self.value.iter().find_map(|column| row[*column].as_bytes())?.to_vec(),
+        })
+    }
+}
+
+/// A write, with what its row states about later operations.
+struct Write {
+    index: LogIndex,
+    operation: Operation,
+    superseded_at: Cell,
+    erased_at: Cell,
+    has_value: bool,
+    /// The first operation that erases it.
+    erasure: Option<LogIndex>,
+}
+
+impl Write {
+    fn check(&self, successor: Option<LogIndex>) -> Result<(), Error> {
+        let is_put = self.operation.kind == OpKind::Put;
+        let erasure = self.erasure.filter(|_| is_put);
+        let problem = if self.superseded_at != successor.map(Cell::index).into() {
+            "operations.superseded_at was changed"
+        } else if self.erased_at != erasure.map(Cell::index).into() {
+            "operations.erased_at was changed"
+        } else if self.has_value && erasure.is_some() {
+            "an erased value was restored"
+        } else if is_put && !self.has_value && erasure.is_none() {
+            "a value is missing without an erasure"
+        } else {
+            return Ok(());
+        };
+        Err(modified(format!("{problem} at log index {}", self.index)))
+    }
+}
+
+/// Follows the operations on each key, and returns the state root.
+async fn check_keys(database: &mut Database) -> Result<Hash, Error> {
+    // An erasure has the revision of the write that it erases, so it follows that write directly.
+    let query = format!(
+        "SELECT log_index, encoded, superseded_at, erased_at, salt FROM operations \
+         ORDER BY substr(encoded, {}), revision, log_index",
+        Operation::FIXED_LEN + 1
+    );
+    let mut state = SortedBuilder::new(|depth, left: Hash, right: Hash| branch_hash(depth, &left, &right));
+    let mut finish = |write: Write, successor: Option<LogIndex>| {
+        write.check(successor)?;
+        if successor.is_some() {
+            return Ok(());
+        }
+        let hash = state_tree::leaf_hash(write.index, &write.operation.encode());
+        state.push(&write.operation.key, hash).map_err(|_| changed_operation(write.index))
+    };
+    let mut last = None::<Write>;
+    let mut visit = |row: Row| {
+        let Ok([index, encoded, superseded_at, erased_at, salt]) = <[Cell; 5]>::try_from(row) else {
+            return Err(modified("the columns of operations were changed"));
+        };
+        let index = LogIndex::new(index.as_u64().unwrap_or_default());
+        let operation = Operation::decode(encoded.as_bytes().unwrap_or_default())
+            .map_err(|_| changed_operation(index))?;
+        if operation.kind == OpKind::Erase {
+            let is_unmarked = superseded_at == Cell::Null && erased_at == Cell::Null;
+            let erased =
+                last.as_mut().filter(|write| is_unmarked && Some(write.index) == operation.prev_index);
+            erased.ok_or_else(|| changed_operation(index))?.erasure.get_or_insert(index);
+            return Ok(());
+        }
+        if let Some(previous) = last.take() {
+            let successor = (previous.operation.key == operation.key).then_some(index);
+            finish(previous, successor)?;
+        }
+        last = Some(Write {
+            index,
+            operation,
+            superseded_at,
+            erased_at,
+            has_value: salt != Cell::Null,
+            erasure: None,
+        });
+        Ok(())
+    };
+    database.for_each(&query, &[], &mut visit).await?;
+    last.map(|write| finish(write, None)).transpose()?;
+    Ok(state.finish().unwrap_or(Hash::ZERO))
+}
+
+async fn check_documents(database: &mut Database) -> Result<(), Error> {
+    let mut names = BTreeSet::new();
+    let mut visit = |row: Row| {
+        names.extend(row[0].as_str().and_then(document_of).map(str::to_owned));
+        Ok(())
+    };
+    for prefix in PREFIXES {
+        // `0` follows `/`, with which a prefix ends.
+        let range = [Cell::text(prefix), Cell::Text(prefix.replace('/', "0"))];
+        database
+            .for_each("SELECT key FROM operations WHERE key >= $1 AND key < $2", &range, &mut visit)
+            .await?;
+    }
+    let mut components = 0;
+    for name in &names {
+        let derived = documents::derive(database, name).await?;
+        components += derived.components.len();
+        for (table, order, expected) in [
+            (&DOCUMENTS, "document", vec![derived.document]),
+            (&SBOM_COMPONENTS, "position", derived.components),
+        ] {
+            let query = format!(
+                "SELECT {} FROM {} WHERE document = $1 ORDER BY {order}",
+                table.column_list(),
+                table.name
+            );
+            if database.rows(&query, &[Cell::text(name)]).await? != expected {
+                return Err(modified(format!(
+                    "a row of {} was changed, added or removed for {name}",
+                    table.name
+                )));
+            }
+        }
+    }
+    for (table, count) in [(DOCUMENTS.name, names.len()), (SBOM_COMPONENTS.name, components)] {
+        if database.rows(&format!("SELECT count(*) FROM {table}"), &[]).await? != [[Cell::number(count)]] {
+            return Err(modified(format!("a row was added to {table}")));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,45 @@
+//! Exit codes and advice for the errors of `quorate-mirror`.
+
+use quorate_mirror::Error;
+
+use super::{CliError, Exit};
+
+const REBUILD: &str =
+    "delete the SQLite file or drop the PostgreSQL schema, and the next run copies the ledger again";
+
+impl From<Error> for CliError {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::Client(error) => error.into(),
+            Error::File(error) => error.into(),
+            Error::Settings(_) => Self::usage(error, "`quorate mirror --help` shows examples"),
+            Error::Statement(_) => {
+                Self::usage(error, "`quorate sql --help` lists the tables and their columns")
+            }
+            Error::Format(_) => Self::message(Exit::Error, error, REBUILD),
+            Error::Newer(_) => Self::message(Exit::Error, error, "upgrade quorate on this machine"),
+            Error::Modified(_) => {
+                Self::unverified(error, format!("keep a duplicate for the investigation; then {REBUILD}"))
+            }
+            Error::Diverged { .. } => Self::unverified(
+                error,
+                "each ledger needs its own file or schema. If this is the right one, either the copy was modified or the cluster \
+                 has lost entries: keep the copy, and use a new one",
+            ),
+            Error::Withheld(_) => Self::unverified(
+                error,
+                format!("`quorate audit --values` checks the replicas; afterwards, {REBUILD}"),
+            ),
+            Error::Sqlite(_) => {
+                Self::message(Exit::Error, error, format!("if the file is damaged, {REBUILD}"))
+            }
+            Error::Postgres(ref source) => {
+                let exit = if error.is_outage() { Exit::Unavailable } else { Exit::Error };
+                let cause =
+                    std::error::Error::source(source).map(|cause| format!(": {cause}")).unwrap_or_default();
+                let next = "check the URL with psql; the user needs the privilege CREATE on the database or on the schema";
+                Self::message(exit, format!("{error}{cause}"), next)
+            }
+        }
+    }
+}

@@ -1,0 +1,130 @@
+//! A PostgreSQL server on the loopback address, with a password and a self-signed certificate.
+
+use std::fs;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use tempfile::TempDir;
+
+use crate::cluster::free_ports;
+use crate::{clock, process, skip};
+
+/// The password of the user `mirror`.
+pub const PASSWORD: &str = "correct horse";
+/// PostgreSQL refuses to run as root.
+const NOBODY: u32 = 65_534;
+const LIMIT: Duration = Duration::from_secs(60);
+
+/// A running server. Dropping it stops the server and removes its files.
+pub struct Postgres {
+    binaries: PathBuf,
+    dir: TempDir,
+    port: u16,
+    server: Option<Child>,
+}
+
+impl Postgres {
+    /// Returns `None`, and skips the test, if PostgreSQL is not installed.
+    pub fn start() -> Option<Self> {
+        let versions = fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
+        let installed =
+            versions.map(|version| version.path().join("bin")).filter(|bin| bin.join("initdb").exists());
+        let Some(binaries) = installed.max() else {
+            skip::skip("PostgreSQL is not installed (tools/setup --tests)", &["QUORATE_NO_SKIP"]);
+            return None;
+        };
+        let [port] = free_ports();
+        let mut postgres =
+            Self { binaries, dir: TempDir::new().expect("a temporary directory"), port, server: None };
+        let identity = rcgen::generate_simple_self_signed(["localhost".to_owned()]).expect("a certificate");
+        postgres.give(postgres.dir.path());
+        for (name, text) in [
+            ("password", PASSWORD.to_owned()),
+            ("server.crt", identity.cert.pem()),
+            ("server.key", identity.signing_key.serialize_pem()),
+        ] {
+            let file = postgres.dir.path().join(name);
+            fs::write(&file, text).expect("a file in a temporary directory");
+            postgres.give(&file);
+        }
+        let mut initdb = postgres.command("initdb");
+        initdb.args(
+            "-D data --no-sync -E UTF8 --locale C -U mirror --pwfile password -A scram-sha-256".split(' '),
+        );
+        let output = process::output(&mut initdb, LIMIT);
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        postgres.restart();
+        Some(postgres)
+    }
+
+    /// Stops the server as a crash would, if it is running, and starts it again.
+    pub fn restart(&mut self) {
+        self.stop();
+        let settings = ["listen_addresses=127.0.0.1", "unix_socket_directories=", "fsync=off", "ssl=on"];
+        let files = ["ssl_cert_file=../server.crt", "ssl_key_file=../server.key"];
+        let mut server = self.command("postgres");
+        server.args(["-D", "data", "-p", &self.port.to_string()]).stderr(Stdio::null());
+        server.args(settings.iter().chain(&files).flat_map(|setting| ["-c", setting]));
+        self.server = Some(server.spawn().expect("PostgreSQL starts"));
+        clock::wait_until("PostgreSQL accepts connections", || self.try_query("SELECT 1").is_ok());
+    }
+
+    /// The URL of its database, without the password.
+    pub fn url(&self) -> String {
+        format!("postgresql://mirror@localhost:{}/postgres", self.port)
+    }
+
+    /// The server's certificate.
+    pub fn certificate(&self) -> PathBuf {
+        self.dir.path().join("server.crt")
+    }
+
+    /// Runs statements with `psql` in the schema `quorate`, and returns their output or the error.
+    pub fn try_query(&self, statements: &str) -> Result<String, String> {
+        let mut psql = self.command("psql");
+        psql.args([&self.url(), "-XqAt", "-c", statements]);
+        psql.env("PGPASSWORD", PASSWORD)
+            .env("PGOPTIONS", "-c search_path=quorate")
+            .env("PGCLIENTENCODING", "UTF8");
+        let output = process::output(&mut psql, LIMIT);
+        let text = |bytes| String::from_utf8_lossy(bytes).trim_end().to_owned();
+        if output.status.success() { Ok(text(&output.stdout)) } else { Err(text(&output.stderr)) }
+    }
+
+    fn command(&self, program: &str) -> Command {
+        let mut command = Command::new(self.binaries.join(program));
+        command.env_clear().current_dir(self.dir.path());
+        if is_root() {
+            command.uid(NOBODY).gid(NOBODY);
+        }
+        command
+    }
+
+    /// Makes a file private to the server's user.
+    fn give(&self, path: &Path) {
+        let mode = if path == self.dir.path() { 0o700 } else { 0o600 };
+        fs::set_permissions(path, fs::Permissions::from_mode(mode)).expect("a file of ours");
+        if is_root() {
+            chown(path, Some(NOBODY), Some(NOBODY)).expect("root can give a file away");
+        }
+    }
+
+    fn stop(&mut self) {
+        if let Some(mut server) = self.server.take() {
+            process::signal(&mut server, "QUIT", LIMIT);
+        }
+    }
+}
+
+impl Drop for Postgres {
+    fn drop(&mut self) {
+        self.stop();
+    }
+}
+
+fn is_root() -> bool {
+    fs::metadata("/proc/self").is_ok_and(|process| process.uid() == 0)
+}

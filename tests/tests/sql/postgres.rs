@@ -1,0 +1,124 @@
+//! `quorate mirror` with a real PostgreSQL server.
+
+use std::process::{Child, Stdio};
+use std::time::Duration;
+
+use quorate_client::{Ledger, Transaction};
+use quorate_tests::{
+    clock,
+    cluster::Cluster,
+    postgres::{PASSWORD, Postgres},
+    process,
+    shell::Shell,
+};
+
+use super::sample::{self, MODIFICATIONS, QUERIES};
+
+struct Running(Child);
+
+impl Running {
+    fn start(shell: &Shell, postgres: &Postgres) -> Self {
+        let mut command = shell.command(["mirror", &postgres.url(), "--interval", "20ms"]);
+        Self(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap())
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.0.kill().ok();
+        self.0.wait().ok();
+    }
+}
+
+fn wait_for(postgres: &Postgres, query: &str, expected: &str) {
+    clock::wait_until(query, || postgres.try_query(query).is_ok_and(|result| result == expected));
+}
+
+async fn append(ledger: &Ledger, round: u32) {
+    let keys = (0..100).map(|number| format!("events/load/{round}-{number}"));
+    ledger.commit(keys.fold(Transaction::new(), |all, key| all.put(key, "{}"))).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_mirror_survives_kills_and_every_modification_is_found() {
+    let Some(mut postgres) = Postgres::start() else { return };
+    let cluster = Cluster::start(1);
+    let (shell, ledger) = (Shell::of(&cluster).with("PGPASSWORD", PASSWORD), sample::ledger(&cluster));
+    let count = "SELECT count(*) FROM events WHERE stream = 'load'";
+    let mut mirror = Running::start(&shell, &postgres);
+    sample::write(&shell, &ledger, || wait_for(&postgres, "SELECT count(*) FROM artifacts", "1")).await;
+    wait_for(&postgres, "SELECT count(erased_at) FROM events", "300");
+    for (query, expected) in QUERIES {
+        assert_eq!(postgres.try_query(query).as_deref(), Ok(*expected), "{query}");
+    }
+
+    // The trigger holds the mirror after it has written the rows of a batch, and before it has written its position.
+    let hold = "CREATE FUNCTION hold() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(1); RETURN NULL; END'; \
+        CREATE TRIGGER hold BEFORE DELETE ON copy_status EXECUTE FUNCTION hold()";
+    postgres.try_query(hold).unwrap();
+    append(&ledger, 0).await;
+    wait_for(&postgres, "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'", "1");
+    drop(mirror);
+    postgres.try_query("DROP TRIGGER hold ON copy_status").unwrap();
+    assert_eq!(postgres.try_query(count).as_deref(), Ok("0"));
+
+    mirror = Running::start(&shell, &postgres);
+    let standby = Running::start(&shell, &postgres);
+    append(&ledger, 1).await;
+    wait_for(&postgres, count, "200");
+    drop(standby);
+    // Either of the two may have done that.
+    append(&ledger, 2).await;
+    wait_for(&postgres, count, "300");
+    postgres.restart();
+    append(&ledger, 3).await;
+    wait_for(&postgres, count, "400");
+    assert_eq!(process::signal(&mut mirror.0, "TERM", Duration::from_secs(20)).code(), Some(0));
+
+    finds_modifications(&shell, &postgres);
+    authenticates_the_server(&shell, &postgres, &cluster);
+}
+
+fn finds_modifications(shell: &Shell, postgres: &Postgres) {
+    let mirror = |option: &str| shell.run(["mirror", &postgres.url(), option]);
+    assert_eq!(mirror("--verify").code, 0);
+    let json = (
+        "ALTER TABLE operations ALTER json DROP EXPRESSION; UPDATE operations SET json = '1' WHERE log_index = 1",
+        "operations.json",
+    );
+    // The SQLite test runs all of them. These cover each table and each step of the verification.
+    for (statement, finding) in
+        [0, 3, 6, 9, 11, 14, 16, 18].map(|number| &MODIFICATIONS[number]).into_iter().chain([&json])
+    {
+        postgres.try_query(statement).unwrap();
+        let ran = mirror("--verify");
+        assert!(ran.code == 10 && ran.stderr.contains(finding), "{statement}: {} {}", ran.code, ran.stderr);
+        postgres.try_query("DROP SCHEMA quorate CASCADE").unwrap();
+        assert_eq!(mirror("--once").code, 0);
+    }
+}
+
+fn authenticates_the_server(shell: &Shell, postgres: &Postgres, cluster: &Cluster) {
+    let (own, other) = (postgres.certificate(), cluster.path().join("client/authority.crt"));
+    let url = |host: &str, ca: &std::path::Path| {
+        format!(
+            "{}?sslmode=verify-full&sslrootcert={}",
+            postgres.url().replace("localhost", host),
+            ca.display()
+        )
+    };
+    let once = |url: &str| shell.run(["mirror", url, "--once", "--schema", r#"a"; DROP SCHEMA quorate; --"#]);
+    assert_eq!(once(&url("localhost", &own)).code, 0);
+    for refused in [url("127.0.0.1", &own), url("localhost", &other)] {
+        let ran = once(&refused);
+        assert!(ran.code != 0 && ran.stderr.contains("certificate"), "{}", ran.stderr);
+    }
+    let ran = once(&postgres.url().replace('@', ":wrong-secret@"));
+    assert!(
+        ran.code == 1
+            && ran.stderr.contains("password authentication failed")
+            && !ran.stderr.contains("wrong-secret"),
+        "{}",
+        ran.stderr
+    );
+}
