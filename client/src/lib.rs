@@ -55,6 +55,7 @@
 //! | choose a ledger | [`Client::ledger`], [`Client::create_ledger`], [`Client::list_ledgers`] |
 //! | convert times | [`to_micros`], [`to_system_time`] |
 //! | write | [`Ledger::commit`], [`Transaction`], [`Precondition`] |
+//! | append events, which need no keys | [`Ledger::append`], [`EventStream`] |
 //! | read keys | [`Ledger::get`], [`Ledger::get_many`], [`Ledger::scan`], [`ReadOptions`] |
 //! | read the past | [`ReadOptions::at`], [`Ledger::history`] |
 //! | follow the log | [`Ledger::subscribe`], [`Ledger::transaction`], [`Ledger::transactions`] |
@@ -107,6 +108,7 @@ pub use builder::ClientBuilder;
 pub use calls::Login;
 pub use calls::{Access, AccessChange, BackupReport, Credential, Grant, Principal, UnnamedCaller};
 pub use calls::{Admin, Frozen, InvitationInfo, Invited, MemberInfo, Members, MovedNode, PeerAddress};
+pub use calls::{Appended, EventStream};
 pub use calls::{ClaimPattern, Issuer, LoginRule};
 pub use calls::{ClusterHealth, NodeHealth, NodeState};
 pub use calls::{

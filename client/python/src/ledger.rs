@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use pyo3::prelude::*;
 use quorate_client::quorate_core::state_tree::Query;
-use quorate_client::{Bytes, Ledger as Inner, LogIndex, ReadOptions, Wait};
+use quorate_client::{Bytes, Ledger as Inner, LogIndex, PutOptions, ReadOptions, Transaction as Sent, Wait};
 
 use crate::answers;
 use crate::calls::Call;
@@ -35,6 +35,22 @@ fn options((at, max_staleness, timeout): Reading) -> PyResult<ReadOptions> {
         options = options.timeout(seconds(limit)?);
     }
     Ok(options)
+}
+
+/// The idempotency key, how long the call may take, whether to wait for certification, whether to return a receipt.
+type Committing = (Option<Vec<u8>>, Option<f64>, bool, bool);
+
+fn with_options(mut sent: Sent, (idempotency_key, timeout, certified, _): Committing) -> PyResult<Sent> {
+    if let Some(key) = idempotency_key {
+        sent = sent.idempotency_key(key);
+    }
+    if let Some(limit) = timeout {
+        sent = sent.timeout(seconds(limit)?);
+    }
+    if !certified {
+        sent = sent.wait(Wait::Committed);
+    }
+    Ok(sent)
 }
 
 impl Ledger {
@@ -75,17 +91,26 @@ impl Ledger {
         certified: bool,
         receipt: bool,
     ) -> PyResult<Call> {
-        let (ledger, mut sent) = (self.open(py)?, transaction.sent());
-        if let Some(key) = idempotency_key {
-            sent = sent.idempotency_key(key);
-        }
-        if let Some(limit) = timeout {
-            sent = sent.timeout(seconds(limit)?);
-        }
-        if !certified {
-            sent = sent.wait(Wait::Committed);
-        }
+        let ledger = self.open(py)?;
+        let sent = with_options(transaction.sent(), (idempotency_key, timeout, certified, receipt))?;
         Ok(Call::new(async move { Ok(answers::committed(&ledger.commit(sent).await?, receipt)) }))
+    }
+
+    fn append(
+        &self,
+        py: Python<'_>,
+        stream: String,
+        events: Vec<Vec<u8>>,
+        content_type: Option<String>,
+        committing: Committing,
+    ) -> PyResult<Call> {
+        let (ledger, receipt) = (self.open(py)?, committing.3);
+        let sent = with_options(Sent::new(), committing)?;
+        let options = PutOptions { content_type, ..PutOptions::new() };
+        Ok(Call::new(async move {
+            let appended = ledger.append_with(&stream, events, options, sent).await?;
+            Ok((answers::committed(&appended.committed, receipt), appended.keys))
+        }))
     }
 
     /// Lists the keys with a prefix; with `range`, those from the first of two keys up to the second.

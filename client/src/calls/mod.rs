@@ -2,6 +2,7 @@
 //! return.
 
 mod access;
+mod append;
 mod cluster;
 mod commit;
 mod compare;
@@ -23,6 +24,7 @@ pub use access::{
     Access, AccessChange, BackupReport, ClaimPattern, Credential, Grant, Issuer, LoginRule, Principal,
     UnnamedCaller,
 };
+pub use append::{Appended, EventStream};
 pub use cluster::{
     ErasureStatus, Freeze, LedgerInfo, LedgerStatus, Member, RefusedPeer, SnapshotTransfer, Status,
     WitnessStatus,

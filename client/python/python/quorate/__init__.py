@@ -34,9 +34,10 @@ from quorate._errors import (
 )
 from quorate._receipts import verify_receipt
 from quorate._transaction import Transaction
-from quorate._values import Committed, Entry, HistoryEntry, Operation, Receipt, TransactionRecord
+from quorate._values import Appended, Committed, Entry, HistoryEntry, Operation, Receipt, TransactionRecord
 
 __all__ = [
+    "Appended",
     "Client",
     "ClosedError",
     "Committed",

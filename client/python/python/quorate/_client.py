@@ -9,6 +9,7 @@ from quorate import _native, _settings, _values
 from quorate._transaction import Transaction
 from quorate._typing import Self, Unpack
 from quorate._values import (
+    Appended,
     CommitOptions,
     Committed,
     Entry,
@@ -189,6 +190,21 @@ class Ledger:
         """Commit a transaction. It is applied exactly once, even if the client has to retry."""
         call = self._native.commit(transaction._native, *committing(**options))  # noqa: SLF001
         return _values.committed(call.wait())
+
+    def append(
+        self,
+        *events: Text,
+        stream: str = "default",
+        content_type: Optional[str] = None,
+        **options: Unpack[CommitOptions],
+    ) -> Appended:
+        """Append 1 to 4,096 events to a stream, in order and in one transaction. Their keys are ``events/STREAM/ID``.
+
+        >>> len(ledger.append("ada logged in", "bob logged in", stream="logins").keys)
+        2
+        """
+        call = self._native.append(stream, [to_bytes(each) for each in events], content_type, committing(**options))
+        return _values.appended(call.wait())
 
     def scan(
         self,

@@ -86,6 +86,13 @@ class Ledger:
         certified: bool,
         receipt: bool,
     ) -> Call[CommittedAnswer]: ...
+    def append(
+        self,
+        stream: str,
+        events: Sequence[bytes],
+        content_type: str | None,
+        committing: tuple[bytes | None, float | None, bool, bool],
+    ) -> Call[tuple[CommittedAnswer, list[bytes]]]: ...
     def scan(
         self,
         convert: Callable[[EntryAnswer], _T],

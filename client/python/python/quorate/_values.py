@@ -115,6 +115,14 @@ class Committed:
 
 
 @dataclass(frozen=True)
+class Appended(Committed):
+    """A transaction that appended events."""
+
+    keys: tuple[bytes, ...]
+    """The key of each event, in order."""
+
+
+@dataclass(frozen=True)
 class Operation:
     """A change that a transaction made."""
 
@@ -230,6 +238,12 @@ def committed(answer: "_shapes.CommittedAnswer") -> Committed:
     """Name the parts of an answer."""
     index, size, time, revisions, known, receipt = answer
     return Committed(index, size, time_of(time), tuple(revisions), known, receipt)
+
+
+def appended(answer: "tuple[_shapes.CommittedAnswer, list[bytes]]") -> Appended:
+    """Name the parts of an answer."""
+    (index, size, time, revisions, known, receipt), keys = answer
+    return Appended(index, size, time_of(time), tuple(revisions), known, receipt, tuple(keys))
 
 
 def transaction_record(answer: "_shapes.TransactionAnswer") -> TransactionRecord:

@@ -21,6 +21,7 @@ from quorate._client import Connection, key_range
 from quorate._transaction import Transaction
 from quorate._typing import Self, Unpack
 from quorate._values import (
+    Appended,
     CommitOptions,
     Committed,
     Entry,
@@ -114,6 +115,17 @@ class Ledger:
         """As `quorate.Ledger.commit`."""
         call = self._native.commit(transaction._native, *committing(**options))  # noqa: SLF001
         return _values.committed(await call.start())
+
+    async def append(
+        self,
+        *events: Text,
+        stream: str = "default",
+        content_type: Optional[str] = None,
+        **options: Unpack[CommitOptions],
+    ) -> Appended:
+        """As `quorate.Ledger.append`."""
+        call = self._native.append(stream, [to_bytes(each) for each in events], content_type, committing(**options))
+        return _values.appended(await call.start())
 
     def scan(
         self,
