@@ -253,6 +253,47 @@ paths:
                   entries: {type: array, items: {$ref: "#/components/schemas/LogEntry"}}
                   next_cursor: {type: string, nullable: true}
         default: {$ref: "#/components/responses/Problem"}
+  /logs:
+    post:
+      operationId: exportLogs
+      summary: Append OpenTelemetry log records as events
+      description: |
+        OTLP/HTTP, whose specification defines the messages. The body can be compressed with gzip. The response is encoded like the
+        request, and has status 200 only when the records are certified. A repeated request is stored again.
+      externalDocs: {url: "https://opentelemetry.io/docs/specs/otlp/#otlphttp"}
+      parameters:
+        - {name: Quorate-Ledger, in: header, schema: {type: string, default: default}, example: default}
+        - {name: Quorate-Stream, in: header, schema: {type: string, default: default}, example: app}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            example: {resourceLogs: [{scopeLogs: [{logRecords: [{body: {stringValue: hello}}]}]}]}
+            schema: {type: object, description: An ExportLogsServiceRequest.}
+          application/x-protobuf:
+            schema: {type: string, format: binary, description: An ExportLogsServiceRequest.}
+      responses:
+        "200":
+          description: An ExportLogsServiceResponse. All records are certified, except those that partialSuccess counts.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  partialSuccess:
+                    type: object
+                    required: [rejectedLogRecords, errorMessage]
+                    properties:
+                      rejectedLogRecords: {$ref: "#/components/schemas/Decimal"}
+                      errorMessage: {type: string}
+            application/x-protobuf: {}
+        default:
+          description: A google.rpc.Status, or problem details if the request has neither media type. Retry 429, 502, 503 and 504.
+          content:
+            application/json:
+              schema: {type: object, required: [message], properties: {message: {type: string}}}
+            application/x-protobuf: {}
+            application/problem+json: {}
 components:
   securitySchemes:
     apiKey: {type: http, scheme: bearer, description: An API key that is not a signing key. Without one the caller is anonymous.}

@@ -29,6 +29,7 @@ use crate::clock;
 use crate::output::text;
 
 mod access;
+mod events;
 mod mirror;
 mod notary;
 mod settings;

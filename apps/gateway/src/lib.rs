@@ -3,7 +3,7 @@
 //! | Path | Interface | Identity towards the cluster |
 //! |---|---|---|
 //! | `/api/v2/` | a Rekor v2 log | the gateway's own |
-//! | `/v1/` | the JSON API (`openapi.yaml`) | the caller's API key, or none |
+//! | `/v1/` | the JSON API (`openapi.yaml`) and OTLP logs | the caller's API key, or none |
 //! | `/console/` | the [`console`], whose page verifies for itself | none |
 //! | `/admission/` | admission control for Kubernetes | the gateway's own |
 //! | `/livez`, `/readyz`, `/metrics` | probes and metrics | |

@@ -4,6 +4,7 @@ use hyper::StatusCode;
 use hyper::header::{self, HeaderName, HeaderValue};
 use quorate_client::{Error as ClientError, Outcome};
 use quorate_core::display::shorten;
+use quorate_events::otlp::{self, Encoding};
 use quorate_notary::Error as NotaryError;
 use quorate_sigstore::Error as SigstoreError;
 use serde_json::json;
@@ -78,6 +79,14 @@ impl Problem {
 
     pub(crate) fn is_server_error(&self) -> bool {
         self.status.is_server_error()
+    }
+
+    /// OTLP has its own form for errors, in the encoding of the request.
+    pub(crate) fn into_otlp_response(self, encoding: Encoding) -> Response {
+        let body = otlp::failure(encoding, format!("{}: {}", self.reason, self.detail));
+        let mut response = response(self.status, encoding.media_type(), body);
+        response.headers_mut().extend(self.headers);
+        response
     }
 
     pub(crate) fn into_response(self) -> Response {

@@ -15,7 +15,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
 use crate::admission::Admission;
-use crate::api::Api;
+use crate::api::{Api, Logs};
 use crate::budget::Budget;
 use crate::config::{Config, Limits};
 use crate::console::{guard::Guard, public::Public, server::Server};
@@ -58,7 +58,7 @@ impl Router {
         let admission = config.admission.clone().map(|config| Admission::new(&own, config)).transpose();
         Ok(Self {
             rekor: config.log.clone().map(|log| Rekor::new(&own, log)),
-            api: config.api.then(|| Api::new(anonymous, config.hosts.clone())),
+            api: config.api.then(|| Api::new(anonymous, config.hosts.clone(), config.limits.body_bytes)),
             console: config.console.then(|| Server::new(Public::new(&public), guard)),
             admission: admission.map_err(|error| GatewayError::Kubernetes(error.to_string()))?,
             anonymous: public,
@@ -82,6 +82,7 @@ impl Router {
             "/metrics" => return text(StatusCode::OK, &self.telemetry.render()),
             path => Interface::of(path),
         };
+        let otlp = matches!(interface, Interface::Otlp).then(|| Logs::encoding(request.headers())).flatten();
         let (started, limit) = (Instant::now(), self.limits.request_timeout);
         let result = timeout(limit, Box::pin(self.route(interface, request))).await.unwrap_or_else(|_| {
             let detail = format!(
@@ -91,7 +92,11 @@ impl Router {
         });
         let response = result.unwrap_or_else(|problem| {
             self.report(&problem);
-            problem.into_response().map(Full::from)
+            match otlp {
+                Some(encoding) => problem.into_otlp_response(encoding),
+                None => problem.into_response(),
+            }
+            .map(Full::from)
         });
         self.telemetry.request(interface.label(), response.status(), started.elapsed());
         response
@@ -141,7 +146,7 @@ impl Router {
                     .respond(&self.read(request).await?)
                     .await?
             }
-            Interface::Api => {
+            Interface::Api | Interface::Otlp => {
                 self.api
                     .as_ref()
                     .ok_or_else(|| disabled("--api"))?
@@ -205,6 +210,7 @@ impl Router {
 enum Interface {
     Rekor,
     Api,
+    Otlp,
     Admission,
     Console,
     Other,
@@ -213,6 +219,7 @@ enum Interface {
 impl Interface {
     fn of(path: &str) -> Self {
         match path {
+            Logs::PATH => Self::Otlp,
             _ if path.starts_with(Rekor::PREFIX) => Self::Rekor,
             _ if path.starts_with(Api::PREFIX) => Self::Api,
             _ if path.starts_with(Admission::PREFIX) => Self::Admission,
@@ -225,6 +232,7 @@ impl Interface {
         match self {
             Self::Rekor => "sigstore",
             Self::Api => "api",
+            Self::Otlp => "otlp",
             Self::Admission => "admission",
             Self::Console => "console",
             Self::Other => "other",

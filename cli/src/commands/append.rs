@@ -1,11 +1,223 @@
-//! `quorate append`.
+//! `quorate append`: appends events from arguments, a pipe or a file.
 
-use crate::args::Global;
+use std::ffi::OsString;
+use std::io::{self, IsTerminal as _};
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_client::{Error as ClientError, EventStream, Outcome, PutOptions, Transaction};
+use quorate_events::{Error, FileOptions, Options, Summary, append_file, append_pipe};
+use serde::Serialize;
+use tokio::sync::watch;
+
+use crate::args::{Global, parse_duration};
 use crate::error::{CliError, Exit};
+use crate::output::text;
+use crate::process::{StopSignal, fill_random};
+use crate::session::{Session, online};
 
+/// Append events from arguments, a pipe or a log file
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {}
+#[command(after_help = "\
+Each argument, or each line of stdin or of --file, becomes one event under a new key
+events/STREAM/ID. Empty lines are skipped, and a line may have up to 4 MiB. `quorate events` reads
+the events back in order.
 
-pub(crate) fn run(_: &Global, _: &Args) -> Result<Exit, CliError> {
-    Ok(Exit::Usage)
+The position in a file is committed with its events. Running the command again continues there,
+also after a crash or after the file was rotated (docs/events.md).
+
+  quorate append '{\"user\": \"ada\", \"action\": \"login\"}'
+  journalctl -f -o json | quorate append --stream journal
+  quorate append --stream app --file /var/log/app.log --follow")]
+pub(crate) struct Args {
+    /// Events to append in one transaction [default: the lines of stdin]
+    // Clap does not require --file beside an event, so `--follow app.log` would otherwise append the name of the file.
+    #[arg(value_name = "EVENT", conflicts_with_all = ["file", "follow", "source", "rotated", "allow_gap"])]
+    events: Vec<OsString>,
+
+    /// Stream to append to
+    #[arg(long, value_name = "NAME", default_value = "default", value_parser = EventStream::new)]
+    stream: EventStream,
+
+    /// Append the lines of this file that have not been appended yet
+    #[arg(long, value_name = "FILE")]
+    file: Option<PathBuf>,
+
+    /// Keep appending as the file grows or is rotated
+    #[arg(long, requires = "file")]
+    follow: bool,
+
+    /// Name under which the position in the file is stored [default: its absolute path]
+    #[arg(long, value_name = "NAME", requires = "file", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    source: Option<String>,
+
+    /// Pattern for rotated files with unusual names or in another directory
+    #[arg(long, value_name = "GLOB", requires = "file")]
+    rotated: Option<String>,
+
+    /// Continue with the next file if the one that was read last is gone
+    #[arg(long, requires = "file")]
+    allow_gap: bool,
+
+    /// Store a line that is too long as several events, instead of failing
+    #[arg(long)]
+    split_long_lines: bool,
+
+    /// How long to retry if the cluster becomes unavailable while a pipe or file is read
+    #[arg(long, value_name = "DURATION", default_value = "15m", value_parser = parse_duration)]
+    retry_for: Duration,
+
+    /// Media type of the events, such as application/json
+    #[arg(long, value_name = "TYPE")]
+    content_type: Option<String>,
+
+    /// Name for events given as arguments, which makes it safe to repeat the command [default: random]
+    #[arg(long, value_name = "KEY", requires = "events", conflicts_with = "file")]
+    idempotency_key: Option<String>,
+}
+
+/// The document `appended`.
+#[derive(Debug, Serialize)]
+struct Document {
+    ledger: String,
+    stream: String,
+    events: String,
+    first_key: Option<String>,
+    last_key: Option<String>,
+    first_index: Option<String>,
+    last_index: Option<String>,
+    /// Whether an earlier command with the same idempotency key had appended them.
+    known: bool,
+}
+
+pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
+    let is_stdin = args.events == ["-"];
+    if (is_stdin && args.idempotency_key.is_some()) || (!is_stdin && args.events.iter().any(|it| it == "-")) {
+        let message = "- stands for stdin, which cannot be combined with other events or --idempotency-key";
+        return Err(CliError::usage(message, "give the events either as arguments or on stdin"));
+    }
+    let put = PutOptions { content_type: args.content_type.clone(), ..PutOptions::new() };
+    online(global, async |session| {
+        let (summary, known) = if is_stdin || args.events.is_empty() {
+            (append_lines(session, args, put).await?, false)
+        } else {
+            append_arguments(session, args, put).await?
+        };
+        let (first_key, last_key) = summary.keys.map(|(a, b)| (text::key(&a), text::key(&b))).unzip();
+        let (first_index, last_index) = summary.indexes.map(|(a, b)| (a.to_string(), b.to_string())).unzip();
+        let document = Document {
+            ledger: session.ledger_name.clone(),
+            stream: args.stream.name().to_owned(),
+            events: summary.events.to_string(),
+            first_key,
+            last_key,
+            first_index,
+            last_index,
+            known,
+        };
+        session.output.result("appended", &document, |it| table(it, summary.events))
+    })
+}
+
+fn table(document: &Document, events: usize) -> String {
+    let Some((key, index)) = document.last_key.as_ref().zip(document.last_index.as_ref()) else {
+        return "no new events\n".to_owned();
+    };
+    let done = if document.known { "already appended" } else { "appended" };
+    match events {
+        1 => format!("{done} {key} at index {index}\n"),
+        _ => format!("{done} {}; the last is {key} at index {index}\n", text::count(events, "event")),
+    }
+}
+
+async fn append_arguments(
+    session: &Session,
+    args: &Args,
+    put: PutOptions,
+) -> Result<(Summary, bool), CliError> {
+    let mut random = [0; 16];
+    fill_random(&mut random)?;
+    let name = args.idempotency_key.clone().unwrap_or_else(|| hex::encode(random));
+    let events = args.events.iter().map(|event| event.as_bytes().to_vec());
+    let transaction = Transaction::new().idempotency_key(name.as_bytes());
+    match session.ledger.append_with(args.stream.name(), events, put, transaction).await {
+        Ok(appended) => {
+            let (keys, index) = (appended.keys, appended.committed.index);
+            let ends = keys.first().cloned().zip(keys.last().cloned());
+            Ok((
+                Summary { events: keys.len(), keys: ends, indexes: Some((index, index)) },
+                appended.committed.known,
+            ))
+        }
+        Err(error @ ClientError::Unavailable { outcome: Outcome::Unknown, .. }) => Err(CliError::Partly {
+            source: Box::new(error.into()),
+            done: "the events may have been appended".to_owned(),
+            next: format!("repeat the command with --idempotency-key {}", text::shell_word(&name)),
+        }),
+        Err(error) => Err(error.into()),
+    }
+}
+
+async fn append_lines(session: &Session, args: &Args, put: PutOptions) -> Result<Summary, CliError> {
+    let (output, mut signals) = (session.output, StopSignal::listen()?);
+    let (request_stop, stop) = watch::channel(false);
+    let options = Options {
+        stream: args.stream.clone(),
+        put,
+        split_long_lines: args.split_long_lines,
+        retry_for: args.retry_for,
+        stop,
+        warn: Arc::new(move |message| output.warn(message)),
+    };
+    let mut summary = Summary::default();
+    let work = async {
+        let Some(path) = args.file.clone() else {
+            if io::stdin().is_terminal() {
+                output.hint("reading one event per line; Ctrl-D ends");
+            }
+            return append_pipe(&session.ledger, io::stdin(), &options, &mut summary).await;
+        };
+        let (source, rotated) = (args.source.clone(), args.rotated.clone());
+        let file = FileOptions { path, follow: args.follow, source, rotated, allow_gap: args.allow_gap };
+        append_file(&session.ledger, &file, &options, &mut summary).await
+    };
+    let second_signal = async {
+        output.hint(&format!("{}: committing the events that were read", signals.received().await));
+        request_stop.send_replace(true);
+        signals.received().await
+    };
+    let (error, is_uncertain) = tokio::select! {
+        result = work => match result {
+            Ok(()) => return Ok(summary),
+            Err(error @ Error::Client(ClientError::Unavailable { outcome: Outcome::Unknown, .. })) => (error.into(), true),
+            Err(error) => (error.into(), false),
+        },
+        signal = second_signal => (CliError::other(format!("interrupted by {signal}")), true),
+    };
+    Err(with_progress(error, is_uncertain, summary.events, args.file.is_some()))
+}
+
+/// Says how far the command got, and how to continue without repeating events.
+fn with_progress(error: CliError, is_uncertain: bool, events: usize, is_file: bool) -> CliError {
+    if events == 0 && !is_uncertain {
+        return error;
+    }
+    let resume = if is_file {
+        "repeating the command continues where it stopped"
+    } else {
+        "`quorate events` shows the last event; append only the lines after it"
+    };
+    let (exit, advice) = error.exit();
+    let advice = advice.filter(|_| exit != Exit::Unavailable);
+    CliError::Partly {
+        done: format!(
+            "appended {}{}",
+            if is_uncertain { "at least " } else { "" },
+            text::count(events, "event")
+        ),
+        next: advice.map_or_else(|| resume.to_owned(), |advice| format!("{advice}; {resume}")),
+        source: Box::new(error),
+    }
 }

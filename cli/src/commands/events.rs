@@ -1,11 +1,139 @@
-//! `quorate events`.
+//! `quorate events`: the events of a stream, in the order of the log.
+
+use std::io::{self, IsTerminal as _};
+
+use quorate_client::{EventStream, LogIndex};
+use quorate_events::{Event, Reader, Start};
+use serde::Serialize;
 
 use crate::args::Global;
 use crate::error::{CliError, Exit};
+use crate::output::json::Bytes;
+use crate::output::{text, time};
+use crate::process::StopSignal;
+use crate::session::{Session, online};
 
+/// Read the events of a stream in order
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {}
+#[command(after_help = "\
+Shows the log index, commit time and value of each event. The events are verified, and the list is
+proven to be complete. With -o json, each event is printed on one line, with its key and author.
 
-pub(crate) fn run(_: &Global, _: &Args) -> Result<Exit, CliError> {
-    Ok(Exit::Usage)
+  quorate events --stream app
+  quorate events --stream app --raw --follow | jq .user")]
+pub(crate) struct Args {
+    /// Stream to read
+    #[arg(long, value_name = "NAME", default_value = "default", value_parser = EventStream::new)]
+    stream: EventStream,
+
+    /// Log index to start at
+    #[arg(long, value_name = "INDEX", default_value_t = 0)]
+    from: u64,
+
+    /// Start after the event with this key
+    #[arg(long, value_name = "KEY", conflicts_with = "from")]
+    after: Option<String>,
+
+    /// Keep waiting for new events
+    #[arg(long)]
+    follow: bool,
+
+    /// Stop after this many events
+    #[arg(long, value_name = "N")]
+    limit: Option<std::num::NonZeroUsize>,
+
+    /// Print only the values, each followed by a newline; erased events are left out
+    #[arg(long)]
+    raw: bool,
+}
+
+/// The document `event`, one on each line.
+#[derive(Debug, Serialize)]
+struct Document<'a> {
+    ledger: &'a str,
+    stream: &'a str,
+    key: Bytes,
+    revision: String,
+    index: String,
+    time: String,
+    /// As reported by the leader of that time.
+    author: Option<&'a str>,
+    erased: bool,
+    value: Option<Bytes>,
+}
+
+pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
+    if args.raw && global.output().is_document() {
+        return Err(CliError::usage("--raw prints no documents", "omit either --raw or -o"));
+    }
+    online(global, async |session| read(session, args).await)
+}
+
+async fn read(session: &Session, args: &Args) -> Result<Exit, CliError> {
+    // Without --follow, a signal ends the process, so that a partial list does not look like a success.
+    let mut stop = args.follow.then(StopSignal::listen).transpose()?;
+    let start =
+        args.after.clone().map_or(Start::At(LogIndex::new(args.from)), |key| Start::After(key.into()));
+    let mut reader = Reader::open(&session.ledger, &args.stream, start, args.follow).await?;
+    let limit = args.limit.map_or(usize::MAX, usize::from);
+    let (mut shown, mut erased, mut last) = (0, 0, None);
+    let result = loop {
+        let next = match &mut stop {
+            _ if shown == limit => Ok(None),
+            Some(stop) => tokio::select! {
+                _ = stop.received() => Ok(None),
+                next = reader.next_events() => next,
+            },
+            None => reader.next_events().await,
+        };
+        let Ok(Some(mut events)) = next else { break next };
+        events.truncate(limit - shown);
+        show(session, args, &events)?;
+        shown += events.len();
+        erased += events.iter().filter(|event| event.value.is_none()).count();
+        last = events.pop().or(last);
+    };
+    let mut summary = format!("{} in the stream {}", text::count(shown, "event"), args.stream.name());
+    if erased > 0 {
+        summary = format!("{summary}, {} erased", text::thousands(erased));
+    }
+    if let Some(last) = last {
+        summary = format!("{summary}; to continue: --after {}", text::shell_word(&text::key(&last.key)));
+    }
+    session.output.hint(&summary);
+    result?;
+    Ok(Exit::Done)
+}
+
+fn show(session: &Session, args: &Args, events: &[Event]) -> Result<(), CliError> {
+    if session.output.is_document() {
+        return events.iter().try_for_each(|event| {
+            let document = Document {
+                ledger: &session.ledger_name,
+                stream: args.stream.name(),
+                key: Bytes::of(&event.key),
+                revision: event.revision.to_string(),
+                index: event.index.to_string(),
+                time: time::rfc3339(event.time),
+                author: event.author.as_deref(),
+                erased: event.value.is_none(),
+                value: event.value.as_deref().map(Bytes::of),
+            };
+            session.output.event("event", &document, |_| String::new())
+        });
+    }
+    let (is_terminal, mut lines) = (io::stdout().is_terminal(), Vec::new());
+    for event in events {
+        if !args.raw {
+            lines.extend(format!("{:>8}  {}  ", event.index, time::rfc3339(event.time)).bytes());
+        }
+        match &event.value {
+            Some(value) if args.raw && !is_terminal => lines.extend_from_slice(value),
+            Some(value) => lines.extend_from_slice(text::key(value).as_bytes()),
+            None if args.raw => continue,
+            None => lines.extend_from_slice(b"(erased)"),
+        }
+        lines.push(b'\n');
+    }
+    session.output.bytes(&lines)
 }

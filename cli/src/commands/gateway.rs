@@ -34,7 +34,7 @@ own keys, so they must trust the gateway (docs/gateway.md).
   quorate gateway --sigstore-key log.key --listen 0.0.0.0:7480 --tls-cert tls.crt --tls-key tls.key"
 )]
 pub(crate) struct Args {
-    /// Serve the JSON API at /v1/
+    /// Serve the JSON API at /v1/, and receive OpenTelemetry logs at /v1/logs
     #[arg(long, group = "interfaces")]
     api: bool,
 

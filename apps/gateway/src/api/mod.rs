@@ -3,10 +3,12 @@
 mod artifacts;
 mod callers;
 mod input;
+mod logs;
 mod output;
 mod reads;
 mod routes;
 mod writes;
 
 pub(crate) use callers::IDLE_CALLER;
+pub(crate) use logs::Logs;
 pub(crate) use routes::Api;

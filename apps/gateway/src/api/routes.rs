@@ -6,6 +6,7 @@ use quorate_client::ClientBuilder;
 
 use super::callers::Callers;
 use super::input::{Call, log_index};
+use super::logs::Logs;
 use super::{artifacts, reads, writes};
 use crate::message::{Request, Response, TEXT, json, response};
 use crate::problem::Problem;
@@ -14,13 +15,14 @@ const OPENAPI: &str = include_str!("../../openapi.yaml");
 
 pub(crate) struct Api {
     pub(crate) callers: Callers,
+    logs: Logs,
 }
 
 impl Api {
     pub(crate) const PREFIX: &str = "/v1/";
 
-    pub(crate) fn new(anonymous: ClientBuilder, hosts: Vec<String>) -> Self {
-        Self { callers: Callers::new(anonymous, hosts) }
+    pub(crate) fn new(anonymous: ClientBuilder, hosts: Vec<String>, body_bytes: usize) -> Self {
+        Self { callers: Callers::new(anonymous, hosts), logs: Logs::new(body_bytes) }
     }
 
     pub(crate) async fn respond(&self, request: &Request) -> Result<Response, Problem> {
@@ -32,6 +34,7 @@ impl Api {
             ["openapi.yaml"] if method == "GET" => {
                 return Ok(response(StatusCode::OK, "application/yaml", OPENAPI));
             }
+            ["logs"] => return self.logs.respond(request, &self.callers).await,
             ["ledgers", ledger, resource @ ..] => (percent_decode_str(ledger).decode_utf8_lossy(), resource),
             _ => return Err(unknown()),
         };

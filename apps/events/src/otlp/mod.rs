@@ -1,0 +1,13 @@
+//! Converts OTLP/HTTP requests for logs to events, one JSON object for each record, and encodes the responses.
+//!
+//! A request is decoded before the cluster has authorised its sender, so the number of records and the size of the result are limited.
+
+mod json;
+mod messages;
+mod record;
+mod request;
+mod response;
+mod size;
+
+pub use request::{Converted, Encoding, RequestError, convert};
+pub use response::{failure, success};

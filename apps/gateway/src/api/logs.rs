@@ -1,0 +1,134 @@
+//! Receives OpenTelemetry logs (OTLP/HTTP) and appends them as events. A request succeeds only when its records are certified.
+//!
+//! A repeated request is stored again. OTLP has no request ID, and one derived from the body would leave a permanent hash of erasable
+//! events in the log.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use hyper::header::{CONTENT_ENCODING, CONTENT_TYPE};
+use hyper::{HeaderMap, Method, StatusCode};
+use quorate_client::{EventStream, Ledger, PutOptions, Transaction};
+use quorate_core::entry::MAX_OPS;
+use quorate_events::MAX_EVENT_BYTES;
+use quorate_events::otlp::{self, Converted, Encoding, RequestError};
+use tokio::sync::Semaphore;
+
+use super::callers::Callers;
+use crate::budget::Budget;
+use crate::message::{JSON, Request, Response, response};
+use crate::problem::Problem;
+
+/// The memory for events that are not committed yet.
+const BUFFERED_BYTES: usize = 256 << 20;
+/// A decoded request is several times the size of its body, so few are decoded at a time.
+const CONVERSIONS: usize = 4;
+
+pub(crate) struct Logs {
+    body_bytes: usize,
+    conversions: Arc<Semaphore>,
+    events: Budget,
+}
+
+impl Logs {
+    pub(crate) const PATH: &str = "/v1/logs";
+
+    pub(super) fn new(body_bytes: usize) -> Self {
+        Self {
+            body_bytes,
+            conversions: Arc::new(Semaphore::new(CONVERSIONS)),
+            events: Budget::new(BUFFERED_BYTES),
+        }
+    }
+
+    pub(crate) fn encoding(headers: &HeaderMap) -> Option<Encoding> {
+        let media_type = headers.get(CONTENT_TYPE)?.to_str().ok()?.split(';').next()?.trim();
+        [Encoding::Protobuf, Encoding::Json]
+            .into_iter()
+            .find(|it| it.media_type().eq_ignore_ascii_case(media_type))
+    }
+
+    pub(super) async fn respond(&self, request: &Request, callers: &Callers) -> Result<Response, Problem> {
+        if request.method() != Method::POST {
+            return Err(Problem::wrong_method("POST"));
+        }
+        if request.uri().query().is_some_and(|query| !query.is_empty()) {
+            return Err(Problem::invalid(
+                "this path takes no parameters; use the headers Quorate-Ledger and Quorate-Stream",
+            ));
+        }
+        let headers = request.headers();
+        let ledger = callers.client(headers)?.ledger(name(headers, "quorate-ledger")?);
+        let stream = EventStream::new(name(headers, "quorate-stream")?)?;
+        let encoding = Self::encoding(headers).ok_or_else(|| {
+            unsupported("Content-Type: expected application/x-protobuf or application/json")
+        })?;
+        let Converted { json, lengths, rejected } = self.convert(request, encoding).await?;
+        let busy = || Problem::overloaded("too many records are waiting for the cluster; try again later");
+        commit(&ledger, &stream, self.events.hold(json).ok_or_else(busy)?, lengths).await?;
+        Ok(response(StatusCode::OK, encoding.media_type(), otlp::success(encoding, rejected)))
+    }
+
+    async fn convert(&self, request: &Request, encoding: Encoding) -> Result<Converted, Problem> {
+        let compression =
+            request.headers().get(CONTENT_ENCODING).map(|it| it.as_bytes().to_ascii_lowercase());
+        let inflate_to = match compression.as_deref() {
+            None | Some(b"" | b"identity") => None,
+            Some(b"gzip") => Some(self.body_bytes),
+            Some(_) => return Err(unsupported("Content-Encoding: expected gzip or none")),
+        };
+        let permit = Arc::clone(&self.conversions).acquire_owned().await.map_err(Problem::overloaded)?;
+        let body = request.body().clone();
+        let conversion = tokio::task::spawn_blocking(move || {
+            let _permit = permit;
+            otlp::convert(&body, encoding, inflate_to)
+        });
+        let failed = |error| Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "failed", error);
+        conversion.await.map_err(failed)?.map_err(|error| match error {
+            RequestError::Malformed(..) => Problem::invalid(error),
+            RequestError::TooLarge(..) => Problem::too_large(error),
+        })
+    }
+}
+
+/// Commits the events in order, in as few transactions as possible.
+async fn commit(
+    ledger: &Ledger,
+    stream: &EventStream,
+    mut json: Bytes,
+    lengths: Vec<usize>,
+) -> Result<(), Problem> {
+    let (mut lengths, mut committed) = (lengths.into_iter().peekable(), 0);
+    while lengths.peek().is_some() {
+        let (mut events, mut bytes) = (Vec::new(), 0);
+        while let Some(length) =
+            lengths.next_if(|length| events.len() < MAX_OPS && bytes + length <= MAX_EVENT_BYTES)
+        {
+            bytes += length;
+            events.push(json.split_to(length));
+        }
+        let options = PutOptions::new().content_type(JSON);
+        match ledger.append_with(stream.name(), events, options, Transaction::new()).await {
+            Ok(appended) => committed += appended.keys.len(),
+            Err(error) => {
+                let mut problem = Problem::from(error);
+                problem.detail =
+                    problem.detail.replace(": repeat the request with the same idempotency key", "");
+                if committed > 0 {
+                    problem.detail = format!("after {committed} records were committed: {}", problem.detail);
+                }
+                return Err(problem);
+            }
+        }
+    }
+    Ok(())
+}
+
+fn name<'a>(headers: &'a HeaderMap, header: &str) -> Result<&'a str, Problem> {
+    let value = headers.get(header).map_or(Ok("default"), |value| str::from_utf8(value.as_bytes()));
+    value.map_err(|_| Problem::invalid(format!("{header}: expected UTF-8")))
+}
+
+fn unsupported(detail: &str) -> Problem {
+    Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "invalid_argument", detail)
+}
