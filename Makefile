@@ -52,6 +52,7 @@ help:
 	@echo '  make compare         Compare a cluster with etcd'
 	@echo '  make compare-rekor   Compare the Sigstore log with rekor-tiles'
 	@echo '  make gate-figures    Measure the latency of admission control, and the package gate against sha256sum'
+	@echo '  make event-figures   Measure appending events, and querying them with SQL'
 	@echo '  make curves          Measure scaling with the number of clients, keys, ledgers and nodes, and with the value size'
 	@echo '  make audit-figures   Measure the overhead of an auditor'
 	@echo '  make sick-nodes      Measure how one degraded node affects the cluster (needs root; docs/fault-testing.md)'
@@ -324,7 +325,7 @@ drills: build build-all
 
 # Measuring
 
-.PHONY: bench compare compare-rekor gate-figures curves audit-figures sick-nodes
+.PHONY: bench compare compare-rekor gate-figures event-figures curves audit-figures sick-nodes
 bench: setup
 	cargo bench --locked -p quorate-core -p quorate-ledger --benches
 
@@ -336,6 +337,10 @@ compare-rekor: build
 
 gate-figures: setup-tests build
 	tests/gateway/run $(QUORATE) --capture=no bench_gates.py
+
+event-figures: build
+	tests/compare/append --quorate $(QUORATE)
+	tests/compare/sql --quorate $(QUORATE)
 
 # Takes about twenty minutes; `tests/compare/curves --help` shows how to measure less or more.
 curves: build

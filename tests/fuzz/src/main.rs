@@ -16,6 +16,7 @@ mod gate;
 mod history;
 mod import;
 mod node;
+mod otlp;
 mod peer;
 mod sigstore;
 mod snapshot;
@@ -32,6 +33,7 @@ static TARGET: LazyLock<Target> = LazyLock::new(|| {
         .chain(artifact::targets())
         .chain(sigstore::targets())
         .chain(gate::targets())
+        .chain(otlp::targets())
         .chain(import::targets());
     let mut all = pure.chain([blocks::target(), backup::target(), snapshot::target(), peer::target()]);
     let name = std::env::var("FUZZ_TARGET").unwrap_or_default();
