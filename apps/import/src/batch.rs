@@ -7,7 +7,7 @@ use std::mem;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorate_client::{Error as ClientError, KeyState, Ledger, ReadOptions, Revision};
+use quorate_client::{Error as ClientError, KeyState, Ledger, PutOptions, ReadOptions, Revision};
 use quorate_core::display;
 use quorate_core::entry::MAX_OPS;
 use quorate_core::hash::{Hash, sha256};
@@ -17,12 +17,17 @@ use tokio::task::JoinHandle;
 
 use crate::error::Error;
 use crate::event::Observer;
+use crate::limit::{self, LARGER_CLUSTER};
 use crate::source::{Entry, Reader, Survey, Unit, ledger_key};
 
 const AHEAD: usize = 3;
-/// Most writes in a batch: one more is the cursor's.
-const WRITES: usize = MAX_OPS - 1;
-/// Most bytes of keys and values in a batch, unless a single entry has more.
+/// Most writes in a batch: a history adds two of its own.
+const WRITES: usize = MAX_OPS - 2;
+/// An upper bound for what a write adds to a request, apart from its key, value and attributes.
+const WRITE_OVERHEAD: usize = 64;
+/// The longest key under which a deletion is recorded.
+const RECORD_KEY: usize = 256;
+/// Most bytes in a batch, unless a single entry has more.
 const BYTES: usize = 3 << 20;
 /// Most keys that a node reads in one call.
 const KEYS_PER_READ: usize = 1_000;
@@ -37,6 +42,8 @@ pub(crate) struct Job<'a> {
     pub(crate) source: &'a Arc<dyn Reader>,
     pub(crate) prefix: &'a str,
     pub(crate) dry_run: bool,
+    /// The largest value that may be written.
+    pub(crate) max_value: usize,
     pub(crate) observer: Observer<'a>,
 }
 
@@ -44,10 +51,18 @@ pub(crate) struct Job<'a> {
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Position {
     pub(crate) unit: u64,
-    /// [`Unit::digest`], in hex.
-    digest: String,
+    /// [`Unit::digest`], in hex, if the source is chained.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    digest: Option<String>,
     /// How many entries of the unit are still to come.
     remaining: usize,
+}
+
+impl Position {
+    /// The end of a row of a table.
+    pub(crate) const fn after(row: u64) -> Self {
+        Self { unit: row, digest: None, remaining: 0 }
+    }
 }
 
 #[derive(Default)]
@@ -55,6 +70,15 @@ pub(crate) struct Batch {
     /// Each with the number of its unit, and with its key as the ledger has it.
     pub(crate) entries: Vec<(u64, Entry)>,
     pub(crate) end: Position,
+    /// An upper bound for the size of its writes in a request.
+    pub(crate) bytes: usize,
+}
+
+impl Batch {
+    /// The number of entries that are not left out.
+    pub(crate) fn imported(&self) -> usize {
+        self.entries.iter().filter(|(_, entry)| !matches!(entry, Entry::LeftOut(_))).count()
+    }
 }
 
 /// What the ledger holds under a key.
@@ -75,10 +99,12 @@ impl Job<'_> {
     pub(crate) fn batches(&self, after: Option<Position>) -> Batches {
         let (sender, receiver) = mpsc::channel(AHEAD);
         let (source, prefix) = (Arc::clone(self.source), self.prefix.to_owned());
+        let (max_value, is_chained) = (self.max_value, source.mode().is_chained());
         let reader = tokio::task::spawn_blocking(move || {
             let survey = source.survey();
             let from = after.as_ref().map_or(survey.first, |after| after.unit);
-            let mut cutter = Cutter { survey, prefix, after, sender, open: Open::default() };
+            let mut cutter =
+                Cutter { survey, prefix, max_value, is_chained, after, sender, open: Open::default() };
             source.read(from, &mut |unit| cutter.take(unit))?;
             cutter.send()
         });
@@ -121,7 +147,7 @@ impl Job<'_> {
             {
                 Error::rejected(
                     format!("{}, key {}: {message}", self.source.survey().unit(unit), display::key(key)),
-                    "import into a cluster that was created with a larger settings.max_value_bytes",
+                    LARGER_CLUSTER,
                 )
             }
             _ => error.into(),
@@ -133,6 +159,11 @@ impl Batches {
     /// `None` when the reading has ended, well or not.
     pub(crate) async fn next(&mut self) -> Option<Batch> {
         self.receiver.recv().await
+    }
+
+    /// Stops the reading before the end of the source.
+    pub(crate) async fn abandon(self) {
+        self.finish().await.ok();
     }
 
     /// Stops the reading, and says whether it had reached the end of the source.
@@ -147,9 +178,15 @@ pub(crate) fn is_conflict(error: &ClientError) -> bool {
     matches!(error, ClientError::Rejected(rejection) if rejection.precondition.is_some())
 }
 
+fn attribute_bytes(options: &PutOptions) -> usize {
+    options.attributes.iter().map(|(name, value)| name.len() + value.len() + 8).sum()
+}
+
 struct Cutter<'a> {
     survey: &'a Survey,
     prefix: String,
+    max_value: usize,
+    is_chained: bool,
     /// Where the last run ended, until the source has come that far.
     after: Option<Position>,
     sender: mpsc::Sender<Batch>,
@@ -162,7 +199,6 @@ struct Open {
     batch: Batch,
     keys: HashSet<Bytes>,
     writes: usize,
-    bytes: usize,
     /// Whether it moves the position. Units without entries do that too.
     is_news: bool,
 }
@@ -172,12 +208,12 @@ impl Cutter<'_> {
         let Some(done) = self.imported_of(&unit)? else { return Ok(()) };
         let mut here = Position {
             unit: unit.number,
-            digest: hex::encode(unit.digest.as_bytes()),
+            digest: self.is_chained.then(|| unit.digest.to_string()),
             remaining: unit.entries.len() - done,
         };
         for mut entry in unit.entries.into_iter().skip(done) {
             let (key, writes, bytes) = self.measure(unit.number, &mut entry)?;
-            let is_full = self.open.writes + writes > WRITES || self.open.bytes + bytes > BYTES;
+            let is_full = self.open.writes + writes > WRITES || self.open.batch.bytes + bytes > BYTES;
             if is_full || key.as_ref().is_some_and(|key| self.open.keys.contains(key)) {
                 self.open.batch.end = here.clone();
                 self.send()?;
@@ -185,7 +221,7 @@ impl Cutter<'_> {
             here.remaining -= 1;
             self.open.keys.extend(key);
             self.open.writes += writes;
-            self.open.bytes += bytes;
+            self.open.batch.bytes += bytes;
             self.open.is_news = true;
             self.open.batch.entries.push((unit.number, entry));
         }
@@ -197,16 +233,20 @@ impl Cutter<'_> {
     /// Gives an entry its key in the ledger. Returns that, and how many writes and bytes the entry takes.
     fn measure(&self, unit: u64, entry: &mut Entry) -> Result<(Option<Bytes>, usize, usize), Error> {
         let (key, writes, bytes) = match entry {
-            Entry::Put { key, value, .. } => (key, 1, value.len()),
+            Entry::Put { key, value, .. } if value.len() > self.max_value => {
+                let what = format!("{}: the value of {}", self.survey.unit(unit), display::key(key));
+                return Err(Error::rejected(limit::exceeded(&what, self.max_value), LARGER_CLUSTER));
+            }
+            Entry::Put { key, value, options } => (key, 1, value.len() + attribute_bytes(options)),
             // With the record of its attributes.
-            Entry::Delete { key, .. } => (key, 2, 0),
+            Entry::Delete { key, options } => (key, 2, RECORD_KEY + attribute_bytes(options)),
             // It takes memory all the same.
             Entry::LeftOut(_) => return Ok((None, 0, size_of::<Entry>())),
         };
         *key = ledger_key(&self.prefix, key).map_err(|problem| {
             Error::rejected(format!("{}: {problem}", self.survey.unit(unit)), "give another --prefix")
         })?;
-        Ok((Some(key.clone()), writes, bytes + key.len() * writes))
+        Ok((Some(key.clone()), writes, bytes + (key.len() + WRITE_OVERHEAD) * writes))
     }
 
     /// How many entries of a unit earlier runs have imported; `None` if they have imported the whole unit.
@@ -224,10 +264,10 @@ impl Cutter<'_> {
             let message = format!("the import has reached {place}, but this source begins with {begins}");
             return Err(Error::rejected(message, "import what lies between them first"));
         };
-        if digest.to_string() != after.digest {
+        if self.is_chained && after.digest != Some(digest.to_string()) {
             let message = format!(
                 "the source is not the one that was imported up to {place}: its digest there was {}, and is {digest}",
-                after.digest
+                after.digest.as_deref().unwrap_or("not recorded")
             );
             return Err(Error::unverified(message, OTHER_SOURCE));
         }

@@ -1,35 +1,43 @@
 //! Writes a source whose order matters: each entry becomes the next revision of its key.
 //!
 //! Contract: every transaction also moves a cursor, `_import/NAME`, on the condition that nobody else has moved it. So after
-//! any crash, and beside any other run, the ledger holds exactly what the source has up to the cursor. That is why one
-//! transaction is in flight at a time; the speed comes from their size, and from reading ahead.
+//! any crash, and beside any other run, the ledger holds exactly what the source has up to the cursor.
+
+use std::collections::HashMap;
 
 use bytes::Bytes;
-use quorate_client::{KeyState, Precondition, PutOptions, ReadOptions, Revision, Transaction};
-use serde::{Deserialize, Serialize};
+use quorate_client::{KeyState, Transaction};
 
-use crate::batch::{Batch, Job, OTHER_SOURCE, Position, is_conflict};
+use crate::batch::{Batch, Batches, Job};
+use crate::cursor::{self, Cursor};
 use crate::error::Error;
 use crate::event::Event;
-use crate::report::{Counts, Tally};
-use crate::source::{Entry, RESERVED};
+use crate::pipeline::{Pipeline, SMALL_BYTES, Step, Stop, WINDOW};
+use crate::report::Tally;
+use crate::source::{Entry, Identity};
+use crate::{dropped, redacted};
 
-/// The last transaction of a killed run may be committed after the next run has begun. That is no reason to give up.
+/// The last transactions of a killed run may be committed after the next run has begun. That is no reason to give up.
 const ATTEMPTS: usize = 3;
 
-/// The value of the cursor's key, as JSON.
-#[derive(Serialize, Deserialize)]
-struct Cursor {
-    prefix: String,
-    position: Position,
-    counts: Counts,
-}
-
-pub(crate) async fn import(job: &Job<'_>, name: &str, tally: &mut Tally) -> Result<(), Error> {
-    let key = format!("{RESERVED}{name}");
+/// Returns the name of the cursor, which is `given` or derived from the source.
+pub(crate) async fn import(
+    job: &Job<'_>,
+    given: Option<&str>,
+    identity: &Identity,
+    tally: &mut Tally,
+) -> Result<String, Error> {
+    let mut name = String::new();
     for _ in 0..ATTEMPTS {
+        name = match given {
+            Some(given) => given.to_owned(),
+            None => cursor::name(job, identity).await?,
+        };
+        let key = cursor::key(&name);
         if attempt(job, &key, tally).await? {
-            return Ok(());
+            dropped::delete(job, &key, tally).await?;
+            redacted::warn(job).await?;
+            return Ok(name);
         }
     }
     Err(Error::rejected(
@@ -40,108 +48,123 @@ pub(crate) async fn import(job: &Job<'_>, name: &str, tally: &mut Tally) -> Resu
 
 /// Imports from the cursor to the end. False if somebody else moves the cursor meanwhile.
 async fn attempt(job: &Job<'_>, key: &str, tally: &mut Tally) -> Result<bool, Error> {
-    let (cursor, mut revision) = read_cursor(job, key).await?.unzip();
+    let (cursor, revision) = cursor::read(job, key).await?.unzip();
     let (position, counts) = cursor.map(|cursor| (cursor.position, cursor.counts)).unzip();
     tally.counts = counts.unwrap_or_default();
+    let mut pipeline = Pipeline::new(job.ledger, key, revision);
     let mut batches = job.batches(position);
-    while let Some(batch) = batches.next().await {
-        let before = tally.counts.clone();
-        batch.entries.iter().for_each(|(_, entry)| tally.count(entry));
-        if !job.dry_run {
-            let cursor = Cursor {
-                prefix: job.prefix.to_owned(),
-                position: batch.end.clone(),
-                counts: tally.counts.clone(),
-            };
-            let value = serde_json::to_vec(&cursor).map_err(Error::other)?;
-            let transaction = writes(job, &batch, key, before.deletes)
-                .await?
-                .put_with(key.to_owned(), value, PutOptions::new().content_type("application/json"))
-                .precondition(Precondition::RevisionEquals(key.to_owned().into(), revision));
-            match job.ledger.commit(transaction).await {
-                Ok(committed) => {
-                    revision = committed.revisions.last().copied();
-                    tally.committed(committed);
-                }
-                Err(error) if is_conflict(&error) => {
-                    // If the source has a fault, the next attempt meets it too.
-                    batches.finish().await.ok();
-                    return Ok(false);
-                }
-                Err(error) => return Err(job.explain(&batch, error)),
-            }
+    let mut group = gather(&mut batches).await;
+    // The first batch shows that the source continues what was imported.
+    if !group.is_empty() {
+        dropped::restore(job, key, tally).await?;
+    }
+    while let Some(last) = group.last() {
+        if job.dry_run {
+            group.iter().flat_map(|batch| &batch.entries).for_each(|(_, entry)| tally.count(entry));
+            tally.written += group.iter().map(Batch::imported).sum::<usize>();
+        } else if !commit(job, &group, key, &mut pipeline, tally).await? {
+            // If the source has a fault, the next attempt meets it too.
+            batches.abandon().await;
+            return Ok(false);
         }
-        tally.written += tally.counts.entries() - before.entries();
-        (job.observer)(Event::Reached(batch.end.unit));
+        (job.observer)(Event::Reached(last.end.unit));
+        group = gather(&mut batches).await;
     }
     batches.finish().await.map(|()| true)
 }
 
-async fn read_cursor(job: &Job<'_>, key: &str) -> Result<Option<(Cursor, Revision)>, Error> {
-    let read = job.ledger.get(key, ReadOptions::new()).await?;
-    if read.state == KeyState::NeverWritten {
-        return Ok(None);
+/// The next batches: as many small ones as can be in flight together, up to the first large one.
+async fn gather(batches: &mut Batches) -> Vec<Batch> {
+    let mut group: Vec<Batch> = Vec::new();
+    while group.len() < WINDOW
+        && group.last().is_none_or(|last| last.bytes <= SMALL_BYTES)
+        && let Some(batch) = batches.next().await
+    {
+        group.push(batch);
     }
-    let found = read
-        .value
-        .and_then(|value| Some((serde_json::from_slice::<Cursor>(&value.value).ok()?, value.revision)));
-    let Some((cursor, revision)) = found else {
-        return Err(Error::rejected(
-            format!("the key {key} was deleted or overwritten, so it is not known how much is imported"),
-            "put back its last value, which `quorate history` shows",
-        ));
-    };
-    if cursor.prefix != job.prefix {
-        return Err(Error::rejected(
-            format!("this source was imported with --prefix {:?}, not {:?}", cursor.prefix, job.prefix),
-            "give the same prefix to continue, or a --name to import it a second time",
-        ));
-    }
-    let survey = job.source.survey();
-    if survey.last < cursor.position.unit {
-        let (last, imported) = (survey.unit(survey.last), survey.unit(cursor.position.unit));
-        let message = format!("the source ends with {last}, and is already imported up to {imported}");
-        return Err(Error::rejected(message, format!("an older copy has nothing to add; {OTHER_SOURCE}")));
-    }
-    Ok(Some((cursor, revision)))
+    group
 }
 
-/// The entries of a batch as writes. `deletes` is how many deletions came before it.
-async fn writes(
+/// Commits one transaction for each batch. False if somebody else moves the cursor meanwhile.
+async fn commit(
     job: &Job<'_>,
-    batch: &Batch,
-    cursor: &str,
-    mut deletes: usize,
-) -> Result<Transaction, Error> {
-    let deleted = batch.entries.iter().filter_map(|(_, entry)| match entry {
+    group: &[Batch],
+    key: &str,
+    pipeline: &mut Pipeline<'_>,
+    tally: &mut Tally,
+) -> Result<bool, Error> {
+    let mut deletable = deletable(job, group).await?;
+    let mut steps = Vec::new();
+    for batch in group {
+        let writes = writes(batch, key, tally.counts.deletes, &mut deletable);
+        batch.entries.iter().for_each(|(_, entry)| tally.count(entry));
+        let cursor = Cursor {
+            prefix: job.prefix.to_owned(),
+            position: batch.end.clone(),
+            counts: tally.counts.clone(),
+        };
+        let cursor = serde_json::to_vec(&cursor).map_err(Error::other)?.into();
+        steps.push(Step { writes, cursor, is_small: batch.bytes <= SMALL_BYTES });
+    }
+    let mut done = 0;
+    while done < steps.len() {
+        let (committed, stop) = pipeline.round(&steps[done..]).await;
+        for committed in committed {
+            tally.committed(committed);
+            tally.written += group[done].imported();
+            done += 1;
+        }
+        match stop {
+            None => {}
+            Some(Stop::Overtaken) => return Ok(false),
+            Some(Stop::Failed(error)) => return Err(job.explain(&group[done], error)),
+        }
+    }
+    Ok(true)
+}
+
+/// For each key that the batches delete, whether the ledger can delete it now. A source that begins in the middle of a
+/// history deletes keys that the ledger never had.
+async fn deletable(job: &Job<'_>, group: &[Batch]) -> Result<HashMap<Bytes, bool>, Error> {
+    let deleted = group.iter().flat_map(|batch| &batch.entries).filter_map(|(_, entry)| match entry {
         Entry::Delete { key, .. } => Some(key),
         _ => None,
     });
-    let mut found = job.look_up(&deleted.collect::<Vec<&Bytes>>()).await?.into_iter();
+    let mut keys: Vec<&Bytes> = deleted.collect();
+    keys.sort_unstable();
+    keys.dedup();
+    let states = job.look_up(&keys).await?.into_iter().map(|held| held.state);
+    let has_put = states.map(|state| !matches!(state, KeyState::NeverWritten | KeyState::Deleted));
+    Ok(keys.into_iter().cloned().zip(has_put).collect())
+}
+
+/// The entries of a batch as writes. `deletes` is how many deletions came before it.
+fn writes(
+    batch: &Batch,
+    cursor: &str,
+    mut deletes: usize,
+    deletable: &mut HashMap<Bytes, bool>,
+) -> Transaction {
     let mut transaction = Transaction::new();
     for (_, entry) in &batch.entries {
         match entry {
             Entry::Put { key, value, options } => {
+                if let Some(has_put) = deletable.get_mut(key) {
+                    *has_put = true;
+                }
                 transaction = transaction.put_with(key.clone(), value.clone(), options.clone());
             }
             Entry::Delete { key, options } => {
-                // A source that begins in the middle of a history deletes keys that the ledger never had.
-                if found
-                    .next()
-                    .is_some_and(|read| !matches!(read.state, KeyState::NeverWritten | KeyState::Deleted))
-                {
+                if deletable.insert(key.clone(), false) == Some(true) {
                     transaction = transaction.delete(key.clone());
                 }
                 // A deletion has no attributes, so its time and transaction get a key of their own.
                 deletes += 1;
-                transaction = transaction.put_with(
-                    format!("{cursor}/deleted/{deletes:012}"),
-                    key.clone(),
-                    options.clone(),
-                );
+                let record = format!("{cursor}/deleted/{deletes:012}");
+                transaction = transaction.put_with(record, key.clone(), options.clone());
             }
             Entry::LeftOut(_) => {}
         }
     }
-    Ok(transaction)
+    transaction
 }

@@ -31,7 +31,7 @@ use self::wire::{
 use crate::clock;
 use crate::error::Error;
 use crate::event::{Event, Observer};
-use crate::source::{Entry, Mode, Reader, Sink, Survey, Unit};
+use crate::source::{Entry, Identity, Mode, Reader, Sink, Survey, Unit};
 
 /// Most transactions that immudb sends at once.
 const MAX_PAGE: u32 = 1_000;
@@ -78,8 +78,9 @@ impl Database {
             last: state.tx,
             digests: vec![("state_hash", hex::encode(&state.hash))],
             checked,
+            unverified: 0,
         };
-        let mode = Mode::History { name: format!("immudb/{}", options.server.database) };
+        let mode = Mode::History(Identity::Chained { name: format!("immudb/{}", options.server.database) });
         let database = Self { connection, state, survey, mode };
         database.check_state(options, key.as_deref()).inspect_err(|_| database.close())?;
         if key.is_none() && options.state.is_none() {

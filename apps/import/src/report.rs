@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use quorate_client::{CertifiedCheckpoint, Committed};
 use quorate_core::display;
 use serde::{Deserialize, Serialize};
@@ -12,6 +13,18 @@ use crate::source::{Entry, Survey};
 
 /// The largest value that a cluster takes unless it was founded with another limit.
 const USUAL_MAX_VALUE: usize = 4 << 20;
+
+/// The number of entries that a dry run shows.
+const PREVIEWED: usize = 5;
+
+/// An entry as it would be stored.
+#[derive(Debug, Clone)]
+pub struct Preview {
+    /// The key, with its prefix.
+    pub key: Bytes,
+    /// The value, or `None` for a deletion.
+    pub value: Option<Bytes>,
+}
 
 /// The result of a complete import.
 #[derive(Debug, Clone)]
@@ -28,6 +41,8 @@ pub struct Report {
     pub transactions: usize,
     /// The checkpoint that covers the last of these transactions.
     pub checkpoint: Option<Arc<CertifiedCheckpoint>>,
+    /// In a dry run, the first rows of a table, or the first entries of a history that are not imported yet.
+    pub preview: Vec<Preview>,
 }
 
 /// The entries of a source, by type.
@@ -63,18 +78,31 @@ pub(crate) struct Tally {
     pub(crate) written: usize,
     transactions: usize,
     largest_value: usize,
+    /// `None` unless this is a dry run.
+    preview: Option<Vec<Preview>>,
     checkpoint: Option<Arc<CertifiedCheckpoint>>,
 }
 
 impl Tally {
+    pub(crate) fn new(dry_run: bool) -> Self {
+        Self { preview: dry_run.then(Vec::new), ..Self::default() }
+    }
+
     pub(crate) fn count(&mut self, entry: &Entry) {
-        match entry {
-            Entry::Put { value, .. } => {
+        let (key, value) = match entry {
+            Entry::Put { key, value, .. } => {
                 self.counts.values += 1;
                 self.largest_value = self.largest_value.max(value.len());
+                (key, Some(value))
             }
-            Entry::Delete { .. } => self.counts.deletes += 1,
-            Entry::LeftOut(what) => self.counts.leave_out(what, 1),
+            Entry::Delete { key, .. } => {
+                self.counts.deletes += 1;
+                (key, None)
+            }
+            Entry::LeftOut(what) => return self.counts.leave_out(what, 1),
+        };
+        if let Some(preview) = self.preview.as_mut().filter(|preview| preview.len() < PREVIEWED) {
+            preview.push(Preview { key: key.clone(), value: value.cloned() });
         }
     }
 
@@ -92,16 +120,28 @@ impl Tally {
     }
 
     pub(crate) fn into_report(self, survey: Survey, name: Option<String>) -> Report {
-        let Self { counts, written, transactions, checkpoint, .. } = self;
-        Report { survey, name, counts, written, transactions, checkpoint }
+        let Self { counts, written, transactions, checkpoint, preview, .. } = self;
+        Report {
+            survey,
+            name,
+            counts,
+            written,
+            transactions,
+            checkpoint,
+            preview: preview.unwrap_or_default(),
+        }
     }
 
-    pub(crate) fn warnings(&self) -> Vec<String> {
+    pub(crate) fn warnings(&self, is_limit_known: bool) -> Vec<String> {
         let mut warnings = Vec::new();
         if !self.counts.left_out.is_empty() {
             warnings.push("some entries of the source are left out; the report says which".to_owned());
         }
-        if self.transactions == 0 && self.written > 0 && self.largest_value > USUAL_MAX_VALUE {
+        if !is_limit_known
+            && self.transactions == 0
+            && self.written > 0
+            && self.largest_value > USUAL_MAX_VALUE
+        {
             warnings.push(format!(
                 "the largest value has {} bytes: the cluster's settings.max_value_bytes must allow that, and its default \
                  does not",

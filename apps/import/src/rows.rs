@@ -24,7 +24,7 @@ pub(crate) async fn import(job: &Job<'_>, update: bool, tally: &mut Tally) -> Re
         batch.entries.iter().for_each(|(_, entry)| tally.count(entry));
         // After a batch of new rows the next one is probably new too: it is written without reading first.
         let written = write(job, &batch, update, all_new && !job.dry_run, tally).await?;
-        all_new = written == batch.entries.len();
+        all_new = written == batch.imported();
         tally.written += written;
         (job.observer)(Event::Reached(batch.end.unit));
     }

@@ -2,14 +2,15 @@
 
 use std::sync::Arc;
 
-use quorate_client::{CheckpointOptions, Ledger};
+use quorate_client::{CheckpointOptions, Client, Ledger};
 use tokio::task::spawn_blocking;
 
 use crate::batch::Job;
 use crate::error::Error;
 use crate::event::{Event, Observer};
+use crate::limit::{self, MAX_VALUE};
 use crate::report::{Report, Tally};
-use crate::source::{Mode, Reader};
+use crate::source::{Mode, Reader, Target};
 use crate::{history, immudb, qldb, rows, table};
 
 /// What to import.
@@ -22,7 +23,7 @@ pub enum Source {
     /// The rows of a CSV file, each as a JSON object.
     Csv(table::Options, table::Dialect),
     /// JSON objects, one per line or in an array.
-    Jsonl(table::Options),
+    Jsonl(table::Options, table::Wrapper),
 }
 
 /// The options that apply to every source.
@@ -36,13 +37,14 @@ pub struct Options {
     pub dry_run: bool,
 }
 
-/// Verifies `source`, and writes the entries that `ledger` does not have yet.
+/// Verifies `source`, and writes the entries that `ledger` does not have yet. `client` is the client of that ledger.
 ///
 /// `observer` may be called for every row, on any thread, so it should return quickly.
 ///
 /// # Errors
 /// See [`Error`]. After an error or a cancellation, the same call resumes the import.
 pub async fn import(
+    client: &Client,
     ledger: &Ledger,
     source: Source,
     options: &Options,
@@ -51,9 +53,11 @@ pub async fn import(
     let observer = Arc::new(observer);
     // Checking a source may take minutes, so a wrong ledger is reported first.
     ledger.checkpoint(CheckpointOptions::latest()).await?;
+    let limit = limit::of_cluster(client).await;
+    let max_value = limit.unwrap_or(MAX_VALUE);
     let opening = spawn_blocking({
         let (prefix, observer) = (options.prefix.clone(), Arc::clone(&observer));
-        move || open(&source, &prefix, &*observer)
+        move || open(&source, Target { prefix: &prefix, max_value }, &*observer)
     });
     let source = opening.await.map_err(Error::other)??;
     let survey = source.survey().clone();
@@ -63,28 +67,28 @@ pub async fn import(
         source: &source,
         prefix: &options.prefix,
         dry_run: options.dry_run,
+        max_value,
         observer: &*observer,
     };
-    let mut tally = Tally::default();
-    let (name, result) = match source.mode() {
-        Mode::Rows { update } => (None, rows::import(&job, *update, &mut tally).await),
-        Mode::History { name } => {
-            let name = options.name.as_ref().unwrap_or(name);
-            (Some(name.clone()), history::import(&job, name, &mut tally).await)
+    let mut tally = Tally::new(options.dry_run);
+    let result = match source.mode() {
+        Mode::Rows { update } => rows::import(&job, *update, &mut tally).await.map(|()| None),
+        Mode::History(identity) => {
+            history::import(&job, options.name.as_deref(), identity, &mut tally).await.map(Some)
         }
     };
     observer(Event::Finished);
     let closed = spawn_blocking(move || source.close()).await.map_err(Error::other);
-    result.and(closed).map_err(|error| tally.explain(error))?;
-    tally.warnings().iter().for_each(|warning| observer(Event::Warning(warning)));
+    let name = result.and_then(|name| closed.map(|()| name)).map_err(|error| tally.explain(error))?;
+    tally.warnings(limit.is_some()).iter().for_each(|warning| observer(Event::Warning(warning)));
     Ok(tally.into_report(survey, name))
 }
 
-fn open(source: &Source, prefix: &str, observer: Observer<'_>) -> Result<Arc<dyn Reader>, Error> {
+fn open(source: &Source, target: Target<'_>, observer: Observer<'_>) -> Result<Arc<dyn Reader>, Error> {
     Ok(match source {
         Source::Immudb(options) => Arc::new(immudb::Database::open(options, observer)?),
-        Source::Qldb(options) => Arc::new(qldb::Journal::open(options, observer)?),
-        Source::Csv(options, dialect) => Arc::new(table::Table::csv(options, dialect, prefix, observer)?),
-        Source::Jsonl(options) => Arc::new(table::Table::jsonl(options, prefix, observer)?),
+        Source::Qldb(options) => Arc::new(qldb::Journal::open(options, target, observer)?),
+        Source::Csv(options, dialect) => Arc::new(table::Table::csv(options, dialect, target, observer)?),
+        Source::Jsonl(options, wrapper) => Arc::new(table::Table::jsonl(options, wrapper, target, observer)?),
     })
 }

@@ -6,15 +6,22 @@ use bytes::Bytes;
 use quorate_client::{Hash, PutOptions};
 use quorate_core::entry::MAX_KEY_LEN;
 
+use crate::amendments::Amendments;
 use crate::error::Error;
 
 /// The keys under which imports keep their own records.
 pub(crate) const RESERVED: &str = "_import/";
-/// The largest value that any cluster can be set to take.
-pub(crate) const MAX_VALUE: usize = 32 << 20;
 
 /// Takes the units of a source, in order. An error ends the reading.
 pub(crate) type Sink<'a> = &'a mut dyn FnMut(Unit) -> Result<(), Error>;
+
+/// What a source must fit into. A file is checked against this when it is opened.
+#[derive(Clone, Copy)]
+pub(crate) struct Target<'a> {
+    pub(crate) prefix: &'a str,
+    /// The largest value, in bytes.
+    pub(crate) max_value: usize,
+}
 
 /// An opened source. Its calls block.
 pub(crate) trait Reader: Send + Sync {
@@ -24,6 +31,11 @@ pub(crate) trait Reader: Send + Sync {
 
     /// Gives all units from this one on. It may begin with an earlier one.
     fn read(&self, from: u64, sink: Sink<'_>) -> Result<(), Error>;
+
+    /// What the source says about entries that may be imported already.
+    fn amendments(&self) -> Option<&Amendments> {
+        None
+    }
 
     /// Gives back what is held on a server.
     fn close(&self) {}
@@ -44,6 +56,8 @@ pub struct Survey {
     pub digests: Vec<(&'static str, String)>,
     /// The names of the checks that apply to the source.
     pub checked: Vec<&'static str>,
+    /// The number of units whose contents cannot be compared with the source's own hashes.
+    pub unverified: u64,
 }
 
 impl Survey {
@@ -55,15 +69,36 @@ impl Survey {
 
 /// How entries that are imported already are recognised.
 pub(crate) enum Mode {
-    /// By their place in the source, which is remembered under this name.
-    History { name: String },
+    /// By their place in the source, which a cursor records.
+    History(Identity),
     /// By key and value. With `update`, another value becomes the next revision of its key.
     Rows { update: bool },
 }
 
+impl Mode {
+    /// Whether the cursor holds [`Unit::digest`].
+    pub(crate) const fn is_chained(&self) -> bool {
+        matches!(self, Self::History(Identity::Chained { .. }))
+    }
+}
+
+/// How a history is recognised when it is imported again.
+pub(crate) enum Identity {
+    /// By its name, and by the hash chain that the source maintains itself.
+    Chained { name: String },
+    /// By its first row, which stays when the file is renamed or grows.
+    Table {
+        /// The beginning of the cursor's name, derived from the first row's key.
+        stem: String,
+        first_value: Bytes,
+        /// The name that earlier releases derived from the whole first row. It is looked up, but never created.
+        hashed_name: String,
+    },
+}
+
 pub(crate) struct Unit {
     pub(crate) number: u64,
-    /// A hash of this unit and all before it.
+    /// A hash of this unit and all before it. Zero for the rows of a table.
     pub(crate) digest: Hash,
     /// That of the unit before.
     pub(crate) previous: Hash,

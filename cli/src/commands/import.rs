@@ -27,14 +27,14 @@ run the same command again on any machine. Nothing is written twice.
 
   quorate import immudb immudb.example.org:3322 --database builds --password-file password
   quorate import csv audit.csv --key event_id --prefix audit/ --dry-run
-  zcat events.jsonl.gz | quorate import jsonl - --key order.id --history
+  quorate import jsonl events.jsonl.gz --key order.id --history
   quorate import qldb s3://exports/vehicle-registration"
 )]
 pub(crate) struct Args {
     #[command(subcommand)]
     kind: Kind,
 
-    /// Read and validate the source and report what would be written, without writing anything
+    /// Read and validate the source and show the first rows as they would be stored, without writing anything
     #[arg(long, global = true)]
     dry_run: bool,
 
@@ -51,8 +51,7 @@ pub(crate) struct Args {
 enum Kind {
     Immudb(immudb::Args),
     Csv(table::CsvArgs),
-    /// Import JSON objects, given one per line or as a single array
-    Jsonl(table::Args),
+    Jsonl(table::JsonlArgs),
     Qldb(qldb::Args),
 }
 
@@ -66,12 +65,18 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         let source = match &args.kind {
             Kind::Immudb(args) => Source::Immudb(args.options()?),
             Kind::Csv(args) => Source::Csv(args.table.options(), args.dialect()),
-            Kind::Jsonl(args) => Source::Jsonl(args.options()),
+            Kind::Jsonl(args) => Source::Jsonl(args.table.options(), args.wrapper()),
             Kind::Qldb(args) => Source::Qldb(args.options()),
         };
         let options = Options { prefix: args.prefix.clone(), name: args.name.clone(), dry_run: args.dry_run };
-        let report =
-            quorate_import::import(&session.ledger, source, &options, printer(session.output)).await?;
+        let report = quorate_import::import(
+            &session.client,
+            &session.ledger,
+            source,
+            &options,
+            printer(session.output),
+        )
+        .await?;
         let document = Document::new(&session.ledger_name, args.dry_run, &report, stopwatch.elapsed());
         session.output.result("import", &document, report::table)
     })

@@ -5,8 +5,11 @@
 //! entries      the tree of the revisions, ion_hash(transactionInfo), ion_hash(redactionInfo), and hashes of QLDB's own
 //! block        join(the tree of the entries, the block before)
 //! ```
+//!
+//! An export in JSON lacks the Ion types, so no `ion_hash` can be recomputed from it: only its stated hashes are checked
+//! against each other.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use ion_rs::{Element, Sequence};
@@ -15,6 +18,7 @@ use quorate_client::{Hash, PutOptions};
 use super::flaw::Flaw;
 use super::hash::{Tree, join};
 use super::json;
+use crate::amendments::{BLOCK, TABLE_ID};
 use crate::source::{Entry, Unit};
 
 /// The form in which documents are stored.
@@ -26,15 +30,28 @@ pub enum Values {
     Json,
 }
 
+/// Redacted revisions, each as the block that wrote it and the id of its document.
+pub(super) type Redacted = BTreeSet<(u64, String)>;
+
+/// How a block is read.
+#[derive(Clone, Copy)]
+pub(super) struct Reading<'a> {
+    pub(super) values: Values,
+    /// Whether the block was exported as JSON.
+    pub(super) is_json: bool,
+    /// The data of these revisions is left out, even if this block still has it.
+    pub(super) redacted: &'a Redacted,
+}
+
 /// Checks a block, and returns it with the id of its strand. An error says what does not hold.
-pub(super) fn check(block: &Element, values: Values) -> Result<(String, Unit), Flaw> {
+pub(super) fn check(block: &Element, reading: Reading<'_>) -> Result<(String, Unit), Flaw> {
     let address = required(block, "blockAddress", Some)?;
-    let number = required(address, "sequenceNo", |number| u64::try_from(number.as_i64()?).ok())?;
-    let unit = unit(block, number, values).map_err(|flaw| Flaw::InBlock(number, Box::new(flaw)))?;
+    let number = sequence_number(block).ok_or(Flaw::MalformedField("sequenceNo"))?;
+    let unit = unit(block, number, reading).map_err(|flaw| Flaw::InBlock(number, Box::new(flaw)))?;
     Ok((required(address, "strandId", Element::as_text)?.to_owned(), unit))
 }
 
-fn unit(block: &Element, number: u64, values: Values) -> Result<Unit, Flaw> {
+fn unit(block: &Element, number: u64, reading: Reading<'_>) -> Result<Unit, Flaw> {
     let listed = required(block, "entriesHashList", |list| {
         list.as_sequence()?.elements().map(hash).collect::<Option<Vec<_>>>()
     })?;
@@ -47,6 +64,7 @@ fn unit(block: &Element, number: u64, values: Values) -> Result<Unit, Flaw> {
     }
     for name in ["transactionInfo", "redactionInfo"] {
         if let Some(info) = field(block, name)
+            && !reading.is_json
             && !listed.contains(&Some(ion_hash(info)?))
         {
             return Err(Flaw::FieldHash(name));
@@ -57,16 +75,14 @@ fn unit(block: &Element, number: u64, values: Values) -> Result<Unit, Flaw> {
         info.and_then(|info| field(info, "documents")?.as_struct()).into_iter().flat_map(|all| all.fields());
     let mut tables: BTreeMap<_, _> = documents.filter_map(|(id, table)| Some((id.text()?, table))).collect();
     let (mut tree, mut entries) = (Tree::default(), Vec::new());
-    for revision in
-        field(block, "revisions").and_then(Element::as_sequence).into_iter().flat_map(Sequence::elements)
-    {
+    for revision in list(block, "revisions") {
         let stated = required(revision, "hash", |value| hash(value)?)?;
         tree.push(Some(stated));
         // Of its own revisions QLDB exports only the hash.
         if ["metadata", "data", "dataHash"].iter().any(|name| field(revision, name).is_some()) {
             let id = required(required(revision, "metadata", Some)?, "id", Element::as_text)?;
             required(block, "transactionInfo", Some)?;
-            let entry = entry(revision, stated, tables.remove(id), number, values);
+            let entry = entry(revision, stated, tables.remove(id), number, reading);
             entries.push(entry.map_err(|flaw| Flaw::InDocument(id.to_owned(), Box::new(flaw)))?);
         }
     }
@@ -77,45 +93,89 @@ fn unit(block: &Element, number: u64, values: Values) -> Result<Unit, Flaw> {
     Ok(Unit { number, digest, previous: previous.unwrap_or(Hash::ZERO), entries })
 }
 
-fn entry(
-    revision: &Element,
-    stated: Hash,
-    table: Option<&Element>,
-    block: u64,
-    values: Values,
-) -> Result<Entry, Flaw> {
-    let (metadata, data) = (required(revision, "metadata", Some)?, field(revision, "data"));
-    let data_hash = data.map(ion_hash).transpose()?.or_else(|| hash(field(revision, "dataHash")?)?);
+fn check_revision(revision: &Element, metadata: &Element, stated: Hash) -> Result<(), Flaw> {
+    let data_hash = field(revision, "data").map(ion_hash).transpose()?;
+    let data_hash = data_hash.or_else(|| hash(field(revision, "dataHash")?)?);
     let metadata_hash = Some(ion_hash(metadata)?);
     let fits = |data_hash| join(data_hash, metadata_hash) == Some(stated);
     // Amazon does not say what a deletion has in the place of its data. None of these is the hash of a document.
     let nothing = || {
         [None, Some(quorate_core::hash::sha256(&[])), ion_hash(&Element::null(ion_rs::IonType::Null)).ok()]
     };
-    if !data_hash.map_or_else(|| nothing().into_iter().any(fits), |hash| fits(Some(hash))) {
-        return Err(Flaw::RevisionHash);
-    }
+    let holds = data_hash.map_or_else(|| nothing().into_iter().any(fits), |hash| fits(Some(hash)));
+    if holds { Ok(()) } else { Err(Flaw::RevisionHash) }
+}
+
+fn entry(
+    revision: &Element,
+    stated: Hash,
+    table: Option<&Element>,
+    block: u64,
+    reading: Reading<'_>,
+) -> Result<Entry, Flaw> {
+    let (metadata, data) = (required(revision, "metadata", Some)?, field(revision, "data"));
     let text = |of, name| required(of, name, Element::as_text);
-    let of_table = |name| table.map_or(Ok("_unknown"), |table| text(table, name));
-    let key = format!("{}/{}", of_table("tableName")?, text(metadata, "id")?).into();
-    let options = PutOptions::new()
-        .attribute("qldb.block", block.to_string())
-        .attribute("qldb.tx", text(metadata, "txId")?)
-        .attribute("qldb.time", required(metadata, "txTime", Element::as_timestamp)?.to_string())
-        .attribute("qldb.version", required(metadata, "version", Element::as_i64)?.to_string())
-        .attribute("qldb.table_id", of_table("tableId")?)
-        .attribute("qldb.hash", stated.to_base64());
-    let (value, options) = match (data, data_hash, values) {
-        (Some(data), _, Values::Ion) => (data.to_string().into(), options.content_type("application/ion")),
-        (Some(data), _, Values::Json) => {
-            (json::convert(data).into(), options.content_type("application/json"))
-        }
-        (None, Some(hash), _) => {
-            (Bytes::new(), options.attribute("qldb.redacted_data_hash", hash.to_base64()))
-        }
-        (None, None, _) => return Ok(Entry::Delete { key, options }),
+    let time = if reading.is_json {
+        text(metadata, "txTime")?.to_owned()
+    } else {
+        check_revision(revision, metadata, stated)?;
+        required(metadata, "txTime", Element::as_timestamp)?.to_string()
     };
-    Ok(Entry::Put { key, value, options })
+    let of_table = |name| table.map_or(Ok("_unknown"), |table| text(table, name));
+    let id = text(metadata, "id")?;
+    let key = format!("{}/{id}", of_table("tableName")?).into();
+    let mut options = PutOptions::new()
+        .attribute(BLOCK, block.to_string())
+        .attribute("qldb.tx", text(metadata, "txId")?)
+        .attribute("qldb.time", time)
+        .attribute("qldb.version", required(metadata, "version", Element::as_i64)?.to_string())
+        .attribute(TABLE_ID, of_table("tableId")?);
+    if reading.is_json {
+        options = options.attribute("qldb.unverified", "true");
+    }
+    if is_redacted(revision) || (data.is_some() && reading.redacted.contains(&(block, id.to_owned()))) {
+        // QLDB's hashes have no salt, so either of them would confirm a guess of the redacted data.
+        return Ok(Entry::Put {
+            key,
+            value: Bytes::new(),
+            options: options.attribute("qldb.redacted", "true"),
+        });
+    }
+    let options = options.attribute("qldb.hash", stated.to_base64());
+    let (value, content_type) = match (data, reading.values) {
+        (None, _) => return Ok(Entry::Delete { key, options }),
+        (Some(data), Values::Ion) if !reading.is_json => (ion_text(data), "application/ion"),
+        (Some(data), _) => (json::convert(data), "application/json"),
+    };
+    Ok(Entry::Put { key, value: value.into(), options: options.content_type(content_type) })
+}
+
+/// ion-rs leaves most control characters in strings and symbols unescaped, which Ion forbids and Amazon's other libraries
+/// reject. It writes none outside quotes.
+fn ion_text(data: &Element) -> String {
+    let mut text = String::new();
+    for character in data.to_string().chars() {
+        match character {
+            ..' ' => text.push_str(&format!("\\x{:02x}", u32::from(character))),
+            _ => text.push(character),
+        }
+    }
+    text
+}
+
+/// Whether QLDB has replaced the data of a revision with its hash.
+pub(super) fn is_redacted(revision: &Element) -> bool {
+    field(revision, "data").is_none() && field(revision, "dataHash").and_then(hash).flatten().is_some()
+}
+
+/// The number in the field `blockAddress`.
+pub(super) fn sequence_number(of: &Element) -> Option<u64> {
+    u64::try_from(field(field(of, "blockAddress")?, "sequenceNo")?.as_i64()?).ok()
+}
+
+/// The elements of a list that may be missing.
+pub(super) fn list<'a>(of: &'a Element, name: &str) -> impl Iterator<Item = &'a Element> + use<'a> {
+    field(of, name).and_then(Element::as_sequence).into_iter().flat_map(Sequence::elements)
 }
 
 pub(super) fn field<'a>(of: &'a Element, name: &str) -> Option<&'a Element> {
@@ -130,8 +190,11 @@ fn required<'a, T>(
     field(of, name).and_then(read).ok_or(Flaw::MalformedField(name))
 }
 
-/// A hash, which may be empty.
+/// A hash, which may be empty. JSON has it in base64.
 fn hash(value: &Element) -> Option<Option<Hash>> {
+    if let Some(text) = value.as_string() {
+        return if text.is_empty() { Some(None) } else { Hash::from_base64(text).ok().map(Some) };
+    }
     match value.as_blob()? {
         [] => Some(None),
         bytes => bytes.try_into().ok().map(Hash::new).map(Some),

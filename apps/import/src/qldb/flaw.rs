@@ -30,6 +30,8 @@ pub(super) enum Flaw {
     NotIon(String),
     #[error("its values are nested more than {0} deep")]
     TooDeep(usize),
+    #[error("it exceeds the limit of {0} {1}")]
+    OverLimit(usize, &'static str),
     #[error("{0} is missing or malformed")]
     MalformedField(&'static str),
     #[error("the hash of its {0} is not among its entries")]

@@ -7,11 +7,12 @@ use quorate_core::hash::Hash;
 use serde::de::IgnoredAny;
 
 use super::{
-    block::{self, Values},
+    block::{self, Reading, Redacted, Values},
     flaw::Flaw,
     guard::{self, MAX_DEPTH},
     hash::join,
     json,
+    notes::Notes,
 };
 use crate::source::{Entry, Unit};
 
@@ -20,7 +21,7 @@ const VALUES: &str = "a::{b:-5d-3,'c':[1.5e0,2017-08-21T,null.int],d:(+ '''e''' 
 /// Returns the seed inputs, and a function that reports whether an input is accepted and panics if an invariant is violated.
 pub fn target() -> (Vec<Vec<u8>>, impl Fn(&[u8]) -> bool + Send + Sync) {
     let block = true_block();
-    let (_, truth) = block::check(&Element::read_one(&block).unwrap(), Values::Json).unwrap();
+    let (_, truth) = check(&Element::read_one(&block).unwrap(), false).unwrap();
     let as_binary = |text: &str| Element::read_all(text).unwrap().encode_as(Binary).unwrap();
     let too_deep = "[".repeat(MAX_DEPTH + 1) + &"]".repeat(MAX_DEPTH + 1);
     let seeds: [Vec<u8>; 4] = [as_binary(VALUES), as_binary(&block), VALUES.into(), block.into()];
@@ -42,8 +43,9 @@ pub fn target() -> (Vec<Vec<u8>>, impl Fn(&[u8]) -> bool + Send + Sync) {
         }
         for value in values.elements() {
             serde_json::from_str::<IgnoredAny>(&json::convert(value)).unwrap();
-            let checked =
-                block::check(value, Values::Json).ok().filter(|(_, unit)| unit.digest == truth.digest);
+            drop(check(value, true));
+            Notes::default().take(0, value, true);
+            let checked = check(value, false).ok().filter(|(_, unit)| unit.digest == truth.digest);
             // An export may leave out documents and their data, which is counted.
             assert!(checked.is_none_or(|(_, unit)| {
                 documents(&unit).all(|one| documents(&truth).any(|other| one == other))
@@ -53,8 +55,12 @@ pub fn target() -> (Vec<Vec<u8>>, impl Fn(&[u8]) -> bool + Send + Sync) {
     })
 }
 
+fn check(block: &Element, is_json: bool) -> Result<(String, Unit), Flaw> {
+    block::check(block, Reading { values: Values::Json, is_json, redacted: &Redacted::new() })
+}
+
 fn is_too_deep(file: &[u8]) -> bool {
-    guard::check(file) == Err(Flaw::TooDeep(MAX_DEPTH))
+    matches!(guard::check(file), Err(Flaw::TooDeep(_) | Flaw::OverLimit(..)))
 }
 
 fn depth_of(value: &Element) -> usize {

@@ -1,5 +1,6 @@
 //! What is checked of an Ion file before the parser runs. It recurses without a limit, and panics on text that is not UTF-8, on
-//! escapes that are no character, and on symbols with huge numbers.
+//! escapes that are no character, and on symbols with huge numbers. It also builds a whole block in memory, and needs quadratic
+//! time for a long number.
 
 use super::flaw::Flaw;
 
@@ -8,10 +9,39 @@ pub(super) const MAX_DEPTH: usize = 200;
 /// So many fit into 64 bits.
 const SYMBOL_DIGITS: usize = 19;
 
+/// The limits of one block. QLDB allowed 128 KB in a document and 4 MB in a transaction.
+const MAX_BYTES: usize = 32 << 20;
+const MAX_TOKENS: usize = 1_000_000;
+const MAX_DIGITS: usize = 10_000;
+/// The same limit in binary Ion.
+const MAX_NUMBER_BYTES: usize = MAX_DIGITS * 5 / 12;
+const LONG_NUMBER: Flaw = Flaw::OverLimit(MAX_DIGITS, "digits in a number");
+
+/// The size of the top-level value that is being read.
+#[derive(Default)]
+struct Size {
+    start: usize,
+    tokens: usize,
+}
+
+impl Size {
+    /// Counts tokens that end at this position.
+    fn add(&mut self, tokens: usize, position: usize) -> Result<(), Flaw> {
+        self.tokens = self.tokens.saturating_add(tokens);
+        if self.tokens > MAX_TOKENS {
+            return Err(Flaw::OverLimit(MAX_TOKENS, "names and values in a block"));
+        }
+        match position.saturating_sub(self.start) > MAX_BYTES {
+            true => Err(Flaw::OverLimit(MAX_BYTES, "bytes in a block")),
+            false => Ok(()),
+        }
+    }
+}
+
 /// An error says why the file must not be parsed.
 pub(super) fn check(file: &[u8]) -> Result<(), Flaw> {
     let is_too_deep = match is_binary(file) {
-        true => binary(file),
+        true => binary(file)?,
         false => text(str::from_utf8(file).map_err(|error| Flaw::NotIon(error.to_string()))?.as_bytes())?,
     };
     if is_too_deep { Err(Flaw::TooDeep(MAX_DEPTH)) } else { Ok(()) }
@@ -25,7 +55,10 @@ pub(super) fn is_binary(file: &[u8]) -> bool {
 fn text(mut rest: &[u8]) -> Result<bool, Flaw> {
     const OPERATORS: &[u8] = b"!#%&*+-./;<=>?@^`|~";
     let (mut depth, mut in_lob) = (0_usize, false);
+    let (length, mut size) = (rest.len(), Size::default());
     while depth <= MAX_DEPTH {
+        let is_token = !in_lob && rest.first().is_some_and(|byte| !b" \t\r\n,:]})".contains(byte));
+        size.add(usize::from(is_token), length - rest.len())?;
         rest = match rest {
             [] => return Ok(false),
             [b'\'', b'\'', b'\'', rest @ ..] => after(rest, b"'''")?,
@@ -41,6 +74,7 @@ fn text(mut rest: &[u8]) -> Result<bool, Flaw> {
                 return Err(Flaw::AmbiguousComment);
             }
             [b'$' | b'_' | b'a'..=b'z' | b'A'..=b'Z', ..] if !in_lob => after_name(rest)?,
+            [b'0'..=b'9', ..] if !in_lob => after_digits(rest)?,
             [open @ (b'[' | b'(' | b'{'), rest @ ..] => {
                 depth += 1;
                 in_lob |= *open == b'{' && rest.starts_with(b"{");
@@ -48,12 +82,22 @@ fn text(mut rest: &[u8]) -> Result<bool, Flaw> {
             }
             [b']' | b')' | b'}', rest @ ..] => {
                 (depth, in_lob) = (depth.saturating_sub(1), false);
+                if depth == 0 {
+                    size = Size { start: length - rest.len(), tokens: 0 };
+                }
                 rest
             }
             [_, rest @ ..] => rest,
         };
     }
     Ok(true)
+}
+
+/// What follows the decimal or hexadecimal digits with which a text begins.
+fn after_digits(text: &[u8]) -> Result<&[u8], Flaw> {
+    let is_digit = |byte: &&u8| byte.is_ascii_hexdigit() || b"_xX".contains(byte);
+    let digits = text.iter().take(MAX_DIGITS + 1).take_while(is_digit).count();
+    if digits > MAX_DIGITS { Err(LONG_NUMBER) } else { Ok(&text[digits..]) }
 }
 
 /// What follows the end of a string.
@@ -95,21 +139,26 @@ fn after_name(text: &[u8]) -> Result<&[u8], Flaw> {
 }
 
 /// Each value begins with its type and its length, half a byte each.
-fn binary(file: &[u8]) -> bool {
+fn binary(file: &[u8]) -> Result<bool, Flaw> {
     const STRUCT: u8 = 0xd;
     const ANNOTATED: u8 = 0xe;
     // The open containers: where each ends, and its type.
     let (mut at, mut open) = (0, Vec::<(usize, u8)>::new());
+    let mut size = Size::default();
     while open.len() <= MAX_DEPTH {
         // The parser skips some containers unread, so it goes on at the end of one whatever lengths are in it.
         while let Some((end, _)) = open.pop_if(|(end, _)| *end <= at) {
             at = end;
         }
+        size.add(1, at.min(file.len()))?;
+        if open.is_empty() {
+            size = Size { start: at, tokens: 0 };
+        }
         if let Some((_, STRUCT)) = open.last() {
             // The name of the field.
             var_uint(file, &mut at);
         }
-        let Some(&descriptor) = file.get(at) else { return false };
+        let Some(&descriptor) = file.get(at) else { return Ok(false) };
         at += 1;
         let (kind, length) = match (descriptor >> 4, descriptor & 0xf) {
             // The version marker; then booleans and nulls.
@@ -120,14 +169,18 @@ fn binary(file: &[u8]) -> bool {
         };
         let end = at.saturating_add(length).min(open.last().map_or(usize::MAX, |(end, _)| *end));
         match kind {
+            // Integers, floats, decimals and timestamps.
+            2..=6 if length > MAX_NUMBER_BYTES => return Err(LONG_NUMBER),
             0xb..=ANNOTATED => open.push((end, kind)),
             _ => at = end,
         }
         if kind == ANNOTATED {
-            at = var_uint(file, &mut at).saturating_add(at);
+            let annotations = var_uint(file, &mut at);
+            at = annotations.saturating_add(at);
+            size.add(annotations, 0)?;
         }
     }
-    true
+    Ok(true)
 }
 
 fn var_uint(file: &[u8], at: &mut usize) -> usize {
@@ -188,6 +241,26 @@ mod tests {
         let good = format!(r#"{{a${huge}:"${huge} \ud83d\ude00 \U0001f600 \\udc00", $4:1}}"#);
         assert_eq!(check(good.as_bytes()), Ok(()));
         ion_rs::Element::read_one(good).unwrap();
+    }
+
+    #[test]
+    fn oversized_blocks_and_numbers_do_not_reach_the_parser() {
+        let exceeds = |file: &[u8], what: &str| {
+            assert!(check(file).is_err_and(|why| why.to_string().contains(what)), "{what}");
+        };
+        let digits = "7".repeat(MAX_DIGITS);
+        assert_eq!(check(format!("{{a:{digits},b:\"7{digits}\",c:{{{{7{digits}}}}}}}").as_bytes()), Ok(()));
+        for number in ["7", "-0x", "0.7"] {
+            exceeds(format!("[{number}{digits}]").as_bytes(), "digits in a number");
+        }
+        exceeds(&[0xe0, 1, 0, 0xea, 0x2e, 0x7f, 0xff], "digits in a number");
+        let half = "0 ".repeat(MAX_TOKENS / 2);
+        assert_eq!(check(format!("({half})({half})").as_bytes()), Ok(()));
+        exceeds(format!("({half}{half})").as_bytes(), "values in a block");
+        let list = [&[0xe0, 1, 0, 0xea, 0xbe, 0x7f, 0x7f, 0xff][..], &vec![0x20; MAX_TOKENS + 1]].concat();
+        exceeds(&list, "values in a block");
+        let blob = [&[0xe0, 1, 0, 0xea, 0xae, 0x10, 0, 0, 0x80][..], &vec![0; MAX_BYTES]].concat();
+        exceeds(&blob, "bytes in a block");
     }
 
     #[test]

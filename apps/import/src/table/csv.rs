@@ -7,36 +7,24 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::display;
 
+use super::header::{self, Resemblance};
 use super::input::{Input, Row, RowSink};
-use super::records::{Cell, Quotes, Record, Records};
+use super::records::{Cell, Dialect, Record, Records};
 use crate::error::Error;
+use crate::event::{Event, Observer};
 
 /// The header is looked for in so many records: reports have a title above it.
 const SEARCHED: usize = 30;
-
-/// How a CSV file is written. The default reads RFC 4180, and detects the header and the delimiter.
-#[derive(Debug, Clone, Default)]
-pub struct Dialect {
-    /// The byte that separates cells. By default, whichever of `,`, `;`, tab and `|` the header uses.
-    pub delimiter: Option<u8>,
-    /// The column names, for a file without a header.
-    pub columns: Vec<String>,
-    /// The number of lines to skip at the beginning.
-    pub skip_lines: usize,
-    /// How a quote is escaped.
-    pub quotes: Quotes,
-    /// An unquoted cell with this text is null.
-    pub null: Option<String>,
-    /// Whether spaces around unquoted cells are removed.
-    pub trim: bool,
-}
+/// Without a header, the delimiter must give this many records the right number of cells.
+const SAMPLED: usize = 1_000;
+const DELIMITERS: [(u8, &str); 4] = [(b',', "commas"), (b';', "semicolons"), (b'\t', "tabs"), (b'|', "bars")];
 
 /// How a file is laid out.
 pub(super) struct Layout {
     dialect: Dialect,
     delimiter: u8,
     /// The line of the header, or the last one before the rows.
-    pub(super) header: usize,
+    header: usize,
     /// The names of the columns. Some may be empty.
     names: Vec<String>,
     /// Which columns make the key.
@@ -58,8 +46,8 @@ impl Layout {
         for (delimiter, record) in &candidates {
             let (header, names) = names(record);
             if let Some(key) = key.iter().map(|wanted| column(&names, wanted)).collect() {
-                return Self { dialect: dialect.clone(), delimiter: *delimiter, header, names, key }
-                    .checked(input);
+                let layout = Self { dialect: dialect.clone(), delimiter: *delimiter, header, names, key };
+                return layout.with_fitting_delimiter(input)?.checked(input);
             }
         }
         let Some((_, likely)) = candidates.iter().min_by_key(|(_, record)| filled(record) < 2) else {
@@ -75,6 +63,85 @@ impl Layout {
             "name the column that identifies a row with --key, or give --row-numbers; --skip-lines leaves out a title, \
              and a file without a header needs --columns",
         ))
+    }
+
+    /// Without a header, only the number of cells shows the delimiter. Decimal commas can make two delimiters fit.
+    fn with_fitting_delimiter(mut self, input: &Input) -> Result<Self, Error> {
+        if self.dialect.columns.len() < 2 || self.dialect.delimiter.is_some() {
+            return Ok(self);
+        }
+        let mut fitting = Vec::new();
+        for (delimiter, name) in DELIMITERS {
+            fitting.extend(self.fit(input, delimiter).map(|has_stray| (has_stray, delimiter, name)));
+        }
+        if fitting.iter().any(|(has_stray, ..)| !has_stray) {
+            fitting.retain(|(has_stray, ..)| !has_stray);
+        }
+        match fitting.as_slice() {
+            // Reading the file will name the line that does not fit.
+            [] => {}
+            [(_, delimiter, _)] => self.delimiter = *delimiter,
+            [(_, _, one), (_, _, other), ..] => {
+                let columns = display::count(self.names.len(), "column");
+                return Err(Error::rejected(
+                    format!("{} can be split into {columns} at its {one} or at its {other}", input.name),
+                    "name the delimiter, such as with --delimiter ';' or --delimiter tab",
+                ));
+            }
+        }
+        Ok(self)
+    }
+
+    /// `None` unless the delimiter gives the first rows the right number of cells; otherwise whether it leaves stray quotes.
+    fn fit(&self, input: &Input, delimiter: u8) -> Option<bool> {
+        let (mut records, mut has_stray) = (Records::new(input, delimiter, &self.dialect).ok()?, None);
+        for _ in 0..SAMPLED {
+            let Some(record) = self.next_row(&mut records).ok()? else { break };
+            if !self.has_all_cells(&record) {
+                return None;
+            }
+            has_stray = Some(has_stray.unwrap_or(false) || has_stray_quote(&record));
+        }
+        has_stray
+    }
+
+    /// Reports doubts about which line is the header. A wrong guess loses a row, or shifts every row number.
+    pub(super) fn check_header(&self, input: &Input, observer: Observer<'_>) -> Result<(), Error> {
+        let mut records = Records::new(input, self.delimiter, &self.dialect)?;
+        let mut next = || {
+            let cells =
+                self.next_row(&mut records).ok().flatten().into_iter().flat_map(|record| record.cells);
+            cells.map(|cell| cell.text).collect::<Vec<_>>()
+        };
+        let (line, first) = (self.header, next());
+        if !self.dialect.columns.is_empty() {
+            if header::looks_like_names(&first, &next()) {
+                let cells = display::shorten(&first.join(", "), 200);
+                observer(Event::Warning(&format!(
+                    "the first row looks like a header ({cells}), and is imported as data; --skip-lines leaves it out"
+                )));
+            }
+            return Ok(());
+        }
+        if line > self.dialect.skip_lines + 1 {
+            observer(Event::Warning(&format!(
+                "the header is on line {line}; what is above it is not imported"
+            )));
+        }
+        let names = display::shorten(&self.names.join(", "), 200);
+        let doubt = format!("the header looks like a row of data ({names})");
+        let next = "give --columns if the file has no header, or --header if this is one";
+        match header::resemblance(&self.names, &first) {
+            _ if self.dialect.has_header => {}
+            Resemblance::Strong => return Err(input.refuse(line, &doubt, next)),
+            Resemblance::Some => observer(Event::Warning(&format!("line {line}: {doubt}: {next}"))),
+            // With row numbers, no name confirms the header.
+            Resemblance::None if self.key.is_empty() && !header::looks_like_names(&self.names, &first) => {
+                observer(Event::Warning(&format!("line {line} is taken as the header ({names}): {next}")));
+            }
+            Resemblance::None => {}
+        }
+        Ok(())
     }
 
     fn checked(self, input: &Input) -> Result<Self, Error> {
@@ -96,28 +163,42 @@ impl Layout {
         self.names.iter().zip(1..).map(field).collect()
     }
 
-    pub(super) fn read(&self, input: &Input, sink: RowSink<'_>) -> Result<(), Error> {
-        let fields = self.fields();
-        // Spreadsheets add empty columns at the end, to some rows or to all.
-        let named = self.names.iter().rposition(|name| !name.is_empty()).map_or(0, |last| last + 1);
-        let mut records = Records::new(input, self.delimiter, self.dialect.quotes, self.dialect.skip_lines)?;
+    /// Spreadsheets add empty columns at the end, to some rows or to all. These do not count.
+    fn named_columns(&self) -> usize {
+        self.names.iter().rposition(|name| !name.is_empty()).map_or(0, |last| last + 1)
+    }
+
+    fn has_all_cells(&self, Record { cells, .. }: &Record) -> bool {
+        cells.len() >= self.named_columns()
+            && cells.iter().skip(self.names.len()).all(|cell| cell.text.trim().is_empty())
+    }
+
+    fn next_row(&self, records: &mut Records<'_>) -> Result<Option<Record>, Error> {
         while let Some(record) = records.next()? {
-            if record.line <= self.header || self.is_decoration(&record) {
-                continue;
+            if record.line > self.header && !self.is_decoration(&record) {
+                return Ok(Some(record));
             }
-            let Record { line, cells } = record;
-            if cells.len() < named || cells.iter().skip(fields.len()).any(|cell| !cell.text.trim().is_empty())
-            {
+        }
+        Ok(None)
+    }
+
+    /// Gives each row, and returns a warning if the file seems to have escapes that the dialect does not name.
+    pub(super) fn read(&self, input: &Input, sink: RowSink<'_>) -> Result<Option<String>, Error> {
+        let fields = self.fields();
+        let mut records = Records::new(input, self.delimiter, &self.dialect)?;
+        while let Some(record) = self.next_row(&mut records)? {
+            let Record { line, ref cells } = record;
+            if !self.has_all_cells(&record) {
                 let problem = format!(
                     "the row has {}, and the table {}",
                     display::count(cells.len(), "cell"),
-                    display::count(named, "column")
+                    display::count(self.named_columns(), "column")
                 );
                 let next = "put quotes around cells with a delimiter or a line break in them, and remove lines that are not rows; \
-                            --skip-lines leaves out a title";
+                            --skip-lines leaves out a title, and --escapes reads what PostgreSQL and MySQL escape with backslashes";
                 return Err(input.refuse(line, &problem, next));
             }
-            let columns = fields.iter().zip(&self.names).zip(&cells);
+            let columns = fields.iter().zip(&self.names).zip(cells);
             let kept = columns.filter(|((_, name), cell)| !name.is_empty() || !cell.text.is_empty());
             let object: BTreeMap<_, _> = kept.map(|((field, _), cell)| (field, self.content(cell))).collect();
             let part =
@@ -125,12 +206,12 @@ impl Layout {
             let key = self.key.iter().map(|column| part(column).trim().to_owned()).collect();
             sink(Row { line, key, value: serde_json::to_vec(&object).map_err(Error::other)? })?;
         }
-        Ok(())
+        Ok(records.evidence.warning().filter(|_| self.dialect.escapes.is_none()))
     }
 
     fn content<'a>(&self, cell: &'a Cell) -> Option<&'a str> {
         let text = if self.dialect.trim && !cell.is_quoted { cell.text.trim() } else { &cell.text };
-        (cell.is_quoted || self.dialect.null.as_deref() != Some(text)).then_some(text)
+        (!cell.is_null).then_some(text)
     }
 
     /// Whether a record is empty, the header again, or what SQL shells print: a rule under the header, or `(12 rows)`.
@@ -154,9 +235,10 @@ impl Layout {
 /// header: in an audit table, a row may well hold the name of a column.
 fn candidates(input: &Input, dialect: &Dialect) -> Result<Vec<(u8, Record)>, Error> {
     let (mut candidates, mut fault) = (Vec::new(), None);
-    for delimiter in dialect.delimiter.map_or_else(|| b",;\t|".to_vec(), |given| vec![given]) {
-        let (mut records, mut widest) =
-            (Records::new(input, delimiter, dialect.quotes, dialect.skip_lines)?, 0);
+    for delimiter in
+        dialect.delimiter.map_or_else(|| DELIMITERS.map(|(byte, _)| byte).to_vec(), |given| vec![given])
+    {
+        let (mut records, mut widest) = (Records::new(input, delimiter, dialect)?, 0);
         for _ in 0..SEARCHED {
             match records.next() {
                 Ok(Some(record)) if filled(&record) <= widest => {}
@@ -173,10 +255,14 @@ fn candidates(input: &Input, dialect: &Dialect) -> Result<Vec<(u8, Record)>, Err
             }
         }
     }
-    // A wrong delimiter that cuts a quoted cell in two leaves quotes in both halves.
-    let stray = |record: &Record| record.cells.iter().any(|cell| !cell.is_quoted && cell.text.contains('"'));
-    candidates.sort_by_key(|(_, record)| (record.line, stray(record), usize::MAX - record.cells.len()));
+    candidates
+        .sort_by_key(|(_, record)| (record.line, has_stray_quote(record), usize::MAX - record.cells.len()));
     fault.filter(|_| candidates.is_empty()).map_or(Ok(candidates), Err)
+}
+
+/// A wrong delimiter that cuts a quoted cell in two leaves quotes in both halves.
+fn has_stray_quote(record: &Record) -> bool {
+    record.cells.iter().any(|cell| !cell.is_quoted && cell.text.contains('"'))
 }
 
 fn filled(record: &Record) -> usize {

@@ -3,7 +3,7 @@
 use quorate_client::Hash;
 use quorate_import::qldb::{self, Location};
 
-/// Import every revision from an Amazon QLDB journal export in Ion format, recomputing its hashes
+/// Import every revision from an Amazon QLDB journal export, recomputing its hashes
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 S3 access is configured with the standard AWS environment variables: AWS_ACCESS_KEY_ID,
@@ -20,6 +20,10 @@ pub(super) struct Args {
     /// Store documents as Ion text (lossless) or as JSON
     #[arg(long, value_name = "FORMAT", default_value = "ion")]
     values: Values,
+
+    /// Also import blocks that were exported as JSON, whose documents cannot be checked against QLDB's hashes
+    #[arg(long)]
+    allow_unverified: bool,
 }
 
 /// Unlike a backup, an export may be at the top of its bucket.
@@ -50,6 +54,11 @@ impl Args {
             Values::Ion => qldb::Values::Ion,
             Values::Json => qldb::Values::Json,
         };
-        qldb::Options { export: self.export.clone(), digest: self.digest, values }
+        qldb::Options {
+            export: self.export.clone(),
+            digest: self.digest,
+            values,
+            allow_unverified: self.allow_unverified,
+        }
     }
 }

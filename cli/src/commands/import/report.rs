@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_import::Report;
+use quorate_import::{Preview, Report};
 use serde::Serialize;
 
 use crate::output::{json, text, time};
@@ -20,6 +20,7 @@ pub(super) struct Document {
     last: String,
     digests: BTreeMap<&'static str, String>,
     checked: Vec<&'static str>,
+    unverified: String,
     values: String,
     deletes: String,
     left_out: BTreeMap<String, String>,
@@ -28,6 +29,32 @@ pub(super) struct Document {
     transactions: String,
     seconds: String,
     checkpoint: Option<json::Checkpoint>,
+    preview: Vec<Entry>,
+}
+
+/// An entry as it would be stored. A deletion has no value.
+#[derive(Serialize)]
+struct Entry {
+    key: json::Bytes,
+    value: Option<json::Bytes>,
+}
+
+impl Entry {
+    fn of(Preview { key, value }: &Preview) -> Self {
+        Self { key: json::Bytes::of(key), value: value.as_deref().map(json::Bytes::of) }
+    }
+
+    fn line(&self) -> String {
+        let shown = |bytes: &json::Bytes| match bytes {
+            json::Bytes::Utf8(text) => text::shorten(&text::line(text), 300),
+            binary @ json::Bytes::Base64(_) => binary.cell(),
+        };
+        format!(
+            "  {}  {}\n",
+            shown(&self.key),
+            self.value.as_ref().map_or_else(|| "(deleted)".to_owned(), shown)
+        )
+    }
 }
 
 impl Document {
@@ -43,6 +70,7 @@ impl Document {
             last: survey.last.to_string(),
             digests: survey.digests.iter().cloned().collect(),
             checked: survey.checked.clone(),
+            unverified: survey.unverified.to_string(),
             values: counts.values.to_string(),
             deletes: counts.deletes.to_string(),
             left_out: counts.left_out.iter().map(|(what, count)| (what.clone(), count.to_string())).collect(),
@@ -51,6 +79,7 @@ impl Document {
             transactions: report.transactions.to_string(),
             seconds: time::seconds_exact(took),
             checkpoint: report.checkpoint.as_deref().map(json::Checkpoint::of),
+            preview: report.preview.iter().map(Entry::of).collect(),
         }
     }
 }
@@ -67,6 +96,9 @@ pub(super) fn table(document: &Document) -> String {
     let mut lines = vec![("source", format!("{}, {range}", document.name.as_deref().unwrap_or(source)))];
     lines.extend(document.digests.iter().map(|(name, digest)| (*name, digest.clone())));
     lines.push(("checked", words(&document.checked.join(", "))));
+    if document.unverified != "0" {
+        lines.push(("unverified", format!("{} of the {units}", number(&document.unverified))));
+    }
     lines.push(("values", number(&document.values)));
     lines.push(("deletes", number(&document.deletes)));
     lines.extend(
@@ -84,7 +116,12 @@ pub(super) fn table(document: &Document) -> String {
     });
     let checkpoint = document.checkpoint.iter();
     lines.extend(checkpoint.map(|at| ("checkpoint", format!("size {}, root {}", at.size, at.log_root))));
-    lines.iter().map(|(name, value)| format!("{:15}{}\n", words(name), text::line(value))).collect()
+    let lines = lines.iter().map(|(name, value)| format!("{:15}{}\n", words(name), text::line(value)));
+    let heading = document
+        .preview
+        .first()
+        .map(|_| "\nThe first keys and values, as they would be stored:\n".to_owned());
+    lines.chain(heading).chain(document.preview.iter().map(Entry::line)).collect()
 }
 
 #[cfg(test)]
@@ -97,15 +134,18 @@ mod tests {
     #[test]
     fn the_document_is_what_programs_rely_on() {
         let (digests, checked) = (vec![("file_sha256", "ab".to_owned())], vec!["syntax"]);
-        let survey = Survey { kind: "csv", units: "rows", first: 1, last: 3, digests, checked };
+        let survey =
+            Survey { kind: "csv", units: "rows", first: 1, last: 3, digests, checked, unverified: 0 };
         let counts = Counts { values: 3, ..Counts::default() };
-        let report = Report { survey, name: None, counts, written: 1, transactions: 0, checkpoint: None };
+        let preview = vec![Preview { key: "a/1".into(), value: Some("{}".into()) }];
+        let report =
+            Report { survey, name: None, counts, written: 1, transactions: 0, checkpoint: None, preview };
         let document = Document::new("default", true, &report, Duration::from_secs(1));
         let expected = concat!(
             r#"{"schema": 1,"kind": "import","ledger": "default","source": "csv","name": null,"dry_run": true,"#,
             r#""units": "rows","first": "1","last": "3","digests": {"file_sha256": "ab"},"checked": ["syntax"],"#,
-            r#""values": "3","deletes": "0","left_out": {},"already_there": "2","written": "1","transactions": "0","#,
-            r#""seconds": "1.000","checkpoint": null}"#
+            r#""unverified": "0","values": "3","deletes": "0","left_out": {},"already_there": "2","written": "1","transactions": "0","#,
+            r#""seconds": "1.000","checkpoint": null,"preview": [{"key": {"utf8": "a/1"},"value": {"utf8": "{}"}}]}"#
         );
         assert_eq!(golden::compact("import", &document), expected);
     }

@@ -2,11 +2,12 @@
 
 use std::path::PathBuf;
 
-use quorate_import::table::{self, Encoding, WriteMode};
+use clap::builder::RangedU64ValueParser;
+use quorate_import::table::{self, Encoding, MAX_PAD, Wrapper, WriteMode};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
-    /// File to import, or - for stdin
+    /// File to import, or - for stdin; it may be compressed with gzip
     #[arg(value_name = "FILE")]
     file: PathBuf,
 
@@ -17,6 +18,11 @@ pub(super) struct Args {
     /// Use the row number as the key
     #[arg(long, conflicts_with_all = ["key", "history"])]
     row_numbers: bool,
+
+    /// Pad numbers in the key with zeros to this many digits, so that the keys sort in numeric order
+    #[arg(long, value_name = "DIGITS", conflicts_with = "row_numbers")]
+    #[arg(value_parser = RangedU64ValueParser::<usize>::new().range(1..=MAX_PAD as u64))]
+    pad: Option<usize>,
 
     /// Treat rows with the same key as revisions of that key, oldest first
     #[arg(long)]
@@ -39,7 +45,24 @@ impl Args {
             (false, true) => WriteMode::Update,
             (false, false) => WriteMode::Insert,
         };
-        table::Options { file: self.file.clone(), key, write, encoding: self.encoding }
+        table::Options { file: self.file.clone(), key, pad: self.pad, write, encoding: self.encoding }
+    }
+}
+
+/// Import JSON objects, given one per line or in an array
+#[derive(Debug, clap::Args)]
+pub(super) struct JsonlArgs {
+    #[command(flatten)]
+    pub(super) table: Args,
+
+    /// Field that holds the array of rows, if the file wraps them in an object [default: Records in CloudTrail's files]
+    #[arg(long, value_name = "FIELD")]
+    rows: Option<String>,
+}
+
+impl JsonlArgs {
+    pub(super) fn wrapper(&self) -> Wrapper {
+        Wrapper(self.rows.clone())
     }
 }
 
@@ -60,13 +83,17 @@ fn parse_encoding(name: &str) -> Result<&'static Encoding, &'static str> {
 
 #[derive(Debug, Clone, clap::Args)]
 struct Dialect {
-    /// Field delimiter [default: comma, semicolon, tab or vertical bar, detected from the header]
+    /// Field delimiter [default: comma, semicolon, tab or vertical bar, detected from the file]
     #[arg(long, value_name = "CHARACTER", value_parser = parse_delimiter)]
     delimiter: Option<u8>,
 
     /// Column names, for a file without a header
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     columns: Vec<String>,
+
+    /// Confirm that the file has a header, even if it looks like a row of data
+    #[arg(long, conflicts_with = "columns")]
+    header: bool,
 
     /// Number of lines to skip at the start of the file
     #[arg(long, value_name = "N", default_value = "0")]
@@ -76,7 +103,11 @@ struct Dialect {
     #[arg(long, value_name = "STYLE", default_value = "doubled")]
     quotes: Quotes,
 
-    /// Treat this unquoted text as null: '' for PostgreSQL, '\N' for MySQL
+    /// Decode the backslash escapes of PostgreSQL's COPY (text format) or MySQL's INTO OUTFILE
+    #[arg(long, value_name = "STYLE")]
+    escapes: Option<Escapes>,
+
+    /// Treat this unquoted text as null: '' for PostgreSQL's CSV, or NULL
     #[arg(long, value_name = "TEXT")]
     null: Option<String>,
 
@@ -100,15 +131,28 @@ enum Quotes {
     None,
 }
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+enum Escapes {
+    Postgres,
+    Mysql,
+    None,
+}
+
 impl CsvArgs {
     pub(super) fn dialect(&self) -> table::Dialect {
-        let Dialect { delimiter, columns, skip_lines, quotes, null, trim } = self.dialect.clone();
+        let Dialect { delimiter, columns, header, skip_lines, quotes, escapes, null, trim } =
+            self.dialect.clone();
         let quotes = match quotes {
             Quotes::Doubled => table::Quotes::Doubled,
             Quotes::Backslash => table::Quotes::Backslash,
             Quotes::None => table::Quotes::None,
         };
-        table::Dialect { delimiter, columns, skip_lines, quotes, null, trim }
+        let escapes = escapes.map(|escapes| match escapes {
+            Escapes::Postgres => table::Escapes::Postgres,
+            Escapes::Mysql => table::Escapes::Mysql,
+            Escapes::None => table::Escapes::None,
+        });
+        table::Dialect { delimiter, columns, has_header: header, skip_lines, quotes, escapes, null, trim }
     }
 }
 
@@ -146,6 +190,8 @@ mod tests {
         assert_eq!((dialect.null.as_deref(), dialect.trim, dialect.skip_lines), (Some(""), true, 1));
         assert_eq!(dialect.quotes, table::Quotes::Backslash);
         assert_eq!(parse("--quotes none").1.quotes, table::Quotes::None);
+        assert_eq!(parse("--escapes mysql").1.escapes, Some(table::Escapes::Mysql));
+        assert!(parse("--header").1.has_header);
         assert_eq!(parse("").1.quotes, table::Quotes::Doubled);
     }
 }
