@@ -57,7 +57,7 @@
 //! | write | [`Ledger::commit`], [`Transaction`], [`Precondition`] |
 //! | append events, which need no keys | [`Ledger::append`], [`EventStream`] |
 //! | read keys | [`Ledger::get`], [`Ledger::get_many`], [`Ledger::scan`], [`ReadOptions`] |
-//! | read the past | [`ReadOptions::at`], [`Ledger::history`] |
+//! | read the past | [`ReadOptions::at`], [`Ledger::index_at`], [`Ledger::history`] |
 //! | follow the log | [`Ledger::subscribe`], [`Ledger::transaction`], [`Ledger::transactions`] |
 //! | prove something to others | [`Committed::receipt`], [`Ledger::receipt_for`], [`Ledger::state_receipt`], [`Receipt`] |
 //! | remember what was trusted | [`FileTrust`], [`ReadOnlyTrust`], [`MemoryTrust`], or a [`TrustStore`] of your own |

@@ -1,5 +1,7 @@
 //! Reading the log itself, leaf by leaf, from which an auditor recomputes everything.
 
+mod by_time;
+
 use std::collections::VecDeque;
 use std::sync::Arc;
 
