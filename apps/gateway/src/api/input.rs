@@ -109,10 +109,6 @@ pub(super) fn decimal(text: &str) -> Option<u64> {
     text.parse().ok().filter(|_| text.len() <= 18 && !text.starts_with('+'))
 }
 
-pub(super) fn log_index(text: &str) -> Result<LogIndex, Problem> {
-    decimal(text).map(LogIndex::new).ok_or_else(|| Problem::invalid("index: expected a log index"))
-}
-
 pub(super) fn as_of(index: Option<u64>) -> ReadOptions {
     index.map(LogIndex::new).into_iter().fold(ReadOptions::new(), ReadOptions::at)
 }

@@ -1,17 +1,69 @@
 //! Reads keys, histories and transactions. A cursor holds the whole position, so any gateway can serve the next page.
 
+use chrono::DateTime;
 use hyper::StatusCode;
-use quorate_client::{Entry, KeyState, LogIndex, OpKind, Query};
+use percent_encoding::percent_decode_str;
+use quorate_client::{Entry, KeyState, LogIndex, Micros, OpKind, Query, Read, to_micros};
 use quorate_core::answer::KeyRange;
 use quorate_sigstore::rfc3339;
 use serde_json::{Value as Json, json};
 
 use super::input::{Call, as_of, decimal};
 use super::output::{checkpoint, item};
+use crate::clock;
 use crate::problem::Problem;
 
+const POSITION: &str = "a log index, or a time such as 2026-12-01T09:30:00Z";
+
+/// A position in the log.
+#[derive(Clone, Copy)]
+enum Position {
+    Index(u64),
+    Time(Micros),
+}
+
+impl Position {
+    fn parse(text: &str) -> Option<Self> {
+        decimal(text).map(Self::Index).or_else(|| {
+            // The plus sign of an offset arrives as a space unless the caller has encoded it.
+            let time = DateTime::parse_from_rfc3339(text)
+                .or_else(|_| DateTime::parse_from_rfc3339(&text.replace(' ', "+")));
+            Some(Self::Time(Micros::new(u64::try_from(time.ok()?.timestamp_micros()).unwrap_or(0))))
+        })
+    }
+}
+
+/// The log index as of which to read: that of the cursor, or else that of the parameter `at`. If `at` is a time, also the time by
+/// which values have expired.
+async fn read_position(
+    call: &Call<'_>,
+    cursor: Option<u64>,
+) -> Result<(Option<u64>, Option<Micros>), Problem> {
+    match call.parameter("at", POSITION, Position::parse)? {
+        None => Ok((cursor, None)),
+        Some(Position::Index(index)) => Ok((cursor.or(Some(index)), None)),
+        Some(Position::Time(time)) => {
+            let index = match cursor {
+                Some(index) => index,
+                None => call.ledger.index_at(time).await?.get(),
+            };
+            Ok((Some(index), Some(time.min(to_micros(clock::now())))))
+        }
+    }
+}
+
+/// The transaction that a path names: by its log index, or as the last one at or before a time.
+pub(super) async fn transaction_index(call: &Call<'_>, segment: &str) -> Result<LogIndex, Problem> {
+    match Position::parse(&percent_decode_str(segment).decode_utf8_lossy()) {
+        Some(Position::Index(index)) => Ok(LogIndex::new(index)),
+        Some(Position::Time(time)) => Ok(call.ledger.transaction_index_at(time).await?),
+        None => Err(Problem::invalid(format!("index: expected {POSITION}"))),
+    }
+}
+
 pub(super) async fn get(call: &Call<'_>, key: &[u8]) -> Result<Json, Problem> {
-    let read = call.ledger.get(key, as_of(call.index("at")?)).await?;
+    let (at, expiry_time) = read_position(call, None).await?;
+    let read = expiry_time.into_iter().fold(call.ledger.get(key, as_of(at)).await?, Read::at_time);
     let Some(value) = &read.value else {
         let reason = match read.state {
             KeyState::NeverWritten | KeyState::Present => "never_written",
@@ -37,7 +89,7 @@ pub(super) async fn scan(call: &Call<'_>) -> Result<Json, Problem> {
         let (index, key) = text.split_once('.')?;
         Some((decimal(index)?, hex::decode(key).ok().filter(|key| !key.is_empty())?))
     })?;
-    let at = cursor.as_ref().map(|(index, _)| *index).or(call.index("at")?);
+    let (at, expiry_time) = read_position(call, cursor.as_ref().map(|(index, _)| *index)).await?;
     let prefix = call.bytes("prefix").unwrap_or_default();
     let (first, end) = (prefix.to_vec(), KeyRange::prefix(prefix).end().map(<[u8]>::to_vec));
     let query = match cursor {
@@ -69,7 +121,10 @@ pub(super) async fn scan(call: &Call<'_>) -> Result<Json, Problem> {
     let items =
         entries.iter().filter(|entry| matches!(entry.state, KeyState::Present | KeyState::Erased { .. }));
     let items = items.filter_map(|entry| {
-        entry.written.map(|it| item(&entry.key, OpKind::Put, it.index, it.revision, entry.value.as_ref()))
+        let written = entry
+            .written
+            .filter(|it| it.expires_at.zip(expiry_time).is_none_or(|(expiry, time)| expiry > time));
+        written.map(|it| item(&entry.key, OpKind::Put, it.index, it.revision, entry.value.as_ref()))
     });
     Ok(json!({
         "items": items.collect::<Json>(),
@@ -79,8 +134,8 @@ pub(super) async fn scan(call: &Call<'_>) -> Result<Json, Problem> {
 }
 
 pub(super) async fn history(call: &Call<'_>, key: &[u8]) -> Result<Json, Problem> {
-    let mut history =
-        call.ledger.history(key).options(as_of(call.index("cursor")?)).page_size(call.limit()?.into());
+    let (at, _) = read_position(call, call.index("cursor")?).await?;
+    let mut history = call.ledger.history(key).options(as_of(at)).page_size(call.limit()?.into());
     let (writes, certified) = history.next_page().await?.map(|page| (page.entries, page.checkpoint)).unzip();
     let writes = writes.unwrap_or_default();
     let items = writes.iter().map(|write| {
@@ -97,7 +152,8 @@ pub(super) async fn history(call: &Call<'_>, key: &[u8]) -> Result<Json, Problem
     }))
 }
 
-pub(super) async fn transaction(call: &Call<'_>, index: LogIndex) -> Result<Json, Problem> {
+pub(super) async fn transaction(call: &Call<'_>, segment: &str) -> Result<Json, Problem> {
+    let index = transaction_index(call, segment).await?;
     let transaction = call.ledger.transaction(index).await?;
     let writes =
         transaction.operations.iter().map(|it| item(&it.key, it.kind, index, it.revision, it.value.as_ref()));

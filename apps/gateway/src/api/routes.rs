@@ -5,7 +5,7 @@ use percent_encoding::percent_decode_str;
 use quorate_client::ClientBuilder;
 
 use super::callers::Callers;
-use super::input::{Call, log_index};
+use super::input::Call;
 use super::logs::Logs;
 use super::{artifacts, reads, writes};
 use crate::message::{Request, Response, TEXT, json, response};
@@ -47,11 +47,14 @@ impl Api {
             ("GET", ["keys", key]) => reads::get(&call(&["at"])?, &bytes(key)).await,
             ("PUT", ["keys", key]) => writes::put(&call(&[])?, bytes(key)).await,
             ("DELETE", ["keys", key]) => writes::delete(&call(&[])?, bytes(key)).await,
-            ("GET", ["history", key]) => reads::history(&call(&["limit", "cursor"])?, &bytes(key)).await,
+            ("GET", ["history", key]) => {
+                reads::history(&call(&["at", "limit", "cursor"])?, &bytes(key)).await
+            }
             ("POST", ["transactions"]) => writes::transaction(&call(&[])?).await,
-            ("GET", ["transactions", index]) => reads::transaction(&call(&[])?, log_index(index)?).await,
+            ("GET", ["transactions", index]) => reads::transaction(&call(&[])?, index).await,
             ("GET", ["receipts", index]) => {
-                let receipt = call(&[])?.ledger.receipt_for(log_index(index)?).await?;
+                let call = call(&[])?;
+                let receipt = call.ledger.receipt_for(reads::transaction_index(&call, index).await?).await?;
                 return Ok(response(StatusCode::OK, TEXT, receipt.to_string()));
             }
             ("POST", ["notarize"]) => artifacts::notarize(&call(&[])?).await,
