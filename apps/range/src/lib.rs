@@ -1,1 +1,30 @@
-//! Exports a time range of a ledger with a proof that it is complete.
+//! Exports everything that a ledger committed between two times, with a proof that an auditor verifies offline.
+//!
+//! [`export`] writes two files. The *rows file* has one row for each operation, as CSV or JSON Lines. The *proof file* has
+//! the leaves of the range, the leaf on either side of it, and a certified checkpoint (`docs/formats.md` §8).
+//!
+//! If [`verify`] succeeds, every cell of every row follows from the certified log, the rows are all the operations of the
+//! range in order, and every value that is missing was erased. Both functions stream: their memory depends on the largest
+//! transaction or row, and not on the length of the range.
+#![deny(missing_docs)]
+
+mod erasures;
+mod error;
+mod export;
+mod proof_file;
+mod row;
+mod rows_file;
+pub mod spreadsheet;
+mod summary;
+#[cfg(test)]
+mod tests;
+pub mod text;
+mod verify;
+mod writer;
+
+pub use error::{ExportError, VerifyError};
+pub use export::export;
+pub use row::encode;
+pub use rows_file::Format;
+pub use summary::{End, Summary};
+pub use verify::verify;

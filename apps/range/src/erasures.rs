@@ -1,0 +1,94 @@
+//! Finds the proof that a value was erased, anywhere in the log after its write.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use futures::TryStreamExt as _;
+use quorate_client::{KeyState, Ledger, OperationRecord, ReadOptions};
+use quorate_core::entry::Operation;
+use quorate_core::hash::{Hash, leaf_hash};
+use quorate_core::position::{LogIndex, TreeSize};
+use quorate_core::tree::{MemoryTree, inclusion_path};
+
+use crate::error::ExportError;
+use crate::proof_file::{Eraser, erase_of};
+use crate::writer::Erasure;
+
+/// One transaction often erases many values of a range, so this many operations are remembered.
+const CACHED_OPERATIONS: usize = 100_000;
+
+struct Cached {
+    eraser: Arc<Eraser>,
+    operations: MemoryTree,
+}
+
+pub(crate) struct Erasures<'a> {
+    ledger: &'a Ledger,
+    /// The size of the range's checkpoint.
+    size: TreeSize,
+    /// The transaction and position of each operation, by its hash.
+    cache: HashMap<Hash, (Arc<Cached>, u64)>,
+    /// The memory that the cache takes, counted in operations.
+    weight: usize,
+}
+
+impl<'a> Erasures<'a> {
+    pub(crate) fn new(ledger: &'a Ledger, size: TreeSize) -> Self {
+        Self { ledger, size, cache: HashMap::new(), weight: 0 }
+    }
+
+    /// Proves that the value of the put at `index` was erased.
+    pub(crate) async fn prove(&mut self, index: LogIndex, put: &Operation) -> Result<Erasure, ExportError> {
+        let erase = leaf_hash(&erase_of(index, put).encode());
+        if !self.cache.contains_key(&erase)
+            && let Some(at) = self.erased_at(index, put).await?
+        {
+            self.load(at).await?;
+        }
+        let erasure = self.cache.get(&erase).and_then(|(cached, position)| {
+            let tree = &cached.operations;
+            let path = inclusion_path(tree, LogIndex::new(*position), tree.size()).ok()?;
+            Some(Erasure { eraser: Arc::clone(&cached.eraser), position: *position, path })
+        });
+        erasure.ok_or(ExportError::Withheld { index, what: "a value" })
+    }
+
+    async fn erased_at(&self, index: LogIndex, put: &Operation) -> Result<Option<LogIndex>, ExportError> {
+        let options = ReadOptions::new().at(index);
+        if let KeyState::Erased { at } = self.ledger.get(&put.key, options).await?.state {
+            return Ok(Some(at));
+        }
+        // A value that had already expired when it was written reads as expired, and only its history shows the erasure.
+        let write = self.ledger.history(&put.key).options(options).page_size(1).stream().try_next().await?;
+        Ok(write.and_then(|write| write.erased_at))
+    }
+
+    async fn load(&mut self, index: LogIndex) -> Result<(), ExportError> {
+        let size = Some(self.size).filter(|size| size.contains(index));
+        let ((record, _), included) = futures::try_join!(
+            self.ledger.transaction_without_values(index),
+            self.ledger.inclusion_proof(index, size)
+        )?;
+        if usize::try_from(record.op_count) != Ok(record.operations.len()) {
+            return Err(ExportError::Unknown(index));
+        }
+        let note = if size.is_some() { String::new() } else { included.checkpoint.note().to_string() };
+        let eraser = Arc::new(Eraser { index, leaf: included.proof.leaf, path: included.proof.path, note });
+        let hashes: Vec<Hash> = record.operations.iter().map(hash_of).collect();
+        let cached = Arc::new(Cached { eraser, operations: hashes.iter().copied().collect() });
+        // Each transaction also holds a leaf and a path, which take as much memory as several operations.
+        self.weight += hashes.len() + 16;
+        if self.weight > CACHED_OPERATIONS {
+            self.cache.clear();
+            self.weight = hashes.len();
+        }
+        self.cache.extend(hashes.into_iter().zip((0..).map(|position| (Arc::clone(&cached), position))));
+        Ok(())
+    }
+}
+
+fn hash_of(record: &OperationRecord) -> Hash {
+    let OperationRecord { kind, revision, prev_index, expires_at, value_len, value_digest, .. } = *record;
+    let key = record.key.to_vec();
+    leaf_hash(&Operation { kind, revision, prev_index, expires_at, value_len, value_digest, key }.encode())
+}

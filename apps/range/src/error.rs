@@ -1,0 +1,58 @@
+//! Why a range cannot be exported or verified.
+
+use std::io;
+
+use quorate_core::policy::PolicyError;
+use quorate_core::position::LogIndex;
+
+/// A range cannot be exported.
+#[derive(Debug, thiserror::Error)]
+pub enum ExportError {
+    /// A call to the cluster failed.
+    #[error(transparent)]
+    Client(#[from] quorate_client::Error),
+    /// One of the two files cannot be written.
+    #[error("cannot write the export: {0}")]
+    Write(#[from] io::Error),
+    /// The range contains a kind of leaf or operation that this release cannot show as a row.
+    #[error("the leaf at index {0} was written by a newer release")]
+    Unknown(LogIndex),
+    /// A node left out data that the log commits to.
+    #[error("a node withheld {what} of transaction {index}, and the log shows no erasure of it")]
+    Withheld {
+        /// The log index of the transaction.
+        index: LogIndex,
+        /// What is missing.
+        what: &'static str,
+    },
+}
+
+/// An exported range does not verify.
+#[derive(Debug, thiserror::Error)]
+pub enum VerifyError {
+    /// The operating system cannot read the rows file.
+    #[error("cannot read the rows: {0}")]
+    ReadRows(io::Error),
+    /// The operating system cannot read the proof file.
+    #[error("cannot read the proof: {0}")]
+    ReadProof(io::Error),
+    /// The policy does not certify a checkpoint in the proof file.
+    #[error(transparent)]
+    Policy(#[from] PolicyError),
+    /// The proof file is malformed, or does not prove the range that it states.
+    #[error("line {line}: {problem}")]
+    Proof {
+        /// The line of the proof file, from 1.
+        line: u64,
+        /// What is wrong, safe to print.
+        problem: String,
+    },
+    /// The rows are not those that the proof file describes.
+    #[error("row {row}: {problem}")]
+    Row {
+        /// The row, from 1. The header of a CSV file counts, as it does in a spreadsheet.
+        row: u64,
+        /// What is wrong, safe to print.
+        problem: String,
+    },
+}

@@ -1,0 +1,187 @@
+//! The lines of a proof file (`docs/formats.md` §8). Nothing that is parsed here is verified.
+
+use std::fmt;
+use std::io::{BufRead, Read};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use quorate_core::display::line;
+use quorate_core::entry::{OpKind, Operation, Salt};
+use quorate_core::hash::Hash;
+use quorate_core::position::{LogIndex, Micros};
+
+use crate::error::VerifyError;
+use crate::text::{Lines, TextError, decode};
+
+const FORMAT: &str = "quorate-range/1";
+/// The longest line: a note of 1 MiB in base64, with a leaf and its path.
+const MAX_LINE: usize = 2 << 20;
+/// Stands for an empty or absent field.
+const NONE: &str = "-";
+
+/// A transaction that erased values.
+#[derive(Debug, Clone)]
+pub(crate) struct Eraser {
+    pub(crate) index: LogIndex,
+    pub(crate) leaf: Vec<u8>,
+    pub(crate) path: Vec<Hash>,
+    /// The checkpoint that `path` leads to. Empty for that of the range, which does not cover an erasure during the export.
+    pub(crate) note: String,
+}
+
+/// The operation that erases the put at `index`. A proof file omits it, because the put determines it.
+pub(crate) fn erase_of(index: LogIndex, put: &Operation) -> Operation {
+    Operation {
+        kind: OpKind::Erase,
+        revision: put.revision,
+        prev_index: Some(index),
+        expires_at: None,
+        value_len: 0,
+        value_digest: Hash::ZERO,
+        key: put.key.clone(),
+    }
+}
+
+#[derive(Debug, Clone)]
+pub(crate) enum Record {
+    Format,
+    Range {
+        since: Micros,
+        until: Option<Micros>,
+    },
+    Checkpoint(String),
+    First {
+        index: LogIndex,
+        path: Vec<Hash>,
+    },
+    Leaf(Vec<u8>),
+    Meta {
+        salt: Salt,
+        meta: Vec<u8>,
+    },
+    /// A put whose value is in its row.
+    Value {
+        operation: Vec<u8>,
+        salt: Salt,
+        attributes: Vec<u8>,
+    },
+    /// A delete or an erase.
+    Operation(Vec<u8>),
+    Eraser(Eraser),
+    /// A put, and the place of its erase operation in the latest [`Record::Eraser`].
+    Erased {
+        operation: Vec<u8>,
+        position: u64,
+        path: Vec<Hash>,
+    },
+    Last {
+        path: Vec<Hash>,
+    },
+}
+
+impl fmt::Display for Record {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let bytes = |bytes: &[u8]| if bytes.is_empty() { NONE.to_owned() } else { STANDARD.encode(bytes) };
+        let hashes =
+            |path: &[Hash]| bytes(&path.iter().flat_map(|hash| *hash.as_bytes()).collect::<Vec<_>>());
+        match self {
+            Self::Format => f.write_str(FORMAT),
+            Self::Range { since, until: Some(until) } => write!(f, "range {} {}", since.get(), until.get()),
+            Self::Range { since, until: None } => write!(f, "range {} {NONE}", since.get()),
+            Self::Checkpoint(note) => write!(f, "checkpoint {}", bytes(note.as_bytes())),
+            Self::First { index, path } => write!(f, "first {index} {}", hashes(path)),
+            Self::Leaf(leaf) => write!(f, "leaf {}", bytes(leaf)),
+            Self::Meta { salt, meta } => write!(f, "meta {} {}", bytes(salt), bytes(meta)),
+            Self::Value { operation, salt, attributes } => {
+                write!(f, "value {} {} {}", bytes(operation), bytes(salt), bytes(attributes))
+            }
+            Self::Operation(operation) => write!(f, "operation {}", bytes(operation)),
+            Self::Eraser(Eraser { index, leaf, path, note }) => {
+                write!(f, "eraser {index} {} {} {}", bytes(leaf), hashes(path), bytes(note.as_bytes()))
+            }
+            Self::Erased { operation, position, path } => {
+                write!(f, "erased {} {position} {}", bytes(operation), hashes(path))
+            }
+            Self::Last { path } => write!(f, "last {}", hashes(path)),
+        }
+    }
+}
+
+impl Record {
+    pub(crate) fn parse(line: &str) -> Option<Self> {
+        let bytes = |field: &str| if field == NONE { Some(Vec::new()) } else { STANDARD.decode(field).ok() };
+        let text = |field| String::from_utf8(bytes(field)?).ok();
+        let salted = |field| Salt::try_from(bytes(field)?).ok();
+        let number = |field: &str| field.parse::<u64>().ok().filter(|number| number.to_string() == field);
+        let hashes = |field| match bytes(field)?.as_chunks::<{ Hash::LEN }>() {
+            (hashes, []) => Some(hashes.iter().copied().map(Hash::new).collect::<Vec<_>>()),
+            _ => None,
+        };
+        Some(match line.splitn(6, ' ').collect::<Vec<_>>()[..] {
+            [FORMAT] => Self::Format,
+            ["range", since, NONE] => Self::Range { since: Micros::new(number(since)?), until: None },
+            ["range", since, until] => {
+                Self::Range { since: Micros::new(number(since)?), until: Some(Micros::new(number(until)?)) }
+            }
+            ["checkpoint", note] => Self::Checkpoint(text(note)?),
+            ["first", index, path] => {
+                Self::First { index: LogIndex::new(number(index)?), path: hashes(path)? }
+            }
+            ["leaf", leaf] => Self::Leaf(bytes(leaf)?),
+            ["meta", salt, meta] => Self::Meta { salt: salted(salt)?, meta: bytes(meta)? },
+            ["value", operation, salt, attributes] => Self::Value {
+                operation: bytes(operation)?,
+                salt: salted(salt)?,
+                attributes: bytes(attributes)?,
+            },
+            ["operation", operation] => Self::Operation(bytes(operation)?),
+            ["eraser", index, leaf, path, note] => Self::Eraser(Eraser {
+                index: LogIndex::new(number(index)?),
+                leaf: bytes(leaf)?,
+                path: hashes(path)?,
+                note: text(note)?,
+            }),
+            ["erased", operation, position, path] => Self::Erased {
+                operation: bytes(operation)?,
+                position: number(position)?,
+                path: hashes(path)?,
+            },
+            ["last", path] => Self::Last { path: hashes(path)? },
+            _ => return None,
+        })
+    }
+}
+
+/// Reads a proof file, one record at a time.
+pub(crate) struct Records<'a>(Lines<Box<dyn BufRead + 'a>>);
+
+impl<'a> Records<'a> {
+    pub(crate) fn open(file: impl Read + 'a) -> Result<Self, VerifyError> {
+        let mut records = Self(Lines::new(decode(file).map_err(VerifyError::ReadProof)?, MAX_LINE));
+        if records.line()?.as_deref() != Some(FORMAT) {
+            return Err(records.problem(format_args!("this is not a proof file of the format {FORMAT}")));
+        }
+        Ok(records)
+    }
+
+    pub(crate) fn read(&mut self) -> Result<Record, VerifyError> {
+        let line = self.line()?.ok_or_else(|| self.problem("the file ends too early"))?;
+        Record::parse(&line).ok_or_else(|| self.problem("the line is malformed"))
+    }
+
+    pub(crate) fn end(&mut self) -> Result<(), VerifyError> {
+        self.line()?.map_or(Ok(()), |_| Err(self.problem("the file continues after the end of the proof")))
+    }
+
+    /// An error in the line that was read last.
+    pub(crate) fn problem(&self, problem: impl fmt::Display) -> VerifyError {
+        VerifyError::Proof { line: self.0.number, problem: line(&problem.to_string()) }
+    }
+
+    fn line(&mut self) -> Result<Option<String>, VerifyError> {
+        self.0.read().map_err(|error| match error {
+            TextError::Io(error) => VerifyError::ReadProof(error),
+            error => self.problem(error),
+        })
+    }
+}

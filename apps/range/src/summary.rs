@@ -1,0 +1,62 @@
+//! What an exported range contains, and how far it is known to be complete.
+
+use quorate_core::policy::CertifiedCheckpoint;
+use quorate_core::position::Micros;
+
+/// How far commit times may lag behind the cosigners' clocks before an idle ledger's range is wrongly taken as complete.
+const CLOCK_MARGIN_S: u64 = 60;
+
+/// What shows that no later transaction belongs to a range.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum End {
+    /// The log has a leaf after the range. Commit times never decrease, so this is a proof.
+    Leaf,
+    /// The log has no leaf after the range, and the quorum cosigned that log at least a minute after the range ended.
+    Cosignatures,
+    /// Nothing does. The range has no end time, and contains everything up to its checkpoint.
+    Open,
+}
+
+/// An exported range.
+#[derive(Debug, Clone)]
+pub struct Summary {
+    /// The first commit time that belongs to the range.
+    pub since: Micros,
+    /// Every transaction from `since` up to, but not including, this time is in the range. An [open](End::Open) range may also
+    /// have later ones.
+    pub complete_until: Micros,
+    /// What shows that the range ends.
+    pub end: End,
+    /// The number of transactions.
+    pub transactions: u64,
+    /// The number of rows, one for each operation.
+    pub rows: u64,
+    /// The number of rows whose value was erased.
+    pub erased: u64,
+    /// The checkpoint that the range is proven under.
+    pub checkpoint: CertifiedCheckpoint,
+}
+
+impl Summary {
+    /// A range without rows, which is open until [`Summary::close`] is called.
+    pub(crate) const fn new(since: Micros, checkpoint: CertifiedCheckpoint) -> Self {
+        Self { since, complete_until: since, end: End::Open, transactions: 0, rows: 0, erased: 0, checkpoint }
+    }
+
+    /// Records how the range ends. `last` is the time of the last leaf in the proof, which must be either the first leaf after
+    /// the range or the last leaf of the checkpoint.
+    pub(crate) fn close(&mut self, until: Option<Micros>, last: Micros) {
+        (self.end, self.complete_until) = end(until, last, &self.checkpoint);
+    }
+}
+
+pub(crate) fn end(until: Option<Micros>, last: Micros, checkpoint: &CertifiedCheckpoint) -> (End, Micros) {
+    let cosigned_s = checkpoint.kth_newest_time().unwrap_or(0).saturating_sub(CLOCK_MARGIN_S);
+    let idle_until = Micros::from_secs(cosigned_s).unwrap_or(last);
+    match until {
+        Some(until) if until <= last => (End::Leaf, until),
+        Some(until) if until <= idle_until => (End::Cosignatures, until),
+        // The next block may have the same time as the last one, so `last` itself is not complete.
+        _ => (End::Open, last.max(idle_until)),
+    }
+}
