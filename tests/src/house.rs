@@ -129,7 +129,10 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     ),
     ("deploy/operator/Cargo.toml", &["quorate-client"]),
     ("client/context/Cargo.toml", &["quorate-core", "quorate-client"]),
-    ("apps/admin/Cargo.toml", &["quorate-core", "quorate-archive", "quorate-client", "quorate-context"]),
+    (
+        "apps/admin/Cargo.toml",
+        &["quorate-core", "quorate-archive", "quorate-client", "quorate-context", "quorate-range"],
+    ),
     (
         "apps/audit/Cargo.toml",
         &["quorate-core", "quorate-ledger", "quorate-client", "quorate-net", "quorate-sigstore"],

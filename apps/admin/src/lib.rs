@@ -7,6 +7,7 @@
 //! | [`access`] | grant and revoke roles, register keys and identity providers, enable access control |
 //! | [`backup`] | back up a cluster, or archive a frozen ledger |
 //! | [`capacity`] | estimate the disk, memory and network that a workload needs |
+//! | [`retention`] | erase many values by prefix, by age or from a list |
 //!
 //! [`quorate_archive`] verifies, exports and imports backups offline.
 #![deny(missing_docs)]
@@ -14,3 +15,5 @@
 pub mod access;
 pub mod backup;
 pub mod capacity;
+mod clock;
+pub mod retention;
