@@ -1,6 +1,7 @@
 //! Confirmation of what cannot be undone: its subject is given again, as an option or on the terminal.
 
-use std::io::{self, BufRead as _, IsTerminal as _, Write as _};
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, IsTerminal as _, Write as _};
 
 use crate::error::CliError;
 use crate::output::text;
@@ -17,7 +18,7 @@ pub(crate) fn confirm(
 ) -> Result<(), CliError> {
     let typed = match given {
         Some(given) => given.to_owned(),
-        None if io::stdin().is_terminal() => ask(warning)?,
+        None if io::stdin().is_terminal() => ask(warning, io::stdin().lock())?,
         None => String::new(),
     };
     if typed == name {
@@ -26,11 +27,17 @@ pub(crate) fn confirm(
     Err(CliError::usage(consequence, format!("to confirm: --i-understand {}", text::shell_word(name))))
 }
 
-fn ask(warning: &str) -> Result<String, CliError> {
-    let failed = CliError::io("read from", "stdin");
+/// Asks on the controlling terminal, which works even if stdin is a pipe. The answer is empty if there is none.
+pub(crate) fn ask_terminal(warning: &str) -> Result<String, CliError> {
+    File::open("/dev/tty")
+        .map_or_else(|_| Ok(String::new()), |terminal| ask(warning, BufReader::new(terminal)))
+}
+
+fn ask(warning: &str, mut terminal: impl BufRead) -> Result<String, CliError> {
+    let failed = CliError::io("read from", "the terminal");
     let mut line = String::new();
     let asked = write!(io::stderr(), "{warning} to continue: ");
-    asked.and_then(|()| io::stdin().lock().read_line(&mut line)).map_err(failed)?;
+    asked.and_then(|()| terminal.read_line(&mut line)).map_err(failed)?;
     Ok(line.trim().to_owned())
 }
 

@@ -32,6 +32,7 @@ mod access;
 mod events;
 mod mirror;
 mod notary;
+mod range;
 mod settings;
 mod sigstore;
 

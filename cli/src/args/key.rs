@@ -54,12 +54,7 @@ impl KeyArgs {
         self.key_as.encoding.decode(&self.key)
     }
 
-    /// The argument as it was given.
-    pub(crate) fn given(&self) -> &str {
-        &self.key
-    }
-
-    /// The same, for commands in hints.
+    /// The argument as it was given, for commands in hints.
     pub(crate) fn as_given(&self) -> String {
         text::shell_word(&self.key)
     }

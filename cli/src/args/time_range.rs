@@ -19,7 +19,7 @@ pub(crate) struct TimeRangeArgs {
     pub(crate) since: Option<Micros>,
 
     /// Include only writes before this time; a date without a time includes that whole day
-    #[arg(long, value_name = "TIME", value_parser = |text: &str| parse(text, DAY_US), conflicts_with = "no_verify")]
+    #[arg(long, value_name = "TIME", value_parser = parse_until, conflicts_with = "no_verify")]
     pub(crate) until: Option<Micros>,
 }
 
@@ -42,6 +42,16 @@ pub(crate) struct TimeError;
 
 pub(crate) fn parse_since(text: &str) -> Result<Micros, TimeError> {
     parse(text, 0)
+}
+
+/// A time that is excluded. A date alone stands for the beginning of the next day.
+pub(crate) fn parse_until(text: &str) -> Result<Micros, TimeError> {
+    parse(text, DAY_US)
+}
+
+/// A time that is included. A date alone stands for the last microsecond of that day.
+pub(crate) fn parse_at(text: &str) -> Result<Micros, TimeError> {
+    parse(text, DAY_US - 1)
 }
 
 /// A date alone stands for the time `into_day_us` after its beginning.

@@ -6,6 +6,7 @@ use quorate_client::files::write_atomically;
 use quorate_client::{Committed, LogIndex, Precondition, Revision, Transaction, Wait};
 use serde::Serialize;
 
+use super::position::Position;
 use crate::error::{CliError, Exit};
 use crate::output::json::{Bytes, Checkpoint};
 use crate::output::text;
@@ -64,14 +65,14 @@ struct Condition {
     /// Write only if this is the key's latest revision; 0 means that the key has never been written
     #[arg(long, value_name = "REVISION")]
     if_revision: Option<u64>,
-    /// Write only if the key has not been modified after this log index
-    #[arg(long, value_name = "INDEX")]
-    if_unmodified_after: Option<u64>,
+    /// Write only if the key has not been modified after this log index or commit time
+    #[arg(long, value_name = "INDEX|TIME", value_parser = Position::parse_last)]
+    if_unmodified_after: Option<Position>,
 }
 
 impl Condition {
     /// The precondition, and the option as it was given.
-    fn on(&self, key: &[u8]) -> Option<(Precondition, String)> {
+    fn on(&self, key: &[u8], unmodified_after: Option<LogIndex>) -> Option<(Precondition, String)> {
         let key = key.to_vec().into();
         if self.if_absent {
             return Some((Precondition::Absent(key), "--if-absent".to_owned()));
@@ -83,8 +84,8 @@ impl Condition {
             let revision = Some(Revision::new(number)).filter(|_| number != 0);
             return Some((Precondition::RevisionEquals(key, revision), format!("--if-revision {number}")));
         }
-        let at = self.if_unmodified_after?;
-        let precondition = Precondition::NotModifiedAfter(key, LogIndex::new(at));
+        let at = unmodified_after?;
+        let precondition = Precondition::NotModifiedAfter(key, at);
         Some((precondition, format!("--if-unmodified-after {at}")))
     }
 }
@@ -134,7 +135,11 @@ impl WriteArgs {
             }
         };
         let mut transaction = transaction.idempotency_key(name.as_bytes()).wait(self.wait.into());
-        let (precondition, condition) = self.condition.on(key).unzip();
+        let unmodified_after = match self.condition.if_unmodified_after {
+            Some(position) => Some(position.last_index(&session.ledger).await?),
+            None => None,
+        };
+        let (precondition, condition) = self.condition.on(key, unmodified_after).unzip();
         if let Some(precondition) = precondition {
             transaction = transaction.precondition(precondition);
         }

@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 
 use quorate_client::files::write_atomically;
-use quorate_client::{CheckpointOptions, TreeSize};
+use quorate_client::{CheckpointOptions, Micros, TreeSize};
 use serde::Serialize;
 
-use crate::args::Global;
+use crate::args::{Global, parse_at};
 use crate::error::{CliError, Exit};
 use crate::output::json::Checkpoint;
 use crate::output::text;
@@ -18,11 +18,17 @@ use crate::session::online;
 Prints the checkpoint as a note signed by the log and the nodes (c2sp.org/tlog-checkpoint).
 
   quorate checkpoint
+  quorate checkpoint --at 2026-03-31
   quorate checkpoint --size 26 --out checkpoint-26")]
 pub(crate) struct Args {
     /// Tree size of the checkpoint, which must be at the end of a block [default: the latest]
     #[arg(long, value_name = "SIZE", value_parser = clap::value_parser!(u64).range(1..))]
     size: Option<u64>,
+
+    /// Show the checkpoint as of this commit time: 2026-12-01T09:30:00+01:00, 2026-12-01 for the end of that day in UTC, or 7d for
+    /// seven days ago
+    #[arg(long, value_name = "TIME", value_parser = parse_at, conflicts_with = "size")]
+    at: Option<Micros>,
 
     /// Require cosignatures from at least this many nodes, even if the policy requires fewer
     #[arg(long, value_name = "N")]
@@ -46,10 +52,11 @@ struct Document {
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     online(global, async |session| {
-        let mut options = match args.size {
-            Some(size) => CheckpointOptions::at_size(TreeSize::new(size)),
-            None => CheckpointOptions::latest(),
+        let size = match args.at {
+            Some(time) => session.ledger.index_at(time).await?.size_through(),
+            None => args.size.map(TreeSize::new),
         };
+        let mut options = size.map_or_else(CheckpointOptions::latest, CheckpointOptions::at_size);
         if let Some(count) = args.min_cosigners {
             options = options.min_cosigners(count);
         }

@@ -1,14 +1,19 @@
-//! `quorate erase`: destroys a value.
+//! `quorate erase`: destroys one value, or many.
+
+mod bulk;
 
 use quorate_client::{Revision, Transaction};
 
-use crate::args::{Global, KeyArgs, WriteArgs};
+use crate::args::{Global, KeyAs, WriteArgs};
 use crate::confirm::confirm;
 use crate::error::{CliError, Exit};
+use crate::output::text;
 use crate::session::online;
 
-/// Permanently destroy the value of one revision of a key (requires the eraser role)
+/// Permanently destroy the value of one revision of a key, or many values (requires the eraser role)
 #[derive(Debug, clap::Args)]
+#[command(override_usage = "quorate erase [OPTIONS] <KEY> --revision <REVISION>
+       quorate erase [OPTIONS] <--prefix <PREFIX>|--older-than <TIME>|--from <FILE>>...")]
 #[command(after_help = "\
 Every node removes the value, its attributes and the salt of its digest from its database, snapshot
 and log. The key, revision, timestamps, length and digest remain, and all proofs and receipts stay
@@ -21,32 +26,50 @@ docs/operations/erasure.md).
 
   quorate history person/4711
   quorate erase person/4711 --revision 2
-  quorate erase person/4711 --revision 2 --i-understand person/4711    # no confirmation prompt")]
+  quorate erase person/4711 --revision 2 --i-understand person/4711    # no confirmation prompt
+
+With --prefix, --older-than or --from, the command erases every value that meets all the given
+conditions. It shows a count and asks once. If it is interrupted, repeat it. Selecting by prefix or
+age also requires the auditor or reader role (see docs/operations/retention.md).
+
+  quorate erase --prefix person/4711/ --dry-run
+  quorate erase --from values.csv
+  quorate erase --prefix events/ --older-than 365d --i-understand default --max 100000")]
 pub(crate) struct Args {
+    /// Key, 1 to 1,024 bytes
+    #[arg(value_name = "KEY", requires = "revision", required_unless_present_any = ["prefix", "older_than", "from"])]
+    key: Option<String>,
+
     #[command(flatten)]
-    key: KeyArgs,
+    key_as: KeyAs,
 
     /// Revision to erase (see `quorate history KEY`)
-    #[arg(long, value_name = "REVISION", value_parser = clap::value_parser!(u64).range(1..))]
-    revision: u64,
+    #[arg(long, value_name = "REVISION", value_parser = clap::value_parser!(u64).range(1..), requires = "key")]
+    revision: Option<u64>,
 
-    /// Repeat the key to confirm [default: prompt on the terminal]
-    #[arg(long, value_name = "KEY")]
+    /// Confirm by repeating the key, or for many values the name of the ledger [default: prompt on the terminal]
+    #[arg(long, value_name = "KEY|LEDGER")]
     i_understand: Option<String>,
 
     #[command(flatten)]
     write: WriteArgs,
+
+    #[command(flatten)]
+    bulk: bulk::Args,
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
+    let (Some(given), Some(revision)) = (&args.key, args.revision) else {
+        return bulk::run(global, &args.bulk, args.key_as, args.i_understand.as_deref());
+    };
     args.write.check()?;
-    let (key, shown) = (args.key.bytes()?, args.key.as_given());
-    let what = format!("the value of revision {} of key {shown}", args.revision);
+    let (key, shown) = (args.key_as.encoding.decode(given)?, text::shell_word(given));
+    let what = format!("the value of revision {revision} of key {shown}");
     let warning = format!("This destroys {what} on every node. It cannot be undone.\nType the key");
     let consequence = format!("this destroys {what} permanently");
-    confirm(args.i_understand.as_deref(), args.key.given(), &warning, &consequence)?;
+    confirm(args.i_understand.as_deref(), given, &warning, &consequence)?;
     online(global, async |session| {
-        let transaction = Transaction::new().erase(key.clone(), Revision::new(args.revision));
+        let transaction = Transaction::new().erase(key.clone(), Revision::new(revision));
         let exit = args.write.commit(session, &key, transaction, "erased").await?;
         session
             .output

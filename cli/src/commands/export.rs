@@ -1,11 +1,151 @@
-//! `quorate export`.
+//! `quorate export`: a time range of a ledger, with the proof that it is complete.
 
-use crate::args::Global;
+use std::io::BufWriter;
+use std::path::{Path, PathBuf};
+
+use quorate_range::{End, Format, Summary};
+use tempfile::NamedTempFile;
+
+use crate::args::{Global, TimeRangeArgs};
 use crate::error::{CliError, Exit};
+use crate::output::range::{self, Document};
+use crate::output::text;
+use crate::process::StopSignal;
+use crate::session::{Session, online};
 
+/// Export a time range of a ledger with a proof, for an auditor
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {}
+#[command(after_help = "\
+Writes one row for each put, delete and erase that was committed in the range, and a proof file.
+With both files and the ledger's policy, `quorate verify --range` checks offline that the rows are
+genuine and that none is missing. Requires the reader role. See docs/ranges.md.
 
-pub(crate) fn run(_: &Global, _: &Args) -> Result<Exit, CliError> {
-    Ok(Exit::Usage)
+  quorate export --since 2026-03-01 --until 2026-03-31 --out march.csv
+  quorate export --since 7d --out week.jsonl
+  quorate verify --range march.csv --since 2026-03-01 --until 2026-03-31 --policy default.policy")]
+pub(crate) struct Args {
+    #[command(flatten)]
+    times: TimeRangeArgs,
+
+    /// File for the rows
+    #[arg(long, value_name = "FILE")]
+    out: PathBuf,
+
+    /// Format of the rows [default: jsonl if FILE ends with .jsonl, .ndjson or .json, otherwise csv]
+    #[arg(long, value_name = "FORMAT")]
+    format: Option<RowFormat>,
+
+    /// File for the proof [default: FILE.proof]
+    #[arg(long, value_name = "FILE")]
+    proof: Option<PathBuf>,
+
+    /// Replace the files if they exist
+    #[arg(long)]
+    overwrite: bool,
+}
+
+#[derive(Debug, Clone, Copy, clap::ValueEnum)]
+enum RowFormat {
+    Csv,
+    Jsonl,
+}
+
+impl Args {
+    fn format(&self) -> Format {
+        let extension = self.out.extension().unwrap_or_default().to_ascii_lowercase();
+        match self.format {
+            Some(RowFormat::Jsonl) => Format::JsonLines,
+            None if ["jsonl", "ndjson", "json"].iter().any(|json| extension == *json) => Format::JsonLines,
+            Some(RowFormat::Csv) | None => Format::Csv,
+        }
+    }
+}
+
+pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
+    let times = args.times.range()?;
+    let proof = args.proof.clone().unwrap_or_else(|| range::proof_beside(&args.out));
+    let files = (Pending::create(&args.out, args.overwrite)?, Pending::create(&proof, args.overwrite)?);
+    if files.0.target == files.1.target {
+        return Err(CliError::usage("--out and --proof name the same file", "leave out --proof"));
+    }
+    online(global, async |session| {
+        let mut stop = StopSignal::listen()?;
+        let bar = session.output.progress_bar("exporting", 0);
+        let progress = |done, total| {
+            bar.set_length(total);
+            bar.set_position(done);
+        };
+        let writers = (BufWriter::new(files.0.file.as_file()), BufWriter::new(files.1.file.as_file()));
+        let exported = tokio::select! {
+            exported = quorate_range::export(&session.ledger, times, args.format(), writers, progress) => {
+                exported.map_err(CliError::from)
+            }
+            signal = stop.received() => Err(CliError::other(format!("stopped by {signal}; no file was written"))),
+        };
+        bar.finish_and_clear();
+        let summary = exported?;
+        // The rows come last, so that new rows never lack their proof.
+        files.1.persist()?;
+        files.0.persist()?;
+        report(session, args, &proof, &summary)
+    })
+}
+
+fn report(session: &Session, args: &Args, proof: &Path, summary: &Summary) -> Result<Exit, CliError> {
+    let output = session.output;
+    output.result("range", &Document::of(&args.out, proof, summary), |document| {
+        document.table("exported", summary)
+    })?;
+    if summary.end == End::Open && args.times.until.is_some() {
+        output.warn(
+            "--until has not passed yet, or only just: the range is open, and more may be committed in it; for a closed \
+             range, export it again two minutes after its end",
+        );
+    }
+    output.hint(&format!(
+        "send both files; the auditor also needs the policy, from a source that they trust: `quorate policy export --ledger {}`",
+        text::shell_word(&session.ledger_name)
+    ));
+    Ok(Exit::Done)
+}
+
+/// A file that gets its name only when it is complete, and is removed otherwise.
+struct Pending {
+    file: NamedTempFile,
+    target: PathBuf,
+}
+
+impl Pending {
+    fn create(path: &Path, overwrite: bool) -> Result<Self, CliError> {
+        let existing = path.metadata().ok();
+        let name = path
+            .file_name()
+            .filter(|_| path != Path::new("-") && existing.as_ref().is_none_or(|it| it.is_file()));
+        let name = name.ok_or_else(|| {
+            CliError::usage(
+                format!("{} is not a regular file", path.display()),
+                "name a file, such as march.csv",
+            )
+        })?;
+        if existing.is_some() && !overwrite {
+            return Err(CliError::usage(
+                format!("{} exists", path.display()),
+                "choose another name, or add --overwrite",
+            ));
+        }
+        let directory = path.parent().filter(|parent| *parent != Path::new("")).unwrap_or(Path::new("."));
+        let target =
+            path.canonicalize().or_else(|_| directory.canonicalize().map(|directory| directory.join(name)));
+        let target = target.map_err(CliError::io("write", path))?;
+        let file = NamedTempFile::with_prefix_in(".quorate-export-", target.parent().unwrap_or(directory));
+        Ok(Self { file: file.map_err(CliError::io("write", path))?, target })
+    }
+
+    fn persist(self) -> Result<(), CliError> {
+        self.file.as_file().sync_all().map_err(CliError::io("write", &self.target))?;
+        self.file
+            .persist(&self.target)
+            .map_err(|failed| CliError::io("write", &self.target)(failed.error))?;
+        Ok(())
+    }
 }

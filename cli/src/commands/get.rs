@@ -8,7 +8,7 @@ use quorate_client::files::write_atomically;
 use quorate_client::{Micros, Read, Value};
 use serde::Serialize;
 
-use crate::args::{Global, KeyArgs, parse_nonzero_duration};
+use crate::args::{AtArgs, Global, KeyArgs, parse_nonzero_duration};
 use crate::clock;
 use crate::error::{CliError, Exit};
 use crate::output::json::{Checkpoint, Item};
@@ -23,14 +23,14 @@ absence is proven and the exit code is 4.
 
   quorate get greeting
   quorate get greeting --at 17                  the value as of log index 17
+  quorate get greeting --at 2026-03-31          the value at the end of that day
   quorate get greeting --receipt g.tlog-proof   saves a file that proves it offline")]
 pub(crate) struct Args {
     #[command(flatten)]
     key: KeyArgs,
 
-    /// Read as of this log index
-    #[arg(long, value_name = "INDEX")]
-    at: Option<u64>,
+    #[command(flatten)]
+    at: AtArgs,
 
     /// Print only the raw bytes of the value
     #[arg(long)]
@@ -62,26 +62,34 @@ struct Document {
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     online(global, async |session| {
         let key = args.key.bytes()?;
-        let mut options = session.read_options(args.at);
+        let at = args.at.index(&session.ledger).await?;
+        let mut options = session.read_options(at);
         if let Some(bound) = args.max_staleness {
             options = options.max_staleness(bound);
         }
         let read = session.ledger.get(&key, options).await?;
+        let read = args.at.expiry_time().into_iter().fold(read, Read::at_time);
         if let Some(path) = &args.receipt {
             let receipt = session.ledger.state_receipt(&key).await?;
             write_atomically(path, receipt.to_string().as_bytes())?;
         }
-        report(session, args, &key, &read)
+        report(session, args, &key, at, &read)
     })
 }
 
-fn report(session: &Session, args: &Args, key: &[u8], read: &Read<Option<Value>>) -> Result<Exit, CliError> {
+fn report(
+    session: &Session,
+    args: &Args,
+    key: &[u8],
+    at: Option<u64>,
+    read: &Read<Option<Value>>,
+) -> Result<Exit, CliError> {
     let exit = if read.value.is_some() { Exit::Done } else { Exit::NotFound };
     if session.output.is_document() {
         let document = Document {
             ledger: session.ledger_name.clone(),
             item: Item::of_read(key, read),
-            at: args.at.map(|index| index.to_string()),
+            at: at.map(|index| index.to_string()),
             size: read.size.to_string(),
             receipt: args.receipt.as_ref().map(|path| path.display().to_string()),
             verified: read.checkpoint.is_some(),
@@ -91,7 +99,7 @@ fn report(session: &Session, args: &Args, key: &[u8], read: &Read<Option<Value>>
         return Ok(exit);
     }
     let proof = text::proof(read.checkpoint.as_deref());
-    let as_of = args.at.map(|index| format!("as of index {index}: ")).unwrap_or_default();
+    let as_of = at.map(|index| format!("as of index {index}: ")).unwrap_or_default();
     let Some(value) = &read.value else {
         let state = text::key_state(read.state);
         let proven = if read.checkpoint.is_some() { "proven: " } else { "" };
@@ -105,7 +113,7 @@ fn report(session: &Session, args: &Args, key: &[u8], read: &Read<Option<Value>>
     let expiry = value.expires_at.map(expiry).unwrap_or_default();
     if args.raw {
         // Whoever takes only the bytes has to learn that they may be too old.
-        if args.at.is_none() && value.expires_at.is_some_and(|at| at <= clock::now()) {
+        if at.is_none() && value.expires_at.is_some_and(|at| at <= clock::now()) {
             session.output.warn(&format!("key {}{expiry}", text::key(key)));
         }
     } else {

@@ -3,7 +3,7 @@
 use quorate_client::HistoryEntry;
 use serde::Serialize;
 
-use crate::args::{Global, KeyArgs};
+use crate::args::{AtArgs, Global, KeyArgs};
 use crate::error::{CliError, Exit};
 use crate::output::json::{Bytes, Checkpoint, Item};
 use crate::output::listing::Listing;
@@ -33,9 +33,8 @@ pub(crate) struct Args {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     limit: Option<u32>,
 
-    /// Read as of this log index
-    #[arg(long, value_name = "INDEX")]
-    at: Option<u64>,
+    #[command(flatten)]
+    at: AtArgs,
 }
 
 /// The document `history` up to its list `writes`.
@@ -66,7 +65,8 @@ async fn list(session: &Session, args: &Args, key: &[u8]) -> Result<Exit, CliErr
     let limit = args.limit.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX));
     // One more than wanted tells whether there are more.
     let page_size = args.limit.map_or(MAX_PAGE, |limit| limit.saturating_add(1).min(MAX_PAGE));
-    let mut history = session.ledger.history(key).options(session.read_options(args.at)).page_size(page_size);
+    let options = session.read_options(args.at.index(&session.ledger).await?);
+    let mut history = session.ledger.history(key).options(options).page_size(page_size);
     if args.oldest_first {
         history = history.oldest_first();
     }

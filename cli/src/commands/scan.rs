@@ -1,9 +1,9 @@
 //! `quorate scan`: the keys with a prefix or in a range, proven complete.
 
-use quorate_client::{Entry, Query};
+use quorate_client::{Entry, Micros, Query};
 use serde::Serialize;
 
-use crate::args::{Global, KeyAs};
+use crate::args::{AtArgs, Global, KeyAs};
 use crate::error::{CliError, Exit};
 use crate::output::json::{Bytes, Checkpoint, Item, state_word};
 use crate::output::listing::Listing;
@@ -21,7 +21,8 @@ expired keys are not shown.
 
   quorate scan --prefix builds/
   quorate scan --first a --end b --reverse --limit 10
-  quorate scan --at 17                          as of log index 17")]
+  quorate scan --at 17                          as of log index 17
+  quorate scan --at 7d                          as of seven days ago")]
 pub(crate) struct Args {
     /// List only keys with this prefix
     #[arg(long, value_name = "PREFIX", conflicts_with_all = ["first", "end"])]
@@ -46,9 +47,8 @@ pub(crate) struct Args {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     limit: Option<u32>,
 
-    /// Read as of this log index
-    #[arg(long, value_name = "INDEX")]
-    at: Option<u64>,
+    #[command(flatten)]
+    at: AtArgs,
 
     /// List the keys without their values
     #[arg(long)]
@@ -107,7 +107,8 @@ async fn list(session: &Session, args: &Args, query: Query, head: &Head) -> Resu
     let limit = args.limit.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX));
     // One more than wanted tells whether there are more.
     let page_size = args.limit.map_or(MAX_PAGE, |limit| limit.saturating_add(1).min(MAX_PAGE));
-    let mut scan = session.ledger.scan(query, session.read_options(args.at)).page_size(page_size);
+    let (at, expiry_time) = (args.at.index(&session.ledger).await?, args.at.expiry_time());
+    let mut scan = session.ledger.scan(query, session.read_options(at)).page_size(page_size);
     if args.reverse {
         scan = scan.reverse();
     }
@@ -121,6 +122,7 @@ async fn list(session: &Session, args: &Args, query: Query, head: &Head) -> Resu
     let (mut count, mut complete, mut checkpoint) = (0, true, None);
     while let Some(page) = next {
         let mut entries = page.entries;
+        entries.retain(|entry| !has_expired(entry, expiry_time));
         checkpoint = page.checkpoint;
         complete = entries.len() <= limit - count;
         entries.truncate(limit - count);
@@ -146,6 +148,15 @@ async fn list(session: &Session, args: &Args, query: Query, head: &Head) -> Resu
         output.warn(&text::cut_off(count, "key"));
     }
     Ok(Exit::Done)
+}
+
+/// Whether a value expired between the last commit before `--at` and that time itself.
+fn has_expired(entry: &Entry, time: Option<Micros>) -> bool {
+    entry
+        .written
+        .and_then(|written| written.expires_at)
+        .zip(time)
+        .is_some_and(|(expiry, time)| expiry <= time)
 }
 
 fn row(table: &mut Table<4>, entry: &Entry) {

@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 
 use quorate_client::files::write_atomically;
-use quorate_client::{LogIndex, Receipt, TransactionId, TransactionRecord, VerifiedReceipt};
+use quorate_client::{Receipt, TransactionId, TransactionRecord, VerifiedReceipt};
 use quorate_core::login::LoginMeta;
 use quorate_notary::authorship::signer_of;
 use serde::Serialize;
 
-use crate::args::Global;
+use crate::args::{Global, Position};
 use crate::error::{CliError, Exit};
 use crate::output::json::{Checkpoint, Operation, operation_word};
 use crate::output::{Table, notary, text, time};
@@ -17,12 +17,13 @@ use crate::session::{Session, online};
 /// Show a transaction
 #[derive(Debug, clap::Args)]
 #[command(after_help = "  quorate tx 17                                 by its log index
+  quorate tx 2026-03-31T12:00Z                  the last one at or before that time
   quorate tx --request build-4711               by the idempotency key of its request
   quorate tx 17 --receipt tx.tlog-proof         saves a file that proves it offline")]
 pub(crate) struct Args {
-    /// Log index of the transaction
-    #[arg(value_name = "INDEX", required_unless_present = "request", conflicts_with = "request")]
-    index: Option<u64>,
+    /// Log index of the transaction, or a time for the last transaction at or before it
+    #[arg(value_name = "INDEX|TIME", value_parser = Position::parse_last, required_unless_present = "request", conflicts_with = "request")]
+    index: Option<Position>,
 
     /// Idempotency key of the request
     #[arg(long, value_name = "KEY")]
@@ -60,7 +61,10 @@ struct Document {
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     online(global, async |session| {
         let id = match (args.index, &args.request) {
-            (Some(index), _) => TransactionId::Index(LogIndex::new(index)),
+            (Some(Position::Index(index)), _) => TransactionId::Index(index),
+            (Some(Position::Time(time)), _) => {
+                TransactionId::Index(session.ledger.transaction_index_at(time).await?)
+            }
             (None, request) => TransactionId::Request {
                 author: args.author.clone(),
                 idempotency_key: request.clone().unwrap_or_default().into_bytes(),

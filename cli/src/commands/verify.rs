@@ -1,7 +1,9 @@
-//! `quorate verify`: checks a receipt with a policy, offline.
+//! `quorate verify`: checks a receipt or an exported range with a policy, offline.
+
+mod range;
 
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use quorate_client::files::read_receipt;
 use quorate_client::{Checkpoint as OldCheckpoint, Hash, Receipt, VerifiedReceipt};
@@ -17,25 +19,31 @@ use crate::output::json::{Artifact, Bytes, Checkpoint, Item};
 use crate::output::{Table, notary, text, time};
 use crate::session::{Session, online};
 
-/// Verify a receipt offline
+/// Verify a receipt or an exported range offline
 #[derive(Debug, clap::Args)]
+#[command(override_usage = "quorate verify [OPTIONS] --receipt <FILE> [ARTIFACT]
+       quorate verify [OPTIONS] --range <FILE>")]
 #[command(after_help = "\
 Verification requires only a trust policy, not a cluster or a trust store. The cluster is contacted
 only with --old-policy. If an artifact is given, the receipt must cover it. Exits with code 10 if
 verification fails, or 4 if the artifact is recorded as not trusted.
 
+For a range, every row must be genuine and none may be missing. A genuine export of another range
+verifies too, so give the times and the --ledger that you asked for (see docs/ranges.md).
+
   quorate verify --receipt now.tlog-proof --policy default.policy
   quorate verify app.rpm --receipt app.tlog-proof --policy default.policy
   quorate verify --receipt absent.tlog-proof --key greeting
-  quorate verify --receipt old.tlog-proof --old-policy old.policy")]
+  quorate verify --receipt old.tlog-proof --old-policy old.policy
+  quorate verify --range march.csv --since 2026-03-01 --until 2026-03-31 --policy default.policy")]
 pub(crate) struct Args {
     /// Artifact that the receipt must cover: a file, git://PATH@REV, or hash:HEX
     #[arg(value_name = "ARTIFACT")]
     artifact: Option<OsString>,
 
     /// Receipt file (.tlog-proof)
-    #[arg(long, value_name = "FILE")]
-    receipt: PathBuf,
+    #[arg(long, value_name = "FILE", required_unless_present = "range")]
+    receipt: Option<PathBuf>,
 
     /// Key that the receipt must cover; shows the key's value or its absence
     #[arg(long, value_name = "KEY")]
@@ -52,6 +60,16 @@ pub(crate) struct Args {
     /// continues the old history. May be repeated
     #[arg(long, value_name = "FILE", value_delimiter = ',')]
     old_policy: Vec<PathBuf>,
+
+    #[command(flatten)]
+    range: range::Args,
+}
+
+impl Args {
+    /// Only for a receipt, which clap requires unless a range is given.
+    fn receipt(&self) -> &Path {
+        self.receipt.as_deref().unwrap_or(Path::new(""))
+    }
 }
 
 /// The document `receipt`.
@@ -87,13 +105,16 @@ struct ContinuedBy {
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let policy = if args.old_policy.is_empty() { &global.settings()?.policy } else { &args.old_policy };
     let policy = policy_files::load(policy)?;
-    let because = |source| CliError::Receipt { path: args.receipt.clone(), source };
-    let receipt = Receipt::parse(&read_receipt(&args.receipt)?).map_err(because)?;
+    if let Some(rows) = &args.range.range {
+        return range::run(global, &args.range, rows, &policy);
+    }
+    let because = |source| CliError::Receipt { path: args.receipt().to_owned(), source };
+    let receipt = Receipt::parse(&read_receipt(args.receipt())?).map_err(because)?;
     let verified = receipt.verify(&policy).map_err(because)?;
     let signer = signer_of(&verified)?;
     if let Some(why) = not_signed_by(&args.signed_by, signer.as_ref()) {
         let next = "it does not show that the holder of this key wrote it; only receipts of transactions carry signatures";
-        return Err(CliError::unverified(format!("what {} proves is {why}", args.receipt.display()), next));
+        return Err(CliError::unverified(format!("what {} proves is {why}", args.receipt().display()), next));
     }
     let mut document = describe(args, &verified);
     document.signed_by = signer.map(|signer| signer.key_id().to_string());
@@ -153,7 +174,7 @@ fn describe(args: &Args, verified: &VerifiedReceipt) -> Document {
         }
     };
     Document {
-        receipt: args.receipt.display().to_string(),
+        receipt: args.receipt().display().to_string(),
         proves,
         index: index.unwrap_or_default().to_string(),
         time: time::rfc3339(at),
@@ -170,7 +191,7 @@ fn describe(args: &Args, verified: &VerifiedReceipt) -> Document {
 fn item_of_key(args: &Args, verified: &VerifiedReceipt, key: &[u8]) -> Result<Item, CliError> {
     let other = |reason: String| {
         CliError::unverified(
-            format!("{} is not about the key {}: {reason}", args.receipt.display(), text::key(key)),
+            format!("{} is not about the key {}: {reason}", args.receipt().display(), text::key(key)),
             "leave out --key to see what the receipt is about",
         )
     };
@@ -195,7 +216,7 @@ fn about(args: &Args, verified: &VerifiedReceipt, argument: &OsString) -> Result
         quorate_notary::Artifact::identify(argument)?;
     let Some(found) = verified.artifact(&digest) else {
         return Err(CliError::unverified(
-            format!("{} is not about {name} (SHA-256 {digest})", args.receipt.display()),
+            format!("{} is not about {name} (SHA-256 {digest})", args.receipt().display()),
             "the artifact was changed since it was recorded, or the receipt belongs to another one; `quorate authenticate` \
              asks the ledger",
         ));
@@ -210,7 +231,7 @@ fn about(args: &Args, verified: &VerifiedReceipt, argument: &OsString) -> Result
         claimed_signer: signer,
         index: Some(found.write.index().to_string()),
         revision: Some(found.write.operation().revision.to_string()),
-        receipt: Some(args.receipt.display().to_string()),
+        receipt: Some(args.receipt().display().to_string()),
     })
 }
 

@@ -4,7 +4,7 @@ use futures::StreamExt as _;
 use quorate_client::{CheckpointOptions, Delivery, LogIndex, TransactionRecord};
 use serde::Serialize;
 
-use crate::args::{Global, KeyAs};
+use crate::args::{Global, KeyAs, Position};
 use crate::error::{CliError, Exit};
 use crate::output::json::{Operation, operation_word};
 use crate::output::{text, time};
@@ -21,11 +21,13 @@ value that resumes after it.
 
   quorate watch                                 from now on
   quorate watch --from 0 --prefix builds/       everything so far, then from now on
+  quorate watch --from 1h                       the last hour, then from now on
   quorate watch --from 0 --limit 10 -o json     the first ten")]
 pub(crate) struct Args {
-    /// Log index to start at [default: the current end of the log]
-    #[arg(long, value_name = "INDEX")]
-    from: Option<u64>,
+    /// Log index or commit time to start at: 17, 2026-12-01, 2026-12-01T09:30:00+01:00, or 7d for seven days ago [default: the
+    /// current end of the log]
+    #[arg(long, value_name = "INDEX|TIME", value_parser = Position::parse_first)]
+    from: Option<Position>,
 
     /// Show only transactions that write or delete a key with this prefix
     #[arg(long, value_name = "PREFIX", default_value = "")]
@@ -65,7 +67,7 @@ async fn follow(session: &Session, args: &Args) -> Result<Exit, CliError> {
     let mut stop = StopSignal::listen()?;
     let prefix = args.key_as.encoding.decode(&args.prefix)?;
     let from = match args.from {
-        Some(from) => LogIndex::new(from),
+        Some(from) => from.first_index(&session.ledger).await?,
         None => {
             let latest = session.ledger.checkpoint(CheckpointOptions::latest()).await?;
             latest.checkpoint().size.next_index()
@@ -82,6 +84,9 @@ async fn follow(session: &Session, args: &Args) -> Result<Exit, CliError> {
             delivery = deliveries.next() => delivery,
         };
         match delivery {
+            // A time that is still to come has no log index yet.
+            Some(Ok(Delivery::Transaction(early)))
+                if Some(early.time) < args.from.and_then(Position::time) => {}
             Some(Ok(Delivery::Transaction(transaction))) => {
                 position = transaction.index.next().unwrap_or(transaction.index);
                 show(session, &transaction, position)?;

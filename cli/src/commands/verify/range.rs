@@ -1,0 +1,69 @@
+//! `quorate verify --range`: checks an exported range with a policy, offline.
+
+use std::fs::File;
+use std::path::{Path, PathBuf};
+
+use quorate_client::{Micros, Policy};
+use quorate_core::name::Origin;
+use quorate_range::Summary;
+
+use crate::args::{Global, parse_since, parse_until};
+use crate::error::{CliError, Exit};
+use crate::output::range::{Document, proof_beside};
+use crate::output::time::rfc3339;
+
+#[derive(Debug, clap::Args)]
+#[group(id = "of_range", conflicts_with_all = ["receipt", "artifact", "key", "signed_by", "old_policy"])]
+pub(super) struct Args {
+    /// Rows of a range that `quorate export` wrote
+    #[arg(long, value_name = "FILE")]
+    pub(super) range: Option<PathBuf>,
+
+    /// Proof of the range [default: FILE.proof]
+    #[arg(long, value_name = "FILE", requires = "range")]
+    proof: Option<PathBuf>,
+
+    /// Require that the range is complete from this time: 2026-12-01 or 2026-12-01T09:30:00+01:00; UTC unless a time zone is given
+    #[arg(long, value_name = "TIME", value_parser = parse_since, requires = "range")]
+    since: Option<Micros>,
+
+    /// Require that the range is complete up to this time; a date without a time includes that whole day
+    #[arg(long, value_name = "TIME", value_parser = parse_until, requires = "range")]
+    until: Option<Micros>,
+}
+
+pub(super) fn run(global: &Global, args: &Args, rows: &Path, policy: &Policy) -> Result<Exit, CliError> {
+    let proof = args.proof.clone().unwrap_or_else(|| proof_beside(rows));
+    let open = |path: &Path| File::open(path).map_err(CliError::io("read", path));
+    let summary = quorate_range::verify(policy, open(rows)?, open(&proof)?)
+        .map_err(CliError::in_range(rows, &proof))?;
+    if let Some(difference) = difference(global, args, &summary)? {
+        let message = format!("{} is genuine, but {difference}", rows.display());
+        return Err(CliError::unverified(message, "ask for an export of the range that you need"));
+    }
+    let output = global.output();
+    output.result("range", &Document::of(rows, &proof, &summary), |document| {
+        document.table("verified", &summary)
+    })?;
+    if args.since.is_none() || args.until.is_none() {
+        output
+            .hint("check that this is the range that you asked for, or require it with --since and --until");
+    }
+    Ok(Exit::Done)
+}
+
+/// How the range falls short of the one that the command line requires.
+fn difference(global: &Global, args: &Args, summary: &Summary) -> Result<Option<String>, CliError> {
+    let origin = Origin::parse(&summary.checkpoint.checkpoint().origin).map_err(CliError::other)?;
+    if global.ledger.is_some() && *origin.ledger() != global.ledger_name()? {
+        return Ok(Some(format!("it is a range of the ledger {}", origin.ledger())));
+    }
+    let (since, until) = (summary.since, summary.complete_until);
+    // Either option alone must lie within the range too.
+    let mut required = args.since.into_iter().chain(args.until);
+    Ok(required.find(|time| !(since..=until).contains(time)).map(|time| {
+        let (limit, own) =
+            if time < since { ("begins at", since) } else { ("is complete only until", until) };
+        format!("it {limit} {}, so it does not reach {}", rfc3339(own), rfc3339(time))
+    }))
+}

@@ -1,0 +1,73 @@
+//! Exit codes and advice for the errors of exported ranges and of bulk erasure.
+
+use std::path::Path;
+
+use quorate_admin::retention::RetentionError;
+use quorate_range::{ExportError, VerifyError};
+
+use super::{CliError, Exit};
+
+impl From<ExportError> for CliError {
+    fn from(error: ExportError) -> Self {
+        match error {
+            ExportError::Client(error) => error.into(),
+            ExportError::Write(_) => Self::other(error),
+            ExportError::Unknown(_) => Self::message(Exit::Error, error, "upgrade this command"),
+            ExportError::Withheld { .. } => Self::unverified(
+                error,
+                "keep this message, and repeat the export with --endpoints set to each node to find the faulty one",
+            ),
+        }
+    }
+}
+
+impl From<RetentionError> for CliError {
+    fn from(error: RetentionError) -> Self {
+        match error {
+            RetentionError::Client(error) => error.into(),
+            RetentionError::Read(_) => Self::other(error),
+            RetentionError::CannotReadLog => Self::message(
+                Exit::Error,
+                error,
+                "ask an administrator for the role auditor, which shows no values; or use --from with a list that a reader \
+                 saved with --dry-run --save",
+            ),
+            RetentionError::List { .. } => Self::usage(
+                error,
+                "nothing was erased; the list must be CSV or JSON in UTF-8, with the columns key and revision",
+            ),
+            RetentionError::NotWritten { .. } => Self::not_found(
+                error,
+                "nothing was erased; check --ledger and --key-as, and that no spreadsheet has changed the keys",
+            ),
+            RetentionError::TooMany => Self::usage(
+                error,
+                "nothing was erased; work in parts, with --since and --older-than or a longer --prefix",
+            ),
+        }
+    }
+}
+
+impl CliError {
+    /// For `map_err` after verifying an exported range.
+    pub(crate) fn in_range(rows: &Path, proof: &Path) -> impl FnOnce(VerifyError) -> Self {
+        move |error| match error {
+            VerifyError::ReadRows(error) => Self::io("read", rows)(error),
+            VerifyError::ReadProof(error) => Self::io("read", proof)(error),
+            VerifyError::Policy(_) => Self::unverified(
+                format!("{}: {error}", proof.display()),
+                "a range needs the policy of its own ledger, with the nodes at the time of the export; `quorate policy show` \
+                 shows which logs and keys yours has",
+            ),
+            VerifyError::Proof { .. } => Self::unverified(
+                format!("{}: {error}", proof.display()),
+                "do not rely on these rows; ask for the range to be exported again",
+            ),
+            VerifyError::Row { .. } => Self::unverified(
+                format!("{}: {error}", rows.display()),
+                "do not rely on this file; if it was sorted or saved by a spreadsheet, which may reformat numbers and dates, \
+                 verify the copy that you received",
+            ),
+        }
+    }
+}

@@ -1,0 +1,77 @@
+//! The description of an exported range, which `export` and `verify` both print.
+
+use std::path::{Path, PathBuf};
+
+use quorate_range::{End, Summary};
+use serde::Serialize;
+
+use super::json::Checkpoint;
+use super::{text, time};
+
+/// The default name of the proof file.
+pub(crate) fn proof_beside(rows: &Path) -> PathBuf {
+    let mut name = rows.as_os_str().to_owned();
+    name.push(".proof");
+    name.into()
+}
+
+/// The document `range`.
+#[derive(Debug, Serialize)]
+pub(crate) struct Document {
+    file: String,
+    proof: String,
+    /// `None` if the range begins with the ledger.
+    since: Option<String>,
+    complete_until: String,
+    /// `leaf`, `cosignatures` or `open`.
+    end: &'static str,
+    transactions: String,
+    rows: String,
+    erased: String,
+    verified: bool,
+    checkpoint: Checkpoint,
+}
+
+impl Document {
+    pub(crate) fn of(rows: &Path, proof: &Path, summary: &Summary) -> Self {
+        Self {
+            file: rows.display().to_string(),
+            proof: proof.display().to_string(),
+            since: (summary.since.get() > 0).then(|| time::rfc3339(summary.since)),
+            complete_until: time::rfc3339(summary.complete_until),
+            end: match summary.end {
+                End::Leaf => "leaf",
+                End::Cosignatures => "cosignatures",
+                End::Open => "open",
+            },
+            transactions: summary.transactions.to_string(),
+            rows: summary.rows.to_string(),
+            erased: summary.erased.to_string(),
+            verified: true,
+            checkpoint: Checkpoint::of(&summary.checkpoint),
+        }
+    }
+
+    pub(crate) fn table(&self, done: &str, summary: &Summary) -> String {
+        let count = |number, thing| text::count(usize::try_from(number).unwrap_or(usize::MAX), thing);
+        let until = &self.complete_until;
+        let until = match summary.end {
+            End::Leaf => format!("{until} (exclusive)"),
+            End::Cosignatures => {
+                format!("{until} (exclusive); by the cosigners' clocks, the ledger was idle past that time")
+            }
+            End::Open => format!("the checkpoint (open range); commits at or after {until} may be missing"),
+        };
+        format!(
+            "{done}: {} with {}\nledger  {}\nfrom    {}\nuntil   {until}\nrows    {} in {}; {}\n{}\n",
+            text::line(&self.file),
+            text::line(&self.proof),
+            text::line(&self.checkpoint.origin),
+            self.since.as_deref().unwrap_or("the beginning of the ledger"),
+            count(summary.rows, "row"),
+            count(summary.transactions, "transaction"),
+            count(summary.erased, "erased value"),
+            text::certified_by(&summary.checkpoint),
+        )
+    }
+}
