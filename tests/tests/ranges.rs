@@ -1,1 +1,196 @@
-//! Tests.
+//! Reads by time, and time ranges that are exported from a cluster and verified without it. The unit tests of `quorate-range`
+//! plant a fault for every check of the verifier.
+
+use std::fs;
+
+use quorate_client::{Committed, Ledger, LogIndex, Micros, PutOptions, Revision, Transaction};
+use quorate_tests::{
+    cluster::Cluster,
+    drill::code_lines,
+    house,
+    shell::{Ran, Shell, operate},
+};
+use serde_json::Value;
+
+use crate::access::done;
+
+/// Runs a command line whose arguments contain no spaces.
+pub(crate) fn run(shell: &Shell, line: &str) -> Ran {
+    shell.run(line.split(' '))
+}
+
+#[track_caller]
+pub(crate) fn fails(ran: &Ran, code: i32, words: &str) {
+    assert!(ran.code == code && ran.stderr.contains(words), "{}: {}{}", ran.code, ran.stdout, ran.stderr);
+}
+
+/// Runs the blocks of a page of the manual that name a user, in the cluster's directory.
+pub(crate) fn run_page(shell: &Shell, page: &str) -> usize {
+    let page = fs::read_to_string(house::root().join(page)).unwrap();
+    let lines: Vec<_> = code_lines(&page).into_iter().filter(|(kind, _)| kind.starts_with("sh @")).collect();
+    for (_, line) in &lines {
+        done(shell.script(&format!("cd '{}' && {line}", shell.dir().display())));
+    }
+    lines.len()
+}
+
+/// A write, with its commit time as the command line prints it.
+pub(crate) struct Write {
+    committed: Committed,
+    pub(crate) time: String,
+}
+
+pub(crate) async fn write(shell: &Shell, ledger: &Ledger, transaction: Transaction) -> Write {
+    let committed = ledger.commit(transaction).await.unwrap();
+    let shown = done(run(shell, &format!("tx {} -o json", committed.index))).document();
+    Write { committed, time: shown["time"].as_str().unwrap().to_owned() }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_ledger_is_read_by_time_and_its_ranges_verify_offline() {
+    let mut cluster = Cluster::start(1);
+    let (shell, ledger) = (Shell::of(&cluster), cluster.client("trust").ledger("default"));
+    let first = write(&shell, &ledger, Transaction::new().put("k", "one").put("old", "x")).await;
+    let described = PutOptions::new().content_type("text/plain").attribute("by", "a,b");
+    let middle = Transaction::new()
+        .put("k", "two")
+        .put_with("=formula", "=1+1", described)
+        .put(vec![0xff], vec![0, 0x80])
+        .put("secret", "to be erased")
+        .put_with("expired", "to be erased", PutOptions::new().expires_at(Micros::new(1)))
+        .delete("old");
+    let second = write(&shell, &ledger, middle).await;
+    let third = write(&shell, &ledger, Transaction::new().put("k", "three")).await;
+    let writes = [first, second, third];
+    lookups_find_every_boundary(&ledger, &writes).await;
+    commands_take_a_time(&shell, &writes);
+    values_expire_between_commits(&shell, &ledger).await;
+
+    for key in ["secret", "expired"] {
+        operate(&cluster, &["erase", key, "--revision", "1", "--i-understand", key]);
+    }
+    let range = format!("--since {} --until {}", writes[1].time, writes[2].time);
+    for file in ["range.csv", "range.jsonl"] {
+        let exported = done(run(&shell, &format!("export {range} --out {file} -o json"))).document();
+        assert_eq!([&exported["rows"], &exported["erased"], &exported["end"]], ["6", "2", "leaf"]);
+    }
+    fails(&run(&shell, "export --out range.csv"), 2, "--overwrite");
+    assert!(
+        done(run(&shell, "export --until 2999-01-01 --out all.csv")).stderr.contains("the range is open")
+    );
+    done(run(&shell, "export --since 2999-01-01 --out future.jsonl"));
+    assert_eq!(run_page(&shell, "docs/ranges.md"), 3);
+    an_erasure_during_the_export_is_proven(&cluster, &ledger).await;
+
+    cluster.kill_all();
+    files_verify_until_they_are_changed(&shell, &range, &writes);
+}
+
+async fn lookups_find_every_boundary(ledger: &Ledger, writes: &[Write]) {
+    for Write { committed: Committed { index, time, .. }, .. } in writes {
+        // Each block has one transaction, and then its commit leaf.
+        let (before, after) = (time.previous().unwrap(), time.next().unwrap());
+        assert_eq!(ledger.first_index_since(*time).await.unwrap(), *index);
+        assert_eq!(Some(ledger.first_index_since(after).await.unwrap()), index.checked_add(2));
+        assert_eq!(Some(ledger.index_at(before).await.unwrap()), index.previous());
+        assert_eq!(Some(ledger.index_at(*time).await.unwrap()), index.next());
+    }
+    assert_eq!(ledger.first_index_since(Micros::new(0)).await.unwrap(), LogIndex::new(0));
+}
+
+fn commands_take_a_time(shell: &Shell, writes: &[Write; 3]) {
+    let (time, index) = (&writes[1].time, writes[1].committed.index.to_string());
+    let document = |line: &str| done(run(shell, &format!("{line} {time} -o json"))).document();
+    assert_eq!(document("get k --at")["value"]["utf8"], "two");
+    assert_eq!(document("scan --prefix k --at")["items"][0]["value"]["utf8"], "two");
+    assert_eq!(document("history k --at")["writes"].as_array().unwrap().len(), 2);
+    assert_eq!(document("watch --limit 1 --from")["index"], index);
+    assert_eq!(document("tx")["index"], index);
+    assert_eq!(document("checkpoint --at")["size"], writes[1].committed.size.to_string());
+    fails(&run(shell, &format!("put k four --if-unmodified-after {time}")), 1, "nothing was written");
+    done(run(shell, &format!("put k four --if-unmodified-after {}", writes[2].time)));
+    fails(&run(shell, "get k --at 2001-01-01"), 4, "was created after that time");
+}
+
+async fn values_expire_between_commits(shell: &Shell, ledger: &Ledger) {
+    let put = |key: &'static str, at| Transaction::new().put_with(key, "v", PutOptions::new().expires_at(at));
+    let now = ledger.commit(Transaction::new().put("clock", "")).await.unwrap().time;
+    let expiry = now.checked_add(300_000).unwrap();
+    let written = ledger.commit(put("brief", expiry)).await.unwrap().time;
+    tokio::time::sleep(std::time::Duration::from_millis(300)).await;
+    // On a slow machine, the value has expired by its own commit.
+    if written < expiry {
+        assert_eq!(
+            done(run(shell, &format!("get brief --at {}", ledger.index_at(expiry).await.unwrap()))).stdout,
+            "v\n"
+        );
+    }
+    fails(&run(shell, "get brief --at 0s"), 4, "has expired");
+    assert_eq!(done(run(shell, "scan --prefix brief --keys-only --at 0s")).stdout, "");
+}
+
+/// The checkpoint of the range cannot cover such an erasure.
+async fn an_erasure_during_the_export_is_proven(cluster: &Cluster, ledger: &Ledger) {
+    let late = ledger.commit(Transaction::new().put("late", "v")).await.unwrap();
+    assert_eq!(late.revisions, [Revision::FIRST]);
+    let mut rows = EraseOnFirstWrite { cluster: Some(cluster), bytes: Vec::new() };
+    let (mut proof, times) = (Vec::new(), late.time..Micros::new(u64::MAX));
+    quorate_range::export(ledger, times, quorate_range::Format::Csv, (&mut rows, &mut proof), |_, _| {})
+        .await
+        .unwrap();
+    let summary = quorate_range::verify(&cluster.policy(), &*rows.bytes, &*proof).unwrap();
+    assert_eq!((summary.rows, summary.erased, summary.checkpoint.checkpoint().size), (1, 1, late.size));
+}
+
+/// An export writes its header after it has chosen its checkpoint, and before it reads any value.
+struct EraseOnFirstWrite<'a> {
+    cluster: Option<&'a Cluster>,
+    bytes: Vec<u8>,
+}
+
+impl std::io::Write for EraseOnFirstWrite<'_> {
+    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+        if let Some(cluster) = self.cluster.take() {
+            operate(cluster, &["erase", "late", "--revision", "1", "--i-understand", "late"]);
+        }
+        self.bytes.write(bytes)
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        Ok(())
+    }
+}
+
+fn files_verify_until_they_are_changed(shell: &Shell, range: &str, writes: &[Write; 3]) {
+    let read = |name: &str| fs::read_to_string(shell.dir().join(name)).unwrap();
+    let verify =
+        |arguments: &str| run(shell, &format!("verify --policy client/default.policy --range {arguments}"));
+    for arguments in [&format!("range.csv {range}"), "range.jsonl", "all.csv", "future.jsonl"] {
+        done(verify(arguments));
+    }
+    let rows: Vec<Value> =
+        read("range.jsonl").lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    assert_eq!([&rows[0]["time"], &rows[0]["value"]], [&writes[1].time, "two"]);
+    assert_eq!([&rows[1]["content_type"], &rows[1]["attributes"]], ["text/plain", r#"[["by","a,b"]]"#]);
+    assert_eq!([&rows[2]["key"], &rows[2]["value"], &rows[2]["value_encoding"]], ["/w==", "AIA=", "base64"]);
+    assert!(
+        rows[3]["value"].is_null() && rows[3]["erased_by"].is_string() && rows[5]["operation"] == "delete"
+    );
+
+    let csv = read("range.csv");
+    assert!(csv.contains(",'=formula,1,'=1+1,") && !csv.contains("to be erased"), "{csv}");
+    let lines: Vec<&str> = csv.split_inclusive('\n').collect();
+    let reordered = |order: &[usize]| order.iter().map(|at| lines[*at]).collect::<String>();
+    for (changed, row) in [
+        (csv.replace(",two,", ",2,"), "row 2: the value"),
+        (reordered(&[0, 1, 2, 3, 4, 5, 6, 6]), "row 8"),
+        (reordered(&[0, 1, 2, 3, 4, 5]), "row 7"),
+        (reordered(&[0, 2, 1, 3, 4, 5, 6]), "row 2"),
+    ] {
+        fs::write(shell.dir().join("changed.csv"), changed).unwrap();
+        fails(&verify("changed.csv --proof range.csv.proof"), 10, row);
+    }
+    fails(&verify(&format!("range.csv --since {}", writes[0].time)), 10, "is genuine, but it begins at");
+    fails(&verify("all.csv --until 2999-01-01"), 10, "is complete only until");
+    fails(&verify("range.csv --ledger other"), 10, "a range of the ledger default");
+}

@@ -18,6 +18,7 @@ mod import;
 mod node;
 mod otlp;
 mod peer;
+mod range;
 mod sigstore;
 mod snapshot;
 mod target;
@@ -34,6 +35,7 @@ static TARGET: LazyLock<Target> = LazyLock::new(|| {
         .chain(sigstore::targets())
         .chain(gate::targets())
         .chain(otlp::targets())
+        .chain(range::targets())
         .chain(import::targets());
     let mut all = pure.chain([blocks::target(), backup::target(), snapshot::target(), peer::target()]);
     let name = std::env::var("FUZZ_TARGET").unwrap_or_default();

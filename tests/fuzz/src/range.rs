@@ -1,0 +1,59 @@
+//! What an auditor and an eraser receive from others: exported ranges, and lists of values.
+
+use quorate_admin::retention::{read_list, write_list};
+use quorate_core::policy::Policy;
+use quorate_range::verify;
+
+use crate::target::Target;
+
+const POLICY: &[u8] = include_bytes!("../../../apps/range/vectors/range.policy");
+const CSV: &[u8] = include_bytes!("../../../apps/range/vectors/range.csv");
+const JSON_LINES: &[u8] = include_bytes!("../../../apps/range/vectors/range.jsonl");
+const PROOF: &[u8] = include_bytes!("../../../apps/range/vectors/range.proof");
+
+pub(crate) fn targets() -> [Target; 3] {
+    let policy = Policy::parse(POLICY).expect("it is a policy");
+    [rows(policy.clone()), proofs(policy), lists()]
+}
+
+/// Rows that verify still show the values of the range.
+fn rows(policy: Policy) -> Target {
+    Target::new("range-rows", [CSV, JSON_LINES], move |rows| {
+        if verify(&policy, rows, PROOF).is_err() {
+            return false;
+        }
+        // JSON has escapes, and UTF-16 has zeros, for the same text.
+        let letters: String =
+            rows.iter().map(|byte| char::from(*byte)).filter(|c| !"\"\0".contains(*c)).collect();
+        assert!(letters.contains("\\u") || (letters.contains("=1+1") && letters.contains("AIA=")));
+        true
+    })
+}
+
+/// No proof makes the same rows stand for other transactions, or for a time that its checkpoint does not reach.
+fn proofs(policy: Policy) -> Target {
+    let genuine = verify(&policy, CSV, PROOF).expect("the vector verifies");
+    Target::new("range-proof", [PROOF], move |proof| {
+        let Ok(summary) = verify(&policy, CSV, proof) else { return false };
+        assert_eq!(summary.checkpoint.checkpoint(), genuine.checkpoint.checkpoint());
+        assert_eq!((summary.transactions, summary.erased), (genuine.transactions, genuine.erased));
+        assert!(summary.complete_until <= genuine.complete_until);
+        true
+    })
+}
+
+/// A list that is saved names the same values again.
+fn lists() -> Target {
+    Target::new(
+        "erasure-list",
+        [CSV, JSON_LINES, br#"{"rows": [{"key": {"base64": "/w=="}, "revision": 1}]}"#],
+        |list| {
+            let read = |list: &[u8]| read_list(list, &|key| Some(key.into())).map(Vec::from_iter);
+            let Ok(targets) = read(list) else { return false };
+            let mut saved = Vec::new();
+            write_list(&mut saved, &targets).expect("it is in memory");
+            assert_eq!(read(&saved).expect("it was just written"), targets);
+            true
+        },
+    )
+}
