@@ -4,7 +4,7 @@
 //! the cursor outlives an erased row, so a hash in either would let a reader confirm a guess of that row.
 
 use futures::TryStreamExt as _;
-use quorate_client::{KeyState, ReadOptions, Revision};
+use quorate_client::{KeyState, Query, ReadOptions, Revision};
 use quorate_core::display;
 use serde::{Deserialize, Serialize};
 
@@ -34,7 +34,10 @@ pub(crate) async fn name(job: &Job<'_>, identity: &Identity) -> Result<String, E
         Identity::Chained { name } => return Ok(name.clone()),
         Identity::Table { stem, first_value, hashed_name } => (stem, first_value, hashed_name),
     };
-    if job.ledger.get(key(hashed_name), ReadOptions::new()).await?.state != KeyState::NeverWritten {
+    // Listing the cursors keeps the hash of the first row out of the request.
+    let cursors = Query::Prefix(key(&format!("{}/", job.source.survey().kind)).into());
+    let cursors = job.ledger.scan(cursors, ReadOptions::new()).keys_only().with_absent().all().await?;
+    if cursors.iter().any(|cursor| cursor.key == key(hashed_name)) {
         (job.observer)(Event::Hint(&format!(
             "an earlier release began this import, and left hashes of its rows in the name and the values of {}: read \
              \"Erasing imported data\" in the manual before you erase a row",

@@ -4,7 +4,9 @@
 
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _, future};
-use quorate_client::{Error as ClientError, Ledger, OpKind, OperationRecord, Revision};
+use quorate_client::{
+    Error as ClientError, Ledger, LogIndex, LogRecord, OpKind, OperationRecord, Revision, TransactionRecord,
+};
 use quorate_core::display;
 
 use crate::batch::{Job, OTHER_SOURCE};
@@ -12,8 +14,10 @@ use crate::error::Error;
 use crate::event::Event;
 use crate::source::{Entry, RESERVED};
 
-/// Transactions that are read at the same time. Each can have a few megabytes.
-const AT_ONCE: usize = 16;
+/// The most transactions that are read with one call.
+const AT_ONCE: usize = 1_000;
+/// Transactions with at most this many log indexes between them are read with one call.
+const MAX_GAP: u64 = 8;
 
 /// The rows in the transactions that wrote the cursor, up to its revision `last`, in order.
 pub(crate) fn writes(
@@ -25,17 +29,37 @@ pub(crate) fn writes(
     let ledger = ledger.clone();
     moves
         .try_take_while(move |write| future::ok(write.revision <= last))
-        .map_ok(move |write| {
-            let ledger = ledger.clone();
-            async move { ledger.transaction(write.index).await }
-        })
-        .try_buffered(AT_ONCE)
+        .map_ok(|write| write.index)
+        .try_chunks(AT_ONCE)
+        .map_err(|error| error.1)
+        .map_ok(move |indexes| transactions(&ledger, &indexes))
+        .try_flatten()
         .map_ok(|transaction| stream::iter(transaction.operations).map(Ok))
         .try_flatten()
         .try_filter(|write: &OperationRecord| {
             future::ready(write.kind == OpKind::Put && !write.key.starts_with(RESERVED.as_bytes()))
         })
         .boxed()
+}
+
+/// The transactions at these ascending log indexes.
+fn transactions(
+    ledger: &Ledger,
+    indexes: &[LogIndex],
+) -> BoxStream<'static, Result<TransactionRecord, ClientError>> {
+    let runs: Vec<Vec<LogIndex>> =
+        indexes.chunk_by(|one, next| next.get() - one.get() <= MAX_GAP).map(<[_]>::to_vec).collect();
+    let ledger = ledger.clone();
+    let read = move |run: Vec<LogIndex>| {
+        let end = LogIndex::new(run[run.len() - 1].get() + 1);
+        ledger.transactions(run[0], Some(end), true).try_filter_map(move |leaf| {
+            future::ok(match leaf {
+                LogRecord::Transaction(one) if run.binary_search(&one.index).is_ok() => Some(one),
+                _ => None,
+            })
+        })
+    };
+    stream::iter(runs).flat_map(read).boxed()
 }
 
 /// Checks that the table begins with the rows that are imported, and returns their number.
