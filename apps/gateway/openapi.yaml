@@ -83,6 +83,7 @@ paths:
       parameters:
         - $ref: "#/components/parameters/ledger"
         - $ref: "#/components/parameters/key"
+        - $ref: "#/components/parameters/at"
         - $ref: "#/components/parameters/limit"
         - $ref: "#/components/parameters/cursor"
       responses:
@@ -311,8 +312,14 @@ components:
       description: 1 to 1,024 percent-encoded bytes. Slashes need no encoding.
       example: greeting
       schema: {type: string, minLength: 1}
-    index: {name: index, in: path, required: true, example: "0", schema: {$ref: "#/components/schemas/Decimal"}}
-    at: {name: at, in: query, description: Reads as of this log index., schema: {$ref: "#/components/schemas/Decimal"}}
+    index:
+      name: index
+      in: path
+      required: true
+      description: A log index, or a time for the last transaction at or before it.
+      example: "0"
+      schema: {$ref: "#/components/schemas/Position"}
+    at: {name: at, in: query, description: Reads as of this log index or commit time., schema: {$ref: "#/components/schemas/Position"}}
     cursor: {name: cursor, in: query, description: The next_cursor of the previous page., schema: {$ref: "#/components/schemas/Decimal"}}
     limit: {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
     idempotencyKey:
@@ -370,6 +377,10 @@ components:
               checkpoint: {$ref: "#/components/schemas/Checkpoint"}
   schemas:
     Decimal: {type: string, pattern: "^[0-9]{1,18}$"}
+    Position:
+      anyOf:
+        - $ref: "#/components/schemas/Decimal"
+        - {type: string, format: date-time}
     Base64:
       type: string
       pattern: "^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/]{4}|[A-Za-z0-9+/]{2}[AEIMQUYcgkosw048]=|[A-Za-z0-9+/][AQgw]==)$"

@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use pyo3::prelude::*;
 use quorate_client::quorate_core::state_tree::Query;
-use quorate_client::{Bytes, Ledger as Inner, LogIndex, PutOptions, ReadOptions, Transaction as Sent, Wait};
+use quorate_client::{
+    Bytes, Ledger as Inner, LogIndex, Micros, PutOptions, ReadOptions, Transaction as Sent, Wait,
+};
 
 use crate::answers;
 use crate::calls::Call;
@@ -168,6 +170,16 @@ impl Ledger {
         Ok(Call::new(
             async move { Ok(answers::transaction(ledger.transaction(LogIndex::new(index)).await?)) },
         ))
+    }
+
+    fn index_at(&self, py: Python<'_>, micros: u64) -> PyResult<Call> {
+        let ledger = self.open(py)?;
+        Ok(Call::new(async move { Ok(ledger.index_at(Micros::new(micros)).await?.get()) }))
+    }
+
+    fn first_index_since(&self, py: Python<'_>, micros: u64) -> PyResult<Call> {
+        let ledger = self.open(py)?;
+        Ok(Call::new(async move { Ok(ledger.first_index_since(Micros::new(micros)).await?.get()) }))
     }
 
     /// The proof of a transaction, as text.

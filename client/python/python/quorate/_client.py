@@ -3,6 +3,7 @@
 import functools
 import logging
 from collections.abc import Iterable, Iterator, Mapping
+from datetime import datetime
 from typing import Optional, Union
 
 from quorate import _native, _settings, _values
@@ -137,7 +138,7 @@ class Ledger:
     """A ledger, as returned by `Client.ledger`. Every response is verified before it is returned.
 
     Calls that read take these options:
-        at: A log index as of which to read. Default: the present.
+        at: A log index as of which to read; `index_at` finds that of a time. Default: the present.
         max_staleness: The maximum age of the response in seconds, which lets any node serve it.
         timeout: How many seconds the call may take.
 
@@ -255,6 +256,20 @@ class Ledger:
     def transaction(self, index: int) -> TransactionRecord:
         """Read the transaction at a log index."""
         return _values.transaction_record(self._native.transaction(index).wait())
+
+    def index_at(self, time: datetime) -> int:
+        """Return the log index for reading `at` a commit time. Such a read evaluates expiry at the last commit up to then.
+
+        >>> written = ledger.put("tart", "plum")
+        >>> _ = ledger.put("tart", "pear")
+        >>> ledger.get("tart", at=ledger.index_at(written.time)).text
+        'plum'
+        """
+        return self._native.index_at(_values.commit_micros(time)).wait()
+
+    def first_index_since(self, time: datetime) -> int:
+        """Return the log index from which to `subscribe` to everything committed at or after a past time."""
+        return self._native.first_index_since(_values.commit_micros(time)).wait()
 
     def receipt(self, index: int) -> str:
         """Return a receipt that proves the transaction at a log index offline."""

@@ -178,6 +178,13 @@ def micros_of(expiry: Expiry) -> Optional[int]:
     return (expiry - _EPOCH) // _MICROSECOND
 
 
+def commit_micros(time: datetime) -> int:
+    """Convert a commit time to microseconds since 1970."""
+    if time.tzinfo is None:
+        raise ValueError("the time has no time zone: write datetime(..., tzinfo=timezone.utc)")
+    return max(0, (time - _EPOCH) // _MICROSECOND)
+
+
 def to_bytes(text: Text) -> bytes:
     """Encode a key or a value."""
     if isinstance(text, str):

@@ -14,6 +14,7 @@ after a cancelled step, and loses no item.
 """
 
 from collections.abc import AsyncIterator, Iterable, Mapping
+from datetime import datetime
 from typing import Optional, TypeVar
 
 from quorate import _native, _values
@@ -157,6 +158,14 @@ class Ledger:
     async def transaction(self, index: int) -> TransactionRecord:
         """As `quorate.Ledger.transaction`."""
         return _values.transaction_record(await self._native.transaction(index).start())
+
+    async def index_at(self, time: datetime) -> int:
+        """As `quorate.Ledger.index_at`."""
+        return await self._native.index_at(_values.commit_micros(time)).start()
+
+    async def first_index_since(self, time: datetime) -> int:
+        """As `quorate.Ledger.first_index_since`."""
+        return await self._native.first_index_since(_values.commit_micros(time)).start()
 
     async def receipt(self, index: int) -> str:
         """As `quorate.Ledger.receipt`."""
