@@ -41,6 +41,12 @@ fn the_commands_of_the_page_work() {
     }
     assert_eq!(run(&shell, 0, "stat -c %a ~/.cache/quorate/sql/*.sqlite").stdout, "600\n");
 
+    let select = r#"quorate sql "SELECT key, revision FROM events WHERE json ->> 'user' = 'bob'""#;
+    for format in ["-o json", "--format csv", "--format jsonl"] {
+        let erase = format!("{select} {format} | quorate erase --from - --dry-run -o json");
+        assert_eq!(run(&shell.clone().operator(), 0, &erase).document()["values"], "1", "{format}");
+    }
+
     let statement = r#"format='{"_type":"https://in-toto.io/Statement/v1","predicateType":"https://cyclonedx.org/bom",
         "subject":[{"name":"b","digest":{"sha256":"%s"}}],"predicate":%s}'
         echo b > b && quorate notarize b && printf "$format" $(sha256sum < b | cut -c-64) "$(cat app.cdx.json)" | quorate attest -"#;
