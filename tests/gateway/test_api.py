@@ -46,6 +46,9 @@ def test_keys_transactions_and_receipts(work, api):
     api("POST", "transactions", {"writes": writes[:1], "precondition": []}, 400)
     assert api("GET", "keys/a/b%20+%FF", status=404)["reason"] == "deleted"
     assert api("GET", "keys/a/b%20+%FF", at=first["index"])["value"] == item["value"]
+    assert api("GET", "keys/a/b%20+%FF", at=first["time"])["value"] == item["value"]
+    assert api("GET", f"transactions/{first['time']}")["index"] == first["index"]
+    assert api("GET", "keys/new", status=404, at="2001-01-01T00:00:00Z")["reason"] == "before_first_commit"
     assert [it["state"] for it in api.pages("history/a/b%20+%FF", limit=1)] == ["deleted", "written"]
     transaction = api("GET", f"transactions/{index}")
     assert (transaction["author"], transaction["writes"][0]["value"]) == (api.name, {"utf8": "é"})
