@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
+use crate::blocking;
 use crate::error::Error;
 use crate::event::Observer;
 use crate::limit::{self, LARGER_CLUSTER};
@@ -100,7 +101,7 @@ impl Job<'_> {
         let (sender, receiver) = mpsc::channel(AHEAD);
         let (source, prefix) = (Arc::clone(self.source), self.prefix.to_owned());
         let (max_value, is_chained) = (self.max_value, source.mode().is_chained());
-        let reader = tokio::task::spawn_blocking(move || {
+        let reader = blocking::spawn(move || {
             let survey = source.survey();
             let from = after.as_ref().map_or(survey.first, |after| after.unit);
             let mut cutter =

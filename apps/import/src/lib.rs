@@ -19,6 +19,7 @@
 
 mod amendments;
 mod batch;
+mod blocking;
 mod clock;
 mod cursor;
 mod dropped;

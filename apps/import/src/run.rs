@@ -11,7 +11,7 @@ use crate::event::{Event, Observer};
 use crate::limit::{self, MAX_VALUE};
 use crate::report::{Report, Tally};
 use crate::source::{Mode, Reader, Target};
-use crate::{history, immudb, qldb, rows, table};
+use crate::{blocking, history, immudb, qldb, rows, table};
 
 /// What to import.
 #[derive(Clone)]
@@ -55,7 +55,7 @@ pub async fn import(
     ledger.checkpoint(CheckpointOptions::latest()).await?;
     let limit = limit::of_cluster(client).await;
     let max_value = limit.unwrap_or(MAX_VALUE);
-    let opening = spawn_blocking({
+    let opening = blocking::spawn({
         let (prefix, observer) = (options.prefix.clone(), Arc::clone(&observer));
         move || open(&source, Target { prefix: &prefix, max_value }, &*observer)
     });

@@ -77,6 +77,7 @@ fn changed_journals_are_refused(shell: &Shell) {
         ("published", "sed -i s/7kew/7kex/ *.ion", "do not hash to its blockHash"),
         ("published", "truncate -s 900 *.ion", "not Ion"),
         ("published", "yes [ | head -n 100000 > *.ion", "nested more than"),
+        ("published", "(yes [ | head -n 200; yes ] | head -n 200) > *.ion", "blockAddress is missing"),
         ("published", "truncate -s 0 *.ion", "the blocks that its name says"),
         ("text", "sed -i 's/,{hash:{{[^}]*}}}]/]/' */*/*/*/*0-2.ion", "revisions is not among"),
         ("binary", "rm */*/*/*/*5-6.ion", "Strand.5-6.ion, which is missing"),
