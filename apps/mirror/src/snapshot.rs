@@ -62,7 +62,7 @@ impl Snapshot {
         visit: impl FnOnce(Vec<String>, &mut dyn Iterator<Item = Result<Vec<Cell>, Error>>) -> T,
     ) -> Result<T, Error> {
         let mut statement = prepare_query(connection(&self.database)?, query)?;
-        let columns = statement.column_names().into_iter().map(str::to_owned).collect();
+        let columns = statement.column_names().map(str::to_owned).collect();
         let rows = statement.query_map(params_from_iter(parameters), Sqlite::cells).map_err(invalid)?;
         Ok(visit(columns, &mut rows.map(|row| row.map_err(invalid))))
     }

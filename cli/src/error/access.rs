@@ -11,15 +11,7 @@ impl From<AccessError> for CliError {
         let (exit, next) = match error {
             AccessError::Client(error) => return error.into(),
             AccessError::NotApplied | AccessError::Record { .. } => return Self::other(message),
-            AccessError::NodesTooOld => {
-                let rejection = Rejection {
-                    reason: "nodes_too_old".to_owned(),
-                    message,
-                    field: String::new(),
-                    precondition: None,
-                };
-                return Error::Rejected(Box::new(rejection)).into();
-            }
+            AccessError::NodesTooOld => return nodes_too_old(message),
             AccessError::MissingIssuerUrl(name) => {
                 return Self::usage(
                     format!("--url is missing: {name} is a new identity provider"),
@@ -84,4 +76,10 @@ impl From<AccessError> for CliError {
         };
         Self::message(exit, message, next)
     }
+}
+
+/// The error that a node would have returned, so that scripts see the same reason.
+fn nodes_too_old(message: String) -> CliError {
+    let reason = "nodes_too_old".to_owned();
+    Error::Rejected(Box::new(Rejection { reason, message, field: String::new(), precondition: None })).into()
 }

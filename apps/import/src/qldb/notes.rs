@@ -43,7 +43,8 @@ impl Notes {
         }
         let statements = info.into_iter().flat_map(|info| list(info, "statements"));
         let changes: Vec<_> = statements.filter_map(|each| table_change(text(each, "statement")?)).collect();
-        if !changes.is_empty() && !(is_json && self.changes.contains_key(&number)) {
+        let is_copy_in_json = is_json && self.changes.contains_key(&number);
+        if !changes.is_empty() && !is_copy_in_json {
             self.changes.insert(number, changes);
         }
     }

@@ -367,12 +367,7 @@ async fn the_public_reads_the_record_of_a_public_ledger_and_no_other_document() 
     let mut client = LedgerClient::new(closed.channel(None));
     let mut may_get = async |key: &'static str, at| {
         let options = Some(v1::ReadOptions { at, ..v1::ReadOptions::default() });
-        let request = v1::GetRequest {
-            ledger: "_system".into(),
-            key: key.into(),
-            options,
-            ..v1::GetRequest::default()
-        };
+        let request = v1::GetRequest { ledger: "_system".into(), key: key.into(), options };
         was_permitted(client.get(request).await.map(drop))
     };
     assert!(!may_get("ledgers/default", None).await);
