@@ -78,7 +78,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
         "apps/mirror/Cargo.toml",
         &["quorate-core", "quorate-proto", "quorate-verifier", "quorate-client", "quorate-notary"],
     ),
-    ("apps/range/Cargo.toml", &["quorate-core", "quorate-client"]),
+    ("apps/range/Cargo.toml", &["quorate-core", "quorate-verifier", "quorate-client"]),
     ("apps/signer/Cargo.toml", &["quorate-net"]),
     ("node/ledger/Cargo.toml", &["quorate-core"]),
     (

@@ -2,10 +2,9 @@
 
 use std::sync::Arc;
 
-use quorate_client::{
-    CertifiedCheckpoint, CheckpointOptions, Hash, Ledger, ProvenInclusion, ReadOptions, TreeSize,
-};
+use quorate_client::{CertifiedCheckpoint, CheckpointOptions, Hash, Ledger, ReadOptions, TreeSize};
 use quorate_core::tree::Frontier;
+use quorate_verifier::edge_before;
 
 use crate::cell::Cell;
 use crate::database::Database;
@@ -78,29 +77,14 @@ impl Status {
         } else {
             // Unlike a consistency proof, this needs no signatures at the copy's size, which a restored cluster does not have.
             let next = ledger.inclusion_proof(size.next_index(), None).await?;
-            left_siblings(&next).iter().rev().eq(self.tree.peaks())
+            edge_before(next.index, next.checkpoint.checkpoint().size, &next.proof.path).as_ref()
+                == Ok(&self.tree)
         };
         if is_prefix {
             return Ok(());
         }
         Err(Error::Diverged { copied: self.origin.clone(), size, origin: log.origin.clone() })
     }
-}
-
-/// The hashes on an inclusion path that cover earlier leaves (RFC 9162 §2.1.3.2). They are the peaks of the tree before the leaf,
-/// smallest first.
-fn left_siblings(proven: &ProvenInclusion) -> Vec<Hash> {
-    let (mut node, mut last) = (proven.index.get(), proven.checkpoint.checkpoint().size.get() - 1);
-    let mut left = Vec::new();
-    for sibling in &proven.proof.path {
-        if node % 2 == 1 || node == last {
-            left.push(*sibling);
-            let skipped = if node == 0 { 0 } else { node.trailing_zeros() };
-            (node, last) = (node >> skipped, last >> skipped);
-        }
-        (node, last) = (node >> 1, last >> 1);
-    }
-    left
 }
 
 /// A certified checkpoint that covers every write acknowledged so far. Asking for the latest checkpoint does not guarantee that,

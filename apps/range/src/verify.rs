@@ -13,6 +13,7 @@ use quorate_core::policy::{CertifiedCheckpoint, Policy};
 use quorate_core::position::{LogIndex, Micros, TreeSize};
 use quorate_core::proof::inclusion;
 use quorate_core::tree::Frontier;
+use quorate_verifier::edge_before;
 
 use crate::error::VerifyError;
 use crate::proof_file::{Eraser, Record, Records, erase_of};
@@ -87,19 +88,7 @@ impl Verifier<'_> {
     fn edge_before(&self, index: LogIndex, leaf: &[u8], path: &[Hash]) -> Result<Frontier, VerifyError> {
         let checkpoint = &self.summary.checkpoint;
         self.include(checkpoint, index, leaf, path)?;
-        // The edge consists of the siblings on the left. A node that is the last of its level may have no sibling.
-        let (mut node, mut last) = (index.get(), checkpoint.checkpoint().size.get() - 1);
-        let (mut siblings, mut peaks) = (path.iter(), Vec::new());
-        while node > 0 {
-            if node % 2 == 1 {
-                peaks.extend(siblings.next().copied());
-            } else if node < last {
-                siblings.next();
-            }
-            (node, last) = (node / 2, last / 2);
-        }
-        peaks.reverse();
-        Frontier::from_parts(TreeSize::new(index.get()), peaks).map_err(|error| self.proof.problem(error))
+        edge_before(index, checkpoint.checkpoint().size, path).map_err(|error| self.proof.problem(error))
     }
 
     fn include(

@@ -8,7 +8,7 @@ use quorate_core::hash::{Hash, leaf_hash};
 use quorate_core::policy::CertifiedCheckpoint;
 use quorate_core::position::{LogIndex, TreeSize};
 use quorate_core::proof::{ProofError, consistency, inclusion};
-use quorate_core::tree::Frontier;
+use quorate_core::tree::{Frontier, FrontierError};
 use quorate_proto::convert::{EntryParts, LeafAt};
 
 use crate::error::Distrust;
@@ -108,6 +108,27 @@ impl LeafCheck {
             Err(error) => Err(error.into()),
         }
     }
+}
+
+/// The right edge of the log before a leaf, taken from the leaf's inclusion path in a tree of `size` leaves. The caller must have
+/// verified that path.
+///
+/// # Errors
+/// [`FrontierError`] if the path is too short.
+pub fn edge_before(index: LogIndex, size: TreeSize, path: &[Hash]) -> Result<Frontier, FrontierError> {
+    // The edge consists of the siblings on the left. A node that is the last of its level may have no sibling.
+    let (mut node, mut last) = (index.get(), size.get().saturating_sub(1));
+    let (mut siblings, mut peaks) = (path.iter(), Vec::new());
+    while node > 0 {
+        if node % 2 == 1 {
+            peaks.extend(siblings.next().copied());
+        } else if node < last {
+            siblings.next();
+        }
+        (node, last) = (node / 2, last / 2);
+    }
+    peaks.reverse();
+    Frontier::from_parts(TreeSize::new(index.get()), peaks)
 }
 
 /// A leaf that [`LeafCheck::prove`] has proven to be in the log.

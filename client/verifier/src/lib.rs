@@ -26,7 +26,7 @@ mod values;
 
 pub use answer::{AnswerCheckpoint, AsOfIndex};
 pub use commit::{RebuiltCommit, prove_leaf, rebuild, same_request_as};
-pub use entries::{LeafCheck, ProvenLeaf};
+pub use entries::{LeafCheck, ProvenLeaf, edge_before};
 pub use epoch::follow_epoch;
 pub use error::Distrust;
 pub use get::{get, get_many, get_transaction};
