@@ -28,3 +28,12 @@ def test_a_repeated_call_appends_nothing(ledger_name: str) -> None:
     with pytest.raises(quorate.InvalidArgumentError, match="stream"):
         ledger.append("a", stream="a/b")
     assert len(list(ledger.scan("events/"))) == 2
+
+
+def test_events_are_found_by_commit_time(ledger_name: str) -> None:
+    ledger = quorate.Client().ledger(ledger_name)
+    first = ledger.put("tart", "plum")
+    while (second := ledger.put("tart", "pear")).time == first.time:
+        first = ledger.put("tart", "plum")
+    assert ledger.index_at(first.time) == first.index
+    assert ledger.first_index_since(second.time) == second.index

@@ -53,12 +53,14 @@ async fn a_mirror_survives_kills_and_every_modification_is_found() {
     }
 
     // The trigger holds the mirror after it has written the rows of a batch, and before it has written its position.
-    let hold = "CREATE FUNCTION hold() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(1); RETURN NULL; END'; \
+    let hold = "CREATE TABLE released (); CREATE FUNCTION hold() RETURNS trigger LANGUAGE plpgsql AS \
+        'BEGIN WHILE NOT EXISTS (SELECT FROM released) LOOP PERFORM pg_sleep(0.1); END LOOP; RETURN NULL; END'; \
         CREATE TRIGGER hold BEFORE DELETE ON copy_status EXECUTE FUNCTION hold()";
     postgres.try_query(hold).unwrap();
     append(&ledger, 0).await;
     wait_for(&postgres, "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'", "1");
     drop(mirror);
+    postgres.try_query("INSERT INTO released DEFAULT VALUES").unwrap();
     postgres.try_query("DROP TRIGGER hold ON copy_status").unwrap();
     assert_eq!(postgres.try_query(count).as_deref(), Ok("0"));
 

@@ -258,7 +258,9 @@ class Ledger:
         return _values.transaction_record(self._native.transaction(index).wait())
 
     def index_at(self, time: datetime) -> int:
-        """Return the log index for reading `at` a commit time. Such a read evaluates expiry at the last commit up to then.
+        """Return the log index for reading `at` a commit time.
+
+        Such a read evaluates expiry at the last commit up to that time.
 
         >>> written = ledger.put("tart", "plum")
         >>> _ = ledger.put("tart", "pear")
