@@ -26,10 +26,11 @@ rules:
   - {apiGroups: [""], resources: [secrets], verbs: [get, create, patch, delete]}
   - {apiGroups: [""], resources: [configmaps], verbs: [get, create, patch]}
   - {apiGroups: [""], resources: [services], verbs: [get, list, create, patch, delete]}
+  - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list]}
   - {apiGroups: [apps], resources: [deployments], verbs: [get, create, patch, delete]}
   - {apiGroups: [networking.k8s.io], resources: [networkpolicies], verbs: [get, create, patch, delete]}
   - {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [get, create, patch]}
-  - {apiGroups: [batch], resources: [jobs], verbs: [get, list, watch, create]}
+  - {apiGroups: [batch], resources: [jobs], verbs: [get, list, watch, create, delete]}
   - {apiGroups: [batch], resources: [cronjobs], verbs: [get, create, patch]}
   - {apiGroups: [cert-manager.io], resources: [certificates], verbs: [get, create, patch, delete]}
   - {apiGroups: [events.k8s.io], resources: [events], verbs: [create]}
