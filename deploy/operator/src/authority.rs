@@ -9,6 +9,7 @@ use rcgen::{
     KeyPair, KeyUsagePurpose, SanType,
 };
 use x509_parser::extensions::GeneralName;
+use x509_parser::pem::parse_x509_pem;
 
 const DAY: i64 = 24 * 60 * 60;
 const AUTHORITY_LIFETIME: i64 = 3650 * DAY;
@@ -59,15 +60,25 @@ pub(crate) fn issue(authority: &Pair, name: &str, subject: &Subject, now: i64) -
 
 /// Whether a certificate has just these names and is not due for renewal.
 pub(crate) fn is_good(certificate: &str, subject: &Subject, now: i64) -> bool {
-    let Ok((_, pem)) = x509_parser::pem::parse_x509_pem(certificate.as_bytes()) else { return false };
-    let Ok(parsed) = pem.parse_x509() else { return false };
-    let Ok(Some(names)) = parsed.subject_alternative_name() else { return false };
-    let names = names.value.general_names.iter().filter_map(|name| match name {
-        GeneralName::DNSName(name) | GeneralName::URI(name) => Some(*name),
-        _ => None,
-    });
-    let wanted: BTreeSet<&str> = subject.hosts.iter().chain(&subject.uri).map(String::as_str).collect();
-    wanted == names.collect() && now + RENEWAL < parsed.validity().not_after.timestamp()
+    let wanted = subject.hosts.iter().chain(&subject.uri).cloned().collect();
+    names(certificate) == Some(wanted) && expiry(certificate) > Some(now + RENEWAL)
+}
+
+/// The DNS names and URIs of the first certificate in a PEM text.
+pub(crate) fn names(certificate: &str) -> Option<BTreeSet<String>> {
+    let (_, pem) = parse_x509_pem(certificate.as_bytes()).ok()?;
+    let parsed = pem.parse_x509().ok()?;
+    let names =
+        parsed.subject_alternative_name().ok()??.value.general_names.iter().filter_map(|name| match name {
+            GeneralName::DNSName(name) | GeneralName::URI(name) => Some((*name).to_owned()),
+            _ => None,
+        });
+    Some(names.collect())
+}
+
+pub(crate) fn expiry(certificate: &str) -> Option<i64> {
+    let (_, pem) = parse_x509_pem(certificate.as_bytes()).ok()?;
+    Some(pem.parse_x509().ok()?.validity().not_after.timestamp())
 }
 
 fn params(name: &str, now: i64, lifetime: i64) -> CertificateParams {

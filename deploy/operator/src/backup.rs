@@ -12,19 +12,20 @@ use serde_json::json;
 
 use crate::api::backup::{QuorateBackup, QuorateScheduledBackup};
 use crate::api::cluster::QuorateCluster;
-use crate::api::status::{BackupStatus, Condition, ScheduleStatus};
+use crate::api::status::{BackupStatus, Condition, ScheduleStatus, StalledRun};
+use crate::clock;
+use crate::cluster::platform;
 use crate::context::Context;
+use crate::job_status::{self, COMPLETE, FAILED, ending};
 use crate::kubernetes::Kubernetes;
 use crate::objects::jobs;
 use crate::objects::names::SCHEDULE;
-use crate::pod_status;
 
 /// Until the next round, unless a Job changes first.
 const PAUSE: Duration = Duration::from_secs(15);
 
-/// How a Job ends, and the reasons of the conditions that say so.
-const COMPLETE: &str = "Complete";
-const FAILED: &str = "Failed";
+/// Long enough for an autoscaler to add a machine, and for the image to be pulled.
+const START_DEADLINE_SECONDS: i32 = 600;
 
 pub(crate) async fn reconcile(backup: Arc<QuorateBackup>, context: Arc<Context>) -> Result<Action> {
     let before = backup.status.clone().unwrap_or_default();
@@ -36,20 +37,20 @@ pub(crate) async fn reconcile(backup: Arc<QuorateBackup>, context: Arc<Context>)
     }
     let kube = Kubernetes::new(&context.client, &*backup, &backup.spec.cluster);
     let (reason, message) =
-        run(&kube, &backup).await.unwrap_or_else(|error| ("Retrying", format!("{error:#}")));
+        run(&kube, &context, &backup).await.unwrap_or_else(|error| ("Retrying", format!("{error:#}")));
     let condition = Condition::new(COMPLETE, Some(reason == COMPLETE), reason, &message);
-    let status =
-        BackupStatus { conditions: context.announce(&*backup, &before.conditions, vec![condition]).await };
+    let conditions = context.announce(&*backup, &before.conditions, vec![condition]).await;
+    let status = BackupStatus { conditions, observed_generation: backup.metadata.generation };
     if status != before {
         kube.set_status(&*backup, json!(status)).await?;
     }
     Ok(Action::requeue(PAUSE))
 }
 
-async fn run(kube: &Kubernetes, backup: &QuorateBackup) -> Result<(&'static str, String)> {
+async fn run(kube: &Kubernetes, context: &Context, backup: &QuorateBackup) -> Result<(&'static str, String)> {
     let name = jobs::job_name(backup);
     let Some(job) = kube.get::<Job>(&name).await? else {
-        kube.create(&jobs::job(&cluster(kube, &backup.spec.cluster).await?, backup)).await?;
+        kube.create(&jobs::job(&cluster(kube, context, &backup.spec.cluster).await?, backup)).await?;
         return Ok(("Running", format!("Job {name}")));
     };
     // The success of an earlier QuorateBackup with this name says nothing about this one.
@@ -69,55 +70,80 @@ pub(crate) async fn reconcile_schedule(
     let before = scheduled.status.clone().unwrap_or_default();
     let mut runs: Vec<Job> = kube.list(&[&format!("{SCHEDULE}={}", scheduled.name_any())]).await?;
     runs.sort_by_key(Job::creation_timestamp);
-    let (reason, message) =
-        schedule(&kube, &scheduled, &runs).await.unwrap_or_else(|error| ("Retrying", format!("{error:#}")));
-    let condition = Condition::new("Ready", Some(reason == "Scheduled"), reason, &message);
-    let conditions = context.announce(&*scheduled, &before.conditions, vec![condition]).await;
-    let successes = runs.iter().filter_map(|job| job.status.as_ref()?.completion_time.clone());
-    let status = ScheduleStatus {
-        conditions,
+    let successes = runs.iter().filter_map(job_status::success_time);
+    let mut status = ScheduleStatus {
+        observed_generation: scheduled.metadata.generation,
         last_successful_time: successes.chain(before.last_successful_time.clone()).max(),
+        ..before.clone()
     };
+    let (reason, message) = schedule(&kube, &context, &scheduled, &runs, &mut status.stalled_run)
+        .await
+        .unwrap_or_else(|error| ("Retrying", format!("{error:#}")));
+    let condition = Condition::new("Ready", Some(reason == "Scheduled"), reason, &message);
+    status.conditions = context.announce(&*scheduled, &before.conditions, vec![condition]).await;
     if status != before {
         kube.set_status(&*scheduled, json!(status)).await?;
     }
     Ok(Action::requeue(PAUSE))
 }
 
+/// `runs` are the Jobs, oldest first.
 async fn schedule(
     kube: &Kubernetes,
+    context: &Context,
     scheduled: &QuorateScheduledBackup,
     runs: &[Job],
+    stalled: &mut Option<StalledRun>,
 ) -> Result<(&'static str, String)> {
-    kube.apply(&jobs::cron_job(&cluster(kube, &scheduled.spec.cluster).await?, scheduled)).await?;
-    let failed = runs.iter().rfind(|job| ending(job).is_some()).filter(|job| ending(job) == Some(FAILED));
-    Ok(match (failed, runs.last()) {
+    kube.apply(&jobs::cron_job(&cluster(kube, context, &scheduled.spec.cluster).await?, scheduled)).await?;
+    let deadline = scheduled.spec.schedule.start_deadline_seconds.unwrap_or(START_DEADLINE_SECONDS);
+    for job in runs {
+        if job_status::is_active(job)
+            && let Some(run) = delete_if_stalled(kube, job, deadline).await?
+        {
+            *stalled = Some(run);
+        }
+    }
+    let ended = runs.iter().rfind(|job| ending(job).is_some());
+    stalled
+        .take_if(|run| ended.and_then(Job::creation_timestamp).is_some_and(|created| created > run.created));
+    Ok(match (&*stalled, ended.filter(|job| ending(job) == Some(FAILED)), runs.last()) {
         _ if scheduled.spec.schedule.suspend => {
             ("Suspended", "no run starts while suspend is true".to_owned())
         }
-        (Some(job), _) => (FAILED, describe(kube, job).await?),
-        (None, Some(job)) => ("Scheduled", format!("last run: {}", describe(kube, job).await?)),
-        (None, None) => ("Scheduled", "it has not run yet".to_owned()),
+        (Some(run), ..) => ("Stalled", run.message.clone()),
+        (None, Some(job), _) => (FAILED, describe(kube, job).await?),
+        (None, None, Some(job)) => ("Scheduled", format!("last run: {}", describe(kube, job).await?)),
+        (None, None, None) => ("Scheduled", "no run is under way".to_owned()),
     })
 }
 
-async fn cluster(kube: &Kubernetes, name: &str) -> Result<QuorateCluster> {
-    kube.get(name)
-        .await?
-        .with_context(|| format!("spec.cluster: there is no QuorateCluster {name} in this namespace"))
+/// A CronJob starts no run while an earlier one is active, even if that one can never start or end.
+/// Returns the run if it was deleted without having succeeded.
+async fn delete_if_stalled(kube: &Kubernetes, job: &Job, deadline: i32) -> Result<Option<StalledRun>> {
+    let pods = pods(kube, job).await?;
+    let idle = job_status::idle_since(job, &pods).map(|since| clock::now().as_second() - since.0.as_second());
+    if idle.is_none_or(|seconds| seconds < deadline.into()) {
+        return Ok(None);
+    }
+    kube.delete(&json!(job)).await?;
+    let described = job_status::describe(job, &pods);
+    let hint =
+        if pods.is_empty() { ": no Pod could be created, and the Events of the Job say why" } else { "" };
+    let message = format!("a run had no running Pod for {deadline} s and was deleted. {described}{hint}");
+    let created = job.creation_timestamp().filter(|_| ending(job) != Some(COMPLETE));
+    Ok(created.map(|created| StalledRun { created, message }))
 }
 
-fn ending(job: &Job) -> Option<&'static str> {
-    let conditions = job.status.as_ref()?.conditions.as_ref()?;
-    [COMPLETE, FAILED]
-        .into_iter()
-        .find(|end| conditions.iter().any(|one| one.type_ == *end && one.status == "True"))
+async fn cluster(kube: &Kubernetes, context: &Context, name: &str) -> Result<QuorateCluster> {
+    let cluster = platform::read(kube, context, name).await?;
+    cluster.with_context(|| format!("spec.cluster: there is no QuorateCluster {name} in this namespace"))
 }
 
-/// The name of a Job, and what is wrong with its newest Pod.
+async fn pods(kube: &Kubernetes, job: &Job) -> Result<Vec<Pod>> {
+    kube.list(&[&format!("batch.kubernetes.io/controller-uid={}", job.uid().unwrap_or_default())]).await
+}
+
 async fn describe(kube: &Kubernetes, job: &Job) -> Result<String> {
-    let name = job.name_any();
-    let pods: Vec<Pod> = kube.list(&[&format!("batch.kubernetes.io/job-name={name}")]).await?;
-    let problem = pods.iter().max_by_key(|pod| pod.creation_timestamp()).and_then(pod_status::problem);
-    Ok(problem.map_or(format!("Job {name}"), |problem| format!("Job {name}: {problem}")))
+    Ok(job_status::describe(job, &pods(kube, job).await?))
 }

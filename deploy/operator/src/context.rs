@@ -14,7 +14,8 @@ use crate::cluster::connection::Connection;
 use crate::kubernetes::{Kubernetes, MANAGER, Object};
 
 /// Reasons of conditions that somebody should look at.
-const WARNINGS: [&str; 3] = ["RootsDiffer", "Failed", "Retrying"];
+const WARNINGS: [&str; 7] =
+    ["RootsDiffer", "Failed", "Stalled", "Retrying", "DowngradeRefused", "SameZone", "SameMachine"];
 /// The longest note of an Event, bytes.
 const NOTE_BYTES: usize = 1024;
 
@@ -22,6 +23,8 @@ pub(crate) struct Context {
     pub(crate) client: Client,
     /// The name of this process among the operator's replicas.
     pub(crate) instance: String,
+    /// Whether the platform chooses the user of a Pod.
+    pub(crate) assigns_users: bool,
     /// By the uid of the QuorateCluster.
     pub(crate) connections: Mutex<BTreeMap<String, Arc<Connection>>>,
 }

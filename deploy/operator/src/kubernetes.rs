@@ -90,12 +90,19 @@ impl Kubernetes {
 
     /// Fails if the object exists. So of two operators that make a key, one wins.
     pub(crate) async fn create(&self, object: &Value) -> Result<()> {
+        self.post(stamped(object), false).await
+    }
+
+    /// Creates the object with a change that does not count for [`is_made_from`].
+    pub(crate) async fn create_with(&self, object: &Value, change: impl FnOnce(&mut Value)) -> Result<()> {
+        let mut object = stamped(object);
+        change(&mut object);
         self.post(object, false).await
     }
 
     /// Fails if [`Self::create`] would.
     pub(crate) async fn dry_run(&self, object: &Value) -> Result<()> {
-        self.post(object, true).await
+        self.post(stamped(object), true).await
     }
 
     /// Fails if the server would refuse this object in the place of the one that has its name.
@@ -109,14 +116,10 @@ impl Kubernetes {
         }
     }
 
-    async fn post(&self, object: &Value, dry_run: bool) -> Result<()> {
+    async fn post(&self, object: Value, dry_run: bool) -> Result<()> {
         let params = PostParams { dry_run, field_manager: Some(MANAGER.to_owned()) };
-        self.locate(object)
-            .0
-            .create(&params, &serde_json::from_value(stamped(object))?)
-            .await
-            .map(drop)
-            .map_err(plain)
+        let (api, _) = self.locate(&object);
+        api.create(&params, &serde_json::from_value(object)?).await.map(drop).map_err(plain)
     }
 
     /// Creates the object, or makes it so again.
@@ -182,7 +185,8 @@ impl Kubernetes {
 }
 
 fn only(uid: Option<String>) -> DeleteParams {
-    DeleteParams::default().preconditions(Preconditions { uid, resource_version: None })
+    // By default, a deleted Job would leave its Pods behind.
+    DeleteParams::background().preconditions(Preconditions { uid, resource_version: None })
 }
 
 /// The server's own sentence names the object and the cause. The library would add a dump of the whole answer.
@@ -210,9 +214,13 @@ pub(crate) fn entry(secret: &Secret, key: &str) -> Result<String> {
 fn stamped(object: &Value) -> Value {
     let mut object = object.clone();
     remove_nulls(&mut object);
-    let digest = ring::digest::digest(&ring::digest::SHA256, object.to_string().as_bytes());
-    object["metadata"]["annotations"][REVISION] = hex::encode(&digest.as_ref()[..8]).into();
+    object["metadata"]["annotations"][REVISION] = revision(&object.to_string()).into();
     object
+}
+
+/// A short digest, which tells whether a text has changed.
+pub(crate) fn revision(text: &str) -> String {
+    hex::encode(&ring::digest::digest(&ring::digest::SHA256, text.as_bytes()).as_ref()[..8])
 }
 
 fn remove_nulls(value: &mut Value) {

@@ -11,6 +11,7 @@ mod cluster;
 mod context;
 mod controllers;
 mod definitions;
+mod job_status;
 mod kubernetes;
 mod metrics;
 mod objects;
@@ -18,7 +19,7 @@ mod plan;
 mod pod_status;
 
 use std::io::Write as _;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
@@ -46,9 +47,9 @@ struct Args {
     #[arg(long, value_name = "NAME")]
     namespace: Option<String>,
 
-    /// Where /livez and /metrics are served
-    #[arg(long, value_name = "ADDRESS:PORT", default_value = "0.0.0.0:8080")]
-    http: SocketAddr,
+    /// Where /livez and /metrics are served [default: port 8080 on all IPv4 and IPv6 addresses]
+    #[arg(long, value_name = "ADDRESS:PORT")]
+    http: Option<SocketAddr>,
 
     /// How much to log: error, warn, info, debug or trace
     #[arg(long, value_name = "LEVEL", default_value = "info")]
@@ -86,16 +87,22 @@ async fn run(args: Args) -> Result<()> {
     config.default_retry = false;
     let client = kube::Client::try_from(config)?;
     let (clusters, schedules) = (Writer::default(), Writer::default());
-    let listener = TcpListener::bind(args.http).await.with_context(|| format!("--http {}", args.http))?;
+    // [::] also accepts IPv4, but cannot be bound on machines that have IPv6 disabled.
+    let any = [(Ipv6Addr::UNSPECIFIED, 8080).into(), (Ipv4Addr::UNSPECIFIED, 8080).into()];
+    let addresses = args.http.as_ref().map_or(&any[..], std::slice::from_ref);
+    let listener = TcpListener::bind(addresses)
+        .await
+        .with_context(|| format!("--http: cannot listen on {addresses:?}"))?;
     tokio::spawn(
         Metrics { clusters: clusters.as_reader(), schedules: schedules.as_reader() }.serve(listener),
     );
 
+    let assigns_users = cluster::platform::assigns_users(&client).await?;
     let instance = std::env::var("HOSTNAME").context("HOSTNAME should be the name of the Pod")?;
     let lease = LeaseManagerBuilder::new(client.clone(), MANAGER).with_namespace(client.default_namespace());
     let lease = lease.with_identity(&instance).with_duration(20).with_grace(12).build().await;
     let (mut leads, renewing) = lease.context("the Lease cannot be made")?.watch().await;
-    let context = Arc::new(Context { client, instance, connections: Default::default() });
+    let context = Arc::new(Context { client, instance, assigns_users, connections: Default::default() });
     let controllers = Controllers { context, namespace: args.namespace };
     let work = async move {
         tracing::info!(version = env!("CARGO_PKG_VERSION"), "waiting for the Lease");

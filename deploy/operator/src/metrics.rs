@@ -12,8 +12,12 @@ use tokio::net::TcpListener;
 
 use crate::api::backup::QuorateScheduledBackup;
 use crate::api::cluster::QuorateCluster;
+use crate::api::status::Condition;
 
 const CONDITION: &str = "quorate_operator_cluster_condition";
+const MEMBERS: &str = "quorate_operator_cluster_members";
+const HEALTHY: &str = "quorate_operator_cluster_healthy_members";
+const BACKUP_CONDITION: &str = "quorate_operator_backup_condition";
 const BACKUP: &str = "quorate_operator_backup_success_timestamp_seconds";
 
 #[derive(Clone)]
@@ -57,19 +61,43 @@ impl Metrics {
     }
 
     fn text(&self) -> String {
+        let (clusters, schedules) = (self.clusters.state(), self.schedules.state());
         let mut text = gauge(CONDITION, "1 for the present status of each condition of a QuorateCluster.");
-        for cluster in self.clusters.state() {
+        for cluster in &clusters {
             for condition in cluster.status.iter().flat_map(|status| &status.conditions) {
-                let (of, kind, status) = (labels(&*cluster), &condition.kind, &condition.status);
+                let (of, kind, status) = (labels(&**cluster), &condition.kind, &condition.status);
                 text += &format!("{CONDITION}{{{of},condition={kind:?},status={status:?}}} 1\n");
             }
         }
+        text += &gauge(MEMBERS, "The number of members that a QuorateCluster asks for.");
+        for cluster in &clusters {
+            text += &format!("{MEMBERS}{{{}}} {}\n", labels(&**cluster), cluster.spec.members);
+        }
+        text += &gauge(HEALTHY, "The number of voting members that are known to be ready and caught up.");
+        for cluster in &clusters {
+            let healthy = cluster.status.as_ref().map_or(0, |status| status.healthy_voters);
+            text += &format!("{HEALTHY}{{{}}} {healthy}\n", labels(&**cluster));
+        }
+        text += &gauge(
+            BACKUP_CONDITION,
+            "1 for the present status of each condition of a QuorateScheduledBackup.",
+        );
+        for schedule in &schedules {
+            for Condition { kind, status, reason, .. } in
+                schedule.status.iter().flat_map(|status| &status.conditions)
+            {
+                let of = labels(&**schedule);
+                text += &format!(
+                    "{BACKUP_CONDITION}{{{of},condition={kind:?},status={status:?},reason={reason:?}}} 1\n"
+                );
+            }
+        }
         text += &gauge(BACKUP, "When a QuorateScheduledBackup last succeeded. 0: never.");
-        for schedule in self.schedules.state() {
+        for schedule in &schedules {
             let time = schedule.status.as_ref().and_then(|status| status.last_successful_time.as_ref());
             text += &format!(
                 "{BACKUP}{{{}}} {}\n",
-                labels(&*schedule),
+                labels(&**schedule),
                 time.map_or(0, |time| time.0.as_second())
             );
         }

@@ -127,6 +127,12 @@ spec:
                   schedule:
                     description: As for a CronJob, in UTC, such as "0 * * * *". A run waits for the one before.
                     type: string
+                  startDeadlineSeconds:
+                    description: "A run that has had no running Pod for this long is deleted, so that it does not block later ones. Default: 600."
+                    format: int32
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
                   suspend:
                     default: false
                     description: Starts no more runs.
@@ -369,8 +375,8 @@ spec:
                   neverShare:
                     default: []
                     description: >-
-                      Labels of nodes whose values no two members may share. Replacing a member then
-                      needs a spare node or zone.
+                      Labels of nodes whose values no two members may share. A new member may share
+                      them with the one that it replaces.
                     items:
                       type: string
                     type: array
@@ -431,6 +437,91 @@ spec:
                       type: object
                     type: array
                 type: object
+              pods:
+                default:
+                  annotations: {}
+                  env: []
+                  labels: {}
+                  priorityClassName: null
+                  securityContext: null
+                  serviceAccountName: null
+                  volumeMounts: []
+                  volumes: []
+                description: "Additions to all Pods: those of the members, the gateway and the backups."
+                properties:
+                  annotations:
+                    additionalProperties:
+                      type: string
+                    default: {}
+                    description: Additional annotations.
+                    type: object
+                  env:
+                    default: []
+                    description: Additional environment variables, as for a container.
+                    items:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                  labels:
+                    additionalProperties:
+                      type: string
+                    default: {}
+                    description: Additional labels.
+                    maxProperties: 64
+                    type: object
+                    x-kubernetes-validations:
+                    - message: "the operator sets quorate.dev/* and app.kubernetes.io/name, component and managed-by: remove them"
+                      rule: >-
+                        self.all(key, !key.startsWith('quorate.dev/') && !(key in
+                        ['app.kubernetes.io/name', 'app.kubernetes.io/component', 'app.kubernetes.io/managed-by']))
+                  priorityClassName:
+                    description: As for a Pod.
+                    nullable: true
+                    type: string
+                  securityContext:
+                    description: |-
+                      Replaces the user and groups, which are 65532 by default. With {}, the platform assigns them, which is the default on
+                      OpenShift. The user owns the members' files, so set it when you create the cluster.
+                    nullable: true
+                    properties:
+                      fsGroup:
+                        description: As for a Pod. Members can read their certificates only through this group.
+                        format: int32
+                        minimum: 0.0
+                        nullable: true
+                        type: integer
+                      runAsGroup:
+                        description: As for a Pod.
+                        format: int32
+                        minimum: 0.0
+                        nullable: true
+                        type: integer
+                      runAsUser:
+                        description: As for a Pod.
+                        format: int32
+                        minimum: 1.0
+                        nullable: true
+                        type: integer
+                    type: object
+                  serviceAccountName:
+                    description: As for a Pod. Its token is not mounted.
+                    nullable: true
+                    type: string
+                  volumeMounts:
+                    default: []
+                    description: Additional mounts, as for a container.
+                    items:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                  volumes:
+                    default: []
+                    description: Additional volumes, as for a Pod.
+                    items:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                type: object
               replace:
                 default: []
                 description: >-
@@ -445,7 +536,9 @@ spec:
                 x-kubernetes-list-type: set
               replaceAfterSeconds:
                 default: 600
-                description: "A member is replaced when the leader has not heard it and its Pod was not ready for this long. 0: never."
+                description: |-
+                  A member is replaced when the leader has not heard it and its Pod was not ready for this long, or its Pod was stuck in
+                  Terminating for this long. 0: never.
                 format: int32
                 maximum: 31536000.0
                 minimum: 0.0
@@ -558,6 +651,15 @@ spec:
                   Who issues the TLS certificates. By default the operator does, with an
                   authority for this cluster alone.
                 properties:
+                  authorityOverlapSeconds:
+                    description: |-
+                      How long a new certificate authority is trusted before members use its certificates, and an old one after they have stopped.
+                      Clients have this long to load the new authority.crt. Default: 86400. Members need up to 120 to load it.
+                    format: int32
+                    maximum: 31536000.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
                   issuerRef:
                     description: >-
                       An issuer of cert-manager that signs URI names and fills ca.crt. Whoever can
@@ -579,8 +681,8 @@ spec:
                     type: object
                 type: object
                 x-kubernetes-validations:
-                - message: "cannot be changed: members would refuse the certificates of another authority"
-                  rule: self == oldSelf
+                - message: "cannot be changed between cert-manager and the built-in authority: restore a backup into a new cluster"
+                  rule: has(self.issuerRef) == has(oldSelf.issuerRef)
               version:
                 description: >-
                   Tag of the image, or TAG@sha256:DIGEST. Changing it upgrades one member at a
@@ -599,7 +701,9 @@ spec:
             properties:
               conditions:
                 default: []
-                description: "Ready: everything is as specified. Available: a majority follows one leader. RootsConsistent: all show one history."
+                description: |-
+                  Ready: everything is as specified. Available: a majority follows one leader. RootsConsistent: all show one history.
+                  Spread: a majority survives the loss of any one zone or machine.
                 items:
                   properties:
                     lastTransitionTime:
@@ -650,7 +754,9 @@ spec:
                       nullable: true
                       type: string
                     downSince:
-                      description: Since when the leader has not heard it and its Pod was not ready.
+                      description: >-
+                        Since when the leader has not heard it and its Pod was not ready, or its Pod
+                        has been stuck in Terminating.
                       format: date-time
                       nullable: true
                       type: string
@@ -683,6 +789,10 @@ spec:
                       description: The release that it says it runs.
                       nullable: true
                       type: string
+                    zone:
+                      description: The zone of its machine.
+                      nullable: true
+                      type: string
                   required:
                   - fenced
                   - healthy
@@ -691,6 +801,11 @@ spec:
                   - role
                   type: object
                 type: array
+              observedGeneration:
+                description: The metadata.generation that this status describes.
+                format: int64
+                nullable: true
+                type: integer
               retiredVolumes:
                 default: []
                 description: >-
@@ -847,6 +962,11 @@ spec:
                   - type
                   type: object
                 type: array
+              observedGeneration:
+                description: The metadata.generation that this status describes.
+                format: int64
+                nullable: true
+                type: integer
             type: object
         required:
         - spec
@@ -906,6 +1026,12 @@ spec:
               schedule:
                 description: As for a CronJob, in UTC, such as "0 * * * *". A run waits for the one before.
                 type: string
+              startDeadlineSeconds:
+                description: "A run that has had no running Pod for this long is deleted, so that it does not block later ones. Default: 600."
+                format: int32
+                minimum: 1.0
+                nullable: true
+                type: integer
               suspend:
                 default: false
                 description: Starts no more runs.
@@ -964,7 +1090,7 @@ spec:
             properties:
               conditions:
                 default: []
-                description: "Ready: runs are scheduled, and the last one did not fail."
+                description: "Ready: runs are scheduled, and the last one did not fail or stall."
                 items:
                   properties:
                     lastTransitionTime:
@@ -1001,6 +1127,26 @@ spec:
                 format: date-time
                 nullable: true
                 type: string
+              observedGeneration:
+                description: The metadata.generation that this status describes.
+                format: int64
+                nullable: true
+                type: integer
+              stalledRun:
+                description: The last run, if it was deleted because it had no running Pod.
+                nullable: true
+                properties:
+                  created:
+                    description: When its Job was created.
+                    format: date-time
+                    type: string
+                  message:
+                    description: What kept it from running.
+                    type: string
+                required:
+                - created
+                - message
+                type: object
             type: object
         required:
         - spec

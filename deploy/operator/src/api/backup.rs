@@ -56,6 +56,10 @@ pub(crate) struct Schedule {
     /// Starts no more runs.
     #[serde(default)]
     pub(crate) suspend: bool,
+    /// A run that has had no running Pod for this long is deleted, so that it does not block later ones. Default: 600.
+    #[serde(rename = "startDeadlineSeconds")]
+    #[schemars(range(min = 1))]
+    pub(crate) start_deadline_seconds: Option<i32>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]

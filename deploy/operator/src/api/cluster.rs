@@ -9,7 +9,12 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::backup::{Location, Schedule};
+use super::pods::Pods;
 use super::status::ClusterStatus;
+
+/// The labels of nodes that members are spread over by default.
+pub(crate) const HOSTNAME: &str = "kubernetes.io/hostname";
+pub(crate) const ZONE: &str = "topology.kubernetes.io/zone";
 
 /// What the cluster should be like.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema, CustomResource)]
@@ -70,6 +75,9 @@ pub(crate) struct ClusterSpec {
     /// Where the Pods run.
     #[serde(default)]
     pub(crate) placement: Placement,
+    /// Additions to all Pods: those of the members, the gateway and the backups.
+    #[serde(default)]
+    pub(crate) pods: Pods,
     /// Who issues the TLS certificates. By default the operator does, with an authority for this cluster alone.
     #[serde(default)]
     pub(crate) tls: Tls,
@@ -96,7 +104,8 @@ pub(crate) struct ClusterSpec {
     pub(crate) backup: Option<Schedule>,
     /// Founds the cluster from a backup. It has no effect on a cluster that is founded already.
     pub(crate) restore: Option<Restore>,
-    /// A member is replaced when the leader has not heard it and its Pod was not ready for this long. 0: never.
+    /// A member is replaced when the leader has not heard it and its Pod was not ready for this long, or its Pod was stuck in
+    /// Terminating for this long. 0: never.
     #[serde(default)]
     #[schemars(range(min = 0, max = 31_536_000), extend("default" = 600))]
     pub(crate) replace_after_seconds: i32,
@@ -142,7 +151,7 @@ pub(crate) struct Resources {
 pub(crate) struct Placement {
     /// Labels of nodes. Members prefer nodes on which each of them has a value that no other member's node has.
     pub(crate) spread_over: Vec<String>,
-    /// Labels of nodes whose values no two members may share. Replacing a member then needs a spare node or zone.
+    /// Labels of nodes whose values no two members may share. A new member may share them with the one that it replaces.
     pub(crate) never_share: Vec<String>,
     /// As for a Pod.
     pub(crate) node_selector: BTreeMap<String, String>,
@@ -153,7 +162,7 @@ pub(crate) struct Placement {
 impl Default for Placement {
     fn default() -> Self {
         Self {
-            spread_over: ["kubernetes.io/hostname", "topology.kubernetes.io/zone"].map(str::to_owned).into(),
+            spread_over: [HOSTNAME, ZONE].map(str::to_owned).into(),
             never_share: Vec::new(),
             node_selector: BTreeMap::new(),
             tolerations: Vec::new(),
@@ -164,12 +173,20 @@ impl Default for Placement {
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = [
-    {"rule": "self == oldSelf", "message": "cannot be changed: members would refuse the certificates of another authority"},
+    {
+        "rule": "has(self.issuerRef) == has(oldSelf.issuerRef)",
+        "message": "cannot be changed between cert-manager and the built-in authority: restore a backup into a new cluster",
+    },
 ]))]
 pub(crate) struct Tls {
     /// An issuer of cert-manager that signs URI names and fills ca.crt. Whoever can use it can act as any member or operator.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) issuer_ref: Option<IssuerRef>,
+    /// How long a new certificate authority is trusted before members use its certificates, and an old one after they have stopped.
+    /// Clients have this long to load the new authority.crt. Default: 86400. Members need up to 120 to load it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 31_536_000))]
+    pub(crate) authority_overlap_seconds: Option<i32>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]

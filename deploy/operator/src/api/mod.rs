@@ -4,4 +4,5 @@
 
 pub(crate) mod backup;
 pub(crate) mod cluster;
+pub(crate) mod pods;
 pub(crate) mod status;

@@ -11,7 +11,10 @@ use crate::clock;
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct ClusterStatus {
     /// Ready: everything is as specified. Available: a majority follows one leader. RootsConsistent: all show one history.
+    /// Spread: a majority survives the loss of any one zone or machine.
     pub(crate) conditions: Vec<Condition>,
+    /// The metadata.generation that this status describes.
+    pub(crate) observed_generation: Option<i64>,
     /// Pod of the leader.
     pub(crate) leader: Option<String>,
     /// Number of members that vote.
@@ -40,6 +43,8 @@ pub(crate) struct MemberStatus {
     pub(crate) healthy: bool,
     /// Whether it was taken out of service because it showed another history.
     pub(crate) fenced: bool,
+    /// The zone of its machine.
+    pub(crate) zone: Option<String>,
     /// Where clients reach it.
     pub(crate) address: Option<String>,
     /// The release that it says it runs.
@@ -47,7 +52,7 @@ pub(crate) struct MemberStatus {
     /// Entries of the leader's log that it has yet to apply.
     #[schemars(with = "Option<i64>")]
     pub(crate) lag: Option<u64>,
-    /// Since when the leader has not heard it and its Pod was not ready.
+    /// Since when the leader has not heard it and its Pod was not ready, or its Pod has been stuck in Terminating.
     pub(crate) down_since: Option<Time>,
     /// What is wrong with it.
     pub(crate) problem: Option<String>,
@@ -55,20 +60,34 @@ pub(crate) struct MemberStatus {
 
 /// How far the backup is.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 pub(crate) struct BackupStatus {
     /// Complete: the backup is written.
     pub(crate) conditions: Vec<Condition>,
+    /// The metadata.generation that this status describes.
+    pub(crate) observed_generation: Option<i64>,
 }
 
 /// How the runs went.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct ScheduleStatus {
-    /// Ready: runs are scheduled, and the last one did not fail.
+    /// Ready: runs are scheduled, and the last one did not fail or stall.
     pub(crate) conditions: Vec<Condition>,
+    /// The metadata.generation that this status describes.
+    pub(crate) observed_generation: Option<i64>,
     /// When the last successful run ended.
     pub(crate) last_successful_time: Option<Time>,
+    /// The last run, if it was deleted because it had no running Pod.
+    pub(crate) stalled_run: Option<StalledRun>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct StalledRun {
+    /// When its Job was created.
+    pub(crate) created: Time,
+    /// What kept it from running.
+    pub(crate) message: String,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]

@@ -1,5 +1,5 @@
 //! Keeps the TLS Secrets valid, with the cluster's own authority or through cert-manager. Both fill `tls.crt`, `tls.key` and
-//! `ca.crt`, and nodes read renewed files without a restart.
+//! `ca.crt`. [`rotation`] puts them into use, and nodes read renewed files without a restart.
 
 use anyhow::{Context as _, Result};
 use k8s_openapi::api::core::v1::Secret;
@@ -7,19 +7,16 @@ use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
 use super::found::Identity;
+use super::rotation::{self, Issued, pair};
 use crate::api::cluster::QuorateCluster;
 use crate::authority::{self, Pair, Subject};
 use crate::clock;
 use crate::kubernetes::{Kubernetes, entry};
+use crate::objects::names::in_use;
 use crate::plan::state::Id;
 
-pub(super) fn pair(secret: &Secret) -> Result<Pair> {
-    Ok(Pair { certificate: entry(secret, "tls.crt")?, key: entry(secret, "tls.key")? })
-}
-
 fn secret(metadata: &Value, pair: &Pair, authority: &Pair) -> Value {
-    let data = json!({"tls.crt": pair.certificate, "tls.key": pair.key, "ca.crt": authority.certificate});
-    json!({"apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/tls", "metadata": metadata, "stringData": data})
+    Issued { pair: pair.clone(), authority: authority.certificate.clone() }.secret(metadata)
 }
 
 /// Only before a cluster is founded: later, no client would trust a new authority.
@@ -32,16 +29,23 @@ pub(super) async fn create_authority(kube: &Kubernetes, cluster: &QuorateCluster
     kube.create(&secret(&cluster.kept(&name, None), &authority, &authority)).await
 }
 
-/// Provides the certificates of the operator and of these members.
+/// Provides the certificates of the operator and of these members. Returns a message for the administrator if an authority is new.
 pub(super) async fn provide(
     kube: &Kubernetes,
     cluster: &QuorateCluster,
     identity: &Identity,
     ids: &[Id],
-) -> Result<()> {
+) -> Result<Option<String>> {
     let subjects = subjects(cluster, identity, ids);
+    let issued = issue(kube, cluster, &subjects).await;
+    // Also if nothing can be issued: a restarted Pod needs the copy of the certificate that it has.
+    let names: Vec<String> = subjects.into_iter().map(|(name, _)| name).collect();
+    issued.and(rotation::install(kube, cluster, &names).await)
+}
+
+async fn issue(kube: &Kubernetes, cluster: &QuorateCluster, subjects: &[(String, Subject)]) -> Result<()> {
     if cluster.spec.tls.issuer_ref.is_some() {
-        for (name, subject) in &subjects {
+        for (name, subject) in subjects {
             let asked = kube.apply(&request(cluster, name, subject)).await;
             asked.context("spec.tls.issuerRef needs cert-manager, and a Certificate cannot be made")?;
         }
@@ -52,7 +56,7 @@ pub(super) async fn provide(
         || format!("the Secret {name} is missing, so no certificate can be made or renewed: put it back");
     let authority = pair(&kube.get(&name).await?.with_context(missing)?)?;
     let now = clock::now().as_second();
-    for (name, subject) in &subjects {
+    for (name, subject) in subjects {
         let is_good = kube.get::<Secret>(name).await?.is_some_and(|found| {
             entry(&found, "ca.crt").is_ok_and(|trusted| trusted == authority.certificate)
                 && pair(&found).is_ok_and(|pair| authority::is_good(&pair.certificate, subject, now))
@@ -72,6 +76,7 @@ pub(super) async fn delete(kube: &Kubernetes, cluster: &QuorateCluster, id: Id) 
             kube.delete(&request(cluster, &name, &Subject::default())).await?;
         }
         kube.delete_secret(&name).await?;
+        kube.delete_secret(&in_use(&name)).await?;
     }
     Ok(())
 }

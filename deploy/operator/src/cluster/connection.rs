@@ -14,11 +14,11 @@ use quorate_client::{
 };
 use tokio::sync::Mutex;
 
-use super::certificates::pair;
 use super::found::Identity;
+use super::rotation::pair;
 use crate::authority::Pair;
 use crate::kubernetes::entry;
-use crate::objects::names::CLIENT_PORT;
+use crate::objects::names::{AUTHORITIES, CLIENT_PORT};
 use crate::plan::state::Id;
 
 /// Longer than a transfer of leadership may take.
@@ -33,7 +33,8 @@ pub(super) struct Credentials {
 
 impl Credentials {
     pub(super) fn new(identity: Identity, secret: &Secret) -> Result<Self> {
-        Ok(Self { identity, operator: pair(secret)?, authority: entry(secret, "ca.crt")? })
+        let authority = entry(secret, AUTHORITIES).or_else(|_| entry(secret, "ca.crt"))?;
+        Ok(Self { identity, operator: pair(secret)?, authority })
     }
 }
 

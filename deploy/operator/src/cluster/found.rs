@@ -6,6 +6,7 @@ use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod};
 use quorate_client::Policy;
 use serde_json::json;
 
+use super::platform::ASSIGNED_USER;
 use crate::api::cluster::QuorateCluster;
 use crate::kubernetes::{Kubernetes, is_made_from};
 use crate::objects::member;
@@ -75,7 +76,10 @@ pub(super) async fn advance(kube: &Kubernetes, cluster: &QuorateCluster) -> Resu
                 "the volume {} holds an earlier cluster with another origin: delete it, or choose another name",
                 cluster.child(FOUNDER)
             );
-            let data = json!({"id": id, "origin": cluster.spec.origin, "default.policy": default, "_system.policy": system});
+            let mut data = json!({"id": id, "origin": cluster.spec.origin, "default.policy": default, "_system.policy": system});
+            if cluster.spec.pods.security_context.is_some_and(|ids| ids.run_as_user.is_none()) {
+                data[ASSIGNED_USER] = "true".into();
+            }
             let metadata = cluster.kept(&cluster.child("identity"), None);
             kube.create(&json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "immutable": true, "data": data}))
                 .await?;

@@ -2,12 +2,12 @@
 
 use anyhow::{Context as _, Result, ensure};
 use k8s_openapi::api::apps::v1::Deployment;
-use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::ResourceExt as _;
 
 use crate::api::cluster::{Gateway, QuorateCluster};
-use crate::kubernetes::Kubernetes;
-use crate::objects::gateway::{deployment, name};
+use crate::kubernetes::{Kubernetes, revision};
+use crate::objects::gateway::{Versions, deployment, name};
 
 /// Fails until the rollout is complete, so that the condition Ready covers the gateway.
 pub(super) async fn apply(kube: &Kubernetes, cluster: &QuorateCluster) -> Result<()> {
@@ -15,14 +15,16 @@ pub(super) async fn apply(kube: &Kubernetes, cluster: &QuorateCluster) -> Result
         return match kube.api::<Deployment>().get(&name(cluster)).await {
             // The RBAC rules of earlier releases give no access to Deployments, and must keep working without a gateway.
             Err(kube::Error::Api(status)) if matches!(status.code, 403 | 404) => Ok(()),
-            _ => kube.delete(&deployment(cluster, &Gateway::default(), None)).await,
+            _ => kube.delete(&deployment(cluster, &Gateway::default(), &Versions::default())).await,
         };
     };
-    let key_version = match &gateway.sigstore {
+    let api_key = match &gateway.sigstore {
         Some(sigstore) => key_secret(kube, cluster, &sigstore.principal).await?.resource_version(),
         None => None,
     };
-    kube.apply(&deployment(cluster, gateway, key_version.as_deref())).await?;
+    let settings = kube.get::<ConfigMap>(&cluster.child("client")).await?.and_then(|settings| settings.data);
+    let authorities = settings.and_then(|settings| settings.get("authority.crt").map(|pem| revision(pem)));
+    kube.apply(&deployment(cluster, gateway, &Versions { api_key, authorities })).await?;
     let name = name(cluster);
     ensure!(
         kube.get(&name).await?.is_some_and(|found| is_rolled_out(found, gateway.replicas)),

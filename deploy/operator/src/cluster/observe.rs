@@ -2,21 +2,23 @@
 //!
 //! In this order, the leader knows every node that has an invitation, a volume or a Pod.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use anyhow::Result;
 use futures::future::join_all;
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Secret};
+use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt as _;
 use quorate_client::{Client, MemberInfo, Members, Status};
 
 use super::connection::{Connection, address};
+use super::images::Images;
+use super::inventory::Inventory;
 use super::roots::{self, Verdict};
 use crate::api::cluster::QuorateCluster;
-use crate::kubernetes::{Kubernetes, Object, is_made_from};
+use crate::kubernetes::is_made_from;
 use crate::objects::member;
-use crate::objects::names::{FENCED, MEMBER, RETIRED, member_of};
+use crate::objects::names::member_of;
 use crate::plan::state::{self, Health, Id, Node, Observed, Phase, Raft, Role, Volume, quorum};
 use crate::{clock, pod_status};
 
@@ -24,53 +26,6 @@ use crate::{clock, pod_status};
 const SILENT_MS: u64 = 3_000;
 /// A member has caught up when it has at most this many entries yet to apply, as for `quorate member add`.
 const CAUGHT_UP: u64 = 50;
-
-/// What Kubernetes has of the members.
-pub(super) struct Inventory {
-    pub(super) invitation: Option<Secret>,
-    pub(super) volumes: BTreeMap<Id, PersistentVolumeClaim>,
-    pub(super) pods: BTreeMap<Id, Pod>,
-}
-
-async fn by_member<K: Object>(kube: &Kubernetes) -> Result<BTreeMap<Id, K>> {
-    Ok(kube
-        .list(&[MEMBER])
-        .await?
-        .into_iter()
-        .filter_map(|object| Some((member_of(&object)?, object)))
-        .collect())
-}
-
-impl Inventory {
-    pub(super) async fn read(kube: &Kubernetes, cluster: &QuorateCluster) -> Result<Self> {
-        let mut volumes = by_member::<PersistentVolumeClaim>(kube).await?;
-        volumes.retain(|_, volume| volume.metadata.deletion_timestamp.is_none());
-        Ok(Self {
-            volumes,
-            pods: by_member(kube).await?,
-            invitation: kube.get(&cluster.child("invitation")).await?,
-        })
-    }
-
-    pub(super) fn volume(&self, id: Id) -> Option<Volume> {
-        Some(match self.volumes.get(&id)? {
-            volume if volume.labels().contains_key(RETIRED) => Volume::Retired,
-            volume if volume.annotations().contains_key(FENCED) => Volume::Fenced,
-            _ => Volume::InUse,
-        })
-    }
-
-    /// The nodes that run or may be started.
-    pub(super) fn active(&self) -> Vec<Id> {
-        let volumes = self.volumes.keys().filter(|id| self.volume(**id) != Some(Volume::Retired));
-        let pods = self.pods.keys().filter(|id| self.phase(**id) != Some(Phase::Terminating));
-        volumes.chain(pods).copied().collect::<BTreeSet<_>>().into_iter().collect()
-    }
-
-    fn phase(&self, id: Id) -> Option<Phase> {
-        self.pods.get(&id).map(pod_status::phase)
-    }
-}
 
 /// Everything that one round has seen.
 pub(super) struct Observation {
@@ -95,13 +50,8 @@ impl Observation {
         inventory: Inventory,
         connection: &Connection,
     ) -> Self {
-        let running = inventory
-            .pods
-            .keys()
-            .filter(|id| matches!(inventory.phase(**id), Some(Phase::Ready | Phase::Unready)));
         let ask = async |id: Id| (id, connection.status(&cluster.host(id), id).await);
-        let running: Vec<Id> = running.copied().collect();
-        let answers = join_all(running.into_iter().map(ask)).await.into_iter().collect();
+        let answers = join_all(inventory.running(cluster).into_iter().map(ask)).await.into_iter().collect();
         let verdict = Verdict::unknown("no leader answers".to_owned());
         let mut seen = Self { inventory, answers, leader: None, addresses: BTreeMap::new(), verdict };
         seen.leader = seen.ask_leader(cluster, connection).await;
@@ -201,6 +151,7 @@ impl Observation {
             has_fault != Some(true) && (leads || record.silent_ms.is_some_and(|silent| silent < SILENT_MS));
         let has_caught_up = leads || record.behind.is_some_and(|behind| behind <= CAUGHT_UP);
         match (is_heard, self.inventory.phase(id) == Some(Phase::Ready)) {
+            _ if self.inventory.is_stuck(id) => Health::Down,
             (true, true) if has_caught_up && has_fault.is_some() => Health::Healthy,
             (false, false) => Health::Down,
             _ => Health::Doubtful,
@@ -219,14 +170,15 @@ impl Observation {
     }
 
     pub(super) fn for_plan(&self, cluster: &QuorateCluster) -> Observed {
-        let Inventory { invitation, volumes, pods } = &self.inventory;
+        let Inventory { invitation, volumes, pods, .. } = &self.inventory;
+        let images = Images::new(cluster, &self.inventory);
         let pod = |(id, pod): (&Id, &Pod)| {
             // No Pod is given up for one that cannot be made.
-            let is_current = member::pod(cluster, *id).ok().is_none_or(|wanted| is_made_from(pod, &wanted));
-            (
-                *id,
-                state::Pod { uid: pod.uid().unwrap_or_default(), is_current, phase: pod_status::phase(pod) },
-            )
+            let is_current = member::pod(cluster, *id, images.of(*id))
+                .ok()
+                .is_none_or(|wanted| is_made_from(pod, &wanted));
+            let (phase, zone) = (pod_status::phase(pod), self.inventory.zone(*id));
+            (*id, state::Pod { uid: pod.uid().unwrap_or_default(), is_current, phase, zone })
         };
         Observed {
             volumes: volumes.keys().filter_map(|id| Some((*id, self.inventory.volume(*id)?))).collect(),

@@ -11,17 +11,18 @@ use serde_json::json;
 
 use super::connection::{Connection, Credentials};
 use super::found::{self, Identity};
-use super::observe::{Inventory, Observation};
+use super::inventory::Inventory;
+use super::observe::Observation;
 use super::report::{Report, unseen};
 use super::upkeep::Upkeep;
-use super::{certificates, steps};
+use super::{certificates, platform, steps};
 use crate::api::cluster::QuorateCluster;
 use crate::api::status::ClusterStatus;
 use crate::context::Context;
 use crate::kubernetes::Kubernetes;
-use crate::objects::names::CLUSTER;
+use crate::objects::names::{CLUSTER, in_use};
 use crate::objects::network;
-use crate::plan::next::{min_available, next};
+use crate::plan::next::{min_available, next, staying};
 use crate::plan::state::Desired;
 use crate::plan::step::{Step, Wait};
 
@@ -32,7 +33,7 @@ const IDLE: Duration = Duration::from_secs(10);
 
 pub(crate) async fn reconcile(cached: Arc<QuorateCluster>, context: Arc<Context>) -> Result<Action> {
     let kube = Kubernetes::new(&context.client, &*cached, &cached.name_any());
-    let cluster = kube.get::<QuorateCluster>(&cached.name_any()).await?;
+    let cluster = platform::read(&kube, &context, &cached.name_any()).await?;
     let Some(cluster) = cluster.filter(|cluster| cluster.metadata.deletion_timestamp.is_none()) else {
         return Ok(Action::await_change());
     };
@@ -43,6 +44,7 @@ pub(crate) async fn reconcile(cached: Arc<QuorateCluster>, context: Arc<Context>
         .unwrap_or_else(|error| (unseen(&cluster, "Retrying", &format!("{error:#}")), WAITING));
     let before = cluster.status.clone().unwrap_or_default();
     status.conditions = context.announce(&cluster, &before.conditions, status.conditions).await;
+    status.observed_generation = cluster.metadata.generation;
     if status != before {
         kube.set_status(&cluster, json!(status)).await?;
     }
@@ -82,13 +84,20 @@ impl Round<'_> {
         );
         let mut failures = Vec::new();
         if !spec.paused {
-            failures.extend(certificates::provide(kube, cluster, &identity, &inventory.active()).await.err());
+            match certificates::provide(kube, cluster, &identity, &inventory.active()).await {
+                Ok(Some(message)) => {
+                    context.event(cluster, EventType::Warning, "NewAuthority", &message).await
+                }
+                Ok(None) => {}
+                Err(error) => failures.push(error),
+            }
         }
         let connection = self.connect(identity).await.map_err(|error| failures.pop().unwrap_or(error))?;
         let seen = Observation::make(cluster, inventory, &connection).await;
         let state = seen.for_plan(cluster);
         let replace = spec.replace.iter().copied().collect();
-        let step = next(&Desired { members: spec.members.try_into()?, replace, paused: spec.paused }, &state);
+        let desired = Desired { members: spec.members.try_into()?, replace, paused: spec.paused };
+        let step = next(&desired, &state);
         let (reason, message) = step.describe();
 
         // Evictions rely on the budget, so no step is taken without it.
@@ -97,7 +106,7 @@ impl Round<'_> {
         }
         let mut pause = if matches!(step, Step::Done | Step::Wait(Wait::Paused)) { IDLE } else { WAITING };
         // Before the upkeep, while what was seen is fresh.
-        match steps::take(kube, cluster, &seen, &step).await {
+        match steps::take(kube, cluster, &seen, &step, |id| staying(&desired, &state, id)).await {
             Ok(true) => {
                 context.event(cluster, EventType::Normal, reason, &message).await;
                 pause = AFTER_STEP;
@@ -113,11 +122,15 @@ impl Round<'_> {
 
     async fn connect(&self, identity: Identity) -> Result<Arc<Connection>> {
         let name = self.cluster.child("operator");
-        let secret = self
-            .kube
-            .get(&name)
-            .await?
-            .with_context(|| format!("the certificate {name} is not issued yet"))?;
+        let secret = match self.kube.get(&in_use(&name)).await? {
+            Some(copy) => copy,
+            // A cluster that has been paused since an earlier release has no copies.
+            None => self
+                .kube
+                .get(&name)
+                .await?
+                .with_context(|| format!("the certificate {name} is not issued yet"))?,
+        };
         let credentials = Credentials::new(identity, &secret)?;
         let uid = self.cluster.uid().unwrap_or_default();
         let mut connections = self.context.connections.lock().await;

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use kube::ResourceExt as _;
 
+use super::images::Images;
 use super::observe::Observation;
+use super::spread::{self, SPREAD};
 use crate::api::cluster::QuorateCluster;
 use crate::api::status::{ClusterStatus, Condition, MemberStatus};
 use crate::objects::names::FENCED;
@@ -23,7 +25,8 @@ pub(super) fn unseen(cluster: &QuorateCluster, reason: &str, message: &str) -> C
     let unknown = |kind| Condition::new(kind, None, "Unknown", "see the condition Ready");
     let differed = before.conditions.iter().find(|old| old.kind == ROOTS && old.status == "False").cloned();
     let ready = Condition::new(READY, Some(false), reason, message);
-    let conditions = vec![ready, unknown(AVAILABLE), differed.unwrap_or_else(|| unknown(ROOTS))];
+    let conditions =
+        vec![ready, unknown(AVAILABLE), differed.unwrap_or_else(|| unknown(ROOTS)), unknown(SPREAD)];
     ClusterStatus { conditions, leader: None, healthy_voters: 0, ..before }
 }
 
@@ -54,7 +57,8 @@ impl Report<'_> {
             ),
         };
         ClusterStatus {
-            conditions: vec![self.ready(step, failures), available, self.roots()],
+            conditions: vec![self.ready(step, failures), available, self.roots(), self.spread()],
+            observed_generation: None,
             leader: raft.map(|raft| cluster.child(raft.leader)),
             voters: raft.map_or(voters_before, |_| voters.clone().count()),
             healthy_voters: voters.filter(|member| member.healthy).count(),
@@ -70,13 +74,40 @@ impl Report<'_> {
     fn ready(&self, step: &Step, failures: &[anyhow::Error]) -> Condition {
         let (reason, message) = step.describe();
         let mut parts: Vec<String> = failures.iter().map(|failure| format!("{failure:#}")).collect();
+        if let Some(refused) = Images::new(self.cluster, &self.seen.inventory).refused()
+            && !matches!(step, Step::Wait(Wait::RootsDiffer | Wait::Paused))
+        {
+            parts.insert(0, refused);
+            return Condition::new(READY, Some(false), "DowngradeRefused", &parts.join("; "));
+        }
         match step {
+            Step::Wait(Wait::NoLeader) => parts.extend([message].into_iter().chain(self.stuck())),
             Step::Wait(Wait::Member(id)) => parts.extend([message].into_iter().chain(self.problem(*id))),
             Step::Wait(_) => parts.push(message),
             _ if failures.is_empty() => parts.push(message),
             _ => return Condition::new(READY, Some(false), "Retrying", &parts.join("; ")),
         }
         Condition::new(READY, Some(*step == Step::Done), reason, &parts.join("; "))
+    }
+
+    /// What to do about the members whose Pods keep new ones from being created.
+    fn stuck(&self) -> impl Iterator<Item = String> {
+        self.volumes(Volume::InUse)
+            .filter(|id| self.seen.inventory.is_stuck(*id))
+            .filter_map(|id| self.problem(id))
+    }
+
+    fn spread(&self) -> Condition {
+        let unknown = |why: &str| Condition::new(SPREAD, None, "Unknown", why);
+        let Some(raft) = &self.state.raft else { return unknown("no leader answers") };
+        let voters: Vec<Id> = raft.with_role(Role::Voter).collect();
+        match &self.seen.inventory.locations {
+            Err(error) => unknown(&format!("{error:#}")),
+            Ok(_) if i32::try_from(voters.len()) != Ok(self.cluster.spec.members) => {
+                unknown("the cluster is being scaled")
+            }
+            Ok(locations) => spread::condition(&self.cluster.spec.placement, &voters, locations),
+        }
     }
 
     fn roots(&self) -> Condition {
@@ -107,6 +138,7 @@ impl Report<'_> {
             role: role.to_owned(),
             healthy: raft.is_some_and(|raft| raft.is(id, Health::Healthy)),
             fenced: self.state.volumes.get(&id) == Some(&Volume::Fenced),
+            zone: self.seen.inventory.zone(id),
             address: record.map(|record| record.client_address.clone()),
             version: self.seen.statuses().get(&id).map(|status| status.version.clone()),
             lag: record.and_then(|record| record.behind),
@@ -120,6 +152,7 @@ impl Report<'_> {
             self.seen.inventory.pods.get(&id).map_or(Some("it has no Pod".to_owned()), pod_status::problem)
         };
         match self.seen.answers.get(&id) {
+            _ if self.seen.inventory.is_stuck(id) => of_pod(),
             Some(Ok(status)) => {
                 [&status.fault, &status.limitation].into_iter().find(|text| !text.is_empty()).cloned()
             }

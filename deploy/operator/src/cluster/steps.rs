@@ -1,5 +1,6 @@
 //! Carries out one step of the plan, with its precondition.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow};
@@ -9,6 +10,7 @@ use ring::rand::{SystemRandom, generate};
 use serde_json::json;
 
 use super::certificates;
+use super::images::Images;
 use super::observe::Observation;
 use crate::api::cluster::QuorateCluster;
 use crate::kubernetes::Kubernetes;
@@ -20,22 +22,26 @@ use crate::plan::step::Step;
 /// The longest that a cluster allows. A Pod may wait long for a machine, and each new invitation leaves a volume behind.
 const INVITATION: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
-/// Returns whether anything was done.
+/// Returns whether anything was done. `staying` gives the members that a new Pod keeps away from.
 pub(super) async fn take(
     kube: &Kubernetes,
     cluster: &QuorateCluster,
     seen: &Observation,
     step: &Step,
+    staying: impl Fn(Id) -> BTreeSet<Id>,
 ) -> Result<bool> {
+    let pod = |id| member::pod(cluster, id, Images::new(cluster, &seen.inventory).of(id));
     let admin = || seen.leader.as_ref().map(|leader| leader.direct.admin()).context("no leader answers");
     match *step {
         Step::Done | Step::Wait(_) => return Ok(false),
         Step::Invite => invite(kube, cluster, &admin()?).await?,
         Step::DropInvitation(_) => kube.delete(&json!(seen.inventory.invitation)).await?,
         Step::CreateVolume(id) => kube.create(&member::volume(cluster, id)).await?,
-        Step::CreatePod(id) => kube.create(&member::pod(cluster, id)?).await?,
+        Step::CreatePod(id) => {
+            kube.create_with(&pod(id)?, |pod| member::place(cluster, pod, &staying(id))).await?
+        }
         Step::Restart { id, ref uid } => {
-            kube.validate(member::pod(cluster, id)?).await.context("its next Pod would be refused")?;
+            kube.validate(pod(id)?).await.context("its next Pod would be refused")?;
             return kube.evict(&cluster.child(id), uid).await;
         }
         Step::TransferLeadership(id) => {

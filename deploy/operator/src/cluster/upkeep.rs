@@ -7,6 +7,7 @@ use quorate_client::NodeId;
 use serde_json::{Value, json};
 
 use super::connection::{Connection, address};
+use super::images::Images;
 use super::observe::{Leader, Observation};
 use super::{access, gateway};
 use crate::api::cluster::QuorateCluster;
@@ -31,6 +32,7 @@ impl Upkeep<'_> {
         let Self { kube, cluster, seen, .. } = self;
         let mut results = vec![
             self.fence().await.context("fencing"),
+            self.record_images().await.context("spec.version"),
             self.services().await,
             self.keep_if(cluster.spec.network_policy, &network::policy(cluster)).await,
             self.keep_if(cluster.spec.backup.is_some(), &jobs::schedule(cluster))
@@ -38,7 +40,7 @@ impl Upkeep<'_> {
                 .context("spec.backup"),
             self.grow_volumes().await.context("spec.storage.size"),
             kube.delete(&member::founder(cluster)).await,
-            member::pod(cluster, FOUNDER).map(drop),
+            member::pod(cluster, FOUNDER, cluster.image()).map(drop),
         ];
         if let Some(leader) = &seen.leader {
             results.push(access::apply(kube, cluster, &leader.direct).await.context("spec.access"));
@@ -88,6 +90,14 @@ impl Upkeep<'_> {
                 .admin()
                 .drain(NodeId::new(id), drain)
                 .await?;
+        }
+        Ok(())
+    }
+
+    async fn record_images(&self) -> Result<()> {
+        let (images, statuses) = (Images::new(self.cluster, &self.seen.inventory), self.seen.statuses());
+        for (id, pod) in &self.seen.inventory.pods {
+            images.record(self.kube, *id, pod, statuses.get(id).map(|status| status.fault.as_str())).await?;
         }
         Ok(())
     }

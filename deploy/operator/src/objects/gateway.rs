@@ -28,11 +28,19 @@ pub(super) fn service(cluster: &QuorateCluster) -> Value {
     })
 }
 
-/// `key_version` identifies the API key. A gateway reads it only at startup, so a new one must replace the Pods.
-pub(crate) fn deployment(cluster: &QuorateCluster, gateway: &Gateway, key_version: Option<&str>) -> Value {
+/// Identifies the files that a gateway reads only at startup, so that a change replaces the Pods.
+#[derive(Default)]
+pub(crate) struct Versions {
+    pub(crate) api_key: Option<String>,
+    pub(crate) authorities: Option<String>,
+}
+
+pub(crate) fn deployment(cluster: &QuorateCluster, gateway: &Gateway, versions: &Versions) -> Value {
     let mut labels = cluster.child_labels(None);
     labels[COMPONENT] = "gateway".into();
-    let metadata = json!({"labels": labels, "annotations": {"quorate.dev/key-version": key_version}});
+    let annotations =
+        json!({"quorate.dev/key-version": versions.api_key, "quorate.dev/authorities": versions.authorities});
+    let metadata = PodBuilder::new(cluster).metadata(json!({"labels": labels, "annotations": annotations}));
     json!({
         "apiVersion": "apps/v1",
         "kind": "Deployment",
@@ -48,10 +56,9 @@ pub(crate) fn deployment(cluster: &QuorateCluster, gateway: &Gateway, key_versio
 fn pod_spec(cluster: &QuorateCluster, gateway: &Gateway) -> Value {
     let mut pod = PodBuilder::new(cluster);
     pod.client(gateway.sigstore.as_ref().map(|sigstore| sigstore.principal.as_str()));
-    let listen = format!("--listen=0.0.0.0:{PORT}");
     let hosts = hosts(cluster).map(|host| format!("--host={host}"));
     // The Service keeps sending requests for a moment after SIGTERM.
-    let mut args = vec!["gateway", &listen, "--shutdown-delay=5s"];
+    let mut args = vec!["--shutdown-delay=5s"];
     args.extend(hosts.iter().map(String::as_str));
     args.extend(gateway.api.then_some("--api"));
     args.extend(gateway.console.then_some("--console"));
@@ -71,7 +78,8 @@ fn pod_spec(cluster: &QuorateCluster, gateway: &Gateway) -> Value {
         let request = json!({"path": path, "port": "gateway", "scheme": scheme});
         json!({"httpGet": request, "periodSeconds": period, "timeoutSeconds": 5})
     };
-    let mut container = pod.container("gateway");
+    let mut container =
+        pod.listening_script("gateway", &format!(r#"exec quorate gateway --listen="$any:{PORT}" "$@""#));
     container["args"] = json!(args);
     container["resources"] = json!(gateway.resources);
     container["ports"] = json!([{"name": "gateway", "containerPort": PORT}]);

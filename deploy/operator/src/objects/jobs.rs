@@ -14,9 +14,10 @@ fn job_spec(cluster: &QuorateCluster, target: &Location) -> Value {
     pod.client(Some(BACKUP_PRINCIPAL));
     let mut container = pod.container("backup");
     container["args"] = json!(["backup", "create", "--to", "$(BACKUP)"]);
+    let metadata = pod.metadata(json!({"labels": cluster.child_labels(None)}));
     json!({
         "backoffLimit": 2,
-        "template": {"metadata": {"labels": cluster.child_labels(None)}, "spec": pod.spec(&container, "Never")},
+        "template": {"metadata": metadata, "spec": pod.spec(&container, "Never")},
     })
 }
 
@@ -31,7 +32,7 @@ pub(crate) fn job(cluster: &QuorateCluster, backup: &QuorateBackup) -> Value {
 }
 
 pub(crate) fn cron_job(cluster: &QuorateCluster, scheduled: &QuorateScheduledBackup) -> Value {
-    let Schedule { schedule, target, suspend } = &scheduled.spec.schedule;
+    let Schedule { schedule, target, suspend, .. } = &scheduled.spec.schedule;
     let mut metadata = cluster.kept(&format!("{}-backup", scheduled.name_any()), None);
     metadata["ownerReferences"] = owned_by(scheduled);
     metadata["labels"][SCHEDULE] = scheduled.name_any().into();

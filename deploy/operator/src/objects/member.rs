@@ -2,17 +2,21 @@
 //!
 //! A Pod carries its whole configuration, so a changed specification reaches a member only when the plan restarts it.
 
+use std::collections::BTreeSet;
+
 use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
 
-use super::names::{CLIENT_PORT, FOUNDER, HTTP_PORT, PEER_PORT, SERVING};
+use super::names::{CLIENT_PORT, FOUNDER, HTTP_PORT, IMAGE, MEMBER, PEER_PORT, SERVING, in_use};
 use super::pod::PodBuilder;
-use crate::api::cluster::QuorateCluster;
+use crate::api::cluster::{HOSTNAME, QuorateCluster};
 use crate::plan::state::Id;
+
+const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
 
 /// The section `[tls]`. It is given as variables, which `quorate join` reads too.
 const TLS: [(&str, &str); 5] = [
-    ("AUTHORITY", "peer/ca.crt"),
+    ("AUTHORITY", "peer/authorities.crt"),
     ("SERVER_CERTIFICATE", "server/tls.crt"),
     ("SERVER_KEY", "server/tls.key"),
     ("PEER_CERTIFICATE", "peer/tls.crt"),
@@ -47,18 +51,21 @@ pub(crate) fn founder(cluster: &QuorateCluster) -> Value {
         pod.mount("old", "/etc/quorate/old", json!({"configMap": {"name": restore.policy_config_map}}));
     }
     let spec = pod.spec(&pod.script("found", include_str!("found.sh")), "OnFailure");
-    json!({"apiVersion": "v1", "kind": "Pod", "metadata": cluster.owned(&cluster.child("founder"), None), "spec": spec})
+    let metadata = pod.metadata(cluster.owned(&cluster.child("founder"), None));
+    json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
 }
 
-pub(crate) fn pod(cluster: &QuorateCluster, id: Id) -> Result<Value> {
+/// The Pod that the specification asks for. [`place`] completes it.
+pub(crate) fn pod(cluster: &QuorateCluster, id: Id, image: String) -> Result<Value> {
     let mut pod = with_volume(cluster, id);
-    let [server, peer] = cluster.tls_secrets(id);
+    pod.image = image;
+    let [server, peer] = cluster.tls_secrets(id).map(|issued| in_use(&issued));
     pod.secret("server", json!({"secretName": server}));
     pod.secret("peer", json!({"secretName": peer}));
     for (key, file) in TLS {
         pod.env(&format!("QUORATE_TLS__{key}"), &format!("/etc/quorate/{file}"));
     }
-    let node = server_container(pod.container("quorate"));
+    let node = server_container(pod.script("quorate", include_str!("serve.sh")));
 
     // It sees its own invitation, and none of a later member.
     let own = json!([{"key": id.to_string(), "path": "file"}]);
@@ -71,14 +78,15 @@ pub(crate) fn pod(cluster: &QuorateCluster, id: Id) -> Result<Value> {
     pod.env("CONFIG", &config(&cluster.spec.config, id)?);
 
     let mut spec = pod.spec(&node, "Always");
-    spec["initContainers"] = json!([pod.script("prepare", include_str!("prepare.sh"))]);
+    spec["initContainers"] = json!([pod.listening_script("prepare", include_str!("prepare.sh"))]);
     spec["hostname"] = cluster.child(id).into();
     spec["subdomain"] = cluster.child("members").into();
     spec["terminationGracePeriodSeconds"] = 60.into();
-    spec["affinity"] = affinity(cluster);
-    let mut metadata = cluster.owned(&cluster.child(id), Some(id));
+    spec["affinity"] = affinity(cluster, &json!({"matchLabels": cluster.member_selector()}));
+    let mut metadata = pod.metadata(cluster.owned(&cluster.child(id), Some(id)));
     metadata["labels"]["app.kubernetes.io/component"] = "member".into();
     metadata["labels"][SERVING] = "true".into();
+    metadata["annotations"][IMAGE] = pod.image.into();
     Ok(json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}))
 }
 
@@ -92,7 +100,6 @@ fn server_container(mut container: Value) -> Value {
         })
     };
     let ports = [("client", CLIENT_PORT), ("peer", PEER_PORT), ("http", HTTP_PORT)];
-    container["args"] = json!(["server", "--config", "/var/lib/quorate/node/quorate.toml"]);
     container["ports"] = json!(ports.map(|(name, port)| json!({"name": name, "containerPort": port})));
     // Opening a large state takes long: an hour is allowed.
     container["startupProbe"] = probe("/livez", 1, 3600);
@@ -101,13 +108,34 @@ fn server_container(mut container: Value) -> Value {
     container
 }
 
-fn affinity(cluster: &QuorateCluster) -> Value {
+/// Keeps a Pod apart from the members that stay, so that a replacement can take the zone of the member that it replaces.
+///
+/// The scheduler also applies the rules of existing Pods to a new one. A rule that names ids never matches a later member.
+pub(crate) fn place(cluster: &QuorateCluster, pod: &mut Value, staying: &BTreeSet<Id>) {
+    // The list must not be empty, and no member has the id 0.
+    let ids: Vec<String> =
+        staying.iter().chain(staying.is_empty().then_some(&0)).map(Id::to_string).collect();
+    let all = cluster.member_selector();
+    let named =
+        json!({"matchLabels": all, "matchExpressions": [{"key": MEMBER, "operator": "In", "values": ids}]});
+    let mut affinity = affinity(cluster, &named);
+    // Other things being equal, a replacement avoids the machine of its predecessor, which may be why that is replaced.
+    let other_machine = json!({"topologyKey": HOSTNAME, "labelSelector": {"matchLabels": all}});
+    if let Some(preferred) = affinity["podAntiAffinity"][PREFERRED].as_array_mut()
+        && cluster.spec.placement.spread_over.iter().any(|key| key == HOSTNAME)
+    {
+        preferred.push(json!({"weight": 10, "podAffinityTerm": other_machine}));
+    }
+    pod["spec"]["affinity"] = affinity;
+}
+
+fn affinity(cluster: &QuorateCluster, others: &Value) -> Value {
     let placement = &cluster.spec.placement;
-    let apart = |key: &String| json!({"topologyKey": key, "labelSelector": {"matchLabels": cluster.member_selector()}});
+    let apart = |key: &String| json!({"topologyKey": key, "labelSelector": others});
     let preferred =
         placement.spread_over.iter().map(|key| json!({"weight": 100, "podAffinityTerm": apart(key)}));
     json!({"podAntiAffinity": {
-        "preferredDuringSchedulingIgnoredDuringExecution": preferred.collect::<Value>(),
+        PREFERRED: preferred.collect::<Value>(),
         "requiredDuringSchedulingIgnoredDuringExecution": placement.never_share.iter().map(apart).collect::<Value>(),
     }})
 }

@@ -18,6 +18,12 @@ pub(crate) const RETIRED: &str = "quorate.dev/retired";
 pub(crate) const SCHEDULE: &str = "quorate.dev/schedule";
 /// Annotation of a volume: why its member is fenced. There it outlives the Pod and the QuorateCluster.
 pub(crate) const FENCED: &str = "quorate.dev/fenced";
+/// Annotation of a member's Pod: the image that was asked for. Of its volume: the image that last ran on it.
+pub(crate) const IMAGE: &str = "quorate.dev/image";
+/// Annotation of a volume: the image that ran on it before that one.
+pub(crate) const PREVIOUS_IMAGE: &str = "quorate.dev/previous-image";
+/// Annotation of a volume: an image that cannot read it, a space, and the error that the node reported.
+pub(crate) const REFUSED_IMAGE: &str = "quorate.dev/refused-image";
 
 pub(crate) const CLIENT_PORT: u16 = 7400;
 pub(crate) const PEER_PORT: u16 = 7401;
@@ -29,13 +35,24 @@ pub(crate) const FOUNDER: Id = 1;
 pub(crate) const BACKUP_PRINCIPAL: &str = "backup-job";
 /// The entry of a Secret that holds an API key.
 pub(crate) const API_KEY: &str = "api-key";
+/// The entry of a Secret with a certificate in use that holds all trusted certificate authorities.
+pub(crate) const AUTHORITIES: &str = "authorities.crt";
 
 /// The id in an object's label.
 pub(crate) fn member_of(object: &impl Resource) -> Option<Id> {
     object.labels().get(MEMBER)?.parse().ok()
 }
 
+/// The Secret with the certificate that is in use, for the Secret `issued` with the newest one.
+pub(crate) fn in_use(issued: &str) -> String {
+    format!("{issued}-in-use")
+}
+
 impl QuorateCluster {
+    pub(crate) fn image(&self) -> String {
+        format!("{}:{}", self.spec.image, self.spec.version)
+    }
+
     /// The name of one of its objects. With an id: of a member's Pod and volume.
     pub(crate) fn child(&self, suffix: impl std::fmt::Display) -> String {
         format!("{}-{suffix}", self.name_any())

@@ -5,13 +5,15 @@ use serde_json::{Value, json};
 use super::names::{API_KEY, CLIENT_PORT};
 use crate::api::backup::Location;
 use crate::api::cluster::QuorateCluster;
+use crate::api::pods::Ids;
 
-/// The user of the image.
-const USER: u32 = 65532;
+/// The user and group of the image.
+const DEFAULT_IDS: Ids = Ids { run_as_user: Some(65532), run_as_group: Some(65532), fs_group: Some(65532) };
 
 /// The volumes and the environment of a Pod, which all its containers get.
 pub(super) struct PodBuilder<'a> {
     cluster: &'a QuorateCluster,
+    pub(super) image: String,
     volumes: Vec<Value>,
     mounts: Vec<Value>,
     env: Vec<Value>,
@@ -19,8 +21,23 @@ pub(super) struct PodBuilder<'a> {
 }
 
 impl<'a> PodBuilder<'a> {
-    pub(super) const fn new(cluster: &'a QuorateCluster) -> Self {
-        Self { cluster, volumes: Vec::new(), mounts: Vec::new(), env: Vec::new(), env_from: Vec::new() }
+    pub(super) fn new(cluster: &'a QuorateCluster) -> Self {
+        let pods = &cluster.spec.pods;
+        let [volumes, mounts, mut env] = [&pods.volumes, &pods.volume_mounts, &pods.env]
+            .map(|added| added.iter().map(|one| json!(one)).collect::<Vec<_>>());
+        env.push(json!({"name": "POD_IPS", "valueFrom": {"fieldRef": {"fieldPath": "status.podIPs"}}}));
+        Self { cluster, image: cluster.image(), volumes, mounts, env, env_from: Vec::new() }
+    }
+
+    /// Adds the labels and annotations of `spec.pods` to a Pod's metadata.
+    pub(super) fn metadata(&self, mut metadata: Value) -> Value {
+        let pods = &self.cluster.spec.pods;
+        for (field, added) in [("labels", &pods.labels), ("annotations", &pods.annotations)] {
+            for (key, value) in added {
+                metadata[field][key] = value.as_str().into();
+            }
+        }
+        metadata
     }
 
     pub(super) fn mount(&mut self, name: &str, path: &str, mut source: Value) {
@@ -74,7 +91,7 @@ impl<'a> PodBuilder<'a> {
         let spec = &self.cluster.spec;
         json!({
             "name": name,
-            "image": format!("{}:{}", spec.image, spec.version),
+            "image": self.image,
             "env": self.env,
             "envFrom": self.env_from,
             "volumeMounts": self.mounts,
@@ -91,12 +108,18 @@ impl<'a> PodBuilder<'a> {
 
     pub(super) fn script(&self, name: &str, script: &str) -> Value {
         let mut container = self.container(name);
-        container["command"] = json!(["sh", "-euc", script]);
+        container["command"] = json!(["sh", "-euc", script, name]);
         container
+    }
+
+    /// A script in which `$any` is the address to listen on.
+    pub(super) fn listening_script(&self, name: &str, script: &str) -> Value {
+        self.script(name, &[include_str!("listen.sh"), script].concat())
     }
 
     pub(super) fn spec(&self, container: &Value, restart_policy: &str) -> Value {
         let spec = &self.cluster.spec;
+        let ids = spec.pods.security_context.unwrap_or(DEFAULT_IDS);
         json!({
             "containers": [container],
             "volumes": self.volumes,
@@ -104,14 +127,16 @@ impl<'a> PodBuilder<'a> {
             "imagePullSecrets": spec.image_pull_secrets,
             "nodeSelector": spec.placement.node_selector,
             "tolerations": spec.placement.tolerations,
+            "priorityClassName": spec.pods.priority_class_name,
+            "serviceAccountName": spec.pods.service_account_name,
             "automountServiceAccountToken": false,
             // A Service named quorate--x would become a variable that the node takes for a setting.
             "enableServiceLinks": false,
             "securityContext": {
                 "runAsNonRoot": true,
-                "runAsUser": USER,
-                "runAsGroup": USER,
-                "fsGroup": USER,
+                "runAsUser": ids.run_as_user,
+                "runAsGroup": ids.run_as_group,
+                "fsGroup": ids.fs_group,
                 "fsGroupChangePolicy": "OnRootMismatch",
                 "seccompProfile": {"type": "RuntimeDefault"},
             },

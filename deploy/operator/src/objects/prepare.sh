@@ -10,4 +10,4 @@ if [ ! -d node ] || [ -e node/joining ]; then
   rm -rf node.joining
   quorate join --quiet --invite /etc/quorate/invitation/file --dir node
 fi
-printf '%s' "$CONFIG" >node/quorate.toml
+printf '%s' "$CONFIG" | sed "/^\[listen\]/,/^\[keys\]/s/0\.0\.0\.0/$any/" >node/quorate.toml

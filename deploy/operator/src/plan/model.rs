@@ -149,7 +149,12 @@ impl World {
             }
             Step::CreatePod(id) => {
                 self.pods_made += 1;
-                let pod = Pod { uid: self.pods_made.to_string(), is_current: true, phase: Phase::Waiting };
+                let pod = Pod {
+                    uid: self.pods_made.to_string(),
+                    is_current: true,
+                    phase: Phase::Waiting,
+                    zone: None,
+                };
                 self.pods.entry(id).or_insert(pod);
             }
             Step::Restart { id, .. } => self.stop(id, Phase::Terminating),

@@ -1,5 +1,7 @@
 //! The decision: repair Pods, clean up, change the members, upgrade, in this order.
 
+use std::collections::BTreeSet;
+
 use super::state::{Desired, Health, Id, Observed, Phase, Raft, Role, Roots, Volume, quorum};
 use super::step::{Step, Wait};
 
@@ -62,6 +64,18 @@ pub(crate) fn belongs(seen: &Observed, id: Id) -> bool {
         Some(Some(Role::Invited)) => seen.invitation == Some(id),
         Some(Some(Role::Removed) | None) => false,
     }
+}
+
+/// The members that a new Pod of `id` keeps away from. One that joins keeps away from the others itself.
+pub(crate) fn staying(desired: &Desired, seen: &Observed, id: Id) -> BTreeSet<Id> {
+    let others = seen.volumes.keys().copied().filter(|other| *other != id && Some(*other) != seen.invitation);
+    others.filter(|other| belongs(seen, *other) && !must_go(desired, seen, *other)).collect()
+}
+
+fn must_go(desired: &Desired, seen: &Observed, id: Id) -> bool {
+    desired.replace.contains(&id)
+        || seen.raft.as_ref().is_some_and(|raft| raft.is(id, Health::Dead))
+        || !seen.volumes.contains_key(&id)
 }
 
 /// A fenced node is never started again: that could hide its fault.
@@ -135,9 +149,16 @@ impl Planner<'_> {
     }
 
     fn must_go(&self, id: Id) -> bool {
-        self.desired.replace.contains(&id)
-            || self.raft.is(id, Health::Dead)
-            || !self.seen.volumes.contains_key(&id)
+        must_go(self.desired, self.seen, id)
+    }
+
+    /// How many other voters are known to be in this one's zone.
+    fn neighbours(&self, id: Id) -> usize {
+        let zone = |id: &Id| self.seen.pods.get(id)?.zone.as_ref();
+        self.voters
+            .iter()
+            .filter(|other| **other != id && zone(&id).is_some() && zone(other) == zone(&id))
+            .count()
     }
 
     fn is_healthy(&self, id: Id) -> bool {
@@ -146,7 +167,9 @@ impl Planner<'_> {
 
     /// Of these, the voter that the cluster misses least.
     fn least_needed(&self, ids: impl Iterator<Item = Id>) -> Option<Id> {
-        ids.max_by_key(|id| (!self.is_healthy(*id), self.must_go(*id), *id != self.raft.leader, *id))
+        ids.max_by_key(|id| {
+            (!self.is_healthy(*id), self.must_go(*id), self.neighbours(*id), *id != self.raft.leader, *id)
+        })
     }
 
     fn shrink(&self) -> Result<Step, Wait> {

@@ -40,6 +40,7 @@ pub(crate) struct Pod {
     /// Whether it was made from the present specification.
     pub(crate) is_current: bool,
     pub(crate) phase: Phase,
+    pub(crate) zone: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -87,7 +88,7 @@ pub(crate) enum Health {
     Healthy,
     /// It is behind, or the leader and Kubernetes do not agree on it.
     Doubtful,
-    /// The leader does not hear it, and its Pod is not ready.
+    /// The leader does not hear it, and its Pod is not ready. Or its Pod is stuck in Terminating, so it may stop at any time.
     Down,
     /// Down for so long that it is replaced.
     Dead,

@@ -5,7 +5,7 @@ use proptest::sample::{Index, select};
 use proptest::test_runner::{Config, RngSeed, TestRunner};
 
 use super::model::World;
-use super::next::{min_available, next};
+use super::next::{min_available, next, staying};
 use super::state::{Desired, Health, Id, Observed, Phase, Role, Roots, Volume, quorum};
 use super::step::{Step, Wait};
 
@@ -265,4 +265,29 @@ fn the_budget_is_the_quorum_and_those_who_do_not_vote() {
         world.roles.insert(9, Role::Learner);
         assert_eq!(min_available(&world.observe()), Some(with_learner));
     }
+}
+
+#[test]
+fn scaling_down_keeps_one_member_in_each_zone() {
+    let mut run = Run::with(REAL, 5).unwrap();
+    for (pod, zone) in run.world.pods.values_mut().zip(["a", "a", "b", "b", "c"]) {
+        pod.zone = Some(zone.to_owned());
+    }
+    run.desired.members = 3;
+    run.finish().unwrap();
+    assert_eq!(run.world.voters(), [1, 3, 5]);
+}
+
+#[test]
+fn a_new_member_keeps_away_from_those_that_stay() {
+    let Run { mut world, mut desired, .. } = Run::with(REAL, 5).unwrap();
+    world.force(&Step::Invite);
+    world.force(&Step::CreateVolume(6));
+    world.stop(2, Phase::Unready);
+    world.stop(3, Phase::Unready);
+    world.overdue.insert(3);
+    desired.replace.insert(4);
+    assert_eq!(staying(&desired, &world.observe(), 6), [1, 2, 5].into());
+    // It may share a machine with its replacement, and must still be able to restart there.
+    assert_eq!(staying(&desired, &world.observe(), 4), [1, 2, 5].into());
 }
