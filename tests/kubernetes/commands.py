@@ -1,12 +1,16 @@
 """Running programs and waiting. Nothing here judges speed: the one time limit only ends a run that hangs."""
 
-import json, os, subprocess, time
+import datetime
+import json
+import os
+import subprocess
+import time
 
-PATIENCE = int(os.environ.get("QUORATE_PATIENCE_SECONDS", 600))
+PATIENCE = int(os.environ.get("QUORATE_PATIENCE_SECONDS", "600"))
 
 
-def attempt(*words, **options):
-    return subprocess.run([str(word) for word in words], capture_output=True, text=True, timeout=PATIENCE, **options)
+def attempt(*words, timeout=PATIENCE, **options):
+    return subprocess.run([str(word) for word in words], capture_output=True, text=True, timeout=timeout, check=False, **options)
 
 
 def run(*words, **options):
@@ -28,10 +32,18 @@ def apply(*objects):
 def until(what, look):
     """Returns what `look` returns, once that is true."""
     end = time.monotonic() + PATIENCE
-    while not (found := look()):
+    while True:
+        begun = time.monotonic()
+        if found := look():
+            return found
         assert time.monotonic() < end, f"waited {PATIENCE} s in vain until {what}"
-        time.sleep(0.2)
-    return found
+        # An expensive look, such as a run of kubectl, is repeated less often.
+        time.sleep(min(0.2 + 2 * (time.monotonic() - begun), 2))
+
+
+def now(precision="seconds"):
+    """The time as Kubernetes writes it."""
+    return datetime.datetime.now(datetime.UTC).isoformat(timespec=precision).replace("+00:00", "Z")
 
 
 def start(log, *words, **options):

@@ -1,10 +1,25 @@
 """Real etcd, kube-apiserver, kube-controller-manager and kube-scheduler as plain processes, and calls to them."""
 
-import http.client, json, os, secrets, ssl, threading
+import contextlib
+import http.client
+import json
+import os
+import secrets
+import ssl
+import threading
 
+from addresses import API_SERVICE, HOST, SERVICES, bracketed
 from commands import attempt, run, start, until
 
-HOST, PORT = "10.99.0.1", 6443
+PORT = 6443
+# Seconds without a heartbeat until a machine is unreachable, and from then until its Pods are evicted. Kubernetes' defaults are
+# 50 and 300. The grace period spans several heartbeats, so that a busy CPU does not make a machine look lost.
+GRACE_PERIOD, TOLERATION = 25, 10
+
+
+def start_component(work, program, *words):
+    # Less garbage collection, because several control planes share few CPUs.
+    return start(work / "logs" / program, program, *words, env=os.environ | {"GOGC": "300"})
 
 
 class ControlPlane:
@@ -14,7 +29,7 @@ class ControlPlane:
         run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=authority",
             "-keyout", work / "ca.key", "-out", work / "ca.crt")
         run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=server", "-CA", work / "ca.crt",
-            "-CAkey", work / "ca.key", "-addext", f"subjectAltName=IP:{HOST}", "-addext", "basicConstraints=CA:FALSE",
+            "-CAkey", work / "ca.key", "-addext", f"subjectAltName=IP:{HOST},IP:{API_SERVICE}", "-addext", "basicConstraints=CA:FALSE",
             "-keyout", self.key, "-out", self.certificate)
         self.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         self.tls.load_verify_locations(work / "ca.crt")
@@ -28,28 +43,30 @@ class ControlPlane:
                 "defaults": {"enforce": "restricted", "warn": "restricted"},
             }}],
         }))
-        start(work / "logs/etcd", "etcd", "--data-dir", work / "etcd", "--unsafe-no-fsync")
-        start(work / "logs/kube-apiserver", "kube-apiserver", "--etcd-servers=http://127.0.0.1:2379", f"--bind-address={HOST}",
-              f"--advertise-address={HOST}", f"--tls-cert-file={self.certificate}", f"--tls-private-key-file={self.key}",
-              f"--service-account-issuer=https://{HOST}", f"--service-account-key-file={self.key}",
-              f"--service-account-signing-key-file={self.key}", "--service-cluster-ip-range=10.98.0.0/24",
-              f"--token-auth-file={work}/tokens.csv", "--authorization-mode=RBAC",
-              # No proxy serves the addresses of Services, so webhooks are called at their endpoints.
-              "--enable-aggregator-routing",
-              f"--admission-control-config-file={work}/admission.json")
+        start_component(work, "etcd", "--data-dir", work / "etcd", "--unsafe-no-fsync",
+                        "--heartbeat-interval=500", "--election-timeout=2500")
+        start_component(
+            work, "kube-apiserver", "--etcd-servers=http://127.0.0.1:2379", f"--bind-address={HOST}", f"--advertise-address={HOST}",
+            f"--tls-cert-file={self.certificate}", f"--tls-private-key-file={self.key}",
+            "--service-account-issuer=https://kubernetes.default.svc", f"--service-account-key-file={self.key}",
+            f"--service-account-signing-key-file={self.key}", f"--service-cluster-ip-range={SERVICES}",
+            f"--token-auth-file={work}/tokens.csv", "--authorization-mode=RBAC", "--enable-priority-and-fairness=false",
+            f"--default-unreachable-toleration-seconds={TOLERATION}", f"--default-not-ready-toleration-seconds={TOLERATION}",
+            f"--admission-control-config-file={work}/admission.json")
         until("the API server is ready", lambda: attempt("kubectl", "get", "--raw", "/readyz").returncode == 0)
         common = [f"--kubeconfig={work}/kubeconfig", "--leader-elect=false", "--secure-port=0"]
-        start(work / "logs/kube-scheduler", "kube-scheduler", *common)
-        # The kubelet of the tests sends no heartbeats, and itself says when a machine is lost.
-        start(work / "logs/kube-controller-manager", "kube-controller-manager", *common, f"--root-ca-file={work}/ca.crt",
-              "--controllers=*,-node-lifecycle-controller", f"--flex-volume-plugin-dir={work}/plugins")
+        start_component(work, "kube-scheduler", *common)
+        start_component(
+            work, "kube-controller-manager", *common, f"--root-ca-file={work}/ca.crt", f"--flex-volume-plugin-dir={work}/plugins",
+            f"--node-monitor-grace-period={GRACE_PERIOD}s", "--node-monitor-period=2s", "--node-eviction-rate=5")
         until("the controllers run", lambda: self.call("GET", "/api/v1/namespaces/default/serviceaccounts/default"))
 
     def write_kubeconfig(self, work):
         os.environ["KUBECONFIG"] = str(work / "kubeconfig")
+        server = {"server": f"https://{bracketed(HOST)}:{PORT}", "certificate-authority": str(work / "ca.crt")}
         (work / "kubeconfig").write_text(json.dumps({
             "apiVersion": "v1", "kind": "Config", "current-context": "test",
-            "clusters": [{"name": "test", "cluster": {"server": f"https://{HOST}:{PORT}", "certificate-authority": "ca.crt"}}],
+            "clusters": [{"name": "test", "cluster": server}],
             "users": [{"name": "admin", "user": {"token": self.token}}],
             "contexts": [{"name": "test", "context": {"cluster": "test", "user": "admin"}}],
         }))
@@ -72,6 +89,51 @@ class ControlPlane:
 
     def list(self, path):
         return self.call("GET", path)["items"]
+
+    def changes(self, path, version):
+        """Yields the events of a watch, until the server ends it."""
+        with contextlib.closing(http.client.HTTPSConnection(HOST, PORT, context=self.tls)) as connection:
+            connection.request("GET", f"{path}?watch=true&resourceVersion={version}", headers={"Authorization": f"Bearer {self.token}"})
+            response = connection.getresponse()
+            assert response.status == 200, f"watching {path}: {response.read()}"
+            with contextlib.suppress(OSError, http.client.IncompleteRead):
+                yield from map(json.loads, response)
+
+
+class Watch(threading.Thread):
+    """An up-to-date copy of all objects of one kind. Sets the event `changed` after each change."""
+
+    def __init__(self, api, path, changed):
+        super().__init__(daemon=True)
+        self.api, self.path, self.changed = api, path, changed
+        self.load()
+        self.start()
+
+    def __iter__(self):
+        return iter(self.objects.values())
+
+    def named(self, name):
+        return next((one for one in self if one["metadata"]["name"] == name), None)
+
+    def load(self):
+        found = self.api.call("GET", self.path)
+        self.objects = {one["metadata"]["uid"]: one for one in found["items"]}
+        self.version = found["metadata"]["resourceVersion"]
+        self.changed.set()
+
+    def run(self):
+        while True:
+            for event in self.api.changes(self.path, self.version):
+                if event["type"] == "ERROR":
+                    break
+                meta = event["object"]["metadata"]
+                # A new dictionary, because other threads iterate over the old one.
+                objects = self.objects | {meta["uid"]: event["object"]}
+                if event["type"] == "DELETED":
+                    del objects[meta["uid"]]
+                self.objects, self.version = objects, meta["resourceVersion"]
+                self.changed.set()
+            self.load()
 
 
 def path_of(plural, beside, name=None):
