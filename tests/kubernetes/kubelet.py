@@ -17,7 +17,7 @@ from volumes import STORAGE_CLASSES, ZONE, provision
 
 MACHINES = {f"machine-{number}": f"zone-{number % 3}" for number in range(6)}
 # The Node of kube-proxy. It runs no Pods, and is never lost.
-CONTROL_PLANE = "control-plane"
+CONTROL_PLANE = "system"
 LEASES, LOG_PORT = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases", 10250
 # Seconds between two heartbeats.
 HEARTBEAT = 5

@@ -26,7 +26,10 @@ class World:
         os.symlink(self.root / "deploy", "deploy")
         self.network = Network(self.work)
         self.api = ControlPlane(self.work)
-        images = {f"{IMAGE}:next": options.quorate, f"{IMAGE}:previous": options.previous, f"{IMAGE}:format-1": options.oldest}
+        images = {
+            f"{IMAGE}:next": options.quorate, f"{IMAGE}:previous": options.previous, f"{IMAGE}:format-1": options.oldest,
+            f"{IMAGE}-operator:previous": options.parts / "bin/quorate-operator-previous",
+        }
         # The manifests of another checkout may name another version than the scenarios do.
         shipped = re.search(r'^appVersion: "?([^"\s]+)', (self.root / "deploy/kubernetes/chart/Chart.yaml").read_text(), re.MULTILINE)[1]
         for tag in [VERSION, shipped]:
