@@ -1,4 +1,4 @@
-# Generated from tools/monitoring/alerts.toml by `make monitoring`.
+# Generated from tools/monitoring by `make monitoring`.
 groups:
   - name: quorate-critical
     rules:
@@ -126,6 +126,19 @@ groups:
           summary: "A running Pod has an untrusted image or component"
           description: "quorate_gateway_flagged_pods: Running Pods that fail their gate, by the Pods' namespace and the verdict."
           runbook_url: "https://github.com/quorate/quorate/tree/main/docs/operations/monitoring.md#gates"
+      - alert: QuorateClusterMissing
+        expr: |-
+          group by (job) (last_over_time(quorate_ready[1d])) unless on (job) up
+          unless on (job) label_join(
+            group by (namespace, name) (last_over_time(quorate_operator_cluster_condition[2d]) and on (job) up == 1),
+            "job", "/", "namespace", "name")
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Prometheus no longer finds any node of {{ $labels.job }}"
+          description: "quorate_ready: 1 when requests may be sent here. quorate_operator_cluster_condition: 1 for the present status of each condition of a QuorateCluster."
+          runbook_url: "https://github.com/quorate/quorate/tree/main/docs/operations/monitoring.md#missing-pods"
   - name: quorate-warning
     rules:
       - alert: QuorateNotScraped
@@ -402,3 +415,98 @@ groups:
           summary: "Some running Pods cannot be rechecked, so an untrust may go unnoticed"
           description: "quorate_gateway_recheck_timestamp_seconds: Unix time of the last complete recheck of the running Pods; 0 before the first. quorate_gateway_flagged_pods: Running Pods that fail their gate, by the Pods' namespace and the verdict."
           runbook_url: "https://github.com/quorate/quorate/tree/main/docs/operations/monitoring.md#gates"
+      - alert: QuorateNodeMissing
+        expr: |-
+          count by (job) (up) < (
+            max by (job) (label_join(max by (namespace, name) (quorate_operator_cluster_members), "job", "/", "namespace", "name"))
+            or 3 * group by (job) (up{expected_nodes="3"})
+            or 5 * group by (job) (up{expected_nodes="5"})
+            or 7 * group by (job) (up{expected_nodes="7"})
+            or 2 * ceil(max_over_time(count by (job) (quorate_ready)[1d:5m]) / 2) - 1
+          )
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Prometheus finds only {{ $value }} of the nodes of {{ $labels.job }}"
+          description: "quorate_operator_cluster_members: The number of members that a QuorateCluster asks for. quorate_ready: 1 when requests may be sent here."
+          runbook_url: "https://github.com/quorate/quorate/tree/main/docs/operations/monitoring.md#missing-pods"
+      - alert: QuorateGatewayMissing
+        expr: |-
+          group by (job) (last_over_time(quorate_gateway_ready[1d])) unless on (job) up
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Prometheus no longer finds any gateway of {{ $labels.job }}"
+          description: "quorate_gateway_ready: 1 while the gateway can reach the cluster."
+          runbook_url: "https://github.com/quorate/quorate/tree/main/docs/operations/monitoring.md#missing-pods"
+      - alert: QuorateClusterDegraded
+        expr: |-
+          max by (namespace, name) (quorate_operator_cluster_healthy_members < quorate_operator_cluster_members)
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "QuorateCluster {{ $labels.namespace }}/{{ $labels.name }} has only {{ $value }} healthy members"
+          description: "quorate_operator_cluster_healthy_members: The number of voting members that are known to be ready and caught up. quorate_operator_cluster_members: The number of members that a QuorateCluster asks for."
+          runbook_url: "https://github.com/quorate/quorate/tree/main/docs/operations/monitoring.md#missing-pods"
+      - alert: QuorateClusterNotReady
+        expr: |-
+          max by (namespace, name) (quorate_operator_cluster_condition{condition="Ready",status="False"}) == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "QuorateCluster {{ $labels.namespace }}/{{ $labels.name }} has not been Ready for an hour"
+          description: "quorate_operator_cluster_condition: 1 for the present status of each condition of a QuorateCluster."
+          runbook_url: "https://github.com/quorate/quorate/tree/main/docs/operations/monitoring.md#clusters-of-the-operator"
+      - alert: QuorateClusterBadlySpread
+        expr: |-
+          max by (namespace, name) (quorate_operator_cluster_condition{condition="Spread",status="False"}) == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "QuorateCluster {{ $labels.namespace }}/{{ $labels.name }} would lose its quorum with one zone or machine"
+          description: "quorate_operator_cluster_condition: 1 for the present status of each condition of a QuorateCluster."
+          runbook_url: "https://github.com/quorate/quorate/tree/main/docs/operations/monitoring.md#clusters-of-the-operator"
+      - alert: QuorateBackupOld
+        expr: |-
+          time() - max by (namespace, name) (quorate_operator_backup_success_timestamp_seconds) > 26 * 3600
+          and on (namespace, name) (
+            quorate_operator_backup_success_timestamp_seconds > 0
+            or last_over_time(quorate_operator_backup_success_timestamp_seconds[1d] offset 26h))
+          unless on (namespace, name) quorate_operator_backup_condition{reason="Suspended"} == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "QuorateScheduledBackup {{ $labels.namespace }}/{{ $labels.name }} has no recent backup"
+          description: "quorate_operator_backup_success_timestamp_seconds: When a QuorateScheduledBackup last succeeded. 0: never. quorate_operator_backup_condition: 1 for the present status of each condition of a QuorateScheduledBackup."
+          runbook_url: "https://github.com/quorate/quorate/tree/main/docs/operations/monitoring.md#backups"
+      - alert: QuorateBackupFailing
+        expr: |-
+          max by (namespace, name) (quorate_operator_backup_condition{condition="Ready",status="False",reason!="Suspended"}) == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "QuorateScheduledBackup {{ $labels.namespace }}/{{ $labels.name }} is not Ready"
+          description: "quorate_operator_backup_condition: 1 for the present status of each condition of a QuorateScheduledBackup."
+          runbook_url: "https://github.com/quorate/quorate/tree/main/docs/operations/monitoring.md#backups"
+      - alert: QuorateOperatorMissing
+        expr: |-
+          (
+            group by (namespace, name) (last_over_time(quorate_operator_cluster_condition[1d]) unless on (job) up == 1)
+            or group by (namespace, name) (
+              label_join(group by (namespace, name) (last_over_time(quorate_operator_cluster_condition[7d])), "job", "/", "namespace", "name")
+              and on (job) up)
+          ) unless on (namespace, name) quorate_operator_cluster_condition
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "No Kubernetes operator reports on QuorateCluster {{ $labels.namespace }}/{{ $labels.name }}"
+          description: "quorate_operator_cluster_condition: 1 for the present status of each condition of a QuorateCluster."
+          runbook_url: "https://github.com/quorate/quorate/tree/main/docs/operations/monitoring.md#clusters-of-the-operator"

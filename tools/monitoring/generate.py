@@ -11,16 +11,34 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 PAGES = HERE.parents[1] / "docs/operations"
+SHIPPED = HERE.parents[1] / "deploy/monitoring"
+# Helm reads no file outside a chart.
+CHART_RULES = HERE.parents[1] / "deploy/kubernetes/chart/alerts.yml"
 DATA_SOURCE = {"type": "prometheus", "uid": "${datasource}"}
-# Below one, and from one up.
-COLOURS = {"plain": ("text", "text"), "zero": ("green", "red"), "some": ("red", "green")}
+# Each colour of a number, by the value at which it begins.
+COLOURS = {
+    "plain": {None: "text", 1: "text"},
+    "zero": {None: "green", 1: "red"},
+    "some": {None: "red", 1: "green"},
+    "quorum": {None: "red", 0.51: "orange", 1: "green"},
+}
+# What MEMBERS stands for in a query: how many nodes each job should have. A Pod that is deleted or cannot be scheduled is no target,
+# so `up` does not say that. The number comes from the Kubernetes operator, from a label that the chart's PodMonitor adds, or from the
+# last day. That is rounded down to an odd number, because a cluster has one more node while one is being replaced.
+MEMBERS = """(
+  max by (job) (label_join(max by (namespace, name) (quorate_operator_cluster_members), "job", "/", "namespace", "name"))
+  or 3 * group by (job) (up{expected_nodes="3"})
+  or 5 * group by (job) (up{expected_nodes="5"})
+  or 7 * group by (job) (up{expected_nodes="7"})
+  or 2 * ceil(max_over_time(count by (job) (quorate_ready)[1d:5m]) / 2) - 1
+)"""
 
 
 def operator_metrics():
     """Those of the Kubernetes operator. From its source, so that it need not be built for this."""
     source = (HERE.parents[1] / "deploy/operator/src/metrics.rs").read_text("utf-8")
     names = dict(re.findall(r'const (\w+): &str = "(quorate_\w+)"', source))
-    return [{"name": names[name], "help": text} for name, text in re.findall(r'gauge\((\w+), "(.*)\."\)', source)]
+    return [{"name": names[name], "help": text} for name, text in re.findall(r'gauge\(\s*(\w+),\s*"(.*)\."', source)]
 
 
 def metrics_in(query, metrics):
@@ -47,21 +65,22 @@ def check_documented(name, page):
 
 def rules(alerts, metrics, manual):
     """The rule file. A string of JSON is one of YAML, too."""
-    lines = ["# Generated from tools/monitoring/alerts.toml by `make monitoring`.", "groups:"]
+    lines = ["# Generated from tools/monitoring by `make monitoring`.", "groups:"]
     for severity, group in alerts.items():
         lines += [f"  - name: quorate-{severity}", "    rules:"]
         for name, alert in group.items():
             check_documented(name, alert["page"])
+            query = alert["expr"].replace("MEMBERS", MEMBERS)
             lines += [
                 f"      - alert: {name}",
                 "        expr: |-",
-                *(f"          {line}" for line in alert["expr"].splitlines()),
+                *(f"          {line}" for line in query.splitlines()),
                 *([f"        for: {alert['for']}"] if "for" in alert else []),
                 "        labels:",
                 f"          severity: {severity}",
                 "        annotations:",
                 f"          summary: {json.dumps(alert['summary'])}",
-                f"          description: {json.dumps(meaning(alert['expr'], metrics))}",
+                f"          description: {json.dumps(meaning(query, metrics))}",
                 f"          runbook_url: {json.dumps(manual + '/operations/' + alert['page'])}",
             ]
     return "\n".join(lines) + "\n"
@@ -73,17 +92,37 @@ def series(selector, values):
     return {"series": f"{selector.partition('{')[0]}{{{pairs}}}", "values": values}
 
 
-def rule_tests(alerts):
-    tests = []
-    for name, alert in (item for group in alerts.values() for item in group.items()):
-        firing = f'count(ALERTS{{alertname="{name}",alertstate="firing"}})'
-        for case, samples in (("fires", [{"labels": "{}", "value": 1}]), ("quiet", [])):
-            tests.append({
-                "interval": "1m",
-                "input_series": [series(*item) for item in alert[case].items()],
-                "promql_expr_test": [{"expr": firing, "eval_time": "30m", "exp_samples": samples}],
-            })
-    return {"rule_files": ["alerts.yml"], "tests": tests}
+def query_test(inputs, query, value, step=1):
+    """A test for promtool: with these series, the query gives this number after 30 steps, or with None nothing."""
+    samples = [] if value is None else [{"labels": "{}", "value": value}]
+    return {
+        "interval": f"{step}m",
+        "input_series": [series(*item) for item in inputs.items()],
+        "promql_expr_test": [{"expr": query, "eval_time": f"{30 * step}m", "exp_samples": samples}],
+    }
+
+
+def test_files(alerts, dashboards, metrics):
+    """Each alert is tested with a rule file of its own, because promtool evaluates every rule that it has at every step."""
+    files = {}
+    for severity, group in alerts.items():
+        for name, alert in group.items():
+            firing, step = f'count(ALERTS{{alertname="{name}",alertstate="firing"}})', alert.get("step", 1)
+            tests = [
+                query_test(case, firing, value, step) for kind, value in (("fires", 1), ("quiet", None))
+                for case in (alert[kind] if isinstance(alert[kind], list) else [alert[kind]])
+            ]
+            files[f"tests/{name}.rules"] = rules({severity: {name: alert}}, metrics, "")
+            files[f"tests/{name}.yml"] = json.dumps({"rule_files": [f"{name}.rules"], "evaluation_interval": f"{step}m", "tests": tests})
+    tests = [
+        query_test(case["series"], expand(source["expr"], 'job="ledger"'), case["value"])
+        for panels in dashboards.values() for source in panels.values() for case in source.get("shows", [])
+    ]
+    return files | {"tests/panels.yml": json.dumps({"tests": tests})}
+
+
+def expand(query, scope):
+    return query.replace("@", scope).replace("MEMBERS", MEMBERS)
 
 
 def query_of(source, metric):
@@ -100,12 +139,12 @@ def query_of(source, metric):
 
 def panel(title, source, scope, metrics):
     metric = metrics_in(source.get("expr") or source["metric"], metrics)[0]
-    query = (source.get("expr") or query_of(source, metric)).replace("@", scope)
+    query = expand(source.get("expr") or query_of(source, metric), scope)
     is_stat = "stat" in source
     units = {"seconds": "s", "bytes": "bytes", "total": "short" if is_stat else "ops"}
     defaults = {"unit": source.get("unit") or units.get(metric["name"].rpartition("_")[2], "short")}
     if is_stat:
-        steps = [{"color": colour, "value": value} for colour, value in zip(COLOURS[source["stat"]], (None, 1))]
+        steps = [{"color": colour, "value": value} for value, colour in COLOURS[source["stat"]].items()]
         defaults["thresholds"] = {"mode": "absolute", "steps": steps}
     else:
         defaults |= {"min": 0, "custom": {"showPoints": "never", "fillOpacity": 10}}
@@ -165,19 +204,23 @@ def main():
     parser.add_argument("out", type=Path, help="the folder to write to")
     parser.add_argument("--manual", metavar="URL", default="https://github.com/quorate/quorate/tree/main/docs",
                         help="where those who get an alert can read docs/")
-    parser.add_argument("--tests", action="store_true", help="write tests.yml too, for `promtool test rules`")
+    parser.add_argument("--tests", action="store_true", help="write tests/*.yml too, for `promtool test rules`")
     args = parser.parse_args()
     listed = json.loads(subprocess.check_output([args.quorate, "metrics", "-o", "json"]))
     metrics = {metric["name"]: metric for metric in listed["metrics"] + operator_metrics()}
-    alerts, dashboards = (tomllib.loads((HERE / name).read_text("utf-8")) for name in ("alerts.toml", "dashboards.toml"))
+    alerts, kubernetes, dashboards = (
+        tomllib.loads((HERE / f"{name}.toml").read_text("utf-8")) for name in ("alerts", "kubernetes", "dashboards"))
+    alerts = {severity: group | kubernetes[severity] for severity, group in alerts.items()}
     files = {"alerts.yml": rules(alerts, metrics, args.manual.rstrip("/"))}
     for name, sources in dashboards.items():
         files[f"{name}.json"] = json.dumps(dashboard(name, sources, metrics), indent=2) + "\n"
     if args.tests:
-        files["tests.yml"] = json.dumps(rule_tests(alerts))
-    args.out.mkdir(parents=True, exist_ok=True)
+        files |= test_files(alerts, dashboards, metrics)
     for name, text in files.items():
+        (args.out / name).parent.mkdir(parents=True, exist_ok=True)
         (args.out / name).write_text(text, "utf-8")
+    if args.out.resolve() == SHIPPED:
+        CHART_RULES.write_text(files["alerts.yml"], "utf-8")
 
 
 if __name__ == "__main__":
