@@ -4,12 +4,12 @@
 #   none         no nodes: only the operator is installed
 mode: operator
 
-# With the operator: any field of `kubectl explain quoratecluster.spec`. A StatefulSet takes those below, but not origin.
+# With the operator: any field of `kubectl explain quoratecluster.spec`. A StatefulSet takes those below, and ignores origin.
 cluster:
   # Required: a domain of yours and a path, such as ledger.example/prod. It can never be changed.
   origin: ""
   image: registry.example/quorate
-  # Default: that of the chart.
+  # The image's tag, in quotes. Default: the chart's version.
   version: ""
   imagePullSecrets: []
   members: 3
@@ -20,6 +20,23 @@ cluster:
     requests:
       cpu: 500m
       memory: 1Gi
+  # networkPolicy: true
+  # placement:
+  #   spreadOver: [kubernetes.io/hostname, topology.kubernetes.io/zone]
+  #   neverShare: []
+  #   nodeSelector: {}       # this and tolerations also apply to the gateway
+  #   tolerations: []
+  # Settings for the Pods of the nodes and of the gateway.
+  # pods:
+  #   labels: {}
+  #   annotations: {}
+  #   priorityClassName: ""
+  #   serviceAccountName: ""   # an existing account
+  #   env: []
+  #   volumes: []
+  #   volumeMounts: []
+  #   # Replaces all three defaults, so {} leaves them to the platform. That is the default on OpenShift.
+  #   securityContext: {runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532}
 
 # The HTTP gateway (docs/gateway.md), as the Service RELEASE-gateway on port 7480. In the mode statefulset, first create its
 # ConfigMap (docs/operations/statefulset.md).
@@ -48,7 +65,7 @@ operator:
   # false: it manages the namespace of the release, and has no permission elsewhere.
   allNamespaces: false
   image: registry.example/quorate-operator
-  # Default: that of the chart.
+  # The image's tag, in quotes. Default: the chart's version.
   version: ""
   imagePullSecrets: []
   # One works, and the other takes over when its machine fails.
@@ -57,6 +74,10 @@ operator:
     requests:
       cpu: 50m
       memory: 64Mi
+  nodeSelector: {}
+  tolerations: []
+  # The same fields as cluster.pods. With serviceAccountName, the chart grants the permissions to that account and creates none.
+  pods: {}
 
 # Admission control (docs/admission.md). A namespace selects a gate with the label quorate.dev/gate=NAME. Enable it in one release
 # for each Kubernetes cluster.
@@ -88,3 +109,23 @@ admission:
     requests:
       cpu: 100m
       memory: 256Mi
+  nodeSelector: {}
+  tolerations: []
+  # The same fields as cluster.pods. With serviceAccountName, the chart grants the permissions to that account and creates none.
+  pods: {}
+
+# Resources for the Prometheus Operator (docs/operations/monitoring.md).
+monitoring:
+  # The labels by which your Prometheus selects them, such as release: kube-prometheus-stack.
+  labels: {}
+  # Scrapes this release's Pods, and the members of every cluster that its operator manages.
+  podMonitor:
+    enabled: false
+    interval: 15s
+    # For a gateway or webhook with a tlsSecretName, as in a PodMonitor. By default, Prometheus does not verify their certificates.
+    tlsConfig: {}
+  # The alerts cover every cluster that Prometheus scrapes, so enable them in only one release.
+  prometheusRule:
+    enabled: false
+    # Suits daily backups.
+    backupMaxAgeHours: 26

@@ -38,7 +38,7 @@ metadata:
   name: quorate-operator
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: quorate-operator}
 subjects:
-  - {kind: ServiceAccount, name: quorate-operator, namespace: "quorate-system"}
+  - {kind: ServiceAccount, name: "quorate-operator", namespace: "quorate-system"}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -56,7 +56,7 @@ metadata:
   namespace: "quorate-system"
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: quorate-operator-lease}
 subjects:
-  - {kind: ServiceAccount, name: quorate-operator, namespace: "quorate-system"}
+  - {kind: ServiceAccount, name: "quorate-operator", namespace: "quorate-system"}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -69,9 +69,10 @@ spec:
     matchLabels: {app.kubernetes.io/name: quorate-operator, app.kubernetes.io/instance: "quorate"}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: quorate-operator, app.kubernetes.io/instance: "quorate"}
+      labels:
+        app.kubernetes.io/instance: quorate
+        app.kubernetes.io/name: quorate-operator
     spec:
-      serviceAccountName: quorate-operator
       imagePullSecrets: []
       securityContext:
         runAsNonRoot: true
@@ -80,6 +81,7 @@ spec:
         fsGroup: 65532
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
+      serviceAccountName: "quorate-operator"
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:

@@ -49,11 +49,15 @@ spec:
   serviceName: quorate
   # No node is ready without a majority.
   podManagementPolicy: Parallel
+  # A rolling update would stop a node while another is down. deploy/kubernetes/roll replaces the Pods safely.
+  updateStrategy: {type: OnDelete, rollingUpdate: null}
   selector:
     matchLabels: {app.kubernetes.io/name: quorate, app.kubernetes.io/instance: "quorate"}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: quorate, app.kubernetes.io/instance: "quorate"}
+      labels:
+        app.kubernetes.io/instance: quorate
+        app.kubernetes.io/name: quorate
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -80,12 +84,15 @@ spec:
                 labelSelector:
                   matchLabels: {app.kubernetes.io/name: quorate, app.kubernetes.io/instance: "quorate"}
       initContainers:
-        # Kubernetes may have opened the data directory to the group, which a node refuses.
+        # Each node sees only its own keys. A subPath mount would do that too, but becomes empty when a Secret changes.
         - name: prepare
           image: "registry.example/quorate:0.2.0"
-          command: [sh, -c, "cd /var/lib/quorate && mkdir -p data && chmod go= data"]
+          command: [sh, -euc, 'umask 077; cd "/secrets/$POD_NAME"; cp -RLf . /etc/quorate']
+          env:
+            - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
           volumeMounts:
-            - {name: data, mountPath: /var/lib/quorate}
+            - {name: nodes, mountPath: /secrets}
+            - {name: node, mountPath: /etc/quorate}
           resources:
             requests:
               cpu: 500m
@@ -97,9 +104,23 @@ spec:
       containers:
         - name: quorate
           image: "registry.example/quorate:0.2.0"
+          command:
+            - sh
+            - -euc
+            - |
+              # Kubernetes may open the volumes to fsGroup again at any time, and a node refuses to start on such files.
+              mkdir -p /var/lib/quorate/data
+              chmod -R go= /var/lib/quorate/data /etc/quorate/keys /etc/quorate/tls
+              # [::] includes IPv4, but a machine may have IPv6 disabled.
+              case "$POD_IPS" in
+                *:*) export QUORATE_LISTEN__CLIENT='[::]:7400' QUORATE_LISTEN__PEER='[::]:7401' QUORATE_LISTEN__HTTP='[::]:7402' ;;
+              esac
+              exec quorate "$@"
+            - sh
           args: [server, --config, /etc/quorate/quorate.toml]
           env:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: POD_IPS, valueFrom: {fieldRef: {fieldPath: status.podIPs}}}
             - {name: QUORATE_NODE__DATA_DIR, value: /var/lib/quorate/data}
           ports:
             - {name: client, containerPort: 7400}
@@ -110,8 +131,7 @@ spec:
           readinessProbe: {httpGet: {path: /readyz, port: http}, timeoutSeconds: 5, periodSeconds: 2, failureThreshold: 2}
           volumeMounts:
             - {name: data, mountPath: /var/lib/quorate}
-            # Each node sees its own keys only.
-            - {name: nodes, mountPath: /etc/quorate, subPathExpr: $(POD_NAME)}
+            - {name: node, mountPath: /etc/quorate}
           resources:
             requests:
               cpu: 500m
@@ -120,7 +140,33 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
+        # The node reloads its certificates, so they follow the Secret.
+        - name: certificates
+          image: "registry.example/quorate:0.2.0"
+          command:
+            - sh
+            - -uc
+            - |
+              trap 'exit 0' TERM
+              umask 077
+              while sleep 10 & wait; do
+                # After cd, all files come from one version of the Secret. If that is deleted meanwhile, nothing is replaced.
+                mkdir -p /etc/quorate/new && cd "/secrets/$POD_NAME/tls" && cp -f -- * /etc/quorate/new &&
+                  mv -f /etc/quorate/new/* /etc/quorate/tls
+              done
+          env:
+            - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+          volumeMounts:
+            - {name: nodes, mountPath: /secrets}
+            - {name: node, mountPath: /etc/quorate}
+          # Equal, so that the Pod can be of the class Guaranteed.
+          resources: {requests: {cpu: 50m, memory: 32Mi}, limits: {cpu: 50m, memory: 32Mi}}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
       volumes:
+        - {name: node, emptyDir: {medium: Memory}}
         - name: nodes
           projected:
             defaultMode: 288 # 0440

@@ -1,12 +1,15 @@
 {{- if (.Values.admission).enabled }}
 {{- $name := printf "%s-admission" .Release.Name }}
 {{- $global := printf "%s-%s" .Release.Namespace $name }}
-{{- $subjects := printf "[{kind: ServiceAccount, name: %q, namespace: %q}]" $name .Release.Namespace }}
+{{- $account := (.Values.admission.pods).serviceAccountName }}
+{{- $subjects := printf "[{kind: ServiceAccount, name: %q, namespace: %q}]" ($account | default $name) .Release.Namespace }}
+{{- if not $account }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ $name }}
 ---
+{{- end }}
 # It can neither change nor evict a Pod.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole

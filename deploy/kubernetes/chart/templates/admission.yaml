@@ -5,6 +5,7 @@
 {{- $namespace := .Release.Namespace }}
 {{- $name := printf "%s-admission" $release }}
 {{- $labels := printf "{app.kubernetes.io/name: quorate-admission, app.kubernetes.io/instance: %q}" $release }}
+{{- $pods := $admission.pods | default dict }}
 {{- $endpoints := $admission.endpoints }}
 {{- $policy := "/etc/quorate/client/policy" }}
 {{- if and (not $endpoints) (eq .Values.mode "operator") }}
@@ -88,24 +89,20 @@ spec:
   selector:
     matchLabels: {{ $labels }}
   template:
-    metadata:
-      labels: {{ $labels }}
-      annotations:
-        # A gateway reads its policies when it starts.
-        quorate.dev/gates: {{ toJson $admission.gates | sha256sum | quote }}
+    {{- /* A gateway reads its policies when it starts. */}}
+    {{- $annotations := dict "quorate.dev/gates" (toJson $admission.gates | sha256sum) }}
+    metadata: {{- include "quorate.podMetadata" (dict "labels" $labels "pods" $pods "annotations" $annotations) | trim | nindent 6 }}
     spec:
-      serviceAccountName: {{ $name }}
       enableServiceLinks: false
       terminationGracePeriodSeconds: 60
       imagePullSecrets: {{ toJson $cluster.imagePullSecrets }}
-      {{- include "quorate.podSecurity" . | nindent 6 }}
-      {{- include "quorate.spread" $labels | nindent 6 }}
+      {{- include "quorate.podSettings" (dict "root" . "labels" $labels "pods" $pods "placement" $admission "account" $name) | nindent 6 }}
       containers:
         - name: gateway
-          image: {{ printf "%s:%v" $cluster.image ($cluster.version | default .Chart.AppVersion) | quote }}
+          image: {{ include "quorate.image" (dict "root" . "of" "cluster") }}
+          {{- include "quorate.gatewayCommand" . | nindent 10 }}
           args:
             - gateway
-            - --listen=0.0.0.0:7480
             - --shutdown-delay=5s
             # An outage must be recognised well within the webhooks' timeout.
             - --timeout=5s
@@ -124,7 +121,14 @@ spec:
             {{- range $admission.args }}
             - {{ quote . }}
             {{- end }}
-          env: {{ toJson $admission.env }}
+          env:
+            - {{ include "quorate.podAddresses" . }}
+            {{- range $admission.env }}
+            - {{ toJson . }}
+            {{- end }}
+            {{- range $pods.env }}
+            - {{ toJson . }}
+            {{- end }}
           ports:
             - {name: gateway, containerPort: 7480}
           livenessProbe: {httpGet: {scheme: HTTPS, path: /livez, port: gateway}, timeoutSeconds: 5}
@@ -138,6 +142,9 @@ spec:
             {{- range $admission.volumeMounts }}
             - {{ toJson . }}
             {{- end }}
+            {{- range $pods.volumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
           resources: {{- toYaml $admission.resources | nindent 12 }}
           {{- include "quorate.containerSecurity" . | nindent 10 }}
       volumes:
@@ -147,6 +154,9 @@ spec:
         - {name: key, secret: {secretName: {{ required "set admission.apiKeySecretName" $admission.apiKeySecretName | quote }}, defaultMode: 288}} # 0440
         - {name: tls, secret: {secretName: {{ $admission.tlsSecretName | default $name | quote }}, defaultMode: 288}}
         {{- range $admission.volumes }}
+        - {{ toJson . }}
+        {{- end }}
+        {{- range $pods.volumes }}
         - {{ toJson . }}
         {{- end }}
 {{ include "quorate.admissionWebhooks" (dict "name" $name "namespace" $namespace "authority" $authority "exempt" $exempt "values" $admission) }}

@@ -1,6 +1,4 @@
-{{- if not (has .Values.mode (list "operator" "statefulset" "none")) }}
-{{- fail "mode must be operator, statefulset or none" }}
-{{- end }}
+{{- include "quorate.checkValues" . }}
 {{- if eq .Values.mode "operator" }}
 apiVersion: quorate.dev/v1alpha1
 kind: QuorateCluster
@@ -8,7 +6,7 @@ metadata:
   name: {{ .Release.Name | quote }}
 spec:
   origin: {{ required "set cluster.origin to a domain of yours and a path, such as ledger.example/prod" .Values.cluster.origin | quote }}
-  version: {{ .Values.cluster.version | default .Chart.AppVersion | quote }}
+  version: {{ include "quorate.tag" (dict "root" . "of" "cluster") | quote }}
   {{- omit .Values.cluster "origin" "version" | toYaml | nindent 2 }}
   {{- if (.Values.gateway).enabled }}
   {{- if .Values.cluster.gateway }}

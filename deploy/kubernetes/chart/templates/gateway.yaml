@@ -13,6 +13,8 @@
 {{- $labels := printf "{app.kubernetes.io/name: quorate-gateway, app.kubernetes.io/instance: %q}" $release }}
 {{- $scheme := ternary "HTTP" "HTTPS" (empty $gateway.tlsSecretName) }}
 {{- $secrets := dict }}
+{{- $pods := $cluster.pods | default dict }}
+{{- $placement := pick ($cluster.placement | default dict) "nodeSelector" "tolerations" }}
 apiVersion: v1
 kind: Service
 metadata:
@@ -31,21 +33,19 @@ spec:
   selector:
     matchLabels: {{ $labels }}
   template:
-    metadata:
-      labels: {{ $labels }}
+    metadata: {{- include "quorate.podMetadata" (dict "labels" $labels "pods" $pods) | trim | nindent 6 }}
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
       terminationGracePeriodSeconds: 60
       imagePullSecrets: {{ toJson $cluster.imagePullSecrets }}
-      {{- include "quorate.podSecurity" . | nindent 6 }}
-      {{- include "quorate.spread" $labels | nindent 6 }}
+      {{- include "quorate.podSettings" (dict "root" . "labels" $labels "pods" $pods "placement" $placement) | nindent 6 }}
       containers:
         - name: gateway
-          image: {{ printf "%s:%v" $cluster.image ($cluster.version | default .Chart.AppVersion) | quote }}
+          image: {{ include "quorate.image" (dict "root" . "of" "cluster") }}
+          {{- include "quorate.gatewayCommand" . | nindent 10 }}
           args:
             - gateway
-            - --listen=0.0.0.0:7480
             # The Service keeps sending requests for a moment after SIGTERM.
             - --shutdown-delay=5s
             {{- range until (int $cluster.members) }}
@@ -79,6 +79,11 @@ spec:
             {{- range $gateway.args }}
             - {{ quote . }}
             {{- end }}
+          env:
+            - {{ include "quorate.podAddresses" . }}
+            {{- range $pods.env }}
+            - {{ toJson . }}
+            {{- end }}
           ports:
             - {name: gateway, containerPort: 7480}
           livenessProbe: {httpGet: {scheme: {{ $scheme }}, path: /livez, port: gateway}, timeoutSeconds: 5}
@@ -89,6 +94,9 @@ spec:
             {{- range $volume, $_ := $secrets }}
             - {name: {{ $volume }}, mountPath: /etc/quorate/{{ $volume -}} }
             {{- end }}
+            {{- range $pods.volumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
           resources: {{- toYaml $gateway.resources | nindent 12 }}
           {{- include "quorate.containerSecurity" . | nindent 10 }}
       volumes:
@@ -96,5 +104,8 @@ spec:
         - {name: client, configMap: {name: {{ $release }}-client}}
         {{- range $volume, $secret := $secrets }}
         - {name: {{ $volume }}, secret: {secretName: {{ quote $secret }}, defaultMode: 288}} # 0440
+        {{- end }}
+        {{- range $pods.volumes }}
+        - {{ toJson . }}
         {{- end }}
 {{- end }}

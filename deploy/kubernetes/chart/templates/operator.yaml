@@ -3,12 +3,16 @@
 {{- $namespace := quote .Release.Namespace }}
 {{- $labels := printf "{app.kubernetes.io/name: quorate-operator, app.kubernetes.io/instance: %q}" .Release.Name }}
 {{- $role := ternary "ClusterRole" "Role" .Values.operator.allNamespaces }}
+{{- $pods := .Values.operator.pods | default dict }}
+{{- $account := $pods.serviceAccountName | default $name | quote }}
+{{- if not $pods.serviceAccountName }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ $name }}
   namespace: {{ $namespace }}
 ---
+{{- end }}
 apiVersion: rbac.authorization.k8s.io/v1
 kind: {{ $role }}
 metadata:
@@ -41,7 +45,7 @@ metadata:
   name: {{ $name }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: {{ $role }}, name: {{ $name -}} }
 subjects:
-  - {kind: ServiceAccount, name: {{ $name }}, namespace: {{ $namespace -}} }
+  - {kind: ServiceAccount, name: {{ $account }}, namespace: {{ $namespace -}} }
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -59,7 +63,7 @@ metadata:
   namespace: {{ $namespace }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-lease}
 subjects:
-  - {kind: ServiceAccount, name: {{ $name }}, namespace: {{ $namespace -}} }
+  - {kind: ServiceAccount, name: {{ $account }}, namespace: {{ $namespace -}} }
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -71,18 +75,21 @@ spec:
   selector:
     matchLabels: {{ $labels }}
   template:
-    metadata:
-      labels: {{ $labels }}
+    metadata: {{- include "quorate.podMetadata" (dict "labels" $labels "pods" $pods) | trim | nindent 6 }}
     spec:
-      serviceAccountName: {{ $name }}
       imagePullSecrets: {{ toJson .Values.operator.imagePullSecrets }}
-      {{- include "quorate.podSecurity" . | nindent 6 }}
-      {{- include "quorate.spread" $labels | nindent 6 }}
+      {{- include "quorate.podSettings" (dict "root" . "labels" $labels "pods" $pods "placement" .Values.operator "account" $name) | nindent 6 }}
       containers:
         - name: operator
-          image: {{ printf "%s:%v" .Values.operator.image (.Values.operator.version | default .Chart.AppVersion) | quote }}
+          image: {{ include "quorate.image" (dict "root" . "of" "operator") }}
           {{- if not .Values.operator.allNamespaces }}
           args: [--namespace, {{ $namespace }}]
+          {{- end }}
+          {{- with $pods.env }}
+          env: {{ toJson . }}
+          {{- end }}
+          {{- with $pods.volumeMounts }}
+          volumeMounts: {{ toJson . }}
           {{- end }}
           ports:
             - {name: http, containerPort: 8080}
@@ -90,4 +97,7 @@ spec:
           readinessProbe: {httpGet: {path: /livez, port: http}, timeoutSeconds: 5, periodSeconds: 5}
           resources: {{- toYaml .Values.operator.resources | nindent 12 }}
           {{- include "quorate.containerSecurity" . | nindent 10 }}
+      {{- with $pods.volumes }}
+      volumes: {{ toJson . }}
+      {{- end }}
 {{- end }}

@@ -2,7 +2,17 @@
 {{- $name := .Release.Name }}
 {{- $cluster := .Values.cluster }}
 {{- $labels := printf "{app.kubernetes.io/name: quorate, app.kubernetes.io/instance: %q}" $name }}
-{{- $image := printf "%s:%v" $cluster.image ($cluster.version | default .Chart.AppVersion) | quote }}
+{{- $image := include "quorate.image" (dict "root" . "of" "cluster") }}
+{{- $pods := $cluster.pods | default dict }}
+{{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- /* Nodes that already run keep their user on OpenShift, because it owns their files. */}}
+{{- $granted := and ($installed.status).replicas $installed.spec.template.spec.securityContext }}
+{{- $strategies := list "{type: OnDelete, rollingUpdate: null}" }}
+{{- /* The API server refuses OnDelete beside the rollingUpdate that it has defaulted in an earlier release, and server-side apply
+can remove only a field that it owns. So that one upgrade first claims the field, with a partition that updates no Pod. */}}
+{{- if (($installed.spec).updateStrategy).rollingUpdate }}
+{{- $strategies = prepend $strategies "{type: RollingUpdate, rollingUpdate: {partition: 1000}}" }}
+{{- end }}
 apiVersion: v1
 kind: Service
 metadata:
@@ -25,6 +35,7 @@ spec:
   selector:
     matchLabels: {{ $labels }}
   minAvailable: {{ min (add1 (div $cluster.members 2)) (sub $cluster.members 1) }}
+{{- if ne (toString $cluster.networkPolicy) "false" }}
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -40,6 +51,8 @@ spec:
       from:
         - podSelector:
             matchLabels: {{ $labels }}
+{{- end }}
+{{- range $strategy := $strategies }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -52,34 +65,54 @@ spec:
   serviceName: {{ $name }}
   # No node is ready without a majority.
   podManagementPolicy: Parallel
+  # A rolling update would stop a node while another is down. deploy/kubernetes/roll replaces the Pods safely.
+  updateStrategy: {{ $strategy }}
   selector:
     matchLabels: {{ $labels }}
   template:
-    metadata:
-      labels: {{ $labels }}
+    metadata: {{- include "quorate.podMetadata" (dict "labels" $labels "pods" $pods) | trim | nindent 6 }}
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
       terminationGracePeriodSeconds: 60
       imagePullSecrets: {{ toJson $cluster.imagePullSecrets }}
-      {{- include "quorate.podSecurity" . | nindent 6 }}
-      {{- include "quorate.spread" $labels | nindent 6 }}
+      {{- include "quorate.podSettings" (dict "root" $ "labels" $labels "pods" $pods "placement" ($cluster.placement | default dict) "granted" $granted) | nindent 6 }}
       initContainers:
-        # Kubernetes may have opened the data directory to the group, which a node refuses.
+        # Each node sees only its own keys. A subPath mount would do that too, but becomes empty when a Secret changes.
         - name: prepare
           image: {{ $image }}
-          command: [sh, -c, "cd /var/lib/quorate && mkdir -p data && chmod go= data"]
+          command: [sh, -euc, 'umask 077; cd "/secrets/$POD_NAME"; cp -RLf . /etc/quorate']
+          env:
+            - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
           volumeMounts:
-            - {name: data, mountPath: /var/lib/quorate}
+            - {name: nodes, mountPath: /secrets}
+            - {name: node, mountPath: /etc/quorate}
           resources: {{- toYaml $cluster.resources | nindent 12 }}
           {{- include "quorate.containerSecurity" . | nindent 10 }}
       containers:
         - name: quorate
           image: {{ $image }}
+          command:
+            - sh
+            - -euc
+            - |
+              # Kubernetes may open the volumes to fsGroup again at any time, and a node refuses to start on such files.
+              mkdir -p /var/lib/quorate/data
+              chmod -R go= /var/lib/quorate/data /etc/quorate/keys /etc/quorate/tls
+              # [::] includes IPv4, but a machine may have IPv6 disabled.
+              case "$POD_IPS" in
+                *:*) export QUORATE_LISTEN__CLIENT='[::]:7400' QUORATE_LISTEN__PEER='[::]:7401' QUORATE_LISTEN__HTTP='[::]:7402' ;;
+              esac
+              exec quorate "$@"
+            - sh
           args: [server, --config, /etc/quorate/quorate.toml]
           env:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {{ include "quorate.podAddresses" . }}
             - {name: QUORATE_NODE__DATA_DIR, value: /var/lib/quorate/data}
+            {{- range $pods.env }}
+            - {{ toJson . }}
+            {{- end }}
           ports:
             - {name: client, containerPort: 7400}
             - {name: peer, containerPort: 7401}
@@ -89,11 +122,36 @@ spec:
           readinessProbe: {httpGet: {path: /readyz, port: http}, timeoutSeconds: 5, periodSeconds: 2, failureThreshold: 2}
           volumeMounts:
             - {name: data, mountPath: /var/lib/quorate}
-            # Each node sees its own keys only.
-            - {name: nodes, mountPath: /etc/quorate, subPathExpr: $(POD_NAME)}
+            - {name: node, mountPath: /etc/quorate}
+            {{- range $pods.volumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
           resources: {{- toYaml $cluster.resources | nindent 12 }}
           {{- include "quorate.containerSecurity" . | nindent 10 }}
+        # The node reloads its certificates, so they follow the Secret.
+        - name: certificates
+          image: {{ $image }}
+          command:
+            - sh
+            - -uc
+            - |
+              trap 'exit 0' TERM
+              umask 077
+              while sleep 10 & wait; do
+                # After cd, all files come from one version of the Secret. If that is deleted meanwhile, nothing is replaced.
+                mkdir -p /etc/quorate/new && cd "/secrets/$POD_NAME/tls" && cp -f -- * /etc/quorate/new &&
+                  mv -f /etc/quorate/new/* /etc/quorate/tls
+              done
+          env:
+            - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+          volumeMounts:
+            - {name: nodes, mountPath: /secrets}
+            - {name: node, mountPath: /etc/quorate}
+          # Equal, so that the Pod can be of the class Guaranteed.
+          resources: {requests: {cpu: 50m, memory: 32Mi}, limits: {cpu: 50m, memory: 32Mi}}
+          {{- include "quorate.containerSecurity" . | nindent 10 }}
       volumes:
+        - {name: node, emptyDir: {medium: Memory}}
         - name: nodes
           projected:
             defaultMode: 288 # 0440
@@ -108,6 +166,9 @@ spec:
                     - {key: {{ base . }}, path: {{ $pod }}/{{ . -}} }
                     {{- end }}
               {{- end }}
+        {{- range $pods.volumes }}
+        - {{ toJson . }}
+        {{- end }}
   volumeClaimTemplates:
     - metadata:
         name: data
@@ -119,4 +180,5 @@ spec:
         resources:
           requests:
             storage: {{ $cluster.storage.size | quote }}
+{{- end }}
 {{- end }}
