@@ -51,6 +51,11 @@ impl Storage for Folder {
         if let Some(folder) = path.parent() {
             durable::create_dir(folder)?;
         }
+        // On a network file system, a machine that was cut off may have lost its lock to another one.
+        if path.exists() && !durable::holds(&path, bytes)? {
+            let hint = format!("; it has written {name} since this run began");
+            return Err(ArchiveError::Busy { path: self.dir.clone(), hint });
+        }
         durable::write(&path, bytes)?;
         if durable::holds(&path, bytes)? {
             return Ok(());

@@ -73,9 +73,15 @@ pub(crate) fn take_over(
             if file.name.strip_suffix(NEXT).and_then(storage::first_of).is_some() {
                 storage.remove(&format!("{}/{}", storage::folder_of(&ledger), file.name))?;
             }
-            let first = storage::first_of(&file.name).filter(|first| *first >= archived);
-            let Some(name) = first.map(|first| storage::segment_of(&ledger, first)) else { continue };
-            fits = fits && first == Some(blocks.next()) && read(storage, &name, &mut blocks, &mut continued)?;
+            let Some(first) = storage::first_of(&file.name) else { continue };
+            let name = storage::segment_of(&ledger, first);
+            if first < archived {
+                if continued.segments.binary_search_by_key(&first, |segment| segment.first).is_err() {
+                    storage.remove(&name)?;
+                }
+                continue;
+            }
+            fits = fits && first == blocks.next() && read(storage, &name, &mut blocks, &mut continued)?;
             if !fits {
                 storage.remove(&name)?;
             }

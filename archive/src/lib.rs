@@ -51,6 +51,6 @@ pub use folder::Folder;
 pub use manifest::{ArchivedLedger, ENCRYPTED_FORMAT, FORMAT, MANIFEST, Manifest, Segment};
 pub use new_directory::{NewDirectory, first_in, work_for};
 pub use reader::Archive;
-pub use storage::{Item, Storage};
+pub use storage::{Item, Storage, UNFINISHED};
 pub use verify::{Verified, VerifiedLedger};
 pub use writer::{LedgerWriter, Published, Writer};

@@ -4,14 +4,18 @@
 //! root of a disk, which nothing can replace: it is filled at the end, one entry after the other.
 
 use std::{
-    fs,
+    fs, io,
     path::{Path, PathBuf},
+    sync::{Mutex, PoisonError},
 };
 
 use crate::{durable, error::ArchiveError};
 
 /// What the names of unfinished work in a directory begin with.
 const WORK: &str = ".quorate-";
+
+/// Places whose directories must not be finished any more. Locked while one is finished.
+static ABANDONED: Mutex<Vec<PathBuf>> = Mutex::new(Vec::new());
 
 /// A directory that is being made.
 #[derive(Debug)]
@@ -33,6 +37,16 @@ impl NewDirectory {
         Ok(Self { place: place.to_owned(), making })
     }
 
+    /// Removes the unfinished work for `place`, because this process is about to exit. Another thread may still be making
+    /// the directory, and can no longer finish it. What cannot be removed is left to the next run.
+    pub fn abandon(place: &Path) {
+        ABANDONED.lock().unwrap_or_else(PoisonError::into_inner).push(place.to_owned());
+        for work in ["incomplete", "recovering"].map(|what| work_for(place, what)) {
+            // A removal fails if the other thread adds a file meanwhile.
+            (0..3).find(|_| fs::remove_dir_all(&work).is_ok());
+        }
+    }
+
     /// One that is complete already, on the same disk as its place.
     #[must_use]
     pub fn complete(place: &Path, making: PathBuf) -> Self {
@@ -51,6 +65,10 @@ impl NewDirectory {
     /// [`ArchiveError::Io`].
     pub fn finish(self) -> Result<(), ArchiveError> {
         let Self { place, making } = self;
+        let abandoned = ABANDONED.lock().unwrap_or_else(PoisonError::into_inner);
+        if abandoned.contains(&place) {
+            return Err(ArchiveError::io("finish", place)(io::ErrorKind::Interrupted.into()));
+        }
         if !place.exists() {
             fs::rename(&making, &place).map_err(ArchiveError::io("rename", &making))?;
             return durable::sync_parent(&place);
@@ -88,6 +106,18 @@ pub fn first_in(directory: &Path) -> Result<Option<String>, ArchiveError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_abandoned_directory_is_removed_and_never_finished() {
+        let dir = tempfile::tempdir().unwrap();
+        let place = dir.path().join("out");
+        let new = NewDirectory::begin(&place).unwrap();
+        fs::create_dir_all(new.path().join("node-1")).unwrap();
+        NewDirectory::abandon(&place);
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
+        fs::create_dir_all(new.path().join("node-2")).unwrap();
+        assert!(new.finish().is_err() && !place.exists());
+    }
 
     #[test]
     fn a_directory_is_made_where_there_was_none_and_in_the_root_of_a_disk() {

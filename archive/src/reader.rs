@@ -60,6 +60,11 @@ impl Archive {
     /// [`ArchiveError::Absent`] if there is none. Another [`ArchiveError`] if its manifest is not as it was written, or if a
     /// file is missing, has another length or does not belong there.
     pub fn open_in(storage: Arc<dyn Storage>) -> Result<Self, ArchiveError> {
+        Self::open_as(storage, false)
+    }
+
+    /// With `unfinished`, it accepts what an interrupted run may leave even if the mark is missing.
+    pub(crate) fn open_as(storage: Arc<dyn Storage>, unfinished: bool) -> Result<Self, ArchiveError> {
         let manifest = Manifest::load(&*storage)?;
         let top = storage.list("")?;
         let Some(manifest) = manifest else {
@@ -69,7 +74,7 @@ impl Archive {
             let problem = "there is no manifest: it was lost, or no backup was completed";
             return Err(ArchiveError::file(storage.path(MANIFEST), problem));
         };
-        let unfinished = top.iter().any(|item| item.name == storage::UNFINISHED);
+        let unfinished = unfinished || top.iter().any(|item| item.name == storage::UNFINISHED);
         let identities = (!manifest.recipients.is_empty()).then(Identities::default);
         let archive = Self { storage, manifest, unfinished, identities };
         archive.check_files(&top)?;
@@ -257,8 +262,7 @@ impl Archive {
             }
             let first = storage::first_of(name);
             let Some(segment) = first.and_then(|first| wanted.remove(&first)) else {
-                let beyond = first.is_some_and(|first| first.get() >= ledger.checkpoint().size.get());
-                if self.unfinished && beyond {
+                if self.unfinished && first.is_some() {
                     continue;
                 }
                 return Err(ArchiveError::file(path, "the manifest names no such segment"));

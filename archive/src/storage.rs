@@ -10,7 +10,7 @@ use quorate_core::{name::LedgerName, position::LogIndex};
 use crate::error::ArchiveError;
 
 /// Present while a backup runs.
-pub(crate) const UNFINISHED: &str = "UNFINISHED";
+pub const UNFINISHED: &str = "UNFINISHED";
 /// Locked by the process that writes.
 pub(crate) const LOCK: &str = "lock";
 /// Holds one folder per ledger.
@@ -65,6 +65,10 @@ pub trait Storage: fmt::Debug + Send + Sync {
     /// # Errors
     /// [`ArchiveError::Busy`] while there is another writer.
     fn lock(&self, name: &str) -> Result<Box<dyn Send + Sync>, ArchiveError>;
+
+    /// Releases a lock that would outlast this process, which is about to exit. A writer may still be running on another thread,
+    /// and fails at its next change.
+    fn abandon(&self) {}
 }
 
 /// A file or a folder.

@@ -97,17 +97,10 @@ impl Writer {
         cluster: &ClusterOrigin,
         recipients: Option<Recipients>,
     ) -> Result<Self, ArchiveError> {
-        let before = Manifest::load(&*storage)?;
-        if before.is_none() {
-            refuse_foreign(&*storage)?;
-        }
-        if let Some(before) = before.as_ref().filter(|before| before.cluster != *cluster) {
-            let (archived, cluster) = (before.cluster.to_string(), cluster.to_string());
-            return Err(ArchiveError::OtherCluster { path: storage.path(""), archived, cluster });
-        }
+        load_own(&*storage, cluster)?;
         let lock = storage.lock(storage::LOCK)?;
         // Read again under the lock, because another run may have ended in the meantime.
-        let before = Manifest::load(&*storage)?;
+        let before = load_own(&*storage, cluster)?;
         if let Some(before) = &before {
             if before.recipients != recipients.as_ref().map(Recipients::names).unwrap_or_default() {
                 return Err(ArchiveError::OtherRecipients {
@@ -115,7 +108,8 @@ impl Writer {
                     archived: before.recipients.clone(),
                 });
             }
-            Archive::open_in(Arc::clone(&storage))?;
+            // An upload of a run that lost its lock may have arrived after the mark was removed.
+            Archive::open_as(Arc::clone(&storage), true)?;
         }
         storage.write(storage::UNFINISHED, b"")?;
         let left = leftover::take_over(&*storage, before.as_ref(), recipients.is_some())?;
@@ -349,6 +343,18 @@ impl LedgerWriter<'_> {
         let why = "it does not belong to this history, and was removed; run the command again";
         let place = storage.path(&storage::folder_of(&self.name));
         Err(ArchiveError::io("continue what an interrupted run left", place)(std::io::Error::other(why)))
+    }
+}
+
+/// The manifest, if there is one. Refuses storage that holds anything but a backup of this cluster.
+fn load_own(storage: &dyn Storage, cluster: &ClusterOrigin) -> Result<Option<Manifest>, ArchiveError> {
+    match Manifest::load(storage)? {
+        None => refuse_foreign(storage).map(|()| None),
+        Some(manifest) if manifest.cluster != *cluster => {
+            let (archived, cluster) = (manifest.cluster.to_string(), cluster.to_string());
+            Err(ArchiveError::OtherCluster { path: storage.path(""), archived, cluster })
+        }
+        own => Ok(own),
     }
 }
 

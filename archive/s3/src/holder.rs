@@ -1,19 +1,19 @@
 //! Which process holds the lock of an archive, and whether it still runs.
 
 use std::{
-    fs, process,
+    fmt, fs, process,
     sync::atomic::{AtomicU64, Ordering},
 };
 
 /// A process, described so that another one on the same machine can tell whether it still runs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Holder {
-    pub(crate) host: String,
+    host: String,
     /// Changes with every boot.
     boot: String,
     /// The namespace in which process ids are counted: containers have their own.
     space: String,
-    pub(crate) process: u32,
+    process: u32,
     /// When it was started, in ticks after boot, because process ids are used again.
     started: String,
     /// Which of its locks this is.
@@ -60,13 +60,15 @@ impl Holder {
 
     /// Whether this process is known to have ended, as seen from `here`.
     pub(crate) fn ended_on(&self, here: &Self) -> bool {
-        if self.host != here.host || self.host.is_empty() {
-            return false;
-        }
-        if self.boot != here.boot {
-            return true;
-        }
-        self.space == here.space && started(self.process).as_ref() != Some(&self.started)
+        // A host name alone proves nothing: a Pod keeps its name on another machine.
+        let is_visible = (&self.host, &self.boot, &self.space) == (&here.host, &here.boot, &here.space);
+        is_visible && !self.boot.is_empty() && started(self.process).as_ref() != Some(&self.started)
+    }
+}
+
+impl fmt::Display for Holder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "process {} on {}", self.process, self.host)
     }
 }
 
@@ -82,7 +84,7 @@ fn read_proc(name: &str) -> Option<String> {
     fs::read_to_string(proc_path(name)?).ok()
 }
 
-/// On systems other than Linux a holder has no host name, so it is never known to have ended.
+/// On systems other than Linux a holder has no boot id, so it is never known to have ended.
 fn proc_path(name: &str) -> Option<String> {
     cfg!(target_os = "linux").then(|| format!("/proc/{name}"))
 }
@@ -104,8 +106,8 @@ mod tests {
         };
         assert!(other(|other| other.started = "1".to_owned()).ended_on(&here), "its id was used again");
         assert!(other(|other| other.process = u32::MAX).ended_on(&here), "there is no such process");
-        assert!(other(|other| other.boot = "before".to_owned()).ended_on(&here), "the machine was booted");
-        let foreign: [fn(&mut Holder); 2] = [
+        let foreign: [fn(&mut Holder); 3] = [
+            |other| other.boot = "another machine of the same name".to_owned(),
             |other| other.host = "elsewhere".to_owned(),
             |other| {
                 other.space = "pid:[1]".to_owned();

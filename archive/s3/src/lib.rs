@@ -4,14 +4,19 @@
 //! ([`Storage`](quorate_archive::Storage)). Objects can do that: they are there as a whole or not at all, and
 //! can be written under a condition. So a backup in a bucket keeps every promise of one in a directory. The
 //! store must support `If-None-Match` and `If-Match` on `PUT` (Amazon's S3, MinIO and R2 do), and its listing
-//! must show everything written before.
+//! must show everything written before. The lock is a lease, so that a killed run does not block later ones.
 //!
 //! [`Bucket`] is the part of a bucket with one prefix, and [`Location`] tells a directory from a URL.
 //! Credentials, region and endpoint come from the environment variables that Amazon's own tools use.
 
 mod bucket;
+mod clock;
 mod holder;
+mod lease;
 mod location;
+mod objects;
+mod record;
+mod takeover;
 
 pub use bucket::{Bucket, BucketError};
 pub use location::Location;

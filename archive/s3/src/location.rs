@@ -25,9 +25,20 @@ impl Location {
     /// # Errors
     /// [`BucketError`] if the settings do not describe a usable store.
     pub fn open(&self) -> Result<Arc<dyn Storage>, BucketError> {
+        self.open_with(|_| {})
+    }
+
+    /// The same with a function that receives a message for the user before a wait for the lock.
+    ///
+    /// # Errors
+    /// As [`Location::open`].
+    pub fn open_with(
+        &self,
+        notice: impl Fn(&str) + Send + Sync + 'static,
+    ) -> Result<Arc<dyn Storage>, BucketError> {
         Ok(match self {
             Self::Directory(dir) => Arc::new(Folder::new(dir)),
-            Self::S3 { bucket, prefix } => Arc::new(Bucket::from_env(bucket, prefix)?),
+            Self::S3 { bucket, prefix } => Arc::new(Bucket::from_env(bucket, prefix)?.with_notices(notice)),
         })
     }
 }

@@ -1,6 +1,8 @@
 //! An S3-compatible store that another project wrote, on a port of its own.
 #![expect(clippy::unwrap_used, reason = "only tests use this crate")]
 
+mod relay;
+
 use std::{
     fs, io,
     net::TcpListener,
@@ -23,6 +25,8 @@ use s3s::{
     service::{S3Service, S3ServiceBuilder},
 };
 use s3s_fs::FileSystem;
+
+pub use relay::Relay;
 
 /// Who may use it.
 pub const ACCESS_KEY: &str = "AKEXAMPLE";

@@ -1,5 +1,4 @@
 //! An archive in a bucket keeps the promises of one in a directory. The store is another project's server over HTTP.
-#![expect(clippy::unwrap_used, reason = "tests")]
 
 use std::{
     fs,
@@ -14,11 +13,11 @@ use quorate_model::{Op, put};
 use quorate_s3_server::{ACCESS_KEY, BUCKET, SECRET_KEY, Store};
 
 /// A prefix of the store's bucket.
-fn prefix(store: &Store, prefix: &str) -> Arc<Bucket> {
+pub(crate) fn prefix(store: &Store, prefix: &str) -> Arc<Bucket> {
     Arc::new(Bucket::at(&store.endpoint, ACCESS_KEY, SECRET_KEY, BUCKET, prefix).unwrap())
 }
 
-fn storied() -> Cluster {
+pub(crate) fn storied() -> Cluster {
     let mut cluster = Cluster::new(1);
     let ledger = cluster.default();
     ledger.next_block(&[vec![put("a", "one"), put("b", "two")], vec![put("a", "one again")]]);
@@ -118,57 +117,40 @@ fn a_prefix_with_something_else_is_not_touched() {
     assert_eq!(bucket.list("").unwrap().len(), 1);
 }
 
+/// An administrator may remove the lock of a run that is still alive.
 #[test]
-fn one_writer_at_a_time_and_one_that_was_killed_is_in_nobodys_way() {
-    let store = Store::start();
-    let cluster = storied();
-    let bucket = prefix(&store, "prod");
-    let writer = Writer::open_in(bucket.clone(), &cluster.origin).unwrap();
-    let error = cluster.backup_in(bucket.clone()).unwrap_err();
-    assert!(matches!(error, ArchiveError::Busy { .. }), "{error}");
-    assert!(error.to_string().contains("remove the object s3://backups/prod/lock"), "{error}");
-    drop(writer);
-    assert_eq!(bucket.read("lock").unwrap(), None, "released");
-
-    // A process that is killed releases nothing, and leaves objects beyond the manifest. On this machine one sees that it
-    // has gone.
-    let mut writer = Writer::open_in(bucket.clone(), &cluster.origin).unwrap();
-    write(&mut writer, &cluster.ledgers[0], &[0, 1]).unwrap();
-    let held = String::from_utf8(bucket.read("lock").unwrap().unwrap()).unwrap();
-    std::mem::forget(writer);
-    let error = cluster.backup_in(bucket.clone()).unwrap_err();
-    assert!(matches!(error, ArchiveError::Busy { .. }), "it runs: {error}");
-    let process = format!("process {}\n", std::process::id());
-    let dead = held.replace(&process, &format!("process {}\n", u32::MAX));
-    let elsewhere = dead.replacen("host ", "host not-", 1);
-    for (text, free) in [(elsewhere, false), (dead, true)] {
-        bucket.remove("lock").unwrap();
-        bucket.write("lock", text.as_bytes()).unwrap();
-        let ended = cluster.backup_in(bucket.clone());
-        assert_eq!(ended.is_ok(), free, "{text}");
-    }
-    Archive::open_in(bucket).unwrap().verify(&cluster.policy(), |_| {}).unwrap();
-}
-
-/// Whoever took the lock away by hand while its holder still ran has two writers. The second one to end is refused.
-#[test]
-fn a_manifest_that_another_run_replaced_is_not_overwritten() {
+fn a_run_whose_lock_was_removed_does_not_publish() {
     let store = Store::start();
     let mut cluster = storied();
     let bucket = prefix(&store, "prod");
     cluster.backup_in(bucket.clone()).unwrap();
-    let writer = |cluster: &Cluster| Writer::open_in(bucket.clone(), &cluster.origin);
-    let mut slow = writer(&cluster).unwrap();
+    let mut slow = Writer::open_in(prefix(&store, "prod"), &cluster.origin).unwrap();
+    for ledger in &cluster.ledgers {
+        write(&mut slow, ledger, &[0, 1]).unwrap();
+    }
     bucket.remove("lock").unwrap();
     cluster.default().next_block(&[vec![put("more", "more")]]);
     cluster.backup_in(bucket.clone()).unwrap();
-    for ledger in &cluster.ledgers {
-        // The objects are there already, with these bytes.
-        write(&mut slow, ledger, &[0, 1]).unwrap();
-    }
     let error = slow.publish(&cluster.policy()).unwrap_err();
-    assert!(matches!(error, ArchiveError::Busy { .. }), "{error}");
-    Archive::open_in(bucket.clone()).unwrap().verify(&cluster.policy(), |_| {}).unwrap();
+    assert!(error.to_string().contains("lost its lock"), "{error}");
+    let archive = Archive::open_in(bucket).unwrap();
+    assert_eq!(archive.verify(&cluster.policy(), |_| {}).unwrap().ledgers()[1].transactions(), 4);
+}
+
+/// An upload of a former holder can arrive after its successor has finished.
+#[test]
+fn the_next_run_removes_objects_that_arrived_late() {
+    let (store, cluster) = (Store::start(), storied());
+    let bucket = prefix(&store, "prod");
+    cluster.backup_in(bucket.clone()).unwrap();
+    let before = bucket.list("ledgers/default").unwrap();
+    for name in
+        ["00000000000000000003.segment", "00000000000000000000.segment.next", "00000000000000000099.segment"]
+    {
+        bucket.write(&format!("ledgers/default/{name}"), b"late").unwrap();
+    }
+    cluster.backup_in(bucket.clone()).unwrap();
+    assert_eq!(bucket.list("ledgers/default").unwrap(), before);
 }
 
 /// Each write is carried out, and its answer lost: the lock, a segment and the manifest are met again by who wrote them.

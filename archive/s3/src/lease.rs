@@ -1,0 +1,214 @@
+//! The lock of an archive in a bucket: a lease that its holder renews.
+//!
+//! Contract: a holder may be paused between any two instructions, and its requests may arrive arbitrarily late, without harm to
+//! what a later holder has written. Checking the lease before a request cannot ensure that, so each kind of change is fenced:
+//!
+//! | Change | If it arrives after a takeover |
+//! |---|---|
+//! | A new object | It replaces nothing (`If-None-Match`). The next run removes it if the manifest does not name it |
+//! | A segment without its erased values | `If-Match` fails, because the successor has made the same change first |
+//! | The manifest | The same: the holder stores it in the lock first, and the successor writes it from there |
+//! | A removal | The store refuses it: it is signed with an expiry time, which is in the lock and which the successor awaits |
+
+use std::{
+    io,
+    sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc},
+    thread,
+    time::Duration,
+};
+
+use object_store::{Error, PutMode, UpdateVersion};
+use quorate_archive::{ArchiveError, MANIFEST};
+
+use crate::{
+    clock,
+    holder::Holder,
+    objects::{Found, Objects, Removal, whole},
+    record::{Publication, Terms},
+    takeover,
+};
+
+/// How many times a lease is renewed within its duration.
+const RENEWALS: u32 = 8;
+
+/// How many times a removal is tried.
+const ATTEMPTS: u32 = 6;
+
+pub(crate) struct Lease {
+    objects: Objects,
+    name: String,
+    holder: Holder,
+    /// Locked during a renewal, a removal and the write of the manifest, so that a release waits for them.
+    state: Mutex<State>,
+}
+
+struct State {
+    terms: Terms,
+    phase: Phase,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    Waiting,
+    Held,
+    Ended,
+}
+
+impl Lease {
+    /// A lease that is not held yet.
+    pub(crate) fn new(objects: &Objects, name: &str, seconds: u64) -> Result<Self, ArchiveError> {
+        let token = getrandom::u64().map_err(|error| io::Error::other(error.to_string()));
+        let token = token.map_err(ArchiveError::io("lock", objects.path(name)))?;
+        let terms = Terms { token, seconds, renewal: 0, follows: None, removes_until: None, publishes: None };
+        let state = Mutex::new(State { terms, phase: Phase::Waiting });
+        Ok(Self { objects: objects.clone(), name: name.to_owned(), holder: Holder::this(), state })
+    }
+
+    /// Takes the lock, and renews it until the returned sender is dropped.
+    pub(crate) fn take(self: &Arc<Self>, notice: &dyn Fn(&str)) -> Result<mpsc::Sender<()>, ArchiveError> {
+        let mode = takeover::wait_until_free(&self.objects, &self.name, &self.holder, notice)?;
+        let mut state = self.state();
+        if state.phase == Phase::Ended {
+            return Err(self.lost());
+        }
+        state.phase = Phase::Held;
+        let bytes = self.encode(&state.terms)?;
+        if !self.objects.put(&self.name, &bytes, mode)? {
+            return Err(ArchiveError::Busy { path: self.objects.path(""), hint: String::new() });
+        }
+        if let Some(why) = self.unsupported_condition(&bytes)? {
+            // A release needs conditional writes.
+            self.read(&mut state).and_then(|_| self.objects.delete(&self.name)).ok();
+            return Err(ArchiveError::io("use this store", self.objects.path(""))(io::Error::other(why)));
+        }
+        let (lease, interval) = (Arc::clone(self), Duration::from_secs(state.terms.seconds) / RENEWALS);
+        let (stop, stopped) = mpsc::channel();
+        let renewer = thread::Builder::new().name("lease".to_owned()).spawn(move || {
+            while stopped.recv_timeout(interval) == Err(mpsc::RecvTimeoutError::Timeout) {
+                // If the lease is lost, the next change reports it.
+                lease.renew(&mut lease.state()).ok();
+            }
+        });
+        renewer.map(|_| stop).map_err(ArchiveError::io("lock", self.objects.path(&self.name)))
+    }
+
+    /// Finds a store that ignores the conditions of writes. It is tried with the lock itself, whose bytes stay the same
+    /// whatever the store does.
+    fn unsupported_condition(&self, held: &[u8]) -> Result<Option<String>, ArchiveError> {
+        let stale = UpdateVersion { e_tag: Some(format!("\"{}\"", "0".repeat(32))), version: None };
+        for (header, mode) in [("If-None-Match", PutMode::Create), ("If-Match", PutMode::Update(stale))] {
+            return Ok(Some(match self.objects.send(&self.name, held, mode)? {
+                Err(Error::AlreadyExists { .. } | Error::Precondition { .. }) => continue,
+                Ok(()) => format!("it ignores {header} on writes, so two backups could replace each other"),
+                Err(error) => format!("it does not know {header} on writes: {}", whole(&error)),
+            }));
+        }
+        Ok(None)
+    }
+
+    /// Fails unless nobody else has held the lock since it was taken.
+    pub(crate) fn confirm(&self) -> Result<(), ArchiveError> {
+        self.read(&mut self.state()).map(drop)
+    }
+
+    /// Writes the manifest, and says whether it still had the version `present`.
+    pub(crate) fn publish(
+        &self,
+        manifest: &[u8],
+        present: Option<UpdateVersion>,
+    ) -> Result<bool, ArchiveError> {
+        let text = str::from_utf8(manifest)
+            .map_err(|error| ArchiveError::file(self.objects.path(MANIFEST), error))?;
+        let replaces = present.as_ref().and_then(|version| version.e_tag.clone());
+        let mut state = self.state();
+        state.terms.publishes = Some(Publication { replaces, manifest: text.to_owned() });
+        let mode = present.map_or(PutMode::Create, PutMode::Update);
+        let written = self.announce(&mut state).and_then(|()| self.objects.put(MANIFEST, manifest, mode));
+        match written {
+            Ok(_) => state.terms.publishes = None,
+            // The request may still arrive, so the next holder has to find the announcement.
+            Err(_) => state.phase = Phase::Ended,
+        }
+        written
+    }
+
+    pub(crate) fn remove(&self, name: &str) -> Result<(), ArchiveError> {
+        self.remove_fenced(&mut self.state(), name)
+    }
+
+    /// Removes the lock if it is still ours. Every later change fails. If the store cannot be reached, the lease lapses.
+    pub(crate) fn release(&self) {
+        let mut state = self.state();
+        self.remove_fenced(&mut state, &self.name).ok();
+        state.phase = Phase::Ended;
+    }
+
+    fn remove_fenced(&self, state: &mut State, name: &str) -> Result<(), ArchiveError> {
+        let (mut refusals, mut attempt) = (0, 0);
+        loop {
+            // The signature is dated by this machine's clock, and checked by that of the store.
+            let behind = self.read(state)?.written.saturating_sub(clock::now());
+            let valid_for = state.terms.seconds / 2 + behind;
+            let request = self.objects.sign_removal(name, Duration::from_secs(valid_for))?;
+            let unanswered = state.terms.removes_until;
+            state.terms.removes_until = unanswered.max(Some(clock::now() + valid_for));
+            self.announce(state)?;
+            attempt += 1;
+            match self.objects.send_removal(name, request)? {
+                Removal::Done => {
+                    state.terms.removes_until = unanswered;
+                    return Ok(());
+                }
+                Removal::Refused if refusals == 0 => refusals += 1,
+                // Twice under a valid lease, so it has not expired: the bucket's policy forbids presigned requests.
+                Removal::Refused => return self.read(state).and_then(|_| self.objects.delete(name)),
+                Removal::Failed(error) if attempt >= ATTEMPTS => return Err(error),
+                Removal::Failed(_) => thread::sleep(Duration::from_millis(125 << attempt)),
+            }
+        }
+    }
+
+    /// Stores the terms in the lock, and makes sure that they arrived in time.
+    fn announce(&self, state: &mut State) -> Result<(), ArchiveError> {
+        self.renew(state)?;
+        self.read(state).map(drop)
+    }
+
+    fn renew(&self, state: &mut State) -> Result<(), ArchiveError> {
+        let lock = self.read(state)?;
+        state.terms.renewal += 1;
+        state.terms.follows = Some(lock.written);
+        let written =
+            self.objects.put(&self.name, &self.encode(&state.terms)?, PutMode::Update(lock.version))?;
+        if written { Ok(()) } else { Err(self.lost()) }
+    }
+
+    /// The lock object, if it is ours.
+    fn read(&self, state: &mut State) -> Result<Found, ArchiveError> {
+        if state.phase == Phase::Held {
+            let is_ours = |lock: &Found| {
+                Terms::parse(&lock.bytes)
+                    .is_some_and(|terms| terms.token == state.terms.token && terms.is_timely(lock.written))
+            };
+            if let Some(lock) = self.objects.find(&self.name)?.filter(is_ours) {
+                return Ok(lock);
+            }
+        }
+        state.phase = Phase::Ended;
+        Err(self.lost())
+    }
+
+    fn lost(&self) -> ArchiveError {
+        let why = "this run has lost its lock, for example because it was paused or could not reach the store; the backup is \
+                   intact, and the next run continues it";
+        ArchiveError::io("continue", self.objects.path(""))(io::Error::other(why))
+    }
+
+    fn encode(&self, terms: &Terms) -> Result<Vec<u8>, ArchiveError> {
+        terms.encode(&self.holder).map_err(|error| ArchiveError::file(self.objects.path(&self.name), error))
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
