@@ -166,8 +166,8 @@ impl Service {
         if let Some(WitnessConfig { listen: address, logs }) = config.witness.clone() {
             let key = witness_key::load(directory)?.ok_or(ServiceError::NoKey)?;
             let others = LogWitness::open(directory, key, logs)?;
-            let listener = TcpListener::bind(address)
-                .await
+            let listener = quorate_net::bind(address)
+                .and_then(TcpListener::from_std)
                 .map_err(|source| ServiceError::Listen { address, source })?;
             witness = Some((listener, Witnesses { others, audited }));
         }

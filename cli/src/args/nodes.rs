@@ -1,6 +1,6 @@
 //! The nodes of a cluster that is made: `--node ID=HOST`.
 
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::PathBuf;
 
 use quorate_config::cluster::SettingsFile;
@@ -18,7 +18,8 @@ pub(crate) struct NodesArgs {
     #[arg(long = "node", value_name = "ID=HOST[:CLIENT[:PEER[:HTTP]]]", required = true, value_parser = NodeSpec::parse)]
     nodes: Vec<NodeSpec>,
 
-    /// Address that the nodes listen on [default: all interfaces, or HOST if it is a loopback address]
+    /// Address that the nodes listen on; :: serves IPv6 and IPv4 [default: 0.0.0.0, or :: if HOST is an IPv6 address, or HOST if
+    /// it is a loopback address]
     #[arg(long, value_name = "ADDRESS")]
     listen: Option<IpAddr>,
 
@@ -53,8 +54,9 @@ fn refuse_collisions(nodes: &[NodePlan]) -> Result<(), CliError> {
         if let Some((first, first_what, _)) = taken {
             let [one, other] = [(first, first_what), (node, what)]
                 .map(|(node, what)| format!("node {} for {what}", node.id));
+            let host = if node.host.contains(':') { format!("[{}]", node.host) } else { node.host.clone() };
             return Err(CliError::usage(
-                format!("{one} and {other} would both have the address {}:{port}", node.host),
+                format!("{one} and {other} would both have the address {host}:{port}"),
                 "nodes on the same machine need three distinct ports each: --node ID=HOST:CLIENT:PEER:HTTP, such as \
                  1=127.0.0.1:7400:7401:7402 and 2=127.0.0.1:7410:7411:7412",
             ));
@@ -123,7 +125,8 @@ impl NodeSpec {
             }
             None => rest.split_once(':').unwrap_or((rest, "")),
         };
-        if host.is_empty() || host.contains(['/', ' ', '@']) {
+        let is_bad_address = host.contains(':') && host.parse::<Ipv6Addr>().is_err();
+        if is_bad_address || host.is_empty() || host.contains(['/', ' ', '@']) {
             return Err(NodeSpecError::Host(host.to_owned()));
         }
         let mut node = Self { id, host: host.to_owned(), ports: PORTS };
@@ -143,8 +146,11 @@ impl NodeSpec {
 
     /// A loopback address is used by several nodes of one machine, so each listens on its own.
     pub(crate) fn plan(&self, listen: Option<IpAddr>) -> NodePlan {
-        let own = self.host.parse::<IpAddr>().ok().filter(IpAddr::is_loopback);
-        let listen = listen.or(own).unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
+        let listen = listen.unwrap_or_else(|| match self.host.parse::<IpAddr>() {
+            Ok(own) if own.is_loopback() => own,
+            Ok(IpAddr::V6(_)) => Ipv6Addr::UNSPECIFIED.into(),
+            _ => Ipv4Addr::UNSPECIFIED.into(),
+        });
         let [client_port, peer_port, http_port] = self.ports;
         NodePlan { id: self.id, host: self.host.clone(), listen, client_port, peer_port, http_port }
     }
@@ -181,6 +187,7 @@ mod tests {
             ("1=host:1:2:3:4", "three ports"),
             ("1=2001:db8::5", "[::1]"),
             ("1=[::1", "]"),
+            ("1=[2001:db8:::5]", "not a valid host"),
         ] {
             let error = NodeSpec::parse(wrong).unwrap_err().to_string();
             assert!(error.contains(word), "{wrong}: {error}");
@@ -224,6 +231,8 @@ mod tests {
     fn nodes_of_one_machine_listen_on_their_own_loopback_address() {
         let listen = |text, listen| NodeSpec::parse(text).unwrap().plan(listen).listen.to_string();
         assert_eq!(listen("1=127.0.1.1", None), "127.0.1.1");
+        assert_eq!(listen("1=[::1]", None), "::1");
+        assert_eq!(listen("1=[2001:db8::5]", None), "::");
         assert_eq!(listen("1=10.0.0.1", None), "0.0.0.0");
         assert_eq!(listen("1=ledger-1.example", None), "0.0.0.0");
         assert_eq!(listen("1=127.0.1.1", Some("0.0.0.0".parse().unwrap())), "0.0.0.0");

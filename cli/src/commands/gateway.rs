@@ -104,7 +104,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     if global.no_verify {
         return Err(CliError::usage("a gateway verifies every response", "omit --no-verify"));
     }
-    if args.tls_cert.is_none() && !args.insecure_http && !args.listen.ip().is_loopback() {
+    if args.tls_cert.is_none() && !args.insecure_http && !args.listen.ip().to_canonical().is_loopback() {
         let next = "give --tls-cert and --tls-key, or --insecure-http if a proxy terminates TLS";
         return Err(CliError::usage(format!("{} would be served without encryption", args.listen), next));
     }

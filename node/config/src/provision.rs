@@ -247,9 +247,8 @@ impl NodePlan {
 
     /// The names in its server certificate.
     pub(crate) fn names(&self) -> Vec<String> {
-        let mut names = vec![self.host.clone(), "localhost".to_owned(), "127.0.0.1".to_owned()];
-        names.dedup();
-        names
+        let local = ["localhost", "127.0.0.1", "::1"].into_iter().filter(|name| *name != self.host);
+        std::iter::once(self.host.as_str()).chain(local).map(str::to_owned).collect()
     }
 }
 

@@ -258,7 +258,7 @@ fn trusts(tls: &Tls, authority: &Authority) -> Result<bool, RenewError> {
 fn with_local(hosts: &[String]) -> Vec<String> {
     let mut names = hosts.to_vec();
     names.extend(
-        ["localhost", "127.0.0.1"].map(str::to_owned).into_iter().filter(|name| !hosts.contains(name)),
+        ["localhost", "127.0.0.1", "::1"].map(str::to_owned).into_iter().filter(|name| !hosts.contains(name)),
     );
     names
 }

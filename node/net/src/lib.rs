@@ -12,4 +12,4 @@ pub mod tls;
 
 mod address;
 
-pub use address::reachable;
+pub use address::{bind, reachable};

@@ -1,9 +1,6 @@
 //! Checks the ports: in use by this node while it runs, free otherwise, and those that the cluster file names.
 
-use std::{
-    net::{SocketAddr, TcpListener},
-    time::Duration,
-};
+use std::{net::SocketAddr, time::Duration};
 
 use quorate_core::position::NodeId;
 use quorate_net::{http::probe, reachable};
@@ -57,7 +54,7 @@ async fn answers(name: &'static str, address: SocketAddr) -> Finding {
 }
 
 fn is_free(name: &'static str, address: SocketAddr) -> Finding {
-    match TcpListener::bind(address) {
+    match quorate_net::bind(address) {
         Ok(_) => Finding::ok(name, address.to_string(), "it is free"),
         Err(error) => {
             let next = format!("`ss -ltnp 'sport = :{}'` shows which process uses it", address.port());
@@ -79,6 +76,8 @@ fn same_port(name: &'static str, told: &str, listens: SocketAddr) -> Finding {
 
 #[cfg(test)]
 mod tests {
+    use std::net::TcpListener;
+
     use super::*;
     use crate::doctor::Verdict;
 

@@ -1,6 +1,8 @@
 //! Opens a node's cluster file, keys, certificates and stores.
 
 use std::{
+    fs,
+    os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -194,6 +196,10 @@ pub(super) fn port_security(
 /// Opens the state, or creates it for a new node.
 pub(super) fn state(config: &NodeConfig, cluster: &Cluster) -> Result<Arc<StateStore>, OpenError> {
     let dir = &config.node.data_dir;
+    // A new volume may be open to its group. If it belongs to another user, the check below says so.
+    if dir.read_dir().is_ok_and(|mut entries| entries.next().is_none()) {
+        fs::set_permissions(dir, fs::Permissions::from_mode(0o700)).ok();
+    }
     files::create_private_dir(dir)?;
     check_ours(dir)?;
     let (log_dir, state_dir) = (dir.join("log"), dir.join("state"));

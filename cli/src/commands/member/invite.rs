@@ -23,7 +23,8 @@ pub(super) struct Args {
     /// 7400:7401:7402]
     #[arg(long, value_name = "HOST[:CLIENT[:PEER[:HTTP]]]", value_parser = parse_host)]
     host: NodeSpec,
-    /// Address that the node listens on [default: all interfaces, or HOST if it is a loopback address]
+    /// Address that the node listens on; :: serves IPv6 and IPv4 [default: 0.0.0.0, or :: if HOST is an IPv6 address, or HOST if
+    /// it is a loopback address]
     #[arg(long, value_name = "ADDRESS")]
     listen: Option<IpAddr>,
     /// Lifetime of the invitation, at most 7 days

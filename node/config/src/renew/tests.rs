@@ -71,7 +71,7 @@ fn what_ends_soon_is_renewed_and_nothing_else() {
     let (tls, members) = (loaded.tls.unwrap(), Cluster::load(&loaded.node.cluster_file).unwrap());
     let roots = Roots::load(&tls.authority).unwrap();
     let server = Credentials::load(&tls.server_certificate, &tls.server_key).unwrap();
-    for host in ["node-1.example", "localhost", "127.0.0.1"] {
+    for host in ["node-1.example", "localhost", "127.0.0.1", "::1"] {
         server.check_for_client(&roots, host, at(900)).unwrap();
     }
     assert!(server.check_for_client(&roots, "node-2.example", at(900)).is_err());

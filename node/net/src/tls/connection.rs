@@ -21,6 +21,8 @@ use tokio::{
 use tokio_rustls::TlsStream;
 use tonic::transport::server::Connected;
 
+use crate::address::canonical;
+
 use super::{client_chain::ClientChain, clients::ClientIdentity};
 
 /// A quiet connection is probed after this time...
@@ -131,7 +133,7 @@ pub(super) fn prepare(stream: &TcpStream) -> io::Result<(SocketAddr, SocketAddr)
     stream.set_nodelay(true)?;
     let keepalive = TcpKeepalive::new().with_time(KEEPALIVE_IDLE).with_interval(KEEPALIVE_INTERVAL);
     SockRef::from(stream).set_tcp_keepalive(&keepalive)?;
-    Ok((stream.local_addr()?, stream.peer_addr()?))
+    Ok((canonical(stream.local_addr()?), canonical(stream.peer_addr()?)))
 }
 
 /// Hands what the handshake proved to the calls of a connection.

@@ -26,6 +26,8 @@ use tokio::{
 };
 use tokio_rustls::TlsAcceptor;
 
+use crate::address;
+
 use super::{
     Connection, IdentityError, PeerIdentity, PeerSecurity, PeerTls, ServerTls, clients::ClientIdentity,
     connection, handshake_rate::HandshakeRate, verify,
@@ -120,7 +122,7 @@ impl Socket {
         if let Some(simulator) = host::simulator() {
             return Ok((address, Self::Simulated(simulator.listen(address).await?)));
         }
-        let socket = TcpListener::bind(address).await?;
+        let socket = TcpListener::from_std(address::bind(address)?)?;
         Ok((socket.local_addr()?, Self::Tcp(Arc::new(socket))))
     }
 }
@@ -261,6 +263,7 @@ impl Accepting {
             };
             match (turn, accepted) {
                 (Ok(turn), Ok((stream, remote))) => {
+                    let remote = address::canonical(remote);
                     if self.is_within(&mut rate, remote) {
                         tasks.spawn(Arc::clone(&self).welcome(stream, remote, turn));
                     }
@@ -429,7 +432,9 @@ impl ListenError {
 fn bind_hint(error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::PermissionDenied => "choose a port from 1024 on, or grant the right to bind it",
-        io::ErrorKind::AddrNotAvailable => "choose an address of this machine, or 0.0.0.0 for all",
+        io::ErrorKind::AddrNotAvailable => {
+            "choose an address of this machine, or 0.0.0.0 for all (or [::] with IPv6)"
+        }
         _ => "check the address",
     }
 }
