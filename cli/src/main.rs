@@ -23,6 +23,7 @@
 //! clock         the one place that looks at a clock
 //! confirm       confirmation of what cannot be undone
 //! process       threads, signals, random numbers
+//! termination   SIGTERM and SIGINT for process 1, and cleaning up before they end a command
 //! ```
 
 mod args;
@@ -40,6 +41,7 @@ mod output;
 mod process;
 mod renewal;
 mod session;
+mod termination;
 
 use std::process::ExitCode;
 
@@ -51,9 +53,12 @@ use crate::error::CliError;
 use crate::output::json::Failure;
 
 fn main() -> ExitCode {
+    let prepared = termination::prepare();
     let cli = Cli::from_process().unwrap_or_else(|error| cli::refuse(&error));
     let output = cli.global.output();
-    let exit = cli.run().unwrap_or_else(|error| {
+    let ended = prepared.and_then(|()| cli.run());
+    termination::yield_to_signal();
+    let exit = ended.unwrap_or_else(|error| {
         let (exit, next) = error.exit();
         if !matches!(error, CliError::ReaderGone) {
             let (message, next, reason) = (error.full_message(), next.as_deref(), error.reason());

@@ -13,6 +13,7 @@ use tokio::sync::oneshot;
 
 use crate::error::CliError;
 use crate::output::text;
+use crate::termination;
 
 /// How this program was called, for commands that are printed to be pasted.
 pub(crate) fn program() -> String {
@@ -61,6 +62,7 @@ impl StopSignal {
     /// Listens for SIGINT and SIGTERM.
     pub(crate) fn listen() -> Result<Self, CliError> {
         let (interrupt, terminate) = (on(SignalKind::interrupt())?, on(SignalKind::terminate())?);
+        termination::command_listens();
         Ok(Self { interrupt, terminate, hangup: None, stdin: None })
     }
 
@@ -107,6 +109,7 @@ impl StopSignal {
             () = hangup => "the terminal has closed",
             () = stdin => "standard input has ended",
         };
+        termination::command_stops();
         // Standard input ends only once; the next request is the signal of somebody who does not want to wait.
         self.stdin = None;
         name

@@ -52,6 +52,7 @@ mod bad_start;
 mod bench;
 mod contexts;
 mod credentials;
+mod dual_stack;
 mod erasure;
 mod frozen;
 mod images;
@@ -65,6 +66,7 @@ mod quotas;
 mod recover;
 mod replaced_founders;
 mod supervisor;
+mod termination;
 mod top;
 mod upgrade;
 

@@ -9,6 +9,7 @@ use crate::args::Global;
 use crate::error::{CliError, Exit};
 
 mod create;
+pub(crate) mod destination;
 mod export;
 #[cfg(feature = "server")]
 mod restore;

@@ -12,6 +12,7 @@ use crate::output::range::{self, Document};
 use crate::output::text;
 use crate::process::StopSignal;
 use crate::session::{Session, online};
+use crate::termination::on_termination;
 
 /// Export a time range of a ledger with a proof, for an auditor
 #[derive(Debug, clap::Args)]
@@ -68,6 +69,9 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     if files.0.target == files.1.target {
         return Err(CliError::usage("--out and --proof name the same file", "leave out --proof"));
     }
+    let temporary = [&files.0, &files.1].map(|pending| pending.file.path().to_owned());
+    let _cleanup =
+        on_termination(move || temporary.iter().for_each(|path| drop(std::fs::remove_file(path))))?;
     online(global, async |session| {
         let mut stop = StopSignal::listen()?;
         let bar = session.output.progress_bar("exporting", 0);

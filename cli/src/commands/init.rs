@@ -12,6 +12,7 @@ use crate::clock;
 use crate::error::{CliError, Exit};
 use crate::output::text::shell_word;
 use crate::process::program;
+use crate::termination::uninterrupted;
 
 /// Generate the keys, certificates and configuration files for a new cluster
 #[derive(Debug, clap::Args)]
@@ -71,7 +72,8 @@ struct Node {
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let plan = Plan { open: args.open, ..args.nodes.plan(args.name.clone())? };
-    let cluster = provision(&plan, &args.out, clock::now())
+    // A second run would refuse a half-written directory.
+    let cluster = uninterrupted(|| provision(&plan, &args.out, clock::now()))?
         .map_err(|error| CliError::usage(error, "`quorate init --help` shows an example"))?;
     let document = document(&args.out, &plan, &cluster);
     global.output().result("init", &document, |document| {

@@ -8,6 +8,7 @@ use quorate_core::name::LedgerName;
 use quorate_node::setup::{Survivor, recover};
 use serde::Serialize;
 
+use super::backup::destination::discard_on_signal;
 use super::backup::{Continued, refused};
 use super::init::next_steps;
 use crate::args::{Global, NodesArgs};
@@ -79,6 +80,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let name = first.cluster.origin.name().to_owned();
     confirm_loss(args.i_understand.as_deref(), &name)?;
     refuse_living_cluster(first)?;
+    let _cleanup = discard_on_signal(&args.out)?;
     let made = recover(&survivors, &args.nodes.plan(name)?, &args.out, clock::now()).map_err(refused)?;
     let document = Document {
         continued: Continued::of(&args.out, &made.cluster, &made.lineage, "none"),

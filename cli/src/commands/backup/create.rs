@@ -10,6 +10,7 @@ use quorate_client::{BackupReport, Client, Error, MemoryTrust};
 use quorate_context::Context;
 use serde::Serialize;
 
+use super::destination;
 use crate::args::{Global, RecipientArgs};
 use crate::error::{CliError, Exit};
 use crate::output::Table;
@@ -86,7 +87,8 @@ async fn create(global: &Global, session: &Session, args: &Args) -> Result<Exit,
     };
     let recipients = args.recipients.read()?;
     let encrypted = recipients.is_some();
-    let writer = Writer::open_for(args.to.open()?, client.cluster(), recipients)?;
+    let (storage, _cleanup) = destination::open(&args.to, session.output)?;
+    let writer = Writer::open_for(storage, client.cluster(), recipients)?;
     let bar = session.output.progress_bar("backing up", 0);
     let epochs = backup::epoch_proofs(&session.client, session.trust.as_ref()).await?;
     let Backup { published, ledgers } = backup::create(&client, writer, epochs, show_progress(&bar)).await?;

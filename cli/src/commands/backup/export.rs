@@ -6,6 +6,7 @@ use quorate_archive::Archive;
 use quorate_archive_s3::Location;
 use serde::Serialize;
 
+use super::destination;
 use super::verify::leaves;
 use crate::args::{Global, IdentityArgs, RecipientArgs};
 use crate::error::{CliError, Exit};
@@ -73,6 +74,7 @@ pub(super) fn export(global: &Global, args: &ExportArgs) -> Result<Exit, CliErro
     let total = leaves(&archive);
     let bar = global.output().progress_bar("exporting", usize::try_from(total).unwrap_or(usize::MAX));
     archive.verify(&policy, |_| {})?;
+    let _cleanup = destination::discard_on_signal(&args.out)?;
     archive.export_for(&args.out, recipients.as_ref(), |done| bar.inc(done))?;
     bar.finish_and_clear();
     let document = Document {
@@ -88,8 +90,9 @@ pub(super) fn import(global: &Global, args: &ImportArgs) -> Result<Exit, CliErro
     let output = global.output();
     let bar = output.progress_bar("importing", 0);
     let (identities, recipients) = (args.identities.read()?, args.recipients.read()?);
+    let (storage, _cleanup) = destination::open(&args.to, output)?;
     let published =
-        quorate_archive::import_with((&args.export, &identities), (args.to.open()?, recipients), |done| {
+        quorate_archive::import_with((&args.export, &identities), (storage, recipients), |done| {
             bar.inc(done)
         })?;
     bar.finish_and_clear();

@@ -7,6 +7,7 @@ use quorate_config::cluster::Cluster;
 use quorate_node::setup::{ContinueError, Lineage, restore};
 use serde::Serialize;
 
+use super::destination::discard_on_signal;
 use super::verify::leaves;
 use crate::args::{Global, IdentityArgs, NodesArgs};
 use crate::clock;
@@ -82,6 +83,7 @@ pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let total = usize::try_from(leaves(&archive)).unwrap_or(usize::MAX);
     let bar = global.output().progress_bar("restoring", total);
     let plan = args.nodes.plan(name)?;
+    let _cleanup = discard_on_signal(&args.out)?;
     let restored = restore(&archive, &policy, &plan, &args.out, clock::now(), |done| bar.inc(done));
     bar.finish_and_clear();
     let restored = restored.map_err(refused)?;
