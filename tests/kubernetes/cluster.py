@@ -59,6 +59,12 @@ class Cluster:
     def pod(self, member):
         return self.world.kubelet.pod(f"{self.name}-{member}", self.namespace)
 
+    def machine(self, member):
+        return self.get(f"pods/{self.name}-{member}")["spec"]["nodeName"]
+
+    def zones(self):
+        return sorted(self.world.kubelet.zone(self.machine(member)) for member in self.ids())
+
     def pods(self):
         """The uid of each member's Pod."""
         return {member: self.pod(member).object["metadata"]["uid"] for member in self.ids()}

@@ -85,7 +85,7 @@ def validation(world):
 def helm(world):
     # Its operator has to do the work alone, with the permissions of one namespace.
     run("kubectl", "delete", "deployment", "--all", "-n", "quorate-system")
-    list(sections(world, "docs/operations/operator.md"))
+    next(sections(world, "docs/operations/operator.md"))
     cluster = Cluster(world, "books", "books").change(access={"principals": [APP]}).ready()
     assert len(cluster.ids()) == 3
     cluster.quorate("put", "greeting", "hello")

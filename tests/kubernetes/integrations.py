@@ -20,6 +20,12 @@ def start_store(world):
     }})
 
 
+def start_cert_manager(world):
+    run("kubectl", "apply", "--server-side", "-f", world.options.parts / "cert-manager-crds")
+    run("kubectl", "wait", "--for=condition=Established", "--timeout=10m", "crd", "--all")
+    start(world.work / "logs/cert-manager", "cert-manager")
+
+
 def s3(world):
     install_operator(world)
     start_store(world)
@@ -52,9 +58,7 @@ def cert_manager(world):
     install_operator(world)
     cluster = Cluster(world, "managed").create(tls={"issuerRef": {"name": "ours"}})
     cluster.says("needs cert-manager")
-    run("kubectl", "apply", "--server-side", "-f", world.options.parts / "cert-manager-crds")
-    run("kubectl", "wait", "--for=condition=Established", "--timeout=10m", "crd", "--all")
-    start(world.work / "logs/cert-manager", "cert-manager")
+    start_cert_manager(world)
     run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-days", 999, "-subj", "/CN=ours",
         "-keyout", "ours.key", "-out", "ours.crt")
     run("kubectl", "create", "secret", "tls", "ours", "--cert=ours.crt", "--key=ours.key")

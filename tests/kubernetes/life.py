@@ -154,7 +154,7 @@ def settings(world, cluster):
     yield "add a ledger and a name, replace its key, remove it"
 
     cluster.change(expose={"domain": "ledger.example"}).ready()
-    outside = ["bwrap", "--dev-bind", "/", "/", "--bind", world.network.outside, "/etc/hosts", "quorate"]
+    outside = ["bwrap", "--dev-bind", "/", "/", "--bind", world.network.outside, "/etc/resolv.conf", "quorate"]
     run(*outside, "put", "from", "outside", env=cluster.settings())
     replicas = json.loads(run(*outside, "status", "-o", "json", env=cluster.settings()))["replicas"]
     assert {int(replica["node"]) for replica in replicas if replica["node"]} == set(cluster.ids()), replicas

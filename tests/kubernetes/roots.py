@@ -25,7 +25,7 @@ def configuration(cluster, member):
     paths, folder = cluster.pod(member).volumes.paths, cluster.folder / f"node-{member}"
     shutil.copytree(paths["data"] / "node", folder, ignore=shutil.ignore_patterns("data"))
     with open(folder / "quorate.toml", "a") as file:
-        print(f'[tls]\nauthority = "{paths["peer"]}/ca.crt"', file=file)
+        print(f'[tls]\nauthority = "{paths["peer"]}/authorities.crt"', file=file)
         for kind in ["server", "peer"]:
             print(f'{kind}_certificate = "{paths[kind]}/tls.crt"\n{kind}_key = "{paths[kind]}/tls.key"', file=file)
     return ["--config", folder / "quorate.toml"]
@@ -72,6 +72,8 @@ def snapshot(world):
 
     while_stopped("cp -a node copy")
     cluster.quorate("put", "balance", "100")
+    # The operator can only miss a write that it has seen, so make it look again.
+    cluster.change(replaceAfterSeconds=0).ready()
     while_stopped("rm -r node; mv copy node")
     # A client that knows nothing of the first write. The Service may leave the member out already.
     newcomer = {"QUORATE_TRUST_DIR": "other-trust", "QUORATE_ENDPOINTS": "https://snapshot-1.snapshot-members.default.svc:7400"}

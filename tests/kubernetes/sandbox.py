@@ -15,7 +15,7 @@ from control_plane import ControlPlane
 from kubelet import Kubelet
 from network import Network
 
-ROW = "{:18}{:76}{:>8}{:>8}{:>8}{:>12}"
+ROW = "{:20}{:76}{:>8}{:>8}{:>8}{:>12}"
 
 
 class World:
