@@ -133,7 +133,7 @@ def statefulset(world):
     cluster = Cluster(world, "quorate", "ledger")
     gateway = Gateway(cluster)
     assert "PRIVATE KEY" not in json.dumps(cluster.get("configmaps/quorate-client"))
-    yield "three nodes without an operator: start, write, renew certificates"
+    yield "three nodes without an operator: start, write, renew certificates, restart"
 
     def administrator(*words):
         return run(
