@@ -7,7 +7,9 @@ container() {
   container_prepare || return 0
   container_image node "$quorate" quorate
   container_promises localhost/quorate-test
-  container_node "$container"
+  container_node "$container" 65532:65532
+  # As on OpenShift: an arbitrary user without an entry in /etc/passwd.
+  container_node "$container" 1000680000:0
 }
 
 # The image of the binary in QUORATE_OPERATOR_BIN.
@@ -66,15 +68,16 @@ CHECK
 
 # Runs a node in the file system of the image, mounted read-only, in its own network, and asks it with the image's health check.
 container_node() {
-  local container="$1" tree data="$work/data" probe pid
-  add_namespace "$ns-container" || { skip "container: no network namespace for a running node"; return; }
-  probe=(ip netns exec "$ns-container" buildah --root "$work/storage" --runroot "$work/run" --storage-driver vfs
+  local container="$1" user="$2" tree data="$work/data-${2%:*}" network="$ns-${2%:*}" probe pid
+  add_namespace "$network" || { skip "container: no network namespace for a running node"; return; }
+  probe=(ip netns exec "$network" buildah --root "$work/storage" --runroot "$work/run" --storage-driver vfs
     run --isolation chroot "$container" -- /usr/bin/quorate health --http 127.0.0.1:7402)
   "${probe[@]}" >/dev/null 2>&1 && fail "the health check succeeds without a node"
   tree="$(build mount "$container")"
-  install -d -m 0700 -o 65532 -g 65532 "$data"
-  ip netns exec "$ns-container" unshare --mount --pid --fork --kill-child \
-    bash -euo pipefail -c 'container_inside "$@"' container "$tree" "$data" >"$work/container.log" 2>&1 &
+  # A new volume is a copy of the directory in the image.
+  cp -a "$tree/var/lib/quorate" "$data"
+  ip netns exec "$network" unshare --mount --pid --fork --kill-child \
+    bash -euo pipefail -c 'container_inside "$@"' container "$tree" "$data" "$user" >"$work/container.log" 2>&1 &
   pid=$!
   for _ in $(seq 60); do
     "${probe[@]}" >/dev/null 2>&1 && break
@@ -82,14 +85,14 @@ container_node() {
     sleep 0.5
   done
   "${probe[@]}" || { cat "$work/container.log"; fail "the node in the container is not ready"; }
-  end_process "$pid"
-  wait "$pid" 2>/dev/null || true
-  echo "a node ran in the image as user 65532 with a read-only root, and the health check succeeded"
+  kill -TERM "$(tr -d ' ' <"/proc/$pid/task/$pid/children")"
+  wait "$pid" || { cat "$work/container.log"; fail "the node in the container did not stop gracefully"; }
+  echo "a node ran in the image as user $user with a read-only root, passed the health check and stopped gracefully"
 }
 
 # Runs in its own namespaces, so nobody else sees these mounts, and they end with it.
 container_inside() {
-  local tree="$1" data="$2"
+  local tree="$1" data="$2" user="$3"
   mount --make-rprivate /
   mount --bind "$tree" "$tree"
   mount --bind "$data" "$tree/var/lib/quorate"
@@ -98,7 +101,7 @@ container_inside() {
   mount --bind /dev "$tree/dev"
   mount -o remount,ro,bind "$tree"
   touch "$tree/written" 2>/dev/null && { echo "the root can be written to"; exit 1; }
-  exec chroot --userspec=65532:65532 "$tree" /bin/sh -ec '
+  exec chroot --userspec="$user" "$tree" /bin/sh -ec '
     cd /var/lib/quorate
     quorate init --name container.example/test --node 1=127.0.0.1 --data-dir /var/lib/quorate/data --out cluster
     exec quorate server --config cluster/node-1/quorate.toml'
