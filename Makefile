@@ -34,6 +34,7 @@ help:
 	@echo '  make test-long       Run for hours (needs root): $(LONG_TESTS)'
 	@echo '  make release-test    Run the cluster tests against the release build'
 	@echo '  make gateway-long    Test the gateway with two versions of cosign, Fulcio and a timestamp authority'
+	@echo '  make compose-test    Run the steps of deploy/compose/README.md with a private Docker daemon (needs root)'
 	@echo '  make traces-test     Send traces from a build with the otel feature to a real receiver (docs/operations/traces.md)'
 	@echo '  make life            Take a cluster with a million keys through its whole life cycle (KEYS=20000 for fewer)'
 	@echo '  make hostile         Send malicious input for ten minutes while a client writes (SECONDS_OF_INPUT=60 for less)'
@@ -225,7 +226,7 @@ simulation-short: build-all
 
 # make test-long
 
-LONG_TESTS := doc lint-features release-test fuzz-short wheel-test package-test archive-test traces-test import kubernetes completeness life hostile \
+LONG_TESTS := doc lint-features release-test fuzz-short wheel-test package-test archive-test compose-test traces-test import kubernetes completeness life hostile \
 	gateway-long network-matrix simulation jepsen
 .PHONY: test-long $(LONG_TESTS) fuzz planted-bugs lies drills
 KEYS ?= 1000000
@@ -270,6 +271,9 @@ package-test: build
 
 archive-test: portable
 	tools/deploy-test $(PORTABLE) archive
+
+compose-test: build
+	tools/deploy-test $(QUORATE) compose_readme
 
 traces-test: setup
 	cargo build --locked --features otel
