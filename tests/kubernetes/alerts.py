@@ -42,7 +42,8 @@ def scrape_config(world, monitor):
         source = tls.pop("ca")["secret"]
         tls["ca_file"] = str(world.work / "scraped.crt")
         template = f'{{{{index .data "{source["key"]}" | base64decode}}}}'
-        (world.work / "scraped.crt").write_text(run("kubectl", "-n", namespace, "get", "secret", source["name"], f"-o=go-template={template}"))
+        certificate = run("kubectl", "-n", namespace, "get", "secret", source["name"], f"-o=go-template={template}")
+        (world.work / "scraped.crt").write_text(certificate)
     config = {
         "job_name": f"podMonitor/{job}", "scrape_interval": endpoint.pop("interval"), "honor_labels": endpoint.pop("honorLabels", False),
         "scheme": endpoint.pop("scheme", "http"), "tls_config": snake_case(tls), "relabel_configs": list(map(snake_case, relabelings)),
@@ -129,7 +130,8 @@ def alerts(world):
     prometheus = Prometheus(world, resources)
     jobs = {"books/books-operator": 2, "managed/managed": 3, "managed/managed-gateway": 1, "managed/managed-admission": 1, "plain/plain": 3}
     until(f"Prometheus scrapes {jobs}", lambda: prometheus.jobs() == jobs)
-    until("the operator's labels are kept", lambda: prometheus.query('quorate_operator_cluster_condition{namespace="managed",condition="Spread"}'))
+    until("the operator's labels are kept",
+          lambda: prometheus.query('quorate_operator_cluster_condition{namespace="managed",condition="Spread"}'))
     prometheus.expect_ready("managed/managed", 1)
     prometheus.expect()
     yield "the PodMonitors find members, gateway, webhook and operator"
@@ -144,7 +146,8 @@ def alerts(world):
         yield "SKIPPED: the Prometheus Operator's definitions are not installed"
 
     machines = {strand(managed, managed.follower()), strand(plain, 1)}
-    prometheus.expect("NodeMissing plain/plain", *[f"{name} managed/managed" for name in ["NodeMissing", "ClusterDegraded", "ClusterNotReady"]])
+    prometheus.expect("NodeMissing plain/plain",
+                      *[f"{name} managed/managed" for name in ["NodeMissing", "ClusterDegraded", "ClusterNotReady"]])
     for job in ["managed/managed", "plain/plain"]:
         prometheus.expect_ready(job, 2 / 3)
     run("kubectl", "uncordon", *machines)

@@ -107,6 +107,8 @@ def check_additions():
     assert "rack" in str(templates["books"]["spec"]["affinity"]["podAntiAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"])
     assert {subject["name"] for found in objects.values() for subject in found.get("subjects", [])} == {"ledger"}
     assert "65532" not in render({"mode": "none", "operator": {"pods": {"securityContext": {}}}})
+    rules = render({"mode": "none", "monitoring": {"prometheusRule": {"enabled": True, "backupMaxAgeHours": 170}}})
+    assert "> 170 * 3600" in rules and "offset 170h" in rules
     assert "65532" not in render({"mode": "none"}, "--api-versions=security.openshift.io/v1")
 
 
@@ -135,7 +137,7 @@ def upgrade(world):
     nodes.helm(chart=f"{previous}/chart", cluster={"version": "previous"})
     world.start_writer(nodes.ready())
     before = nodes.pods()
-    assert "deploy/kubernetes/roll kept kept" in nodes.helm("--reuse-values", cluster={"version": VERSION})
+    assert "deploy/kubernetes/roll kept kept" in nodes.helm("--reuse-values", "--wait", cluster={"version": VERSION})
     assert until("the controller has seen the change", nodes.state)["spec"]["updateStrategy"] == {"type": "OnDelete"}
     assert nodes.pods() == before
     run(*nodes.roll())

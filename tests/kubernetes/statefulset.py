@@ -34,8 +34,8 @@ class Nodes(Cluster):
     def store_secrets(self):
         for node in self.ids():
             files = ",".join(f"{self.files}/node-{node}/{part}" for part in ["", "keys", "tls"])
-            secret = self.kubectl("create", "secret", "generic", f"{self.name}-{node}", f"--from-file={files}", "--dry-run=client", "-o=json")
-            apply(json.loads(secret))
+            create = ["create", "secret", "generic", f"{self.name}-{node}", f"--from-file={files}"]
+            apply(json.loads(self.kubectl(*create, "--dry-run=client", "-o=json")))
 
     def helm(self, *options, chart=CHART, **values):
         return run("helm", "upgrade", "--install", self.name, chart, "-n", self.namespace, "--skip-crds", "--set=mode=statefulset",
@@ -143,9 +143,9 @@ def secrets(world):
         mounted = pod.volumes.paths["nodes"] / f"renewed-{node}/tls/server.crt"
         until("the kubelet has the new Secret", lambda: attempt("cat", mounted).stdout == certificates[node])  # noqa: B023
         until("it has deleted the old one", lambda: len(list(pod.volumes.paths["nodes"].glob("..*"))) == 2)  # noqa: B023
-        found = pod.main.execute("find", "/", "-path", "/usr", "-prune", "-o", "-path", "/proc", "-prune", "-o", "-name", "cosigner.key", "-print")
-        assert found.stdout.split() == ["/etc/quorate/keys/cosigner.key"], f"node {node} should see one key, and sees {found.stdout.split()}"
-        assert pod.main.execute("cat", found.stdout.strip()).stdout == (nodes.files / f"node-{node}/keys/cosigner.key").read_text()
+        found = pod.main.execute("sh", "-c", "find / -path /usr -prune -o -path /proc -prune -o -name cosigner.key -print").stdout.split()
+        assert found == ["/etc/quorate/keys/cosigner.key"], f"node {node} should see one key, and sees {found}"
+        assert pod.main.execute("cat", *found).stdout == (nodes.files / f"node-{node}/keys/cosigner.key").read_text()
     yield "after its Secret changes, each node sees its own keys and no others"
 
     until("the new certificates are in use",
@@ -186,5 +186,6 @@ def openshift(world):
 
     nodes.helm(cluster={"pods": {"securityContext": {"runAsUser": FIRST_USER}}})
     nodes.helm("--reset-values")
-    assert until("the controller has seen the change", nodes.state)["spec"]["template"]["spec"]["securityContext"]["runAsUser"] == FIRST_USER
+    template = until("the controller has seen the change", nodes.state)["spec"]["template"]
+    assert template["spec"]["securityContext"]["runAsUser"] == FIRST_USER
     yield "an upgrade keeps the user that running nodes were given"

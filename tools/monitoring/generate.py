@@ -56,7 +56,7 @@ def meaning(query, metrics):
 def check_documented(name, page):
     file, _, anchor = page.partition("#")
     text = (PAGES / file).read_text("utf-8") if (PAGES / file).is_file() else ""
-    anchors = [title.lower().replace(" ", "-") for title in re.findall(r"^#+ (.*)", text, re.M)]
+    anchors = [title.lower().replace(" ", "-") for title in re.findall(r"^#+ (.*)", text, re.MULTILINE)]
     if not text or (anchor and anchor not in anchors):
         sys.exit(f"{name}: there is no docs/operations/{page}")
     if f"`{name}`" not in (PAGES / "monitoring.md").read_text("utf-8"):
