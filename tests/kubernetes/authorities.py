@@ -1,6 +1,7 @@
 """Scenarios in which the certificate authority gets a new key."""
 
-import signal, ssl
+import signal
+import ssl
 
 from cluster import Cluster, resource
 from commands import apply, run, until

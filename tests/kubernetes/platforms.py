@@ -1,6 +1,7 @@
 """Scenarios of what platforms require: IPv6, assigned users, fsGroup, and additions to Pods."""
 
-import json, signal
+import json
+import signal
 
 from cluster import Cluster, resource
 from commands import apply, attempt, refused, run, until

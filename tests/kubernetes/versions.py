@@ -50,13 +50,20 @@ def versions(world):
 
 def storage_format(world):
     install_operator(world)
-    cluster = Cluster(world, "format").create(members=1).ready()
+    cluster = Cluster(world, "format").create(members=1, version="format-1")
+    # That version has no access control, so the cluster does not become Ready before the upgrade.
+    cluster.says("", kind="Available", status="True")
+    world.start_writer(cluster.change(version=VERSION).ready())
+    check_refused(cluster, "format-1", "was written in format")
+    yield "the only member cannot read its converted log: refused, and it returns"
+
+
+def newer_founder(world):
+    install_operator(world)
+    cluster = Cluster(world, "newer").create().ready()
     world.start_writer(cluster)
-    check_refused(cluster, "format-1", "was written in format")
-    yield "the only member cannot read its newer format: refused, and it returns"
-    cluster.change(members=3).ready()
-    check_refused(cluster, "format-1", "was written in format")
-    yield "the same with three members: the other two are not restarted"
+    check_refused(cluster, "format-1", "unknown field")
+    yield "a version older than the cluster's files is refused after one member"
 
 
 def operator_upgrade(world):

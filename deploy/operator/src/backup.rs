@@ -136,7 +136,7 @@ async fn delete_if_stalled(kube: &Kubernetes, job: &Job, deadline: i32) -> Resul
 }
 
 async fn cluster(kube: &Kubernetes, context: &Context, name: &str) -> Result<QuorateCluster> {
-    let cluster = platform::read(kube, context, name).await?;
+    let cluster = platform::read(kube, context.assigns_users, name).await?;
     cluster.with_context(|| format!("spec.cluster: there is no QuorateCluster {name} in this namespace"))
 }
 

@@ -16,9 +16,6 @@ use crate::objects::names::{IMAGE, PREVIOUS_IMAGE, REFUSED_IMAGE};
 use crate::plan::state::{Id, Volume};
 use crate::pod_status;
 
-/// What every release says about a newer storage format, and about a newer feature (docs/operations/upgrade.md).
-const TOO_OLD: [&str; 2] = ["was written in format", "that this version does not know"];
-
 pub(super) struct Images<'a> {
     cluster: &'a QuorateCluster,
     inventory: &'a Inventory,
@@ -77,8 +74,7 @@ impl<'a> Images<'a> {
             changes.extend([(IMAGE.to_owned(), json!(image)), (PREVIOUS_IMAGE.to_owned(), json!(last))]);
         }
         let problem = pod_status::problem(pod).unwrap_or_default();
-        let error =
-            problem.lines().chain(fault).rfind(|line| TOO_OLD.iter().any(|words| line.contains(words)));
+        let error = too_old(&problem).or_else(|| too_old(fault?));
         if self.error(id).is_none() {
             let refused =
                 error.filter(|_| image == Some(&self.wanted)).map(|error| format!("{} {error}", self.wanted));
@@ -116,4 +112,14 @@ impl<'a> Images<'a> {
     fn annotation(&self, id: Id, key: &str) -> Option<&'a String> {
         self.inventory.volumes.get(&id)?.annotations().get(key)
     }
+}
+
+/// The line in which a node says that a newer release wrote its storage, its `_system` ledger or its cluster.toml.
+fn too_old(error: &str) -> Option<&str> {
+    error.lines().rfind(|line| {
+        line.contains("was written in format")
+            || line.contains("that this version does not know")
+            // An unknown field in quorate.toml is a mistake in spec.config, which another image would not correct.
+            || (line.contains("unknown field") && error.contains("cluster.toml"))
+    })
 }

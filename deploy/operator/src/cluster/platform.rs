@@ -6,7 +6,6 @@ use kube::Client;
 
 use crate::api::cluster::QuorateCluster;
 use crate::api::pods::Ids;
-use crate::context::Context;
 use crate::kubernetes::Kubernetes;
 
 /// The entry of the ConfigMap CLUSTER-identity which says that the platform chose the user that owns the members' files.
@@ -19,9 +18,13 @@ pub(crate) async fn assigns_users(client: &Client) -> Result<bool> {
 }
 
 /// Reads a cluster, with these defaults filled in.
-pub(crate) async fn read(kube: &Kubernetes, context: &Context, name: &str) -> Result<Option<QuorateCluster>> {
+pub(crate) async fn read(
+    kube: &Kubernetes,
+    assigns_users: bool,
+    name: &str,
+) -> Result<Option<QuorateCluster>> {
     let Some(mut cluster) = kube.get::<QuorateCluster>(name).await? else { return Ok(None) };
-    if context.assigns_users && cluster.spec.pods.security_context.is_none() {
+    if assigns_users && cluster.spec.pods.security_context.is_none() {
         // A cluster that was granted the image's user keeps it, because that user owns its files.
         let identity = kube.get::<ConfigMap>(&cluster.child("identity")).await?;
         if identity.is_none_or(|identity| identity.data.unwrap_or_default().contains_key(ASSIGNED_USER)) {

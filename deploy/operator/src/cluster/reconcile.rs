@@ -33,7 +33,7 @@ const IDLE: Duration = Duration::from_secs(10);
 
 pub(crate) async fn reconcile(cached: Arc<QuorateCluster>, context: Arc<Context>) -> Result<Action> {
     let kube = Kubernetes::new(&context.client, &*cached, &cached.name_any());
-    let cluster = platform::read(&kube, &context, &cached.name_any()).await?;
+    let cluster = platform::read(&kube, context.assigns_users, &cached.name_any()).await?;
     let Some(cluster) = cluster.filter(|cluster| cluster.metadata.deletion_timestamp.is_none()) else {
         return Ok(Action::await_change());
     };
