@@ -35,6 +35,8 @@ class Kubelet(threading.Thread):
         self.api, self.network, self.work, self.images = api, network, work, images
         # `pods` has those that the API server knows, by uid. `workers` also has deleted ones whose containers may still run.
         self.pods, self.workers, self.lost, self.switched_off = {}, [], set(), set()
+        # Whether the Pod's user owns projected files, with mode 0400. No real kubelet does this.
+        self.has_private_files = False
         self.changed, self.attaching = threading.Event(), threading.Lock()
         role = "node-role.kubernetes.io/control-plane"
         self.register(CONTROL_PLANE, {role: ""}, [{"key": role, "effect": "NoSchedule"}], pods=0)

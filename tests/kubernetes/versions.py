@@ -49,6 +49,8 @@ def versions(world):
 
 
 def storage_format(world):
+    # The only version with an older format refuses keys as Kubernetes mounts them.
+    world.kubelet.has_private_files = True
     install_operator(world)
     cluster = Cluster(world, "format").create(members=1, version="format-1")
     # That version has no access control, so the cluster does not become Ready before the upgrade.

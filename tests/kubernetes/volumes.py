@@ -173,6 +173,9 @@ class Volumes:
             (version / path).write_bytes(content)
             (version / path).chmod(mode | (0 if self.group is None else 0o440))
             os.chown(version / path, 0, self.group or 0)
+            if self.pod.kubelet.has_private_files:
+                (version / path).chmod(0o400)
+                os.chown(version / path, self.pod.security["runAsUser"], -1)
         (directory / "..next").symlink_to(version.name)
         (directory / "..next").rename(data)
         for name in set(os.listdir(version)) - set(os.listdir(directory)):
