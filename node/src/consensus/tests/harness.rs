@@ -315,7 +315,7 @@ impl Cluster {
         self.net.running.lock().unwrap().remove(&node);
         let running = self.nodes.remove(&node).unwrap();
         running.consensus.shutdown().await;
-        self.stopped.insert(node, running.toy.durable());
+        self.stopped.insert(node, running.toy.kill());
     }
 
     /// Cuts a node off from all others, both ways.

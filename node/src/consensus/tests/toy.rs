@@ -42,6 +42,8 @@ pub(super) struct ToyState {
 pub(super) struct Toy {
     present: Mutex<ToyState>,
     durable: Mutex<ToyState>,
+    /// Tasks of a killed node may run on for a moment, and must not change the files that its next run reads.
+    killed: Mutex<bool>,
     /// Every apply is durable at once, and gaps are allowed (what openraft's suite expects).
     lenient: bool,
     scratch: PathBuf,
@@ -74,6 +76,7 @@ impl Toy {
         Self {
             present: Mutex::new(start.clone()),
             durable: Mutex::new(start),
+            killed: Mutex::new(false),
             lenient,
             scratch: scratch.to_owned(),
             names: AtomicU64::new(fs::read_dir(scratch).map_or(0, |entries| entries.count() as u64)),
@@ -92,6 +95,12 @@ impl Toy {
 
     pub(super) fn durable(&self) -> ToyState {
         self.durable.lock().unwrap().clone()
+    }
+
+    /// Returns what the node's next run starts from.
+    pub(super) fn kill(&self) -> ToyState {
+        *self.killed.lock().unwrap() = true;
+        self.durable()
     }
 
     fn wait_while_held(&self) {
@@ -187,6 +196,10 @@ impl ReplicatedState for Toy {
     }
 
     fn keep(&self, snapshot: &SnapshotHandle) -> Result<(), StoreFault> {
+        let killed = self.killed.lock().unwrap();
+        if *killed {
+            return Err(StoreFault::io("state/kept", "the node was killed"));
+        }
         fs::write(self.scratch.join("label"), snapshot.label()).unwrap();
         fs::write(self.scratch.join("kept"), snapshot.dir().to_str().unwrap()).unwrap();
         Ok(())
