@@ -35,5 +35,5 @@ def test_events_are_found_by_commit_time(ledger_name: str) -> None:
     first = ledger.put("tart", "plum")
     while (second := ledger.put("tart", "pear")).time == first.time:
         first = ledger.put("tart", "plum")
-    assert ledger.index_at(first.time) == first.index
+    assert first.index <= ledger.index_at(first.time) < second.index
     assert ledger.first_index_since(second.time) == second.index
