@@ -10,4 +10,10 @@ if [ ! -d node ] || [ -e node/joining ]; then
   rm -rf node.joining
   quorate join --quiet --invite /etc/quorate/invitation/file --dir node
 fi
-printf '%s' "$CONFIG" | sed "/^\[listen\]/,/^\[keys\]/s/0\.0\.0\.0/$any/" >node/quorate.toml
+# The last three addresses are those of [listen]. Images need not have sed.
+rest=
+for _ in http peer client; do
+  rest="$any${CONFIG##*0.0.0.0}$rest"
+  CONFIG="${CONFIG%0.0.0.0*}"
+done
+printf '%s' "$CONFIG$rest" >node/quorate.toml
