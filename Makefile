@@ -55,6 +55,7 @@ help:
 	@echo '  make gate-figures    Measure the latency of admission control, and the package gate against sha256sum'
 	@echo '  make event-figures   Measure appending events, and querying them with SQL'
 	@echo '  make curves          Measure scaling with the number of clients, keys, ledgers and nodes, and with the value size'
+	@echo '  make scale           Measure many ledgers, distant nodes and many keys against their targets (needs root; BEFORE=OLD_BINARY)'
 	@echo '  make audit-figures   Measure the overhead of an auditor'
 	@echo '  make sick-nodes      Measure how one degraded node affects the cluster (needs root; docs/fault-testing.md)'
 
@@ -329,7 +330,7 @@ drills: build build-all
 
 # Measuring
 
-.PHONY: bench compare compare-rekor gate-figures event-figures curves audit-figures sick-nodes
+.PHONY: bench compare compare-rekor gate-figures event-figures curves scale audit-figures sick-nodes
 bench: setup
 	cargo bench --locked -p quorate-core -p quorate-ledger --benches
 
@@ -349,6 +350,10 @@ event-figures: build
 # Takes about twenty minutes; `tests/compare/curves --help` shows how to measure less or more.
 curves: build
 	tests/compare/curves --quorate $(QUORATE) --out $(CARGO_TARGET_DIR)/curves
+
+# Takes hours. ROWS selects rows and passes options, such as ROWS='--quick ledgers'; join and scan need BEFORE, an older binary.
+scale: build
+	tests/compare/scale --quorate $(QUORATE) $(if $(BEFORE),--before $(BEFORE)) --json $(CARGO_TARGET_DIR)/scale.json $(ROWS)
 
 # Takes under four minutes: the write rate beside an auditor, how far the auditor is behind, and its memory.
 audit-figures: build

@@ -1,26 +1,40 @@
 """What all parties of a comparison have in common: processes, ports, and what the operating system says of them."""
 
-import json, os, pathlib, shutil, signal, socket, subprocess, sys, tempfile, time
+import concurrent.futures
+import json
+import os
+import pathlib
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Sequence
+from typing import Any, Self
 
+# The figures of one run of a load generator, by name.
+Run = dict[str, Any]
 READY_S = 60
 # Members that together take less of a core than this only send heartbeats.
 IDLE_SHARE = 0.25
 # The UDP twin of each chosen port, held until this process ends, so that no other run takes it before its member listens.
-CLAIMS = []
+CLAIMS: list[socket.socket] = []
 
 
-def say(*words):
+def say(*words: object) -> None:
     print(*words, file=sys.stderr, flush=True)
 
 
-def need(program, why):
+def need(program: str | pathlib.Path, why: str) -> str:
     path = shutil.which(str(program))
     if path is None:
         sys.exit(f"{program} is missing: {why}")
     return path
 
 
-def free_ports(count):
+def free_ports(count: int) -> list[int]:
     """Ports below those that the system takes for outgoing connections: a member must get its own again after a kill."""
     found = []
     for port in range(20_000 + os.getpid() % 8_000, 32_000):
@@ -37,7 +51,20 @@ def free_ports(count):
     sys.exit("there are no free ports on 127.0.0.1 between 20000 and 32000")
 
 
-def until(ready, what, limit=READY_S):
+def port_of(address: str) -> int:
+    return int(address.rpartition(":")[2])
+
+
+def require_free(ports: Sequence[int]) -> None:
+    """For a cluster whose ports were chosen when its data was written."""
+    for port in ports:
+        try:
+            socket.create_server(("127.0.0.1", port)).close()
+        except OSError as error:
+            raise RuntimeError(f"the loaded cluster needs port {port} ({error.strerror}): stop the process that uses it") from None
+
+
+def until(ready: Callable[[], bool], what: str, limit: float = READY_S) -> float:
     """Seconds until `ready` is true."""
     begin = time.monotonic()
     while not ready():
@@ -47,9 +74,9 @@ def until(ready, what, limit=READY_S):
     return time.monotonic() - begin
 
 
-def longest_sync_s(folder, done):
+def longest_sync_s(folder: pathlib.Path, done: Callable[[], bool]) -> float:
     """Syncs a page twenty times a second until `done`: what the disk does to anybody who writes."""
-    longest = 0
+    longest = 0.0
     with tempfile.TemporaryFile(dir=folder) as file:
         while not done():
             begin = time.monotonic()
@@ -60,9 +87,9 @@ def longest_sync_s(folder, done):
     return longest
 
 
-def run_json(command, timeout, may_fail=False, **more):
+def run_json(command: Sequence[Any], timeout: float, may_fail: bool = False, **more: Any) -> Any:
     """Runs a command that prints one JSON document. With `may_fail`, exit code 1 is no error if it has printed one."""
-    done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, timeout=timeout, **more)
+    done = subprocess.run(command, capture_output=True, check=False, timeout=timeout, **more)
     if done.returncode and not (may_fail and done.returncode == 1 and done.stdout.strip()):
         raise RuntimeError(f"{' '.join(map(str, command))}: exit code {done.returncode}\n{done.stderr.decode()[-2000:]}")
     return json.loads(done.stdout) if done.stdout.strip() else None
@@ -71,36 +98,43 @@ def run_json(command, timeout, may_fail=False, **more):
 class Member:
     """A process that may be killed and started again."""
 
-    def __init__(self, name, command, folder, environment=None):
+    def __init__(self, name: str, command: Sequence[object], folder: pathlib.Path, environment: dict[str, str] | None = None) -> None:
         self.name, self.command, self.folder, self.environment = name, list(map(str, command)), folder, environment
-        self.process = None
+        self.process: subprocess.Popen[bytes] | None = None
 
-    def start(self):
+    def start(self) -> None:
         with open(self.folder / f"{self.name}.log", "ab") as log:
             self.process = subprocess.Popen(
                 self.command, cwd=self.folder, env=self.environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
-    def kill(self):
+    def kill(self) -> None:
         if self.process is not None:
             self.process.send_signal(signal.SIGKILL)
             self.process.wait()
             self.process = None
 
-    def said(self):
+    def said(self) -> str:
         return (self.folder / f"{self.name}.log").read_text(errors="replace")[-2000:]
 
-    def memory_bytes(self):
-        for line in pathlib.Path(f"/proc/{self.process.pid}/status").read_text().splitlines():
-            if line.startswith("VmRSS:"):
+    @property
+    def pid(self) -> int:
+        if self.process is None or self.process.poll() is not None:
+            raise RuntimeError(f"{self.name} is not running:\n{self.said()}")
+        return self.process.pid
+
+    def memory_bytes(self, peak: bool = False) -> int:
+        """Resident memory: now, or the most since the process started."""
+        for line in pathlib.Path(f"/proc/{self.pid}/status").read_text().splitlines():
+            if line.startswith("VmHWM:" if peak else "VmRSS:"):
                 return int(line.split()[1]) * 1024
         raise RuntimeError(f"{self.name} has no resident memory: it has ended")
 
-    def processor_s(self):
-        user, system = pathlib.Path(f"/proc/{self.process.pid}/stat").read_text().rpartition(")")[2].split()[11:13]
+    def processor_s(self) -> float:
+        user, system = pathlib.Path(f"/proc/{self.pid}/stat").read_text().rpartition(")")[2].split()[11:13]
         return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
 
-    def written_bytes(self):
-        for line in pathlib.Path(f"/proc/{self.process.pid}/io").read_text().splitlines():
+    def written_bytes(self) -> int:
+        for line in pathlib.Path(f"/proc/{self.pid}/io").read_text().splitlines():
             if line.startswith("write_bytes:"):
                 return int(line.split()[1])
         raise RuntimeError(f"{self.name} has written nothing: it has ended")
@@ -109,9 +143,23 @@ class Member:
 class Party:
     """Three members of one system. Subclasses say how to start them, to load them, and who leads."""
 
-    members = ()
+    name: str
+    members: list[Member]
+    start_limit_s = READY_S
 
-    def start(self):
+    def ready(self, member: Member) -> bool:
+        raise NotImplementedError
+
+    def leader(self) -> Member:
+        raise NotImplementedError
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.stop()
+
+    def start(self) -> None:
         try:
             for member in self.members:
                 member.start()
@@ -121,22 +169,35 @@ class Party:
             self.stop()
             raise
 
-    def wait_ready(self, member):
+    def wait_ready(self, member: Member) -> None:
         try:
-            until(lambda: self.ready(member), f"{member.name} is ready")
+            until(lambda: member.pid > 0 and self.ready(member), f"{member.name} is ready", self.start_limit_s)
         except RuntimeError as error:
             raise RuntimeError(f"{error}:\n{member.said()}") from None
 
-    def stop(self):
+    def follower(self) -> Member:
+        leader = self.leader()
+        return next(member for member in self.members if member is not leader)
+
+    def shut_down(self) -> None:
+        """Stops the members gracefully, so that they flush what they hold in memory."""
+        running = [member.process for member in self.members if member.process is not None]
+        for process in running:
+            process.terminate()
+        for process in running:
+            process.wait(600)
+        self.stop()
+
+    def stop(self) -> None:
         for member in self.members:
             member.kill()
 
-    def settle(self):
+    def settle(self) -> float:
         """Waits until the members are idle. Gives the processor seconds of what they still had to do, such as merging files."""
-        def used():
+        def used() -> float:
             return sum(member.processor_s() for member in self.members)
 
-        def idle():
+        def idle() -> bool:
             before = used()
             time.sleep(1)
             return used() - before < IDLE_SHARE
@@ -145,24 +206,37 @@ class Party:
         until(idle, "the members are idle", limit=3_600)
         return used() - begin
 
-    def written(self):
+    def written(self) -> dict[str, int]:
         return {member.name: member.written_bytes() for member in self.members}
 
-    def largest_memory(self):
+    def largest_memory(self) -> int:
         return max(member.memory_bytes() for member in self.members)
 
-    def restart_s(self, member):
+    def restart_s(self, member: Member) -> float:
         """Kills a member, starts it again, and says how long it took until it was ready."""
         member.kill()
         member.start()
         return until(lambda: self.ready(member), f"{member.name} is ready again", limit=600)
 
 
-def settings(folder):
+def restart_under_load_s(party: Party, load: Callable[[int, int], object]) -> float:
+    """Seconds from the start of a follower that was killed under load until it is ready. `load` takes clients and seconds."""
+    say(f"{party.name}: a follower is killed under load")
+    member = party.follower()
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        loaded = pool.submit(load, 64, 6)
+        time.sleep(3)
+        took = party.restart_s(member)
+        loaded.result()
+    return took
+
+
+def settings(folder: pathlib.Path) -> dict[str, Any]:
     """The machine, as far as figures depend on it."""
-    cpu = [line.split(":")[1].strip() for line in open("/proc/cpuinfo") if line.startswith("model name")]
-    memory = int(open("/proc/meminfo").readline().split()[1]) // (1 << 20)
-    filesystem = subprocess.run(["stat", "-f", "-c", "%T", folder], capture_output=True, text=True).stdout.strip()
+    cpu = [line.split(":")[1].strip() for line in pathlib.Path("/proc/cpuinfo").read_text().splitlines()
+           if line.startswith("model name")]
+    memory = int(pathlib.Path("/proc/meminfo").read_text().split()[1]) // (1 << 20)
+    filesystem = subprocess.run(["stat", "-f", "-c", "%T", folder], capture_output=True, text=True, check=False).stdout.strip()
     return {"cores": os.cpu_count(), "processor": cpu[0] if cpu else "unknown", "memory_gib": memory,
             "kernel": os.uname().release, "file_system": filesystem,
             "free_gib": shutil.disk_usage(folder).free >> 30}

@@ -1,8 +1,19 @@
 """Nodes of Quorate, and the echo that answers like one and does nothing."""
 
-import contextlib, os, pathlib, re, subprocess, tempfile, urllib.error, urllib.request
+import contextlib
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+import tempfile
+import tomllib
+import urllib.error
+import urllib.request
+from collections.abc import Iterator, Sequence
+from typing import Any
 
-from machine import Member, Party, free_ports, run_json, until
+from machine import Member, Party, Run, free_ports, port_of, require_free, run_json, say, until
 from shares import of_all_cores
 
 
@@ -11,56 +22,70 @@ class Quorate(Party):
 
     name = "Quorate"
     settings = "as `quorate init` writes them: every answer synced on a majority, TLS everywhere"
+    # A node with many keys takes long to start.
+    start_limit_s = 600
 
-    def __init__(self, program, folder, nodes=3, apart=False, closed=False, under=()):
-        """`apart`: the nodes on the first half of the cores, the load on the others. `under`: what runs each node."""
+    def __init__(self, program: pathlib.Path, folder: pathlib.Path, nodes: int = 3, apart: bool = False, closed: bool = False,
+                 under: Sequence[str] = (), copy_of: pathlib.Path | None = None) -> None:
+        """`apart`: the nodes on the first half of the cores, the load on the others. `under`: what runs each node. `copy_of`: the
+        directory of a stopped cluster on the same file system, whose data and ports this one starts with."""
         self.program, self.folder = program, folder
-        self.identity = {}
+        self.identity: dict[str, str] = {}
         half = max(1, (os.cpu_count() or 1) // 2)
         pins = [["taskset", "-c", cores] for cores in (f"0-{half - 1}", f"{half}-{max(half, (os.cpu_count() or 1) - 1)}")]
         on_nodes, self.on_load = pins if apart else ([], [])
         folder.mkdir()
+        if copy_of:
+            shutil.copytree(copy_of / "cluster", folder / "cluster", copy_function=link_or_copy)
+        else:
+            self.initialise(nodes, closed)
+        configs = {f"node-{n}": folder / f"cluster/node-{n}/quorate.toml" for n in range(1, nodes + 1)}
+        listen = {name: tomllib.loads(config.read_text())["listen"] for name, config in configs.items()}
+        self.clients = {name: f"https://{addresses['client']}" for name, addresses in listen.items()}
+        self.endpoints = list(self.clients.values())
+        self.http = {name: f"http://{addresses['http']}" for name, addresses in listen.items()}
+        self.peer_ports = [port_of(addresses["peer"]) for addresses in listen.values()]
+        if copy_of:
+            require_free([*self.peer_ports, *map(port_of, [*self.endpoints, *self.http.values()])])
+        self.members = [Member(name, [*on_nodes, *under, program, "server", "--config", config], folder)
+                        for name, config in configs.items()]
+        self.start()
+
+    def initialise(self, nodes: int, closed: bool) -> None:
         ports = free_ports(3 * nodes)
-        self.endpoints = [f"https://127.0.0.1:{ports[3 * n]}" for n in range(nodes)]
-        self.http = {}
         # Release 0.1.0 makes only open clusters.
-        can_close = b"--open" in subprocess.check_output([program, "init", "--help"])
+        can_close = b"--open" in subprocess.check_output([self.program, "init", "--help"])
         access = ["--open"] if can_close and not closed else []
-        init = [program, "init", *access, "--name", "compare.example/bench", "--listen", "127.0.0.1", "--out", folder / "cluster"]
+        init = [self.program, "init", *access, "--name", "compare.example/bench", "--listen", "127.0.0.1", "--out", self.folder / "cluster"]
         for n in range(nodes):
             client, peer, http = ports[3 * n:3 * n + 3]
             init += ["--node", f"{n + 1}=127.0.0.1:{client}:{peer}:{http}"]
-            self.http[f"node-{n + 1}"] = f"http://127.0.0.1:{http}"
         run_json([*init, "-o", "json"], 30)
-        self.members = [
-            Member(f"node-{n}", [*on_nodes, *under, program, "server", "--config", folder / f"cluster/node-{n}/quorate.toml"], folder)
-            for n in range(1, nodes + 1)]
-        self.start()
 
-    def ready(self, member):
+    def ready(self, member: Member) -> bool:
         try:
-            return urllib.request.urlopen(f"{self.http[member.name]}/readyz", timeout=2).status == 200
+            return bool(urllib.request.urlopen(f"{self.http[member.name]}/readyz", timeout=2).status == 200)
         except (urllib.error.URLError, OSError):
             return False
 
-    def environment(self, endpoints=None, timeout="60s"):
+    def environment(self, endpoints: list[str] | None = None, timeout: str = "60s") -> dict[str, str]:
         client = self.folder / "cluster/client"
         policies = ",".join(str(path) for path in sorted(client.glob("*.policy")))
         return {"PATH": os.environ["PATH"], "HOME": str(self.folder), "QUORATE_TIMEOUT": timeout,
                 "QUORATE_ENDPOINTS": ",".join(endpoints or self.endpoints), "QUORATE_POLICY": policies,
                 "QUORATE_CACERT": str(client / "authority.crt"), "QUORATE_TRUST_DIR": str(self.folder / "trust"), **self.identity}
 
-    def use_api_key(self, signs):
+    def use_api_key(self, signs: bool) -> None:
         """From now on the load comes from a principal of its own."""
         added = self.operate("access", "add", "bench", "--role", "notary", "--ledger", "*", *(["--sign"] if signs else []))
         self.identity = {"QUORATE_API_KEY": added["api_key"]}
 
-    def operate(self, *words, limit=60):
+    def operate(self, *words: object, limit: int = 60) -> Any:
         operator = self.folder / "cluster/operator"
         command = [self.program, *words, "--cert", operator / "operator.crt", "--cert-key", operator / "operator.key", "-o", "json"]
         return run_json(command, limit, env=self.environment())
 
-    def add_node(self, limit):
+    def add_node(self, limit: int) -> None:
         """A new node joins, catches up within `limit` seconds, and votes."""
         host, invitation = ":".join(map(str, ["127.0.0.1", *free_ports(3)])), self.folder / "invitation"
         invite = ["member", "invite", "--authority", self.folder / "cluster/authority", "--host", host, "--out", invitation]
@@ -71,7 +96,8 @@ class Quorate(Party):
         self.members[-1].start()
         self.operate("member", "add", node, "--promote", "--wait", f"{limit}s", limit=limit + 60)
 
-    def load(self, options, seconds, endpoints=None, limit=3_600, timeout="60s", errors=False, warm_up="1s"):
+    def load(self, options: Sequence[str], seconds: int, endpoints: list[str] | None = None, limit: int = 3_600, timeout: str = "60s",
+             errors: bool = False, warm_up: str = "1s") -> Run:
         """One run of `quorate bench`. Where errors are what is looked for, they are told. Latencies are None if no call that began in
         the measured time succeeded."""
         command = [*self.on_load, self.program, "bench", *options, "--warm-up", warm_up, "--duration", f"{seconds}s", "-o", "json"]
@@ -89,44 +115,54 @@ class Quorate(Party):
                      "other_errors": int(result["errors"]) - int(result["failures"]["refused"])}
         return told
 
-    def profile(self, options, seconds):
+    def profile(self, options: Sequence[str], seconds: int) -> Run:
         """The same, with the shares of the cores meanwhile."""
-        with of_all_cores([member.process.pid for member in self.members]) as shares:
+        with of_all_cores([member.pid for member in self.members]) as shares:
             run = self.load(options, seconds)
         return run | shares
 
-    def operations(self, options, seconds):
+    def operations(self, options: Sequence[str], seconds: int) -> int:
         """How many one run of `quorate bench` did. Without a warm-up, whose work would be counted and whose operations would not."""
         command = [self.program, "bench", *options, "--warm-up", "0s", "--duration", f"{seconds}s", "-o", "json"]
         return int(run_json(command, 600, env=self.environment())["operations"])
 
-    def metric(self, name):
+    def metric(self, name: str) -> float:
         """Its sum over all nodes."""
-        def by(address):
+        def by(address: str) -> list[str]:
             with urllib.request.urlopen(f"{address}/metrics", timeout=60) as answer:
-                return re.findall(rf"^{name} (\S+)", answer.read().decode(), re.M)
+                return re.findall(rf"^{name} (\S+)", answer.read().decode(), re.MULTILINE)
 
         return sum(float(count) for address in self.http.values() for count in by(address))
 
-    def proposed(self):
+    def proposed(self) -> float:
         """How many transactions have been put into blocks. `quorate bench` does not count those that end after its time."""
         return self.metric("quorate_block_requests_sum")
 
-    def written_per_transaction(self, options, least):
-        """Takes at least so many, finishes merging its files, and says what a node has written at most for each since its start."""
+    def write_at_least(self, options: Sequence[str], least: float) -> float:
+        """Repeats short runs until the cluster has taken `least` transactions since its start, and returns their number."""
         while (transactions := self.proposed()) < least:
             self.load(options, 2)
+        return transactions
+
+    def fill(self, keys: int, *options: str) -> None:
+        """Writes the keys that `quorate bench --keys` uses, however long that takes."""
+        say(f"writing {keys:,} keys")
+        self.load(["get", "--keys", str(keys), *options], 1, limit=24 * 3_600, warm_up="0s")
+
+    def written_per_transaction(self, options: Sequence[str], least: float) -> float:
+        """Takes at least so many, finishes merging its files, and says what a node has written at most for each since its start."""
+        transactions = self.write_at_least(options, least)
         self.settle()
         return max(self.written().values()) / transactions
 
-    def tell_callgrind(self, what):
+    def tell_callgrind(self, what: str) -> None:
         """For a single node that runs under it."""
-        subprocess.run(["callgrind_control", what, str(self.members[0].process.pid)], check=True, capture_output=True)
+        subprocess.run(["callgrind_control", what, str(self.members[0].pid)], check=True, capture_output=True)
 
-    def leader(self):
-        found = []
+    def leader(self) -> Member:
+        found: list[Member] = []
 
-        def known():
+        def known() -> bool:
             status = run_json([self.program, "status", "-o", "json"], 60, env=self.environment())
             found[:] = [member for member in self.members
                         if status["leader"] == member.name.removeprefix("node-") and member.process is not None]
@@ -135,12 +171,20 @@ class Quorate(Party):
         until(known, "there is a leader")
         return found[0]
 
-    def version(self):
+    def version(self) -> str:
         return run_version([self.program, "--version"])
 
 
+def link_or_copy(source: str, target: str) -> None:
+    """RocksDB never modifies a table or blob file, so copies of a cluster can share them."""
+    if source.endswith((".sst", ".blob")):
+        os.link(source, target)
+    else:
+        shutil.copy2(source, target)
+
+
 @contextlib.contextmanager
-def temporary(program, **how):
+def temporary(program: pathlib.Path, **how: Any) -> Iterator[Quorate]:
     """A new cluster, of which nothing is left afterwards."""
     with tempfile.TemporaryDirectory() as folder:
         party = Quorate(program, pathlib.Path(folder) / "quorate", **how)
@@ -153,7 +197,7 @@ def temporary(program, **how):
 class Echo:
     """One process that answers commits with TLS and messages like a node's, and keeps nothing."""
 
-    def __init__(self, program, quorate):
+    def __init__(self, program: pathlib.Path, quorate: Quorate) -> None:
         folder = quorate.folder / "cluster/node-1/tls"
         (port,) = free_ports(1)
         self.quorate, self.endpoint = quorate, f"https://127.0.0.1:{port}"
@@ -166,12 +210,12 @@ class Echo:
             self.stop()
             raise
 
-    def load(self, options, seconds):
+    def load(self, options: Sequence[str], seconds: int) -> Run:
         return self.quorate.load(options, seconds, endpoints=[self.endpoint])
 
-    def stop(self):
+    def stop(self) -> None:
         self.member.kill()
 
 
-def run_version(command):
+def run_version(command: Sequence[str | pathlib.Path]) -> str:
     return subprocess.run(command, capture_output=True, text=True, check=True).stdout.strip().split("\n")[0]

@@ -1,12 +1,16 @@
 """What was measured, as a table (Markdown) and as a picture (SVG)."""
 
-import math, statistics
+import math
+import statistics
+from typing import Any
 from xml.sax.saxutils import escape
 
+from machine import Run
 from shares import COLUMNS
 
-# Rows of the table: what is compared, the least that is asked for and what is aimed at, and whether less is better.
-GOALS = {
+# A row of a table: what is compared, the least that is asked for and what is aimed at, and whether less is better.
+Goal = tuple[str, float | None, float | None, bool]
+GOALS: dict[str, Goal] = {
     "committed": ("put, committed, 256 clients", 2.2, 3.0, False),
     "streamed": ("put, committed, 256 clients, together on streams", 3.5, 5.0, False),
     "one_client": ("put, committed, 1 client: p50", 1.0, 0.8, True),
@@ -23,55 +27,63 @@ GOALS = {
     "immudb_verified_get": ("verified get, 64 clients; immudb: VerifiedGet", None, None, False),
     "written": ("written to disk per entry and node", 1.3, 1.0, True),
     "memory": ("memory of the largest node after all runs", 1.2, 1.0, True),
-    "growth": ("rate with many keys ÷ rate with few", 0.8, 0.95, False),
     "failover": ("failover: kill -9 of the leader to the next write, median", 0.7, 0.3, True),
 }
 
 
-def medians(runs: list[dict[str, float | None]]) -> dict[str, float | None]:
+def medians(runs: list[Run]) -> Run:
     """For each figure, the median of the runs that have it."""
     figures = {field: [figure for run in runs if (figure := run[field]) is not None] for field in runs[0]}
     return {field: statistics.median(found) if found else None for field, found in figures.items()}
 
 
-def rate(run):
+def rate(run: Run) -> str:
     p50, p99 = ("–" if run[field] is None else f"{run[field] / 1000:,.1f} ms" for field in ("p50_us", "p99_us"))
     return f"{run['operations_per_second']:,.0f}/s, p50 {p50}, p99 {p99}"
 
 
-def seconds(value):
+def seconds(value: float) -> str:
     return f"{value:,.2f} s" if value >= 1 else f"{value * 1000:,.0f} ms"
 
 
-def mebibytes(count):
+def mebibytes(count: float) -> str:
     return f"{count / (1 << 20):,.0f} MiB"
 
 
-def verdict(key, ratio):
-    _, least, aim, less = GOALS[key]
-    if least is None:
-        return "no goal"
-    good = (lambda bound: ratio <= bound) if less else (lambda bound: ratio >= bound)
-    return "aim met" if good(aim) else "goal met" if good(least) else "missed"
+def verdict(goal: Goal, ratio: float) -> str:
+    _, least, aim, less = goal
+
+    def meets(bound: float | None) -> bool:
+        return bound is not None and (ratio <= bound if less else ratio >= bound)
+
+    return "no goal" if least is None else "aim met" if meets(aim) else "goal met" if meets(least) else "missed"
 
 
-def table(report):
-    machine = report["machine"]
+def bounds_of(goal: Goal) -> str:
+    """The cells *at least* and *aim*."""
+    _, least, aim, less = goal
+    return " | ".join(f"{'≤' if less else '≥'} {bound:g}" if bound else "–" for bound in (least, aim))
+
+
+def describe(machine: dict[str, Any]) -> str:
+    return (f"{machine['cores']} cores, {machine['processor']}, {machine['memory_gib']} GiB, Linux {machine['kernel']}, "
+            f"{machine['file_system']}")
+
+
+def table(report: dict[str, Any]) -> str:
     lines = [
-        f"{', '.join(report['versions'])}: 3 members each on one machine ({machine['cores']} cores, {machine['processor']}, "
-        f"{machine['memory_gib']} GiB, Linux {machine['kernel']}, {machine['file_system']}), the load generators on it too.",
+        f"{', '.join(report['versions'])}: 3 members each on one machine ({describe(report['machine'])}), the load generators on it too.",
         f"TLS: {report['tls']}. fsync on everywhere; keys of 16 bytes in random order, values of 256 bytes.",
-        f"{report['keys']:,} keys before, which are read. Medians of {report['rounds']} alternating pairs of "
-        f"{report['seconds']} s; load average {report['load_average'][0]:.1f} before, "
-        f"{report['load_average'][1]:.1f} after. Figures move with the machine: the ratios are what counts.", ""]
+        (f"{report['keys']:,} keys before, which are read. Medians of {report['rounds']} alternating pairs of "
+         f"{report['seconds']} s; load average {report['load_average'][0]:.1f} before, "
+         f"{report['load_average'][1]:.1f} after. Figures move with the machine: the ratios are what counts."), ""]
     for party in report["settings"]:
         lines.append(f"* {party}: {report['settings'][party]}")
     lines += ["", "| | Quorate | compared with | ratio | at least | aim | |", "|---|---|---|---|---|---|---|"]
     for row in report["rows"]:
-        name, least, aim, less = GOALS[row["key"]]
-        bounds = [f"{'≤' if less else '≥'} {bound:g}" if bound else "–" for bound in (least, aim)]
-        lines.append(f"| {name} | {row['here']} | {row['there']} | {row['ratio']:.2f} | {' | '.join(bounds)} | "
-                     f"{verdict(row['key'], row['ratio'])} |")
+        goal = GOALS[row["key"]]
+        lines.append(f"| {goal[0]} | {row['here']} | {row['there']} | {row['ratio']:.2f} | {bounds_of(goal)} | "
+                     f"{verdict(goal, row['ratio'])} |")
     lines += ["", "| of itself | Quorate | etcd |", "|---|---|---|"]
     lines += [f"| {name} | {here} | {there} |" for name, here, there in report["alone"]]
     lines += ["", f"| % of all cores, mean | {' | '.join(COLUMNS)} |", "|---" * (1 + len(COLUMNS)) + "|"]
@@ -87,13 +99,13 @@ STYLE = """.paper{fill:#fff}.ink{fill:#1f2328}.soft{fill:#59636e}.grid{stroke:#d
 .one{stroke:#9198a1}.bar{fill:#79c0ff}.goal{stroke:#ffa657}}"""
 
 
-def better(goal):
+def better(goal: Goal) -> float | None:
     """What a row asks for at least, as times as good."""
     _, least, _, less = goal
     return least and (1 / least if less else least)
 
 
-def chart(report):
+def chart(report: dict[str, Any]) -> str:
     """How many times as good as what it is compared with, per row: above 1 is better, whatever is measured."""
     rows = [(GOALS[row["key"]], 1 / row["ratio"] if GOALS[row["key"]][3] else row["ratio"]) for row in report["rows"]]
     bounds = [value for goal, value in rows for value in (value, better(goal)) if value]
@@ -102,15 +114,15 @@ def chart(report):
     left, right, top, step = 350, 740, 64, 34
     width, height = 800, top + step * len(rows) + 50
 
-    def x(value):
+    def x(value: float) -> float:
         return left + (math.log10(value) - low) / (high - low) * (right - left)
 
-    def text(at_x, at_y, words, kind="ink", anchor="start", more=""):
+    def text(at_x: float, at_y: float, words: str, kind: str = "ink", anchor: str = "start", more: str = "") -> str:
         return f'<text class="{kind}" x="{at_x:.1f}" y="{at_y:.1f}" text-anchor="{anchor}" {more}>{escape(words)}</text>'
 
     bottom = top + step * len(rows)
-    out = [f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width} {height}" width="{width}" height="{height}" '
-           f'font-family="system-ui, \'DejaVu Sans\', sans-serif" font-size="12" role="img">',
+    out = [(f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width} {height}" width="{width}" height="{height}" '
+            f'font-family="system-ui, \'DejaVu Sans\', sans-serif" font-size="12" role="img">'),
            f"<title>Quorate compared</title><style>{STYLE}</style>",
            f'<rect class="paper" width="{width}" height="{height}"/>',
            text(16, 28, "Quorate compared, in one run", more='font-size="16" font-weight="600"'),

@@ -1,0 +1,276 @@
+"""The measurements of tests/compare/scale. docs/benchmarking.md describes their methods."""
+
+import argparse
+import concurrent.futures
+import contextlib
+import functools
+import itertools
+import json
+import pathlib
+import shutil
+import statistics
+import subprocess
+import time
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import distance
+from etcd import Etcd
+from machine import Member, Run, longest_sync_s, port_of, restart_under_load_s, say
+from quorate import Quorate
+from report import mebibytes, medians, rate, seconds
+from scale_table import Results
+from shares import outside
+
+THROUGHPUT = "operations_per_second"
+WAITS = ("committed", "certified")
+GET = ["verified-get", "--keys", "1000"]
+JOIN_WRITERS = ["put", "--clients", "16", "--wait", "certified"]
+JOIN_BASELINE_RUNS = 3
+LIMIT_S = 7_200
+
+
+def put(clients: int, wait: str) -> list[str]:
+    return ["put", "--clients", str(clients), "--wait", wait]
+
+
+def alternate(what: str, rounds: int, first: Callable[[], Run], second: Callable[[], Run]) -> tuple[list[Run], list[Run]]:
+    """The order changes every round, so that a drift of the machine favours neither side."""
+    runs: tuple[list[Run], list[Run]] = ([], [])
+    for number in range(rounds):
+        say(f"{what}: round {number + 1} of {rounds}")
+        for side in (1, 0) if number % 2 else (0, 1):
+            runs[side].append((first, second)[side]())
+    return runs
+
+
+@contextlib.contextmanager
+def stable_leader(party: Quorate | Etcd) -> Iterator[Member]:
+    leader = party.leader()
+    yield leader
+    if party.leader() is not leader:
+        raise RuntimeError(f"{party.name} changed its leader during a run, which invalidates it: use an idle machine")
+
+
+def with_cpu_per_write(party: Quorate, load: list[str], duration: int) -> Run:
+    """CPU time and writes both include the warm-up."""
+    def used() -> dict[str, float]:
+        followers = [member.processor_s() for member in party.members if member is not leader]
+        return {"leader": leader.processor_s(), "follower": statistics.fmean(followers), "generator": outside()["client"]}
+
+    with stable_leader(party) as leader:
+        proposed, before = party.proposed(), used()
+        run = party.load(load, duration)
+        after, writes = used(), party.proposed() - proposed
+    party.settle()
+    return run | {f"{who}_cpu_us": 1e6 * (after[who] - before[who]) / max(1, writes) for who in after}
+
+
+def ledgers(options: argparse.Namespace, folder: pathlib.Path, results: Results) -> None:
+    # Two clusters, so that whatever idle ledgers cost does not lower the baseline.
+    with Quorate(options.quorate, folder / "many") as many, Quorate(options.quorate, folder / "one") as one:
+        sides = ((many, options.ledgers), (one, 1))
+        for party, count in sides:
+            say(f"ledgers: creating {count:,}")
+            party.load([*put(options.clients, "certified"), "--ledgers", str(count)], options.seconds)
+            party.settle()
+        for wait in WAITS:
+            loads = [functools.partial(with_cpu_per_write, party, [*put(options.clients, wait), "--ledgers", str(count)], options.seconds)
+                     for party, count in sides]
+            runs = alternate(f"ledgers, {wait}", options.rounds, *loads)
+            results.ratio(f"ledgers_{wait}", THROUGHPUT, *runs)
+            for name, run in zip((f"{options.ledgers:,} ledgers", "one ledger"), map(medians, runs), strict=True):
+                results.detail(f"{name}, {wait}", f"{rate(run)}; CPU per write: leader {run['leader_cpu_us']:,.0f} µs, each follower "
+                               f"{run['follower_cpu_us']:,.0f} µs, load generator {run['generator_cpu_us']:,.0f} µs")
+
+
+def next_to(network: distance.Network, party: Quorate | Etcd, role: str, load: Callable[..., Run]) -> Run:
+    """Runs a load that connects to the leader or a follower without delay. Every other node is distant from it too."""
+    with stable_leader(party) as leader:
+        near = party.clients[(leader if role == "leader" else party.follower()).name]
+        with network.distant(port_of(endpoint) for endpoint in party.clients.values() if endpoint != near):
+            cpu, begin = network.cpu_s(), time.monotonic()
+            run = load(endpoints=[near])
+            return run | {"delay_cores": (network.cpu_s() - cpu) / (time.monotonic() - begin)}
+
+
+def distant_latencies(options: argparse.Namespace, network: distance.Network, party: Quorate, results: Results) -> None:
+    round_trip_s = network.round_trip_s()
+    results.detail("measured round trip", f"{round_trip_s * 1000:.1f} ms")
+    loads = {"get": [*GET, "--clients", "1", "--no-load"], **{wait: put(1, wait) for wait in WAITS}}
+    for role, (name, load) in itertools.product(("follower", "leader"), loads.items()):
+        say(f"distant: one client next to the {role}, {name}")
+        runs = [next_to(network, party, role, functools.partial(party.load, load, options.seconds)) for _ in range(options.rounds)]
+        results.ratio(f"{role}_{name}", "p50_us", runs, [{"p50_us": round_trip_s * 1e6}] * len(runs))
+
+
+def distant(options: argparse.Namespace, folder: pathlib.Path, results: Results) -> None:
+    with (distance.delayed(options.round_trip_ms / 1000) as network, Quorate(options.quorate, folder / "quorate") as ours,
+          Etcd(options.etcd, folder / "etcd", options.etcd_load) as theirs, network.distant([*ours.peer_ports, *theirs.peer_ports])):
+        ours.load(GET, 1, warm_up="0s")
+        distant_latencies(options, network, ours, results)
+
+        def write(party: Quorate | Etcd, load: Callable[..., Run]) -> Run:
+            return next_to(network, party, "leader", load) | {"left_s": party.settle()}
+
+        clients = options.distant_clients
+        runs = alternate(f"distant, {clients:,} clients", options.rounds,
+                         lambda: write(ours, functools.partial(ours.load, put(clients, "certified"), options.seconds)),
+                         lambda: write(theirs, functools.partial(theirs.load, "put", clients, options.seconds)))
+    results.ratio("distant_writes", THROUGHPUT, *runs)
+    for name, run in zip(("certified writes", "etcd's puts"), map(medians, runs), strict=True):
+        results.detail(f"{clients:,} clients next to the leader: {name}", f"{rate(run)}; the delay used {run['delay_cores']:.0%} of a core")
+
+
+def restart(options: argparse.Namespace, folder: pathlib.Path, results: Results) -> None:
+    def measure(party: Quorate | Etcd, load: Callable[[int, int], Run]) -> Run:
+        return {"seconds": restart_under_load_s(party, load), "left_s": party.settle()}
+
+    with Quorate(options.quorate, folder / "quorate") as ours, Etcd(options.etcd, folder / "etcd", options.etcd_load) as theirs:
+        say(f"restart: {options.restart_keys:,} single writes on each side")
+        ours.write_at_least(put(options.clients, "committed"), options.restart_keys)
+        theirs.load("fill", options.clients, 1, keys=options.restart_keys)
+        ours.settle()
+        theirs.settle()
+        runs = alternate("restart", options.rounds,
+                         lambda: measure(ours, lambda clients, duration: ours.load(put(clients, "certified"), duration)),
+                         lambda: measure(theirs, functools.partial(theirs.load, "retry")))
+    results.ratio("restart", "seconds", *runs)
+    results.detail("restart: Quorate; etcd", "; ".join(seconds(medians(side)["seconds"]) for side in runs))
+
+
+def kept_cluster(options: argparse.Namespace) -> pathlib.Path | None:
+    """Where --keep stores the cluster for `join`. The name identifies the binary that wrote it."""
+    return options.keep / f"join-{options.join_keys}-{options.digests['before']}" if options.keep else None
+
+
+def loaded_cluster(options: argparse.Namespace, folder: pathlib.Path) -> pathlib.Path:
+    """A stopped cluster that the old binary has written, so that both binaries can open it."""
+    loaded = kept_cluster(options) or folder / "loaded"
+    if loaded.exists():
+        say(f"join: using {loaded}")
+        return loaded
+    with Quorate(options.before, folder / "loading") as party:
+        party.fill(options.join_keys)
+        party.settle()
+        party.shut_down()
+    # Renamed last, so that an interrupted load is never reused.
+    return party.folder.rename(loaded)
+
+
+def join_once(options: argparse.Namespace, program: pathlib.Path, loaded: pathlib.Path, folder: pathlib.Path) -> Run:
+    def write() -> Run:
+        return party.load(JOIN_WRITERS, options.join_seconds, warm_up="0s")
+
+    def add_node() -> float:
+        begin = time.monotonic()
+        party.add_node(LIMIT_S)
+        return time.monotonic() - begin
+
+    # The cluster stops first, so that a failed load does not wait for the join.
+    with concurrent.futures.ThreadPoolExecutor() as pool, Quorate(program, folder, copy_of=loaded) as party:
+        party.settle()
+        # Cold caches would lower the baseline, and so overstate the writers' share.
+        party.load(JOIN_WRITERS, options.join_warm_up)
+        before = [write() for _ in range(JOIN_BASELINE_RUNS)]
+        joined = pool.submit(add_node)
+        sync = pool.submit(longest_sync_s, folder, joined.done)
+        during = [write()]
+        while not joined.done():
+            during.append(write())
+        took, longest_sync = joined.result(), sync.result()
+    shutil.rmtree(folder)
+    # The last run continues after the join has ended.
+    baseline, meanwhile = (statistics.fmean(run[THROUGHPUT] for run in runs) for runs in (before, during[:-1] or during))
+    if not baseline or any(run["max_us"] is None for run in (*before, *during)):
+        raise RuntimeError(f"the writers completed nothing in {options.join_seconds} s with {program}: raise --join-seconds")
+    return {"seconds": took, "baseline_per_second": baseline, "share": meanwhile / baseline, "longest_sync_s": longest_sync,
+            "longest_wait_s": max(run["max_us"] for run in during) / 1e6,
+            "longest_wait_before_s": max(run["max_us"] for run in before) / 1e6}
+
+
+def join(options: argparse.Namespace, folder: pathlib.Path, results: Results) -> None:
+    loaded = loaded_cluster(options, folder)
+    joins = [functools.partial(join_once, options, program, loaded, folder / "copy") for program in (options.quorate, options.before)]
+    runs = alternate("join", options.join_rounds, *joins)
+    results.ratio("join", "seconds", *runs)
+    results.ratio("join_writers", "share", *runs)
+    for name, run in zip(("new", "old"), map(medians, runs), strict=True):
+        results.detail(f"join, {name} binary", f"{seconds(run['seconds'])}; writers keep {run['share']:.0%} of "
+                       f"{run['baseline_per_second']:,.0f}/s; longest wait {seconds(run['longest_wait_s'])} "
+                       f"({seconds(run['longest_wait_before_s'])} before the join); longest sync of another process "
+                       f"{seconds(run['longest_sync_s'])}")
+
+
+def scan_once(party: Quorate, expected: int) -> Run:
+    """Times `quorate scan` into a file, and then checks the file."""
+    def key_only(fields: dict[str, Any]) -> Any:
+        return fields["key"]["utf8"] if fields.get("state") == "present" and fields.get("value") else fields
+
+    def used() -> tuple[float, float, float]:
+        return time.monotonic(), outside()["client"], sum(member.processor_s() for member in party.members)
+
+    path = party.folder / "scan.json"
+    with path.open("wb") as output:
+        before = used()
+        done = subprocess.run([party.program, "scan", "-o", "json"], env=party.environment(), stdout=output, stderr=subprocess.PIPE,
+                              text=True, timeout=LIMIT_S, check=False)
+        took, client, nodes = (end - begin for begin, end in zip(before, used(), strict=True))
+    if done.returncode:
+        raise RuntimeError(f"{party.program} scan: exit code {done.returncode}\n{done.stderr[-2000:]}")
+    listed = json.loads(path.read_bytes(), object_hook=key_only)
+    path.unlink()
+    keys = {item for item in listed["items"] if isinstance(item, str)}
+    if not (listed["complete"] and listed["verified"] and len(keys) == len(listed["items"]) == expected):
+        raise RuntimeError(f"the scan by {party.program} is incomplete: {len(listed['items']):,} items with {len(keys):,} distinct keys "
+                           f"instead of {expected:,} (complete: {listed['complete']}, verified: {listed['verified']})")
+    return {"seconds": took, "client_cpu_s": client, "nodes_cpu_s": nodes}
+
+
+def scan(options: argparse.Namespace, folder: pathlib.Path, results: Results) -> None:
+    with Quorate(options.quorate, folder / "new") as new, Quorate(options.before, folder / "old") as old:
+        for party in (new, old):
+            party.fill(options.scan_keys)
+            party.settle()
+        runs = alternate("scan", options.rounds, lambda: scan_once(new, options.scan_keys), lambda: scan_once(old, options.scan_keys))
+    results.ratio("scan", "seconds", *runs)
+    for name, run in zip(("new", "old"), map(medians, runs), strict=True):
+        results.detail(f"scan, {name} binary",
+                       f"{seconds(run['seconds'])}; CPU: client {seconds(run['client_cpu_s'])}, nodes {seconds(run['nodes_cpu_s'])}")
+
+
+def large(options: argparse.Namespace, folder: pathlib.Path, results: Results) -> None:
+    values = ["--value-bytes", str(options.large_value_bytes)]
+    memory: list[Run] = []
+
+    def overwrite(party: Quorate, keys: int) -> Run:
+        load = [*put(options.clients, "committed"), "--keys", str(keys), "--distribution", "uniform", *values]
+        return party.profile(load, options.large_seconds) | {"left_s": party.settle()}
+
+    def note_memory(when: str) -> None:
+        now, peak = node.memory_bytes(), node.memory_bytes(peak=True)
+        memory.append({"when": when, "resident_bytes": now, "peak_bytes": peak})
+        results.detail(f"large node: memory {when}", f"{mebibytes(now)}; peak since its start {mebibytes(peak)}")
+        say(": ".join(results.details[-1]))
+
+    with Quorate(options.quorate, folder / "many", nodes=1) as many:
+        (node,) = many.members
+        begin = time.monotonic()
+        many.fill(options.large_keys, *values)
+        many.settle()
+        results.detail("large node: loading and compaction", seconds(time.monotonic() - begin))
+        note_memory("after loading")
+        with Quorate(options.quorate, folder / "few", nodes=1) as few:
+            few.fill(options.small_keys, *values)
+            few.settle()
+            runs = alternate("large", options.rounds, lambda: overwrite(many, options.large_keys), lambda: overwrite(few, options.small_keys))
+        results.ratio("large_overwrites", THROUGHPUT, *runs)
+        for keys, run in zip((options.large_keys, options.small_keys), map(medians, runs), strict=True):
+            results.detail(f"overwrites with {keys:,} keys", f"{rate(run)}; CPU time of the compaction afterwards {seconds(run['left_s'])}")
+        note_memory("after the overwrites")
+        results.detail("large node: restart after kill -9", seconds(many.restart_s(node)))
+        note_memory("after the restart")
+        results.detail("large node: first overwrites after the restart", rate(overwrite(many, options.large_keys)))
+        note_memory("after the restart and more overwrites")
+    results.runs["large_memory"] = memory
+    results.values["large_memory"] = [max(reading["peak_bytes"] for reading in memory) / (1 << 30)]
