@@ -122,9 +122,11 @@ def delayed(round_trip_s: float) -> Iterator[Network]:
         fcntl.ioctl(tun, TUNSETIFF, struct.pack("16sH22x", DEVICE.encode(), IFF_TUN | IFF_NO_PI))
         for setting in ("route_localnet", "accept_local"):
             pathlib.Path(f"/proc/sys/net/ipv4/conf/{DEVICE}/{setting}").write_text("1")
-        # The rule for local addresses normally comes first, and would deliver every packet directly.
+        # Kernels differ in their default congestion control, so the route names one.
         ip("link set dev lo up", f"link set dev {DEVICE} mtu {MTU} txqueuelen 10000 up",
-           f"route add 127.0.0.1 dev {DEVICE} src 127.0.0.1 table 100", "rule add pref 100 lookup local", "rule del pref 0")
+           f"route add 127.0.0.1 dev {DEVICE} src 127.0.0.1 table 100 congctl cubic")
+        # The rule for local addresses normally comes first, and would deliver every packet directly.
+        ip("rule add pref 100 lookup local", "rule del pref 0")
         network = Network(tun.fileno(), round_trip_s)
         network.relay.start()
         try:

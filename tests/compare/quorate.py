@@ -107,7 +107,7 @@ class Quorate(Party):
         latency = result["latency_us"]
         written = [int(node["written_bytes_per_operation"]) for node in result["nodes"]
                    if node["written_bytes_per_operation"] is not None]
-        told = {"operations_per_second": float(result["operations_per_second"]),
+        told = {"operations": int(result["operations"]), "operations_per_second": float(result["operations_per_second"]),
                 **{f"{name}_us": int(latency[name]) if latency else None for name in ("p50", "p99", "max")},
                 "written_per_operation": max(written, default=0)}
         if errors:

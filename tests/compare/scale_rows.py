@@ -10,6 +10,7 @@ import pathlib
 import shutil
 import statistics
 import subprocess
+import threading
 import time
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -102,11 +103,20 @@ def distant_latencies(options: argparse.Namespace, network: distance.Network, pa
         say(f"distant: one client next to the {role}, {name}")
         runs = [next_to(network, party, role, functools.partial(party.load, load, options.seconds)) for _ in range(options.rounds)]
         results.ratio(f"{role}_{name}", "p50_us", runs, [{"p50_us": round_trip_s * 1e6}] * len(runs))
+        # Latencies cluster at whole round trips, so the median alone can hide a slower group.
+        run = medians(runs)
+        results.detail(f"one client next to {'the' if role == 'leader' else 'a'} {role}: {name}, in round trips",
+                       f"mean {options.seconds / max(1, run['operations']) / round_trip_s:.2f}, "
+                       f"p99 {run['p99_us'] / 1e6 / round_trip_s:.2f}")
 
 
 def distant(options: argparse.Namespace, folder: pathlib.Path, results: Results) -> None:
     with (distance.delayed(options.round_trip_ms / 1000) as network, Quorate(options.quorate, folder / "quorate") as ours,
           Etcd(options.etcd, folder / "etcd", options.etcd_load) as theirs, network.distant([*ours.peer_ports, *theirs.peer_ports])):
+        # Connections that were opened before the delay would start with TCP's estimates for loopback.
+        for party in (ours, theirs):
+            party.stop()
+            party.start()
         ours.load(GET, 1, warm_up="0s")
         distant_latencies(options, network, ours, results)
 
@@ -115,8 +125,8 @@ def distant(options: argparse.Namespace, folder: pathlib.Path, results: Results)
 
         clients = options.distant_clients
         runs = alternate(f"distant, {clients:,} clients", options.rounds,
-                         lambda: write(ours, functools.partial(ours.load, put(clients, "certified"), options.seconds)),
-                         lambda: write(theirs, functools.partial(theirs.load, "put", clients, options.seconds)))
+                         lambda: write(ours, functools.partial(ours.load, put(clients, "certified"), options.distant_seconds)),
+                         lambda: write(theirs, functools.partial(theirs.load, "put", clients, options.distant_seconds)))
     results.ratio("distant_writes", THROUGHPUT, *runs)
     for name, run in zip(("certified writes", "etcd's puts"), map(medians, runs), strict=True):
         results.detail(f"{clients:,} clients next to the leader: {name}", f"{rate(run)}; the delay used {run['delay_cores']:.0%} of a core")
@@ -162,30 +172,33 @@ def join_once(options: argparse.Namespace, program: pathlib.Path, loaded: pathli
     def write() -> Run:
         return party.load(JOIN_WRITERS, options.join_seconds, warm_up="0s")
 
-    def add_node() -> float:
-        begin = time.monotonic()
-        party.add_node(LIMIT_S)
-        return time.monotonic() - begin
+    def keep_writing() -> list[Run]:
+        runs = [write()]
+        while not ended.is_set():
+            runs.append(write())
+        return runs
 
-    # The cluster stops first, so that a failed load does not wait for the join.
-    with concurrent.futures.ThreadPoolExecutor() as pool, Quorate(program, folder, copy_of=loaded) as party:
+    ended = threading.Event()
+    with Quorate(program, folder, copy_of=loaded) as party, concurrent.futures.ThreadPoolExecutor() as pool:
         party.settle()
         # Cold caches would lower the baseline, and so overstate the writers' share.
         party.load(JOIN_WRITERS, options.join_warm_up)
         before = [write() for _ in range(JOIN_BASELINE_RUNS)]
-        joined = pool.submit(add_node)
-        sync = pool.submit(longest_sync_s, folder, joined.done)
-        during = [write()]
-        while not joined.done():
-            during.append(write())
-        took, longest_sync = joined.result(), sync.result()
+        writing, sync = pool.submit(keep_writing), pool.submit(longest_sync_s, folder, ended.is_set)
+        begin = time.monotonic()
+        try:
+            party.add_node(LIMIT_S)
+        finally:
+            ended.set()
+        took, during, longest_sync = time.monotonic() - begin, writing.result(), sync.result()
+        snapshots = party.metric("quorate_snapshots_sent_total")
     shutil.rmtree(folder)
     # The last run continues after the join has ended.
     baseline, meanwhile = (statistics.fmean(run[THROUGHPUT] for run in runs) for runs in (before, during[:-1] or during))
     if not baseline or any(run["max_us"] is None for run in (*before, *during)):
         raise RuntimeError(f"the writers completed nothing in {options.join_seconds} s with {program}: raise --join-seconds")
     return {"seconds": took, "baseline_per_second": baseline, "share": meanwhile / baseline, "longest_sync_s": longest_sync,
-            "longest_wait_s": max(run["max_us"] for run in during) / 1e6,
+            "snapshots": snapshots, "longest_wait_s": max(run["max_us"] for run in during) / 1e6,
             "longest_wait_before_s": max(run["max_us"] for run in before) / 1e6}
 
 
@@ -196,8 +209,9 @@ def join(options: argparse.Namespace, folder: pathlib.Path, results: Results) ->
     results.ratio("join", "seconds", *runs)
     results.ratio("join_writers", "share", *runs)
     for name, run in zip(("new", "old"), map(medians, runs), strict=True):
-        results.detail(f"join, {name} binary", f"{seconds(run['seconds'])}; writers keep {run['share']:.0%} of "
-                       f"{run['baseline_per_second']:,.0f}/s; longest wait {seconds(run['longest_wait_s'])} "
+        results.detail(f"join, {name} binary", f"{seconds(run['seconds'])}, from {'a snapshot' if run['snapshots'] else 'the log'}; "
+                       f"writers keep {run['share']:.0%} of {run['baseline_per_second']:,.0f}/s; "
+                       f"longest wait {seconds(run['longest_wait_s'])} "
                        f"({seconds(run['longest_wait_before_s'])} before the join); longest sync of another process "
                        f"{seconds(run['longest_sync_s'])}")
 
@@ -263,7 +277,8 @@ def large(options: argparse.Namespace, folder: pathlib.Path, results: Results) -
         with Quorate(options.quorate, folder / "few", nodes=1) as few:
             few.fill(options.small_keys, *values)
             few.settle()
-            runs = alternate("large", options.rounds, lambda: overwrite(many, options.large_keys), lambda: overwrite(few, options.small_keys))
+            runs = alternate("large", options.rounds,
+                             lambda: overwrite(many, options.large_keys), lambda: overwrite(few, options.small_keys))
         results.ratio("large_overwrites", THROUGHPUT, *runs)
         for keys, run in zip((options.large_keys, options.small_keys), map(medians, runs), strict=True):
             results.detail(f"overwrites with {keys:,} keys", f"{rate(run)}; CPU time of the compaction afterwards {seconds(run['left_s'])}")

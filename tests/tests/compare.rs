@@ -103,6 +103,20 @@ assert all(0 < run[kind] < 1 for kind in ('applying', 'calls, Raft, signatures',
     with_scripts(PROFILE);
 }
 
+/// A scan that omits keys would otherwise look fast.
+#[test]
+fn a_timed_scan_must_list_every_key() {
+    const SCAN: &str = "import sys, unittest, quorate, scale_rows
+with quorate.temporary(sys.argv[1], nodes=1) as party:
+    party.operate('put', 'a', '1')
+    party.operate('put', 'b', '2')
+    assert scale_rows.scan_once(party, 2)['seconds'] > 0
+    party.operate('delete', 'b')
+    with unittest.TestCase().assertRaisesRegex(RuntimeError, 'incomplete: 1 items'):
+        scale_rows.scan_once(party, 2)";
+    with_scripts(SCAN);
+}
+
 #[test]
 fn who_is_missing_is_named() {
     if !has_python() {
