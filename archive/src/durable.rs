@@ -96,6 +96,31 @@ pub(crate) fn sync_dir(path: &Path) -> Result<(), ArchiveError> {
     File::open(path).and_then(|dir| dir.sync_all()).map_err(ArchiveError::io("sync", path))
 }
 
+/// Makes a directory durable, with its name and everything in it.
+pub(crate) fn sync_tree(path: &Path) -> Result<(), ArchiveError> {
+    let sync = |path: &Path| match File::open(path).and_then(|file| file.sync_all()) {
+        // File systems that cannot be written have nothing to sync.
+        Err(error)
+            if matches!(error.kind(), io::ErrorKind::ReadOnlyFilesystem | io::ErrorKind::InvalidInput) =>
+        {
+            Ok(())
+        }
+        synced => synced.map_err(ArchiveError::io("sync", path)),
+    };
+    let mut directories = vec![path.to_owned()];
+    while let Some(directory) = directories.pop() {
+        for item in list(&directory)? {
+            match directory.join(&item.name) {
+                inner if item.bytes.is_none() => directories.push(inner),
+                file if file.is_file() => sync(&file)?,
+                _ => {}
+            }
+        }
+        sync(&directory)?;
+    }
+    path.parent().filter(|parent| !parent.as_os_str().is_empty()).map_or(Ok(()), sync)
+}
+
 /// Writes a file. Its bytes are on disk when this returns, but its name may not be: sync the directory.
 pub(crate) fn write(path: &Path, bytes: &[u8]) -> Result<(), ArchiveError> {
     let written = File::create(path).and_then(|mut file| {

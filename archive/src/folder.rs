@@ -2,6 +2,7 @@
 
 use std::{
     fs,
+    io::{BufRead, BufReader, ErrorKind},
     path::{Path, PathBuf},
 };
 
@@ -44,6 +45,32 @@ impl Storage for Folder {
 
     fn read(&self, name: &str) -> Result<Option<Vec<u8>>, ArchiveError> {
         durable::read(&self.path(name))
+    }
+
+    fn open(&self, name: &str) -> Result<Option<Box<dyn BufRead>>, ArchiveError> {
+        let path = self.path(name);
+        match fs::metadata(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            // A pipe or a device could block the reader for ever.
+            Ok(found) if !found.is_file() => Err(ArchiveError::file(path, "it is not a regular file")),
+            _ => Ok(Some(Box::new(BufReader::new(
+                fs::File::open(&path).map_err(ArchiveError::io("open", &path))?,
+            )))),
+        }
+    }
+
+    fn sync_all(&self) -> Result<(), ArchiveError> {
+        durable::sync_tree(&self.dir)
+    }
+
+    fn remove_folder(&self, folder: &str) -> Result<(), ArchiveError> {
+        let path = self.path(folder);
+        match fs::remove_dir_all(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+            removed => {
+                removed.map_err(ArchiveError::io("remove", &path)).and_then(|()| durable::sync_parent(&path))
+            }
+        }
     }
 
     fn write(&self, name: &str, bytes: &[u8]) -> Result<(), ArchiveError> {

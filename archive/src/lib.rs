@@ -21,6 +21,8 @@
 //! An archive grows: the next run adds the leaves after those that are there, and refuses a cluster whose
 //! leaves do not continue them. With the leaf that erases a value it takes the value out of the segment that has it.
 //!
+//! A dropped ledger is not part of it: the record in `_system` is all that a restore needs.
+//!
 //! Segments can be [encrypted](crate::encryption). A writer then needs only the [`Recipients`], and a reader the [`Identities`].
 
 mod block;
@@ -45,7 +47,7 @@ pub use encryption::{Identities, KeyError, Recipients};
 pub use error::ArchiveError;
 pub use export::{
     EXPORT_FORMAT, Export, FrozenLedger, LatestWrite, Lookup, LookupResult, ReceiptLeaf, STATEMENT,
-    STATEMENT_FORMAT, import, import_with,
+    STATEMENT_FORMAT, Upload, import, import_with, read_entries,
 };
 pub use folder::Folder;
 pub use manifest::{ArchivedLedger, ENCRYPTED_FORMAT, FORMAT, MANIFEST, Manifest, Segment};

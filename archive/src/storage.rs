@@ -3,7 +3,11 @@
 //! An archive needs only two things: files that are written once, and one file that is replaced atomically. A
 //! directory can do that ([`Folder`](crate::Folder)), and so can an object store.
 
-use std::{fmt, path::PathBuf};
+use std::{
+    fmt, fs,
+    io::{BufRead, Cursor},
+    path::{Path, PathBuf},
+};
 
 use quorate_core::{name::LedgerName, position::LogIndex};
 
@@ -40,6 +44,41 @@ pub trait Storage: fmt::Debug + Send + Sync {
     /// # Errors
     /// Those of all methods.
     fn read(&self, name: &str) -> Result<Option<Vec<u8>>, ArchiveError>;
+
+    /// Opens a file that may be too large for memory; `None` if there is none.
+    ///
+    /// # Errors
+    /// Those of all methods.
+    fn open(&self, name: &str) -> Result<Option<Box<dyn BufRead>>, ArchiveError> {
+        Ok(self.read(name)?.map(|bytes| Box::new(Cursor::new(bytes)) as _))
+    }
+
+    /// Writes a new file like [`Storage::write`], from a local file that may be too large for memory.
+    ///
+    /// # Errors
+    /// Those of all methods.
+    fn upload(&self, name: &str, from: &Path) -> Result<(), ArchiveError> {
+        self.write(name, &fs::read(from).map_err(ArchiveError::io("read", from))?)
+    }
+
+    /// Makes every file durable, whoever wrote it. An object store has nothing to do.
+    ///
+    /// # Errors
+    /// Those of all methods.
+    fn sync_all(&self) -> Result<(), ArchiveError> {
+        Ok(())
+    }
+
+    /// Removes a folder with everything in it.
+    ///
+    /// # Errors
+    /// Those of all methods.
+    fn remove_folder(&self, folder: &str) -> Result<(), ArchiveError> {
+        self.list(folder)?.iter().try_for_each(|item| match item.bytes {
+            Some(_) => self.remove(&format!("{folder}/{}", item.name)),
+            None => self.remove_folder(&format!("{folder}/{}", item.name)),
+        })
+    }
 
     /// Writes a new file as a whole. It is certain to survive a crash only once [`Storage::replace`] has
     /// returned.

@@ -3,13 +3,14 @@
 //! For each ledger it checks the log root over the leaves at the checkpoint's size, the revisions and previous
 //! indexes of each key, the state root in each commit leaf, and that times and epochs never fall. A value may
 //! be missing only if an operation in the log erased it. The archive must have exactly the ledgers that its
-//! `_system` has registered, so none can be left out.
+//! `_system` has registered and not dropped, so none can be left out.
 //!
 //! Memory: the newest operation of every key, for one ledger at a time, and one segment.
 
 use std::collections::BTreeSet;
 
 use quorate_core::{
+    dropped::dropped_key,
     entry::{OpKind, Operation},
     hash::Hash,
     name::{ClusterOrigin, LedgerName, NameError},
@@ -148,7 +149,7 @@ impl Archive {
         };
         let problem = match registered.contains(ledger) {
             true => "it is registered in _system, and is not in the archive",
-            false => "it is not registered in _system",
+            false => "it is not registered in _system, or was dropped",
         };
         let (path, ledger) = (self.path(MANIFEST), ledger.clone());
         Err(ArchiveError::Ledger { path, ledger, problem: problem.to_owned() })
@@ -277,7 +278,7 @@ impl LedgerReplay {
         Ok(())
     }
 
-    /// The ledgers registered in `_system`.
+    /// The ledgers that `_system` has registered and not dropped.
     fn registered(&self) -> Result<BTreeSet<LedgerName>, ReplayError> {
         let names = self.tree.iter().filter_map(|tip| tip.leaf().key().strip_prefix(REGISTRY));
         names
@@ -285,6 +286,7 @@ impl LedgerReplay {
                 let name = String::from_utf8_lossy(name);
                 LedgerName::new(&name).map_err(|error| ReplayError::Registry(name.to_string(), error))
             })
+            .filter(|name| !name.as_ref().is_ok_and(|name| self.tree.get(&dropped_key(name)).is_some()))
             .collect()
     }
 

@@ -38,6 +38,8 @@ pub struct Writer {
     /// Ledgers that an interrupted run may have continued.
     left: BTreeMap<LedgerName, Continued>,
     ledgers: Vec<ArchivedLedger>,
+    /// Dropped ledgers of which the storage still has files.
+    dropped: Vec<LedgerName>,
     epochs: Beside,
     added: u64,
     /// Segments that lack values which were erased since, and how many values that are.
@@ -122,6 +124,7 @@ impl Writer {
             before,
             left,
             ledgers,
+            dropped: Vec::new(),
             epochs,
             added,
             replaced,
@@ -152,6 +155,14 @@ impl Writer {
         LedgerWriter { writer: self, name: name.clone(), continued, open: None }
     }
 
+    /// Removes a ledger that the `_system` of this run says was dropped. What an earlier run copied of it may hold values that
+    /// were erased later. Its files are removed after the manifest was replaced.
+    pub fn leave_out(&mut self, name: &LedgerName) {
+        if self.left.remove(name).is_some() {
+            self.dropped.push(name.clone());
+        }
+    }
+
     /// Publishes what was written as the archive. `policy` is the one by which the checkpoints were accepted.
     ///
     /// # Errors
@@ -159,8 +170,8 @@ impl Writer {
     /// then still the old one, or whole and the new one.
     pub fn publish(self, policy: &Policy) -> Result<Published, ArchiveError> {
         let before = self.before.iter().flat_map(|manifest| &manifest.ledgers);
-        let lost =
-            before.map(|old| &old.name).find(|name| !self.ledgers.iter().any(|new| new.name == **name));
+        let mut kept = before.map(|old| &old.name).filter(|name| !self.dropped.contains(name));
+        let lost = kept.find(|name| !self.ledgers.iter().any(|new| new.name == **name));
         if let Some(lost) = lost {
             let problem = "the archive has it, and the cluster does not show it any more".to_owned();
             let (path, ledger) = (self.storage.path(MANIFEST), lost.clone());
@@ -175,6 +186,9 @@ impl Writer {
         self.storage.replace(MANIFEST, old.as_deref(), &manifest.encode().map_err(wrong)?)?;
         for segment in &self.replaced {
             erasure::put_in_place(&*self.storage, segment)?;
+        }
+        for ledger in &self.dropped {
+            self.storage.remove_folder(&storage::folder_of(ledger))?;
         }
         self.storage.remove(storage::UNFINISHED)?;
         Ok(Published { added: self.added, continued: self.before.is_some(), erased: self.erased })

@@ -7,7 +7,7 @@
 //! | 2 | the command line is wrong |
 //! | 3 | no node answered in time; the message says whether the outcome is unknown |
 //! | 4 | not found, or an artifact that is not trusted |
-//! | 5 | the ledger is frozen and accepts no writes |
+//! | 5 | the ledger is frozen and accepts no writes, or was dropped |
 //! | 10 | verification failed: an answer, a receipt or a backup is not what it claims to be |
 //! | 20, 21, 22 | in the place of 4, with `authenticate --detailed-exit-codes`: untrusted, unknown, unsupported |
 //!
@@ -345,6 +345,8 @@ fn denied_advice(reason: &str) -> &'static str {
 /// The exit code for an error of the client, and what to try next.
 fn client_advice(error: &ClientError) -> (Exit, &'static str) {
     const LEDGERS: &str = "`quorate ledger list` lists the ledgers; `quorate ledger create NAME` creates one";
+    const DROPPED: &str =
+        "get, history, scan, tx, events and export read it from its archive; nothing can change it";
     const CLOCKS: &str = "`quorate doctor` compares this machine's clock with those of the nodes; set the one that is \
                           wrong, then repeat the command";
     match error {
@@ -352,6 +354,11 @@ fn client_advice(error: &ClientError) -> (Exit, &'static str) {
             (Exit::Unavailable, unavailable_advice(*outcome, last))
         }
         ClientError::Rejected(why) if why.reason == "unknown_ledger" => (Exit::NotFound, LEDGERS),
+        error if error.is_dropped() => (Exit::Frozen, DROPPED),
+        ClientError::Rejected(why) if why.reason == "archive_unreadable" => (
+            Exit::Error,
+            "if the archive has moved, give --archive LOCATION; if it is encrypted, --identity FILE",
+        ),
         ClientError::Rejected(why) if why.precondition.is_some() => {
             (Exit::Error, "`quorate history KEY` shows what was written; review it before you retry")
         }

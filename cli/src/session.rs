@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use quorate_admin::backup::Archives;
 use quorate_client::{ApiKey, Client, ClientBuilder, Error, Ledger, LogIndex, ReadOptions, TrustStore};
 use quorate_context::Context;
 use quorate_context::identity::identify;
 use quorate_notary::Notary;
 
-use crate::args::Global;
+use crate::args::{ArchiveArgs, Global};
 use crate::error::CliError;
 use crate::output::Output;
 use crate::output::notary::Reporter;
@@ -39,9 +40,29 @@ pub(crate) fn online_as<T, F>(global: &Global, key: Option<ApiKey>, command: F) 
 where
     F: AsyncFnOnce(&Session) -> Result<T, CliError>,
 {
+    run(global, key, None, command)
+}
+
+/// Runs a command that reads a dropped ledger from its archive.
+pub(crate) fn reading<T, F>(global: &Global, archives: &ArchiveArgs, command: F) -> Result<T, CliError>
+where
+    F: AsyncFnOnce(&Session) -> Result<T, CliError>,
+{
+    run(global, None, Some(archives.read()?), command)
+}
+
+fn run<T, F>(
+    global: &Global,
+    key: Option<ApiKey>,
+    archives: Option<Archives>,
+    command: F,
+) -> Result<T, CliError>
+where
+    F: AsyncFnOnce(&Session) -> Result<T, CliError>,
+{
     let has_own_key = key.is_some();
     let ended = process::block_on(async {
-        let session = Session::open_as(global, key).await?;
+        let session = Session::open_as(global, key, archives).await?;
         let ended = command(&session).await;
         // Closing would wait for the lock of the trust store a second time.
         if ended.as_ref().is_err_and(|error| error.reason() == "trust_store") {
@@ -105,16 +126,21 @@ impl Session {
 
     /// Sets up a client. It connects with its first call.
     pub(crate) async fn open(global: &Global) -> Result<Self, CliError> {
-        Self::open_as(global, None).await
+        Self::open_as(global, None, None).await
     }
 
-    async fn open_as(global: &Global, key: Option<ApiKey>) -> Result<Self, CliError> {
+    async fn open_as(
+        global: &Global,
+        key: Option<ApiKey>,
+        archives: Option<Archives>,
+    ) -> Result<Self, CliError> {
         let settings = global.settings()?;
         let output = global.output();
         let (builder, trust) = trusting_builder(global, &settings)?;
         if key.is_none() {
             stay_logged_in(global, &builder).await?;
         }
+        let builder = archives.into_iter().fold(builder, ClientBuilder::archives);
         let client = key.into_iter().fold(builder, ClientBuilder::api_key).build()?;
         if global.no_verify {
             output.warn(

@@ -12,6 +12,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use zeroize::Zeroizing;
 
 use crate::api_key::ApiKey;
+use crate::archive::{ArchiveSource, Archives};
 use crate::client::Client;
 use crate::error::{ConfigError, Error};
 use crate::evidence_dir::EvidenceDir;
@@ -33,6 +34,7 @@ pub struct ClientBuilder {
     trust: Option<Arc<dyn TrustStore>>,
     tls: TlsFiles,
     connector: Option<Connector>,
+    archives: Option<Arc<dyn ArchiveSource>>,
     plaintext: bool,
     settings: Settings,
 }
@@ -215,6 +217,15 @@ impl ClientBuilder {
         self
     }
 
+    /// Reads dropped ledgers from their archives, with the same proofs. The first read of such a ledger goes through its whole
+    /// archive, which the timeout does not limit, and keeps an index in memory for as long as the client exists.
+    ///
+    /// Default: reads of a dropped ledger fail like its writes ([`Error::is_dropped`]).
+    pub fn archives(mut self, source: impl ArchiveSource + 'static) -> Self {
+        self.archives = Some(Arc::new(source));
+        self
+    }
+
     /// Builds the client. It connects when it is first used.
     ///
     /// # Errors
@@ -245,6 +256,7 @@ impl ClientBuilder {
                 Arc::clone(&trust),
                 self.settings.timeout,
             ),
+            archives: Archives::new(self.archives),
             cluster,
             trust,
             settings: Settings { signing, ..self.settings },

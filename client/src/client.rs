@@ -23,7 +23,12 @@ pub struct Client {
 
 impl Client {
     pub(crate) fn new(shared: Shared) -> Self {
-        Self { shared: Arc::new(shared), ledgers: Arc::default() }
+        Self::sharing(Arc::new(shared))
+    }
+
+    /// A client with the same connections and trust store, which has used no ledger yet.
+    pub(crate) fn sharing(shared: Arc<Shared>) -> Self {
+        Self { shared, ledgers: Arc::default() }
     }
 
     /// The policy in use: the one that the client was given or, if the cluster has replaced replicas since, the same

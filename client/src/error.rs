@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use quorate_core::agreement::AgreementError;
+use quorate_core::dropped::DroppedLedger;
 use quorate_core::evidence::Evidence;
 use quorate_core::note::NoteError;
 use quorate_core::policy::{PolicyError, PolicyFileError};
@@ -24,7 +25,8 @@ pub enum Error {
         /// Why the last attempt failed.
         last: String,
     },
-    /// The cluster rejected the request, on all replicas alike. Nothing was written.
+    /// The cluster rejected the request, on all replicas alike. Nothing was written. Calls on a dropped ledger fail
+    /// like this too ([`Error::is_dropped`]), and with the reason `archive_unreadable` if its archive cannot be read.
     #[error(transparent)]
     Rejected(Box<Rejection>),
     /// The ledger is frozen: it accepts no writes until it is thawed, but can still be read. Nothing was written. Like
@@ -296,7 +298,30 @@ pub enum ConfigError {
 /// The reason of a denial for which the replica, or whoever is on the way to it, names none.
 const DENIED: &str = "denied";
 
+const DROPPED: &str = "ledger_dropped";
+
 impl Error {
+    /// Whether the call failed because its ledger was dropped. The message says where the archive is, and
+    /// [`Ledger::dropped`](crate::Ledger::dropped) proves it.
+    #[must_use]
+    pub fn is_dropped(&self) -> bool {
+        matches!(self, Self::Rejected(why) if why.reason == DROPPED)
+    }
+
+    pub(crate) fn dropped(ledger: &DroppedLedger) -> Self {
+        Self::rejected(DROPPED, "ledger", ledger.to_string())
+    }
+
+    pub(crate) fn unreadable_archive(message: String) -> Self {
+        Self::rejected("archive_unreadable", "", message)
+    }
+
+    /// A rejection that the client itself decides.
+    pub(crate) fn rejected(reason: &str, field: &str, message: String) -> Self {
+        let (reason, field) = (reason.to_owned(), field.to_owned());
+        Self::Rejected(Box::new(Rejection { reason, message, field, precondition: None }))
+    }
+
     /// Whether an answer failed verification.
     #[must_use]
     pub const fn is_untrusted(&self) -> bool {

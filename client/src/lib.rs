@@ -83,6 +83,7 @@
 // the others. `routing` finds a replica that answers and `membership` follows them as they are replaced. A `session`
 // puts these together for one call, and `calls` has the calls themselves.
 mod api_key;
+mod archive;
 mod builder;
 mod calls;
 mod client;
@@ -104,6 +105,7 @@ mod trust;
 mod values;
 
 pub use api_key::{ApiKey, ApiKeyError};
+pub use archive::{ArchiveSource, ArchivedLog};
 pub use builder::ClientBuilder;
 pub use calls::Login;
 pub use calls::{Access, AccessChange, BackupReport, Credential, Grant, Principal, UnnamedCaller};
@@ -143,6 +145,7 @@ pub use quorate_core::{
     answer::Meta,
     authorship::Signer,
     checkpoint::Checkpoint,
+    dropped::DroppedLedger,
     entry::{CommitLeaf, OpKind},
     evidence::Evidence,
     hash::Hash,

@@ -2,7 +2,7 @@
 //! each call has a [`Session`].
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use quorate_core::checkpoint::Checkpoint;
@@ -16,6 +16,7 @@ use quorate_proto::v1;
 use quorate_verifier::{AnswerCheckpoint, AsOfIndex, NoteCache};
 use tokio::sync::Mutex;
 
+use crate::archive::{Archives, FromArchive};
 use crate::clock::{self, Deadline};
 use crate::error::{Distrust, Error, OrUntrusted as _, Outcome};
 use crate::membership::{Membership, MembershipTracker, SLOW_CALL};
@@ -38,6 +39,7 @@ pub(crate) struct Shared {
     pub(crate) replicas: Replicas,
     pub(crate) membership: MembershipTracker,
     pub(crate) trust: Arc<dyn TrustStore>,
+    pub(crate) archives: Archives,
     pub(crate) settings: Settings,
 }
 
@@ -55,6 +57,8 @@ pub(crate) struct LedgerState {
     /// which a replica can put off. The states for all memberships share it.
     pub(crate) seen: Arc<AtomicU64>,
     pub(crate) gets: SharedGets,
+    /// Whether the ledger was dropped and its archive is open, so that requests go there at once.
+    pub(crate) is_archived: AtomicBool,
     demands: Demands,
     notes: NoteCache,
     trust: TrustState,
@@ -104,6 +108,7 @@ impl LedgerState {
             cross_check: Mutex::default(),
             seen,
             gets: SharedGets::default(),
+            is_archived: AtomicBool::new(false),
         }
     }
 
@@ -189,7 +194,10 @@ impl Prover for LedgerState {
         let request =
             v1::ConsistencyProofRequest { ledger: self.name(), old_size: old.get(), new_size: new.get() };
         let deadline = Deadline::after(self.shared.settings.timeout);
-        let answered = self.shared.replicas.call(&request, deadline).await?;
+        let answered = match self.shared.replicas.call(&request, deadline).await {
+            Err(refusal) if refusal.is_dropped() => self.call_dropped(&request, Some(refusal)).await?,
+            answered => answered?,
+        };
         let endpoint = answered.replica.endpoint();
         let path = path_from_wire("path", &answered.response.path).or_untrusted(endpoint)?;
         Ok((Arc::clone(endpoint), path))
@@ -238,16 +246,30 @@ impl Session {
     }
 
     /// Sends a request until it is answered, refused, or out of time.
-    pub(crate) async fn call<R: Rpc>(&self, request: &R) -> Result<Answered<R::Response>, Error> {
+    pub(crate) async fn call<R: FromArchive>(&self, request: &R) -> Result<Answered<R::Response>, Error> {
         self.call_and_wait(request, Duration::ZERO).await
     }
 
     /// The same for a request that replicas may answer only after this time.
-    ///
+    pub(crate) async fn call_and_wait<R: FromArchive>(
+        &self,
+        request: &R,
+        wait: Duration,
+    ) -> Result<Answered<R::Response>, Error> {
+        if self.state.is_archived.load(Ordering::Acquire) {
+            return self.state.call_dropped(request, None).await;
+        }
+        let refusal = match self.ask_replicas(request, wait).await {
+            Err(refusal) if refusal.is_dropped() => refusal,
+            answered => return answered,
+        };
+        self.state.call_dropped(request, Some(refusal)).await
+    }
+
     /// If the cluster has shrunk, it may refuse the number of cosignatures that the old policy requires, or wait for them in
     /// vain. The request is then repeated for a majority. That leads to the new replicas, like every response that does not
     /// satisfy the policy.
-    pub(crate) async fn call_and_wait<R: Rpc>(
+    async fn ask_replicas<R: Rpc>(
         &self,
         request: &R,
         wait: Duration,

@@ -15,7 +15,7 @@
 //! | verify an answer, a receipt, evidence | [`answer`], [`receipt`], [`authorship`], [`evidence`] |
 //! | hash, build and verify the log's tree | [`hash`], [`tree`], [`proof`] |
 //! | hash, build and verify the state's tree | [`state_tree`] |
-//! | read what a ledger stores | [`entry`], [`block`], [`access`], [`login`], [`frozen`], [`lineage`], [`possession`] |
+//! | read what a ledger stores | [`entry`], [`block`], [`access`], [`login`], [`frozen`], [`dropped`], [`lineage`], [`possession`] |
 //! | make a transaction conditional | [`precondition`] |
 //! | name and number things | [`name`], [`position`] |
 //! | read a file that people have saved | [`text`] |
@@ -34,6 +34,7 @@ pub mod authorship;
 pub mod block;
 pub mod checkpoint;
 pub mod display;
+pub mod dropped;
 pub mod entry;
 pub mod epochs;
 pub mod evidence;

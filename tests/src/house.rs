@@ -131,7 +131,15 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     ("client/context/Cargo.toml", &["quorate-core", "quorate-client"]),
     (
         "apps/admin/Cargo.toml",
-        &["quorate-core", "quorate-archive", "quorate-client", "quorate-context", "quorate-range"],
+        &[
+            "quorate-core",
+            "quorate-archive",
+            "quorate-archive-s3",
+            "quorate-client",
+            "quorate-context",
+            "quorate-notary",
+            "quorate-range",
+        ],
     ),
     (
         "apps/audit/Cargo.toml",

@@ -11,6 +11,7 @@ use std::time::Duration;
 use futures::future::{BoxFuture, Fuse, FusedFuture as _, FutureExt as _};
 use futures::stream::{BoxStream, StreamExt as _};
 use quorate_client::{CertifiedCheckpoint, Comparison, Distrust, Error, Ledger, LogLeaf, Segment};
+use quorate_core::checkpoint::Checkpoint;
 use quorate_core::hash::Hash;
 use quorate_core::policy::{Policy, PolicyError};
 use quorate_core::position::TreeSize;
@@ -199,6 +200,7 @@ impl Following {
             tokio::select! {
                 segment = self.segments.next(), if !ended => match segment {
                     Some(Ok(segment)) => ended = self.take(segment).await? && self.options.once,
+                    Some(Err(error)) if error.is_dropped() => return self.conclude_dropped(error).await,
                     Some(Err(error)) => self.interrupted(error).await?,
                     None => {}
                 },
@@ -223,6 +225,42 @@ impl Following {
                     Err(error) => return Err(error.into()),
                 },
             }
+        }
+    }
+
+    /// Compares the recomputed root with the one that the ledger was dropped with, if the audit got that far. A witness keeps
+    /// running afterwards, because clients still need its cosignature of the final checkpoint.
+    async fn conclude_dropped(&mut self, refusal: Error) -> Result<Followed, FollowError> {
+        let dropped = self.ledger.dropped().await?.ok_or(refusal)?;
+        if let Some(auditor) = &self.auditor {
+            let last = Checkpoint {
+                origin: auditor.origin().to_owned(),
+                size: dropped.size(),
+                root: dropped.root(),
+            };
+            auditor.check_root(&last, "the record of its drop")?;
+            if auditor.size() > last.size {
+                let what = format!("it was dropped at size {}, but had size {}", last.size, auditor.size());
+                let (ledger, index) = (last.origin, last.size.next_index());
+                return Err(FollowError::from_finding(Finding { ledger, index, what }));
+            }
+            self.progress.heard(auditor, last.size.get());
+        }
+        let followed = self.end()?;
+        self.progress.dropped(dropped.size().get());
+        if self.options.once {
+            return Ok(followed);
+        }
+        if self.options.witness.is_none() {
+            // This frees its caches.
+            self.auditor = None;
+        }
+        loop {
+            tokio::select! {
+                submitted = submission(&mut self.options.submissions) => self.submitted.push((submitted, Instant::now())),
+                () = tokio::time::sleep(REACH), if !self.submitted.is_empty() => {}
+            }
+            self.answer_submitted()?;
         }
     }
 

@@ -40,6 +40,8 @@ pub struct Snapshot {
     pub standings: [usize; 4],
     /// The newest checkpoint that this auditor cosigned, as a note.
     pub note: Option<String>,
+    /// The final size, if the ledger was dropped. The audit gets no further then.
+    pub dropped_at: Option<u64>,
     /// What keeps the audit from going on.
     pub problem: Option<String>,
 }
@@ -60,6 +62,9 @@ impl Progress {
     pub fn unready(&self) -> Option<String> {
         let state = self.lock();
         let shown = &state.snapshot;
+        if shown.dropped_at.is_some() {
+            return None;
+        }
         if let Some(problem) = &shown.problem {
             return Some(problem.clone());
         }
@@ -96,6 +101,10 @@ impl Progress {
 
     pub(crate) fn cosigned(&self, note: String) {
         self.lock().snapshot.note = Some(note);
+    }
+
+    pub(crate) fn dropped(&self, size: u64) {
+        self.lock().snapshot.dropped_at = Some(size);
     }
 
     pub(crate) fn stuck(&self, problem: String) {

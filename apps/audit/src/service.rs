@@ -27,7 +27,7 @@ use tokio::sync::mpsc;
 use crate::auditor::{Auditor, Bounds};
 use crate::follow::{FollowError, Followed, Options, Submissions, follow};
 use crate::log_witness::LogWitness;
-use crate::progress::Progress;
+use crate::progress::{Progress, Snapshot};
 use crate::signatures::SignatureCheck;
 use crate::sigstore::{self, GatewayError, SigstoreConfig};
 use crate::store::StoreError;
@@ -38,6 +38,7 @@ use crate::witness_server::{self, Witnesses};
 
 /// Submissions of a ledger that wait for its audit, at most.
 const SUBMISSIONS: usize = 64;
+const DROP_INTERVAL: Duration = Duration::from_secs(1);
 const GATEWAY_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The configuration of a [`Service`].
@@ -75,6 +76,8 @@ pub struct WitnessConfig {
 pub enum Event<'a> {
     /// The state of a ledger was opened, and its audit starts at `next`.
     Opened { ledger: &'a LedgerName, next: LogIndex },
+    /// A ledger was dropped. Its entries from `recomputed` on are not audited, unless the client reads archives.
+    Dropped { ledger: &'a LedgerName, size: u64, recomputed: u64 },
     /// A gateway will be asked for its checkpoint again later.
     GatewayUnchecked(&'a GatewayError),
     /// A restart will repeat some checks of values or signatures.
@@ -91,6 +94,8 @@ pub struct AuditedLedger {
     pub followed: Followed,
     /// The number of author signatures that this run verified, or `None` if it could not check them.
     pub signatures: Option<u64>,
+    /// The final size, if the audit ended because the ledger was dropped. It may be larger than the recomputed one.
+    pub dropped_at: Option<u64>,
 }
 
 /// A [`Service`] could not start, or has stopped.
@@ -234,7 +239,9 @@ impl LedgerAudit {
         };
         let failed = |error| ServiceError::Ledger { name: name.clone(), source: Box::new(error) };
         let ledger_checks = async {
-            tokio::try_join!(follow(&ledger, auditor, options, &progress), values, signatures).map_err(failed)
+            let followed =
+                reporting_drop(follow(&ledger, auditor, options, &progress), &name, &progress, report);
+            tokio::try_join!(followed, values, signatures).map_err(failed)
         };
         let sigstore_checks = async {
             let Some(sigstore) = config.sigstore.as_ref().filter(|it| it.ledger == name) else {
@@ -261,7 +268,29 @@ impl LedgerAudit {
             tokio::try_join!(async { entries.await.map_err(failed) }, gateways).map(drop)
         };
         let ((followed, (), signatures), ()) = tokio::try_join!(ledger_checks, sigstore_checks)?;
-        Ok(AuditedLedger { name, followed, signatures })
+        Ok(AuditedLedger { name, followed, signatures, dropped_at: progress.snapshot().dropped_at })
+    }
+}
+
+/// Runs an audit, and reports once that its ledger was dropped.
+async fn reporting_drop<T>(
+    audit: impl Future<Output = T>,
+    ledger: &LedgerName,
+    progress: &Progress,
+    report: &impl Fn(Event<'_>),
+) -> T {
+    let mut audit = std::pin::pin!(audit);
+    loop {
+        let ended = tokio::time::timeout(DROP_INTERVAL, &mut audit).await;
+        let Snapshot { dropped_at, size: recomputed, .. } = progress.snapshot();
+        if let Some(size) = dropped_at {
+            report(Event::Dropped { ledger, size, recomputed });
+        }
+        match (ended, dropped_at) {
+            (Ok(ended), _) => return ended,
+            (Err(_), Some(_)) => return audit.await,
+            (Err(_), None) => {}
+        }
     }
 }
 

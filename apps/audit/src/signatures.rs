@@ -75,6 +75,7 @@ impl SignatureCheck {
         loop {
             let verified = match self.read(ledger, &mut position, &reached).await {
                 Ok(()) => Some(position.signatures),
+                Err(FollowError::Client(error)) if error.is_dropped() => return Ok(None),
                 Err(FollowError::Client(error)) if !error.is_untrusted() || lacks_cosigners(&error) => {
                     if told.replace(position.next) != Some(position.next) {
                         hindered(&error);

@@ -47,6 +47,7 @@ pub(crate) async fn check_transactions<F: Future<Output = Result<(), FollowError
             };
             match result {
                 Err(FollowError::Client(Error::Unavailable { .. })) if !once => break,
+                Err(FollowError::Client(error)) if error.is_dropped() => return Ok(()),
                 result => result?,
             }
         }

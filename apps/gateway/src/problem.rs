@@ -109,6 +109,7 @@ impl From<ClientError> for Problem {
             }
             ClientError::Rejected(why) => match why.reason.as_str() {
                 reason @ ("unknown_ledger" | "delete_of_absent") => (StatusCode::NOT_FOUND, reason),
+                reason if error.is_dropped() => (StatusCode::GONE, reason),
                 reason => (StatusCode::CONFLICT, reason),
             },
             ClientError::Frozen { .. } => (StatusCode::CONFLICT, "ledger_frozen"),

@@ -1,7 +1,8 @@
 //! Storage for an archive in a part of a bucket.
 
 use std::{
-    fmt,
+    fmt, fs,
+    io::{BufRead, BufReader},
     path::PathBuf,
     sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc},
     time::Duration,
@@ -14,7 +15,11 @@ use object_store::{
 };
 use quorate_archive::{ArchiveError, Item, MANIFEST, Storage, UNFINISHED};
 
-use crate::{lease::Lease, objects::Objects};
+use crate::{
+    large::{ObjectReader, PART_BYTES, upload_in_parts},
+    lease::Lease,
+    objects::Objects,
+};
 
 /// How long one request may take.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
@@ -165,6 +170,18 @@ impl Storage for Bucket {
 
     fn read(&self, name: &str) -> Result<Option<Vec<u8>>, ArchiveError> {
         Ok(self.objects.find(name)?.map(|found| found.bytes))
+    }
+
+    fn open(&self, name: &str) -> Result<Option<Box<dyn BufRead>>, ArchiveError> {
+        Ok(ObjectReader::open(&self.objects, name)?.map(|reader| Box::new(BufReader::new(reader)) as _))
+    }
+
+    fn upload(&self, name: &str, from: &std::path::Path) -> Result<(), ArchiveError> {
+        let size = fs::metadata(from).map_err(ArchiveError::io("read", from))?.len();
+        if size <= PART_BYTES {
+            return self.write(name, &fs::read(from).map_err(ArchiveError::io("read", from))?);
+        }
+        upload_in_parts(&self.objects, name, (from, size), || self.confirm_lease())
     }
 
     fn write(&self, name: &str, bytes: &[u8]) -> Result<(), ArchiveError> {

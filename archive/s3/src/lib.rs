@@ -12,6 +12,7 @@
 mod bucket;
 mod clock;
 mod holder;
+mod large;
 mod lease;
 mod location;
 mod objects;

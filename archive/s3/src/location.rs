@@ -61,7 +61,7 @@ impl FromStr for Location {
         let well_formed = prefix.split('/').all(|part| !["", ".", ".."].contains(&part));
         if bucket.is_empty() || prefix.is_empty() || !well_formed {
             return Err(
-                "give s3://BUCKET/PREFIX: a backup has a prefix of its own, without empty parts".to_owned()
+                "give s3://BUCKET/PREFIX: a backup or an archived ledger has a prefix of its own, without empty parts".to_owned()
             );
         }
         Ok(Self::S3 { bucket: bucket.to_owned(), prefix: prefix.to_owned() })

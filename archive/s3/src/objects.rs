@@ -103,7 +103,7 @@ impl Objects {
 
     /// Runs a request to its end, whether or not the caller is inside a runtime. The library does not repeat a conditional
     /// write whose connection was lost, since it may have been carried out. Here every request may be made twice.
-    fn wait<T: Send + 'static, F: Future<Output = Result<T, Error>> + Send>(
+    pub(crate) fn wait<T: Send + 'static, F: Future<Output = Result<T, Error>> + Send>(
         &self,
         action: &'static str,
         name: &str,
@@ -126,7 +126,7 @@ impl Objects {
         receiver.recv().map_err(|_| gone())
     }
 
-    fn failed(&self, action: &'static str, name: &str, error: Error) -> ArchiveError {
+    pub(crate) fn failed(&self, action: &'static str, name: &str, error: Error) -> ArchiveError {
         ArchiveError::io(action, self.path(name))(io::Error::other(whole(&error)))
     }
 

@@ -15,6 +15,7 @@ use crate::{
     durable,
     encryption::{Identities, Recipients},
     error::ArchiveError,
+    folder::Folder,
     manifest::ArchivedLedger,
     new_directory::{NewDirectory, first_in},
     reader::Archive,
@@ -117,6 +118,7 @@ pub fn import_with(
     (storage, recipients): (Arc<dyn Storage>, Option<Recipients>),
     mut progress: impl FnMut(u64),
 ) -> Result<Published, ArchiveError> {
+    let export = &Folder::new(export);
     let (path, index, cluster, policy) = read_index(export)?;
     let place = storage.path("");
     let mut writer = Writer::open_for(storage, &cluster, recipients)?;
@@ -125,12 +127,12 @@ pub fn import_with(
     }
     for name in &index.ledgers {
         let name = LedgerName::new(name).map_err(|error| ArchiveError::file(&path, error))?;
-        let folder = export.join(name.as_str());
-        let note_path = folder.join(CHECKPOINT);
-        let note =
-            text::read(&must_read(&note_path)?).map_err(|error| ArchiveError::file(&note_path, error))?;
+        let note_file = format!("{name}/{CHECKPOINT}");
+        let note_path = export.path(&note_file);
+        let note = text::read(&must_read(export, &note_file)?)
+            .map_err(|error| ArchiveError::file(&note_path, error))?;
         let note = SignedNote::parse(&note).map_err(|error| ArchiveError::file(&note_path, error))?;
-        let (leaves, file) = leaves_file::open(&folder, identities)?;
+        let (leaves, file) = leaves_file::open(export, &name, identities)?;
         let mut target = writer.ledger(&name);
         let there = usize::try_from(target.next().get()).unwrap_or(usize::MAX);
         progress(target.next().get());

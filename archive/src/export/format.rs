@@ -1,6 +1,6 @@
 //! The files of an export: the index, and one line for each leaf.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
@@ -8,7 +8,7 @@ use quorate_core::{name::ClusterOrigin, policy::Policy};
 use quorate_proto::v1::{Content, LogEntry};
 use serde::{Deserialize, Serialize};
 
-use crate::{block::Block, durable, error::ArchiveError};
+use crate::{block::Block, error::ArchiveError, storage::Storage};
 
 /// The format of exports.
 pub const EXPORT_FORMAT: &str = "quorate-export/1";
@@ -60,38 +60,42 @@ struct ContentLine {
 
 /// Reads the index and the policy. Gives the index's path, too, for messages.
 pub(crate) fn read_index(
-    export: &Path,
+    export: &dyn Storage,
 ) -> Result<(PathBuf, ExportIndex, ClusterOrigin, Policy), ArchiveError> {
-    let path = export.join(INDEX);
+    let path = export.path(INDEX);
     refuse_absent(export)?;
     let index: ExportIndex =
-        serde_json::from_slice(&must_read(&path)?).map_err(|e| ArchiveError::file(&path, e))?;
+        serde_json::from_slice(&must_read(export, INDEX)?).map_err(|e| ArchiveError::file(&path, e))?;
     if index.format != EXPORT_FORMAT {
         let problem = format!("format: it is {:?}, and this version reads {EXPORT_FORMAT:?}", index.format);
         return Err(ArchiveError::file(path, problem));
     }
     let cluster = ClusterOrigin::parse(&index.cluster).map_err(|error| ArchiveError::file(&path, error))?;
-    let policy_path = export.join(POLICY);
-    let policy = Policy::parse(must_read(&policy_path)?).map_err(|e| ArchiveError::file(&policy_path, e))?;
+    let policy_path = export.path(POLICY);
+    let policy =
+        Policy::parse(must_read(export, POLICY)?).map_err(|e| ArchiveError::file(&policy_path, e))?;
     Ok((path, index, cluster, policy))
 }
 
 /// Distinguishes a place without an export from an export that has lost files.
-fn refuse_absent(export: &Path) -> Result<(), ArchiveError> {
-    if export.join(INDEX).exists() {
+fn refuse_absent(export: &dyn Storage) -> Result<(), ArchiveError> {
+    if export.read(INDEX)?.is_some() {
         return Ok(());
     }
-    let items = durable::list(export)?;
-    let is_ledger =
-        |name: &str| [CHECKPOINT, LEAVES].iter().any(|file| export.join(name).join(file).exists());
+    let items = export.list("")?;
+    let is_ledger = |name: &str| {
+        export
+            .list(name)
+            .is_ok_and(|files| files.iter().any(|file| [CHECKPOINT, LEAVES].contains(&file.name.as_str())))
+    };
     if items.iter().any(|item| item.name == POLICY || is_ledger(&item.name)) {
         return Ok(());
     }
-    Err(ArchiveError::absent("export or archived ledger", export, items.is_empty()))
+    Err(ArchiveError::absent("export or archived ledger", export.path(""), items.is_empty()))
 }
 
-pub(crate) fn must_read(path: &Path) -> Result<Vec<u8>, ArchiveError> {
-    durable::read(path)?.ok_or_else(|| ArchiveError::file(path, "the file is missing"))
+pub(crate) fn must_read(export: &dyn Storage, name: &str) -> Result<Vec<u8>, ArchiveError> {
+    export.read(name)?.ok_or_else(|| ArchiveError::file(export.path(name), "the file is missing"))
 }
 
 pub(crate) fn lines_of(block: &Block) -> impl Iterator<Item = LeafLine> {

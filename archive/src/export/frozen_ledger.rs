@@ -120,7 +120,7 @@ impl Export {
         Ok(FrozenLedger { cluster, system, ledger, index, revision, reason: record.reason })
     }
 
-    /// Writes the statement beside the export.
+    /// Writes the statement beside an export in a directory.
     ///
     /// # Errors
     /// The disk failed.
@@ -135,7 +135,7 @@ impl Export {
     /// The statement is missing, or says something else.
     pub fn check_statement(&self, frozen: &FrozenLedger) -> Result<(), ArchiveError> {
         let path = self.path(STATEMENT);
-        if must_read(&path)? == frozen.statement(&path)?.as_bytes() {
+        if must_read(&*self.storage, STATEMENT)? == frozen.statement(&path)?.as_bytes() {
             return Ok(());
         }
         Err(ArchiveError::file(path, "the statement is not what the leaves and checkpoints beside it prove"))

@@ -20,10 +20,13 @@ mod frozen_ledger;
 mod leaves_file;
 mod lookup;
 mod tiles;
+mod upload;
 mod verify;
 
 pub use convert::{import, import_with};
 pub use format::EXPORT_FORMAT;
 pub use frozen_ledger::{FrozenLedger, STATEMENT, STATEMENT_FORMAT};
+pub use leaves_file::read_entries;
 pub use lookup::{LatestWrite, Lookup, LookupResult, ReceiptLeaf};
+pub use upload::Upload;
 pub use verify::Export;

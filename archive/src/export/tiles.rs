@@ -1,13 +1,13 @@
 //! The tiles of an export (c2sp.org/tlog-tiles): hashes of all levels of a log, and its leaves.
 
-use std::{fs, path::PathBuf};
+use std::{fs, path::PathBuf, sync::Arc};
 
 use quorate_core::{
     hash::{Hash, leaf_hash},
     tree::Frontier,
 };
 
-use crate::{durable, error::ArchiveError};
+use crate::{error::ArchiveError, storage::Storage};
 
 /// Hashes in a full tile, and entries in a full bundle.
 const TILE: usize = 256;
@@ -16,8 +16,8 @@ const TILE: usize = 256;
 /// files.
 pub(crate) struct Tiles {
     folder: PathBuf,
-    /// Whether to compare the files instead of writing them.
-    compared: bool,
+    /// Where the files are compared instead of written: the storage, and the folder's name in it.
+    compared: Option<(Arc<dyn Storage>, String)>,
     /// For each level, the hashes that are not in a full tile yet, and the number of full tiles.
     levels: Vec<(Vec<Hash>, u64)>,
     /// The bundle of entries that is not full yet, and the number of all entries.
@@ -28,12 +28,13 @@ pub(crate) struct Tiles {
 impl Tiles {
     /// Writes the files below a folder.
     pub(crate) fn written(folder: PathBuf) -> Self {
-        Self { folder, compared: false, levels: Vec::new(), entries: Vec::new(), count: 0 }
+        Self { folder, compared: None, levels: Vec::new(), entries: Vec::new(), count: 0 }
     }
 
     /// Compares the files below a folder.
-    pub(crate) fn compared(folder: PathBuf) -> Self {
-        Self { compared: true, ..Self::written(folder) }
+    pub(crate) fn compared(storage: Arc<dyn Storage>, folder: String) -> Self {
+        let path = storage.path(&folder);
+        Self { compared: Some((storage, folder)), ..Self::written(path) }
     }
 
     /// Adds the next leaf.
@@ -82,8 +83,8 @@ impl Tiles {
 
     fn write(&self, level: &str, number: u64, width: usize, bytes: &[u8]) -> Result<(), ArchiveError> {
         let path = self.folder.join(level).join(tile_name(number, width));
-        if self.compared {
-            return match durable::read(&path)? {
+        if let Some((storage, folder)) = &self.compared {
+            return match storage.read(&format!("{folder}/{level}/{}", tile_name(number, width)))? {
                 Some(found) if found == bytes => Ok(()),
                 Some(_) => Err(ArchiveError::file(path, "the tile does not follow from the leaves")),
                 None => Err(ArchiveError::file(path, "the tile is missing")),

@@ -5,9 +5,9 @@
 //! ledger is fine.
 
 use std::{
-    fs,
-    io::{self, BufRead as _},
+    io,
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
 use quorate_core::{
@@ -17,7 +17,7 @@ use quorate_core::{
 };
 
 use super::{
-    format::{CHECKPOINT, LeafLine, must_read, read_index},
+    format::{CHECKPOINT, must_read, read_index},
     leaves_file,
     tiles::Tiles,
 };
@@ -26,14 +26,16 @@ use crate::{
     durable,
     encryption::{Identities, Recipients},
     error::ArchiveError,
+    folder::Folder,
     reader::policy_over,
+    storage::Storage,
     verify::{LedgerReplay, Verified, VerifiedLedger},
 };
 
 /// An export whose index was read. Its contents are not checked yet.
 #[derive(Debug)]
 pub struct Export {
-    folder: PathBuf,
+    pub(super) storage: Arc<dyn Storage>,
     cluster: ClusterOrigin,
     policy: Policy,
     ledgers: Vec<LedgerName>,
@@ -46,10 +48,18 @@ impl Export {
     /// # Errors
     /// [`ArchiveError::Absent`] if there is none. Another [`ArchiveError`] if its index is missing or malformed.
     pub fn open(folder: &Path) -> Result<Self, ArchiveError> {
-        let (path, index, cluster, policy) = read_index(folder)?;
+        Self::open_in(Arc::new(Folder::new(folder)))
+    }
+
+    /// Opens the export in this storage. Changes nothing.
+    ///
+    /// # Errors
+    /// As [`Export::open`].
+    pub fn open_in(storage: Arc<dyn Storage>) -> Result<Self, ArchiveError> {
+        let (path, index, cluster, policy) = read_index(&*storage)?;
         let names = index.ledgers.iter().map(|name| LedgerName::new(name));
         let ledgers = names.collect::<Result<_, _>>().map_err(|error| ArchiveError::file(path, error))?;
-        Ok(Self { folder: folder.to_owned(), cluster, policy, ledgers, identities: Identities::default() })
+        Ok(Self { storage, cluster, policy, ledgers, identities: Identities::default() })
     }
 
     /// Sets the keys with which an encrypted export is read.
@@ -58,13 +68,14 @@ impl Export {
         Self { identities, ..self }
     }
 
-    /// Encrypts an export that is not encrypted yet, in place.
+    /// Encrypts an export in a directory that is not encrypted yet, in place.
     ///
     /// # Errors
     /// The disk failed.
     pub fn encrypt(&self, recipients: &Recipients) -> Result<(), ArchiveError> {
-        for directory in self.ledgers.iter().map(|name| self.folder.join(name.as_str())) {
-            let (plain, mut lines) = leaves_file::open(&directory, &self.identities)?;
+        for name in &self.ledgers {
+            let directory = self.path(name.as_str());
+            let (plain, mut lines) = leaves_file::open(&*self.storage, name, &self.identities)?;
             leaves_file::create(&directory, Some(recipients), |encrypted, path| {
                 io::copy(&mut lines, encrypted).map(drop).map_err(ArchiveError::io("write", path))
             })?;
@@ -76,7 +87,7 @@ impl Export {
 
     /// The path of one of its files.
     pub(crate) fn path(&self, name: &str) -> PathBuf {
-        self.folder.join(name)
+        self.storage.path(name)
     }
 
     #[must_use]
@@ -125,9 +136,9 @@ impl Export {
         policy: &Policy,
         each: &mut impl FnMut(&LedgerName, &Block),
     ) -> Result<VerifiedLedger, ArchiveError> {
-        let folder = self.folder.join(name.as_str());
-        let path = folder.join(CHECKPOINT);
-        let note = String::from_utf8_lossy(&must_read(&path)?).into_owned();
+        let file = format!("{name}/{CHECKPOINT}");
+        let path = self.path(&file);
+        let note = String::from_utf8_lossy(&must_read(&*self.storage, &file)?).into_owned();
         let note = SignedNote::parse(&note).map_err(|error| ArchiveError::file(&path, error))?;
         if note.checkpoint().origin != self.cluster.ledger(name).as_str() {
             let problem = format!("it is of {}, and not of ledger {name}", note.checkpoint().origin);
@@ -136,22 +147,19 @@ impl Export {
         let certified = policy.certify(note);
         let certified =
             certified.map_err(|source| ArchiveError::Policy { path, ledger: name.clone(), source })?;
-        let (path, file) = leaves_file::open(&folder, &self.identities)?;
+        let (path, entries) = leaves_file::read_entries(&*self.storage, name, &self.identities)?;
         let wrong =
             |problem: String| ArchiveError::Ledger { path: path.clone(), ledger: name.clone(), problem };
         let (mut blocks, mut state) = (Blocks::default(), LedgerReplay::default());
-        let mut tiles = Tiles::compared(folder.join("tile"));
-        for line in file.split(b'\n') {
-            let line = line.map_err(|error| leaves_file::unreadable(&path, error))?;
-            let index = blocks.next();
+        let mut tiles = Tiles::compared(Arc::clone(&self.storage), format!("{name}/tile"));
+        for entry in entries {
+            let (entry, index) = (entry?, blocks.next());
             let at = |problem: String| ArchiveError::Entry {
                 path: path.clone(),
                 ledger: name.clone(),
                 index,
                 problem,
             };
-            let line: LeafLine = serde_json::from_slice(&line).map_err(|error| at(error.to_string()))?;
-            let entry = line.into_entry().map_err(|error| at(error.to_string()))?;
             tiles.push(&entry.leaf)?;
             let Some(block) = blocks.push(entry).map_err(|error| at(error.to_string()))? else { continue };
             state.push(&block).map_err(|(index, problem)| ArchiveError::Entry {
@@ -166,7 +174,12 @@ impl Export {
             return Err(wrong("the last block has no commit leaf".to_owned()));
         }
         tiles.finish()?;
-        let bytes = fs::metadata(&path).map_err(ArchiveError::io("look at", &path))?.len();
+        let files = self.storage.list(name.as_str())?;
+        let bytes = files
+            .iter()
+            .find(|file| path.ends_with(&file.name))
+            .and_then(|file| file.bytes)
+            .unwrap_or_default();
         state.finish(name, certified, bytes).map_err(|error| wrong(error.to_string()))
     }
 }

@@ -48,6 +48,10 @@ impl RecipientArgs {
 }
 
 impl IdentityArgs {
+    pub(super) fn is_given(&self) -> bool {
+        !self.identities.is_empty()
+    }
+
     /// Opens a backup, which may be encrypted.
     pub(crate) fn open(&self, location: &Location, output: Output) -> Result<Archive, CliError> {
         let archive = Archive::open_in(location.open()?)?.decrypt_with(self.read()?)?;

@@ -1,6 +1,7 @@
 //! Options that several commands take.
 
 mod admission;
+mod archive;
 mod artifacts;
 mod encryption;
 mod global;
@@ -14,6 +15,7 @@ mod variables;
 mod write;
 
 pub(crate) use admission::AdmissionArgs;
+pub(crate) use archive::ArchiveArgs;
 pub(crate) use artifacts::{ArtifactArgs, RecordArgs, parse_attribute, parse_key_id};
 pub(crate) use encryption::{IdentityArgs, RecipientArgs};
 pub(crate) use global::Global;

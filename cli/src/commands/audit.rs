@@ -18,12 +18,12 @@ use quorate_context::policy_files;
 use quorate_core::name::LedgerName;
 use serde::Serialize;
 
-use crate::args::{Global, parse_nonzero_duration};
+use crate::args::{ArchiveArgs, Global, parse_nonzero_duration};
 use crate::error::{CliError, Exit};
 use crate::evidence;
 use crate::output::{Output, Table};
 use crate::process::StopSignal;
-use crate::session::{Session, online};
+use crate::session::{Session, online, reading};
 
 mod key;
 
@@ -87,6 +87,10 @@ pub(crate) struct Args {
     #[arg(long, value_name = "IP:PORT", requires = "witness_logs")]
     witness_listen: Option<SocketAddr>,
 
+    /// Recompute what is missing of dropped ledgers from their archives
+    #[arg(long)]
+    read_archives: bool,
+
     /// Interval between comparisons of the nodes
     #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = parse_nonzero_duration)]
     compare_every: Duration,
@@ -94,6 +98,9 @@ pub(crate) struct Args {
     /// Cache size for each ledger, in MiB
     #[arg(long, value_name = "MIB", default_value_t = 128, value_parser = clap::value_parser!(u32).range(16..=65_536))]
     cache: u32,
+
+    #[command(flatten)]
+    archive: ArchiveArgs,
 }
 
 #[derive(Debug, clap::Subcommand)]
@@ -115,11 +122,20 @@ struct Audited {
     log_root: String,
     /// How many signatures of authors this run verified; `null` if it could not check them.
     signatures: Option<String>,
+    /// The final size if the audit ended at a drop. Entries from `size` on were not recomputed.
+    dropped_at: Option<String>,
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     match &args.command {
         Some(Command::Key(args)) => key::run(global, args),
+        None if args.read_archives => {
+            reading(global, &args.archive, async |session| audit(global, session, args).await)
+        }
+        None if args.archive.is_given() => Err(CliError::usage(
+            "--archive and --identity have no effect without --read-archives",
+            "add --read-archives",
+        )),
         None => online(global, async |session| audit(global, session, args).await),
     }
 }
@@ -168,6 +184,12 @@ async fn audit(global: &Global, session: &Session, args: &Args) -> Result<Exit, 
 fn show(output: Output, event: Event<'_>) {
     match event {
         Event::Opened { ledger, next } => output.hint(&format!("{ledger}: from log index {next} on")),
+        Event::Dropped { ledger, size, recomputed } if recomputed == size => {
+            output.hint(&format!("{ledger}: dropped at size {size}, with the root that was recomputed"));
+        }
+        Event::Dropped { ledger, size, recomputed } => output.warn(&format!(
+            "{ledger}: dropped at size {size}, but recomputed only up to size {recomputed}; --read-archives audits the rest"
+        )),
         Event::GatewayUnchecked(error) => output.warn(&error.to_string()),
         Event::ProgressNotSaved(error) => output.warn(&format!("cannot save the audit's progress: {error}")),
         Event::SignaturesUnchecked { ledger, error } => {
@@ -188,12 +210,13 @@ fn stopped(global: &Global, error: ServiceError) -> CliError {
     }
 }
 
-fn audited_ledger(AuditedLedger { name, followed, signatures }: &AuditedLedger) -> Audited {
+fn audited_ledger(AuditedLedger { name, followed, signatures, dropped_at }: &AuditedLedger) -> Audited {
     Audited {
         ledger: name.to_string(),
         size: followed.size.to_string(),
         log_root: followed.root.to_string(),
         signatures: signatures.map(|count| count.to_string()),
+        dropped_at: dropped_at.map(|size| size.to_string()),
     }
 }
 
@@ -207,7 +230,15 @@ fn table(document: &Document) -> String {
             audited.signatures.as_deref().unwrap_or("not checked"),
         ]);
     }
-    format!("{table}all checkpoints match the recomputed entries, and all nodes agree\n")
+    let is_partial = |audited: &&Audited| audited.dropped_at.as_ref().is_some_and(|end| *end != audited.size);
+    let partial = document.ledgers.iter().filter(is_partial);
+    let notes = partial.map(|audited| {
+        format!("{} was dropped, and is not audited beyond size {}\n", audited.ledger, audited.size)
+    });
+    format!(
+        "{table}all checkpoints match the recomputed entries, and all nodes agree\n{}",
+        notes.collect::<String>()
+    )
 }
 
 /// Why an audit ended; what does not match is saved first.

@@ -6,11 +6,11 @@ use quorate_client::files::write_atomically;
 use quorate_client::{CheckpointOptions, Micros, TreeSize};
 use serde::Serialize;
 
-use crate::args::{Global, parse_at};
+use crate::args::{ArchiveArgs, Global, parse_at};
 use crate::error::{CliError, Exit};
 use crate::output::json::Checkpoint;
 use crate::output::text;
-use crate::session::online;
+use crate::session::reading;
 
 /// Show or save a ledger's certified checkpoint
 #[derive(Debug, clap::Args)]
@@ -37,6 +37,9 @@ pub(crate) struct Args {
     /// Save the signed note to this file
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
+
+    #[command(flatten)]
+    archive: ArchiveArgs,
 }
 
 /// The document `checkpoint`.
@@ -51,7 +54,7 @@ struct Document {
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    online(global, async |session| {
+    reading(global, &args.archive, async |session| {
         let size = match args.at {
             Some(time) => session.ledger.index_at(time).await?.size_through(),
             None => args.size.map(TreeSize::new),

@@ -6,12 +6,12 @@ use quorate_client::{EventStream, LogIndex};
 use quorate_events::{Event, Reader, Start};
 use serde::Serialize;
 
-use crate::args::Global;
+use crate::args::{ArchiveArgs, Global};
 use crate::error::{CliError, Exit};
 use crate::output::json::Bytes;
 use crate::output::{text, time};
 use crate::process::StopSignal;
-use crate::session::{Session, online};
+use crate::session::{Session, reading};
 
 /// Read the events of a stream in order
 #[derive(Debug, clap::Args)]
@@ -45,6 +45,9 @@ pub(crate) struct Args {
     /// Print only the values, each followed by a newline; erased events are left out
     #[arg(long)]
     raw: bool,
+
+    #[command(flatten)]
+    archive: ArchiveArgs,
 }
 
 /// The document `event`, one on each line.
@@ -66,7 +69,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     if args.raw && global.output().is_document() {
         return Err(CliError::usage("--raw prints no documents", "omit either --raw or -o"));
     }
-    online(global, async |session| read(session, args).await)
+    reading(global, &args.archive, async |session| read(session, args).await)
 }
 
 async fn read(session: &Session, args: &Args) -> Result<Exit, CliError> {

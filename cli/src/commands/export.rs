@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 use quorate_range::{End, Format, Summary};
 use tempfile::NamedTempFile;
 
-use crate::args::{Global, TimeRangeArgs};
+use crate::args::{ArchiveArgs, Global, TimeRangeArgs};
 use crate::error::{CliError, Exit};
 use crate::output::range::{self, Document};
 use crate::output::text;
 use crate::process::StopSignal;
-use crate::session::{Session, online};
+use crate::session::{Session, reading};
 use crate::termination::on_termination;
 
 /// Export a time range of a ledger with a proof, for an auditor
@@ -43,6 +43,9 @@ pub(crate) struct Args {
     /// Replace the files if they exist
     #[arg(long)]
     overwrite: bool,
+
+    #[command(flatten)]
+    archive: ArchiveArgs,
 }
 
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
@@ -72,7 +75,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let temporary = [&files.0, &files.1].map(|pending| pending.file.path().to_owned());
     let _cleanup =
         on_termination(move || temporary.iter().for_each(|path| drop(std::fs::remove_file(path))))?;
-    online(global, async |session| {
+    reading(global, &args.archive, async |session| {
         let mut stop = StopSignal::listen()?;
         let bar = session.output.progress_bar("exporting", 0);
         let progress = |done, total| {

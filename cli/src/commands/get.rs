@@ -8,12 +8,12 @@ use quorate_client::files::write_atomically;
 use quorate_client::{Micros, Read, Value};
 use serde::Serialize;
 
-use crate::args::{AtArgs, Global, KeyArgs, parse_nonzero_duration};
+use crate::args::{ArchiveArgs, AtArgs, Global, KeyArgs, parse_nonzero_duration};
 use crate::clock;
 use crate::error::{CliError, Exit};
 use crate::output::json::{Checkpoint, Item};
 use crate::output::{text, time};
-use crate::session::{Session, online};
+use crate::session::{Session, reading};
 
 /// Read a value
 #[derive(Debug, clap::Args)]
@@ -43,6 +43,9 @@ pub(crate) struct Args {
     /// Accept a response from any node whose checkpoint is at most this old
     #[arg(long, value_name = "DURATION", value_parser = parse_nonzero_duration)]
     max_staleness: Option<Duration>,
+
+    #[command(flatten)]
+    archive: ArchiveArgs,
 }
 
 /// The document `value`.
@@ -60,7 +63,7 @@ struct Document {
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    online(global, async |session| {
+    reading(global, &args.archive, async |session| {
         let key = args.key.bytes()?;
         let at = args.at.index(&session.ledger).await?;
         let mut options = session.read_options(at);

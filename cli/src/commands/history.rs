@@ -3,12 +3,12 @@
 use quorate_client::HistoryEntry;
 use serde::Serialize;
 
-use crate::args::{AtArgs, Global, KeyArgs};
+use crate::args::{ArchiveArgs, AtArgs, Global, KeyArgs};
 use crate::error::{CliError, Exit};
 use crate::output::json::{Bytes, Checkpoint, Item};
 use crate::output::listing::Listing;
 use crate::output::{Table, text, time};
-use crate::session::{Session, online};
+use crate::session::{Session, reading};
 
 /// Most writes that a node sends at once.
 const MAX_PAGE: u32 = 1_000;
@@ -35,6 +35,9 @@ pub(crate) struct Args {
 
     #[command(flatten)]
     at: AtArgs,
+
+    #[command(flatten)]
+    archive: ArchiveArgs,
 }
 
 /// The document `history` up to its list `writes`.
@@ -56,7 +59,7 @@ struct Tail {
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    online(global, async |session| list(session, args, &args.key.bytes()?).await)
+    reading(global, &args.archive, async |session| list(session, args, &args.key.bytes()?).await)
 }
 
 /// Prints the writes page by page: there may be more than fit into memory.

@@ -1,19 +1,18 @@
-//! `quorate ledger`: creates, lists, freezes and archives ledgers.
-
-use std::path::PathBuf;
+//! `quorate ledger`: creates, lists, freezes, archives and drops ledgers.
 
 use clap::Subcommand;
 use quorate_client::LedgerInfo;
 use serde::Serialize;
 
-use crate::args::{Global, RecipientArgs};
+use crate::args::Global;
 use crate::error::{CliError, Exit};
 use crate::output::{Table, text};
 use crate::session::{Session, online};
 
 mod archive;
+mod drop;
 
-/// Create, list, freeze and archive ledgers
+/// Create, list, freeze, archive and drop ledgers
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     #[command(subcommand)]
@@ -55,21 +54,28 @@ ledger has no effect.
 Writes to DIR an export of the ledger, an export of _system that proves the ledger is frozen (see
 docs/formats.md, section 7.5), and statement.json with the certified checkpoint. DIR appears only
 after everything has been written and verified. If the command is interrupted, run it again. The
-checkpoint and tiles follow c2sp.org/tlog-tiles, so any static web server can serve DIR.
+checkpoint and tiles follow c2sp.org/tlog-tiles, so any static web server can serve DIR. An object
+store is configured as for `quorate backup create`.
 
   quorate ledger freeze builds-2025
   quorate ledger archive builds-2025 --to /archive/builds-2025
+  quorate ledger archive builds-2025 --to s3://archives/builds-2025
   quorate ledger verify /archive/builds-2025 --policy default.policy")]
-    Archive {
-        /// Name of the ledger, which must be frozen
-        #[arg(value_name = "NAME")]
-        name: String,
-        /// Output directory; must be empty or not exist
-        #[arg(long, value_name = "DIR")]
-        to: PathBuf,
-        #[command(flatten)]
-        recipients: RecipientArgs,
-    },
+    Archive(archive::Args),
+    /// Delete an archived ledger from the nodes for good (requires the administrator role)
+    #[command(after_help = "\
+Verifies the whole archive, and checks that it holds exactly the frozen ledger. The nodes then keep
+only the ledger's name, its final checkpoint and the location of the archive, and free its disk space
+and memory. Receipts remain valid, and commands that read use the archive, with the same proofs.
+
+A drop cannot be undone. The next backup no longer contains the ledger, so keep more than one copy of
+the archive. Access control does not protect an archive, and its values cannot be erased. A ledger
+that holds untrusts cannot be dropped. If the command is interrupted, run it again.
+
+  quorate ledger drop builds-2025 --archive /archive/builds-2025 --dry-run
+  quorate ledger drop builds-2025 --archive s3://archives/builds-2025 --i-understand builds-2025
+  quorate get --ledger builds-2025 greeting")]
+    Drop(drop::Args),
     /// Verify an archived ledger offline, and optionally look up a key or a receipt in it
     #[command(after_help = "\
 Recomputes every root and tile from the leaves, and checks that the ledger is frozen at this size.
@@ -112,6 +118,8 @@ struct Ledger {
     frozen: bool,
     /// `null`: it was never frozen.
     freeze: Option<Freeze>,
+    /// The location of its archive; `null` unless it was dropped.
+    archive: Option<String>,
 }
 
 /// The last decision of an operator.
@@ -135,6 +143,7 @@ impl Ledger {
                 reason: freeze.reason.clone(),
                 revision: freeze.revision.to_string(),
             }),
+            archive: ledger.archive.clone(),
         }
     }
 }
@@ -142,10 +151,8 @@ impl Ledger {
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     match &args.command {
         Command::Verify(args) => archive::verify(global, args),
-        Command::Archive { name, to, recipients } => {
-            let recipients = recipients.read()?;
-            online(global, async |session| archive::archive(session, name, to, recipients.as_ref()).await)
-        }
+        Command::Archive(args) => archive::archive(global, args),
+        Command::Drop(args) => drop::run(global, args),
         command => online(global, async |session| carry_out(session, command).await),
     }
 }
@@ -188,9 +195,15 @@ fn table(document: &Document) -> String {
     let mut table = Table::new(["NAME", "SIZE", "STATE", "ORIGIN"]);
     let mut notes = String::new();
     for ledger in &document.ledgers {
-        let state = if ledger.frozen { "frozen" } else { "open" };
+        let state = match (&ledger.archive, ledger.frozen) {
+            (Some(_), _) => "dropped",
+            (None, true) => "frozen",
+            (None, false) => "open",
+        };
         table.row([&ledger.name, ledger.size.as_deref().unwrap_or_default(), state, &ledger.origin]);
-        if let Some(freeze) = &ledger.freeze {
+        if let Some(archive) = &ledger.archive {
+            notes.push_str(&format!("{}: dropped; its archive is at {}\n", ledger.name, text::line(archive)));
+        } else if let Some(freeze) = &ledger.freeze {
             let state = if freeze.frozen { "frozen" } else { "thawed" };
             let reason = if freeze.reason.is_empty() { "no reason given" } else { &freeze.reason };
             let (name, reason) = (&ledger.name, text::line(reason));
@@ -223,9 +236,10 @@ mod tests {
             size: some("26"),
             frozen: freeze.is_some(),
             freeze,
+            archive: None,
         };
         let document = Document { ledgers: vec![ledger(None), ledger(Some(freeze(true)))], verified: true };
-        let expected = r#"{"schema": 1,"kind": "ledgers","ledgers": [{"name": "default","origin": "o","log_vkey": "o+1+2","size": "26","frozen": false,"freeze": null},{"name": "default","origin": "o","log_vkey": "o+1+2","size": "26","frozen": true,"freeze": {"frozen": true,"reason": "full","revision": "1"}}],"verified": true}"#;
+        let expected = r#"{"schema": 1,"kind": "ledgers","ledgers": [{"name": "default","origin": "o","log_vkey": "o+1+2","size": "26","frozen": false,"freeze": null,"archive": null},{"name": "default","origin": "o","log_vkey": "o+1+2","size": "26","frozen": true,"freeze": {"frozen": true,"reason": "full","revision": "1"},"archive": null}],"verified": true}"#;
         assert_eq!(compact("ledgers", &document), expected);
     }
 }

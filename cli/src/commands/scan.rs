@@ -3,12 +3,12 @@
 use quorate_client::{Entry, Micros, Query};
 use serde::Serialize;
 
-use crate::args::{AtArgs, Global, KeyAs};
+use crate::args::{ArchiveArgs, AtArgs, Global, KeyAs};
 use crate::error::{CliError, Exit};
 use crate::output::json::{Bytes, Checkpoint, Item, state_word};
 use crate::output::listing::Listing;
 use crate::output::{Table, text};
-use crate::session::{Session, online};
+use crate::session::{Session, reading};
 
 /// Most keys that a node sends at once.
 const MAX_PAGE: u32 = 1_000;
@@ -53,6 +53,9 @@ pub(crate) struct Args {
     /// List the keys without their values
     #[arg(long)]
     keys_only: bool,
+
+    #[command(flatten)]
+    archive: ArchiveArgs,
 }
 
 /// The document `scan` up to its list `items`.
@@ -75,7 +78,7 @@ struct Tail {
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    online(global, async |session| {
+    reading(global, &args.archive, async |session| {
         let decode =
             |key: &Option<String>| key.as_deref().map(|key| args.key_as.encoding.decode(key)).transpose();
         let (prefix, first, end) = (decode(&args.prefix)?, decode(&args.first)?, decode(&args.end)?);

@@ -286,8 +286,12 @@ fn all_notes(status: &Document) -> String {
     if let Some(mixed) = mixed_versions(&status.replicas) {
         notes.push_str(&format!("{mixed}\n"));
     }
-    if status.replicas.iter().any(|replica| replica.frozen == Some(true)) {
-        let name = text::line(&status.ledger);
+    let name = text::line(&status.ledger);
+    if status.replicas.iter().any(|replica| replica.dropped == Some(true)) {
+        notes.push_str(&format!(
+            "ledger {name} was dropped: `quorate ledger show {name}` says where its archive is\n"
+        ));
+    } else if status.replicas.iter().any(|replica| replica.frozen == Some(true)) {
         notes.push_str(&format!(
             "ledger {name} is frozen and accepts no writes: `quorate ledger show {name}` says why\n"
         ));
@@ -349,7 +353,7 @@ mod tests {
             r#""roots": "unknown","compared_size": "26","verified": false,"evidence": null,"replicas": [{"endpoint": "https://b:1","error": "refused","node": null,"#,
             r#""version": null,"wire": null,"role": null,"leader": null,"term": null,"lag": null,"size": null,"#,
             r#""certified_size": null,"log_root": null,"state_root": null,"memory_bytes": null,"written_bytes": null,"#,
-            r#""fault": null,"limitation": null,"refused_peers": [],"kept_evidence": null,"upkeep": null,"proven_log_root": null,"signed_by_itself": null,"distrust": null,"history": null,"frozen": null,"state": null}]}"#
+            r#""fault": null,"limitation": null,"refused_peers": [],"kept_evidence": null,"upkeep": null,"proven_log_root": null,"signed_by_itself": null,"distrust": null,"history": null,"frozen": null,"dropped": null,"state": null}]}"#
         );
         assert_eq!(compact("status", &document), expected);
     }

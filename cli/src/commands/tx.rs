@@ -8,11 +8,11 @@ use quorate_core::login::LoginMeta;
 use quorate_notary::authorship::signer_of;
 use serde::Serialize;
 
-use crate::args::{Global, Position};
+use crate::args::{ArchiveArgs, Global, Position};
 use crate::error::{CliError, Exit};
 use crate::output::json::{Checkpoint, Operation, operation_word};
 use crate::output::{Table, notary, text, time};
-use crate::session::{Session, online};
+use crate::session::{Session, reading};
 
 /// Show a transaction
 #[derive(Debug, clap::Args)]
@@ -36,6 +36,9 @@ pub(crate) struct Args {
     /// Save a receipt, which proves the transaction offline, to this file
     #[arg(long, value_name = "FILE")]
     receipt: Option<PathBuf>,
+
+    #[command(flatten)]
+    archive: ArchiveArgs,
 }
 
 /// The document `transaction`.
@@ -59,7 +62,7 @@ struct Document {
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    online(global, async |session| {
+    reading(global, &args.archive, async |session| {
         let id = match (args.index, &args.request) {
             (Some(Position::Index(index)), _) => TransactionId::Index(index),
             (Some(Position::Time(time)), _) => {

@@ -13,11 +13,11 @@ use quorate_notary::authorship::{not_signed_by, signer_of};
 use quorate_notary::{Record, Status};
 use serde::Serialize;
 
-use crate::args::{Global, KeyAs, parse_key_id};
+use crate::args::{ArchiveArgs, Global, KeyAs, parse_key_id};
 use crate::error::{CliError, Exit};
 use crate::output::json::{Artifact, Bytes, Checkpoint, Item};
 use crate::output::{Table, notary, text, time};
-use crate::session::{Session, online};
+use crate::session::{Session, reading};
 
 /// Verify a receipt or an exported range offline
 #[derive(Debug, clap::Args)]
@@ -63,6 +63,9 @@ pub(crate) struct Args {
 
     #[command(flatten)]
     range: range::Args,
+
+    #[command(flatten)]
+    archive: ArchiveArgs,
 }
 
 impl Args {
@@ -132,7 +135,8 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     }
     if !args.old_policy.is_empty() {
         let old = verified.checkpoint().checkpoint();
-        document.continued_by = Some(online(global, async |session| continued(session, old).await)?);
+        document.continued_by =
+            Some(reading(global, &args.archive, async |session| continued(session, old).await)?);
     }
     let output = global.output();
     output.result("receipt", &document, |document| table(document, &verified))?;

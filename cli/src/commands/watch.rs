@@ -4,12 +4,12 @@ use futures::StreamExt as _;
 use quorate_client::{CheckpointOptions, Delivery, LogIndex, TransactionRecord};
 use serde::Serialize;
 
-use crate::args::{Global, KeyAs, Position};
+use crate::args::{ArchiveArgs, Global, KeyAs, Position};
 use crate::error::{CliError, Exit};
 use crate::output::json::{Operation, operation_word};
 use crate::output::{text, time};
 use crate::process::StopSignal;
-use crate::session::{Session, online};
+use crate::session::{Session, reading};
 
 /// Stream the transactions of a ledger
 #[derive(Debug, clap::Args)]
@@ -43,6 +43,9 @@ pub(crate) struct Args {
     /// Stop after this many transactions
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     limit: Option<u32>,
+
+    #[command(flatten)]
+    archive: ArchiveArgs,
 }
 
 /// The document `change`, one on each line.
@@ -60,7 +63,7 @@ struct Document {
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    online(global, async |session| follow(session, args).await)
+    reading(global, &args.archive, async |session| follow(session, args).await)
 }
 
 async fn follow(session: &Session, args: &Args) -> Result<Exit, CliError> {

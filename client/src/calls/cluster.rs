@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use quorate_core::dropped::DROPPED_PREFIX;
 use quorate_core::frozen::{FROZEN_PREFIX, FreezeRecord};
 use quorate_core::name::LedgerName;
 use quorate_core::position::{NodeId, Revision, TreeSize};
@@ -12,6 +13,7 @@ use quorate_core::state_tree::Query;
 use quorate_proto::v1;
 use quorate_verifier::registry::{self, LedgerRecord};
 
+use super::dropped;
 use crate::client::Client;
 use crate::clock::{self, Deadline};
 use crate::error::{Distrust, Error, Outcome};
@@ -45,7 +47,9 @@ pub struct LedgerInfo {
     pub size: Option<TreeSize>,
     /// Whether it accepts writes. `None` if it was never frozen.
     pub freeze: Option<Freeze>,
-    /// Whether the name, origin, key and freeze are proven by the registry in `_system`. The policy must list the log
+    /// Where its archive is, if it was dropped. A dropped ledger is also frozen.
+    pub archive: Option<String>,
+    /// Whether the name, origin, key, freeze and drop are proven by the registry in `_system`. The policy must list the log
     /// of `_system` for that.
     pub verified: bool,
 }
@@ -101,6 +105,16 @@ impl Client {
         let query = Query::Prefix(registry::PREFIX.to_vec());
         let entries = system.scan(query, ReadOptions::new()).all().await?;
         let mut freezes = self.freezes(answered.replica.endpoint()).await?;
+        // Only a frozen ledger can be dropped, so most clusters need no further call.
+        let mut dropped = BTreeMap::new();
+        if !freezes.is_empty() {
+            let records =
+                system.scan(Query::Prefix(DROPPED_PREFIX.to_vec()), ReadOptions::new()).all().await?;
+            for record in records.into_iter().filter_map(|entry| entry.value) {
+                let ledger = dropped::parse(&record.value)?;
+                dropped.insert(ledger.name().to_string(), ledger.location().to_owned());
+            }
+        }
         // Like `_system`, the audit trail is the cluster's own.
         let audit = registry::key_of(&LedgerName::audit());
         let documents =
@@ -113,7 +127,10 @@ impl Client {
                     Error::untrusted(answered.replica.endpoint(), what)
                 })?;
                 let (size, freeze) = (size_of(&record.name), freezes.remove(&record.name));
-                Ok(LedgerInfo::proven(record, size, freeze))
+                Ok(LedgerInfo {
+                    archive: dropped.remove(&record.name),
+                    ..LedgerInfo::proven(record, size, freeze)
+                })
             })
             .collect()
     }
@@ -200,13 +217,14 @@ impl LedgerInfo {
                 reason: freeze.reason,
                 revision: Revision::new(freeze.revision),
             }),
+            archive: Some(info.archive).filter(|location| !location.is_empty()),
             verified: false,
         }
     }
 
     fn proven(record: LedgerRecord, size: Option<TreeSize>, freeze: Option<Freeze>) -> Self {
         let LedgerRecord { name, origin, log_vkey } = record;
-        Self { name, origin, log_vkey, size, freeze, verified: true }
+        Self { name, origin, log_vkey, size, freeze, archive: None, verified: true }
     }
 
     /// Whether the ledger is frozen now.

@@ -207,7 +207,8 @@ impl<T> LogReader<T> {
     fn broke(&mut self, failure: Failure) -> Result<(), Error> {
         self.breaks = self.breaks.saturating_add(1);
         match failure {
-            Failure::Final(error) => Err(error),
+            // The next request finds out whether a ledger was really dropped.
+            Failure::Final(error) if !error.is_dropped() => Err(error),
             failure if self.breaks >= MAX_BREAKS => Err(failure.into_error(self.breaks, Outcome::NotDone)),
             _ => Ok(()),
         }

@@ -1,13 +1,14 @@
-//! Calls for operators: adding and removing nodes, and freezing ledgers. The answers are not proven.
+//! Calls for operators: adding and removing nodes, and freezing and dropping ledgers. The answers are not proven.
 
 use std::time::Duration;
 
+use quorate_core::checkpoint::Checkpoint;
 use quorate_core::frozen::KNOWS_FREEZES;
 use quorate_core::position::NodeId;
 use quorate_proto::v1;
 
 use crate::client::Client;
-use crate::error::{Error, Outcome, Rejection};
+use crate::error::{Error, Outcome};
 use crate::transport::Rpc;
 
 pub use quorate_proto::v1::{
@@ -142,9 +143,7 @@ impl Admin {
                      write to one; upgrade every node first",
                     status.node_id, status.version
                 );
-                let (reason, field) = ("older_version".to_owned(), String::new());
-                let rejection = Rejection { reason, message, field, precondition: None };
-                return Err(Error::Rejected(Box::new(rejection)));
+                return Err(Error::rejected("older_version", "", message));
             }
         }
         Ok(())
@@ -157,6 +156,35 @@ impl Admin {
     pub async fn thaw(&self, ledger: &str, reason: &str, expected: Option<u64>) -> Result<Frozen, Error> {
         let (ledger, reason) = (ledger.to_owned(), reason.to_owned());
         self.ask(v1::ThawRequest { ledger, reason, expected_revision: expected }).await
+    }
+
+    /// Drops a frozen ledger for good, if it has the size and the root of `archived`. Returns the recorded location, which is
+    /// the earlier one if the ledger was dropped before.
+    ///
+    /// Nodes cannot check the archive, so use `quorate_admin::backup::plan_drop`, which verifies it first.
+    ///
+    /// # Errors
+    /// [`Error::Rejected`] with the reason `not_frozen`, `archive_mismatch` or `nodes_too_old`.
+    pub async fn drop_ledger(
+        &self,
+        ledger: &str,
+        archived: &Checkpoint,
+        location: &str,
+    ) -> Result<String, Error> {
+        let request = v1::DropLedgerRequest {
+            ledger: ledger.to_owned(),
+            size: archived.size.get(),
+            log_root: archived.root.as_bytes().to_vec().into(),
+            archive: location.to_owned(),
+        };
+        match self.ask(request).await {
+            Err(Error::Server { endpoint, code, .. }) if code == "Unimplemented" => {
+                let message =
+                    format!("{endpoint} runs a release that cannot drop ledgers: upgrade every node first");
+                Err(Error::rejected("nodes_too_old", "", message))
+            }
+            answer => Ok(answer?.archive),
+        }
     }
 
     async fn ask<R: Rpc>(&self, request: R) -> Result<R::Response, Error> {

@@ -6,6 +6,7 @@ mod append;
 mod cluster;
 mod commit;
 mod compare;
+mod dropped;
 mod get;
 mod health;
 mod history;

@@ -154,7 +154,7 @@ impl Subscription {
 
     /// Returns the transactions, each proven before it is delivered. The stream ends only after an error:
     /// [`Error::Unavailable`] if no replica had anything new for too long, or [`Error::Untrusted`] if an answer failed
-    /// verification.
+    /// verification. It also ends if the ledger is [dropped](Error::is_dropped), after what can be read from its archive.
     #[must_use]
     pub fn stream(self) -> BoxStream<'static, Result<Delivery, Error>> {
         let start = (FeedReader::new(self), VecDeque::new());
@@ -318,7 +318,8 @@ impl FeedReader {
         source.session.state.shared.replicas.avoid(&source.replica);
         self.breaks = self.breaks.saturating_add(1);
         match failure {
-            Failure::Final(error) => Err(error),
+            // The next request finds out whether a ledger was really dropped.
+            Failure::Final(error) if !error.is_dropped() => Err(error),
             failure if self.give_up.remaining().is_none() => {
                 Err(failure.into_error(self.breaks, Outcome::NotDone))
             }

@@ -54,6 +54,11 @@ pub(crate) struct EndpointAddress {
 }
 
 impl EndpointAddress {
+    /// The same address with another text in messages.
+    pub(super) fn shown_as(self, text: String) -> Self {
+        Self { text: text.into(), ..self }
+    }
+
     /// Reads `https://host:port`, `http://host:port` or `host:port`; the last is encrypted unless `plaintext`.
     pub(crate) fn parse(text: &str, plaintext: bool) -> Result<Self, ConfigError> {
         let error =

@@ -54,6 +54,13 @@ impl Replica {
         })
     }
 
+    /// Stands for something else that answers requests, so that errors can name it. Nothing is ever sent to it.
+    pub(crate) fn stand_in(name: String) -> Result<Self, ConfigError> {
+        let unused = EndpointAddress::parse("http://unused.invalid:1", true)?;
+        let replica = Self::new(unused.clone(), Dialling { tls: None, connector: None })?;
+        Ok(Self { address: unused.shown_as(name), ..replica })
+    }
+
     /// Its address, as text.
     pub(crate) const fn endpoint(&self) -> &Arc<str> {
         self.address.text()

@@ -27,7 +27,7 @@ pub(crate) enum Route {
 
 /// A request that is answered with one message, or with a stream.
 pub(crate) trait Rpc: Clone + Send + Sync {
-    type Response: Send;
+    type Response: Send + 'static;
 
     const ROUTE: Route;
 
@@ -131,6 +131,7 @@ unary! {
     DrainRequest => drain -> DrainResponse;
     FreezeRequest => freeze -> FreezeResponse;
     ThawRequest => thaw -> FreezeResponse;
+    DropLedgerRequest => drop_ledger -> DropLedgerResponse;
     ListAccessRequest => list_access -> ListAccessResponse;
     ChangeAccessRequest => change_access -> ChangeAccessResponse;
     ReportBackupRequest => report_backup -> ReportBackupResponse;

@@ -4,6 +4,7 @@
 
 mod agreement;
 mod commit_stream;
+mod dropped;
 mod epochs;
 mod failover;
 mod honest;

@@ -5,14 +5,11 @@
 //! used after one. Requests are judged one after the other, each against the state that the ones before it left. Each ledger
 //! that grew gets one commit leaf.
 //!
-//! What a block changes in settings, cosigner set and frozen ledgers holds from the next block on. A ledger that it creates is
+//! What a block changes in settings, cosigner set and frozen or dropped ledgers holds from the next block on. A ledger that it creates is
 //! born with a commit leaf and takes requests from the next block on. A document of `_system` that this version does not know
 //! stops the node: a newer version knows what it changes, and ignoring it would make this replica diverge.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use quorate_core::{
     access::{ANONYMOUS, CLUSTER},
@@ -34,7 +31,7 @@ use crate::{
     outcome::{BlockOutcome, Committed, NewCheckpoint, Rejection, RequestOutcome},
     registry::{CosignerSet, Registry},
     state_tree::{StateTree, StateTrees},
-    system::{self, NotCommitted, SystemChange, SystemRules},
+    system::{self, NamedLedgers, NotCommitted, SystemChange, SystemRules},
     view::{ClusterState, LeafSource, LedgerHead, LedgerId, Settings, View},
 };
 
@@ -76,7 +73,7 @@ struct Work<'a, V: LeafSource> {
     before: ClusterState,
     /// The state after the block.
     after: ClusterState,
-    /// The ledgers that requests have named so far; `None`: it did not exist before the block.
+    /// The ledgers that requests have named so far; `None`: it did not exist before the block, or was dropped.
     names: BTreeMap<&'a str, Option<LedgerId>>,
     ledgers: BTreeMap<LedgerId, OpenLedger<'a, V>>,
 }
@@ -168,7 +165,7 @@ where
         request: &'a Request,
     ) -> Result<Judged, ApplyError<<V as View>::Error>> {
         let Some(id) = self.open(&request.ledger)? else {
-            return Ok(Judged::rejected(Rejection::UnknownLedger { ledger: request.ledger.clone() }));
+            return Ok(Judged::rejected(self.not_open(&request.ledger)));
         };
         let ledger = &self.ledgers[&id];
         let request_id = match &self.ids[position].own {
@@ -208,7 +205,7 @@ where
             return Ok(Judged::rejected(rejection));
         }
         let facts = ledger.facts(self.state_trees, position, request)?;
-        let named = if id == LedgerId::SYSTEM { self.named(request)? } else { BTreeSet::new() };
+        let named = if id == LedgerId::SYSTEM { self.named(request)? } else { BTreeMap::new() };
         let judged =
             judge::judge(request, &facts, &rules).map_err(NotCommitted::from).and_then(|operations| {
                 let changes = if id == LedgerId::SYSTEM {
@@ -244,14 +241,24 @@ where
         access.judge_signature(request, origin, ledger.name())
     }
 
-    /// Opens a ledger if there was one of this name before the block.
+    /// The rejection of a request whose ledger cannot be opened.
+    fn not_open(&self, name: &str) -> Rejection {
+        match LedgerName::new(name).ok().and_then(|name| self.before.dropped.get(&name)) {
+            Some(dropped) => Rejection::Dropped(Arc::clone(dropped)),
+            None => Rejection::UnknownLedger { ledger: name.to_owned() },
+        }
+    }
+
+    /// Opens a ledger if there was one of this name before the block, and it was not dropped.
     fn open(&mut self, name: &'a str) -> Result<Option<LedgerId>, ApplyError<<V as View>::Error>> {
         if let Some(found) = self.names.get(name) {
             return Ok(*found);
         }
         let head = match LedgerName::new(name) {
-            Ok(valid) => self.view.ledger(&valid).map_err(ApplyError::Store)?,
-            Err(_) => None,
+            Ok(valid) if !self.before.dropped.contains_key(&valid) => {
+                self.view.ledger(&valid).map_err(ApplyError::Store)?
+            }
+            _ => None,
         };
         let id = head.as_ref().map(|head| head.id);
         if let Some(head) = head {
@@ -270,13 +277,15 @@ where
         Ok(id)
     }
 
-    /// The ledgers that a request freezes or thaws, as far as they exist. Those born in this block do.
-    fn named(&self, request: &Request) -> Result<BTreeSet<LedgerName>, ApplyError<<V as View>::Error>> {
-        let mut named = BTreeSet::new();
-        for name in request.writes.iter().filter_map(|write| system::frozen_name(&write.key)) {
+    /// The ledgers that a request freezes, thaws or drops, as far as they exist. Those born in this block do.
+    fn named(&self, request: &Request) -> Result<NamedLedgers, ApplyError<<V as View>::Error>> {
+        let mut named = BTreeMap::new();
+        for name in request.writes.iter().filter_map(|write| system::ledger_named_by(&write.key)) {
             let is_born = self.ledgers.values().any(|ledger| *ledger.name() == name);
-            if is_born || self.view.ledger(&name).map_err(ApplyError::Store)?.is_some() {
-                named.insert(name);
+            let head = self.view.ledger(&name).map_err(ApplyError::Store)?;
+            if is_born || head.is_some() {
+                let frozen_head = head.filter(|_| self.before.frozen.contains_key(&name));
+                named.insert(name, frozen_head);
             }
         }
         Ok(named)
@@ -307,6 +316,9 @@ where
             }
             SystemChange::Thawed(name) => {
                 Arc::make_mut(&mut self.after.frozen).remove(&name);
+            }
+            SystemChange::Dropped(dropped) => {
+                Arc::make_mut(&mut self.after.dropped).insert(dropped.name().clone(), dropped);
             }
             SystemChange::Closed(closed) => self.after.access.set_closed(closed),
             SystemChange::Principal(record) => self.after.access.put_principal(record),

@@ -10,6 +10,8 @@
 //!
 //! **A new feature** is a new last entry of [`Features::KNOWN`].
 
+use quorate_core::{dropped::DROPPED_PREFIX, name::LedgerName};
+
 use crate::{access, block::Request, registry::has_moved_node, signatures};
 
 /// Something that requests can hold since some release.
@@ -44,6 +46,7 @@ impl Features {
         Feature { name: "signing keys", is_in: signatures::is_in },
         Feature { name: "signed removal", is_in: |_| false },
         Feature { name: "single sign-on", is_in: access::needs_single_sign_on },
+        Feature { name: "dropped ledgers", is_in: drops_a_ledger },
     ]);
 
     /// The features of another release, to see how that one and this one get along.
@@ -64,6 +67,11 @@ impl Features {
         let needed = self.0.iter().zip(1..).filter(|(feature, _)| (feature.is_in)(request));
         needed.last().map(|(feature, number)| (number, feature.name))
     }
+}
+
+fn drops_a_ledger(request: &Request) -> bool {
+    request.ledger == LedgerName::SYSTEM
+        && request.writes.iter().any(|write| write.key.starts_with(DROPPED_PREFIX))
 }
 
 /// Key of the [`FeaturesRecord`].

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use prost::bytes::Bytes;
 use quorate_core::{
+    dropped::DroppedLedger,
     hash::Hash,
     name::LedgerName,
     position::{BlockHeight, LogIndex, Micros, Revision, TreeSize},
@@ -97,6 +98,9 @@ pub enum Rejection {
         /// May be empty.
         reason: String,
     },
+    /// This applies to retries too, because the ledger's requests are no longer known.
+    #[error("{0}; it accepts no writes or erasures")]
+    Dropped(Arc<DroppedLedger>),
     /// The author may not do this.
     #[error(transparent)]
     Denied(#[from] Denial),

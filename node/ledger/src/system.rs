@@ -12,6 +12,7 @@
 //! | `settings` | [`SettingsRecord`] | the settings by which the blocks that follow are judged |
 //! | `ledgers/<name>` | [`LedgerRecord`] | the ledger is born in this block; written once and never again |
 //! | `frozen/<name>` | [`FreezeRecord`] | whether the ledger takes transactions, from the next block on |
+//! | `dropped/<name>` | [`DropRecord`] | nodes keep only the last checkpoint of the frozen ledger; written once and never again |
 //! | `access` | [`AccessRecord`] | whether the cluster asks who is calling, from the next block on |
 //! | `principals/<name>` | [`PrincipalRecord`] | what a principal may do |
 //! | `credentials/<id>` | [`CredentialRecord`] | by which key a principal is known |
@@ -37,10 +38,11 @@
 //!
 //! Who may write here is judged before, by [`crate::access`].
 
-use std::{collections::BTreeSet, fmt::Display};
+use std::{collections::BTreeMap, fmt::Display, sync::Arc};
 
 use prost::{Message, bytes::Bytes};
 use quorate_core::{
+    dropped::{DROPPED_PREFIX, DropRecord, DroppedLedger},
     entry::MAX_NOT_AFTER,
     hash::Hash,
     key::{KeyError, SignatureType, VerifierKey},
@@ -55,7 +57,7 @@ use crate::{
     judge::{Facts, WriteFacts, malformed},
     outcome::Rejection,
     registry::{INVITATION_PREFIX, InvitationRecord, NODE_PREFIX, NodeRecord, Registry, draft::Draft, id_of},
-    view::{ClusterState, Settings},
+    view::{ClusterState, LedgerHead, Settings},
 };
 
 pub use crate::{
@@ -132,6 +134,7 @@ pub(crate) enum SystemChange {
     /// The ledger takes no transactions, for this reason.
     Frozen(LedgerName, String),
     Thawed(LedgerName),
+    Dropped(Arc<DroppedLedger>),
     /// Whether the cluster asks who is calling.
     Closed(bool),
     Principal(PrincipalRecord),
@@ -140,6 +143,9 @@ pub(crate) enum SystemChange {
     Issuer(IssuerRecord),
     Login(TokenId, LoginRecord),
 }
+
+/// The existing ledgers that a request freezes, thaws or drops. Those that were frozen before the block have their head.
+pub(crate) type NamedLedgers = BTreeMap<LedgerName, Option<Arc<LedgerHead>>>;
 
 /// What a request to `_system` is judged by, besides the state of its keys.
 #[derive(Debug, Clone, Copy)]
@@ -150,8 +156,7 @@ pub(crate) struct SystemRules<'a> {
     pub(crate) epoch: Epoch,
     /// The time of the block's leaves.
     pub(crate) time: Micros,
-    /// The ledgers that the request freezes or thaws, as far as they exist.
-    pub(crate) ledgers: &'a BTreeSet<LedgerName>,
+    pub(crate) ledgers: &'a NamedLedgers,
     /// The features that this version knows.
     pub(crate) features: Features,
 }
@@ -226,6 +231,10 @@ pub(crate) fn judge(
     facts: &Facts,
     rules: &SystemRules<'_>,
 ) -> Result<Vec<SystemChange>, NotCommitted> {
+    // The writes of a request do not see each other, so another one could thaw the ledger that is dropped.
+    if request.writes.len() > 1 && request.writes.iter().any(|write| write.key.starts_with(DROPPED_PREFIX)) {
+        return Err(malformed("writes".to_owned(), "a drop is a transaction of its own".to_owned()).into());
+    }
     let mut draft = Draft::new(rules.cluster, rules.epoch, rules.time);
     let writes = request.writes.iter().zip(&facts.writes).enumerate().map(DocumentWrite::of);
     let mut changes = Vec::new();
@@ -286,6 +295,7 @@ fn change_of(
             Ok(Some(SystemChange::Birth(name)))
         }
         key if key.starts_with(FROZEN_PREFIX) => freeze(write, rules).map(Some),
+        key if key.starts_with(DROPPED_PREFIX) => drop_ledger(write, rules).map(Some),
         ACCESS_KEY => Ok(Some(SystemChange::Closed(write.document::<AccessRecord>()?.closed))),
         key if key.starts_with(PRINCIPAL_PREFIX) => principal(write).map(Some),
         key if key.starts_with(CREDENTIAL_PREFIX) => credential(write, rules).map(Some),
@@ -378,10 +388,10 @@ fn check_features(record: &FeaturesRecord, known: Features) -> Result<(), Unread
     )))
 }
 
-/// The ledger that a key freezes or thaws, if it is such a key with a valid name.
-pub(crate) fn frozen_name(key: &[u8]) -> Option<LedgerName> {
-    let name = str::from_utf8(key.strip_prefix(FROZEN_PREFIX)?).ok()?;
-    LedgerName::new(name).ok()
+/// The ledger that a key freezes, thaws or drops, if it is such a key with a valid name.
+pub(crate) fn ledger_named_by(key: &[u8]) -> Option<LedgerName> {
+    let name = key.strip_prefix(FROZEN_PREFIX).or_else(|| key.strip_prefix(DROPPED_PREFIX))?;
+    LedgerName::new(str::from_utf8(name).ok()?).ok()
 }
 
 fn freeze(write: &DocumentWrite<'_>, rules: &SystemRules<'_>) -> Result<SystemChange, NotCommitted> {
@@ -391,8 +401,11 @@ fn freeze(write: &DocumentWrite<'_>, rules: &SystemRules<'_>) -> Result<SystemCh
         let problem = format!("ledger {name} is the cluster's own, and cannot be frozen");
         return Err(write.wrong("key", problem));
     }
-    if !rules.ledgers.contains(&name) {
+    if !rules.ledgers.contains_key(&name) {
         return Err(write.wrong("key", format!("ledger {name} does not exist")));
+    }
+    if let Some(dropped) = rules.cluster.dropped.get(&name) {
+        return Err(Rejection::Dropped(Arc::clone(dropped)).into());
     }
     let value = |problem: String| Err(write.invalid(problem));
     if record.ledger != name.as_str() {
@@ -406,6 +419,26 @@ fn freeze(write: &DocumentWrite<'_>, rules: &SystemRules<'_>) -> Result<SystemCh
         Ok(FreezeState::Thawed) => Ok(SystemChange::Thawed(name)),
         _ => value(format!("state must be 1 (frozen) or 2 (thawed), not {}", record.state)),
     }
+}
+
+fn drop_ledger(write: &DocumentWrite<'_>, rules: &SystemRules<'_>) -> Result<SystemChange, NotCommitted> {
+    let name = write.name(DROPPED_PREFIX)?;
+    let dropped = write.document::<DropRecord>()?.validate().map_err(|error| write.invalid(error))?;
+    if write.exists {
+        return Err(write.wrong("key", format!("ledger {name} was dropped already")));
+    }
+    // It was frozen before this block, so that the block cannot have changed it, and no earlier request has thawed it.
+    let head = rules
+        .ledgers
+        .get(&name)
+        .and_then(Option::as_ref)
+        .filter(|_| rules.cluster.frozen.contains_key(&name));
+    let head = head.ok_or_else(|| write.wrong("key", format!("there is no frozen ledger {name}")))?;
+    if *dropped.name() != name || *dropped.frontier() != head.frontier {
+        let (size, root) = (head.frontier.size(), head.frontier.root());
+        return Err(write.invalid(format!("it must name ledger {name} with size {size} and root {root}")));
+    }
+    Ok(SystemChange::Dropped(Arc::new(dropped)))
 }
 
 /// Judges the first transaction of a cluster that continues another.
@@ -504,6 +537,7 @@ pub fn check_known(key: &[u8], document: &Bytes, features: Features) -> Result<(
         key if key.starts_with(INVITATION_PREFIX) => decode::<InvitationRecord>(key, document).map(drop),
         key if key.starts_with(LEDGER_PREFIX) => decode::<LedgerRecord>(key, document).map(drop),
         key if key.starts_with(FROZEN_PREFIX) => decode::<FreezeRecord>(key, document).map(drop),
+        key if key.starts_with(DROPPED_PREFIX) => decode::<DropRecord>(key, document).map(drop),
         ACCESS_KEY => decode::<AccessRecord>(key, document).map(drop),
         key if key.starts_with(PRINCIPAL_PREFIX) => decode::<PrincipalRecord>(key, document).map(drop),
         key if key.starts_with(CREDENTIAL_PREFIX) => decode::<CredentialRecord>(key, document).map(drop),

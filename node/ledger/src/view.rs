@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use prost::bytes::Bytes;
 use quorate_core::{
+    dropped::DroppedLedger,
     hash::Hash,
     name::{ClusterId, ClusterOrigin, LedgerName},
     position::{BlockHeight, Epoch, LogIndex, Micros, Revision},
@@ -47,6 +48,8 @@ pub struct ClusterState {
     pub continues: Option<Bytes>,
     /// The ledgers that take no transactions, each with the reason.
     pub frozen: Arc<BTreeMap<LedgerName, String>>,
+    /// The frozen ledgers whose entries exist only in an archive.
+    pub dropped: Arc<BTreeMap<LedgerName, Arc<DroppedLedger>>>,
     /// Who may do what.
     pub access: Access,
     /// Number of the newest [feature](crate::features) that blocks may hold; 0: none.

@@ -98,6 +98,12 @@ pub const METRICS: &[(&str, Kind, &str)] = &[
         "Leaves applied here that are not under a certified checkpoint yet",
     ),
     ("quorate_ledger_frozen", Gauge, "1 when the ledger is frozen: it takes no writes"),
+    ("quorate_dropped_ledgers", Gauge, "Ledgers that were dropped"),
+    (
+        "quorate_dropped_ledgers_on_disk",
+        Gauge,
+        "Dropped ledgers whose disk space this node has not freed yet",
+    ),
     (
         "quorate_root_mismatch_total",
         Counter(PLAIN),

@@ -7,7 +7,10 @@
 //! A refusal is an answer; a [`StoreFault`] is not. [`Problem`] keeps the two apart on the way up, and the
 //! code that answers the call stops the node on a fault.
 
-use quorate_core::position::{LogIndex, Revision};
+use quorate_core::{
+    dropped::DroppedLedger,
+    position::{LogIndex, Revision},
+};
 use quorate_ledger::{
     access::Denial,
     outcome::{KeyState, Rejection},
@@ -93,6 +96,10 @@ reasons! {
     NotFreezable: "not_freezable", InvalidArgument, None;
     FreezeReasonTooLong: "reason_too_long", InvalidArgument, None;
     FreezeChanged: "freeze_changed", FailedPrecondition, None;
+    LedgerDropped: "ledger_dropped", FailedPrecondition, None;
+    NotFrozen: "not_frozen", FailedPrecondition, None;
+    ArchiveMismatch: "archive_mismatch", FailedPrecondition, None;
+    LocationInvalid: "location_invalid", InvalidArgument, None;
     BlockFull: "block_full", ResourceExhausted, None;
     RequestTooLarge: "request_too_large", InvalidArgument, None;
     KeysEmpty: "keys_empty", InvalidArgument, None;
@@ -290,6 +297,7 @@ impl From<Rejection> for Problem {
             Rejection::Malformed { field, .. } => with_field(Reason::Malformed, &field, text),
             Rejection::NotContinued => Reason::NotFounded.refuse(text),
             Rejection::Frozen { .. } => with_field(Reason::LedgerFrozen, "ledger", text),
+            Rejection::Dropped(_) => with_field(Reason::LedgerDropped, "ledger", text),
             Rejection::Denied(Denial::Credential { .. }) => Reason::Unauthenticated.refuse(text),
             Rejection::Denied(Denial::Unsigned { .. }) => Reason::SignatureMissing.refuse(text),
             Rejection::Denied(Denial::Signature(_) | Denial::NotSigningKey { .. }) => {
@@ -316,6 +324,9 @@ impl From<Refusal> for Problem {
             Refusal::NotFreezable(_) => with_field(Reason::NotFreezable, "ledger", text),
             Refusal::ReasonTooLong { .. } => with_field(Reason::FreezeReasonTooLong, "reason", text),
             Refusal::Freeze { .. } => Reason::FreezeChanged.refuse(text),
+            Refusal::Dropped(_) => with_field(Reason::LedgerDropped, "ledger", text),
+            Refusal::NotFrozen(_) => with_field(Reason::NotFrozen, "ledger", text),
+            Refusal::OtherArchive { .. } => Reason::ArchiveMismatch.refuse(text),
             Refusal::Rules(_) => Reason::MemberRules.refuse(text),
             Refusal::Timeout(_) => Reason::Timeout.refuse(text),
             Refusal::System(_) => Reason::OutcomeUnknown.refuse(text),
@@ -335,6 +346,11 @@ pub(super) fn key_reused(index: LogIndex) -> Status {
     let field = "idempotency_key".to_owned();
     let detail = ErrorDetail { field, index: Some(index.get()), ..ErrorDetail::default() };
     Reason::IdempotencyKeyReused.detailed(text, detail)
+}
+
+/// Refuses a call that needs the entries of a dropped ledger.
+pub(super) fn dropped(ledger: &DroppedLedger) -> Status {
+    with_field(Reason::LedgerDropped, "ledger", ledger.to_string())
 }
 
 fn with_field(reason: Reason, field: &str, message: String) -> Status {

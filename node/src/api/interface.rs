@@ -24,7 +24,7 @@ use tokio::sync::watch;
 use super::{
     auth::{announcements::Announcements, unnamed_callers::UnnamedCallers},
     backend::Backend,
-    errors::{Problem, Reason},
+    errors::{self, Problem, Reason},
     limits::{accounts::Accounts, shares::Pool},
     log::recent_proofs::RecentProofs,
     monitoring::call_metrics::CallMetrics,
@@ -244,8 +244,14 @@ impl Api {
         if let Ok(ledger) = look() {
             return Ok(ledger);
         }
+        self.check_not_dropped(name)?;
         self.read_barrier().await?;
         Ok(look()?)
+    }
+
+    /// A drop is final, so this needs no read barrier.
+    pub(super) fn check_not_dropped(&self, name: &LedgerName) -> Result<(), tonic::Status> {
+        self.view().cluster().dropped.get(name).map_or(Ok(()), |dropped| Err(errors::dropped(dropped)))
     }
 
     /// Whether the newest certified checkpoint was cosigned at most `bound` ago.
@@ -319,10 +325,15 @@ impl Api {
     }
 }
 
-fn find(view: &ReadView, name: &LedgerName) -> Result<Arc<LedgerView>, tonic::Status> {
-    view.ledger(name).cloned().ok_or_else(|| {
+/// A ledger whose entries are stored here.
+pub(super) fn find(view: &ReadView, name: &LedgerName) -> Result<Arc<LedgerView>, tonic::Status> {
+    let ledger = view.ledger(name).ok_or_else(|| {
         Reason::UnknownLedger.of("ledger", format_args!("there is no ledger {name}: create it first"))
-    })
+    })?;
+    match ledger.dropped() {
+        None => Ok(Arc::clone(ledger)),
+        Some(dropped) => Err(errors::dropped(dropped)),
+    }
 }
 
 /// Refuses a size beyond the end of a ledger.

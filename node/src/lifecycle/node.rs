@@ -14,7 +14,7 @@ use crate::{
     activity::Activity,
     api::{Api, ApiParts, NodeBackend},
     audit_trail::AuditTrail,
-    background::{erase, merge, scrub, thread::BackgroundThread},
+    background::{erase, merge, reclaim, scrub, thread::BackgroundThread},
     blocks::Chain,
     config::{NodeConfig, cluster::Cluster},
     consensus::{Consensus, ConsensusConfig, Member, MembershipError, SnapshotSettings},
@@ -53,7 +53,7 @@ pub(super) struct Node {
     servers: Servers,
     peer_port: PeerPort,
     /// The scrubber, what destroys erased values, and what merges small files.
-    background: [BackgroundThread; 3],
+    background: [BackgroundThread; 4],
 }
 
 impl Node {
@@ -99,6 +99,7 @@ impl Node {
             scrub::start(&node, &log, &config.scrub, &activity.scrub),
             erase::start(&node, &log, &consensus, &config.scrub, &activity.erasing),
             merge::start(&node, &log, &disk),
+            reclaim::start(&node, &log, &consensus, &signer),
         ];
         let witnesses = activity.witnesses.clone();
         witness::start(&node, &config.witness, signer.clone(), consensus.clone(), witnesses)?;

@@ -6,6 +6,8 @@
 //! the same state, one of them is refused. Free disk space is not checked: freezing is what one does when the
 //! disk is full.
 
+use std::sync::Arc;
+
 use prost::Message;
 use quorate_core::{
     name::LedgerName,
@@ -69,6 +71,9 @@ impl MembershipService {
         let _one_at_a_time = self.alone().await;
         self.lead().await?;
         let before = self.frozen(ledger)?.ok_or_else(|| Refusal::UnknownLedger(ledger.clone()))?;
+        if let Some(dropped) = self.node().state.view().cluster().dropped.get(ledger) {
+            return Err(Refusal::Dropped(Arc::clone(dropped)));
+        }
         let found = before.revision();
         if let Some(expected) = expected.filter(|expected| *expected != found) {
             return Err(Refusal::Freeze { ledger: ledger.clone(), expected, found });
@@ -105,7 +110,7 @@ impl MembershipService {
     }
 
     /// Commits documents if the conditions hold.
-    async fn submit(
+    pub(super) async fn submit(
         &self,
         written: Vec<(Vec<u8>, Vec<u8>)>,
         conditions: Vec<Precondition>,

@@ -21,6 +21,7 @@
 //! | [`service`] | the requests of operators and joining nodes |
 //! | [`addresses`] | records where nodes are that moved |
 //! | [`freeze`] | freezes and thaws ledgers |
+//! | [`drop_ledger`] | drops frozen ledgers that are archived |
 //! | [`refusal`] | why a change is refused |
 //! | [`follow`] | follows the applied state: addresses, and whether this node was removed |
 //! | [`archive`] | asks other nodes for missing proofs of epochs |
@@ -31,6 +32,7 @@ pub(crate) mod addresses;
 pub(crate) mod archive;
 pub(crate) mod certifiable;
 pub(crate) mod driver;
+pub(crate) mod drop_ledger;
 pub(crate) mod follow;
 pub(crate) mod freeze;
 pub(crate) mod known_peers;
@@ -40,6 +42,7 @@ pub(crate) mod service;
 mod start;
 
 pub use addresses::Move;
+pub use drop_ledger::Dropping;
 pub use freeze::{Freezing, Frozen};
 pub use quorate_config::invitation;
 pub use refusal::Refusal;

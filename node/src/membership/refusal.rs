@@ -1,6 +1,12 @@
 //! Why an operator's change, or a new node, is refused.
 
-use quorate_core::{name::LedgerName, position::NodeId};
+use std::sync::Arc;
+
+use quorate_core::{
+    dropped::DroppedLedger,
+    name::LedgerName,
+    position::{NodeId, TreeSize},
+};
 
 use crate::{
     consensus::ReadError,
@@ -58,6 +64,15 @@ pub enum Refusal {
          concurrently; check `quorate ledger show {ledger}` before you retry"
     )]
     Freeze { ledger: LedgerName, expected: u64, found: u64 },
+    #[error("{0}; a drop is final")]
+    Dropped(Arc<DroppedLedger>),
+    #[error("ledger {0} is not frozen, so it cannot be dropped: freeze it and archive it first")]
+    NotFrozen(LedgerName),
+    #[error(
+        "ledger {ledger}, which has size {size}, is not what the archive of size {archived} holds, so it was not dropped: \
+         archive it again"
+    )]
+    OtherArchive { ledger: LedgerName, size: TreeSize, archived: TreeSize },
     /// The rules of `_system` forbid it.
     #[error("{0}")]
     Rules(String),

@@ -30,6 +30,9 @@ pub(super) async fn earlier_outcome(
         return None;
     }
     let ledger = node.state.view().ledger(&LedgerName::new(&request.ledger).ok()?)?.clone();
+    if ledger.dropped().is_some() {
+        return None;
+    }
     let now = node.clock.agreed().max(ledger.head().time);
     let id = request_id(&request.author, &request.idempotency_key).ok()?;
     let known = host::blocking(move || ledger.request(&id)).await.ok()?.ok()??;

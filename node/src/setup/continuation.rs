@@ -11,6 +11,8 @@ use crate::store::{faults::StoreFault, state::ReadView};
 pub(crate) fn check_history(continued: &Continued, view: &ReadView) -> Result<(), StoreFault> {
     for (name, size, root) in &continued.ledgers {
         let found = match view.ledger(name) {
+            // It has grown and was dropped since, so its earlier roots are gone.
+            Some(ledger) if ledger.dropped().is_some() && *size < ledger.size() => continue,
             Some(ledger) => ledger.root_at(*size)?,
             None => None,
         };

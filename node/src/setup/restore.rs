@@ -64,6 +64,7 @@ pub fn restore(
             for ledger in &manifest.ledgers {
                 fill(archive, ledger, importer, &mut progress)?;
             }
+            importer.add_dropped()?;
             let lineage = lineage(archive, importer.view(), now)?;
             made = Some(lineage.clone());
             Ok(Successor { origin: cluster.origin.clone(), membership: membership(cluster), lineage })
@@ -129,11 +130,20 @@ fn lineage(archive: &Archive, view: &ReadView, now: Micros) -> Result<Lineage, S
         root: ledger.checkpoint().root.as_bytes().to_vec().into(),
         note: ledger.note.to_string(),
     };
+    let dropped = view.ledgers().iter().filter_map(|ledger| ledger.dropped()).map(|dropped| LineageLedger {
+        name: dropped.name().to_string(),
+        size: dropped.size().get(),
+        root: dropped.root().as_bytes().to_vec().into(),
+        note: String::new(),
+    });
+    let mut ledgers: Vec<_> = archive.manifest().ledgers.iter().map(ledger).chain(dropped).collect();
+    // `_system` stays first.
+    ledgers.get_mut(1..).unwrap_or_default().sort_by(|a, b| a.name.cmp(&b.name));
     Ok(Lineage {
         number: next_number(view)?,
         kind: RESTORED.to_owned(),
         previous: archive.manifest().cluster.to_string(),
-        ledgers: archive.manifest().ledgers.iter().map(ledger).collect(),
+        ledgers,
         time: now.get(),
         loss: String::new(),
     })

@@ -422,6 +422,13 @@ impl Cosignatures {
         unsaved
     }
 
+    /// Forgets the checkpoints of a ledger before its head.
+    pub(super) fn keep_only_head(&mut self, ledger: &LedgerName) {
+        if let Some(LedgerCheckpoints { by_size, unsaved, head, .. }) = self.ledgers.get_mut(ledger) {
+            (*by_size, *unsaved) = (by_size.split_off(head), unsaved.split_off(head));
+        }
+    }
+
     fn in_memory(&self) -> usize {
         self.ledgers.values().map(|checkpoints| checkpoints.by_size.len()).sum()
     }

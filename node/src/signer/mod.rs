@@ -24,12 +24,14 @@
 //! | How is a change of members certified across restarts? | `epoch_change` |
 //! | What have outside witnesses cosigned? | `witness_cosignatures` |
 //! | How does a request wait for its certificate? | `waiting`, `waiters` |
+//! | What is left of a dropped ledger? | `dropped` |
 //! | Is a received snapshot to be believed? | `snapshot_signers` |
 
 mod backlog;
 mod batching;
 mod certification;
 mod cosignatures;
+mod dropped;
 mod epoch_change;
 mod external_key;
 mod old_cosignatures;

@@ -188,6 +188,10 @@ pub(super) fn check_state(log: &LogStore, view: &ReadView) -> Result<(), Signing
         let Some(ledger) = view.ledger(&name).filter(|ledger| last.size <= ledger.size()) else {
             continue;
         };
+        // Only the final root of a dropped ledger is left.
+        if ledger.dropped().is_some() && last.size < ledger.size() {
+            continue;
+        }
         let computed = ledger.root_at(last.size)?.unwrap_or(Hash::ZERO);
         if computed != last.root {
             return Err(SigningFault::TwoRoots {

@@ -97,6 +97,13 @@ impl WitnessCosignatures {
             .unwrap_or_default()
     }
 
+    /// Releases the views from before a ledger was dropped, which would keep its rows and its state tree.
+    pub(super) fn release_views(&self, ledger: &LedgerName) {
+        if let Some(known) = self.ledgers().get_mut(ledger) {
+            known.views.retain(|view| view.dropped().is_some());
+        }
+    }
+
     /// The size of the newest witnessed view; zero where there is none.
     pub(crate) fn newest_view_size(&self, ledger: &LedgerName) -> TreeSize {
         let ledgers = self.ledgers();

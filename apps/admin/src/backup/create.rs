@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 
 use quorate_archive::{Published, Writer};
 use quorate_client::{CertifiedCheckpoint, CheckpointOptions, Client, Error, Query, ReadOptions, TrustStore};
+use quorate_core::dropped::DROPPED_PREFIX;
 use quorate_core::name::LedgerName;
 
 use super::copy::{LedgerCopy, Progress, copy_ledger, joined_policy};
@@ -21,11 +22,13 @@ const REGISTRY: &[u8] = b"ledgers/";
 pub struct Backup {
     /// What changed in the storage.
     pub published: Published,
-    /// All ledgers, with `_system` first.
+    /// The ledgers that it holds, with `_system` first.
     pub ledgers: Vec<LedgerCopy>,
+    /// The dropped ledgers, which only their archives hold.
+    pub dropped: BTreeSet<LedgerName>,
 }
 
-/// Backs up every ledger, or adds the new entries to the backup that `writer` was opened on.
+/// Backs up every ledger that was not dropped, or adds the new entries to the backup that `writer` was opened on.
 ///
 /// `epochs` is the result of [`epoch_proofs`]. Writes to the storage block the calling thread. If the call is
 /// interrupted, the previous backup remains valid, and the next call resumes the work.
@@ -42,12 +45,19 @@ pub async fn create(
     let system = copy_ledger(client, &mut writer, &LedgerName::system(), latest, &mut progress).await?;
     let mut ledgers = Vec::new();
     // The registry as of the checkpoint that is archived: a ledger that is created meanwhile is in the next backup.
-    for name in registered(client, &system.certified).await? {
-        ledgers.push(copy_ledger(client, &mut writer, &name, latest, &mut progress).await?);
+    let dropped = names_under(DROPPED_PREFIX, client, &system.certified).await?;
+    for name in names_under(REGISTRY, client, &system.certified).await?.difference(&dropped) {
+        ledgers.push(match copy_ledger(client, &mut writer, name, latest, &mut progress).await {
+            Err(BackupError::Client(error)) if error.is_dropped() => {
+                return Err(BackupError::DroppedMeanwhile(name.to_string()));
+            }
+            copied => copied?,
+        });
     }
+    dropped.iter().for_each(|name| writer.leave_out(name));
     let published = writer.publish(&joined_policy(&system, &ledgers)?)?;
     ledgers.insert(0, system);
-    Ok(Backup { published, ledgers })
+    Ok(Backup { published, ledgers, dropped })
 }
 
 /// Returns the proofs of all changes to the cosigner set since the client's policy was written. A backup that includes
@@ -58,16 +68,17 @@ pub async fn epoch_proofs(client: &Client, trust: &dyn TrustStore) -> Result<Opt
     Ok(trust.load_epochs(client.cluster().ledger(&LedgerName::system()).as_str())?)
 }
 
-/// The ledgers registered in `_system` at a checkpoint, by name.
-async fn registered(
+/// The ledgers that have a record with this prefix in `_system` at a checkpoint.
+async fn names_under(
+    prefix: &[u8],
     client: &Client,
     certified: &CertifiedCheckpoint,
 ) -> Result<BTreeSet<LedgerName>, BackupError> {
     let system = client.ledger(LedgerName::SYSTEM);
     let last = certified.checkpoint().size.last_index().unwrap_or_default();
     let options = ReadOptions::new().at(last);
-    let entries = system.scan(Query::Prefix(REGISTRY.to_vec()), options).all().await?;
-    let names = entries.iter().filter_map(|entry| entry.key.strip_prefix(REGISTRY));
+    let entries = system.scan(Query::Prefix(prefix.to_vec()), options).all().await?;
+    let names = entries.iter().filter_map(|entry| entry.key.strip_prefix(prefix));
     names
         .map(|name| {
             let name = String::from_utf8_lossy(name);

@@ -3,7 +3,9 @@
 use std::path::PathBuf;
 
 use quorate_archive::ArchiveError;
+use quorate_archive_s3::BucketError;
 use quorate_client::files::FileError;
+use quorate_client::{LogIndex, TreeSize};
 use quorate_core::name::NameError;
 use quorate_core::policy::PolicyFileError;
 
@@ -21,12 +23,40 @@ pub enum BackupError {
     Policy(#[from] PolicyFileError),
     #[error(transparent)]
     Name(#[from] NameError),
+    #[error(transparent)]
+    Bucket(#[from] BucketError),
     #[error("_system registers {name:?}: {source}")]
     Registry { name: String, source: NameError },
     #[error("ledger {0} is not frozen: it still grows")]
     NotFrozen(String),
     #[error("ledger {0} was thawed and frozen again while it was copied")]
     Thawed(String),
+    #[error("ledger {0} was dropped while it was copied")]
+    DroppedMeanwhile(String),
+    #[error("ledger {ledger} was dropped: its archive is at {location}")]
+    Dropped { ledger: String, location: String },
+    #[error("the leader reported that ledger {0} was dropped, but _system does not prove it")]
+    NotDropped(String),
+    #[error("ledger {0} is internal and cannot be dropped")]
+    Internal(String),
+    #[error("{0} cannot be recorded as the location of an archive")]
+    Location(String),
+    #[error(
+        "{location} holds ledger {archived} at size {archived_size}, which is not the log of ledger {ledger} at size {size}"
+    )]
+    OtherArchive {
+        location: String,
+        archived: String,
+        archived_size: TreeSize,
+        ledger: String,
+        size: TreeSize,
+    },
+    #[error("{location} still holds a value that transaction {erased_by} erased")]
+    KeepsErased { location: String, erased_by: LogIndex },
+    #[error(
+        "ledger {ledger} cannot be dropped, because it holds untrusts: {count}, such as the record {first}"
+    )]
+    Untrusts { ledger: String, count: usize, first: String },
     #[error("{} is not empty: {found} is in it", path.display())]
     NotEmpty { path: PathBuf, found: String, holds_archive: bool },
 }

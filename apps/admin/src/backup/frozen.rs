@@ -5,10 +5,12 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_archive::{
-    Archive, Export, FrozenLedger, NewDirectory, Recipients, STATEMENT, Writer, first_in, work_for,
+    Archive, Export, Folder, FrozenLedger, NewDirectory, Recipients, STATEMENT, Storage, Upload, Writer,
+    first_in, work_for,
 };
 use quorate_client::files::FileError;
 use quorate_client::{CheckpointOptions, Client, LedgerInfo};
@@ -18,7 +20,7 @@ use super::copy::{Progress, copy_ledger, joined_policy};
 use super::error::BackupError;
 
 /// How long to wait for the checkpoint of the frozen ledger.
-const CHECKPOINT_WITHIN: Duration = Duration::from_secs(30);
+pub(super) const CHECKPOINT_WITHIN: Duration = Duration::from_secs(30);
 
 /// Exports a frozen ledger and `_system` to the directory `to`, which must be empty or missing, and verifies the result.
 ///
@@ -31,9 +33,51 @@ pub async fn archive_ledger(
     mut progress: impl FnMut(Progress),
 ) -> Result<FrozenLedger, BackupError> {
     check_empty(to)?;
-    let before = frozen_ledger(client, name).await?;
     let work = work_for(to, "unfinished");
-    let export = export(client, &before, &work, &mut progress).await?;
+    let (export, frozen) = verified_export(client, name, &work, recipients, &mut progress).await?;
+    Folder::new(&export).sync_all()?;
+    NewDirectory::complete(to, export).finish()?;
+    fs::remove_dir_all(&work).map_err(FileError::io("remove", &work))?;
+    Ok(frozen)
+}
+
+/// The same for an object store. The export is made and verified in the directory `NAME.unfinished` below `work`, which needs room
+/// for about twice the ledger, and is then uploaded.
+pub async fn archive_ledger_to_store(
+    client: &Client,
+    name: &str,
+    (to, work): (Arc<dyn Storage>, &Path),
+    recipients: Option<&Recipients>,
+    mut progress: impl FnMut(Progress),
+) -> Result<FrozenLedger, BackupError> {
+    let work = work.join(format!("{}.unfinished", LedgerName::new(name)?));
+    let upload = Upload::new(Arc::clone(&to));
+    if let Some(found) = upload.obstacle()? {
+        return Err(BackupError::NotEmpty {
+            path: to.path(""),
+            found,
+            holds_archive: to.read(STATEMENT)?.is_some(),
+        });
+    }
+    let (export, frozen) = verified_export(client, name, &work, recipients, &mut progress).await?;
+    upload.run(&export)?;
+    fs::remove_dir_all(&work).map_err(FileError::io("remove", &work))?;
+    Ok(frozen)
+}
+
+/// Makes the complete export in a subdirectory of `work`.
+async fn verified_export(
+    client: &Client,
+    name: &str,
+    work: &Path,
+    recipients: Option<&Recipients>,
+    progress: &mut impl FnMut(Progress),
+) -> Result<(PathBuf, FrozenLedger), BackupError> {
+    let before = frozen_ledger(client, name).await?;
+    if let Some(location) = before.archive {
+        return Err(BackupError::Dropped { ledger: before.name, location });
+    }
+    let export = export(client, &before, work, progress).await?;
     let opened = Export::open(&export)?;
     let frozen = opened.frozen(opened.policy(), |_, _| {})?;
     opened.state(&frozen)?;
@@ -45,13 +89,11 @@ pub async fn archive_ledger(
     if let Some(recipients) = recipients {
         opened.encrypt(recipients)?;
     }
-    NewDirectory::complete(to, export).finish()?;
-    fs::remove_dir_all(&work).map_err(FileError::io("remove", &work))?;
-    Ok(frozen)
+    Ok((export, frozen))
 }
 
 /// The ledger, which must be frozen.
-async fn frozen_ledger(client: &Client, name: &str) -> Result<LedgerInfo, BackupError> {
+pub(super) async fn frozen_ledger(client: &Client, name: &str) -> Result<LedgerInfo, BackupError> {
     let ledger = client.ledger_info(name).await?;
     if ledger.is_frozen() {
         return Ok(ledger);

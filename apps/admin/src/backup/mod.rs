@@ -1,11 +1,16 @@
 //! Copies ledgers from a running cluster: all of them into a backup, or a frozen one into an archive in open formats.
+//! Drops an archived ledger from the cluster, and reads it from its archive afterwards.
 
+mod archives;
 mod copy;
 mod create;
+mod drop;
 mod error;
 mod frozen;
 
+pub use archives::Archives;
 pub use copy::{LedgerCopy, Progress};
 pub use create::{Backup, create, epoch_proofs};
+pub use drop::{DropPlan, plan_drop};
 pub use error::BackupError;
-pub use frozen::archive_ledger;
+pub use frozen::{archive_ledger, archive_ledger_to_store};

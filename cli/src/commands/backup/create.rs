@@ -91,7 +91,8 @@ async fn create(global: &Global, session: &Session, args: &Args) -> Result<Exit,
     let writer = Writer::open_for(storage, client.cluster(), recipients)?;
     let bar = session.output.progress_bar("backing up", 0);
     let epochs = backup::epoch_proofs(&session.client, session.trust.as_ref()).await?;
-    let Backup { published, ledgers } = backup::create(&client, writer, epochs, show_progress(&bar)).await?;
+    let Backup { published, ledgers, dropped } =
+        backup::create(&client, writer, epochs, show_progress(&bar)).await?;
     bar.finish_and_clear();
     report(session, BackupReport { destination: args.to.to_string(), added: published.added, encrypted })
         .await;
@@ -109,6 +110,10 @@ async fn create(global: &Global, session: &Session, args: &Args) -> Result<Exit,
         ledgers: ledgers.iter().map(ledger).collect(),
     };
     session.output.result("backup", &document, table)?;
+    if !dropped.is_empty() {
+        let names = dropped.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+        session.output.hint(&format!("dropped ledgers are not in the backup; keep their archives: {names}"));
+    }
     session.output.hint("`quorate backup verify` checks all of it; keep a copy elsewhere");
     Ok(Exit::Done)
 }
@@ -136,6 +141,27 @@ impl From<BackupError> for CliError {
             BackupError::Client(error) => return error.into(),
             BackupError::Archive(error) => return error.into(),
             BackupError::File(error) => return error.into(),
+            BackupError::Bucket(error) => return error.into(),
+            BackupError::DroppedMeanwhile(_) => {
+                return Self::other(format!("{error}: run the command again"));
+            }
+            BackupError::OtherArchive { .. } | BackupError::KeepsErased { .. } => {
+                return Self::unverified(
+                    error,
+                    "nothing was dropped; archive the ledger again in an empty place",
+                );
+            }
+            BackupError::NotDropped(_) => {
+                return Self::unverified(error, "`quorate ledger show` shows its proven state");
+            }
+            BackupError::Dropped { .. } => "copy the files of that archive instead".to_owned(),
+            BackupError::Internal(_) => "`quorate ledger list` lists the other ledgers".to_owned(),
+            BackupError::Location(_) => {
+                "use a path in UTF-8 of at most 1,024 bytes, or s3://BUCKET/PREFIX without @ or ?".to_owned()
+            }
+            BackupError::Untrusts { .. } => {
+                "keep it frozen, so that checks against it still find them".to_owned()
+            }
             BackupError::Policy(_) | BackupError::Name(_) | BackupError::Registry { .. } => {
                 return Self::other(error);
             }
@@ -144,7 +170,9 @@ impl From<BackupError> for CliError {
             BackupError::NotEmpty { ref path, holds_archive: true, .. } => {
                 format!("it holds an archived ledger: `quorate ledger verify {}` shows which", path.display())
             }
-            BackupError::NotEmpty { .. } => "give --to a directory that is empty or missing".to_owned(),
+            BackupError::NotEmpty { .. } => {
+                "give --to a directory or prefix that is empty or missing".to_owned()
+            }
         };
         Self::usage(error, next)
     }

@@ -11,7 +11,7 @@ use crate::output::Output;
 use crate::termination::{Cleanup, on_termination};
 
 /// Opens storage whose lock is released on a signal.
-pub(super) fn open(location: &Location, output: Output) -> Result<(Arc<dyn Storage>, Cleanup), CliError> {
+pub(crate) fn open(location: &Location, output: Output) -> Result<(Arc<dyn Storage>, Cleanup), CliError> {
     let storage = location.open_with(move |notice| output.hint(notice))?;
     let locked = Arc::clone(&storage);
     Ok((storage, on_termination(move || locked.abandon())?))

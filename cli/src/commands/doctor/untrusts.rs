@@ -22,7 +22,7 @@ pub(super) async fn examine(session: &Session) -> Vec<Finding> {
     let Ok(Ok(mut ledgers)) = tokio::time::timeout(LIMIT_ALL, session.client.list_ledgers()).await else {
         return findings;
     };
-    ledgers.retain(|ledger| !ledger.name.starts_with('_'));
+    ledgers.retain(|ledger| !ledger.name.starts_with('_') && ledger.archive.is_none());
     ledgers.sort_by_key(|ledger| ledger.name != session.ledger_name);
     for (checked, ledger) in ledgers.iter().enumerate() {
         let notary = Notary::new(session.client.ledger(&ledger.name));

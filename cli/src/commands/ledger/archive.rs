@@ -2,24 +2,40 @@
 
 use std::path::{Path, PathBuf};
 
-use quorate_admin::backup::archive_ledger;
-use quorate_archive::{Export, FrozenLedger, LatestWrite, Lookup, ReceiptLeaf, Recipients};
+use quorate_admin::backup::{archive_ledger, archive_ledger_to_store};
+use quorate_archive::{Export, FrozenLedger, LatestWrite, Lookup, ReceiptLeaf};
+use quorate_archive_s3::Location;
 use quorate_client::files::read_receipt;
 use quorate_client::{Policy, Receipt};
 use serde::Serialize;
 
-use crate::args::{Global, IdentityArgs, KeyAs};
-use crate::commands::backup::show_progress;
+use crate::args::{Global, IdentityArgs, KeyAs, RecipientArgs};
+use crate::commands::backup::{destination, show_progress};
 use crate::error::{CliError, Exit};
 use crate::output::json::{Bytes, Checkpoint};
 use crate::output::{Table, text};
-use crate::session::Session;
+use crate::session::online;
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Args {
+    /// Name of the ledger, which must be frozen
+    #[arg(value_name = "NAME")]
+    name: String,
+    /// Output directory or s3://BUCKET/PREFIX; must be empty or not exist
+    #[arg(long, value_name = "DIR")]
+    to: Location,
+    /// Directory in which an archive for an object store is prepared; needs room for about twice the ledger
+    #[arg(long, value_name = "DIR", default_value = ".")]
+    work_dir: PathBuf,
+    #[command(flatten)]
+    recipients: RecipientArgs,
+}
 
 #[derive(Debug, clap::Args)]
 pub(super) struct VerifyArgs {
-    /// Directory of the archived ledger
+    /// Directory or s3://BUCKET/PREFIX of the archived ledger
     #[arg(value_name = "DIR")]
-    dir: PathBuf,
+    dir: Location,
     /// Show the archived value of this key
     #[arg(long, value_name = "KEY")]
     key: Option<String>,
@@ -65,27 +81,34 @@ struct ArchivedValue {
 }
 
 /// Archives a frozen ledger.
-pub(super) async fn archive(
-    session: &Session,
-    name: &str,
-    to: &Path,
-    recipients: Option<&Recipients>,
+pub(super) fn archive(
+    global: &Global,
+    Args { name, to, work_dir, recipients }: &Args,
 ) -> Result<Exit, CliError> {
-    let bar = session.output.progress_bar("copying", 0);
-    let frozen = archive_ledger(&session.client, name, to, recipients, show_progress(&bar)).await?;
-    bar.finish_and_clear();
-    session.output.result("archived_ledger", &document(to, &frozen, "inside"), table)?;
-    session.output.hint(&format!(
-        "`quorate ledger verify {}` verifies it offline; keep a copy of the policy elsewhere",
-        to.display()
-    ));
-    Ok(Exit::Done)
+    let recipients = recipients.read()?;
+    online(global, async |session| {
+        let (client, bar) = (&session.client, session.output.progress_bar("copying", 0));
+        let (recipients, progress) = (recipients.as_ref(), show_progress(&bar));
+        let frozen = match to {
+            Location::Directory(to) => archive_ledger(client, name, to, recipients, progress).await?,
+            Location::S3 { .. } => {
+                let (storage, _cleanup) = destination::open(to, session.output)?;
+                archive_ledger_to_store(client, name, (storage, work_dir), recipients, progress).await?
+            }
+        };
+        bar.finish_and_clear();
+        session.output.result("archived_ledger", &document(to, &frozen, "inside"), table)?;
+        session.output.hint(&format!(
+            "`quorate ledger verify {to}` verifies it offline; keep a copy of the policy elsewhere"
+        ));
+        Ok(Exit::Done)
+    })
 }
 
 /// Verifies an archived ledger.
 pub(super) fn verify(global: &Global, args: &VerifyArgs) -> Result<Exit, CliError> {
     let key = args.key.as_deref().map(|key| args.key_as.encoding.decode(key)).transpose()?;
-    let export = Export::open(&args.dir)?.decrypt_with(args.identities.read()?);
+    let export = Export::open_in(args.dir.open()?)?.decrypt_with(args.identities.read()?);
     let (policy, origin) = global.archive_policy(export.policy(), |policy| export.policy_over(policy))?;
     let receipt = args.receipt.as_deref().map(|path| verified_receipt(path, &policy)).transpose()?;
     let found = export.look_up(&policy, Lookup { key: key.as_deref(), receipt: receipt.as_ref() })?;
@@ -94,11 +117,7 @@ pub(super) fn verify(global: &Global, args: &VerifyArgs) -> Result<Exit, CliErro
         if !found.has_receipt {
             let origin = &document.checkpoint.origin;
             return Err(CliError::unverified(
-                format!(
-                    "{} is not part of the history of {origin} in {}",
-                    path.display(),
-                    args.dir.display()
-                ),
+                format!("{} is not part of the history of {origin} in {}", path.display(), args.dir),
                 "the receipt belongs to another ledger, or one of the two is forged: keep both",
             ));
         }
@@ -135,10 +154,10 @@ impl ArchivedValue {
     }
 }
 
-fn document(dir: &Path, frozen: &FrozenLedger, policy: &'static str) -> Document {
+fn document(dir: &Location, frozen: &FrozenLedger, policy: &'static str) -> Document {
     let ledger = frozen.ledger();
     Document {
-        directory: dir.display().to_string(),
+        directory: dir.to_string(),
         cluster: frozen.cluster().to_string(),
         ledger: ledger.name().to_string(),
         reason: frozen.reason().to_owned(),

@@ -44,6 +44,8 @@ pub(super) struct Replica {
     pub(super) history: Option<&'static str>,
     /// Whether it reports that the ledger is frozen.
     pub(super) frozen: Option<bool>,
+    /// Whether it reports that the ledger was dropped.
+    pub(super) dropped: Option<bool>,
     /// What the node is to the cluster: `member`, `joining`, `leaving`, `removed` or `other_cluster`; `null` if no node
     /// of the cluster is known at this endpoint.
     pub(super) state: Option<&'static str>,
@@ -96,6 +98,7 @@ impl Replica {
             log_root: on_it.map(|one| hex::encode(&one.log_root)),
             state_root: on_it.map(|one| hex::encode(&one.state_root)),
             frozen: on_it.map(|one| one.frozen),
+            dropped: on_it.map(|one| one.dropped),
             memory_bytes: Some(status.memory_bytes.to_string()),
             written_bytes: Some(status.written_bytes.to_string()),
             fault: some(&status.fault),

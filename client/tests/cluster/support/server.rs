@@ -83,6 +83,8 @@ pub(crate) struct State {
     pub(crate) withholds_proofs: bool,
     /// A stream of commits ends after so many messages.
     pub(crate) cut_after: Option<usize>,
+    /// A ledger of which it says, when asked for a key, that it was dropped.
+    pub(crate) says_dropped: Option<&'static str>,
     /// A key that it fails to read.
     pub(crate) unreadable: Option<&'static str>,
     /// The keys of each call of `Get` and `GetMany`.
@@ -160,6 +162,7 @@ impl Node {
             hangs_after_epochs: false,
             has_no_streams: false,
             withholds_proofs: false,
+            says_dropped: None,
             unreadable: None,
             asked: Vec::new(),
             cut_after: None,
@@ -245,6 +248,14 @@ impl Node {
         let detail = v1::ErrorDetail { field: field.to_owned(), ..v1::ErrorDetail::default() };
         let message = format!("{asked} cosignatures: the cluster has {known} cosigners");
         Err(convert::status(Code::InvalidArgument, message, &detail))
+    }
+
+    pub(super) fn check_not_dropped(&self, ledger: &str) -> Result<(), Status> {
+        if self.state().says_dropped != Some(ledger) {
+            return Ok(());
+        }
+        let detail = v1::ErrorDetail { reason: "ledger_dropped".to_owned(), ..v1::ErrorDetail::default() };
+        Err(convert::status(Code::FailedPrecondition, "its archive is at /of/the/liar", &detail))
     }
 
     /// Notes the keys of a read, and refuses it where a real replica would.

@@ -109,6 +109,7 @@ impl ledger_server::Ledger for Node {
     async fn get(&self, request: Request<v1::GetRequest>) -> Result<Response<v1::GetResponse>, Status> {
         self.admit(false)?;
         let request = request.into_inner();
+        self.check_not_dropped(&request.ledger)?;
         self.check_keys(std::slice::from_ref(&request.key))?;
         let (mut response, checkpoint) =
             self.read(&request.ledger, request.options.as_ref(), |ledger, at| v1::GetResponse {

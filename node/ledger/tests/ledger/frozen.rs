@@ -13,20 +13,20 @@ use super::support::{
     requests::{delete, erase, provided, put, put_until, request},
 };
 
-fn name(name: &str) -> LedgerName {
+pub(crate) fn name(name: &str) -> LedgerName {
     LedgerName::new(name).unwrap()
 }
 
-fn document(ledger: &str, state: FreezeState, reason: &str) -> Write {
+pub(crate) fn document(ledger: &str, state: FreezeState, reason: &str) -> Write {
     let ledger = name(ledger);
     put(&frozen_key(&ledger), &FreezeRecord::new(&ledger, state, reason).encode_to_vec())
 }
 
-fn ask(key: &str, writes: impl IntoIterator<Item = Write>) -> Request {
+pub(crate) fn ask(key: &str, writes: impl IntoIterator<Item = Write>) -> Request {
     request("_system", key, Micros::new(START + 60_000_000), writes)
 }
 
-fn to(ledger: &str, key: &str) -> Request {
+pub(crate) fn to(ledger: &str, key: &str) -> Request {
     request(ledger, key, Micros::new(START + 60_000_000), [put(key.as_bytes(), b"v")])
 }
 
@@ -34,7 +34,7 @@ fn frozen(ledger: &str, reason: &str) -> RequestOutcome {
     RequestOutcome::Rejected(Rejection::Frozen { ledger: name(ledger), reason: reason.to_owned() })
 }
 
-fn committed(outcome: &RequestOutcome) -> bool {
+pub(crate) fn committed(outcome: &RequestOutcome) -> bool {
     matches!(outcome, RequestOutcome::Committed(_))
 }
 

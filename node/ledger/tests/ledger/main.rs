@@ -5,6 +5,7 @@
 mod access;
 mod damage;
 mod deep;
+mod dropped;
 mod features;
 mod frozen;
 mod histories;

@@ -73,6 +73,7 @@ fn answer_source(
 ) -> Response<Body> {
     match answer {
         Ok(body) => response(StatusCode::OK, kind, caching, body),
+        Err(error @ SourceError::Gone(_)) => failure(StatusCode::GONE, &error.to_string()),
         Err(error @ SourceError::NotFound(_)) => failure(StatusCode::NOT_FOUND, &error.to_string()),
         Err(error @ SourceError::Forbidden(_)) => failure(StatusCode::FORBIDDEN, &error.to_string()),
         Err(error @ SourceError::Unavailable(_)) => unavailable(&error.to_string()),

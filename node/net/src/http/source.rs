@@ -87,6 +87,9 @@ pub enum SourceError {
     /// No such ledger, or the tree has not grown that far: 404.
     #[error("not found: {0}")]
     NotFound(String),
+    /// The ledger was dropped: 410.
+    #[error("gone: {0}")]
+    Gone(String),
     /// Not for everybody, and nobody is known here: 403.
     #[error("forbidden: {0}")]
     Forbidden(String),

@@ -8,6 +8,7 @@ use std::future::Future;
 
 use quorate_core::{
     access::{credential_id, validate_principal},
+    dropped::is_location,
     hash::Hash,
     name::LedgerName,
 };
@@ -94,6 +95,11 @@ actions! {
     MoveNodesRequest(asked) => Action::new("move", json!({ "nodes": each(&asked.nodes, moved) }));
     FreezeRequest(asked) => Action::new("freeze", json!({ "ledger": asked.ledger, "reason": asked.reason }));
     ThawRequest(asked) => Action::new("thaw", json!({ "ledger": asked.ledger, "reason": asked.reason }));
+    DropLedgerRequest(asked) => {
+        // A location that is refused may contain a password.
+        let archive = Some(&asked.archive).filter(|location| is_location(location));
+        Action::new("drop", json!({ "ledger": asked.ledger, "size": asked.size, "archive": archive }))
+    };
     ChangeAccessRequest(asked) => Action::new("access", access(asked));
     TransferLeadershipRequest(asked) => Action::new("transfer", json!({ "to": asked.node_id })).recorded_afterwards();
     DrainRequest(asked) => {

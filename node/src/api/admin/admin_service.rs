@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{
+    dropped::{MAX_LOCATION, is_location},
+    hash::Hash,
     name::LedgerName,
-    position::{Epoch, NodeId},
+    position::{Epoch, NodeId, TreeSize},
 };
 use quorate_ledger::{registry::SECRET_LEN, system::FreezeState};
 use quorate_proto::v1::{self, admin_server::Admin};
@@ -21,7 +23,7 @@ use crate::{
         writes::ledgers,
     },
     consensus::{Progress, Role},
-    membership::{Freezing, Frozen, MembershipService, Move},
+    membership::{Dropping, Freezing, Frozen, MembershipService, Move},
 };
 
 type Answer<T> = Result<Response<T>, Status>;
@@ -132,6 +134,31 @@ impl Api {
         Ok(v1::FreezeResponse { freeze: freeze.map(ledgers::freeze), size: size.get() })
     }
 
+    async fn drop_archived(&self, asked: v1::DropLedgerRequest) -> Result<v1::DropLedgerResponse, Problem> {
+        let ledger =
+            LedgerName::new(&asked.ledger).map_err(|error| Reason::LedgerInvalid.of("ledger", error))?;
+        if ledger.is_system() {
+            return Err(Reason::NotFreezable
+                .of("ledger", format_args!("{ledger} is internal and cannot be dropped"))
+                .into());
+        }
+        let root = Hash::try_from(asked.log_root.as_ref())
+            .map_err(|error| Reason::Malformed.of("log_root", error))?;
+        if !is_location(&asked.archive) {
+            let problem = format_args!(
+                "give an absolute path or s3://BUCKET/PREFIX, without credentials and of at most {MAX_LOCATION} bytes"
+            );
+            return Err(Reason::LocationInvalid.of("archive", problem).into());
+        }
+        let dropping = Dropping {
+            ledger: &ledger,
+            archived: (TreeSize::new(asked.size), root),
+            location: &asked.archive,
+        };
+        let dropped = self.membership()?.drop_ledger(dropping).await?;
+        Ok(v1::DropLedgerResponse { archive: dropped.location().to_owned() })
+    }
+
     async fn drain_node(&self, request: v1::DrainRequest) -> Result<v1::DrainResponse, Problem> {
         let (asked, me) = (node("node_id", request.node_id)?, self.parts().node.id);
         if asked != me {
@@ -233,6 +260,11 @@ impl Admin for Api {
             api.set_frozen(FreezeState::Thawed, about, asked.expected_revision).await
         };
         self.administer("Thaw", request, work).await
+    }
+
+    async fn drop_ledger(&self, request: Request<v1::DropLedgerRequest>) -> Answer<v1::DropLedgerResponse> {
+        let work = |api: Api, asked, _| async move { api.drop_archived(asked).await };
+        self.administer("DropLedger", request, work).await
     }
 
     async fn list_access(&self, request: Request<v1::ListAccessRequest>) -> Answer<v1::ListAccessResponse> {

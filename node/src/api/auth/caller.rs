@@ -7,6 +7,7 @@ use std::{iter, net::IpAddr};
 
 use quorate_core::{
     access::{ANONYMOUS, Grant, LEDGER_PREFIX, Right},
+    dropped::DROPPED_PREFIX,
     hash::Hash,
     login::{IssuerRecord, PROVIDERS_KEY, TokenId},
     name::LedgerName,
@@ -115,7 +116,13 @@ impl Caller {
             return self.may_announce(access)
                 && record.is_some_and(|record| Some(record.credential()) == self.shown_key);
         }
-        // Clients read a ledger's log key from its record.
+        // Clients read a ledger's log key from its record, and the proof that it was dropped from another.
+        let is_dropped =
+            |name: &LedgerName| view.cluster().dropped.contains_key(name) && self.sees(access, name);
+        if let Some(name) = key.strip_prefix(DROPPED_PREFIX) {
+            return str::from_utf8(name)
+                .is_ok_and(|name| LedgerName::new(name).is_ok_and(|name| is_dropped(&name)));
+        }
         let name =
             key.strip_prefix(LEDGER_PREFIX).and_then(|name| LedgerName::new(str::from_utf8(name).ok()?).ok());
         name.is_some_and(|name| !name.is_system() && view.ledger(&name).is_some() && self.sees(access, &name))

@@ -68,6 +68,7 @@ pub(in crate::api) const TABLE: &[(&str, Need)] = &[
     ("Drain", Need::Operate),
     ("Freeze", Need::Operate),
     ("Thaw", Need::Operate),
+    ("DropLedger", Need::Administer),
     ("ListAccess", Need::Administer),
     ("ChangeAccess", Need::Administer),
     // Of `_audit`, which every backup includes.
@@ -185,7 +186,8 @@ subjects! {
     ListTransactionsRequest (|asked: &Self| asked.contents.then_some(Right::Read)),
     SubscribeRequest (|asked: &Self| asked.contents.then_some(Right::Read)),
     GetManyRequest, ScanRequest, HistoryRequest, GetTransactionRequest, InclusionProofRequest,
-    ConsistencyProofRequest, GetCheckpointRequest, CreateLedgerRequest, FreezeRequest, ThawRequest;
+    ConsistencyProofRequest, GetCheckpointRequest, CreateLedgerRequest, FreezeRequest, ThawRequest,
+    DropLedgerRequest;
     v1::LoginRequest, v1::ListLedgersRequest, v1::ListEpochsRequest, v1::StatusRequest, v1::ListMembersRequest,
     v1::InviteRequest, v1::PromoteRequest, v1::RemoveRequest, v1::ReplaceRequest, v1::MoveNodesRequest,
     v1::TransferLeadershipRequest, v1::DrainRequest, v1::ListAccessRequest, v1::ChangeAccessRequest,

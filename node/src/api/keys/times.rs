@@ -7,8 +7,8 @@ use quorate_proto::v1;
 
 use crate::api::{
     errors::Problem,
-    interface::{Api, Deadline, blocking},
-    log::proofs::{misplaced, time_of},
+    interface::{Api, Deadline, blocking, find},
+    log::proofs::time_of,
     validation,
 };
 
@@ -59,9 +59,8 @@ impl Api {
     ) -> Result<(), Problem> {
         let Some(name) = ledger else { return Ok(()) };
         let name = validation::ledger(&name)?;
-        // What an answer names is in every later view too.
-        let view = self.view().ledger(&name).cloned();
-        let view = view.ok_or_else(|| misplaced(LogIndex::default(), "a ledger that was read is missing"))?;
+        // What an answer names is in every later view too, unless the ledger was dropped.
+        let view = find(&self.view(), &name)?;
         let (written, indexes): (Vec<_>, Vec<_>) =
             items.filter_map(|item| item.index.map(|index| (item, LogIndex::new(index)))).unzip();
         let times =

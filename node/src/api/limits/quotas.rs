@@ -55,7 +55,8 @@ impl Api {
         }
         let charge = |look_up: bool| {
             let view = self.view();
-            let keys = view.ledger(ledger).filter(|_| look_up).map(AsRef::as_ref);
+            let keys =
+                view.ledger(ledger).filter(|ledger| look_up && ledger.dropped().is_none()).map(AsRef::as_ref);
             let cost = Cost { writes: usage(request, keys)?, reads: 0 };
             self.0.accounts.charge(principal, cost, (&quotas, &view), self.parts().node.clock.monotonic())
         };
@@ -77,7 +78,9 @@ impl Api {
         // The leader before this one may have committed it.
         self.read_barrier().await?;
         let view = self.view();
-        let Some(ledger) = view.ledger(ledger) else { return Ok(false) };
+        let Some(ledger) = view.ledger(ledger).filter(|ledger| ledger.dropped().is_none()) else {
+            return Ok(false);
+        };
         for author in [request.author.as_str(), ANONYMOUS] {
             if let Ok(id) = request_id(author, &request.idempotency_key)
                 && ledger

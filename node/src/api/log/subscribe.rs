@@ -22,7 +22,7 @@ use crate::{
     api::{
         auth::caller::Caller,
         errors::{Problem, Reason},
-        interface::{Api, Deadline, blocking, check_size},
+        interface::{Api, Deadline, blocking, check_size, find},
         limits::shares::Share,
         validation::{self, CheckpointOptions, Subscription},
     },
@@ -133,12 +133,7 @@ impl Reader {
         if *self.api.0.stopping.borrow() {
             return Err(Reason::NodeStopped.refuse("this node is stopping: continue on another one").into());
         }
-        let name = &self.asked.ledger;
-        self.api.view().ledger(name).cloned().ok_or_else(|| {
-            Reason::UnknownLedger
-                .of("ledger", format_args!("there is no ledger {name}: create it first"))
-                .into()
-        })
+        Ok(find(&self.api.view(), &self.asked.ledger)?)
     }
 
     async fn message(

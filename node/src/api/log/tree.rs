@@ -2,7 +2,10 @@
 
 use std::{sync::Arc, time::Duration};
 
-use quorate_core::position::{LogIndex, TreeSize};
+use quorate_core::{
+    name::LedgerName,
+    position::{LogIndex, TreeSize},
+};
 use quorate_proto::{
     convert::{self, LeafAt},
     v1,
@@ -12,7 +15,7 @@ use super::proofs;
 use crate::{
     api::{
         errors::{Problem, Reason},
-        interface::{Api, Deadline, check_size},
+        interface::{Api, Deadline, check_size, find},
         validation::{self, CheckpointOptions},
     },
     stages,
@@ -99,11 +102,14 @@ impl Api {
             check_size(ledger, trusted, "trusted_size")
         };
         let mut found = self.find(&name, enough).await;
-        while found.is_err() && until.remaining() > Duration::ZERO && self.view().ledger(&name).is_some() {
+        while found.is_err() && until.remaining() > Duration::ZERO && find(&self.view(), &name).is_ok() {
             tokio::time::sleep(LOOK_EVERY).await;
             found = self.find(&name, enough).await;
         }
-        let ledger = found?;
+        let (ledger, asked) = match found {
+            Ok(ledger) => (ledger, asked),
+            Err(problem) => self.final_checkpoint(&name, [asked, trusted]).ok_or(problem)?,
+        };
         let newest = self.backend().newest_meeting(&name, need).min(ledger.size());
         let (ledger, size) = match (asked, newest) {
             (TreeSize::ZERO, TreeSize::ZERO) if need.names_witnesses() => {
@@ -119,6 +125,17 @@ impl Api {
         let checkpoint =
             self.checkpoint_proof(&ledger, size, CheckpointOptions { trusted, need }, &until).await?;
         Ok(v1::GetCheckpointResponse { checkpoint: Some(checkpoint.into()) })
+    }
+
+    /// A dropped ledger and its size, unless one of `sizes` is another one. Only its archive can prove anything about those.
+    fn final_checkpoint(
+        &self,
+        name: &LedgerName,
+        sizes: [TreeSize; 2],
+    ) -> Option<(Arc<LedgerView>, TreeSize)> {
+        let ledger = Arc::clone(self.view().ledger(name)?);
+        let size = ledger.dropped()?.size();
+        sizes.iter().all(|named| [TreeSize::ZERO, size].contains(named)).then_some((ledger, size))
     }
 }
 

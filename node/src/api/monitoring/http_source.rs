@@ -66,7 +66,7 @@ impl HttpSource for Api {
     async fn checkpoint(&self, ledger: &LedgerName) -> Result<Bytes, SourceError> {
         let view = self.served(ledger)?;
         let size = self.backend().certified_size(ledger).min(view.size());
-        if size == TreeSize::ZERO {
+        if size == TreeSize::ZERO || (view.dropped().is_some() && size < view.size()) {
             return Err(SourceError::Unavailable("no checkpoint of this ledger is certified yet".to_owned()));
         }
         let root = root_of(&view, size).map_err(|problem| self.withheld(problem))?;
@@ -116,6 +116,9 @@ impl Api {
         path: &TilePath,
     ) -> Result<Bytes, SourceError> {
         let view = self.served(ledger)?;
+        if let Some(dropped) = view.dropped() {
+            return Err(SourceError::Gone(dropped.to_string()));
+        }
         let (reading, path) = (Arc::clone(&view), *path);
         let tile = blocking(move || Ok(reading.tile(&path)?)).await;
         let tile = tile.map_err(|problem| self.withheld(problem))?;

@@ -133,6 +133,11 @@ impl Api {
             set(gauge!("quorate_certified_size", "ledger" => name.clone()), certified);
             set(gauge!("quorate_certification_lag_leaves", "ledger" => name), lag);
         }
+        set(gauge!("quorate_dropped_ledgers"), view.cluster().dropped.len() as u64);
+        match view.unreclaimed() {
+            Ok(ledgers) => set(gauge!("quorate_dropped_ledgers_on_disk"), ledgers.len() as u64),
+            Err(fault) => self.parts().node.health.fail(fault.to_string()),
+        }
     }
 
     fn measure_usage(&self) {

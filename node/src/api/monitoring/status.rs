@@ -127,6 +127,7 @@ impl Api {
             state_root: head.state_root.as_bytes().to_vec().into(),
             certified_size: self.backend().certified_size(&head.name).get(),
             frozen: view.cluster().frozen.contains_key(&head.name),
+            dropped: ledger.dropped().is_some(),
         }
     }
 

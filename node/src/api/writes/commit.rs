@@ -86,6 +86,7 @@ impl Api {
         if checked.ledger.is_registry() {
             self.admit_announcement(caller)?;
         }
+        self.check_not_dropped(&checked.ledger)?;
         self.check_duty_to_sign(&checked.ledger, caller)?;
         self.check_cosigners(&checked.need, "min_cosigners")?;
         if checked.trusted > TreeSize::ZERO {
@@ -113,11 +114,7 @@ impl Api {
         let reserved = self.charge_write(&request, &checked.ledger, &caller.name).await?;
         let outcome = self.backend().submit(request, deadline.remaining()).await?;
         drop(reserved);
-        let view = self.view();
-        let ledger = view.ledger(&checked.ledger).cloned();
-        let ledger = || {
-            ledger.ok_or_else(|| misplaced(LogIndex::default(), "a ledger that was written to is missing"))
-        };
+        let ledger = || self.written_to(&checked.ledger);
         let (ledger, transaction, size, known) = match outcome {
             RequestOutcome::Rejected(rejection) => return Err(rejection.into()),
             RequestOutcome::Committed(committed) => {
@@ -139,6 +136,17 @@ impl Api {
             return Ok(v1::CommitResponse { transaction, checkpoint: None, known });
         }
         self.certify(&ledger, transaction, size, wanted, &deadline, known).await
+    }
+
+    /// The ledger in which a request was committed.
+    fn written_to(&self, name: &LedgerName) -> Result<Arc<LedgerView>, Problem> {
+        let ledger = self.view().ledger(name).cloned();
+        let ledger = ledger
+            .ok_or_else(|| misplaced(LogIndex::default(), "a ledger that was written to is missing"))?;
+        match ledger.dropped() {
+            None => Ok(ledger),
+            Some(dropped) => Err(Reason::NotCertified.refuse(format!("committed, but {dropped}")).into()),
+        }
     }
 
     /// A restore invalidates the signing keys that make replicas demand a signature, but must not let logins write in their place.

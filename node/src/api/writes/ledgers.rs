@@ -129,7 +129,15 @@ impl Api {
         let view = self.view();
         let size = view.ledger(name).map_or(TreeSize::ZERO, |ledger| ledger.size()).get();
         let freeze = view.freeze(name)?.map(freeze);
-        Ok(v1::LedgerInfo { name: text, origin, log_vkey, size, freeze })
+        let archive = view.cluster().dropped.get(name).map(|dropped| dropped.location().to_owned());
+        Ok(v1::LedgerInfo {
+            name: text,
+            origin,
+            log_vkey,
+            size,
+            freeze,
+            archive: archive.unwrap_or_default(),
+        })
     }
 
     fn record_of(&self, name: &LedgerName) -> LedgerRecord {

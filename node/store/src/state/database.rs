@@ -264,6 +264,14 @@ impl Database {
         Ok(())
     }
 
+    /// Deletes the files below the first level that hold only rows from `first` to `last`. This is durable at once, unlike a write,
+    /// and can uncover older versions of these rows.
+    pub(crate) fn delete_files(&self, table: Table, first: &[u8], last: &[u8]) -> Result<(), StoreFault> {
+        self.db
+            .delete_file_in_range_cf(self.handle(table)?, first, last)
+            .map_err(|error| self.fault(table, first, &error))
+    }
+
     /// Fails if a flush or a compaction has ever failed. RocksDB would retry forever, but a disk that lost something is
     /// not trusted again.
     pub(crate) fn check_background(&self) -> Result<(), StoreFault> {
@@ -344,6 +352,13 @@ impl<'d> Batch<'d> {
     pub(crate) fn delete(&mut self, table: Table, key: &[u8]) -> Result<(), StoreFault> {
         let handle = self.handle(table)?;
         self.rows.delete_cf(handle, key);
+        Ok(())
+    }
+
+    /// Deletes the rows with `first` ≤ key < `end`.
+    pub(crate) fn delete_range(&mut self, table: Table, first: &[u8], end: &[u8]) -> Result<(), StoreFault> {
+        let handle = self.handle(table)?;
+        self.rows.delete_range_cf(handle, first, end);
         Ok(())
     }
 

@@ -103,7 +103,7 @@ impl StateStore {
         self.older_files(database)
     }
 
-    fn older_files(&self, database: &Database) -> Result<OlderFiles, StoreFault> {
+    pub(super) fn older_files(&self, database: &Database) -> Result<OlderFiles, StoreFault> {
         // While nobody makes a copy under another name than it will have.
         let _alone = lock(&self.naming);
         Ok(OlderFiles {
@@ -156,7 +156,7 @@ impl StateStore {
         let database = &view.database;
         let entry = view.applied.last.map_or(0, |last| last.index);
         let mut batch = database.batch(0);
-        for ledger in view.ledgers() {
+        for ledger in view.ledgers().iter().filter(|ledger| ledger.dropped().is_none()) {
             for record in ledger.records(LogIndex::new(0))? {
                 for operation in &record?.operations {
                     if let Some(erase) =

@@ -1,13 +1,14 @@
-//! The documents of `_system`, read back: the nodes of the cluster, who may do what, which ledgers are frozen, and which features
+//! The documents of `_system`, read back: the nodes of the cluster, who may do what, which ledgers are frozen or dropped, and which features
 //! are in use.
 //!
 //! What they mean is decided in [`quorate_ledger::system`], which also lists them.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use prost::Message;
 use quorate_core::{
     answer::KeyRange,
+    dropped::{DROPPED_PREFIX, DropRecord, DroppedLedger},
     login::MAX_TOKEN_LIFE,
     name::LedgerName,
     position::{Micros, Revision},
@@ -87,6 +88,17 @@ pub(super) fn frozen(view: &ReadView) -> Result<BTreeMap<LedgerName, String>, St
     let named = frozen.map(|record| match LedgerName::new(&record.ledger) {
         Ok(name) => Ok((name, record.reason)),
         Err(error) => Err(view.database.damaged(Table::Meta, FROZEN_PREFIX, error)),
+    });
+    named.collect()
+}
+
+/// The ledgers whose entries exist only in an archive.
+pub(super) fn dropped(view: &ReadView) -> Result<BTreeMap<LedgerName, Arc<DroppedLedger>>, StoreFault> {
+    let records: Vec<DropRecord> =
+        view.system().map_or(Ok(Vec::new()), |system| all(system, DROPPED_PREFIX))?;
+    let named = records.into_iter().map(|record| match record.validate() {
+        Ok(dropped) => Ok((dropped.name().clone(), Arc::new(dropped))),
+        Err(error) => Err(view.database.damaged(Table::Meta, DROPPED_PREFIX, error)),
     });
     named.collect()
 }
@@ -189,7 +201,7 @@ pub(super) fn check(view: &ReadView) -> Result<(), StoreFault> {
 }
 
 /// The newest document under a key.
-fn newest<M: Message + Default>(system: &LedgerView, key: &[u8]) -> Result<Option<M>, StoreFault> {
+pub(super) fn newest<M: Message + Default>(system: &LedgerView, key: &[u8]) -> Result<Option<M>, StoreFault> {
     match system.newest(key)? {
         Some(write) => document(system, &write, key).map(Some),
         None => Ok(None),

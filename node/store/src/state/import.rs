@@ -31,6 +31,7 @@ use super::{
     contents::StoredContent,
     database::{Access, Database},
     directory::{Directory, sync_directory, sync_file},
+    dropped,
     ledger::{LedgerView, known_request},
     load::load_ledger,
     meta::{Applied, AppliedRow},
@@ -311,6 +312,15 @@ impl Importer {
         self.write_state(head.id, replay)?;
         let loaded = load_ledger(&self.view.database, &self.view.cache, &mut self.state_trees, head)?;
         Ok(self.view.put(loaded)?)
+    }
+
+    /// Adds the ledgers that `_system` says were dropped. Call it after the last block.
+    ///
+    /// # Errors
+    /// As [`Importer::end`].
+    pub fn add_dropped(&mut self) -> Result<(), ImportError> {
+        self.end()?;
+        Ok(dropped::import(&mut self.view, &mut self.state_trees)?)
     }
 
     /// Adds the newest write of every key, and the buckets of the state tree.

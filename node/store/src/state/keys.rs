@@ -43,6 +43,7 @@ impl LedgerView {
     /// The same, with its position in its transaction, which may be missing if the key was written again after this view.
     /// The store is asked only if the state tree does not have the answer in memory.
     pub fn newest_with_position(&self, key: &[u8]) -> Result<Option<(StateLeaf, Option<u16>)>, StoreFault> {
+        self.check_stored()?;
         match self.state_tree.in_memory(key) {
             InMemory::Write(leaf, position) => return Ok(Some((leaf, position))),
             InMemory::NeverWritten => return Ok(None),
@@ -111,6 +112,7 @@ impl LedgerView {
         direction: Direction,
         size: TreeSize,
     ) -> Result<StateLeaves<'_>, StoreFault> {
+        self.check_stored()?;
         let first = rows::keyed(self.id(), range.first());
         let end = match range.end() {
             Some(end) => Some(rows::keyed(self.id(), end)),
@@ -122,6 +124,7 @@ impl LedgerView {
 
     /// The row of a key: its newest write, and the write's position in the transaction.
     pub(super) fn stored(&self, key: &[u8]) -> Result<Option<(StateLeaf, u16)>, StoreFault> {
+        self.check_stored()?;
         let row_key = rows::keyed(self.id(), key);
         match self.database.get(Table::Leaves, &row_key)? {
             Some(row) => self.read_leaf(&row_key, &row).map(Some),

@@ -8,9 +8,10 @@
 //! `None` means: not in the ledger at this size. What must be there and cannot be read is a fault. [`keys`](super::keys),
 //! [`contents`](super::contents) and [`proofs`](super::proofs) have the other methods of [`LedgerView`].
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use quorate_core::{
+    dropped::DroppedLedger,
     entry::{CommitLeaf, Leaf, TransactionLeaf},
     hash::Hash,
     position::{LogIndex, TreeSize},
@@ -36,9 +37,45 @@ pub struct LedgerView {
     pub(super) head: Arc<LedgerHead>,
     pub(super) edge: Edge,
     pub(super) state_tree: StateTreeSnapshot,
+    pub(super) rows: Rows,
+}
+
+/// Whether a view reads the rows of its ledger.
+#[derive(Debug, Clone)]
+pub(super) enum Rows {
+    /// All views of a ledger share this reference, so its count says whether any of them is left.
+    Stored(Arc<()>),
+    /// The rows may be deleted once `readers`, the views from before the drop, are gone.
+    Dropped { ledger: Arc<DroppedLedger>, readers: Weak<()> },
+}
+
+impl Default for Rows {
+    fn default() -> Self {
+        Self::Stored(Arc::default())
+    }
 }
 
 impl LedgerView {
+    /// What is left of the ledger if it was [dropped](super::dropped).
+    #[inline]
+    pub fn dropped(&self) -> Option<&Arc<DroppedLedger>> {
+        match &self.rows {
+            Rows::Stored(_) => None,
+            Rows::Dropped { ledger, .. } => Some(ledger),
+        }
+    }
+
+    /// Callers must refuse to read a dropped ledger. If one does not, that is a fault, and never an empty result.
+    #[inline]
+    pub(super) fn check_stored(&self) -> Result<(), StoreFault> {
+        match self.dropped() {
+            None => Ok(()),
+            Some(_) => {
+                Err(StoreFault::io(format!("ledger {}", self.head.name), "it was read after it was dropped"))
+            }
+        }
+    }
+
     #[inline]
     pub fn head(&self) -> &Arc<LedgerHead> {
         &self.head
@@ -67,6 +104,9 @@ impl LedgerView {
     pub fn leaf(&self, index: LogIndex) -> Result<Option<Vec<u8>>, StoreFault> {
         if !self.size().contains(index) {
             return Ok(None);
+        }
+        if let Some(dropped) = self.dropped().filter(|_| self.size().last_index() == Some(index)) {
+            return Ok(Some(dropped.last_leaf().leaf.clone()));
         }
         self.with_chunk(index, |chunk| Ok(chunk.entry(index)?.ok_or(NotAChunk)?.leaf().to_vec())).map(Some)
     }
@@ -102,6 +142,9 @@ impl LedgerView {
 
     /// The last leaf at `size`, if that is a commit leaf: `None` if there is no checkpoint of this size.
     pub fn commit_leaf(&self, size: TreeSize) -> Result<Option<CommitLeaf>, StoreFault> {
+        if let Some(dropped) = self.dropped() {
+            return Ok((size == self.size()).then(|| dropped.commit().clone()));
+        }
         let Some(index) = size.last_index().filter(|_| size <= self.size()) else {
             return Ok(None);
         };
@@ -133,6 +176,9 @@ impl LedgerView {
 
     /// The greatest size of a checkpoint that is at most `size`; `None` before the first.
     pub fn checkpoint_up_to(&self, size: TreeSize) -> Result<Option<TreeSize>, StoreFault> {
+        if size >= self.size() && self.dropped().is_some() {
+            return Ok(Some(self.size()));
+        }
         let Some(last) = size.min(self.size()).last_index() else {
             return Ok(None);
         };
@@ -143,11 +189,13 @@ impl LedgerView {
 
     /// The newest transaction with this request id, even if its `not_after` has passed.
     pub fn request(&self, request_id: &Hash) -> Result<Option<KnownRequest>, StoreFault> {
+        self.check_stored()?;
         known_request(&self.database, self.id(), request_id, self.size())
     }
 
     /// The same for each of many ids, which are in ascending order.
     pub(super) fn requests(&self, ids: &[Hash]) -> Result<Vec<Option<KnownRequest>>, StoreFault> {
+        self.check_stored()?;
         let keys: Vec<_> = ids.iter().map(|id| rows::request(self.id(), id)).collect();
         let found = self.database.get_all(Table::Requests, &keys)?;
         let newest = |(key, row): (&[u8; rows::REQUEST_LEN], &Option<_>)| {
@@ -183,6 +231,7 @@ impl LedgerView {
         index: LogIndex,
         read: impl FnOnce(&Chunk<'_>) -> Result<T, NotAChunk>,
     ) -> Result<T, StoreFault> {
+        self.check_stored()?;
         let wanted = rows::chunk(self.id(), index);
         let missing = || self.damaged_leaf(index, "the leaf is missing");
         let found =

@@ -23,8 +23,8 @@ use quorate_ledger::{
 
 use super::{
     database::{Database, Scan},
-    documents,
-    ledger::LedgerView,
+    documents, dropped,
+    ledger::{LedgerView, Rows},
     meta::{self, AppliedRow},
     options::{StateOptions, Table},
     rows,
@@ -62,7 +62,11 @@ pub(super) fn load_into(
     let mut ledgers = Vec::new();
     for head in heads(&database, row.cluster.next_ledger)? {
         names.insert(head.name.clone(), head.id);
-        ledgers.push(Arc::new(load_ledger(&database, &cache, state_trees, head)?));
+        let ledger = match dropped::load(ledgers.first(), state_trees, &head)? {
+            Some(dropped) => dropped,
+            None => load_ledger(&database, &cache, state_trees, head)?,
+        };
+        ledgers.push(Arc::new(ledger));
     }
     let mut view = ReadView {
         database,
@@ -78,6 +82,7 @@ pub(super) fn load_into(
     documents::check(&view)?;
     view.cluster.registry = Arc::new(documents::registry(&view)?);
     view.cluster.frozen = Arc::new(documents::frozen(&view)?);
+    view.cluster.dropped = Arc::new(documents::dropped(&view)?);
     view.cluster.access = documents::access(&view)?;
     view.cluster.features = documents::features(&view)?;
     Ok(view)
@@ -152,6 +157,7 @@ pub(super) fn load_ledger(
         head: Arc::clone(&head),
         edge: Edge::default(),
         state_tree,
+        rows: Rows::default(),
     };
     let last = last_leaf_hashes(&view)?;
     view.edge = Edge::load(database, head.id, view.size(), &last)?;

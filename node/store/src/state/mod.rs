@@ -9,7 +9,7 @@
 //!
 //! | table | row |
 //! |---|---|
-//! | `default` | what was applied and the cluster's state ([`meta`]); each ledger's head; the proof that each epoch began ([`epochs`]); erased values that are still on the disk ([`erased`]); what each author wrote ([`usage`]) |
+//! | `default` | what was applied and the cluster's state ([`meta`]); each ledger's head; the proof that each epoch began ([`epochs`]); erased values that are still on the disk ([`erased`]); what each author wrote ([`usage`]); dropped ledgers that still take space ([`reclaim`]) |
 //! | `blocks` | leaves and operations, in chunks ([`leaf_chunks`]) |
 //! | `contents` | values, attributes, meta, salts: what can be erased ([`contents`]) |
 //! | `leaves` | key → newest write: log index, position, operation ([`keys`]) |
@@ -21,7 +21,7 @@
 //!
 //! Invariants, by the names the simulation uses: *one root per size, ever* (only the next block can be applied) · *the
 //! tree over stored leaves equals the published root* (checked at start, at install and by [`scrub`]) · *revision r has
-//! prev_index of r−1* · *a known request's answer never changes* (rows only grow).
+//! prev_index of r−1* · *a known request's answer never changes* (rows only grow, until their ledger is [`dropped`]).
 //!
 //! Caveat: the cost of reading an old view of a key grows with the logarithm of its later writes.
 
@@ -32,6 +32,7 @@ mod database;
 mod destroy;
 mod directory;
 mod documents;
+mod dropped;
 mod epochs;
 mod erased;
 #[cfg(feature = "fuzzing")]
@@ -48,6 +49,7 @@ mod options;
 mod preload;
 mod proofs;
 mod read_ahead;
+mod reclaim;
 mod row_writer;
 mod rows;
 mod scrub;

@@ -1,6 +1,7 @@
 //! One ledger as of one size: proofs of its log tree and its state tree, and the tiles themselves.
 //!
-//! Sizes and indexes come from callers: beyond the view they lead to `None`, never to a fault.
+//! Sizes and indexes come from callers: beyond the view they lead to `None`, never to a fault. So does everything
+//! about the log of a dropped ledger, except its last checkpoint.
 
 use quorate_core::{
     hash::Hash,
@@ -19,8 +20,8 @@ use crate::faults::StoreFault;
 impl LedgerView {
     /// The root of the log tree at a size up to the view's.
     pub fn root_at(&self, size: TreeSize) -> Result<Option<Hash>, StoreFault> {
-        if size > self.size() {
-            return Ok(None);
+        if size > self.size() || self.dropped().is_some() {
+            return Ok((size == self.size()).then(|| self.head.frontier.root()));
         }
         let root = root_at(&TileReader::new(self.tiles()), size);
         self.answer(root)
@@ -28,7 +29,7 @@ impl LedgerView {
 
     /// The right edge of the log tree at a size up to the view's.
     pub fn frontier_at(&self, size: TreeSize) -> Result<Option<Frontier>, StoreFault> {
-        if size > self.size() {
+        if size > self.size() || self.dropped().is_some() {
             return Ok(None);
         }
         let frontier = Frontier::read(&TileReader::new(self.tiles()), size);
@@ -40,13 +41,17 @@ impl LedgerView {
         if size > self.size() {
             return Ok(None);
         }
+        if let Some(dropped) = self.dropped() {
+            return Ok((index.size_through() == Some(self.size()) && size == self.size())
+                .then(|| dropped.last_leaf().path.clone()));
+        }
         let path = inclusion_path(&TileReader::new(self.tiles()), index, size);
         self.answer(path)
     }
 
     /// The RFC 6962 consistency path between two sizes up to the view's.
     pub fn consistency_path(&self, old: TreeSize, new: TreeSize) -> Result<Option<Vec<Hash>>, StoreFault> {
-        if new > self.size() {
+        if new > self.size() || self.dropped().is_some() {
             return Ok(None);
         }
         let path = consistency_path(&TileReader::new(self.tiles()), old, new);
@@ -55,6 +60,7 @@ impl LedgerView {
 
     /// The state proof of a query at the view's size.
     pub fn state_proof(&self, query: &Query) -> Result<Vec<u8>, StoreFault> {
+        self.check_stored()?;
         let (Query::Key(first) | Query::Prefix(first) | Query::Range { first, .. }) = query;
         prove(&self.state_tree.walk(self).toward(first), query)
             .map_err(|error| state_tree_fault(self.database.path(), error))
@@ -63,7 +69,7 @@ impl LedgerView {
     /// What c2sp.org/tlog-tiles serves at a path: the hashes of a tile, or the entries of a bundle (each u16 length ‖
     /// leaf). `None` if the view's tree has no such tile.
     pub fn tile(&self, path: &TilePath) -> Result<Option<Vec<u8>>, StoreFault> {
-        if !path.is_in(self.size()) {
+        if !path.is_in(self.size()) || self.dropped().is_some() {
             return Ok(None);
         }
         let width = usize::from(path.width());

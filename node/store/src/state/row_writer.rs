@@ -18,7 +18,7 @@ use quorate_ledger::{effects::LedgerEffects, state_tree::StateTreeSnapshot};
 use super::{
     batch::{self, Missing},
     database::{Batch, Database},
-    ledger::LedgerView,
+    ledger::{LedgerView, Rows},
     tiles::{Edge, TileCache},
 };
 use crate::faults::StoreFault;
@@ -161,6 +161,7 @@ impl Writer {
             head: Arc::new(effects.head),
             edge: Edge::default(),
             state_tree: self.state_tree.clone(),
+            rows: Rows::default(),
         });
         Ok(())
     }

@@ -13,6 +13,7 @@ pub(crate) const APPLIED: &[u8] = b"applied";
 pub(crate) const HEADS: &[u8] = b"head/";
 pub(crate) const EPOCHS: &[u8] = b"epoch/";
 pub(crate) const ERASED: &[u8] = b"erased/";
+pub(crate) const RECLAIM: &[u8] = b"reclaim/";
 /// What all authors have written.
 pub(crate) const USAGE: &[u8] = b"usage";
 
@@ -29,6 +30,11 @@ pub(crate) fn epoch(epoch: Epoch) -> Vec<u8> {
 /// An erased value: `erased/` ‖ ledger u32 ‖ log index of its write u64 ‖ key.
 pub(crate) fn erased(ledger: LedgerId, written: LogIndex, key: &[u8]) -> Vec<u8> {
     [ERASED, &contents(ledger, written), key].concat()
+}
+
+/// A dropped ledger that may still take space: `reclaim/` ‖ ledger u32.
+pub(crate) fn reclaim(ledger: LedgerId) -> Vec<u8> {
+    [RECLAIM, &ledger.0.to_be_bytes()].concat()
 }
 
 /// The head of a ledger: `head/` ‖ ledger u32.

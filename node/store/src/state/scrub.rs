@@ -14,7 +14,7 @@
 //!   ([`indexes`](super::indexes));
 //! - each newest write is in the state tree, which has the state root and no other keys.
 //!
-//! There must be no rows of ledgers that do not exist.
+//! There must be no rows of ledgers that do not exist. The head of a dropped ledger is checked when it is loaded.
 
 use std::{path::Path, sync::Arc};
 
@@ -115,7 +115,10 @@ fn scrubbed_at(directory: &Directory) -> Option<Micros> {
 
 fn scrub_by_steps(view: &ReadView, step: &mut Step<'_>) -> Result<(), StoreFault> {
     for ledger in view.ledgers() {
-        Scrub::new(ledger, step)?.run()?;
+        match ledger.dropped() {
+            None => Scrub::new(ledger, step)?.run()?,
+            Some(_) => ledger.check_reclaimed()?,
+        }
     }
     let beyond = rows::ledger(view.cluster().next_ledger);
     for table in Table::ALL.into_iter().filter(|table| *table != Table::Meta) {

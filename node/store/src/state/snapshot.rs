@@ -235,6 +235,8 @@ impl StateStore {
             let name = &ledger.head().name;
             let (size, root) = (ledger.size(), ledger.head().frontier.root());
             let theirs = match snapshot.ledger(name) {
+                // Its earlier roots are gone. The certified `_system` of the snapshot vouches for the final one.
+                Some(theirs) if theirs.dropped().is_some() && size < theirs.size() => continue,
                 Some(theirs) => {
                     theirs.root_at(size).map_err(|fault| SnapshotError::Refused(fault.to_string()))?
                 }

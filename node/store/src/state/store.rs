@@ -24,6 +24,7 @@ use super::{
     cosignatures::{self, StoredCosignature},
     database::{Access, Batch, Database},
     directory::Directory,
+    dropped,
     epochs::{self, EpochStart},
     ledger::LedgerView,
     load::{load, persisted},
@@ -157,6 +158,7 @@ impl StateStore {
                 usage.count(ledger);
                 after.put(put_ledger(before, ledger, &writer.state_trees, id.index, &mut batch)?)?;
             }
+            dropped::apply(before, &mut after, &mut writer.state_trees, &mut batch)?;
             usage.put(&before.database, &mut batch)?;
             self.commit(&after, batch)?;
             if after.cluster.epoch != before.cluster.epoch {
@@ -310,6 +312,7 @@ fn put_ledger(
         head: Arc::new(effects.head.clone()),
         edge,
         state_tree,
+        rows: old.map(|old| old.rows.clone()).unwrap_or_default(),
     })
 }
 

@@ -4,6 +4,7 @@ mod contents;
 mod crash;
 mod damage;
 mod directory;
+mod dropped;
 mod epochs;
 mod erase;
 mod frozen;

@@ -1,0 +1,29 @@
+//! Options of the commands that read a dropped ledger from its archive.
+
+use quorate_admin::backup::Archives;
+use quorate_archive_s3::Location;
+
+use super::encryption::IdentityArgs;
+use crate::error::CliError;
+
+#[derive(Debug, clap::Args)]
+#[command(next_help_heading = "Dropped ledgers")]
+pub(crate) struct ArchiveArgs {
+    /// Read a dropped ledger from this directory or s3://BUCKET/PREFIX instead of the recorded location
+    #[arg(long, value_name = "LOCATION")]
+    archive: Option<Location>,
+
+    #[command(flatten)]
+    identities: IdentityArgs,
+}
+
+impl ArchiveArgs {
+    pub(crate) fn is_given(&self) -> bool {
+        self.archive.is_some() || self.identities.is_given()
+    }
+
+    pub(crate) fn read(&self) -> Result<Archives, CliError> {
+        let archives = Archives::default().decrypt_with(self.identities.read()?);
+        Ok(self.archive.iter().cloned().fold(archives, Archives::at))
+    }
+}

@@ -1,0 +1,150 @@
+//! Calls on dropped ledgers.
+//!
+//! A replica's word that a ledger was dropped is checked against `_system`. Only the proven record decides which root the
+//! archive must have, and where it is looked for.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use futures::future::BoxFuture;
+use prost::Message as _;
+use quorate_core::dropped::{DropRecord, DroppedLedger, dropped_key};
+use quorate_core::name::LedgerName;
+use quorate_core::position::TreeSize;
+use quorate_proto::convert::path_to_wire;
+use quorate_proto::v1;
+
+use crate::archive::{FromArchive, Index, Known, Needs, blocking};
+use crate::client::Client;
+use crate::clock::Deadline;
+use crate::error::{Distrust, Error};
+use crate::ledger::{Ledger, note_of};
+use crate::options::ReadOptions;
+use crate::routing::Answered;
+use crate::session::LedgerState;
+
+impl Ledger {
+    /// Proves whether this ledger was dropped, and returns its final size and root and the location of its archive. The
+    /// policy must list the log of `_system`.
+    ///
+    /// # Errors
+    /// [`Error`].
+    pub async fn dropped(&self) -> Result<Option<Arc<DroppedLedger>>, Error> {
+        let name =
+            LedgerName::new(self.name()).map_err(|error| Error::invalid("ledger", error.to_string()))?;
+        Ok(self.client().proven_drop(&name).await?.map(|known| Arc::clone(&known.ledger)))
+    }
+}
+
+impl Client {
+    /// Boxed, because this is a call that another call makes.
+    fn proven_drop<'a>(&'a self, name: &'a LedgerName) -> BoxFuture<'a, Result<Option<Arc<Known>>, Error>> {
+        Box::pin(async move {
+            let archives = &self.shared.archives;
+            match archives.known(name) {
+                None if !name.is_system() => {}
+                known => return Ok(known),
+            }
+            let system = self.ledger(LedgerName::SYSTEM);
+            let read = system.get(dropped_key(name), ReadOptions::new().linearizable()).await?;
+            let Some(value) = read.value else { return Ok(None) };
+            let dropped = parse(&value.value)?;
+            if dropped.name() != name {
+                return Err(wrong(name.as_str(), "the record of its drop names another ledger"));
+            }
+            Ok(Some(archives.remember(dropped)))
+        })
+    }
+}
+
+/// Reads a proven record.
+pub(super) fn parse(record: &[u8]) -> Result<DroppedLedger, Error> {
+    let dropped = DropRecord::decode(record).ok().and_then(|record| record.validate().ok());
+    dropped.ok_or_else(|| wrong("", "the record of a drop is invalid"))
+}
+
+fn wrong(ledger: &str, what: &'static str) -> Error {
+    Error::untrusted(&"the cluster".into(), Distrust::Registry { ledger: ledger.to_owned(), what })
+}
+
+impl LedgerState {
+    /// Answers a request from the archive, or fails with the proven reason. `refusal` is that of a replica, unless the
+    /// drop was proven before.
+    pub(crate) fn call_dropped<'a, R: FromArchive>(
+        &'a self,
+        request: &'a R,
+        refusal: Option<Error>,
+    ) -> BoxFuture<'a, Result<Answered<R::Response>, Error>> {
+        Box::pin(async move {
+            let known = self.confirm_drop(refusal).await?;
+            let needs = request.needs(known.ledger.size());
+            if matches!(needs, Needs::Ledger) {
+                return Err(Error::dropped(&known.ledger));
+            }
+            let index = self.shared.archives.open(&known).await?;
+            self.is_archived.store(true, Ordering::Release);
+            let Answered { response: checkpoint, replica } = self.final_checkpoint(&index, &needs).await?;
+            let request = request.clone();
+            Ok(Answered { response: blocking(move || request.answer(index, checkpoint)).await?, replica })
+        })
+    }
+
+    async fn confirm_drop(&self, refusal: Option<Error>) -> Result<Arc<Known>, Error> {
+        let name = self.origin.ledger();
+        match (Client::sharing(Arc::clone(&self.shared)).proven_drop(name).await, refusal) {
+            (Ok(Some(known)), _) => Ok(known),
+            (Ok(None), _) => {
+                let what = "a claim that the ledger was dropped, although _system proves that it was not";
+                Err(Error::untrusted(&"a replica".into(), Distrust::NotAsked { what }))
+            }
+            (Err(error @ (Error::Config(_) | Error::Denied { .. })), Some(Error::Rejected(mut claim))) => {
+                claim.message =
+                    format!("{}; this is one node's claim, and cannot be proven: {error}", claim.message);
+                Err(Error::Rejected(claim))
+            }
+            (Err(error), _) => Err(error),
+        }
+    }
+
+    /// The checkpoint for an answer from the archive, and who is to blame if that answer fails verification.
+    async fn final_checkpoint(
+        &self,
+        index: &Index,
+        needs: &Needs,
+    ) -> Result<Answered<Option<v1::CheckpointProof>>, Error> {
+        let archive = Arc::clone(&index.replica);
+        let &Needs::Checkpoint { trusted_size, min_cosigners } = needs else {
+            return Ok(Answered { response: None, replica: archive });
+        };
+        let ((witnesses, min_witnesses), timeout) = (self.outside_witnesses(), self.shared.settings.timeout);
+        let mut request = v1::GetCheckpointRequest {
+            ledger: self.name(),
+            size: index.size().get(),
+            min_cosigners,
+            wait_ms: u32::try_from((timeout / 4).as_millis()).unwrap_or(u32::MAX).min(10_000),
+            trusted_size: 0,
+            witnesses,
+            min_witnesses,
+        };
+        let (replicas, deadline) = (&self.shared.replicas, Deadline::after(timeout));
+        let mut answered = replicas.call(&request, deadline).await;
+        if min_cosigners == self.min_cosigners(None)
+            && answered.as_ref().is_err_and(Error::asks_for_too_many_cosigners)
+        {
+            // The cluster has shrunk. A majority's signatures lead to its new members.
+            request.min_cosigners = 0;
+            answered = replicas.call(&request, deadline).await;
+        }
+        let Answered { response: v1::GetCheckpointResponse { mut checkpoint }, replica } = answered?;
+        let is_final = |size, root| (size, root) == (index.size(), index.ledger.root());
+        let note = note_of(checkpoint.as_ref())
+            .filter(|note| is_final(note.checkpoint().size, note.checkpoint().root));
+        let (Some(note), Some(proof)) = (note, &mut checkpoint) else {
+            let what = "a checkpoint that is not the final one of the dropped ledger";
+            return Err(Error::untrusted(replica.endpoint(), Distrust::NotAsked { what }));
+        };
+        proof.consistency = path_to_wire(&index.consistency(TreeSize::new(trusted_size), index.size())?);
+        let replica = if self.policy.certify(note).is_ok() { archive } else { replica };
+        Ok(Answered { response: checkpoint, replica })
+    }
+}

@@ -1,0 +1,85 @@
+//! Dropping a frozen ledger, for operators.
+//!
+//! The caller has verified an archive and names the size and root that it found. Every replica compares them with the frozen
+//! ledger, so a ledger that changed in the meantime is not dropped. Repeating a drop is not an error. Free disk space is not
+//! checked, because a full disk is the reason for a drop.
+
+use std::sync::Arc;
+
+use prost::Message;
+use quorate_core::{
+    answer::LeafProof,
+    dropped::{DropRecord, DroppedLedger, dropped_key},
+    hash::Hash,
+    name::LedgerName,
+    position::TreeSize,
+};
+use quorate_ledger::outcome::RequestOutcome;
+
+use super::{MembershipService, refusal::Refusal};
+use crate::store::{faults::StoreFault, state::LedgerView};
+
+/// What an operator asks for.
+#[derive(Debug, Clone, Copy)]
+pub struct Dropping<'a> {
+    pub ledger: &'a LedgerName,
+    /// The size and the log root of the archive.
+    pub archived: (TreeSize, Hash),
+    pub location: &'a str,
+}
+
+impl MembershipService {
+    /// Drops a ledger.
+    ///
+    /// # Errors
+    /// [`Refusal`].
+    pub async fn drop_ledger(&self, asked: Dropping<'_>) -> Result<Arc<DroppedLedger>, Refusal> {
+        let _one_at_a_time = self.alone().await;
+        self.lead().await?;
+        // These checks come first, so that a drop which cannot succeed does not enable the feature and prevent a downgrade.
+        let ledger = self.droppable(asked)?;
+        if let Some(dropped) = ledger.dropped() {
+            return Ok(Arc::clone(dropped));
+        }
+        let record =
+            DropRecord::new(asked.ledger, &ledger.head().frontier, last_leaf(&ledger)?, asked.location);
+        drop(ledger);
+        record.clone().validate().map_err(|error| Refusal::Rules(error.to_string()))?;
+        let outcome =
+            self.submit(vec![(dropped_key(asked.ledger), record.encode_to_vec())], Vec::new()).await?;
+        // After a rejection, this says what has changed.
+        let dropped = self.droppable(asked)?.dropped().cloned();
+        dropped.ok_or_else(|| match outcome {
+            RequestOutcome::Rejected(rejection) => Refusal::Rules(rejection.to_string()),
+            _ => Refusal::System("the drop is committed, but not applied here".to_owned()),
+        })
+    }
+
+    /// The ledger, if it is frozen and is what was archived.
+    fn droppable(
+        &self,
+        Dropping { ledger: name, archived, .. }: Dropping<'_>,
+    ) -> Result<Arc<LedgerView>, Refusal> {
+        let view = self.node().state.view();
+        let ledger = view.ledger(name).ok_or_else(|| Refusal::UnknownLedger(name.clone()))?;
+        if !view.cluster().frozen.contains_key(name) {
+            return Err(Refusal::NotFrozen(name.clone()));
+        }
+        if archived != (ledger.size(), ledger.head().frontier.root()) {
+            return Err(Refusal::OtherArchive {
+                ledger: name.clone(),
+                size: ledger.size(),
+                archived: archived.0,
+            });
+        }
+        Ok(Arc::clone(ledger))
+    }
+}
+
+fn last_leaf(ledger: &LedgerView) -> Result<LeafProof, StoreFault> {
+    let index = ledger.size().last_index().unwrap_or_default();
+    let found = ledger.leaf(index)?.zip(ledger.inclusion_path(index, ledger.size())?);
+    let missing =
+        || StoreFault::damaged(format!("ledger {}", ledger.head().name), "its last leaf is missing");
+    found.map(|(leaf, path)| LeafProof { leaf, path }).ok_or_else(missing)
+}
