@@ -37,6 +37,7 @@ help:
 	@echo '  make compose-test    Run the steps of deploy/compose/README.md with a private Docker daemon (needs root)'
 	@echo '  make traces-test     Send traces from a build with the otel feature to a real receiver (docs/operations/traces.md)'
 	@echo '  make life            Take a cluster with a million keys through its whole life cycle (KEYS=20000 for fewer)'
+	@echo '  make rotation        Archive and drop 12 ledgers of 100,000 entries, and check that disk use and memory stay flat'
 	@echo '  make hostile         Send malicious input for ten minutes while a client writes (SECONDS_OF_INPUT=60 for less)'
 	@echo '  make drills          Rehearse every runbook fault and administrative task, and check what the nodes report'
 	@echo '  make lies            Inject each Byzantine fault in docs/trust.md, and print how it is detected'
@@ -227,10 +228,12 @@ simulation-short: build-all
 
 # make test-long
 
-LONG_TESTS := doc lint-features release-test fuzz-short wheel-test package-test archive-test compose-test traces-test import kubernetes completeness life hostile \
+LONG_TESTS := doc lint-features release-test fuzz-short wheel-test package-test archive-test compose-test traces-test import kubernetes completeness life rotation hostile \
 	gateway-long network-matrix simulation jepsen
 .PHONY: test-long $(LONG_TESTS) fuzz planted-bugs lies drills
 KEYS ?= 1000000
+ROTATIONS ?= 12
+ENTRIES ?= 100000
 SEED ?= 1
 SEEDS ?= 2000
 RUNS ?= 12
@@ -295,6 +298,9 @@ completeness: build
 
 life: build-examples
 	QUORATE_BIN=$(QUORATE) $(RELEASE)/examples/life --keys $(KEYS)
+
+rotation: build-examples
+	QUORATE_BIN=$(QUORATE) $(RELEASE)/examples/rotation --rotations $(ROTATIONS) --entries $(ENTRIES)
 
 hostile: build-examples
 	QUORATE_BIN=$(QUORATE) $(RELEASE)/examples/hostile --seconds $(SECONDS_OF_INPUT) --seed $(SEED)

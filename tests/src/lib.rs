@@ -10,6 +10,7 @@
 //! witness, http, go, python     what is not ours: an outside witness, plain HTTP, tools in Go, libraries in Python
 //! provider                      an identity provider in JavaScript
 //! life                          all that happens to a cluster, with a million keys
+//! rotation                      ledgers that are archived and dropped, with flat disk use and memory
 //! hostile                       what a cluster must stand, while an honest client writes
 //! drills                        what operators do, and whether all that the product says meanwhile is true
 //! turn, skip                    which tests run at the same time, and which cannot run here
@@ -36,6 +37,7 @@ pub mod postgres;
 pub mod process;
 pub mod provider;
 pub mod python;
+pub mod rotation;
 pub mod shell;
 pub mod skew;
 pub mod skip;

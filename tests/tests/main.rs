@@ -52,6 +52,7 @@ mod bad_start;
 mod bench;
 mod contexts;
 mod credentials;
+mod dropped;
 mod dual_stack;
 mod erasure;
 mod frozen;

@@ -30,7 +30,7 @@ use quorate_tests::{
     cluster::{self, Cluster, binary, small_logs},
     drill::{Drill, ManualPage},
     folder, http, process,
-    shell::Ran,
+    shell::{Ran, Shell, operate},
     strace,
     writer::{self, Writers},
 };
@@ -153,6 +153,25 @@ fn wires(cluster: &Cluster) -> Vec<String> {
     replicas.iter().map(|one| one["wire"].as_str().unwrap().to_owned()).collect()
 }
 
+/// An older node would not know what a drop means.
+fn nothing_is_dropped(cluster: &Cluster, step: usize) {
+    let name = format!("old-{step}");
+    operate(cluster, &["ledger", "create", &name]);
+    operate(cluster, &["ledger", "freeze", &name]);
+    operate(cluster, &["ledger", "archive", &name, "--to", &name]);
+    let ran = Shell::of(cluster).operator().run([
+        "ledger",
+        "drop",
+        &name,
+        "--archive",
+        &name,
+        "--i-understand",
+        &name,
+    ]);
+    assert!(ran.code == 1 && ran.stderr.contains("nodes_too_old"), "{}", ran.stderr);
+    println!("{}", ran.stderr);
+}
+
 async fn receipt(client: &Client, name: &str) -> (String, String) {
     let write = Transaction::new().put(format!("receipt of {name}"), name.to_owned());
     let committed = client.ledger("default").commit(write).await.unwrap();
@@ -178,6 +197,9 @@ async fn a_rolling_upgrade_loses_nothing_and_every_receipt_holds() {
         replace(&mut cluster, &writers, *id, &new).await;
         receipts.push(receipt(&client, &format!("{} of 3 are new", step + 1)).await);
         assert_eq!(wires(&cluster), ["1", "1", "1"]);
+        if is_older && step < 2 {
+            nothing_is_dropped(&cluster, step);
+        }
         // Whoever leads may die in the middle of it.
         let leader = cluster.leader(&client).await;
         let program = if order[..=step].contains(&leader) { &new } else { &old };

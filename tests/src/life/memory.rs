@@ -58,7 +58,7 @@ impl MemorySampler {
         let looks = thread::spawn(move || {
             while !end.load(Ordering::Relaxed) {
                 for (id, pid) in &pids {
-                    let Some(now) = anonymous(*pid) else { continue };
+                    let Some(now) = anonymous_memory(*pid) else { continue };
                     let mut samples = samples.lock().unwrap_or_else(PoisonError::into_inner);
                     let memory =
                         samples.entry(*id).or_insert(MemoryUse { first: now, ..MemoryUse::default() });
@@ -91,7 +91,7 @@ impl Drop for MemorySampler {
 }
 
 /// Anonymous memory of a process, KiB; `None` if it is gone.
-fn anonymous(pid: u32) -> Option<u64> {
+pub(crate) fn anonymous_memory(pid: u32) -> Option<u64> {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:"))?;
     line.split_whitespace().next()?.parse().ok()

@@ -26,6 +26,7 @@ mod run;
 mod scenarios;
 mod writers;
 
+pub(crate) use memory::anonymous_memory;
 pub use plan::Plan;
 pub use report::{Fact, Report, Step};
 pub use scenarios::{costs, live};

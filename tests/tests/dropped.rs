@@ -1,0 +1,6 @@
+//! Dropped ledgers in real clusters.
+
+mod life;
+mod reads;
+mod refusals;
+mod support;
