@@ -52,7 +52,7 @@ pub(super) struct Node {
     /// What clients and monitoring use.
     servers: Servers,
     peer_port: PeerPort,
-    /// The scrubber, what destroys erased values, and what merges small files.
+    /// The scrubber, and what destroys erased values, merges small files and frees dropped ledgers.
     background: [BackgroundThread; 4],
 }
 
