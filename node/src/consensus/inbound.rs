@@ -34,6 +34,7 @@ use super::{
     openraft_types::{TypeConfig, from_raft_vote},
     peer_transport::{RaftAnswer, RaftHandler},
     read_index::{ReadError, ReadRounds},
+    read_quorum,
     refusal::{Refusal, ensure},
     snapshot_receive::SnapshotReceiver,
     status::Stopped,
@@ -173,6 +174,30 @@ impl Inbound {
         Ok(codec::append_response(self.envelopes.to(peer), *self.applied.borrow(), result))
     }
 
+    /// The position for a follower's read, which is confirmed here only if the follower cannot do that.
+    async fn read_position(
+        &self,
+        request: &pb::ReadIndexRequest,
+    ) -> Result<pb::read_index_response::Result, ReadError> {
+        use pb::read_index_response::Result as Out;
+        // A follower is usually asked only for its term, and Raft need not be woken for that.
+        let follows =
+            self.log.bounds().vote.filter(|vote| vote.committed && vote.node_id != self.condition.node);
+        if let Some(vote) = follows {
+            return Err(ReadError::NotLeader { leader: Some(vote.node_id) });
+        }
+        if request.sender_confirms
+            && let Some(read) = read_quorum::unconfirmed(&self.raft).await
+        {
+            // The follower must apply up to the position, and a commit notice may be held back.
+            if request.committed.map(LogId::from) < read.position.map(LogId::from) {
+                self.raft.trigger().heartbeat().await.map_err(|_| ReadError::Stopped)?;
+            }
+            return Ok(Out::Unconfirmed(read));
+        }
+        Ok(Out::ReadLogId(self.leader_reads.ask().await?.into()))
+    }
+
     /// Refuses ids that differ from what is committed here. Of a purged position, only the latest term that it can have is known.
     fn no_contradiction(&self, ids: &[LogId]) -> Result<(), Refusal> {
         let Bounds { committed, purged, .. } = self.log.bounds();
@@ -274,10 +299,10 @@ impl RaftHandler for Inbound {
             let position = tokio::select! {
                 biased;
                 isolation = self.condition.isolated() => Err(isolation.into()),
-                position = self.leader_reads.ask() => position,
+                position = self.read_position(&request) => position,
             };
             let result = match position {
-                Ok(position) => Out::ReadLogId(position.into()),
+                Ok(position) => position,
                 Err(ReadError::Stopped) => return Err(Refusal::Stopped),
                 Err(ReadError::NotLeader { leader }) => {
                     Out::NotLeader(pb::NotLeader { leader: leader.unwrap_or(0) })
@@ -286,7 +311,8 @@ impl RaftHandler for Inbound {
                     Out::NotLeader(pb::NotLeader { leader: 0 })
                 }
             };
-            Ok(pb::ReadIndexResponse { envelope: Some(self.envelopes.to(peer)), result: Some(result) })
+            let term = Some(read_quorum::own_term(&self.log));
+            Ok(pb::ReadIndexResponse { envelope: Some(self.envelopes.to(peer)), result: Some(result), term })
         };
         answer.boxed()
     }

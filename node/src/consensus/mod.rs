@@ -66,6 +66,7 @@ mod outbound;
 mod peer_transport;
 mod probe;
 mod read_index;
+mod read_quorum;
 mod refusal;
 mod replicated_state;
 mod retention;

@@ -53,6 +53,8 @@ pub(crate) struct Follower {
     pub(crate) received_bytes: u64,
     /// Transfers that reached it and then failed, since it last accepted entries.
     pub(crate) failed_transfers: u32,
+    /// Requests for its term that are in flight.
+    pub(crate) term_requests: u32,
 }
 
 impl Followers {
@@ -94,9 +96,15 @@ impl Outbound {
         checked_answer(&self.envelopes, node, limit, answer, envelope).await
     }
 
-    /// Asks `node` for a read position.
-    pub(crate) async fn read_index(&self, node: NodeId) -> Result<pb::ReadIndexResponse, PeerError> {
-        let request = pb::ReadIndexRequest { envelope: Some(self.envelopes.to(node)) };
+    /// Asks `node` for a read position. With `sender_confirms`, it need not ask a quorum first.
+    pub(crate) async fn read_index(
+        &self,
+        node: NodeId,
+        sender_confirms: bool,
+    ) -> Result<pb::ReadIndexResponse, PeerError> {
+        let committed = self.log.bounds().committed.map(Into::into);
+        let request =
+            pb::ReadIndexRequest { envelope: Some(self.envelopes.to(node)), sender_confirms, committed };
         let answer = self.transport.read_index(node, request);
         self.ask(node, self.timeouts.read, answer, |answer| answer.envelope.as_ref()).await
     }

@@ -2,8 +2,8 @@
 //! answer.
 //!
 //! A round that starts after a read arrived serves that read, and a thousand that arrived with it: callers
-//! wait in a queue, one round runs at a time, and each round takes everybody who is waiting. The leader
-//! confirms its leadership with a quorum in every round; a lease is never trusted (clocks may jump, and
+//! wait in a queue, one round runs at a time, and each round takes everybody who is waiting. A quorum
+//! [confirms the leader](super::read_quorum) in every round; a lease is never trusted (clocks may jump, and
 //! fast failover revokes leases early).
 
 use futures::future::BoxFuture;
@@ -21,7 +21,7 @@ use crate::store::log::LogId;
 
 use super::{
     contact::Isolation, membership::NodeId, openraft_state_machine::Raft, openraft_types::from_raft_id,
-    outbound::Outbound, peer_transport::PeerError,
+    outbound::Outbound, peer_transport::PeerError, read_quorum,
 };
 
 /// Reads that wait for a round, at most; more wait to be queued.
@@ -99,7 +99,7 @@ impl ReadRounds {
     }
 }
 
-/// One round of a node that believes it leads.
+/// One round of heartbeats of a node that believes it leads.
 async fn leader_round(raft: Raft) -> Answer {
     let option = LinearizerOption::from(ReadPolicy::ReadIndex);
     match raft.get_read_log_id(option).await {
@@ -112,20 +112,30 @@ async fn leader_round(raft: Raft) -> Answer {
     }
 }
 
+/// One round of a node that leads, or knows no leader.
+async fn own_round(own: NodeId, raft: &Raft, local: &ReadRounds, outbound: &Outbound) -> Answer {
+    match read_quorum::on_leader(own, raft, outbound).await.map_err(|_| ReadError::NoQuorum)? {
+        Some(position) => Ok(position),
+        None => local.ask().await,
+    }
+}
+
 /// One round of any node: its own if it leads, the leader's otherwise.
 async fn member_round(own: NodeId, raft: Raft, local: ReadRounds, outbound: Outbound) -> Answer {
     let leader = match raft.current_leader().await {
         Some(leader) if leader != own => leader,
-        _ => match local.ask().await {
+        _ => match own_round(own, &raft, &local, &outbound).await {
             Err(ReadError::NotLeader { leader: Some(leader) }) if leader != own => leader,
             other => return other,
         },
     };
-    match outbound.read_index(leader).await?.result {
+    match read_quorum::on_follower(own, leader, &raft, &outbound).await? {
         Some(pb::read_index_response::Result::ReadLogId(position)) => Ok(position.into()),
         Some(pb::read_index_response::Result::NotLeader(other)) => {
             Err(ReadError::NotLeader { leader: (other.leader != 0).then_some(other.leader) })
         }
-        None => Err(PeerError::failed(leader, "an empty answer").into()),
+        Some(pb::read_index_response::Result::Unconfirmed(_)) | None => {
+            Err(PeerError::failed(leader, "a response without a confirmed position").into())
+        }
     }
 }

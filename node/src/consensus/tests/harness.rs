@@ -35,6 +35,8 @@ pub(super) struct Net {
     cut: Mutex<BTreeSet<(NodeId, NodeId)>>,
     /// Whose answers to the appends of node 1 stay on their way, whatever is cut meanwhile.
     pub(super) delayed: watch::Sender<BTreeSet<NodeId>>,
+    /// The nodes that respond to reads as releases without `sender_confirms` do.
+    pub(super) older: Mutex<BTreeSet<NodeId>>,
     /// The time that each KiB of an append request takes to reach a node.
     pub(super) time_per_kib: Mutex<BTreeMap<NodeId, Duration>>,
     pub(super) delivered: Mutex<BTreeMap<NodeId, u64>>,
@@ -182,8 +184,12 @@ impl PeerTransport for TestTransport {
     }
 
     fn read_index(&self, node: NodeId, request: pb::ReadIndexRequest) -> PeerAnswer<pb::ReadIndexResponse> {
-        self.call(node, &request, |target, own, request| async move {
-            target.inbound().read_index(own, request).await
+        let is_current = !self.net.older.lock().unwrap().contains(&node);
+        let request =
+            pb::ReadIndexRequest { sender_confirms: request.sender_confirms && is_current, ..request };
+        self.call(node, &request, move |target, own, request| async move {
+            let response = target.inbound().read_index(own, request).await?;
+            Ok(pb::ReadIndexResponse { term: response.term.filter(|_| is_current), ..response })
         })
     }
 

@@ -65,10 +65,10 @@ async fn messages_of_another_cluster_sender_or_receiver_are_refused() {
             ..Default::default()
         };
         assert!(matches!(append(consensus, leader, request).await, Err(Refusal::Envelope(_))));
-        let request = pb::ReadIndexRequest { envelope };
+        let request = pb::ReadIndexRequest { envelope, ..Default::default() };
         assert!(matches!(consensus.inbound().read_index(leader, request).await, Err(Refusal::Envelope(_))));
     }
-    let request = pb::ReadIndexRequest { envelope: envelope(leader, node) };
+    let request = pb::ReadIndexRequest { envelope: envelope(leader, node), ..Default::default() };
     let wrong_connection = consensus.inbound().read_index(stranger, request).await;
     assert!(matches!(wrong_connection, Err(Refusal::Envelope(EnvelopeError::From { .. }))));
 }

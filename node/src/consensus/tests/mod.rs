@@ -7,6 +7,7 @@ mod failover;
 mod harness;
 mod hostile;
 mod late_answers;
+mod reads;
 mod slow_links;
 mod snapshot_receive;
 mod suite;

@@ -125,7 +125,7 @@ async fn a_refusal_reaches_the_caller_as_an_error_with_its_reason() {
         pb::TransferLeaderRequest { envelope: Some(envelope(node(2), id(1))), ..Default::default() };
     let refused = two.transfer_leader(1, request).await.unwrap_err();
     assert!(matches!(refused, PeerError::Failed { .. }), "{refused}");
-    let request = pb::ReadIndexRequest { envelope: Some(envelope(node(2), id(1))) };
+    let request = pb::ReadIndexRequest { envelope: Some(envelope(node(2), id(1))), ..Default::default() };
     let stopped = two.read_index(1, request).await.unwrap_err();
     assert!(matches!(stopped, PeerError::Unreachable { .. }), "{stopped}");
 }
