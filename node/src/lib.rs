@@ -34,6 +34,7 @@ pub mod consensus;
 pub mod context;
 pub mod doctor;
 pub mod evidence;
+mod headroom;
 pub mod health;
 pub mod join;
 pub mod lifecycle;

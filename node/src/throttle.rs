@@ -6,7 +6,10 @@
 
 use std::{sync::Arc, time::Duration};
 
-use crate::clock::Clock;
+use crate::{
+    clock::Clock,
+    headroom::{CommitTimes, Headroom},
+};
 
 /// Clients count as writing for this long after the last write.
 const BUSY_FOR: Duration = Duration::from_millis(250);
@@ -65,13 +68,22 @@ pub struct Throttle {
     /// The load at the last check, and when it last changed.
     written: u64,
     changed_at: Option<Duration>,
+    /// Replaces the fixed rate while clients write.
+    headroom: Option<Headroom>,
 }
 
 impl Throttle {
     #[must_use]
     pub fn new(rates: Rates, load: Load, clock: Clock) -> Self {
         let (paid_at, written) = (clock.monotonic(), load.written());
-        Self { rates, load, clock, paid_at, written, changed_at: None }
+        Self { rates, load, clock, paid_at, written, changed_at: None, headroom: None }
+    }
+
+    /// Lets the rate rise from the busy towards the idle one while the commit latency shows that there is room.
+    #[must_use]
+    pub(crate) fn adapting_to(self, times: CommitTimes) -> Self {
+        let headroom = Headroom::new(times, self.rates.busy, self.rates.idle, self.clock.monotonic());
+        Self { headroom: Some(headroom), ..self }
     }
 
     /// Spends bytes; sleeps on this thread until they are paid for.
@@ -91,7 +103,10 @@ impl Throttle {
     /// Spends bytes; returns how long to wait before spending more.
     pub fn charge(&mut self, bytes: u64) -> Duration {
         let now = self.clock.monotonic();
-        let rate = if self.is_busy(now) { self.rates.busy } else { self.rates.idle };
+        let rate = match self.is_busy(now) {
+            true => self.headroom.as_mut().map_or(self.rates.busy, |headroom| headroom.rate(now)),
+            false => self.rates.idle,
+        };
         let begin = self.paid_at.max(now.saturating_sub(BURST));
         let nanos =
             u128::from(bytes).saturating_mul(1_000_000_000).checked_div(u128::from(rate)).unwrap_or(0);
@@ -148,6 +163,22 @@ mod tests {
         assert!((98_000..=105_000).contains(&bytes), "{bytes} while clients write");
         let still = Load::new(|| 7);
         assert!(spent(rates, &still, &hand, &clock) > 900_000, "writes that have ended count no more");
+    }
+
+    #[test]
+    fn an_adapting_throttle_exceeds_the_busy_rate_but_not_the_idle_one() {
+        let (clock, hand) = Clock::manual(Micros::new(0));
+        let (times, written) = (CommitTimes::default(), AtomicU64::new(0));
+        let busy = Load::new(move || written.fetch_add(1, Ordering::Relaxed));
+        let rates = Rates { idle: 100_000, busy: 10_000 };
+        let mut pace = Throttle::new(rates, busy, clock).adapting_to(times.clone());
+        let mut wait = Duration::ZERO;
+        for _ in 0..500 {
+            times.record(Duration::from_millis(5));
+            wait = pace.charge(1_000);
+            hand.advance(wait);
+        }
+        assert_eq!(wait, SECOND / 100);
     }
 
     #[test]

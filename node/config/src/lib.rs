@@ -19,6 +19,7 @@ mod hosts;
 mod limits;
 mod node;
 mod quota;
+mod snapshot;
 mod validation;
 mod witness;
 
@@ -26,10 +27,10 @@ pub use continuation::{Continued, ContinuedFile, ContinuedLedgerFile};
 pub use hosts::client_address;
 pub use limits::Limits;
 pub use node::{
-    ConfigError, Identity, Keys, Listen, Log, LogFormat, MIN_RESERVE, NodeConfig, Raft, Scrub, Snapshot,
-    Storage,
+    ConfigError, Identity, Keys, Listen, Log, LogFormat, MIN_RESERVE, NodeConfig, Raft, Scrub, Storage,
 };
 pub use quorate_net::tls::CertificateFiles as Tls;
 pub use quota::{Quota, Quotas, SharedQuotas};
+pub use snapshot::Snapshot;
 pub use validation::ValidationError;
 pub use witness::{WitnessError, WitnessSettings};

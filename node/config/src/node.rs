@@ -19,7 +19,7 @@ use quorate_core::text;
 use quorate_net::tls::CertificateFiles as Tls;
 use serde::{Deserialize, Serialize};
 
-use super::{console::Console, limits::Limits, quota::SharedQuotas};
+use super::{console::Console, limits::Limits, quota::SharedQuotas, snapshot::Snapshot};
 use crate::ValidationError;
 use crate::witness::{self, WitnessSettings};
 
@@ -174,31 +174,6 @@ impl Default for Storage {
             kept_entries: 10_000,
             kept_bytes: 512 << 20,
             disk_reserve_bytes: 512 << 20,
-        }
-    }
-}
-
-/// How snapshots are sent.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct Snapshot {
-    /// Bytes per second while nothing is written; 0: no limit.
-    pub bytes_per_second: u64,
-    /// Bytes per second while clients write; 0: no limit.
-    pub busy_bytes_per_second: u64,
-    /// How long a snapshot is kept after its last chunk was sent, so that the receiver can resume, seconds.
-    pub kept_seconds: u64,
-    /// Most bytes of the Raft log that are kept for a snapshot being sent, or while none is certified.
-    pub held_log_bytes: u64,
-}
-
-impl Default for Snapshot {
-    fn default() -> Self {
-        Self {
-            bytes_per_second: 256 << 20,
-            busy_bytes_per_second: 32 << 20,
-            kept_seconds: 60,
-            held_log_bytes: 4 << 30,
         }
     }
 }

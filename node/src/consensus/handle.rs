@@ -39,6 +39,7 @@ use super::{
 };
 use crate::{
     activity::Transfers,
+    headroom::CommitTimes,
     health::Vitals,
     store::{
         faults::StoreFault,
@@ -100,6 +101,8 @@ pub enum MembershipError {
 #[derive(Debug)]
 pub struct Proposal {
     result: oneshot::Receiver<openraft::raft::ClientWriteResult<TypeConfig>>,
+    submitted: tokio::time::Instant,
+    commit_times: CommitTimes,
 }
 
 impl Proposal {
@@ -120,6 +123,7 @@ impl Proposal {
         match self.result.await {
             Ok(Ok(done)) => {
                 let Applied(outcome, took) = done.data;
+                self.commit_times.record(self.submitted.elapsed());
                 Ok((outcome.ok_or(ProposeError::OutcomeUnknown)?, took))
             }
             Ok(Err(ClientWriteError::ForwardToLeader(forward))) => {
@@ -139,6 +143,7 @@ struct Inner {
     inbound: Inbound,
     outbound: Outbound,
     member_reads: ReadRounds,
+    commit_times: CommitTimes,
     status: watch::Receiver<Status>,
     applied: watch::Receiver<Option<LogId>>,
     tasks: Vec<AbortHandle>,
@@ -212,8 +217,9 @@ impl Consensus {
             transfers: outbound.transfers.clone(),
             incoming: Arc::default(),
         };
-        let (raft_of, log_of, receiver) = (raft.clone(), log.clone(), snapshots.clone());
-        let maintain = maintenance::start(config, raft_of, log_of, applied.clone(), snapshot, receiver);
+        let (commit_times, receiver) = (snapshot.commit_times(), snapshots.clone());
+        let maintain =
+            maintenance::start(config, raft.clone(), log.clone(), applied.clone(), snapshot, receiver);
         let purge =
             maintenance::start_purging(config.clone(), raft.clone(), log.clone(), outbound.retention.clone());
         let inbound = Inbound {
@@ -232,7 +238,18 @@ impl Consensus {
         let tasks =
             [follow, failover, maintain, purge, lead, read].iter().map(|task| task.abort_handle()).collect();
         let offer_again = Duration::from_millis((config.heartbeat_ms / 4).max(1));
-        let inner = Inner { raft, offer_again, log, inbound, outbound, member_reads, status, applied, tasks };
+        let inner = Inner {
+            raft,
+            offer_again,
+            log,
+            inbound,
+            outbound,
+            member_reads,
+            commit_times,
+            status,
+            applied,
+            tasks,
+        };
         Ok(Self { inner: Arc::new(inner) })
     }
 
@@ -270,13 +287,14 @@ impl Consensus {
     /// [`ProposeError::NotLeader`]: it is not in the log, and never will be by this call. The others as they say.
     pub async fn submit(&self, term: u64, block: Bytes) -> Result<Proposal, ProposeError> {
         loop {
+            let submitted = tokio::time::Instant::now();
             let (responder, result) = ProgressResponder::complete_only();
             let (taken, waiting) = oneshot::channel();
             let block = Block { bytes: block.clone(), taken: Some(taken) };
             let write = self.inner.raft.write(block).responder(responder).with_leader(term);
             write.await.map_err(|_| ProposeError::Stopped)?;
             if waiting.await.is_ok() {
-                return Ok(Proposal { result });
+                return Ok(Proposal { result, submitted, commit_times: self.inner.commit_times.clone() });
             }
             // Refused, or the core has stopped: then the answer never comes.
             match result.await {

@@ -49,6 +49,8 @@ pub struct ConsensusConfig {
 pub struct SnapshotSettings {
     /// How fast files are read for it.
     pub rates: Rates,
+    /// Whether the rate may exceed the busy one while the commit latency allows it.
+    pub adaptive: bool,
     /// How long a snapshot is kept after its last piece was sent, so that a transfer that was cut can be resumed.
     pub kept: Duration,
     /// Bytes of the log that are kept behind such a snapshot, or while none is certified, at most.
@@ -76,6 +78,7 @@ impl ConsensusConfig {
             snapshot_chunk_bytes: 1 << 20,
             snapshot: SnapshotSettings {
                 rates: Rates { idle: 0, busy: 0 },
+                adaptive: false,
                 kept: Duration::from_secs(60),
                 held_log_bytes: 4 << 30,
             },

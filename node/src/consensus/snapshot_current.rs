@@ -34,6 +34,7 @@ use super::{
 };
 use crate::{
     clock::Clock,
+    headroom::CommitTimes,
     host,
     store::{
         faults::StoreFault,
@@ -126,6 +127,7 @@ struct Inner {
     state: Arc<dyn ReplicatedState>,
     settings: SnapshotSettings,
     load: Load,
+    commit_times: CommitTimes,
     clock: Clock,
     current: Mutex<Option<Arc<CertifiedSnapshot>>>,
     /// The load at which the log has grown by all that may be held behind the current one.
@@ -151,12 +153,28 @@ impl CurrentSnapshot {
         let large_at = AtomicU64::new(load.written().saturating_add(room));
         let (making, hashes) = (tokio::sync::Mutex::default(), Arc::default());
         let current = Mutex::new(kept);
-        Self(Arc::new(Inner { state, settings, load, clock, current, large_at, making, hashes }))
+        Self(Arc::new(Inner {
+            state,
+            settings,
+            load,
+            commit_times: CommitTimes::default(),
+            clock,
+            current,
+            large_at,
+            making,
+            hashes,
+        }))
     }
 
     /// Limits how fast its files are read.
     pub(crate) fn throttle(&self) -> Throttle {
-        Throttle::new(self.0.settings.rates, self.0.load.clone(), self.0.clock.clone())
+        let throttle = Throttle::new(self.0.settings.rates, self.0.load.clone(), self.0.clock.clone());
+        if self.0.settings.adaptive { throttle.adapting_to(self.commit_times()) } else { throttle }
+    }
+
+    /// Where the leader records the commit latency that the throttle adapts to.
+    pub(crate) fn commit_times(&self) -> CommitTimes {
+        self.0.commit_times.clone()
     }
 
     /// Its position, if the log reaches back to it.

@@ -256,6 +256,7 @@ fn consensus_config(config: &NodeConfig, cluster: &Cluster) -> ConsensusConfig {
                 idle: config.snapshot.bytes_per_second,
                 busy: config.snapshot.busy_bytes_per_second,
             },
+            adaptive: config.snapshot.is_adaptive(),
             kept: Duration::from_secs(config.snapshot.kept_seconds),
             held_log_bytes: config.snapshot.held_log_bytes,
         },
