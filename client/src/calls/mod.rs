@@ -16,6 +16,7 @@ mod log;
 mod login;
 mod members;
 mod proofs;
+mod read_ahead;
 mod receipts;
 mod relay;
 mod scan;

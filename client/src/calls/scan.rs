@@ -2,8 +2,10 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use futures::stream::{BoxStream, StreamExt as _, TryStreamExt as _, try_unfold};
 use quorate_core::answer::{Direction, KeyRange};
 use quorate_core::policy::CertifiedCheckpoint;
@@ -12,6 +14,8 @@ use quorate_core::state_tree::Query;
 use quorate_proto::v1;
 use quorate_verifier::{self as verify, ScanPosition};
 
+use super::read_ahead::{Fetched, ReadAhead};
+use crate::clock::Deadline;
 use crate::error::Error;
 use crate::ledger::Ledger;
 use crate::options::ReadOptions;
@@ -22,7 +26,7 @@ use crate::values::{Entry, KeyState};
 /// A list of keys with their values. Made by [`Ledger::scan`].
 ///
 /// Read it page by page with [`Scan::next_page`], as a stream, or all at once. All pages show the ledger as of the same
-/// log index, and are proven complete.
+/// log index, and are proven complete. From the second page on, the next one is requested in the background.
 #[derive(Debug, Clone)]
 #[must_use]
 pub struct Scan {
@@ -36,6 +40,7 @@ pub struct Scan {
     position: Option<ScanPosition>,
     token: Bytes,
     is_done: bool,
+    next: ReadAhead<v1::ScanResponse>,
 }
 
 /// A page of a scan.
@@ -63,6 +68,7 @@ impl Ledger {
             position: None,
             token: Bytes::new(),
             is_done: false,
+            next: ReadAhead::default(),
         }
     }
 }
@@ -100,28 +106,57 @@ impl Scan {
         if self.is_done {
             return Ok(None);
         }
-        let mut session = self.ledger.begin(self.options.timeout).await?;
+        let ahead = std::mem::take(&mut self.next);
         let range = range_of(&self.query)?;
         let start = || ScanPosition::new(range.clone(), self.direction, self.options.at);
         let mut position = self.position.clone().unwrap_or_else(start);
-        let request = v1::ScanRequest {
-            ledger: session.state.name(),
-            keys: Some(v1::scan_request::Keys::Range(range.into())),
-            reverse: position.direction() == Direction::Descending,
-            limit: self.limit,
-            page_token: self.token.clone(),
-            options: Some(session.read_options(self.options)),
-            // Verification needs the values: they show whether a key is present, erased or expired.
-            keys_only: self.keys_only && self.options.unverified,
+        let fetch =
+            |token: &Bytes, timeout| self.fetch(range.clone(), position.direction(), token.clone(), timeout);
+        let timeout = self.options.timeout.unwrap_or(self.ledger.client().shared.settings.timeout);
+        let deadline = Deadline::after(timeout);
+        let (mut session, answered) = match ahead.finish(deadline).await {
+            Some(fetched) => fetched,
+            None => fetch(&self.token, deadline.remaining().unwrap_or_default()).await?,
         };
-        let answered = session.call(&request).await?;
         let token = answered.response.next_page_token.clone();
+        // Many callers want only the first page.
+        let next = match self.token.is_empty() || token.is_empty() {
+            true => ReadAhead::default(),
+            false => ReadAhead::start(fetch(&token, timeout)),
+        };
         let page = match self.options.unverified {
             true => self.claimed(&session, answered, &token)?,
             false => self.verified(&mut session, &mut position, answered).await?,
         };
-        (self.token, self.position) = (token, Some(position));
+        (self.token, self.position, self.next) = (token, Some(position), next);
         Ok(Some(page))
+    }
+
+    /// Requests the page that `token` names.
+    fn fetch(
+        &self,
+        range: KeyRange,
+        direction: Direction,
+        token: Bytes,
+        timeout: Duration,
+    ) -> BoxFuture<'static, Result<Fetched<v1::ScanResponse>, Error>> {
+        let (ledger, options, limit) = (self.ledger.clone(), self.options, self.limit);
+        // Verification needs the values: they show whether a key is present, erased or expired.
+        let keys_only = self.keys_only && options.unverified;
+        Box::pin(async move {
+            let session = ledger.begin(Some(timeout)).await?;
+            let request = v1::ScanRequest {
+                ledger: session.state.name(),
+                keys: Some(v1::scan_request::Keys::Range(range.into())),
+                reverse: direction == Direction::Descending,
+                limit,
+                page_token: token,
+                options: Some(session.read_options(options)),
+                keys_only,
+            };
+            let answered = session.call(&request).await?;
+            Ok((session, answered))
+        })
     }
 
     /// Returns the keys as a stream. It ends after the first error.

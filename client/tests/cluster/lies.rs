@@ -336,6 +336,32 @@ async fn a_key_left_out_of_a_scan_is_noticed() {
 }
 
 #[tokio::test]
+async fn a_page_that_was_read_ahead_is_verified_and_read_again_if_it_is_wrong() {
+    let cluster = Cluster::start().await;
+    for key in ["a", "b", "c", "d"] {
+        cluster.put(key, "1");
+    }
+    let node = &cluster.nodes[0];
+    let (asked, mut third_pages) = tokio::sync::mpsc::unbounded_channel();
+    let hides_c = move |response: &mut v1::ScanResponse| {
+        if response.items.pop_if(|item| item.key == "c").is_some() {
+            asked.send(()).unwrap();
+        }
+    };
+    node.alter(|alter| alter.scan = Some(Arc::new(hides_c)));
+    let mut scan =
+        client(&[node]).ledger("default").scan(Query::everything(), ReadOptions::new()).page_size(1);
+    let mut next = async || scan.next_page().await.map(|page| page.map(|page| page.entries[0].key.clone()));
+    assert_eq!([next().await.unwrap().unwrap(), next().await.unwrap().unwrap()], ["a", "b"]);
+    let read_ahead = tokio::time::timeout(std::time::Duration::from_secs(30), third_pages.recv()).await;
+    read_ahead.expect("the third page is requested before the caller asks for it");
+    node.alter(|alter| alter.scan = None);
+    assert!(matches!(distrust(next().await), Distrust::Answer(_)));
+    assert_eq!([next().await.unwrap().unwrap(), next().await.unwrap().unwrap()], ["c", "d"]);
+    assert!(next().await.unwrap().is_none());
+}
+
+#[tokio::test]
 async fn a_write_left_out_of_a_history_is_noticed() {
     let cluster = Cluster::start().await;
     for value in ["1", "2", "3"] {

@@ -12,7 +12,7 @@ use crate::{
         errors::Problem,
         log::proofs::{Held, Prover, misplaced},
     },
-    store::state::AsOf,
+    store::state::{AsOf, ValuePlace},
 };
 
 /// Reads keys through one prover.
@@ -74,11 +74,7 @@ impl Reader {
             ..ItemParts::default()
         };
         let operation = Operation::decode(write.op()).map_err(|error| misplaced(write.index(), error))?;
-        item.state = match operation.kind {
-            OpKind::Delete => KeyState::Deleted,
-            _ if operation.is_expired_at(self.expired_by) => KeyState::Expired,
-            _ => KeyState::Present,
-        };
+        item.state = self.state_of(&operation);
         if !self.contents || item.state != KeyState::Present {
             return Ok(item);
         }
@@ -91,6 +87,21 @@ impl Reader {
             }
         }
         Ok(item)
+    }
+
+    /// Where the value is that [`Reader::present_at`] would read for a write; `None` if it would read none.
+    pub(crate) fn value_place(&self, write: &StateLeaf, position: u16) -> Option<ValuePlace> {
+        let operation = Operation::decode(write.op()).ok().filter(|_| self.contents)?;
+        let place = ValuePlace { index: write.index(), position, len: operation.value_len };
+        (self.state_of(&operation) == KeyState::Present).then_some(place)
+    }
+
+    fn state_of(&self, operation: &Operation) -> KeyState {
+        match operation.kind {
+            OpKind::Delete => KeyState::Deleted,
+            _ if operation.is_expired_at(self.expired_by) => KeyState::Expired,
+            _ => KeyState::Present,
+        }
     }
 
     /// The item of a key as of a log index, shown by the write in force then and the next one, if there is

@@ -117,31 +117,62 @@ fn page(
     question: &ScanQuestion,
     at: LogIndex,
 ) -> Result<Page, Problem> {
-    let direction = match question.direction {
-        Direction::Ascending => state::Direction::Ascending,
-        Direction::Descending => state::Direction::Descending,
-    };
-    let mut leaves = ledger.state_leaves(&question.range, direction, ledger.size())?;
-    let mut items: Vec<v1::Item> = Vec::new();
-    let mut bytes = 0_usize;
-    let mut seen = 0_usize;
-    let (mut last, mut beyond) = (None, None);
-    while let Some((leaf, position)) = leaves.next_with_position()? {
-        if seen >= question.limit || bytes >= PAGE_BYTES {
+    let Candidates { writes, mut beyond } = candidates(&mut reader, ledger, question, at)?;
+    let mut items: Vec<v1::Item> = Vec::with_capacity(writes.len());
+    let (mut bytes, mut seen) = (0_usize, 0_usize);
+    for (leaf, position) in &writes {
+        if bytes >= PAGE_BYTES {
             beyond = Some(leaf.key().to_vec());
             break;
         }
         seen = seen.saturating_add(1);
-        last = Some(leaf.key().to_vec());
-        if let Some(item) = item(&mut reader, &leaf, position, at)? {
+        if let Some(item) = item(&mut reader, leaf, *position, at)? {
             let item = v1::Item::from(item);
             bytes = bytes.saturating_add(item.encoded_len());
             items.push(item);
         }
     }
+    let last = writes[..seen].last().map(|(leaf, _)| leaf.key().to_vec());
     let (covered, next) = cover(&question.range, question.direction, last, beyond);
     let state_proof = if reader.prover.proves() { reader.state_proof(&covered.query())? } else { Vec::new() };
     Ok(Page { items, covered, next, state_proof })
+}
+
+/// The keys that a page may hold. Proofs of earlier values can fill it sooner.
+struct Candidates {
+    /// Their newest writes, with the positions in their transactions.
+    writes: Vec<(StateLeaf, Option<u16>)>,
+    /// The key after them, if the range has one.
+    beyond: Option<Vec<u8>>,
+}
+
+/// Selects the keys of a page, and has `reader` read their values.
+fn candidates(
+    reader: &mut Reader,
+    ledger: &LedgerView,
+    question: &ScanQuestion,
+    at: LogIndex,
+) -> Result<Candidates, Problem> {
+    let direction = match question.direction {
+        Direction::Ascending => state::Direction::Ascending,
+        Direction::Descending => state::Direction::Descending,
+    };
+    let mut leaves = ledger.state_leaves(&question.range, direction, ledger.size())?;
+    let (mut writes, mut places, mut bytes, mut beyond) = (Vec::new(), Vec::new(), 0_usize, None);
+    while let Some((leaf, position)) = leaves.next_with_position()? {
+        if writes.len() >= question.limit || bytes >= PAGE_BYTES {
+            beyond = Some(leaf.key().to_vec());
+            break;
+        }
+        let current = position.filter(|_| leaf.index() <= at);
+        if let Some(place) = current.and_then(|position| reader.value_place(&leaf, position)) {
+            bytes = bytes.saturating_add(place.len as usize);
+            places.push(place);
+        }
+        writes.push((leaf, position));
+    }
+    reader.prover.read_values(places)?;
+    Ok(Candidates { writes, beyond })
 }
 
 /// The item of a key whose newest write is `newest`. Without proofs, `None` for a key that was not written

@@ -19,7 +19,7 @@ use crate::{
     api::errors::Problem,
     store::{
         faults::StoreFault,
-        state::{LedgerView, LogRecord, StoredContent, StoredMeta},
+        state::{LedgerView, LogRecord, StoredContent, StoredMeta, ValuePlace},
     },
 };
 
@@ -41,6 +41,8 @@ pub(crate) struct Prover {
     size: Option<TreeSize>,
     loaded: BTreeMap<LogIndex, Loaded>,
     operations_loaded: usize,
+    /// Values that were read in advance and have not been used yet.
+    values: BTreeMap<ValuePlace, StoredContent>,
 }
 
 /// A transaction read from the store, kept because pages often show many operations of few transactions.
@@ -65,7 +67,7 @@ pub(crate) enum Held {
 impl Prover {
     /// Proves at `size`; `None` makes the same answers without proofs.
     pub(crate) fn new(ledger: Arc<LedgerView>, size: Option<TreeSize>) -> Self {
-        Self { ledger, size, loaded: BTreeMap::new(), operations_loaded: 0 }
+        Self { ledger, size, loaded: BTreeMap::new(), operations_loaded: 0, values: BTreeMap::new() }
     }
 
     pub(crate) fn ledger(&self) -> &LedgerView {
@@ -124,15 +126,26 @@ impl Prover {
         Ok((transaction, erased))
     }
 
+    /// Reads these values for [`Prover::held`] together, which is much faster than one by one.
+    pub(crate) fn read_values(&mut self, mut places: Vec<ValuePlace>) -> Result<(), Problem> {
+        places.sort_unstable();
+        let values = self.ledger.values(&places)?;
+        self.values = places.into_iter().zip(values).collect();
+        Ok(())
+    }
+
     /// What the write of `key` at `index` holds. `known`: its position in its transaction and the length of its value.
     pub(crate) fn held(
-        &self,
+        &mut self,
         index: LogIndex,
         key: &[u8],
         known: Option<(u16, u32)>,
     ) -> Result<Held, Problem> {
         let stored = match known {
-            Some((position, len)) => self.ledger.value(index, position, len)?,
+            Some((position, len)) => match self.values.remove(&ValuePlace { index, position, len }) {
+                Some(stored) => stored,
+                None => self.ledger.value(index, position, len)?,
+            },
             None => self.ledger.written(index, key)?,
         };
         Ok(match stored {

@@ -74,7 +74,7 @@ pub(crate) enum ContentsError {
 
 /// Where the part with a value of this length begins, unless something long comes before it in its group. To ask for that row
 /// reads one block of a file; to search for the last row before a position reads two, and looks into every sorted run.
-fn likely_part(position: u16, value_len: u32) -> u16 {
+pub(super) fn likely_part(position: u16, value_len: u32) -> u16 {
     if value_len < LONG_VALUE { position - position % GROUP } else { position }
 }
 

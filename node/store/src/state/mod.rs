@@ -62,6 +62,7 @@ pub mod testing;
 mod tests;
 mod tiles;
 mod usage;
+mod values;
 mod view;
 
 pub use contents::{StoredContent, StoredMeta, TransactionContents};
@@ -84,4 +85,5 @@ pub use scrub::Step;
 pub use snapshot::{SnapshotError, StateCopy};
 pub use store::StateStore;
 pub use usage::Usage;
+pub use values::ValuePlace;
 pub use view::ReadView;

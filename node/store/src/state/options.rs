@@ -106,11 +106,6 @@ impl Table {
         matches!(self, Self::Leaves | Self::Revisions | Self::Buckets | Self::Requests | Self::Tiles)
     }
 
-    /// Whether its rows are long.
-    fn is_bulk(self) -> bool {
-        matches!(self, Self::Blocks | Self::Contents)
-    }
-
     /// Whether its rows are more than hashes and signatures. Those of `leaves` shrink by a third, and merging writes them several times.
     fn compresses(self) -> bool {
         matches!(self, Self::Blocks | Self::Contents | Self::Leaves | Self::Revisions | Self::Requests)
@@ -216,7 +211,8 @@ fn table_options(table: Table, options: &StateOptions, cache: &Cache) -> Result<
         own.set_max_bytes_for_level_base(FIRST_LEVEL_BYTES);
     }
     own.set_target_file_size_base(FILE_BYTES);
-    if table.is_bulk() {
+    // Contents keep RocksDB's 4 KiB: a get or a scan reads a whole block for each value.
+    if table == Table::Blocks {
         blocks.set_block_size(BULK_BLOCK_BYTES);
     }
     own.set_compression_type(if table.compresses() {

@@ -3,7 +3,7 @@
 use quorate_core::position::LogIndex;
 
 use super::super::{
-    StoredContent,
+    StoredContent, ValuePlace,
     contents::{Part, encode_part},
     options::Table,
     rows,
@@ -23,6 +23,10 @@ fn written(lengths: &[u32]) -> (Rig, LogIndex) {
 fn searched_for(rig: &Rig, index: LogIndex, lengths: &[u32]) -> Vec<u8> {
     scrub(&rig.view()).unwrap();
     let view = rig.ledger();
+    let places: Vec<_> =
+        lengths.iter().zip(0..).map(|(&len, position)| ValuePlace { index, position, len }).collect();
+    let one_by_one = places.iter().map(|place| view.value(index, place.position, place.len).unwrap());
+    assert_eq!(view.values(&places).unwrap(), one_by_one.collect::<Vec<_>>());
     view.database.take_read_bytes();
     let searched = lengths.iter().zip(0_u8..).filter(|&(&len, at)| {
         let found = view.value(index, at.into(), len).unwrap();
@@ -68,4 +72,23 @@ fn a_part_that_is_missing_or_cut_short_is_damage() {
     batch.put(Table::Contents, &rows::contents_part(view.id(), index, 32), &[1, 1]).unwrap();
     view.database.write(batch).unwrap();
     assert!((16..40).all(|at| view.value(index, at, 10).unwrap_err().is_damage()));
+    for position in [16, 39] {
+        assert!(view.values(&[ValuePlace { index, position, len: 10 }]).unwrap_err().is_damage());
+    }
+}
+
+#[test]
+fn values_that_are_read_on_several_threads_keep_their_order() {
+    let rig = Rig::founded();
+    let writes = (0_u16..1_001).map(|at| put(&at.to_be_bytes(), &at.to_be_bytes()));
+    let index = rig.commit(writes).ledgers[0].first_index;
+    let places: Vec<_> = (0..1_001).map(|position| ValuePlace { index, position, len: 2 }).collect();
+    let values = rig.ledger().values(&places).unwrap();
+    assert_eq!(values.len(), places.len());
+    for (value, at) in values.into_iter().zip(0_u16..) {
+        assert!(
+            matches!(value, StoredContent::Present(found) if found.value == at.to_be_bytes()[..]),
+            "{at}"
+        );
+    }
 }
