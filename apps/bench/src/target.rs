@@ -18,6 +18,9 @@ use crate::workload::Workload;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
+/// Registry lookups in flight while a run is prepared.
+const LOOKUPS_AT_ONCE: usize = 64;
+
 /// The cluster under load.
 pub struct Target<'a> {
     control: &'a Client,
@@ -49,7 +52,12 @@ impl<'a> Target<'a> {
             None => {}
         }
         let handles = |client: &Client| names.iter().map(|name| client.ledger(name.as_str())).collect();
-        let ledgers = connections.iter().map(handles).collect();
+        let is_spread = ledgers.is_some();
+        let ledgers: Vec<Arc<[Ledger]>> = connections.iter().map(handles).collect();
+        // Each connection reads a ledger's key from the registry once. With many ledgers, that would last into the measurement.
+        for some in ledgers.iter().filter(|_| is_spread).flat_map(|handles| handles.chunks(LOOKUPS_AT_ONCE)) {
+            futures::future::try_join_all(some.iter().map(Ledger::policy)).await?;
+        }
         Ok(Self { control, connections, ledgers })
     }
 

@@ -75,7 +75,14 @@ impl Replicas {
     /// usual. Of all writes that wait, one asks, and the others are told.
     pub(super) async fn next_leader(&self, asked: usize, patience: Duration) -> usize {
         let before = self.places.borrow().leader;
-        tokio::time::sleep(patience).await;
+        // A leader that acknowledges other writes is merely busy, and a status with many ledgers would cost the nodes more time.
+        loop {
+            let acknowledged = self.write_limit.acknowledged();
+            tokio::time::sleep(patience).await;
+            if acknowledged == self.write_limit.acknowledged() || !self.leads(asked) {
+                break;
+            }
+        }
         let mut places = self.places.subscribe();
         loop {
             let leader = places.borrow_and_update().leader.filter(|leader| *leader != asked);

@@ -44,6 +44,8 @@ struct State {
     to_withdraw: usize,
     /// Writes accepted since the limit last changed.
     accepted: usize,
+    /// Writes accepted altogether.
+    acknowledged: u64,
     /// How long answers take: a moving average over about the last eight.
     latency: Duration,
     last_answer: Option<Stopwatch>,
@@ -63,6 +65,7 @@ impl WriteLimit {
             limit: INITIAL,
             to_withdraw: 0,
             accepted: 0,
+            acknowledged: 0,
             latency: Duration::ZERO,
             last_answer: None,
             last_shrink: None,
@@ -86,6 +89,7 @@ impl WriteLimit {
         let mut state = self.state();
         state.note_latency(took);
         state.accepted += 1;
+        state.acknowledged += 1;
         if state.accepted >= ACCEPTED_TO_GROW && state.limit < MAX {
             state.accepted = 0;
             state.limit += 1;
@@ -94,6 +98,11 @@ impl WriteLimit {
                 _ => state.to_withdraw -= 1,
             }
         }
+    }
+
+    /// How many writes leaders have accepted so far.
+    pub(super) fn acknowledged(&self) -> u64 {
+        self.state().acknowledged
     }
 
     /// A write got no answer within this time. If that is short, the connection broke, which says nothing about
