@@ -315,7 +315,7 @@ simulation: build-examples
 	$(RELEASE)/examples/simulate --seed $(SEED) --runs $(SEEDS) --record $(CARGO_TARGET_DIR)/simulation-$(COMMIT).jsonl
 
 jepsen: build-tools
-	$(JEPSEN) run --seconds $(SECONDS_EACH) --seed $(SEED) --runs $(RUNS) --out $(CARGO_TARGET_DIR)/jepsen/$(COMMIT)
+	$(JEPSEN) run --seconds $(SECONDS_EACH) --seed $(SEED) --runs $(RUNS) --neighbours 12 --out $(CARGO_TARGET_DIR)/jepsen/$(COMMIT)
 	$(JEPSEN) summary $(CARGO_TARGET_DIR)/jepsen/$(COMMIT)
 
 # Compiles a copy of everything the first time.

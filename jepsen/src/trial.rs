@@ -29,6 +29,7 @@ use crate::{
     states::Watchers,
     workload::{
         clients::Clients,
+        neighbours::Neighbours,
         promises::{self, Promises, Tally},
         strangers::Strangers,
         subscribers::Subscriber,
@@ -61,6 +62,10 @@ pub struct Arguments {
     /// How long each client rests between its calls, milliseconds: for a machine that has other work
     #[arg(long, default_value_t = 0)]
     pause_ms: u64,
+
+    /// How many other ledgers are written half of the time. With more than 8, the nodes defer signatures
+    #[arg(long, default_value_t = 0)]
+    neighbours: usize,
 
     /// Only these kinds of faults [default: all that are possible]
     #[arg(long, value_delimiter = ',')]
@@ -118,6 +123,9 @@ async fn one(machines: &Arc<Machines>, arguments: &Arguments, seed: u64, out: &P
         clients.add_reader(nodes.cluster.identified(nodes.captive(id)));
     }
     let followers = [Subscriber::start(&all), Subscriber::start(&nodes.cluster.client("follower"))];
+    let neighbours =
+        Neighbours::start(nodes.cluster.client("neighbours"), arguments.neighbours, Arc::clone(&recorder))
+            .await;
 
     let upgrade = machines.previous.as_ref().map(|_| rolling_upgrade(seed, arguments.nodes, &kinds));
     let upgrade = upgrade.unwrap_or_default();
@@ -137,6 +145,7 @@ async fn one(machines: &Arc<Machines>, arguments: &Arguments, seed: u64, out: &P
         wait_served(&recorder, clients.count(), healed_at).await;
     }
     clients.stop().await;
+    drop(neighbours);
     let mut promised = Tally::default();
     if let Some((promises, strangers)) = guards {
         findings.wrong.extend(strangers.stop());

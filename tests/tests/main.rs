@@ -30,6 +30,7 @@ mod sql;
 
 // Nodes that fail.
 mod catch_up;
+mod deferred_signatures;
 mod disk_full;
 mod failover;
 mod frozen_node;

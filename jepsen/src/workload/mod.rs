@@ -3,6 +3,7 @@
 //! ```text
 //! asking        one call of the client library, and its answer as the history has it
 //! clients       the calls that each client makes, by chance from a seed
+//! neighbours    writes to many other ledgers
 //! promises      erased and expired values, revoked keys and repeated requests
 //! strangers     those who have no key, and try to read
 //! subscribers   those who follow the log
@@ -18,6 +19,7 @@
 
 pub mod asking;
 pub mod clients;
+pub mod neighbours;
 pub mod promises;
 pub mod strangers;
 pub mod subscribers;

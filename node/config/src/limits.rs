@@ -39,6 +39,9 @@ pub struct Limits {
     pub call_timeout_ms: u64,
     /// Contents that all log streams together may read while clients write, bytes per second; 0: no limit.
     pub busy_log_bytes_per_second: u64,
+    /// Ledgers that can be written at once before their signatures are deferred; `None`: the signer's default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub eager_ledgers: Option<usize>,
 }
 
 impl Limits {
@@ -94,6 +97,7 @@ impl Default for Limits {
             calls: 8_192,
             call_timeout_ms: 60_000,
             busy_log_bytes_per_second: 16 << 20,
+            eager_ledgers: None,
         }
     }
 }

@@ -120,6 +120,11 @@ pub const METRICS: &[(&str, Kind, &str)] = &[
         Counter(Some(&[("reason", &["away", "timeout", "refused", "wrong"])])),
         "Requests to the process that holds the cosigner key that failed",
     ),
+    (
+        "quorate_signer_deferred_total",
+        Counter(PLAIN),
+        "Checkpoints whose signing was deferred because many ledgers were written",
+    ),
     ("quorate_signer_seconds", Histogram, "Time for a signature by a key in another process"),
     (
         "quorate_signer_skipped_total",

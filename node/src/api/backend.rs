@@ -64,6 +64,9 @@ pub trait Backend: Send + Sync + 'static {
     /// The largest certified size of a ledger; zero if there is none.
     fn certified_size(&self, ledger: &LedgerName) -> TreeSize;
 
+    /// Has a checkpoint of a view certified if its signatures were deferred. Waits only briefly.
+    fn certify_deferred<'a>(&'a self, view: &'a LedgerView, size: TreeSize) -> BoxFuture<'a, ()>;
+
     /// Returns once a larger size of the ledger is certified.
     fn certified_beyond<'a>(&'a self, ledger: &'a LedgerName, size: TreeSize) -> BoxFuture<'a, ()>;
 
@@ -165,6 +168,10 @@ impl Backend for NodeBackend {
 
     fn certified_size(&self, ledger: &LedgerName) -> TreeSize {
         self.signer.certified_size(ledger)
+    }
+
+    fn certify_deferred<'a>(&'a self, view: &'a LedgerView, size: TreeSize) -> BoxFuture<'a, ()> {
+        Box::pin(during(Stage::Certify, self.signer.certify_deferred(view, size)))
     }
 
     fn certified_beyond<'a>(&'a self, ledger: &'a LedgerName, size: TreeSize) -> BoxFuture<'a, ()> {

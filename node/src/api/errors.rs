@@ -245,7 +245,7 @@ impl From<CosignatureError> for Problem {
             CosignatureError::Store(fault) => return Self::Fault(fault),
             CosignatureError::TooMany { .. } => Reason::TooManyCosigners.of("min_cosigners", error),
             CosignatureError::UnknownWitnesses { .. } => Reason::TooManyCosigners.of("min_witnesses", error),
-            CosignatureError::Timeout { .. } => {
+            CosignatureError::Timeout { .. } | CosignatureError::Skipped { .. } => {
                 Reason::NotCertified.refuse(format!("not certified in time: {error}"))
             }
         })

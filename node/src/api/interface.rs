@@ -254,6 +254,12 @@ impl Api {
         self.view().cluster().dropped.get(name).map_or(Ok(()), |dropped| Err(errors::dropped(dropped)))
     }
 
+    /// The latest certified size within a view; zero if there is none.
+    pub(super) async fn latest_certified(&self, ledger: &LedgerView) -> TreeSize {
+        self.backend().certify_deferred(ledger, ledger.size()).await;
+        self.backend().certified_size(&ledger.head().name).min(ledger.size())
+    }
+
     /// Whether the newest certified checkpoint was cosigned at most `bound` ago.
     async fn is_fresh(&self, name: &LedgerName, bound: Duration, need: Requirement) -> Result<bool, Problem> {
         for attempt in 0..2 {

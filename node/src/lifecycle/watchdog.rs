@@ -140,10 +140,9 @@ impl Watchdog {
         let view = self.node.state.view();
         let uncertified = view.ledgers().iter().filter_map(|ledger| {
             let name = &ledger.head().name;
-            let certified = self.signer.certified_size(name);
-            (certified < ledger.size()).then(|| Uncertified {
+            self.signer.awaits_cosignatures(name, ledger.size()).then(|| Uncertified {
                 ledger: name.clone(),
-                certified_size: certified.get(),
+                certified_size: self.signer.certified_size(name).get(),
                 missing: self.signer.missing_cosigners(name).into_iter().map(|node| node.get()).collect(),
             })
         });

@@ -111,6 +111,8 @@ pub(super) struct CosignedCheckpoint {
     pub(super) later: Option<Arc<CosignerKeys>>,
     /// Valid signatures of nodes, whatever root they sign.
     pub(super) by_nodes: BTreeMap<NodeId, SignedRoot>,
+    /// Signatures that came after it was certified and claim the same root. They are not verified yet, and count for nothing.
+    pub(super) spare: Vec<(NodeId, SignedRoot)>,
     /// Valid signatures of outside witnesses; in memory only.
     pub(super) by_witnesses: BTreeMap<KeyId, SignedRoot>,
     /// The note with all signatures that agree with this node; `None` once there are others.
@@ -202,7 +204,12 @@ impl CosignedCheckpoint {
             None => self.in_force.as_slice(),
         };
         let nodes = wanted.iter().flat_map(|set| set.nodes());
-        nodes.filter(|node| !self.by_nodes.contains_key(node)).collect()
+        nodes.filter(|node| !self.has_heard(*node)).collect()
+    }
+
+    /// Whether a signature of a node has arrived, verified or not.
+    pub(super) fn has_heard(&self, node: NodeId) -> bool {
+        self.by_nodes.contains_key(&node) || self.spare.iter().any(|(signer, _)| *signer == node)
     }
 
     /// Whether its block replaces the cosigner set.

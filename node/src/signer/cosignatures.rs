@@ -1,6 +1,6 @@
 //! Who cosigned which checkpoint: what the signer remembers of each ledger. Pure.
 //!
-//! Other nodes are not trusted. A cosignature is verified before it is added. Those for sizes that are not applied here
+//! Other nodes are not trusted. A cosignature is verified before it counts. Those for sizes that are not applied here
 //! yet are taken only from members of the newest cosigner set, and their number is bounded. A signature over another
 //! root than the one computed here never counts; it is reported. Nodes that are not in a checkpoint's cosigner sets,
 //! such as removed ones, have no signature there.
@@ -263,6 +263,28 @@ impl Cosignatures {
         Ok(checkpoints.enter(node, size, signed))
     }
 
+    /// Keeps a signature unverified if it changes nothing: its checkpoint is certified without it, and it contradicts nothing.
+    pub(super) fn keep_spare(
+        &mut self,
+        ledger: &LedgerName,
+        node: NodeId,
+        size: TreeSize,
+        signed: &SignedRoot,
+    ) -> bool {
+        let checkpoints =
+            self.ledgers.get_mut(ledger).filter(|all| all.contradicted(node, size, signed).is_none());
+        let Some(LedgerCheckpoints { by_size, unsaved, .. }) = checkpoints else { return false };
+        let checkpoint =
+            by_size.get_mut(&size).filter(|one| one.root == Some(signed.root) && one.is_certified());
+        let Some(checkpoint) = checkpoint.filter(|one| one.key(node).is_some() && !one.has_heard(node))
+        else {
+            return false;
+        };
+        checkpoint.spare.push((node, signed.clone()));
+        unsaved.insert(size);
+        true
+    }
+
     /// Adds what this node signed itself just now.
     pub(super) fn add_own(
         &mut self,
@@ -343,7 +365,9 @@ impl Cosignatures {
     pub(super) fn lacks(&self, ledger: &LedgerName, size: TreeSize, requirement: &Requirement) -> bool {
         let checkpoint = self.ledgers.get(ledger).and_then(|checkpoints| checkpoints.by_size.get(&size));
         match checkpoint.filter(|checkpoint| checkpoint.root.is_some()) {
-            Some(checkpoint) => checkpoint.times_meeting(requirement).is_none(),
+            Some(checkpoint) => {
+                checkpoint.spare.is_empty() && checkpoint.times_meeting(requirement).is_none()
+            }
             None => size > self.head_size(ledger),
         }
     }
@@ -403,14 +427,15 @@ impl Cosignatures {
         signed.take(limit).collect()
     }
 
-    /// Takes what the store lacks: for each such checkpoint all signatures over the root computed here.
+    /// Takes what the store lacks: for each such checkpoint all signatures over the root computed here. That includes spare
+    /// ones, since every stored signature is verified when it is read.
     pub(super) fn take_unsaved(&mut self) -> Vec<Unsaved> {
         let mut unsaved = Vec::new();
         for (name, checkpoints) in &mut self.ledgers {
             for size in std::mem::take(&mut checkpoints.unsaved) {
-                let signed =
-                    checkpoints.by_size[&size].agreeing_nodes().map(|(node, signed)| (node, signed.clone()));
-                unsaved.push((name.clone(), size, signed.collect()));
+                let checkpoint = &checkpoints.by_size[&size];
+                let signed = checkpoint.agreeing_nodes().map(|(node, signed)| (node, signed.clone()));
+                unsaved.push((name.clone(), size, checkpoint.spare.iter().cloned().chain(signed).collect()));
             }
             checkpoints.trim();
         }

@@ -1,6 +1,6 @@
 //! The signer: cosigns, with this node's own key, what this node computed itself.
 //!
-//! Every checkpoint that a block makes is cosigned, in order, after the block was applied here, with the root computed
+//! The checkpoints that a block makes are cosigned after the block was applied here, with the root computed
 //! here (trust.md, "Rules of a replica"). Before a signature leaves this module, the statement that it signs is
 //! durable: the last size, root and time per ledger go through the log store's group sync and its floor. So after any
 //! crash this node still knows what it signed, and never signs two roots for one size, nor a smaller size at a later
@@ -15,12 +15,13 @@
 //! | Where does a checkpoint come in, get signed and go out? | `signer` |
 //! | When is a checkpoint certified? | `certification`: `is_certified` |
 //! | Why is it signed up to 50 ms late? | `batching` |
+//! | Which are signed only on demand? | `deferral`, `demand` |
 //! | What may this node sign, and what is durable first? | `signing_guard` |
 //! | What if the key is in another process, and slow or away? | `external_key`, `backlog` |
 //! | Who has cosigned which checkpoint, and who lied? | `cosignatures` |
 //! | When is a checkpoint signed again, and for whom? | `renewal` |
 //! | How do cosignatures reach the other nodes and the disk? | `peer_cosignatures` |
-//! | How does a node that is far behind get them? | `old_cosignatures` |
+//! | How does a call get those that do not arrive? | `old_cosignatures` |
 //! | How is a change of members certified across restarts? | `epoch_change` |
 //! | What have outside witnesses cosigned? | `witness_cosignatures` |
 //! | How does a request wait for its certificate? | `waiting`, `waiters` |
@@ -31,6 +32,8 @@ mod backlog;
 mod batching;
 mod certification;
 mod cosignatures;
+mod deferral;
+mod demand;
 mod dropped;
 mod epoch_change;
 mod external_key;

@@ -47,9 +47,25 @@ const fn to_stored(node: NodeId, signed: &SignedRoot) -> StoredCosignature {
 impl Signer {
     /// A member sent its cosignatures.
     pub fn receive(&self, from: NodeId, cosignatures: Vec<pb::Cosignature>) {
+        // With many ledgers, verifying every signature would be most of a node's work.
+        let may_keep_spares = lock(&self.0.deferral).is_on(self.0.context.clock.monotonic());
+        self.add_all(cosignatures.into_iter().map(|message| (from, message)), may_keep_spares);
+    }
+
+    /// Verifies the spare signatures of a checkpoint, so that its note has all that have arrived.
+    pub(super) fn verify_spares(&self, ledger: &LedgerName, size: TreeSize) {
+        let spares =
+            lock(&self.0.cosignatures).checkpoint(ledger, size).map(|one| std::mem::take(&mut one.spare));
+        self.add_all(
+            spares.into_iter().flatten().map(|(node, signed)| (node, to_wire(ledger, size, &signed))),
+            false,
+        );
+    }
+
+    fn add_all(&self, cosignatures: impl Iterator<Item = (NodeId, pb::Cosignature)>, may_keep_spares: bool) {
         let mut any = false;
-        for message in cosignatures {
-            match self.add(from, &message) {
+        for (from, message) in cosignatures {
+            match self.add(from, &message, may_keep_spares) {
                 Ok(is_news) => any |= is_news,
                 Err(ReceiveError::Refused(RefusedCosignature::NotACosigner(node))) => {
                     // Either node may not have applied yet what makes it a cosigner, or ends that.
@@ -64,7 +80,12 @@ impl Signer {
     }
 
     /// True when somebody may wait for it.
-    fn add(&self, from: NodeId, message: &pb::Cosignature) -> Result<bool, ReceiveError> {
+    fn add(
+        &self,
+        from: NodeId,
+        message: &pb::Cosignature,
+        may_keep_spare: bool,
+    ) -> Result<bool, ReceiveError> {
         let malformed = |problem: &dyn std::fmt::Display| ReceiveError::Malformed(problem.to_string());
         let ledger = LedgerName::new(&message.ledger).map_err(|error| malformed(&error))?;
         let root = Hash::try_from(message.root.as_ref()).map_err(|error| malformed(&error))?;
@@ -73,6 +94,15 @@ impl Signer {
         let signed = SignedRoot { root, time: message.time_s, signature };
         let size = TreeSize::new(message.size);
         let Some(witness) = message.witness else {
+            // Also if the checkpoint has left the memory: the sender will ask for the stored signature.
+            self.demand(|deferral| deferral.demand_for_peer(&ledger, size));
+            // Clients need the signatures of an epoch's beginning for ever, so those of the internal ledgers are never left in doubt.
+            if may_keep_spare
+                && !ledger.is_system()
+                && lock(&self.0.cosignatures).keep_spare(&ledger, from, size, &signed)
+            {
+                return Ok(true);
+            }
             // Verified without the lock, which every block and every certified answer needs.
             let key = lock(&self.0.cosignatures).key_for(&ledger, from, size, &signed)?;
             let origin = self.0.context.cluster.origin.ledger(&ledger);
@@ -126,8 +156,9 @@ impl Signer {
     pub(super) async fn ask(&self, node: NodeId, ledger: LedgerName, from: TreeSize, refresh: bool) {
         match self.0.outbox.ask(node, ledger, from, refresh).await {
             Ok(cosignatures) => {
-                let signer = self.clone();
-                on_signatures(cosignatures.len(), move || signer.receive(node, cosignatures)).await;
+                let (signer, count) = (self.clone(), cosignatures.len());
+                let asked_for = cosignatures.into_iter().map(move |message| (node, message));
+                on_signatures(count, move || signer.add_all(asked_for, false)).await;
             }
             Err(problem) => tracing::debug!(%node, problem = problem.to_string(), "no cosignatures"),
         }
@@ -135,23 +166,27 @@ impl Signer {
 
     /// Asks members for what did not arrive: lost in a broken connection, or made while this node was down.
     pub(super) async fn ask_for_missing(self) {
-        let mut before: BTreeMap<LedgerName, TreeSize> = BTreeMap::new();
+        let mut before: BTreeMap<LedgerName, (TreeSize, u32)> = BTreeMap::new();
         loop {
             tokio::time::sleep(ASK_EVERY).await;
             if !self.0.context.health.is_good() {
                 return;
             }
-            let lagging = lock(&self.0.cosignatures).lagging();
-            let mut asks = Vec::new();
+            let mut lagging = lock(&self.0.cosignatures).lagging();
+            lagging.retain(|(ledger, certified, _)| !lock(&self.0.deferral).is_resting(ledger, *certified));
+            let (mut asks, mut now, patience) = (Vec::new(), BTreeMap::new(), self.rounds_before_asking());
             for (ledger, from, missing) in &lagging {
+                let same = before.get(ledger).filter(|(size, _)| size == from);
+                let rounds = same.map_or(0, |(_, rounds)| rounds.saturating_add(1));
+                now.insert(ledger.clone(), (*from, rounds));
                 // Only what was missing a moment ago too: everything else is on its way.
-                if before.get(ledger) == Some(from) {
+                if rounds > 0 && rounds.is_multiple_of(patience) {
                     let others = missing.iter().filter(|node| **node != self.0.context.id);
                     asks.extend(others.map(|node| self.ask(*node, ledger.clone(), *from, false)));
                 }
             }
             futures::future::join_all(asks).await;
-            before = lagging.into_iter().map(|(ledger, from, _)| (ledger, from)).collect();
+            before = now;
         }
     }
 

@@ -164,8 +164,10 @@ impl Signer {
     }
 
     /// Signs the head of a ledger again if this node signed it before `since`. One that it has not signed yet is signed
-    /// in its turn.
+    /// in its turn, and is not deferred.
     async fn sign_again(&self, ledger: &LedgerName, since: u64) {
+        let head = lock(&self.0.cosignatures).head_size(ledger);
+        self.demand(|deferral| deferral.demand_for_peer(ledger, head));
         let again = {
             let mut cosignatures = lock(&self.0.cosignatures);
             let size = cosignatures.head_size(ledger);
@@ -194,7 +196,7 @@ impl Signer {
 
     /// This node's own cosignatures of a ledger from a size on, for a member that asks. With `refresh`, the newest
     /// checkpoint is signed again first, unless that happened within this second. Of those that are no longer in memory,
-    /// it gets the one of `from`.
+    /// it gets the one of `from`. If that was deferred, it is signed and sent shortly afterwards.
     pub async fn own_cosignatures(
         &self,
         ledger: &LedgerName,
@@ -202,6 +204,7 @@ impl Signer {
         limit: usize,
         refresh: bool,
     ) -> Vec<pb::Cosignature> {
+        self.demand(|deferral| deferral.demand_for_peer(ledger, from));
         if refresh {
             self.sign_again(ledger, self.0.context.clock.now().as_secs()).await;
         }

@@ -1,4 +1,4 @@
-//! The signer itself: cosigns the checkpoint of every block that was applied here, in order, and acts on what its own
+//! The signer itself: cosigns the checkpoints of the blocks that were applied here, and acts on what its own
 //! and others' signatures show.
 
 use std::{
@@ -15,7 +15,7 @@ use quorate_core::{
 };
 use quorate_ledger::{outcome::NewCheckpoint, registry::CosignerSet, view::LedgerHead};
 use quorate_proto::peer::v1 as pb;
-use tokio::sync::{Mutex as AsyncMutex, mpsc, watch};
+use tokio::sync::{Mutex as AsyncMutex, Notify, mpsc, watch};
 use tower::BoxError;
 use zeroize::Zeroizing;
 
@@ -23,6 +23,7 @@ use super::{
     batching::{Batching, MAX_BATCH, on_signatures},
     certification::{CosignerKeys, Disagreement, SignedRoot},
     cosignatures::{Change, Cosignatures},
+    deferral::Deferral,
     external_key::ExternalKey,
     signing_guard::{CheckpointToSign, SigningFault, SigningGuard, Statement, check_state, epoch_statements},
     snapshot_signers::{KnownSigners, check_snapshot},
@@ -92,6 +93,10 @@ pub(super) struct Inner {
     /// Signs one batch at a time, so that records become durable in order.
     guard: AsyncMutex<SigningGuard>,
     pub(super) cosignatures: Mutex<Cosignatures>,
+    /// No other lock is taken while it is held.
+    pub(super) deferral: Mutex<Deferral>,
+    /// Notified when `deferral` has released statements.
+    pub(super) released: Notify,
     pub(super) witnesses: WitnessCosignatures,
     /// Held by whoever has the signatures of a ledger renewed for all who wait for that.
     pub(super) renewing: Mutex<BTreeMap<LedgerName, Arc<AsyncMutex<()>>>>,
@@ -135,6 +140,8 @@ impl Signer {
             batching: Batching::new(context.clock.clone()),
             guard: AsyncMutex::new(guard?),
             cosignatures: Mutex::new(Cosignatures::new(founders.collect())),
+            deferral: Mutex::new(Deferral::new(context.limits.eager_ledgers)),
+            released: Notify::new(),
             witnesses: WitnessCosignatures::new(witnesses),
             renewing: Mutex::default(),
             certified: Mutex::default(),
@@ -150,8 +157,10 @@ impl Signer {
     /// Starts signing. Only once nothing speaks against this node's files any more.
     pub fn start(&self, checkpoints: mpsc::UnboundedReceiver<NewCheckpoint>) {
         tokio::spawn(self.clone().sign_all(checkpoints));
+        tokio::spawn(self.clone().sign_released());
         tokio::spawn(self.clone().save_regularly());
         tokio::spawn(self.clone().ask_for_missing());
+        tokio::spawn(self.clone().fetch_awaited());
         tokio::spawn(self.clone().sign_epochs_again());
         if let OwnKey::External(key) = &self.0.key {
             let (key, signer) = (Arc::clone(key), self.clone());
@@ -180,7 +189,7 @@ impl Signer {
     }
 
     /// Somebody waits for a certificate, or will when the request that is about to be made is applied: for a second,
-    /// this node and the others sign every checkpoint at once.
+    /// this node and the others do not wait for more checkpoints before they sign.
     pub fn pause_batching(&self) {
         if self.0.batching.pause() {
             self.0.outbox.pause_batching();
@@ -285,6 +294,12 @@ impl Signer {
         }
         match guard.promise(batch, clock.now().as_secs()).await {
             Ok(statements) => {
+                let promised = statements.len();
+                let statements = lock(&self.0.deferral).offer(statements, clock.monotonic());
+                if statements.len() < promised {
+                    metrics::counter!("quorate_signer_deferred_total")
+                        .increment((promised - statements.len()) as u64);
+                }
                 let signer = self.clone();
                 on_signatures(statements.len(), move || signer.sign_statements(statements)).await;
             }
@@ -292,7 +307,7 @@ impl Signer {
         }
     }
 
-    fn sign_statements(&self, statements: Vec<Statement>) {
+    pub(super) fn sign_statements(&self, statements: Vec<Statement>) {
         let NodeContext { cluster, health, .. } = &self.0.context;
         let key = match &self.0.key {
             OwnKey::InProcess(key) => key,
@@ -314,11 +329,18 @@ impl Signer {
         for &(&Statement { ref ledger, size, root, time, begins_epoch }, signature) in signed {
             let root = SignedRoot { root, time, signature };
             messages.push(to_wire(ledger, size, &root));
-            let change = lock(&self.0.cosignatures).add_own(ledger, *id, size, root);
+            let (change, is_in_memory) = {
+                let mut cosignatures = lock(&self.0.cosignatures);
+                (
+                    cosignatures.add_own(ledger, *id, size, root),
+                    cosignatures.checkpoint(ledger, size).is_some(),
+                )
+            };
             self.act_on(ledger, change);
-            // One from before the start is not in memory.
             let stored = StoredCosignature { node: *id, time_s: time, signature };
-            if begins_epoch && let Err(fault) = self.save_cosignature(ledger, size, stored) {
+            if (begins_epoch || !is_in_memory)
+                && let Err(fault) = self.save_cosignature(ledger, size, stored)
+            {
                 return health.fail(fault.to_string());
             }
         }
@@ -450,11 +472,7 @@ impl CheckpointSink for Signer {
             signer.wait_for_epoch_change(SNAPSHOT_SIGNED_IN).await?;
             let notes = heads.iter().map(|head| async {
                 let (size, root) = (head.frontier.size(), head.frontier.root());
-                let certified = tokio::select! {
-                    biased;
-                    note = signer.wait_for_certified(&head.name, size, root, SNAPSHOT_SIGNED_IN) => note,
-                    Err(fault) = signer.fetch_old_cosignatures(&head.name, size) => Err(fault.into()),
-                };
+                let certified = signer.wait_for_certified(&head.name, size, root, SNAPSHOT_SIGNED_IN).await;
                 certified.map(|certified| certified.note.to_string())
             });
             Ok(futures::future::try_join_all(notes).await?)

@@ -6,7 +6,7 @@
 //! Contract: a group exists only while somebody is in it.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex},
 };
 
@@ -61,6 +61,11 @@ impl Waiters {
         // The first who is woken needs the lock to leave.
         drop(groups);
         due.iter().for_each(|woken| woken.notify_waiters());
+    }
+
+    /// The checkpoints that calls are waiting for.
+    pub(super) fn awaited(&self) -> BTreeSet<(LedgerName, TreeSize)> {
+        lock(&self.0).keys().map(|wanted| (wanted.ledger.clone(), wanted.size)).collect()
     }
 
     fn join(&self, wanted: Arc<Wanted>) -> Member<'_> {

@@ -30,6 +30,9 @@ const NODES_FIRST: Duration = Duration::from_millis(50);
 /// How often to look again for what a wait is not told of.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
+/// How long a call that would not wait otherwise waits for the signatures that it has demanded.
+const DEMANDED_IN: Duration = Duration::from_secs(1);
+
 /// A checkpoint as a note with the cosignatures that a call asked for.
 #[derive(Debug, Clone)]
 pub struct CosignedNote {
@@ -63,6 +66,15 @@ pub enum CosignatureError {
         need: usize,
         /// Names of those that have not signed.
         missing: String,
+    },
+    /// No signature is known of a checkpoint that a larger certified one covers.
+    #[error(
+        "this node has no cosignatures for size {size}; while many ledgers are being written, only requested checkpoints are signed \
+         (limits.eager_ledgers); use the latest checkpoint, which covers it"
+    )]
+    Skipped {
+        /// The size of the checkpoint.
+        size: TreeSize,
     },
     /// More were asked for than there are cosigners.
     #[error(
@@ -148,6 +160,7 @@ impl Signer {
         if let Some(found) = look() {
             return found;
         }
+        self.demand(|deferral| deferral.demand(ledger, size));
         let wanted = Wanted { ledger: ledger.clone(), size, required: *required };
         let waited = tokio::time::timeout(timeout, self.0.waiters.find(wanted, look)).await;
         waited.unwrap_or_else(|_| Err(self.too_few(ledger, size, required)))
@@ -156,10 +169,23 @@ impl Signer {
     /// Returns when a larger size of a ledger than this is certified.
     pub async fn wait_for_larger_certified(&self, ledger: &LedgerName, size: TreeSize) {
         let mut certified = self.watch_certified(ledger);
-        if self.certified_size(ledger) <= size
-            && certified.wait_for(|certified| *certified > size).await.is_err()
-        {
+        if self.certified_size(ledger) > size {
+            return;
+        }
+        self.demand(|deferral| deferral.demand_newest(ledger));
+        if certified.wait_for(|certified| *certified > size).await.is_err() {
             std::future::pending::<()>().await;
+        }
+    }
+
+    /// Has a checkpoint of a view certified if its signatures were deferred, so that a call that does not wait gets what it would
+    /// without deferral. Gives up after a moment, and leaves any error to what the call does next.
+    pub async fn certify_deferred(&self, view: &LedgerView, size: TreeSize) {
+        let ledger = &view.head().name;
+        if self.is_deferred(ledger, size)
+            && let Ok(Some(root)) = view.root_at(size)
+        {
+            self.wait(ledger, size, root, &Requirement::default(), DEMANDED_IN, true).await.ok();
         }
     }
 
@@ -194,6 +220,7 @@ impl Signer {
                     return Ok(cosigned);
                 }
                 self.pause_batching();
+                self.demand(|deferral| deferral.demand(&ledger, least));
                 if !asked && (required.witnesses > 0 || nodes_first.is_elapsed()) {
                     self.0.witnesses.request(&ledger, least, 0);
                     asked = true;
@@ -243,6 +270,7 @@ impl Signer {
         root: Hash,
         required: &Requirement,
     ) -> Result<Option<CosignedNote>, CosignatureError> {
+        self.verify_spares(ledger, size);
         {
             let mut cosignatures = lock(&self.0.cosignatures);
             let checkpoint = cosignatures.checkpoint(ledger, size);
@@ -328,8 +356,22 @@ impl Signer {
         note.to_string().into()
     }
 
+    fn was_skipped(&self, ledger: &LedgerName, size: TreeSize) -> bool {
+        let view = self.0.context.state.view();
+        let is_unsigned =
+            |held: &Arc<LedgerView>| view.cosignatures(held.id(), size).is_ok_and(|all| all.is_empty());
+        size < self.certified_size(ledger)
+            && lock(&self.0.cosignatures)
+                .checkpoint(ledger, size)
+                .is_none_or(|known| known.by_nodes.is_empty())
+            && view.ledger(ledger).is_some_and(is_unsigned)
+    }
+
     /// Says who has not signed.
     fn too_few(&self, ledger: &LedgerName, size: TreeSize, required: &Requirement) -> CosignatureError {
+        if self.was_skipped(ledger, size) {
+            return CosignatureError::Skipped { size };
+        }
         let mut cosignatures = lock(&self.0.cosignatures);
         let newest = Arc::clone(cosignatures.newest_set());
         let (have, missing, witnesses) = match cosignatures.checkpoint(ledger, size) {

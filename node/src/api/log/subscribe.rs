@@ -63,16 +63,20 @@ impl Api {
         self.check_cosigners(&asked.wanted.need, "min_cosigners")?;
         let (from, trusted) = (TreeSize::new(asked.from.get()), asked.wanted.trusted);
         // A reader that comes from another replica may be ahead of this one, so wait for what is committed.
-        self.find(&asked.ledger, |ledger| {
-            if from > ledger.size() {
-                let problem =
-                    format_args!("log index {from} is beyond the end: the ledger has size {}", ledger.size());
-                return Err(Reason::IndexBeyondEnd.of("from", problem));
-            }
-            check_size(ledger, trusted, "trusted_size")
-        })
-        .await?;
+        let ledger = self
+            .find(&asked.ledger, |ledger| {
+                if from > ledger.size() {
+                    let problem = format_args!(
+                        "log index {from} is beyond the end: the ledger has size {}",
+                        ledger.size()
+                    );
+                    return Err(Reason::IndexBeyondEnd.of("from", problem));
+                }
+                check_size(ledger, trusted, "trusted_size")
+            })
+            .await?;
         let share = self.stream_share(caller)?;
+        self.backend().certify_deferred(&ledger, ledger.size()).await;
         let reader =
             Reader { api: self.clone(), asked, sent: from, believed: trusted, begun: false, _share: share };
         let messages = stream::try_unfold(reader, |mut reader| async move {

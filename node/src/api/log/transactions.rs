@@ -90,7 +90,7 @@ impl Api {
         let ledger = self.find(&name, |ledger| check_range(ledger, from, end)).await?;
         let end = match end {
             Some(end) => end,
-            None => self.backend().certified_size(&name).min(ledger.size()),
+            None => self.latest_certified(&ledger).await,
         };
         let share = self.stream_share(caller)?;
         let (api, contents) = (self.clone(), ContentsFilter::new(request.contents, Bytes::new()));

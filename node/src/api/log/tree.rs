@@ -76,7 +76,7 @@ impl Api {
         if asked > TreeSize::ZERO {
             return Ok(asked);
         }
-        let certified = self.backend().certified_size(&ledger.head().name).min(ledger.size());
+        let certified = self.latest_certified(ledger).await;
         if certified > TreeSize::ZERO {
             return Ok(certified);
         }
@@ -110,6 +110,9 @@ impl Api {
             Ok(ledger) => (ledger, asked),
             Err(problem) => self.final_checkpoint(&name, [asked, trusted]).ok_or(problem)?,
         };
+        if asked == TreeSize::ZERO {
+            self.backend().certify_deferred(&ledger, ledger.size()).await;
+        }
         let newest = self.backend().newest_meeting(&name, need).min(ledger.size());
         let (ledger, size) = match (asked, newest) {
             (TreeSize::ZERO, TreeSize::ZERO) if need.names_witnesses() => {
@@ -122,6 +125,9 @@ impl Api {
             (asked, _) => (ledger, asked),
         };
         check_checkpoint(&ledger, size)?;
+        if asked > TreeSize::ZERO {
+            self.backend().certify_deferred(&ledger, size).await;
+        }
         let checkpoint =
             self.checkpoint_proof(&ledger, size, CheckpointOptions { trusted, need }, &until).await?;
         Ok(v1::GetCheckpointResponse { checkpoint: Some(checkpoint.into()) })

@@ -65,7 +65,7 @@ impl HttpSource for Api {
 
     async fn checkpoint(&self, ledger: &LedgerName) -> Result<Bytes, SourceError> {
         let view = self.served(ledger)?;
-        let size = self.backend().certified_size(ledger).min(view.size());
+        let size = self.latest_certified(&view).await;
         if size == TreeSize::ZERO || (view.dropped().is_some() && size < view.size()) {
             return Err(SourceError::Unavailable("no checkpoint of this ledger is certified yet".to_owned()));
         }

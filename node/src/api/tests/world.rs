@@ -209,6 +209,10 @@ impl Backend for Fake {
         self.state.view().ledger(ledger).filter(|_| enough).map_or(TreeSize::ZERO, |ledger| ledger.size())
     }
 
+    fn certify_deferred<'a>(&'a self, _: &'a LedgerView, _: TreeSize) -> BoxFuture<'a, ()> {
+        Box::pin(async {})
+    }
+
     fn certified_beyond<'a>(&'a self, ledger: &'a LedgerName, size: TreeSize) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             while self.certified_size(ledger) <= size {

@@ -510,3 +510,20 @@ fn an_outside_witness_is_checked_and_an_early_signature_waits_for_our_root() {
         assert_eq!(checkpoint.agreeing_witnesses().next().unwrap().1.time, newest);
     }
 }
+
+#[test]
+fn only_a_signature_that_changes_nothing_is_kept_unverified_and_it_never_counts() {
+    let (m, mut cosigned) = Members::new();
+    let (size, third) = (TreeSize::new(1), NodeId::new(3));
+    let forged = SignedRoot { signature: [0; 64], ..m.sign(3, 1, root(1)) };
+    m.founded(&mut cosigned, size, root(1));
+    m.add(&mut cosigned, 1, 1).unwrap();
+    assert!(!cosigned.keep_spare(&m.ledger, third, size, &forged), "it would make a majority");
+    m.add(&mut cosigned, 2, 1).unwrap();
+    assert!(!cosigned.keep_spare(&m.ledger, third, size, &m.sign(3, 1, root(2))), "it disagrees");
+    assert!(!cosigned.keep_spare(&m.ledger, NodeId::new(4), size, &m.sign(4, 1, root(1))), "it is no member");
+    assert!(cosigned.keep_spare(&m.ledger, third, size, &forged));
+    assert!(!cosigned.keep_spare(&m.ledger, third, size, &forged), "one for each node");
+    assert_eq!(cosigned.lagging(), []);
+    assert_eq!(cosigned.newest_meeting(&m.ledger, &Requirement::nodes(3)), TreeSize::ZERO);
+}
