@@ -1,5 +1,6 @@
 //! What writes cost the state tree at a million keys: per block of 1, 100 and 1,000 random updates, with a cache
-//! that holds every bucket and with one that holds a tenth of them (the leaves then come from a map in memory).
+//! that holds every bucket and with one that holds a tenth of them (the leaves then come from a map in memory). The last case has
+//! the buckets of a tree of 50 million keys.
 //!
 //! `cargo bench -p quorate-ledger`; the time per element is the time per update.
 #![expect(clippy::unwrap_used, reason = "a benchmark")]
@@ -14,7 +15,7 @@ use quorate_core::{
     state_tree::{Query, prove},
 };
 use quorate_ledger::{
-    state_tree::{LeafReader, StateTrees},
+    state_tree::{BUCKET_BUDGET, LeafReader, StateTrees},
     view::{LeafCursor, LeafSource, LedgerId},
 };
 
@@ -81,20 +82,32 @@ fn block(seed: &mut u64, writes: u64) -> Vec<(LogIndex, Vec<u8>)> {
     leaves.into_values().collect()
 }
 
-fn filled(cache_bytes: usize) -> (Leaves, StateTrees) {
+fn filled(cache_bytes: usize, budget: u64) -> (Leaves, StateTrees) {
     let leaves = (0..KEYS).map(|number| (key(number), (LogIndex::new(number), op(key(number), 1))));
     let leaves = Leaves(leaves.collect());
-    let mut state_trees = StateTrees::new(cache_bytes);
-    state_trees.open::<Infallible>(LEDGER, &Hash::ZERO, []).unwrap();
+    let mut state_trees = StateTrees::with_budget(cache_bytes, budget);
+    state_trees.create(LEDGER);
     let all: Vec<_> = leaves.0.values().cloned().collect();
-    state_trees.get_mut(LEDGER).unwrap().update(&LeafReader::new(&leaves), &all).unwrap();
+    let changes = state_trees.get_mut(LEDGER).unwrap().update(&LeafReader::new(&leaves), &all).unwrap();
+    // As after a start, which sizes the buckets for the budget.
+    let root = state_trees.get(LEDGER).unwrap().root();
+    state_trees = StateTrees::with_budget(cache_bytes, budget);
+    let stored =
+        changes.into_iter().map(|change| Ok::<_, Infallible>((change.first_key, change.bucket.unwrap())));
+    state_trees.expect_keys(KEYS);
+    state_trees.open(LEDGER, &root, stored).unwrap();
+    state_trees.snapshot(LEDGER).unwrap().preload(&LeafReader::new(&leaves), &[], usize::MAX).unwrap();
     (leaves, state_trees)
 }
 
 fn updates(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("update at 1M keys");
-    for (name, cache_bytes) in [("all cached", 1 << 30), ("a tenth cached", 24 << 20)] {
-        let (mut leaves, mut state_trees) = filled(cache_bytes);
+    for (name, cache_bytes, budget) in [
+        ("all cached", 1 << 30, BUCKET_BUDGET),
+        ("a tenth cached", 24 << 20, BUCKET_BUDGET),
+        ("a tenth cached, large buckets", 24 << 20, BUCKET_BUDGET / 50),
+    ] {
+        let (mut leaves, mut state_trees) = filled(cache_bytes, budget);
         eprintln!("{name}: {:?}", state_trees.stats());
         let mut seed = 1;
         for writes in [1, 100, 1_000] {
@@ -126,7 +139,7 @@ fn updates(criterion: &mut Criterion) {
 }
 
 fn reads(criterion: &mut Criterion) {
-    let (leaves, state_trees) = filled(1 << 30);
+    let (leaves, state_trees) = filled(1 << 30, BUCKET_BUDGET);
     let state_tree = state_trees.snapshot(LEDGER).unwrap();
     let reader = LeafReader::new(&leaves);
     let mut number = 0;

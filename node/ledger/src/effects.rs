@@ -70,7 +70,7 @@ impl LedgerEffects {
     }
 }
 
-/// A bucket of the state tree that changed. It is stored under its first key.
+/// A stored bucket of the state tree that changed. It is stored under its first key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BucketChange {
     pub first_key: Vec<u8>,

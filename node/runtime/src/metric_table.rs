@@ -218,7 +218,7 @@ pub const METRICS: &[(&str, Kind, &str)] = &[
     (
         "quorate_state_cache_limit_bytes",
         Gauge,
-        "The bound of that cache: storage.state_cache_bytes, or its default here",
+        "The bound of that cache: storage.state_cache_bytes or its default, less what a large state tree takes",
     ),
     (
         "quorate_state_cache_misses_total",

@@ -6,19 +6,13 @@
 use std::ops::Range;
 
 use super::{
-    bucket::MAX_BUCKET_KEYS,
     builder::{Builder, Subtree},
     packed::Leaf,
 };
 
-/// Builds the subtree over [merged](super::bucket::merge) leaves: at least one, perhaps too many for one bucket. `old` is the first
-/// key of the bucket as it was. It is taken if a bucket still begins with it.
-pub(super) fn assemble(
-    leaves: Vec<Leaf<'_>>,
-    old: &mut Option<Vec<u8>>,
-    builder: &mut Builder<'_>,
-) -> Subtree {
-    let mut assembly = Assembly { leaves, old, builder };
+/// Builds the subtree over [merged](super::bucket::merge) leaves: at least one, perhaps more than the `limit` of one bucket.
+pub(super) fn assemble(leaves: Vec<Leaf<'_>>, limit: usize, builder: &mut Builder<'_>) -> Subtree {
+    let mut assembly = Assembly { leaves, limit, builder };
     let whole = assembly.whole();
     assembly.seal(whole)
 }
@@ -33,14 +27,14 @@ enum Piece {
 
 struct Assembly<'a, 't> {
     leaves: Vec<Leaf<'a>>,
-    old: &'a mut Option<Vec<u8>>,
+    limit: usize,
     builder: &'a mut Builder<'t>,
 }
 
 impl Assembly<'_, '_> {
     /// The piece that has all leaves.
     fn whole(&mut self) -> Piece {
-        if self.leaves.len() <= MAX_BUCKET_KEYS {
+        if self.leaves.len() <= self.limit {
             return Piece::Inside(0..self.leaves.len());
         }
         let mut open: Vec<(u16, Piece)> = Vec::new();
@@ -59,7 +53,7 @@ impl Assembly<'_, '_> {
     /// The branch over two pieces whose keys differ first at bit `d`.
     fn combine(&mut self, d: u16, left: Piece, right: Piece) -> Piece {
         match (left, right) {
-            (Piece::Inside(left), Piece::Inside(right)) if left.len() + right.len() <= MAX_BUCKET_KEYS => {
+            (Piece::Inside(left), Piece::Inside(right)) if left.len() + right.len() <= self.limit => {
                 Piece::Inside(left.start..right.end)
             }
             (left, right) => {
@@ -71,11 +65,9 @@ impl Assembly<'_, '_> {
 
     /// Closes a piece: what fits a bucket becomes one.
     fn seal(&mut self, piece: Piece) -> Subtree {
-        let leaves = match piece {
-            Piece::Upper(subtree) => return subtree,
-            Piece::Inside(range) => &mut self.leaves[range],
-        };
-        let same = self.old.take_if(|old| leaves[0].compare(old).is_eq());
-        self.builder.bucket(same.unwrap_or_else(|| leaves[0].key()), leaves)
+        match piece {
+            Piece::Upper(subtree) => subtree,
+            Piece::Inside(range) => self.builder.bucket(&mut self.leaves[range]),
+        }
     }
 }

@@ -12,7 +12,7 @@ use quorate_core::{
 use super::packed::{Leaf, NewLeaves, PackedBucket};
 use crate::effects::PlacedOperation;
 
-/// The most keys in a bucket.
+/// The most keys in a stored bucket.
 pub const MAX_BUCKET_KEYS: usize = 16;
 
 /// A branch inside a bucket keeps its hash if it has this many leaves. Most branches have fewer: their hashes would take a third of
@@ -42,12 +42,15 @@ pub(super) fn key_of(op: &[u8]) -> &[u8] {
     op.get(Operation::FIXED_LEN..).unwrap_or_default()
 }
 
-/// The leaves of a bucket together with new ones, which are in key order and replace those with their keys. The depths of all
+/// The `count` leaves of a bucket together with new ones, which are in key order and replace those with their keys. The depths of all
 /// joints are right afterwards; the hashes above new leaves are not, until [`root`] has computed them.
-pub(super) fn merge<'b>(old: Option<&'b PackedBucket>, new: &'b NewLeaves) -> Vec<Leaf<'b>> {
-    let mut leaves = Vec::with_capacity(MAX_BUCKET_KEYS + new.len());
-    if let Some(old) = old {
+pub(super) fn merge<'b>(old: Option<(&'b PackedBucket, u32)>, new: &'b NewLeaves) -> Vec<Leaf<'b>> {
+    let mut leaves = Vec::with_capacity(old.map_or(0, |(_, count)| count as usize) + new.len());
+    if let Some((old, _)) = old {
         leaves.extend(old.leaves());
+        each_stored(&mut leaves, &mut |_, part| {
+            part[0].stored = u8::try_from(part.len()).expect("a stored bucket has few keys");
+        });
     }
     let mut from = 0;
     for mut leaf in new.iter() {
@@ -55,7 +58,7 @@ pub(super) fn merge<'b>(old: Option<&'b PackedBucket>, new: &'b NewLeaves) -> Ve
         let place = leaves[from..].binary_search_by(|other| other.compare(key));
         let at = from + place.unwrap_or_else(|next| next);
         if place.is_ok() {
-            leaf.d = leaves[at].d;
+            (leaf.d, leaf.stored) = (leaves[at].d, leaves[at].stored);
             leaves[at] = leaf;
         } else {
             let joint = |other: &Leaf<'_>| other.first_difference(key).expect("a bucket has distinct keys");
@@ -70,6 +73,23 @@ pub(super) fn merge<'b>(old: Option<&'b PackedBucket>, new: &'b NewLeaves) -> Ve
     leaves
 }
 
+/// Calls `each` with the stored buckets that a bucket consists of, in key order: the number of the first leaf, and the leaves.
+pub(super) fn each_stored<'b>(leaves: &mut [Leaf<'b>], each: &mut impl FnMut(usize, &mut [Leaf<'b>])) {
+    fn divide<'b>(first: usize, run: &mut [Leaf<'b>], each: &mut impl FnMut(usize, &mut [Leaf<'b>])) {
+        let Some(at) = (run.len() > MAX_BUCKET_KEYS).then(|| split(run)).flatten() else {
+            return each(first, run);
+        };
+        let (left, right) = run.split_at_mut(at + 1);
+        divide(first, left, each);
+        divide(first + at + 1, right, each);
+    }
+    divide(0, leaves, each);
+}
+
+pub(super) fn count(leaves: &[Leaf<'_>]) -> u32 {
+    u32::try_from(leaves.len()).expect("a bucket has few keys")
+}
+
 /// The leaf after which the topmost branch over a run splits it; `None` for a single leaf.
 pub(super) fn split(leaves: &[Leaf<'_>]) -> Option<usize> {
     (0..leaves.len().checked_sub(1)?).min_by_key(|at| leaves[*at].d)
@@ -80,7 +100,7 @@ pub(super) fn kept(leaves: &[Leaf<'_>], at: usize) -> Option<Hash> {
     leaves[at].joint.filter(|_| !leaves.iter().any(|leaf| leaf.is_new))
 }
 
-/// The root of a subtree of at most [`MAX_BUCKET_KEYS`] leaves. Renews the kept hashes that are missing, or above a new leaf.
+/// The root of a subtree within a bucket. Renews the kept hashes that are missing, or above a new leaf.
 pub(super) fn root(leaves: &mut [Leaf<'_>]) -> Hash {
     let Some(at) = split(leaves) else {
         let write = leaves[0].write();

@@ -5,16 +5,21 @@
 //!
 //! Contract: both ways give the same nodes and the same buckets, so that replicas on different processors agree.
 
+use std::ops::Range;
+
 use quorate_core::{hash::Hash, state_tree::branch_hash};
 
 use super::{
-    bucket::{self, KEPT_FROM, split},
+    bucket::{self, KEPT_FROM, each_stored, split},
     node::{Kind, Link, Node, Nodes},
     packed::{Leaf, PackedBucket},
     plan::{Hashes, Plan, Planned},
     spares::Spares,
 };
-use crate::lanes::Lanes;
+use crate::{
+    effects::{BucketChange, BucketSummary},
+    lanes::Lanes,
+};
 
 /// Branches above a changed bucket that it shares with no other, in a tree of some millions of keys.
 pub(super) const USUAL_BRANCHES: usize = 12;
@@ -47,9 +52,27 @@ impl Subtree {
 /// A bucket whose node is still empty.
 pub(super) struct NewBucket {
     pub(super) subtree: Subtree,
-    pub(super) first_key: Vec<u8>,
     pub(super) count: u32,
     pub(super) leaves: PackedBucket,
+}
+
+impl NewBucket {
+    /// What is stored of the subtree over these of its leaves. All its hashes must have been computed.
+    fn summary(&self, range: Range<usize>) -> BucketSummary {
+        if range.len() == self.count as usize {
+            return BucketSummary { hash: self.subtree.link.hash, count: self.count };
+        }
+        let mut leaves = Vec::with_capacity(range.len());
+        leaves.extend(self.leaves.leaves().take(range.end).skip(range.start));
+        BucketSummary { hash: bucket::root(&mut leaves), count: bucket::count(&leaves) }
+    }
+}
+
+/// A stored bucket that changes.
+struct Changed {
+    first_key: Vec<u8>,
+    /// The number of the new bucket that has its leaves, and which they are. `None` if no stored bucket begins with this key any more.
+    leaves: Option<(usize, Range<usize>)>,
 }
 
 pub(super) struct Builder<'t> {
@@ -63,6 +86,7 @@ pub(super) struct Builder<'t> {
     lanes: Option<Lanes>,
     draft: Draft,
     buckets: Vec<NewBucket>,
+    changed: Vec<Changed>,
 }
 
 #[derive(Default)]
@@ -82,13 +106,15 @@ struct DraftedBranch {
 
 impl<'t> Builder<'t> {
     pub(super) fn new(nodes: &'t Nodes, spares: &'t mut Spares, born: u64, lanes: Option<Lanes>) -> Self {
-        Self { nodes, spares, born, taken: Vec::new(), lanes, draft: Draft::default(), buckets: Vec::new() }
+        let (taken, draft, buckets, changed) = Default::default();
+        Self { nodes, spares, born, taken, lanes, draft, buckets, changed }
     }
 
     /// Makes room for what is usually made if so many buckets change: a list that has to grow is copied each time.
     pub(super) fn reserve(&mut self, buckets: usize) {
         self.taken.reserve(buckets * USUAL_BRANCHES);
         self.buckets.reserve(2 * buckets);
+        self.changed.reserve(2 * buckets);
         if self.lanes.is_some() {
             let Draft { plan, branches, joints } = &mut self.draft;
             plan.reserve(buckets * KEPT_FROM, buckets * (USUAL_BRANCHES + 2 * KEPT_FROM));
@@ -109,16 +135,29 @@ impl<'t> Builder<'t> {
     }
 
     /// The bucket of these [merged](bucket::merge) leaves, which fit one.
-    pub(super) fn bucket(&mut self, first_key: Vec<u8>, leaves: &mut [Leaf<'_>]) -> Subtree {
+    pub(super) fn bucket(&mut self, leaves: &mut [Leaf<'_>]) -> Subtree {
+        self.note_changes(leaves);
         let node = self.take(Kind::Bucket);
         let subtree = if self.lanes.is_some() {
             Subtree::drafted(node, self.draft.root(self.buckets.len(), leaves, 0, leaves.len()))
         } else {
             Link { node, hash: bucket::root(leaves) }.into()
         };
-        let count = u32::try_from(leaves.len()).expect("a bucket has few keys");
-        self.buckets.push(NewBucket { subtree, first_key, count, leaves: pack(leaves) });
+        self.buckets.push(NewBucket { subtree, count: bucket::count(leaves), leaves: pack(leaves) });
         subtree
+    }
+
+    /// Compares the stored buckets of the next bucket with those that its leaves had before the merge.
+    fn note_changes(&mut self, leaves: &mut [Leaf<'_>]) {
+        let (number, changed) = (self.buckets.len(), &mut self.changed);
+        each_stored(leaves, &mut |first, part| {
+            if usize::from(part[0].stored) != part.len() || part.iter().any(|leaf| leaf.is_new) {
+                let leaves = Some((number, first..first + part.len()));
+                changed.push(Changed { first_key: part[0].key(), leaves });
+                let gone = part[1..].iter().filter(|leaf| leaf.stored > 0);
+                changed.extend(gone.map(|leaf| Changed { first_key: leaf.key(), leaves: None }));
+            }
+        });
     }
 
     #[inline]
@@ -129,9 +168,11 @@ impl<'t> Builder<'t> {
     }
 
     /// Computes all hashes that are drafted, and returns the buckets since the last call. `open` are the subtrees without a parent.
+    /// Appends what is to be stored to `changes`, in key order.
     pub(super) fn build<'s>(
         &mut self,
         open: impl Iterator<Item = &'s mut Subtree>,
+        changes: &mut Vec<BucketChange>,
     ) -> std::vec::Drain<'_, NewBucket> {
         if let Some(lanes) = self.lanes {
             let Draft { plan, branches, joints } = std::mem::take(&mut self.draft);
@@ -146,6 +187,11 @@ impl<'t> Builder<'t> {
             self.buckets.iter_mut().for_each(|bucket| bucket.subtree.complete(&hashes));
             open.for_each(|subtree| subtree.complete(&hashes));
         }
+        self.changed.sort_by(|a, b| a.first_key.cmp(&b.first_key));
+        changes.extend(self.changed.drain(..).map(|Changed { first_key, leaves }| BucketChange {
+            first_key,
+            bucket: leaves.map(|(number, range)| self.buckets[number].summary(range)),
+        }));
         self.buckets.drain(..)
     }
 
@@ -188,6 +234,8 @@ impl Draft {
 pub(super) fn bucket_alone(lanes: Option<Lanes>, leaves: &mut [Leaf<'_>]) -> (Hash, PackedBucket) {
     let Some(lanes) = lanes else { return (bucket::root(leaves), pack(leaves)) };
     let mut draft = Draft::default();
+    draft.plan.reserve(leaves.len(), leaves.len());
+    draft.joints.reserve(leaves.len() / 2);
     let root = draft.root(0, leaves, 0, leaves.len());
     let (hashes, mut packed) = (draft.plan.compute(lanes), pack(leaves));
     for (_, leaf, hash) in draft.joints {

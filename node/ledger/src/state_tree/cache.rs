@@ -3,6 +3,8 @@
 //! Contract: leaves hang in the cell of their bucket, so every version that has the bucket finds them without a search. Those of all
 //! trees together take at most `capacity` bytes. A reader keeps the leaves that it has been given, even if they are evicted.
 //!
+//! The upper parts of large trees take their memory from the same capacity, so that the total stays level while they grow.
+//!
 //! Eviction is by the CLOCK algorithm: a hand goes round the buckets that have leaves, tree after tree, and one that was used since its
 //! last turn is spared once. No step takes longer in a larger cache.
 
@@ -21,6 +23,15 @@ use super::{packed::PackedBucket, table::Table};
 
 /// Buckets that are spared to make room for one. Where all are in use, the hand would go round a million while writes wait.
 const MOST_SPARED: usize = 32;
+
+/// About how many bytes a node takes in memory, as the mean of a branch and of a bucket with a short first key and without leaves.
+const BYTES_PER_NODE: usize = 80;
+
+/// What the upper parts of all trees may take without reducing the room for leaves.
+const FREE_UPPER_BYTES: usize = 64 << 20;
+
+/// They never reduce it below this.
+const LEAST_CACHE_BYTES: usize = 128 << 20;
 
 /// What is in memory of a bucket, besides its hash.
 #[derive(Debug, Clone)]
@@ -79,6 +90,8 @@ impl Contents {
 pub(super) struct Shelf {
     cells: Table<Mutex<Cell>>,
     ring: Mutex<Ring>,
+    /// What the tree's nodes take, with those of older versions and the spare ones.
+    upper_bytes: AtomicUsize,
     pub(super) cache: Arc<Cache>,
 }
 
@@ -105,10 +118,20 @@ struct Ring {
 
 impl Shelf {
     pub(super) fn new(cache: &Arc<Cache>) -> Arc<Self> {
-        let shelf =
-            Arc::new(Self { cells: Table::default(), ring: Mutex::default(), cache: Arc::clone(cache) });
+        let (cells, ring, upper_bytes) = Default::default();
+        let shelf = Arc::new(Self { cells, ring, upper_bytes, cache: Arc::clone(cache) });
         lock(&cache.shelves).push_back(Arc::downgrade(&shelf));
         shelf
+    }
+
+    /// Notes that the tree uses a branch or a bucket for the first time. Its memory is kept until the tree is dropped.
+    pub(super) fn count_new_node(&self) {
+        self.upper_bytes.fetch_add(BYTES_PER_NODE, Ordering::Relaxed);
+        self.cache.upper_bytes.fetch_add(BYTES_PER_NODE, Ordering::Relaxed);
+    }
+
+    pub(super) fn upper_bytes(&self) -> usize {
+        self.upper_bytes.load(Ordering::Relaxed)
     }
 
     /// Counts as a use. `None` if the cell is free.
@@ -190,6 +213,7 @@ impl Shelf {
 
 impl Drop for Shelf {
     fn drop(&mut self) {
+        self.cache.upper_bytes.fetch_sub(self.upper_bytes(), Ordering::Relaxed);
         let ring = lock(&self.ring);
         self.cache
             .forget(ring.numbers.iter().filter_map(|number| lock(&self.cells[*number]).contents.take()));
@@ -203,6 +227,7 @@ pub(super) struct Cache {
     /// The hand is at the first. Dropping a shelf takes this lock, so none may be dropped under it.
     shelves: Mutex<VecDeque<Weak<Shelf>>>,
     bytes: AtomicUsize,
+    upper_bytes: AtomicUsize,
     capacity: usize,
     hits: AtomicU64,
     misses: AtomicU64,
@@ -223,7 +248,7 @@ impl Cache {
 
     fn trim(&self) {
         let (mut ends, mut spared) = (0, 0);
-        while self.bytes() > self.capacity {
+        while self.bytes() > self.limit() {
             let mut shelves = lock(&self.shelves);
             // One round is under way, and what the second spares, the third finds unused. The rest is being freed by others.
             if ends >= 3 * shelves.len() {
@@ -250,13 +275,16 @@ impl Cache {
         self.bytes.load(Ordering::Relaxed)
     }
 
-    pub(super) fn capacity(&self) -> usize {
-        self.capacity
+    /// The most that leaves may take now.
+    pub(super) fn limit(&self) -> usize {
+        let taken = self.upper_bytes.load(Ordering::Relaxed).saturating_sub(FREE_UPPER_BYTES);
+        self.capacity.saturating_sub(taken).max(self.capacity.min(LEAST_CACHE_BYTES))
     }
 
     /// Whether a bucket that nobody has asked for may come in. The last 64th is left to those that blocks are making meanwhile.
     pub(super) fn has_room(&self) -> bool {
-        self.bytes() < self.capacity - self.capacity / 64
+        let limit = self.limit();
+        self.bytes() < limit - limit / 64
     }
 
     pub(super) fn hits_and_misses(&self) -> (u64, u64) {
@@ -308,7 +336,7 @@ mod tests {
     fn making_room_looks_at_few_buckets_even_if_all_are_used() {
         let shelf = Shelf::new(&cache(1_000));
         (0..1_001).for_each(|number| shelf.put(number, stub(100)));
-        assert_eq!(shelf.cache.bytes(), shelf.cache.capacity());
+        assert_eq!(shelf.cache.bytes(), shelf.cache.limit());
         let is_spared = |number: &u32| has_leaves(&shelf, *number) && !lock(&shelf.cells[*number]).used;
         assert_eq!((0..1_001).filter(is_spared).count(), MOST_SPARED);
     }
@@ -338,10 +366,26 @@ mod tests {
             let shelf = &shelves[step as usize % shelves.len()];
             shelf.put(step % 50, stub(1 + step as usize % 700));
             shelf.clear([step * 7 % 50]);
-            assert!(cache.bytes() <= cache.capacity() && lock(&shelf.ring).numbers.len() <= 50);
+            assert!(cache.bytes() <= cache.limit() && lock(&shelf.ring).numbers.len() <= 50);
         }
         drop(shelves);
         assert_eq!((cache.bytes(), lock(&cache.shelves).len()), (0, 0));
+    }
+
+    #[test]
+    fn the_nodes_of_a_large_tree_take_room_from_the_leaves_until_it_is_dropped() {
+        for (capacity, limits) in [(200, [200, 170, 128]), (100, [100, 100, 100])] {
+            let cache = Cache::new(capacity << 20);
+            let shelf = Shelf::new(&cache);
+            let found = [64, 94, 300].map(|upper: usize| {
+                while shelf.upper_bytes() + BYTES_PER_NODE <= upper << 20 {
+                    shelf.count_new_node();
+                }
+                cache.limit() >> 20
+            });
+            drop(shelf);
+            assert_eq!((found, cache.limit() >> 20), (limits, capacity));
+        }
     }
 
     #[test]

@@ -3,14 +3,18 @@
 //! Contract: the root and every proof are those of the plain tree over the same leaves (`docs/formats.md`, "The state tree";
 //! `quorate_core::state_tree`). Buckets do not show in them.
 //!
-//! The tree is divided into *buckets*: the largest complete subtrees of at most [`MAX_BUCKET_KEYS`] keys. The division
-//! depends only on the set of keys, not on the order of writes or on batches.
+//! The store has the leaves, and the first key, hash and count of each *stored bucket*: a largest complete subtree of at most
+//! [`MAX_BUCKET_KEYS`] keys. That division depends only on the set of keys, not on the order of writes or on batches.
+//!
+//! Memory has *buckets*: complete subtrees whose leaves are read and cached together. At first they are the stored ones. Once all
+//! trees together have [`BUCKET_BUDGET`] of them, they are no longer split at that size, and each spans several stored buckets, with
+//! up to [`LARGEST_BUCKET_KEYS`] keys.
 //!
 //! | part | where | how much |
 //! |---|---|---|
-//! | the branches above the buckets, and each bucket's first key, hash and count | memory | about 160 bytes per bucket, 15 per key |
+//! | the branches above the buckets, and each bucket's first key, hash and count | memory | about 160 bytes per bucket: 15 per key up to the budget, and then at most about 1 |
 //! | the buckets' leaves, packed, with the larger hashes inside | a cache with a fixed bound | about 55 bytes per key, and what sets the key apart from its neighbours |
-//! | the leaves; each bucket's first key, hash and count | the store ([`LeafSource`](crate::view::LeafSource), [`BucketChange`](crate::effects::BucketChange)) | everything |
+//! | the leaves and the stored buckets | the store ([`LeafSource`](crate::view::LeafSource), [`BucketChange`](crate::effects::BucketChange)) | everything |
 //!
 //! A writer whose every key extends the previous one gets buckets of one key, at the price of ever longer keys.
 //!
@@ -30,12 +34,15 @@
 
 mod assemble;
 mod bucket;
+mod budget;
 mod builder;
 mod cache;
+mod check;
 mod node;
 mod packed;
 mod plan;
 mod prefetch;
+mod rebuild;
 mod snapshot;
 mod spares;
 mod table;
@@ -45,6 +52,7 @@ mod version;
 mod walk;
 
 pub use bucket::{LeafOperation, MAX_BUCKET_KEYS};
+pub use budget::{BUCKET_BUDGET, LARGEST_BUCKET_KEYS};
 pub use snapshot::{InMemory, LeafReader, StateTreeSnapshot};
 pub use trees::{StateTree, StateTreeStats, StateTrees};
 pub use walk::{StateTreeWalk, WalkNode};

@@ -48,6 +48,8 @@ pub(super) struct Leaf<'b> {
     pub(super) joint: Option<Hash>,
     /// Whether it is of [`NewLeaves`]: no kept hash covers it yet.
     pub(super) is_new: bool,
+    /// After a [merge](super::bucket::merge): the number of keys in the stored bucket that began with its key, or 0.
+    pub(super) stored: u8,
 }
 
 /// What a leaf says.
@@ -141,6 +143,11 @@ pub(super) struct NewLeaves {
 }
 
 impl NewLeaves {
+    /// With room for so many leaves with keys of about this length.
+    pub(super) fn with_capacity(leaves: usize, key_len: usize) -> Self {
+        Self { bytes: Vec::with_capacity(leaves * (key_len + 2 * Hash::LEN)), len: 0 }
+    }
+
     pub(super) fn len(&self) -> usize {
         self.len
     }
@@ -190,7 +197,7 @@ impl PackedBucket {
         let (first, joints) = (&leaves[0], &leaves[..leaves.len() - 1]);
         let top = joints.iter().map(|leaf| leaf.d).min().unwrap_or(0);
         let shared = usize::from(top / bits(1));
-        let mut bytes = Vec::with_capacity(2_048);
+        let mut bytes = Vec::with_capacity(128 * leaves.len());
         put_number(&mut bytes, shared as u64);
         let of_prefix = shared.min(first.prefix.len());
         bytes.extend_from_slice(&first.prefix[..of_prefix]);
@@ -272,6 +279,7 @@ impl<'b> Iterator for Leaves<'b> {
             d: u16::try_from(d).expect("it was a depth when it was packed") + bits(prefix.len()),
             joint: (write_len & HAS_HASH != 0).then(|| Hash::new(*part(rest.bytes(Hash::LEN), 0))),
             is_new: false,
+            stored: 0,
         })
     }
 }

@@ -100,7 +100,7 @@ impl Plan {
         lanes.hash(&inputs, |at, hash| hashes[leaves[at].hash] = hash);
 
         branches.sort_unstable_by_key(|branch| branch.level);
-        let mut inputs = Vec::new();
+        let mut inputs = Vec::with_capacity(branches.len() / 2);
         for level in branches.chunk_by(|a, b| a.level == b.level) {
             inputs.clear();
             inputs.extend(level.iter().map(|branch| branch.input(&hashes)));

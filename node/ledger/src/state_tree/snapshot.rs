@@ -24,7 +24,7 @@ use crate::{
     view::{LeafCursor, LeafSource, LedgerId},
 };
 
-/// Keys whose buckets are read ahead together: about 1 MB of them, which even a small cache keeps until they are used.
+/// Keys whose buckets are read ahead together: 1 MB of them, or up to 16 MB in very large trees, which even a small cache keeps until they are used.
 const READ_AHEAD: usize = 1_024;
 
 /// One version of a ledger's state tree: never changes, cheap to clone. Must be read with a source of the same version.
@@ -64,7 +64,13 @@ impl StateTreeSnapshot {
         self.cache().bytes()
     }
 
-    fn cache(&self) -> &Cache {
+    /// The most that the cache may hold now. It falls as the upper parts of large trees grow.
+    #[must_use]
+    pub fn cache_limit(&self) -> usize {
+        self.cache().limit()
+    }
+
+    pub(super) fn cache(&self) -> &Cache {
         &self.version.nodes.buckets.cache
     }
 
@@ -193,14 +199,26 @@ impl StateTreeSnapshot {
             Contents::Leaves(bucket) => return Ok(bucket),
             Contents::FirstKey(first_key) => first_key,
         };
-        let (nodes, len) = (&self.version.nodes, count as usize);
-        let leaves = reader.read(self.ledger, &first_key, len).map_err(StateTreeError::Source)?;
-        let bucket = leaves
-            .ok_or(LeafDamage::Unordered)
-            .and_then(|leaves| check(&leaves, &first_key, len, hash))
-            .map_err(|problem| self.damaged(&first_key, problem))?;
-        nodes.buckets.put(node.number(), Stub { born, count, contents: Contents::Leaves(bucket.clone()) });
+        let bucket = self.read(reader, &first_key, count, hash)?;
+        let stub = Stub { born, count, contents: Contents::Leaves(bucket.clone()) };
+        self.version.nodes.buckets.put(node.number(), stub);
         Ok(bucket)
+    }
+
+    /// Reads the leaves of a bucket from the store, and checks them against what is known of it.
+    pub(super) fn read<S: LeafSource>(
+        &self,
+        reader: &LeafReader<'_, S>,
+        first_key: &[u8],
+        count: u32,
+        hash: Hash,
+    ) -> Result<PackedBucket, StateTreeError<S::Error>> {
+        let len = count as usize;
+        let leaves = reader.read(self.ledger, first_key, len).map_err(StateTreeError::Source)?;
+        leaves
+            .ok_or(LeafDamage::Unordered)
+            .and_then(|leaves| check(&leaves, first_key, len, hash))
+            .map_err(|problem| self.damaged(first_key, problem))
     }
 
     pub(super) fn damaged<E>(&self, first_key: &[u8], problem: LeafDamage) -> StateTreeError<E> {
@@ -244,7 +262,8 @@ impl<'s, S: LeafSource> LeafReader<'s, S> {
         let open = kept.take().filter(|(of, _)| *of == ledger).map(|(_, cursor)| cursor);
         let cursor = open.map_or_else(|| self.source.leaves(ledger), Ok)?;
         let (_, cursor) = kept.insert((ledger, cursor));
-        let (mut leaves, mut last, mut in_order) = (NewLeaves::default(), Vec::new(), true);
+        let mut leaves = NewLeaves::with_capacity(len, first_key.len());
+        let (mut last, mut in_order) = (Vec::new(), true);
         let push = |index, position, fixed: &[u8], key: &[u8]| match fixed.try_into() {
             Ok(fixed) if *last < *key && first_difference(&last, key).is_some() => {
                 leaves.push(index, position, fixed, key);

@@ -66,6 +66,7 @@ impl Spares {
         self.fresh = self.fresh.saturating_sub(1);
         self.free[kind as usize].pop().unwrap_or_else(|| {
             self.made[kind as usize] += 1;
+            self.nodes.buckets.count_new_node();
             Node::new(kind, self.made[kind as usize] - 1)
         })
     }
@@ -117,10 +118,5 @@ impl Spares {
         self.released.pop_if(|(_, list)| list.is_empty());
         loads.run();
         self.nodes.buckets.clear(buckets);
-    }
-
-    /// How many nodes were ever needed at once.
-    pub(super) fn made(&self) -> u64 {
-        self.made.into_iter().map(u64::from).sum()
     }
 }

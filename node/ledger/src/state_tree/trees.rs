@@ -2,18 +2,15 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use quorate_core::{
-    entry::Operation,
-    hash::Hash,
-    position::LogIndex,
-    state_tree::{SortedBuilder, branch_hash},
-};
+use quorate_core::{entry::Operation, hash::Hash, position::LogIndex};
 
 use super::{
-    bucket::{LeafOperation, MAX_BUCKET_KEYS, key_of},
+    bucket::{LeafOperation, key_of},
+    budget::{BUCKET_BUDGET, Budget, Share},
     builder::Builder,
-    cache::{Cache, Contents, Stub},
-    node::{Kind, Link, Node, Nodes},
+    cache::Cache,
+    node::Nodes,
+    rebuild::{Rebuild, Rebuilt},
     snapshot::{LeafReader, StateTreeSnapshot},
     spares::Spares,
     update::{Cursor, Update},
@@ -26,14 +23,14 @@ use crate::{
     view::{LeafSource, LedgerId},
 };
 
-/// About how many bytes a node takes in memory, as the mean of a branch and of a bucket with a short first key and without leaves.
-const BYTES_PER_NODE: u64 = 80;
-
 /// The state trees of all ledgers, which share one cache.
 #[derive(Debug)]
 pub struct StateTrees {
     state_trees: BTreeMap<LedgerId, StateTree>,
     cache: Arc<Cache>,
+    budget: Arc<Budget>,
+    /// See [`StateTrees::expect_keys`].
+    expected_keys: u64,
 }
 
 /// What the state trees of all ledgers take in memory.
@@ -41,10 +38,12 @@ pub struct StateTrees {
 pub struct StateTreeStats {
     /// Keys ever written.
     pub keys: u64,
+    /// Those in memory, which may be fewer than the stored ones.
     pub buckets: u64,
     /// What the trees take without the buckets' leaves, with older versions and spare nodes: an estimate.
     pub upper_bytes: u64,
     pub cache_bytes: usize,
+    /// The most that the cache may hold now.
     pub cache_capacity: usize,
     pub cache_hits: u64,
     pub cache_misses: u64,
@@ -54,13 +53,27 @@ impl StateTrees {
     /// No trees yet. The leaves of all of them will share a cache of `cache_bytes`.
     #[must_use]
     pub fn new(cache_bytes: usize) -> Self {
-        Self { state_trees: BTreeMap::new(), cache: Cache::new(cache_bytes) }
+        Self::with_budget(cache_bytes, BUCKET_BUDGET)
+    }
+
+    /// The same with another number than [`BUCKET_BUDGET`]. With 0, all buckets are as large as they can be.
+    #[must_use]
+    pub fn with_budget(cache_bytes: usize, buckets: u64) -> Self {
+        let (cache, budget) = (Cache::new(cache_bytes), Budget::new(buckets));
+        Self { state_trees: BTreeMap::new(), cache, budget, expected_keys: 0 }
     }
 
     /// No trees yet, and the same cache: its bound holds for both sets of trees together.
     #[must_use]
     pub fn sharing_cache(&self) -> Self {
-        Self { state_trees: BTreeMap::new(), cache: Arc::clone(&self.cache) }
+        let (cache, budget) = (Arc::clone(&self.cache), self.budget.another());
+        Self { state_trees: BTreeMap::new(), cache, budget, expected_keys: 0 }
+    }
+
+    /// Says about how many keys the trees that are opened next have in total, so that their buckets get an even size. Otherwise the
+    /// first keys use up the budget, and the others get the largest buckets.
+    pub fn expect_keys(&mut self, keys: u64) {
+        self.expected_keys = keys;
     }
 
     /// Rebuilds a ledger's tree from its stored buckets, which come in key order, and compares its root with the one in the
@@ -74,18 +87,16 @@ impl StateTrees {
         expected_root: &Hash,
         buckets: impl IntoIterator<Item = Result<(Vec<u8>, BucketSummary), E>>,
     ) -> Result<(), StateTreeError<E>> {
-        let state_tree = StateTree::open(ledger, &self.cache, buckets)?;
-        if state_tree.root() != *expected_root {
-            let (expected, found) = (*expected_root, state_tree.root());
-            return Err(StateTreeError::WrongRoot { ledger, expected, found });
-        }
-        self.state_trees.insert(ledger, state_tree);
+        let (nodes, mut share) = (Nodes::new(&self.cache), Share::new(&self.budget));
+        let limit = self.budget.limit_for(self.expected_keys);
+        let rebuilt = Rebuild::new(&nodes, &mut share, limit).run(ledger, *expected_root, buckets)?;
+        self.state_trees.insert(ledger, StateTree::first(ledger, nodes, share, rebuilt));
         Ok(())
     }
 
     /// Adds the empty tree of a new ledger.
     pub fn create(&mut self, ledger: LedgerId) {
-        self.state_trees.insert(ledger, StateTree::empty(ledger, &self.cache));
+        self.state_trees.insert(ledger, StateTree::empty(ledger, &self.cache, &self.budget));
     }
 
     #[must_use]
@@ -110,9 +121,9 @@ impl StateTrees {
         StateTreeStats {
             keys: sum(|state_tree| state_tree.newest.keys),
             buckets: sum(|state_tree| state_tree.newest.buckets),
-            upper_bytes: sum(|state_tree| state_tree.spares.made() * BYTES_PER_NODE),
+            upper_bytes: sum(|state_tree| state_tree.newest.version.nodes.buckets.upper_bytes() as u64),
             cache_bytes: self.cache.bytes(),
-            cache_capacity: self.cache.capacity(),
+            cache_capacity: self.cache.limit(),
             cache_hits,
             cache_misses,
         }
@@ -124,49 +135,29 @@ impl StateTrees {
 pub struct StateTree {
     newest: StateTreeSnapshot,
     spares: Spares,
+    share: Share,
 }
 
 impl StateTree {
-    fn empty(ledger: LedgerId, cache: &Arc<Cache>) -> Self {
-        Self::first(ledger, Nodes::new(cache), None, 0, 0)
+    fn empty(ledger: LedgerId, cache: &Arc<Cache>, budget: &Arc<Budget>) -> Self {
+        Self::first(
+            ledger,
+            Nodes::new(cache),
+            Share::new(budget),
+            Rebuilt { root: None, keys: 0, buckets: 0 },
+        )
     }
 
     /// The tree has the first nodes of each kind.
-    fn first(ledger: LedgerId, nodes: Arc<Nodes>, root: Option<Link>, keys: u64, buckets: u32) -> Self {
+    fn first(
+        ledger: LedgerId,
+        nodes: Arc<Nodes>,
+        share: Share,
+        Rebuilt { root, keys, buckets }: Rebuilt,
+    ) -> Self {
         let spares = Spares::new(&nodes, [buckets.saturating_sub(1), buckets]);
         let version = Arc::new(Version { nodes, number: 0, root });
-        Self { newest: StateTreeSnapshot { ledger, version, keys, buckets: buckets.into() }, spares }
-    }
-
-    fn open<E>(
-        ledger: LedgerId,
-        cache: &Arc<Cache>,
-        stored: impl IntoIterator<Item = Result<(Vec<u8>, BucketSummary), E>>,
-    ) -> Result<Self, StateTreeError<E>> {
-        let nodes = Nodes::new(cache);
-        let (mut keys, mut buckets, mut branches) = (0, 0, 0);
-        let mut builder = SortedBuilder::new(|d, left: Link, right: Link| {
-            let node = Node::new(Kind::Branch, branches);
-            branches += 1;
-            nodes.set_branch(node, 0, d, [left, right]);
-            Link { node, hash: branch_hash(d, &left.hash, &right.hash) }
-        });
-        for (number, bucket) in stored.into_iter().enumerate() {
-            let (first_key, BucketSummary { hash, count }) = bucket.map_err(StateTreeError::Source)?;
-            let damaged = |problem| StateTreeError::DamagedBucket { ledger, number, problem };
-            if !(1..=MAX_BUCKET_KEYS).contains(&(count as usize)) {
-                return Err(damaged(format!("it has {count} keys, not 1 to {MAX_BUCKET_KEYS}")));
-            }
-            let link = Link { node: Node::new(Kind::Bucket, buckets), hash };
-            builder.push(&first_key, link).map_err(|error| damaged(error.to_string()))?;
-            nodes
-                .buckets
-                .put(buckets, Stub { born: 0, count, contents: Contents::FirstKey(first_key.into()) });
-            keys += u64::from(count);
-            buckets += 1;
-        }
-        let root = builder.finish();
-        Ok(Self::first(ledger, nodes, root, keys, buckets))
+        Self { newest: StateTreeSnapshot { ledger, version, keys, buckets: buckets.into() }, spares, share }
     }
 
     /// The root hash: 32 zero bytes without keys.
@@ -211,7 +202,7 @@ impl StateTree {
         self.newest.clone()
     }
 
-    /// Merges the newest writes of some keys (log index and encoded operation) and returns the buckets that changed, in key
+    /// Merges the newest writes of some keys (log index and encoded operation) and returns the stored buckets that changed, in key
     /// order. The writes are in strictly ascending order of the keys. The reader's source is the store *before* them.
     ///
     /// # Panics
@@ -240,7 +231,8 @@ impl StateTree {
         self.spares.release();
         let builder = Builder::new(&nodes, &mut self.spares, number, lanes);
         let Update { root, keys, buckets, changes, replaced } =
-            Cursor::new(&self.newest, reader, builder).run(leaves)?;
+            Cursor::new(&self.newest, reader, builder, self.share.limit()).run(leaves)?;
+        self.share.set(buckets);
         let version = Arc::new(Version { nodes, number, root });
         let newest = StateTreeSnapshot { ledger: self.newest.ledger, version, keys, buckets };
         self.spares.retire(std::mem::replace(&mut self.newest, newest).version, replaced);
@@ -259,7 +251,10 @@ mod tests {
     };
 
     use super::*;
-    use crate::{state_tree::builder::bucket_alone, view::LeafCursor};
+    use crate::{
+        state_tree::{builder::bucket_alone, cache::Contents},
+        view::LeafCursor,
+    };
 
     /// The cache holds every bucket.
     struct NoStore;
@@ -316,8 +311,9 @@ mod tests {
         #[test]
         fn a_tree_is_the_same_with_lanes_and_without(
             blocks in vec(btree_set(prop_oneof![vec(0..8_u8, 1..6), vec(any::<u8>(), 1..200)], 0..600), 1..8),
+            budget in prop::sample::select(&[0, 20, BUCKET_BUDGET]),
         ) {
-            let new = || StateTree::empty(LedgerId(1), &Cache::new(usize::MAX));
+            let new = || StateTree::empty(LedgerId(1), &Cache::new(usize::MAX), &Budget::new(budget));
             let mut trees = [(new(), None), (new(), Some(Lanes::new()))];
             for (number, keys) in (0_u8..).zip(&blocks) {
                 let leaf = |key: &Vec<u8>| (LogIndex::new(number.into()), [&[number; Operation::FIXED_LEN], &key[..]].concat());

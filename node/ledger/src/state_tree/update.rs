@@ -18,11 +18,7 @@ use super::{
     spares::Replaced,
     version::bit,
 };
-use crate::{
-    effects::{BucketChange, BucketSummary},
-    error::StateTreeError,
-    view::LeafSource,
-};
+use crate::{effects::BucketChange, error::StateTreeError, view::LeafSource};
 
 /// Slots that are built together: enough that each level of a draft has many hashes, and few enough for the processor's cache.
 const SLOTS: usize = 64;
@@ -35,8 +31,8 @@ pub(super) struct Cursor<'a, 's, S: LeafSource> {
     path: Vec<Step>,
     /// Those of the slot. Its memory serves all slots.
     new_leaves: NewLeaves,
-    /// First keys with which no bucket begins any more, since a smaller key has come in.
-    gone: Vec<Vec<u8>>,
+    /// The most keys in a new bucket.
+    limit: usize,
     update: Update,
 }
 
@@ -68,11 +64,12 @@ impl<'a, 's, S: LeafSource> Cursor<'a, 's, S> {
         old: &'a StateTreeSnapshot,
         reader: &'a LeafReader<'s, S>,
         builder: Builder<'a>,
+        limit: usize,
     ) -> Self {
-        let (path, new_leaves, gone, changes, replaced) = Default::default();
+        let (path, new_leaves, changes, replaced) = Default::default();
         let update =
             Update { root: old.version.root, keys: old.keys, buckets: old.buckets, changes, replaced };
-        Self { old, reader, builder, path, new_leaves, gone, update }
+        Self { old, reader, builder, path, new_leaves, limit, update }
     }
 
     /// The version with these leaves, which are in ascending order of their keys.
@@ -194,39 +191,33 @@ impl<'a, 's, S: LeafSource> Cursor<'a, 's, S> {
         slot: Slot,
         leaves: &[(LogIndex, B)],
     ) -> Result<Subtree, StateTreeError<S::Error>> {
-        let (mut bucket, mut first_key) = (None, None);
+        let mut bucket = None;
         if let Some((link, stub)) = slot {
             self.update.replaced.push(Replaced { node: link.node, born: stub.born });
             self.update.keys -= u64::from(stub.count);
             self.update.buckets -= 1;
-            first_key = Some(stub.first_key());
-            bucket = Some(self.old.load(self.reader, link, stub)?);
+            let count = stub.count;
+            bucket = Some((self.old.load(self.reader, link, stub)?, count));
         }
         self.new_leaves.clear();
         for (index, op) in leaves {
             let (fixed, key) = op.as_ref().split_first_chunk().expect("a leaf has an operation");
             self.new_leaves.push(*index, op.position(), fixed, key);
         }
-        let merged = merge(bucket.as_ref(), &self.new_leaves);
-        let subtree = assemble(merged, &mut first_key, &mut self.builder);
-        self.gone.extend(first_key);
-        Ok(subtree)
+        let merged = merge(bucket.as_ref().map(|(bucket, count)| (bucket, *count)), &self.new_leaves);
+        Ok(assemble(merged, self.limit, &mut self.builder))
     }
 
     /// Builds `here`, where the cursor is, and all that is drafted to its left. Notes what is to be stored, in key order.
     fn build(&mut self, here: &mut Subtree) {
         let (nodes, born) = (&self.old.version.nodes, self.builder.born);
         let Update { keys, buckets, changes, .. } = &mut self.update;
-        let from = changes.len();
         let open = self.path.iter_mut().map(|step| &mut step.sibling).chain([here]);
-        for NewBucket { subtree, first_key, count, leaves } in self.builder.build(open) {
-            let Link { node, hash } = subtree.link;
+        for NewBucket { subtree, count, leaves } in self.builder.build(open, changes) {
             *keys += u64::from(count);
             *buckets += 1;
-            changes.push(BucketChange { first_key, bucket: Some(BucketSummary { hash, count }) });
-            nodes.buckets.put(node.number(), Stub { born, count, contents: Contents::Leaves(leaves) });
+            let stub = Stub { born, count, contents: Contents::Leaves(leaves) };
+            nodes.buckets.put(subtree.link.node.number(), stub);
         }
-        changes.extend(self.gone.drain(..).map(|first_key| BucketChange { first_key, bucket: None }));
-        changes[from..].sort_by(|a, b| a.first_key.cmp(&b.first_key));
     }
 }

@@ -94,6 +94,10 @@ fn the_deepest_tree_is_built_changed_proven_and_dropped_without_recursion() {
             assert_eq!(verify(&state_tree.root(), &query, &proof).unwrap().leaves().len(), 1);
         }
         subject.restart();
+        subject.budget = 0;
+        subject.restart();
+        subject.write([keys[4_607].clone(), keys[9_215].clone()]);
+        subject.snapshot().check(&LeafReader::new(&subject.store), subject.store.buckets_of(LEDGER)).unwrap();
         drop(old);
         drop(state_tree);
     });

@@ -3,6 +3,7 @@
 #![allow(clippy::cast_possible_truncation, reason = "tests: small numbers")]
 
 mod access;
+mod budget;
 mod damage;
 mod deep;
 mod dropped;

@@ -11,7 +11,8 @@ use quorate_core::{
     state_tree::{Query, prove, verify},
 };
 use quorate_ledger::{
-    state_tree::{LeafReader, MAX_BUCKET_KEYS, StateTreeSnapshot, StateTrees},
+    effects::BucketChange,
+    state_tree::{BUCKET_BUDGET, LeafReader, MAX_BUCKET_KEYS, StateTreeSnapshot, StateTrees},
     view::LedgerId,
 };
 
@@ -38,15 +39,21 @@ pub(crate) struct Subject {
     pub(crate) store: Store,
     pub(crate) state_trees: StateTrees,
     cache_bytes: usize,
+    /// Of the next restart.
+    pub(crate) budget: u64,
     pub(crate) state: BTreeMap<Vec<u8>, (u64, Vec<u8>)>,
     index: u64,
 }
 
 impl Subject {
     pub(crate) fn new(cache_bytes: usize) -> Self {
-        let mut state_trees = StateTrees::new(cache_bytes);
+        Self::with_budget(cache_bytes, BUCKET_BUDGET)
+    }
+
+    pub(crate) fn with_budget(cache_bytes: usize, budget: u64) -> Self {
+        let mut state_trees = StateTrees::with_budget(cache_bytes, budget);
         state_trees.open::<()>(LEDGER, &Hash::ZERO, []).unwrap();
-        Self { store: Store::new(), state_trees, cache_bytes, state: BTreeMap::new(), index: 0 }
+        Self { store: Store::new(), state_trees, cache_bytes, budget, state: BTreeMap::new(), index: 0 }
     }
 
     /// The leaves of a write of these keys.
@@ -72,7 +79,8 @@ impl Subject {
 
     pub(crate) fn restart(&mut self) {
         let root = self.state_trees.get(LEDGER).unwrap().root();
-        self.state_trees = StateTrees::new(self.cache_bytes);
+        self.state_trees = StateTrees::with_budget(self.cache_bytes, self.budget);
+        self.state_trees.expect_keys(self.state.len() as u64);
         self.state_trees.open(LEDGER, &root, self.store.buckets_of(LEDGER)).unwrap();
     }
 
@@ -89,7 +97,8 @@ impl Subject {
             buckets.into_iter().map(|(key, bucket)| (key, bucket.hash, bucket.count as usize)).collect();
         assert_eq!(buckets, naive::buckets(&leaves, MAX_BUCKET_KEYS));
         let stats = self.state_trees.stats();
-        assert_eq!((stats.keys, stats.buckets), (leaves.len() as u64, buckets.len() as u64));
+        assert_eq!(stats.keys, leaves.len() as u64);
+        assert!(stats.buckets <= buckets.len() as u64);
         assert!(stats.cache_bytes <= stats.cache_capacity && stats.cache_capacity <= self.cache_bytes);
     }
 
@@ -155,25 +164,33 @@ pub(crate) fn any_cache() -> impl Strategy<Value = usize> {
     prop::sample::select(vec![0, 16 * 2_000, 16 * 12_000, 1 << 24])
 }
 
+/// From buckets that are always the largest, over those that grow on the way, to those that are always the stored ones.
+pub(crate) fn any_budget() -> impl Strategy<Value = u64> {
+    prop::sample::select(vec![0, 3, 8, 30, BUCKET_BUDGET, BUCKET_BUDGET])
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 96, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn root_and_buckets_are_those_of_the_definition_after_every_batch(
-        batches in prop::collection::vec((prop::collection::vec(any_key(), 1..220), any::<bool>()), 1..8),
+        batches in prop::collection::vec((prop::collection::vec(any_key(), 1..220), prop::option::of(any_budget())), 1..8),
         queries in prop::collection::vec(any_query(), 12),
         cache_bytes in any_cache(),
+        budget in any_budget(),
     ) {
-        let mut subject = Subject::new(cache_bytes);
+        let mut subject = Subject::with_budget(cache_bytes, budget);
         for (keys, restart) in batches {
             subject.write(keys);
             subject.check();
-            if restart {
+            if let Some(budget) = restart {
+                subject.budget = budget;
                 subject.restart();
                 subject.check();
             }
         }
         subject.check_reads(&queries);
+        subject.snapshot().check(&LeafReader::new(&subject.store), subject.store.buckets_of(LEDGER)).unwrap();
     }
 
     #[test]
@@ -201,11 +218,12 @@ proptest! {
 }
 
 impl Subject {
-    fn write_batch(&mut self, batch: &[(LogIndex, Vec<u8>)]) {
+    pub(crate) fn write_batch(&mut self, batch: &[(LogIndex, Vec<u8>)]) -> Vec<BucketChange> {
         let changes =
             self.state_trees.get_mut(LEDGER).unwrap().update(&LeafReader::new(&self.store), batch).unwrap();
         self.store.write_leaves(LEDGER, batch);
         self.store.write_buckets(LEDGER, &changes);
+        changes
     }
 }
 

@@ -4,7 +4,9 @@ use proptest::{collection::vec, prelude::*, sample::Index, test_runner::RngSeed}
 use quorate_core::{position::LogIndex, state_tree::Query};
 use quorate_ledger::state_tree::LeafReader;
 
-use super::state_tree::{LEDGER, Subject, any_cache, any_key, any_query, check_reads, op, scattered};
+use super::state_tree::{
+    LEDGER, Subject, any_budget, any_cache, any_key, any_query, check_reads, op, scattered,
+};
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: 96, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
@@ -14,9 +16,10 @@ proptest! {
         steps in vec((prop_oneof![vec(any_key(), 0..8), vec(any_key(), 1..150)], vec(any::<Index>(), 0..3)), 2..24),
         mut queries in vec(any_query(), 4),
         cache_bytes in any_cache(),
+        budget in any_budget(),
     ) {
         queries.push(Query::Prefix(Vec::new()));
-        let (mut subject, mut versions) = (Subject::new(cache_bytes), Vec::new());
+        let (mut subject, mut versions) = (Subject::with_budget(cache_bytes, budget), Vec::new());
         for (keys, let_go) in steps {
             subject.write(keys);
             versions.push((subject.snapshot(), subject.store.clone(), subject.state.clone()));

@@ -245,6 +245,13 @@ impl Database {
         StoreFault::rocksdb(self.path().display().to_string(), error)
     }
 
+    /// About how many rows a table has, counting those that were overwritten and are not merged yet; 0 if RocksDB does not say.
+    pub(crate) fn estimated_rows(&self, table: Table) -> u64 {
+        let rows =
+            |handle| self.db.property_int_value_cf(handle, rocksdb::properties::ESTIMATE_NUM_KEYS).ok()?;
+        self.handle(table).ok().and_then(rows).unwrap_or(0)
+    }
+
     /// The files that hold a table.
     pub(crate) fn files(&self, table: Table) -> Result<Vec<TableFile>, StoreFault> {
         let files = self.db.live_files().map_err(|error| self.flush_fault(&error))?;

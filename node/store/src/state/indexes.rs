@@ -14,7 +14,7 @@
 //! By the two lines about `revisions`, each write but the newest is followed by exactly one, with the next revision. `leaves` has one
 //! row for a key, so the key's writes are one chain from revision 1 to its newest.
 //!
-//! The price: 8 bytes of memory for each key, and a difference names the table but not the row.
+//! The price: a compressed bitmap of the newest writes, with about one bit for each write in the log, and a difference names the table but not the row.
 
 use quorate_core::{
     entry::{Operation, TransactionLeaf},
@@ -23,6 +23,7 @@ use quorate_core::{
     state_tree::StateLeaf,
 };
 use quorate_ledger::view::{KnownRequest, LedgerId};
+use roaring::RoaringTreemap;
 
 use super::{ledger::read_requests, options::Table, rows};
 use crate::faults::StoreFault;
@@ -30,8 +31,8 @@ use crate::faults::StoreFault;
 /// Takes the newest writes; then the log, in order, and the rows of the two other tables.
 pub(super) struct Indexes {
     ledger: LedgerId,
-    /// The [places](place) of the newest writes that the log has not reached; the next one is the last.
-    ahead: Vec<u64>,
+    /// The [places](place) of the newest writes.
+    places: RoaringTreemap,
     newest: Sides,
     overwritten: Sides,
     /// What the writes say about those before them.
@@ -55,24 +56,22 @@ pub(super) struct Difference {
 }
 
 impl Indexes {
-    /// `newest` are the ledger's rows of `leaves`, with their positions in their transactions; there are `keys` of them.
+    /// `newest` are the ledger's rows of `leaves`, with their positions in their transactions.
     pub(super) fn new(
         ledger: LedgerId,
-        keys: usize,
         newest: impl Iterator<Item = Result<(StateLeaf, u16), StoreFault>>,
     ) -> Result<Self, StoreFault> {
         let empty = Multiset::random()?;
         let none = Sides { stored: empty, logged: empty };
-        let (mut ahead, mut stored) = (Vec::with_capacity(keys), empty);
+        let (mut places, mut stored) = (RoaringTreemap::new(), empty);
         for row in newest {
             let (leaf, position) = row?;
-            ahead.push(place(leaf.index(), position));
+            places.insert(place(leaf.index(), position));
             stored.add_write(leaf.index(), position, leaf.op());
         }
-        ahead.sort_unstable_by(|a, b| b.cmp(a));
         Ok(Self {
             ledger,
-            ahead,
+            places,
             newest: Sides { stored, ..none },
             overwritten: none,
             named: empty,
@@ -84,7 +83,7 @@ impl Indexes {
     #[must_use]
     pub(super) fn write(&mut self, index: LogIndex, position: u16, write: &Operation, bytes: &[u8]) -> bool {
         let row_key = |revision| rows::revision(self.ledger, &write.key, revision);
-        if self.ahead.pop_if(|next| *next == place(index, position)).is_some() {
+        if self.places.contains(place(index, position)) {
             self.newest.logged.add_write(index, position, bytes);
         } else {
             self.overwritten.logged.add(&row_key(write.revision), &index.to_be_bytes());
@@ -130,10 +129,12 @@ impl Indexes {
     }
 }
 
-/// Where an operation is, as a number that grows along any log of less than 2⁴⁸ leaves. It only tells which multiset a write goes
+/// Where an operation is, as a number that is unique in any log of less than 2⁴⁸ leaves. It only tells which multiset a write goes
 /// to: a row that names a place beyond that is hashed with its whole index, and so equals no write.
+///
+/// The position is the high part, so that the numbers are dense for small transactions as well as for large ones.
 fn place(index: LogIndex, position: u16) -> u64 {
-    index.get() << u16::BITS | u64::from(position)
+    u64::from(position) << (u64::BITS - u16::BITS) | index.get()
 }
 
 /// A hash of rows that does not depend on their order: the sum of their keyed hashes (MSet-Add-Hash; Clarke and others, 2003).

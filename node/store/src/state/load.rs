@@ -40,7 +40,7 @@ pub(crate) fn load(
     cluster_id: [u8; 16],
     options: &StateOptions,
 ) -> Result<(ReadView, StateTrees), StoreFault> {
-    let mut state_trees = StateTrees::new(options.state_tree_cache_bytes);
+    let mut state_trees = StateTrees::with_budget(options.state_tree_cache_bytes, options.state_tree_buckets);
     Ok((load_into(&mut state_trees, database, cluster_id, options)?, state_trees))
 }
 
@@ -57,6 +57,7 @@ pub(super) fn load_into(
         let (expected, found) = (hex::encode(cluster_id), hex::encode(row.cluster_id));
         return Err(StoreFault::mismatch(place, format!("cluster {expected}"), format!("cluster {found}")));
     }
+    state_trees.expect_keys(database.estimated_rows(Table::Leaves));
     let cache = Arc::new(TileCache::new(options.tile_cache_bytes));
     let mut names = BTreeMap::new();
     let mut ledgers = Vec::new();
@@ -141,8 +142,7 @@ pub(super) fn load_ledger(
 ) -> Result<LedgerView, StoreFault> {
     let place = || format!("{}, ledger {}", database.path().display(), head.name);
     if state_trees.get(head.id).is_none_or(|tree| tree.root() != head.state_root) {
-        let buckets =
-            Buckets { database, scan: database.scan_prefix(Table::Buckets, &rows::ledger(head.id))? };
+        let buckets = stored_buckets(database, head.id)?;
         state_trees.open(head.id, &head.state_root, buckets).map_err(|error| match error {
             StateTreeError::Source(fault) => fault,
             error => StoreFault::damaged(place(), error),
@@ -199,7 +199,11 @@ fn check_head(view: &LedgerView, place: impl Fn() -> String) -> Result<(), Store
 }
 
 /// The stored buckets of a ledger, in key order.
-struct Buckets<'d> {
+pub(super) fn stored_buckets(database: &Database, ledger: LedgerId) -> Result<Buckets<'_>, StoreFault> {
+    Ok(Buckets { database, scan: database.scan_prefix(Table::Buckets, &rows::ledger(ledger))? })
+}
+
+pub(super) struct Buckets<'d> {
     database: &'d Database,
     scan: Scan<'d>,
 }

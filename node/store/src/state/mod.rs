@@ -14,7 +14,7 @@
 //! | `contents` | values, attributes, meta, salts: what can be erased ([`contents`]) |
 //! | `leaves` | key → newest write: log index, position, operation ([`keys`]) |
 //! | `revisions` | key, overwritten revision → log index |
-//! | `buckets` | first key → hash and count of a bucket of the state tree |
+//! | `buckets` | first key → hash and count of a stored bucket of the state tree |
 //! | `tiles` | full tiles of the log tree ([`tiles`]) |
 //! | `requests` | request id → log indexes, and `not_after` of each |
 //! | `cosignatures` | size → who signed that checkpoint ([`cosignatures`]); not replicated |
@@ -53,6 +53,7 @@ mod reclaim;
 mod row_writer;
 mod rows;
 mod scrub;
+mod scrub_contents;
 mod small_files;
 mod snapshot;
 mod store;

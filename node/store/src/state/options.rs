@@ -4,7 +4,7 @@
 //! bound and are flushed together; blocks, indexes and filters share one bounded cache. So memory is the sum of the
 //! configured bounds, however much is stored.
 
-use quorate_ledger::features::Features;
+use quorate_ledger::{features::Features, state_tree::BUCKET_BUDGET};
 use quorate_runtime::host;
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, Cache, ColumnFamilyDescriptor, DBCompactionStyle,
@@ -21,6 +21,8 @@ pub struct StateOptions {
     /// All memtables together; they are flushed when they are full, and take up to twice as much meanwhile.
     pub write_buffer_bytes: usize,
     pub state_tree_cache_bytes: usize,
+    /// The number of buckets in memory from which they grow instead of being split.
+    pub state_tree_buckets: u64,
     pub tile_cache_bytes: usize,
     /// Raft entries after which a flush is started, so that the Raft log can be purged and a restart replays a bounded number.
     pub flush_entries: u64,
@@ -36,6 +38,7 @@ impl Default for StateOptions {
             block_cache_bytes: 32 << 20,
             write_buffer_bytes: 32 << 20,
             state_tree_cache_bytes: 128 << 20,
+            state_tree_buckets: BUCKET_BUDGET,
             tile_cache_bytes: 8 << 20,
             flush_entries: 10_000,
             bulk: false,

@@ -6,37 +6,42 @@
 //!
 //! What passes is exactly what applying the log would have stored. That this *is* the log, only the cosigners can say.
 //!
-//! Checked for each ledger:
-//! - the leaves have no gap, and are in blocks that end with their commit leaf; the tiles follow from the leaves;
-//! - operations match their `ops_root`, values and meta their digests;
-//! - an erased value has its erase operation, and what an erase operation names is erased;
-//! - the rows of newest writes, overwritten revisions and requests follow from the log, and there are no others
+//! Each ledger is read in three independent passes, which check that:
+//! - the state tree has the state root, and its stored leaves and buckets agree with it;
+//! - the leaves of the log have no gap, and are in blocks that end with their commit leaf; operations match their `ops_root`; the
+//!   tiles, and the rows of newest writes, overwritten revisions and requests, follow from the log, and there are no others
 //!   ([`indexes`](super::indexes));
-//! - each newest write is in the state tree, which has the state root and no other keys.
+//! - the contents match the log ([`scrub_contents`](super::scrub_contents)).
 //!
-//! There must be no rows of ledgers that do not exist. The head of a dropped ledger is checked when it is loaded.
+//! There must be no rows of ledgers that do not exist.
 
-use std::{path::Path, sync::Arc};
+use std::{
+    panic::resume_unwind,
+    path::Path,
+    sync::{Arc, OnceLock},
+    thread,
+};
 
 use quorate_core::{
-    entry::{Leaf, OpKind, Operation, TransactionLeaf, meta_digest, ops_root},
+    entry::{Leaf, Operation, TransactionLeaf, ops_root},
     hash::{Hash, leaf_hash},
     position::{LogIndex, Micros},
     tree::tile::Tile,
 };
 use quorate_ledger::state_tree::LeafReader;
+use quorate_runtime::host;
 
 use super::{
-    contents::{ContentsScan, StoredContent, StoredMeta},
     database::{Access, Database, Direction, after_prefix},
     directory::Directory,
     indexes::{Difference, Indexes},
     leaf_chunks::LogRecord,
     ledger::LedgerView,
-    load::load,
-    options::Table,
+    load::{load, stored_buckets},
+    options::{StateOptions, Table},
     proofs::state_tree_fault,
     rows,
+    scrub_contents::contents,
     store::StateStore,
     view::ReadView,
 };
@@ -45,9 +50,33 @@ use crate::{faults::StoreFault, removal};
 /// Called with the number of bytes read since the last call; an error ends the pass.
 pub type Step<'s> = dyn FnMut(u64) -> Result<(), StoreFault> + 's;
 
-/// Checks everything in a view's database.
+/// Checks one part of a ledger, and calls its second argument now and then; an error of that ends the pass.
+type Pass = fn(&LedgerView, &mut dyn FnMut() -> Result<(), StoreFault>) -> Result<(), StoreFault>;
+
+const PASSES: [Pass; 3] = [tree, log, contents];
+
+/// Checks everything in a view's database, as quickly as possible: each pass has a thread, which inherits the caller's priority.
 pub(crate) fn scrub(view: &ReadView) -> Result<(), StoreFault> {
-    scrub_by_steps(view, &mut |_| Ok(()))
+    let first_fault = OnceLock::new();
+    let run = |pass: Pass| {
+        let mut step = || first_fault.get().cloned().map_or(Ok(()), Err);
+        if let Err(fault) = view.ledgers().iter().try_for_each(|ledger| pass(ledger, &mut step)) {
+            first_fault.get_or_init(|| fault);
+        }
+    };
+    thread::scope(|scope| {
+        let start =
+            |pass| thread::Builder::new().name("check".to_owned()).spawn_scoped(scope, move || run(pass));
+        // A simulation has one thread.
+        let threads = PASSES.map(|pass| (pass, (!host::is_simulated()).then(|| start(pass))));
+        for (pass, thread) in threads {
+            match thread {
+                Some(Ok(thread)) => thread.join().unwrap_or_else(|panic| resume_unwind(panic)),
+                None | Some(Err(_)) => run(pass),
+            }
+        }
+    });
+    first_fault.into_inner().map_or_else(|| check_no_other_rows(view), Err)
 }
 
 impl StateStore {
@@ -102,7 +131,8 @@ impl StateStore {
     }
 
     fn scrub_copy(&self, path: &Path, step: &mut Step<'_>) -> Result<(), StoreFault> {
-        let options = self.check_options();
+        // Its trees are only read in key order, so their buckets can be as large as possible, which saves memory.
+        let options = StateOptions { state_tree_buckets: 0, ..self.check_options() };
         let database = Arc::new(Database::open(path, &options, Access::Read)?);
         let (view, _) = load(database, self.identity.cluster_id, &options)?;
         scrub_by_steps(&view, step)
@@ -115,11 +145,12 @@ fn scrubbed_at(directory: &Directory) -> Option<Micros> {
 
 fn scrub_by_steps(view: &ReadView, step: &mut Step<'_>) -> Result<(), StoreFault> {
     for ledger in view.ledgers() {
-        match ledger.dropped() {
-            None => Scrub::new(ledger, step)?.run()?,
-            Some(_) => ledger.check_reclaimed()?,
-        }
+        PASSES.iter().try_for_each(|pass| pass(ledger, &mut || step(view.database.take_read_bytes())))?;
     }
+    check_no_other_rows(view)
+}
+
+fn check_no_other_rows(view: &ReadView) -> Result<(), StoreFault> {
     let beyond = rows::ledger(view.cluster().next_ledger);
     for table in Table::ALL.into_iter().filter(|table| *table != Table::Meta) {
         let mut scan = view.database.scan(table, &beyond, None, Direction::Ascending)?;
@@ -130,31 +161,30 @@ fn scrub_by_steps(view: &ReadView, step: &mut Step<'_>) -> Result<(), StoreFault
     Ok(())
 }
 
+fn tree(view: &LedgerView, step: &mut dyn FnMut() -> Result<(), StoreFault>) -> Result<(), StoreFault> {
+    let stored = stored_buckets(&view.database, view.id())?.map(|row| step().and(row));
+    let checked = view.state_tree.check(&LeafReader::new(view), stored);
+    checked.map_err(|error| state_tree_fault(view.database.path(), error))
+}
+
+fn log(view: &LedgerView, step: &mut dyn FnMut() -> Result<(), StoreFault>) -> Result<(), StoreFault> {
+    let indexes = newest_writes(view, step)?;
+    Scrub { view, step, tiles: Vec::new(), full_tiles: 0, indexes }.run()
+}
+
+/// The pass over a ledger's log.
 struct Scrub<'v, 's> {
     view: &'v LedgerView,
-    step: &'s mut Step<'s>,
-    contents: ContentsScan<'v>,
+    step: &'s mut dyn FnMut() -> Result<(), StoreFault>,
     /// The tiles being filled, by level.
     tiles: Vec<(Tile, u64)>,
     full_tiles: usize,
     indexes: Indexes,
 }
 
-impl<'v, 's> Scrub<'v, 's> {
-    fn new(view: &'v LedgerView, step: &'s mut Step<'s>) -> Result<Self, StoreFault> {
-        let indexes = state(view, step)?;
-        Ok(Self { view, step, contents: view.all_contents()?, tiles: Vec::new(), full_tiles: 0, indexes })
-    }
-
-    fn step(&mut self) -> Result<(), StoreFault> {
-        (self.step)(self.view.database.take_read_bytes())
-    }
-
+impl Scrub<'_, '_> {
     fn run(mut self) -> Result<(), StoreFault> {
         self.log()?;
-        if let Some(index) = self.contents.peek()? {
-            return Err(self.wrong(index, "there are contents of what is no transaction"));
-        }
         // Each tile of the log was looked up, so an equal number means that there are no others.
         let tiles = self.rows(Table::Tiles, |_, _, _| true)?;
         if tiles != self.full_tiles {
@@ -195,7 +225,7 @@ impl<'v, 's> Scrub<'v, 's> {
                 _ => return Err(self.wrong(index, "the leaf does not fit its block")),
             }
             self.tile(leaf_hash(&record.leaf))?;
-            self.step()?;
+            (self.step)()?;
         }
         let behind = rows::chunk(self.view.id(), self.view.size().next_index());
         let end = after_prefix(&rows::ledger(self.view.id()));
@@ -214,21 +244,8 @@ impl<'v, 's> Scrub<'v, 's> {
             return Err(self.wrong(index, "the operations do not have the leaf's ops_root"));
         }
         self.indexes.transaction(index, leaf);
-        let contents = self.contents.take(index, record.operations.len())?;
-        match &contents.meta {
-            StoredMeta::Present { meta, salt } => {
-                let salt = salt.as_ref().try_into().map_err(|error| self.wrong(index, error))?;
-                if meta_digest(&salt, meta) != leaf.meta_digest {
-                    return Err(self.wrong(index, "the meta does not have the leaf's meta_digest"));
-                }
-            }
-            StoredMeta::Erased { .. } => {
-                return Err(self.wrong(index, "the meta is gone and nothing erased it"));
-            }
-        }
-        for (position, (bytes, content)) in record.operations.iter().zip(&contents.operations).enumerate() {
+        for (position, bytes) in record.operations.iter().enumerate() {
             let operation = Operation::decode(bytes).map_err(|error| self.wrong(index, error))?;
-            self.content(index, &operation, content)?;
             let position = u16::try_from(position).map_err(|error| self.wrong(index, error))?;
             if operation.kind.is_write() && !self.indexes.write(index, position, &operation, bytes) {
                 let (revision, key) = (operation.revision, hex::encode(&operation.key));
@@ -238,53 +255,6 @@ impl<'v, 's> Scrub<'v, 's> {
             }
         }
         Ok(())
-    }
-
-    /// Checks that what is stored of an operation's contents fits the operation.
-    fn content(
-        &self,
-        index: LogIndex,
-        operation: &Operation,
-        content: &StoredContent,
-    ) -> Result<(), StoreFault> {
-        let key = &operation.key;
-        let fits = match (operation.kind, content) {
-            (OpKind::Put, StoredContent::Present(content)) => {
-                let salt = content.salt.as_ref().try_into().map_err(|error| self.wrong(index, error))?;
-                operation.wrote(&salt, &content.attributes, &content.value)
-            }
-            (OpKind::Put, StoredContent::Erased { by }) => self.erases(*by, index, key)?,
-            (OpKind::Delete, StoredContent::Nothing) => true,
-            (OpKind::Erase, StoredContent::Nothing) => self.is_erased(operation)?,
-            _ => false,
-        };
-        if fits {
-            return Ok(());
-        }
-        let problem =
-            format!("the contents of the {} of key {} do not fit it", operation.kind, hex::encode(key));
-        Err(self.wrong(index, problem))
-    }
-
-    /// Whether the transaction at `by` erases what the one at `index` wrote to `key`.
-    fn erases(&self, by: LogIndex, index: LogIndex, key: &[u8]) -> Result<bool, StoreFault> {
-        let Some(record) = self.view.record(by)? else {
-            return Ok(false);
-        };
-        let operations = record.operations.iter().filter_map(|operation| Operation::decode(operation).ok());
-        let mut erases = operations.filter(|op| op.kind == OpKind::Erase && op.key == key);
-        Ok(erases.any(|op| op.prev_index == Some(index)))
-    }
-
-    /// Whether what an erase operation names is gone.
-    fn is_erased(&self, erase: &Operation) -> Result<bool, StoreFault> {
-        let Some(index) = erase.prev_index else {
-            return Ok(false);
-        };
-        let written = self.view.revision_index(&erase.key, erase.revision)?;
-        let (_, at, part) = self.view.part_of_write(index, &erase.key)?;
-        let gone = !matches!(part.slots.get(at), Some(StoredContent::Present(_)));
-        Ok(gone && written == Some(index))
     }
 
     /// Takes the next leaf hash: a tile that it completes must be stored.
@@ -328,7 +298,7 @@ impl<'v, 's> Scrub<'v, 's> {
             is_good.then_some(()).ok_or_else(|| database.damaged(table, key, "the row does not decode"))
         })? {
             found += 1;
-            self.step()?;
+            (self.step)()?;
         }
         Ok(found)
     }
@@ -338,24 +308,20 @@ impl<'v, 's> Scrub<'v, 's> {
     }
 }
 
-/// Checks that the newest writes are those of the state tree, and begins the check of the indexes with them.
-fn state(view: &LedgerView, step: &mut Step<'_>) -> Result<Indexes, StoreFault> {
-    let (database, reader) = (&view.database, LeafReader::new(view));
-    let keys = usize::try_from(view.state_tree.keys()).unwrap_or(usize::MAX);
-    let mut scan = database.scan_prefix(Table::Leaves, &rows::ledger(view.id()))?;
-    let mut found = 0;
+/// Begins the check of the indexes with the newest writes. The pass over the tree finds each of its keys among them, so an equal
+/// number means that there are no others.
+fn newest_writes(
+    view: &LedgerView,
+    step: &mut dyn FnMut() -> Result<(), StoreFault>,
+) -> Result<Indexes, StoreFault> {
+    let mut scan = view.database.scan_prefix(Table::Leaves, &rows::ledger(view.id()))?;
+    let (keys, mut found) = (view.state_tree.keys(), 0);
     let mut newest = |key: &[u8], row: &[u8]| {
-        step(database.take_read_bytes())?;
-        let (leaf, position) = view.read_leaf(key, row)?;
-        let in_tree = view.state_tree.lookup(&reader, leaf.key());
-        let in_tree = in_tree.map_err(|error| state_tree_fault(database.path(), error))?;
-        if !in_tree.is_some_and(|(index, op)| index == leaf.index() && op.encode() == leaf.op()) {
-            return Err(database.damaged(Table::Leaves, key, "it is not in the state tree"));
-        }
+        step()?;
         found += 1;
-        Ok((leaf, position))
+        view.read_leaf(key, row)
     };
-    let indexes = Indexes::new(view.id(), keys, std::iter::from_fn(|| scan.next(&mut newest).transpose()))?;
+    let indexes = Indexes::new(view.id(), std::iter::from_fn(|| scan.next(&mut newest).transpose()))?;
     if found != keys {
         return Err(StoreFault::mismatch(place(view, Table::Leaves), format!("{keys} keys"), found));
     }

@@ -13,7 +13,7 @@
 //! reader drops it. **If we crash** before the switch, the old database is as it was and the new one is removed at the
 //! next start; after it, the other way round.
 //!
-//! The check builds the state trees and reads all their buckets. They are kept, in the node's own cache and within its bound, so
+//! The check builds the state trees and reads all their buckets. They are kept, in the node's own cache as far as it has room, so
 //! that the node does not begin to catch up with nothing in memory.
 
 use std::{

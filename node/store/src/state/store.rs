@@ -128,7 +128,8 @@ impl StateStore {
 
     /// The bound of [`ReadView::state_cache_bytes`].
     pub fn state_cache_limit(&self) -> usize {
-        self.options.state_tree_cache_bytes
+        let limit = self.view().ledgers().first().map(|ledger| ledger.state_tree.cache_limit());
+        limit.unwrap_or(self.options.state_tree_cache_bytes)
     }
 
     pub(super) fn publish(&self, view: Arc<ReadView>) -> Arc<ReadView> {

@@ -49,6 +49,7 @@ pub fn options() -> StateOptions {
         // Nothing is flushed that is not asked for: memtables take more where a thread moves between cores.
         write_buffer_bytes: 64 << 20,
         state_tree_cache_bytes: 16 << 10,
+        state_tree_buckets: StateOptions::default().state_tree_buckets,
         tile_cache_bytes: 64 << 10,
         flush_entries: u64::MAX,
         bulk: false,

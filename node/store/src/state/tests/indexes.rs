@@ -43,7 +43,7 @@ fn passes(log: &[Operation], newest: Option<u64>, older: &[Option<u64>]) -> bool
     let log = || (0..).map(LogIndex::new).zip(log);
     let newest = log().filter(|(index, _)| Some(index.get()) == newest);
     let newest = newest.map(|(index, write)| Ok((StateLeaf::new(index, write.encode()).unwrap(), 0)));
-    let mut indexes = Indexes::new(LEDGER, 1, newest).unwrap();
+    let mut indexes = Indexes::new(LEDGER, newest).unwrap();
     for (revision, index) in (1..).zip(older).filter_map(|(revision, index)| Some((revision, (*index)?))) {
         indexes.revision_row(&rows::revision(LEDGER, b"k", Revision::new(revision)), &index.to_be_bytes());
     }
@@ -71,7 +71,7 @@ fn a_newest_write_must_be_the_one_in_the_log_whatever_the_state_tree_says() {
     let (logged, index) = (write(1, None), LogIndex::new(0));
     let stored = Operation { kind: OpKind::Put, ..logged.clone() };
     let newest = Ok((StateLeaf::new(index, stored.encode()).unwrap(), 0));
-    let mut indexes = Indexes::new(LEDGER, 1, [newest].into_iter()).unwrap();
+    let mut indexes = Indexes::new(LEDGER, [newest].into_iter()).unwrap();
     assert!(indexes.write(index, 0, &logged, &logged.encode()));
     assert_eq!(indexes.difference().map(|difference| difference.table), Some(Table::Leaves));
 }

@@ -10,6 +10,7 @@ mod erase;
 mod frozen;
 mod import;
 mod indexes;
+mod large_buckets;
 mod model;
 mod read_ahead;
 mod small_files;
