@@ -225,6 +225,11 @@ impl PackedBucket {
         Leaves { prefix: rest.bytes(shared), rest }
     }
 
+    /// The leaves from a [position](Leaves::position) on, without reading those before it.
+    pub(super) fn leaves_from(&self, position: Position) -> Leaves<'_> {
+        Leaves { rest: Reader(&self.0[self.0.len() - position.bytes_left..]), ..self.leaves() }
+    }
+
     pub(super) fn first(&self) -> Leaf<'_> {
         self.leaves().next().expect("a bucket has a leaf")
     }
@@ -260,6 +265,19 @@ impl PackedBucket {
 pub(super) struct Leaves<'b> {
     prefix: &'b [u8],
     rest: Reader<'b>,
+}
+
+/// Where a leaf begins in its bucket.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Position {
+    bytes_left: usize,
+}
+
+impl Leaves<'_> {
+    /// That of the next leaf.
+    pub(super) fn position(&self) -> Position {
+        Position { bytes_left: self.rest.0.len() }
+    }
 }
 
 impl<'b> Iterator for Leaves<'b> {

@@ -24,7 +24,8 @@ use crate::{
     view::{LeafCursor, LeafSource, LedgerId},
 };
 
-/// Keys whose buckets are read ahead together: 1 MB of them, or up to 16 MB in very large trees, which even a small cache keeps until they are used.
+/// Keys whose buckets are read ahead together: 1 MB of them, or up to 16 MB in very large trees, which even a small cache
+/// keeps until they are used.
 const READ_AHEAD: usize = 1_024;
 
 /// One version of a ledger's state tree: never changes, cheap to clone. Must be read with a source of the same version.

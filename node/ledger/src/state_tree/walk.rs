@@ -1,6 +1,6 @@
 //! One version of a state tree, as the prover of `quorate-core` walks it.
 
-use std::{cell::OnceCell, ops::Range, sync::Arc};
+use std::{cell::OnceCell, sync::Arc};
 
 use quorate_core::{
     hash::Hash,
@@ -10,7 +10,7 @@ use quorate_core::{
 use super::{
     bucket,
     node::Link,
-    packed::{Leaf, PackedBucket},
+    packed::{Leaf, PackedBucket, Position},
     snapshot::{LeafReader, StateTreeSnapshot},
     version::{Version, bit},
 };
@@ -40,8 +40,30 @@ pub struct WalkNode(Subtree);
 enum Subtree {
     /// A branch above the buckets, or a bucket that was not read.
     Upper(Upper),
-    /// A subtree within a bucket.
-    Inside { bucket: PackedBucket, range: Range<usize> },
+    Inside(Inside),
+}
+
+/// A subtree within a bucket.
+#[derive(Debug, Clone)]
+struct Inside {
+    bucket: PackedBucket,
+    first: Position,
+    len: usize,
+}
+
+impl Inside {
+    fn leaves(&self) -> Vec<Leaf<'_>> {
+        let mut leaves = Vec::with_capacity(self.len);
+        leaves.extend(self.bucket.leaves_from(self.first).take(self.len));
+        leaves
+    }
+
+    /// Its first `len` leaves, and the others.
+    fn split_at(&self, len: usize) -> [Self; 2] {
+        let mut rest = self.bucket.leaves_from(self.first);
+        rest.nth(len - 1);
+        [Self { len, ..self.clone() }, Self { first: rest.position(), len: self.len - len, ..self.clone() }]
+    }
 }
 
 #[derive(Debug, Clone)]
@@ -68,28 +90,16 @@ impl<'a, S: LeafSource> StateTreeWalk<'a, S> {
         Self { toward: key, ..self }
     }
 
-    fn open_inside(
-        &self,
-        bucket: &PackedBucket,
-        range: &Range<usize>,
-    ) -> Result<Opened<WalkNode>, StateTreeError<S::Error>> {
-        let node = |range| WalkNode(Subtree::Inside { bucket: bucket.clone(), range });
-        let leaves = leaves(bucket, range);
+    fn open_inside(&self, inside: &Inside) -> Result<Opened<WalkNode>, StateTreeError<S::Error>> {
+        let leaves = inside.leaves();
         if let Some(at) = bucket::split(&leaves) {
-            let middle = range.start + at + 1;
-            let (left, right) = (node(range.start..middle), node(middle..range.end));
+            let [left, right] = inside.split_at(at + 1).map(|part| WalkNode(Subtree::Inside(part)));
             return Ok(Opened::Branch { d: leaves[at].d, left, right });
         }
         let write = leaves[0].write();
         let leaf = StateLeaf::new(write.index, write.operation);
         leaf.map(Opened::Leaf).map_err(|error| self.tree.damaged(&leaves[0].key(), error.into()))
     }
-}
-
-fn leaves<'b>(bucket: &'b PackedBucket, range: &Range<usize>) -> Vec<Leaf<'b>> {
-    let mut leaves = Vec::with_capacity(range.len());
-    leaves.extend(bucket.leaves().take(range.end).skip(range.start));
-    leaves
 }
 
 impl<S: LeafSource> Walk for StateTreeWalk<'_, S> {
@@ -103,20 +113,21 @@ impl<S: LeafSource> Walk for StateTreeWalk<'_, S> {
     fn hash(&self, node: &WalkNode) -> Hash {
         match &node.0 {
             Subtree::Upper(upper) => upper.link.hash,
-            Subtree::Inside { bucket, range } => bucket::root(&mut leaves(bucket, range)),
+            Subtree::Inside(inside) => bucket::root(&mut inside.leaves()),
         }
     }
 
     fn open(&self, node: &WalkNode) -> Result<Opened<WalkNode>, Self::Error> {
         let upper = match &node.0 {
-            Subtree::Inside { bucket, range } => return self.open_inside(bucket, range),
+            Subtree::Inside(inside) => return self.open_inside(inside),
             Subtree::Upper(upper) => upper,
         };
         let version = &self.tree.version;
         let Some(branch) = version.branch(upper.link.node) else {
             let stub = version.stub(upper.link.node);
-            let all = 0..stub.count as usize;
-            return self.open_inside(&self.tree.load(&self.reader, upper.link, stub)?, &all);
+            let len = stub.count as usize;
+            let bucket = self.tree.load(&self.reader, upper.link, stub)?;
+            return self.open_inside(&Inside { first: bucket.leaves().position(), bucket, len });
         };
         let mut children = [false, true].map(|right| Upper::new(branch.link(right)));
         let heir = &mut children[usize::from(bit(self.toward, branch.d))];
@@ -128,7 +139,9 @@ impl<S: LeafSource> Walk for StateTreeWalk<'_, S> {
     fn key_below(&self, node: &WalkNode) -> Result<Vec<u8>, Self::Error> {
         Ok(match &node.0 {
             Subtree::Upper(upper) => upper.key(&self.tree.version, self.toward).to_vec(),
-            Subtree::Inside { bucket, range } => leaves(bucket, &(range.start..range.start + 1))[0].key(),
+            Subtree::Inside(Inside { bucket, first, .. }) => {
+                bucket.leaves_from(*first).next().expect("a subtree has a leaf").key()
+            }
         })
     }
 }
