@@ -23,7 +23,7 @@ pub mod features;
 mod judge;
 mod keys;
 pub mod lanes;
-mod log_hashes;
+pub mod log_hashes;
 mod open_ledger;
 pub mod outcome;
 pub mod registry;

@@ -72,6 +72,23 @@ fn digest_values(lanes: Option<Lanes>, transactions: &mut [Unhashed<'_>]) {
     }
 }
 
+/// The [`value_digest`](quorate_core::entry::value_digest) of each.
+#[must_use]
+pub fn value_digests<'c>(lanes: Option<Lanes>, contents: impl Iterator<Item = &'c Content>) -> Vec<Hash> {
+    let attr_len =
+        |content: &Content| u32::try_from(content.attributes.len()).unwrap_or(u32::MAX).to_be_bytes();
+    let contents: Vec<_> = contents.map(|content| (content, attr_len(content))).collect();
+    hash_all(lanes, &contents, |(content, attr_len)| {
+        [&[VALUE_PREFIX], &content.salt, attr_len, &content.attributes, &content.value]
+    })
+}
+
+/// The [`ops_root`](quorate_core::entry::ops_root) of these encoded operations.
+#[must_use]
+pub fn operations_root(lanes: Option<Lanes>, operations: &[impl AsRef<[u8]>]) -> Hash {
+    root(lanes, &leaf_hashes(lanes, operations.iter()))
+}
+
 /// Encodes operations into one allocation, which they share.
 fn encode_all(operations: &[Operation]) -> Vec<Bytes> {
     let keys: usize = operations.iter().map(|operation| operation.key.len()).sum();

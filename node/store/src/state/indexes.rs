@@ -14,15 +14,20 @@
 //! By the two lines about `revisions`, each write but the newest is followed by exactly one, with the next revision. `leaves` has one
 //! row for a key, so the key's writes are one chain from revision 1 to its newest.
 //!
-//! The price: a compressed bitmap of the newest writes, with about one bit for each write in the log, and a difference names the table but not the row.
+//! The price: a compressed bitmap of the newest writes, with about one bit for each write in the log, and a difference
+//! names the table but not the row.
+
+use std::ops::Range;
 
 use quorate_core::{
     entry::{Operation, TransactionLeaf},
-    hash::sha256,
     position::{LogIndex, Revision},
     state_tree::StateLeaf,
 };
-use quorate_ledger::view::{KnownRequest, LedgerId};
+use quorate_ledger::{
+    lanes::{Lanes, hash_all},
+    view::{KnownRequest, LedgerId},
+};
 use roaring::RoaringTreemap;
 
 use super::{ledger::read_requests, options::Table, rows};
@@ -41,7 +46,7 @@ pub(super) struct Indexes {
 }
 
 /// What a table holds, and what the log says that it should.
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 struct Sides {
     stored: Multiset,
     logged: Multiset,
@@ -62,8 +67,8 @@ impl Indexes {
         newest: impl Iterator<Item = Result<(StateLeaf, u16), StoreFault>>,
     ) -> Result<Self, StoreFault> {
         let empty = Multiset::random()?;
-        let none = Sides { stored: empty, logged: empty };
-        let (mut places, mut stored) = (RoaringTreemap::new(), empty);
+        let none = Sides { stored: empty.clone(), logged: empty.clone() };
+        let (mut places, mut stored) = (RoaringTreemap::new(), empty.clone());
         for row in newest {
             let (leaf, position) = row?;
             places.insert(place(leaf.index(), position));
@@ -72,8 +77,8 @@ impl Indexes {
         Ok(Self {
             ledger,
             places,
-            newest: Sides { stored, ..none },
-            overwritten: none,
+            newest: Sides { stored, logged: empty.clone() },
+            overwritten: none.clone(),
             named: empty,
             requests: none,
         })
@@ -118,14 +123,17 @@ impl Indexes {
 
     /// The first table that differs from the log, once all of both was taken.
     pub(super) fn difference(&self) -> Option<Difference> {
+        let total = |sides: &Sides| (sides.stored.total(), sides.logged.total());
+        let (revisions, overwritten) = total(&self.overwritten);
         let tables = [
-            (Table::Leaves, self.newest),
-            (Table::Revisions, self.overwritten),
-            (Table::Revisions, Sides { logged: self.named, ..self.overwritten }),
-            (Table::Requests, self.requests),
+            (Table::Leaves, total(&self.newest)),
+            (Table::Revisions, (revisions, overwritten)),
+            (Table::Revisions, (revisions, self.named.total())),
+            (Table::Requests, total(&self.requests)),
         ];
-        let (table, sides) = tables.into_iter().find(|(_, sides)| sides.stored != sides.logged)?;
-        Some(Difference { table, stored: sides.stored.count, logged: sides.logged.count })
+        let (table, ((stored, _), (logged, _))) =
+            tables.into_iter().find(|(_, (stored, logged))| stored != logged)?;
+        Some(Difference { table, stored, logged })
     }
 }
 
@@ -140,26 +148,47 @@ fn place(index: LogIndex, position: u16) -> u64 {
 /// A hash of rows that does not depend on their order: the sum of their keyed hashes (MSet-Add-Hash; Clarke and others, 2003).
 ///
 /// Without a key, other rows with the same sum could be computed. The key is drawn after the rows were received, and never shown.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone)]
 struct Multiset {
     key: [u8; 16],
     count: u64,
     sum: u128,
+    /// The inputs of the hashes that are not in the sum yet, and where each is. They are hashed together, which is quicker in lanes.
+    inputs: Vec<u8>,
+    unhashed: Vec<Range<usize>>,
 }
+
+const HASHED_TOGETHER: usize = 64;
 
 impl Multiset {
     /// An empty one with a new key. Only its copies can be compared.
     fn random() -> Result<Self, StoreFault> {
         let mut key = [0; 16];
         getrandom::fill(&mut key).map_err(|error| StoreFault::io("the system's random numbers", error))?;
-        Ok(Self { key, count: 0, sum: 0 })
+        Ok(Self { key, count: 0, sum: 0, inputs: Vec::new(), unhashed: Vec::new() })
     }
 
     fn add(&mut self, row_key: &[u8], row: &[u8]) {
-        let hash = sha256(&[&self.key, &row_key.len().to_be_bytes(), row_key, row]);
-        let half = std::array::from_fn(|at| hash.as_bytes()[at]);
-        self.sum = self.sum.wrapping_add(u128::from_be_bytes(half));
+        let start = self.inputs.len();
+        for part in [&self.key[..], &row_key.len().to_be_bytes(), row_key, row] {
+            self.inputs.extend_from_slice(part);
+        }
+        self.unhashed.push(start..self.inputs.len());
         self.count += 1;
+        if self.unhashed.len() == HASHED_TOGETHER {
+            (_, self.sum) = self.total();
+            self.inputs.clear();
+            self.unhashed.clear();
+        }
+    }
+
+    /// The number of rows, and their sum.
+    fn total(&self) -> (u64, u128) {
+        let inputs: Vec<_> = self.unhashed.iter().map(|range| &self.inputs[range.clone()]).collect();
+        let hashes = hash_all(Lanes::if_quicker(), &inputs, |input| [input]);
+        let halves =
+            hashes.iter().map(|hash| u128::from_be_bytes(std::array::from_fn(|at| hash.as_bytes()[at])));
+        (self.count, halves.fold(self.sum, u128::wrapping_add))
     }
 
     fn add_write(&mut self, index: LogIndex, position: u16, operation: &[u8]) {

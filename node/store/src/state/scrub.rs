@@ -23,12 +23,12 @@ use std::{
 };
 
 use quorate_core::{
-    entry::{Leaf, Operation, TransactionLeaf, ops_root},
+    entry::{Leaf, Operation, TransactionLeaf},
     hash::{Hash, leaf_hash},
     position::{LogIndex, Micros},
     tree::tile::Tile,
 };
-use quorate_ledger::state_tree::LeafReader;
+use quorate_ledger::{lanes::Lanes, log_hashes::operations_root, state_tree::LeafReader};
 use quorate_runtime::host;
 
 use super::{
@@ -60,7 +60,7 @@ pub(crate) fn scrub(view: &ReadView) -> Result<(), StoreFault> {
     let first_fault = OnceLock::new();
     let run = |pass: Pass| {
         let mut step = || first_fault.get().cloned().map_or(Ok(()), Err);
-        if let Err(fault) = view.ledgers().iter().try_for_each(|ledger| pass(ledger, &mut step)) {
+        if let Err(fault) = over_ledgers(view, pass, &mut step) {
             first_fault.get_or_init(|| fault);
         }
     };
@@ -144,10 +144,18 @@ fn scrubbed_at(directory: &Directory) -> Option<Micros> {
 }
 
 fn scrub_by_steps(view: &ReadView, step: &mut Step<'_>) -> Result<(), StoreFault> {
-    for ledger in view.ledgers() {
-        PASSES.iter().try_for_each(|pass| pass(ledger, &mut || step(view.database.take_read_bytes())))?;
+    for pass in PASSES {
+        over_ledgers(view, pass, &mut || step(view.database.take_read_bytes()))?;
     }
     check_no_other_rows(view)
+}
+
+fn over_ledgers(
+    view: &ReadView,
+    pass: Pass,
+    step: &mut dyn FnMut() -> Result<(), StoreFault>,
+) -> Result<(), StoreFault> {
+    view.ledgers().iter().try_for_each(|ledger| pass(ledger, step))
 }
 
 fn check_no_other_rows(view: &ReadView) -> Result<(), StoreFault> {
@@ -240,7 +248,8 @@ impl Scrub<'_, '_> {
     fn transaction(&mut self, record: &LogRecord, leaf: &TransactionLeaf) -> Result<(), StoreFault> {
         let index = record.index;
         let count = u32::try_from(record.operations.len()).map_err(|error| self.wrong(index, error))?;
-        if count != leaf.op_count || ops_root(&record.operations) != leaf.ops_root {
+        if count != leaf.op_count || operations_root(Lanes::if_quicker(), &record.operations) != leaf.ops_root
+        {
             return Err(self.wrong(index, "the operations do not have the leaf's ops_root"));
         }
         self.indexes.transaction(index, leaf);

@@ -4,9 +4,11 @@
 //! be erased. That the log itself is well-formed is left to another pass.
 
 use quorate_core::{
-    entry::{Leaf, OpKind, Operation, TransactionLeaf, meta_digest},
+    entry::{Leaf, OpKind, Operation, Salt, TransactionLeaf, meta_digest},
     position::LogIndex,
 };
+
+use quorate_ledger::{effects::Content, lanes::Lanes, log_hashes::value_digests};
 
 use super::{
     contents::{StoredContent, StoredMeta, TransactionContents},
@@ -15,20 +17,59 @@ use super::{
 };
 use crate::faults::StoreFault;
 
+/// Values are hashed together, which is quicker in lanes, once there are so many, or so many bytes.
+const VALUES_TOGETHER: usize = 64;
+const BYTES_TOGETHER: usize = 1 << 20;
+
+/// Puts whose values are not hashed yet.
+#[derive(Default)]
+struct Unhashed {
+    puts: Vec<(LogIndex, Operation, Content)>,
+    bytes: usize,
+}
+
+impl Unhashed {
+    fn push(&mut self, view: &LedgerView, put: (LogIndex, Operation, Content)) -> Result<(), StoreFault> {
+        self.bytes += put.2.value.len();
+        self.puts.push(put);
+        if self.puts.len() < VALUES_TOGETHER && self.bytes < BYTES_TOGETHER {
+            Ok(())
+        } else {
+            self.check(view)
+        }
+    }
+
+    fn check(&mut self, view: &LedgerView) -> Result<(), StoreFault> {
+        let digests = value_digests(Lanes::if_quicker(), self.puts.iter().map(|(.., content)| content));
+        self.bytes = 0;
+        for ((index, put, content), digest) in self.puts.drain(..).zip(digests) {
+            // The digest does not say where the salt ends.
+            let has_lengths = content.salt.len() == size_of::<Salt>()
+                && u32::try_from(content.value.len()) == Ok(put.value_len);
+            if !has_lengths || digest != put.value_digest {
+                return Err(unfit(view, index, &put));
+            }
+        }
+        Ok(())
+    }
+}
+
 /// Calls `step` after each leaf.
 pub(super) fn contents(
     view: &LedgerView,
     step: &mut dyn FnMut() -> Result<(), StoreFault>,
 ) -> Result<(), StoreFault> {
-    let mut stored = view.all_contents()?;
+    let (mut stored, mut unhashed) = (view.all_contents()?, Unhashed::default());
     for record in view.records(LogIndex::new(0))? {
         let record = record?;
         let leaf = Leaf::decode(&record.leaf).map_err(|error| view.damaged_leaf(record.index, error))?;
         if let Leaf::Transaction(leaf) = leaf {
-            transaction(view, &record, &leaf, &stored.take(record.index, record.operations.len())?)?;
+            let contents = stored.take(record.index, record.operations.len())?;
+            transaction(view, &record, &leaf, contents, &mut unhashed)?;
         }
         step()?;
     }
+    unhashed.check(view)?;
     match stored.peek()? {
         Some(index) => Err(view.damaged_leaf(index, "there are contents of what is no transaction")),
         None => Ok(()),
@@ -39,7 +80,8 @@ fn transaction(
     view: &LedgerView,
     record: &LogRecord,
     leaf: &TransactionLeaf,
-    contents: &TransactionContents,
+    contents: TransactionContents,
+    unhashed: &mut Unhashed,
 ) -> Result<(), StoreFault> {
     let index = record.index;
     let StoredMeta::Present { meta, salt } = &contents.meta else {
@@ -49,35 +91,28 @@ fn transaction(
     if meta_digest(&salt, meta) != leaf.meta_digest {
         return Err(view.damaged_leaf(index, "the meta does not have the leaf's meta_digest"));
     }
-    for (bytes, content) in record.operations.iter().zip(&contents.operations) {
+    for (bytes, content) in record.operations.iter().zip(contents.operations) {
         let operation = Operation::decode(bytes).map_err(|error| view.damaged_leaf(index, error))?;
-        if !fits(view, index, &operation, content)? {
-            let (kind, key) = (operation.kind, hex::encode(&operation.key));
-            return Err(
-                view.damaged_leaf(index, format!("the contents of the {kind} of key {key} do not fit it"))
-            );
+        let fits = match (operation.kind, content) {
+            (OpKind::Put, StoredContent::Present(content)) => {
+                unhashed.push(view, (index, operation, content))?;
+                continue;
+            }
+            (OpKind::Put, StoredContent::Erased { by }) => erases(view, by, index, &operation.key)?,
+            (OpKind::Delete, StoredContent::Nothing) => true,
+            (OpKind::Erase, StoredContent::Nothing) => is_erased(view, &operation)?,
+            _ => false,
+        };
+        if !fits {
+            return Err(unfit(view, index, &operation));
         }
     }
     Ok(())
 }
 
-/// Whether what is stored of an operation's contents fits the operation.
-fn fits(
-    view: &LedgerView,
-    index: LogIndex,
-    operation: &Operation,
-    content: &StoredContent,
-) -> Result<bool, StoreFault> {
-    match (operation.kind, content) {
-        (OpKind::Put, StoredContent::Present(content)) => {
-            let salt = content.salt.as_ref().try_into().map_err(|error| view.damaged_leaf(index, error))?;
-            Ok(operation.wrote(&salt, &content.attributes, &content.value))
-        }
-        (OpKind::Put, StoredContent::Erased { by }) => erases(view, *by, index, &operation.key),
-        (OpKind::Delete, StoredContent::Nothing) => Ok(true),
-        (OpKind::Erase, StoredContent::Nothing) => is_erased(view, operation),
-        _ => Ok(false),
-    }
+fn unfit(view: &LedgerView, index: LogIndex, operation: &Operation) -> StoreFault {
+    let (kind, key) = (operation.kind, hex::encode(&operation.key));
+    view.damaged_leaf(index, format!("the contents of the {kind} of key {key} do not fit it"))
 }
 
 /// Whether the transaction at `by` erases what the one at `index` wrote to `key`.

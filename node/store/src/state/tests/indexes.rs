@@ -157,6 +157,25 @@ fn the_transactions_of_one_request_must_be_in_log_order() {
     assert!(scrub(&rig.view()).unwrap_err().to_string().contains("table requests"));
 }
 
+/// Rows and values are hashed in groups.
+#[test]
+fn a_wrong_row_is_found_wherever_it_falls_in_a_group() {
+    let rig = Rig::founded();
+    let write = |n: u8| request("default", &n.to_string(), [put(&[n], &[n; 9])]);
+    rig.apply(&block(START, (0..150).map(write)));
+    for table in [Table::Requests, Table::Contents] {
+        let rows = rows_of(&rig, table);
+        for at in [0, 63, 64, 127, 128, rows.len() - 1] {
+            let mut other = rows.clone();
+            *other.values_mut().nth(at).unwrap().last_mut().unwrap() ^= 1;
+            replace(&rig, table, &other);
+            assert!(scrub(&rig.view()).is_err_and(|fault| fault.is_damage()), "{table:?}, row {at}");
+        }
+        replace(&rig, table, &rows);
+        scrub(&rig.view()).unwrap();
+    }
+}
+
 #[test]
 fn a_scrub_reads_no_block_for_each_write() {
     const WRITES: u64 = 2_000;
