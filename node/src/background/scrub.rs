@@ -5,14 +5,15 @@
 //! Raft log (every entry, marker and record against its checksum: [`LogStore::scrub`]), at a rate that leaves
 //! the disk to clients ([`Throttle`]).
 //!
+//! A start skips the older segments of the log, so the log alone is also checked once after such a start.
+//!
 //! Damage is a fault: this node stops, keeps its files, and must be replaced. Nothing is repaired. Damage to
 //! the state is also recorded in its directory, so that a restart does not forget it
 //! (`StateStore::condemn`).
 //!
 //! *Crash here:* the next start begins a new pass; the time of the last complete one is in the state
 //! directory. Caveats: rows cached in memory are read from there, not from the disk; the copy made for a pass
-//! keeps the space of files that are replaced in the meantime; and during a pass, the upper part of the state
-//! trees is in memory twice.
+//! keeps the space of files that are replaced in the meantime; and a pass takes about one byte of memory for each key.
 
 use std::time::Duration;
 
@@ -23,7 +24,7 @@ use crate::{
     background::thread::{BackgroundThread, Stop},
     config,
     context::NodeContext,
-    store::{faults::StoreFault, log::LogStore},
+    store::{faults::StoreFault, log::LogStore, state::Step},
     throttle::{Load, Rates, Throttle},
 };
 
@@ -61,8 +62,12 @@ impl Worker {
     fn run(&self) {
         self.begin();
         let begun = self.node.clock.monotonic();
+        let mut is_log_due = self.log.skipped_segments();
         while !self.stopped() {
             let rested = self.node.clock.monotonic().saturating_sub(begun) >= REST;
+            if rested && std::mem::take(&mut is_log_due) && !self.is_due() && !self.check_log() {
+                return;
+            }
             if rested && self.is_due() && !self.pass() {
                 return;
             }
@@ -100,7 +105,7 @@ impl Worker {
         let (shown, NodeContext { clock, health, .. }) = (&self.shown, &self.node);
         shown.change(|shown| (shown.running, shown.read) = (true, 0));
         let began = clock.monotonic();
-        let result = self.read_all();
+        let result = self.throttled(|step| self.log.scrub(step).and_then(|()| self.node.state.scrub(step)));
         shown.change(|shown| shown.running = false);
         match result {
             Ok(()) => {
@@ -109,13 +114,24 @@ impl Worker {
                 self.note_passed(clock.now());
                 health.is_good()
             }
-            Err(_) if self.stopped() => false,
             Err(fault) => {
-                metrics::counter!("quorate_scrub_damage_total").increment(1);
-                self.condemn(&fault);
-                health.fail(format!("scrubbing found damage: {fault}"));
+                self.fail(&fault);
                 false
             }
+        }
+    }
+
+    /// The log alone; `false` if that was interrupted.
+    fn check_log(&self) -> bool {
+        self.throttled(|step| self.log.scrub(step)).inspect_err(|fault| self.fail(fault)).is_ok()
+    }
+
+    /// Stops the node, unless the fault only says that the scrubber was stopped.
+    fn fail(&self, fault: &StoreFault) {
+        if !self.stopped() {
+            metrics::counter!("quorate_scrub_damage_total").increment(1);
+            self.condemn(fault);
+            self.node.health.fail(format!("scrubbing found damage: {fault}"));
         }
     }
 
@@ -127,7 +143,10 @@ impl Worker {
         }
     }
 
-    fn read_all(&self) -> Result<(), StoreFault> {
+    fn throttled(
+        &self,
+        read: impl FnOnce(&mut Step<'_>) -> Result<(), StoreFault>,
+    ) -> Result<(), StoreFault> {
         let Self { settings, shown, log, .. } = self;
         let written = log.clone();
         let load = Load::new(move || written.appended_bytes());
@@ -138,8 +157,7 @@ impl Worker {
             pace.spend_unless(bytes, || self.stopped());
             if self.stopped() { Err(StoreFault::io("the scrubber", "it was stopped")) } else { Ok(()) }
         };
-        log.scrub(&mut step)?;
-        self.node.state.scrub(&mut step)
+        read(&mut step)
     }
 }
 

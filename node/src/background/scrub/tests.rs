@@ -40,7 +40,7 @@ async fn node() -> Node {
     let log_dir = home.path().join("log");
     let owner = Identity { cluster_id: [7; 16], node_id: 1 };
     LogStore::create(&log_dir, owner).unwrap();
-    let small = LogConfig { tail_bytes: 0, tail_entries: 0, segment_bytes: 64 << 10 };
+    let small = LogConfig { tail_bytes: 0, tail_entries: 0, segment_bytes: 64 << 10, indexed_bytes: 0 };
     let log = LogStore::open(&log_dir, owner, small).unwrap();
     for index in 0..200 {
         let payload = Payload::Block(Bytes::from(vec![u8::try_from(index % 251).unwrap(); 1_000]));
@@ -150,6 +150,21 @@ async fn a_flipped_byte_in_any_file_of_the_state_is_found_and_never_forgotten() 
         fs::write(&path, &good).unwrap();
     }
     assert!(reopened(&mut node).is_ok());
+}
+
+#[tokio::test]
+async fn damage_that_the_check_after_a_start_finds_stops_the_node_for_good() {
+    let mut node = node().await;
+    let state = reopened(&mut node).unwrap();
+    let worker = worker(&node, state);
+    assert!(worker.check_log());
+    let oldest = files_in(&node.log_dir.join("segments"), ".log").into_iter().min().unwrap();
+    let mut bytes = fs::read(&oldest).unwrap();
+    bytes[5_000] ^= 1;
+    fs::write(&oldest, bytes).unwrap();
+    assert!(!worker.check_log() && !worker.node.health.is_good());
+    drop(worker);
+    assert!(reopened(&mut node).is_err());
 }
 
 #[tokio::test]

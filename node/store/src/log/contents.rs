@@ -63,6 +63,21 @@ impl Contents {
         }
     }
 
+    /// The entries in this segment, which is the newest.
+    pub(super) fn held_in(&self, segment: u64) -> Vec<Held> {
+        self.held.range(self.held.partition_point(|held| held.place.segment < segment)..).copied().collect()
+    }
+
+    /// Has the effect of all changes of a segment, given the `entries` that it held in the end and the head of the next segment.
+    pub(super) fn skip(&mut self, entries: Vec<Held>, head: Head) {
+        // The segment may have truncated and purged entries of those before it.
+        let end = entries.first().map_or(next_index(head.bounds.last), |held| held.id.index);
+        self.held.truncate(self.held.partition_point(|held| held.id.index < end));
+        self.held.drain(..self.held.partition_point(|held| held.id.index < next_index(head.bounds.purged)));
+        self.held.extend(entries);
+        (self.bounds, self.records) = (head.bounds, head.records);
+    }
+
     /// Index of the first entry that is held; [`Contents::end`] if there is none.
     pub(super) fn first(&self) -> u64 {
         self.held.front().map_or(self.end(), |held| held.id.index)

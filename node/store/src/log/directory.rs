@@ -11,6 +11,7 @@ use super::{
     floor::Floor,
     format_1,
     identity::{FORMAT_VERSION, Identity, sync_directory},
+    index::Indexes,
     journal::Journal,
     recover::recover,
     segment::Folder,
@@ -98,6 +99,7 @@ pub(super) fn downgrade(dir: &Path, identity: Identity) -> Result<bool, LogFault
         sync_directory(dir)?;
         identity.write(&identity_path(dir), 1)?;
     }
+    remove(Indexes::of(&segments).path())?;
     remove(segments.path())?;
     Ok(is_newer)
 }

@@ -18,6 +18,7 @@ use super::{
     change::Change,
     fault::LogFault,
     floor::{Floor, Promise},
+    index::{Index, Indexes},
     journal::Journal,
     records::RecordsState,
     types::{LogId, Vote},
@@ -51,6 +52,7 @@ enum Chore {
     /// and each new segment would need fresh pages, which are slow on some virtual machines.
     Evict(u64),
     Remove(u64),
+    Index(Box<Index>),
 }
 
 /// A thread of the store. Dropping it finishes all queued jobs first.
@@ -83,6 +85,7 @@ impl<J: Send + 'static> Drop for Thread<J> {
 pub(super) struct Flusher {
     journal: Arc<Journal>,
     segment_bytes: u64,
+    indexed_bytes: u64,
     /// The length at which the newest segment is full. Its head does not count: many records would fill each at once.
     full_at: u64,
     // Dropped before the floor, whose lock keeps the next process out.
@@ -98,20 +101,30 @@ impl Flusher {
         journal: Arc<Journal>,
         floor: Floor,
         segment_bytes: u64,
+        indexed_bytes: u64,
     ) -> Result<Thread<Work>, LogFault> {
-        let folder = journal.folder.clone();
+        let (folder, indexes) = (journal.folder.clone(), Indexes::of(&journal.folder));
         let chores = Thread::start("log-chores", move |chores| {
             for chore in chores {
                 match chore {
                     Chore::Evict(segment) => folder.evict(segment),
+                    Chore::Index(index) => indexes.write(&index),
                     Chore::Remove(segment) => {
+                        indexes.remove(segment);
                         folder.remove(segment).unwrap_or_else(|fault| fatal("log store", fault));
                     }
                 }
             }
         })?;
-        let mut flusher =
-            Self { journal, segment_bytes, full_at: segment_bytes, chores, floor, waiting: Vec::new() };
+        let mut flusher = Self {
+            journal,
+            segment_bytes,
+            indexed_bytes,
+            full_at: segment_bytes,
+            chores,
+            floor,
+            waiting: Vec::new(),
+        };
         Thread::start("log-flush", move |mut group| {
             if let Err(fault) = flusher.run(&mut group) {
                 fatal("log store", fault);
@@ -179,10 +192,13 @@ impl Flusher {
     }
 
     fn begin_segment(&mut self) -> Result<(), LogFault> {
-        let needless = self.journal.begin_segment()?;
+        let (needless, index) = self.journal.begin_segment()?;
         if !needless.is_empty() {
             // Whoever sees that they are gone takes their values for destroyed.
             self.floor.clear()?;
+        }
+        if index.next_head.previous_bytes >= self.indexed_bytes && !needless.contains(&index.segment) {
+            self.chores.queue(Chore::Index(Box::new(index)));
         }
         needless.for_each(|segment| self.chores.queue(Chore::Remove(segment)));
         let end = self.journal.end();

@@ -16,6 +16,7 @@ use super::{
     change::{Change, Head},
     contents::{Contents, Held},
     fault::LogFault,
+    index::Index,
     segment::{Appender, Folder, Frames, Place, Reader},
     tail::Tail,
     types::LogEntry,
@@ -36,6 +37,8 @@ pub(super) struct State {
     pub(super) segments: BTreeMap<u64, u64>,
     /// Bytes of all entries appended since the store was opened.
     pub(super) appended_bytes: u64,
+    /// Whether the start relied on the index of a segment instead of reading it.
+    pub(super) skipped_segments: bool,
 }
 
 /// The right to write. What is done while it is held is in the order of the writes.
@@ -62,7 +65,7 @@ impl Journal {
         segments: BTreeMap<u64, u64>,
         tail: Tail,
     ) -> Self {
-        let state = State { contents, tail, segments, appended_bytes: 0 };
+        let state = State { contents, tail, segments, appended_bytes: 0, skipped_segments: false };
         Self { folder, appender: Mutex::new(appender), state: Mutex::new(state) }
     }
 
@@ -91,28 +94,30 @@ impl Journal {
         appender.sync()
     }
 
-    /// Goes on in a new segment. Gives those that are needed no more, which the caller removes.
+    /// Goes on in a new segment. Gives those that are needed no more, which the caller removes, and the index of the one that ended.
     ///
     /// **If we crash** before both syncs, the new segment may lack its head, or the old one its end. The store then ends
     /// there, and nothing behind it was acknowledged.
-    pub(super) fn begin_segment(&self) -> Result<Range<u64>, LogFault> {
+    pub(super) fn begin_segment(&self) -> Result<(Range<u64>, Index), LogFault> {
         let number = self.end().segment + 1;
         let next = Appender::create(&self.folder, number)?;
         let mut writer = self.writer();
         let previous = mem::replace(&mut *writer.appender, next);
         // As of this head: a later purge may not be durable when the segments go.
-        let (head, needed) = {
-            let contents = &self.state().contents;
-            (contents.head(previous.end().offset), contents.oldest_needed().unwrap_or(number))
+        let (index, needed) = {
+            let (contents, Place { segment, offset }) = (&self.state().contents, previous.end());
+            let index =
+                Index { segment, entries: contents.held_in(segment), next_head: contents.head(offset) };
+            (index, contents.oldest_needed().unwrap_or(number))
         };
-        writer.write(vec![Change::Head(Box::new(head))]);
+        writer.write(vec![Change::Head(Box::new(index.next_head.clone()))]);
         drop(writer);
         previous.sync()?;
         self.sync()?;
         let segments = &mut self.state().segments;
         let oldest = segments.keys().next().copied().unwrap_or(needed);
         *segments = segments.split_off(&needed);
-        Ok(oldest..needed)
+        Ok((oldest..needed, index))
     }
 
     /// Entries from their segments.
@@ -120,11 +125,14 @@ impl Journal {
         let mut entries = Vec::with_capacity(held.len());
         for together in held.chunk_by(|one, next| one.place.segment == next.place.segment) {
             let mut reader = Reader::open(&self.folder, together[0].place.segment)?;
-            for held in together {
-                reader.skip_to(held.place.offset)?;
-                match reader.expect()? {
+            let changes = reader.expect_at(together.iter().map(|held| held.place.offset))?;
+            for (held, change) in together.iter().zip(changes) {
+                match change {
                     Change::Entry(entry) if entry.id == held.id => entries.push(entry),
-                    _ => return Err(LogFault::undecodable(&reader.name(), "another entry was expected")),
+                    _ => {
+                        let name = reader.name_of(held.place.offset);
+                        return Err(LogFault::undecodable(&name, "another entry was expected"));
+                    }
                 }
             }
         }

@@ -6,8 +6,8 @@
 //! a separate file ([`floor`]), and [`LogStore::open`] refuses a store that holds less than that: such a node must not vote,
 //! acknowledge or sign again.
 //!
-//! Layout of the directory: `IDENTITY` (whose it is), `FLOOR` (what was promised, and the last small writes), `segments/`. A store of [`format_1`] has
-//! `db/` in place of that, until it is first opened.
+//! Layout of the directory: `IDENTITY` (whose it is), `FLOOR` (what was promised, and the last small writes), `segments/`, and
+//! `indexes/` (derived from them: [`index`]). A store of [`format_1`] has `db/` in place of those, until it is first opened.
 //!
 //! Invariants, by the names the simulation uses: *log index gap-free* (checked on append and open) · *purge ≤ flushed*
 //! (purging beyond the limit is refused) · a committed entry is never truncated.
@@ -27,6 +27,7 @@ mod format_1;
 #[cfg(feature = "fuzzing")]
 pub mod fuzz;
 mod identity;
+mod index;
 mod journal;
 mod records;
 mod recover;

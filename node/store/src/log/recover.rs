@@ -1,6 +1,7 @@
 //! What `open` reads and checks before the log may be used.
 //!
-//! Every segment is read once. The store ends at the first frame that is not whole, or at a head that does not continue the
+//! Of an older segment with an [index](super::index), only the head and the length are checked. The others are read once.
+//! The store ends at the first frame that is not whole, or at a head that does not continue the
 //! segment before: that is what a crash leaves. The frames that the floor carries come before that end, whether the segment
 //! has them or not. Whether it was damage instead of a crash, the floor says. A store that is refused is left as it is.
 
@@ -11,6 +12,7 @@ use super::{
     contents::{Contents, check_follows},
     fault::LogFault,
     floor::{Floor, Promise},
+    index::Indexes,
     journal::Journal,
     records::RecordsState,
     segment::{Appender, Folder, Frames, Place, Reader},
@@ -18,7 +20,7 @@ use super::{
     types::{Bounds, Vote, next_index},
 };
 
-/// Reads and checks the whole store, and removes what is not part of it. Afterwards the segments hold all of it, synced.
+/// Reads and checks the store, and removes what is not part of it. Afterwards the segments hold all of it, synced.
 pub(super) fn recover(folder: Folder, floor: &mut Floor, tail: Tail) -> Result<Journal, LogFault> {
     let numbers = folder.numbers()?;
     // Segments before a missing one are of no use. If they are needed, their entries are missed below.
@@ -40,13 +42,17 @@ pub(super) fn recover(folder: Folder, floor: &mut Floor, tail: Tail) -> Result<J
     for number in numbers.iter().rev().filter(|number| !found.segments.contains_key(number)) {
         folder.remove(*number)?;
     }
+    Indexes::of(&folder)
+        .retain(|segment| segment < found.end.segment && found.segments.contains_key(&segment));
     let appender = Appender::resume(&folder, found.end, &found.restored)?;
     floor.clear()?;
     // Writes that survived above the floor are acknowledged from now on without being written again, so the floor must cover them.
     // It is cleared first: a crash during this write must not tear one pair of slots while the other is still broken.
     let Bounds { last, vote, .. } = found.contents.bounds;
     floor.raise(Promise { last, vote, records: found.contents.records.state() })?;
-    Ok(Journal::new(folder, appender, found.contents, found.segments, tail))
+    let journal = Journal::new(folder, appender, found.contents, found.segments, tail);
+    journal.state().skipped_segments = found.skipped;
+    Ok(journal)
 }
 
 struct Replay {
@@ -58,15 +64,18 @@ struct Replay {
     broken: Option<String>,
     /// The frames that the floor has in its place, up to `end`.
     restored: Vec<u8>,
+    /// Whether an index was used.
+    skipped: bool,
 }
 
 impl Replay {
     /// `run` has at least one segment.
     fn of(folder: &Folder, run: &[u64], carried: Option<&Frames>) -> Result<Self, LogFault> {
+        // Only these may never have been synced, or in vain. The others may be gigabytes that the kernel still holds.
+        let is_recent = |segment| run.iter().rev().take(2).any(|newest| *newest == segment);
         let open = |segment| {
             let reader = Reader::open(folder, segment)?;
-            // Only these may never have been synced, or in vain. The others may be gigabytes that the kernel still holds.
-            if run.iter().rev().take(2).any(|newest| *newest == segment) {
+            if is_recent(segment) {
                 reader.sync()?;
                 reader.bypass_cache();
             }
@@ -76,23 +85,45 @@ impl Replay {
         let Change::Head(head) = reader.expect()? else {
             return Err(LogFault::undecodable(&reader.name(), "the segment has no head"));
         };
-        let (contents, end) = (Contents::from_head(*head), reader.place());
-        let mut replay =
-            Self { contents, segments: BTreeMap::new(), end, broken: None, restored: Vec::new() };
-        replay.follow(reader, carried)?;
-        for number in &run[1..] {
+        let (contents, end, indexes) = (Contents::from_head(*head), reader.place(), Indexes::of(folder));
+        let (segments, restored) = Default::default();
+        let mut replay = Self { contents, segments, end, broken: None, restored, skipped: false };
+        for (&segment, &number) in run.iter().zip(&run[1..]) {
+            if !is_recent(segment) && indexes.exists(segment) {
+                let mut next = open(number)?;
+                if replay.skip(&indexes, &reader, &mut next) {
+                    reader = next;
+                    continue;
+                }
+            }
+            replay.follow(reader, carried)?;
             if replay.broken.is_some() {
-                break;
+                return Ok(replay);
             }
-            let mut reader = open(*number)?;
+            reader = open(number)?;
             let (place, head) = (reader.name(), replay.contents.head(replay.end.offset));
-            match reader.read()? {
-                Some(Change::Head(found)) if *found == head => replay.follow(reader, carried)?,
-                Some(_) => replay.broken = Some(format!("the end of the segment before {place}")),
-                None => replay.broken = Some(place),
-            }
+            replay.broken = match reader.read()? {
+                Some(Change::Head(found)) if *found == head => continue,
+                Some(_) => Some(format!("the end of the segment before {place}")),
+                None => Some(place),
+            };
+            return Ok(replay);
         }
+        replay.follow(reader, carried)?;
         Ok(replay)
+    }
+
+    /// Takes in a segment by its index and the head of the `next` one. If anything does not match, nothing changes: reading the
+    /// segment then shows what is wrong.
+    fn skip(&mut self, indexes: &Indexes, reader: &Reader, next: &mut Reader) -> bool {
+        let Ok(Some(Change::Head(head))) = next.read() else { return false };
+        let segment = reader.place().segment;
+        let entries = indexes.read(segment, &head).filter(|_| head.previous_bytes == reader.length());
+        let Some(entries) = entries else { return false };
+        self.segments.insert(segment, head.previous_bytes);
+        self.contents.skip(entries, *head);
+        self.skipped = true;
+        true
     }
 
     /// Takes in what follows the head of a segment.

@@ -232,12 +232,29 @@ impl Reader {
         self.next.offset >= self.length
     }
 
-    /// Goes on at a later frame.
-    pub(super) fn skip_to(&mut self, offset: u64) -> Result<(), LogFault> {
-        let distance = offset.cast_signed() - self.next.offset.cast_signed();
-        self.file.seek_relative(distance).map_err(LogFault::io(&self.path))?;
-        self.next.offset = offset;
-        Ok(())
+    pub(super) fn length(&self) -> u64 {
+        self.length
+    }
+
+    /// The changes at these offsets, where there have to be some. Their checksums are computed together. Nothing more may be read.
+    pub(super) fn expect_at(&mut self, offsets: impl Iterator<Item = u64>) -> Result<Vec<Change>, LogFault> {
+        let (offsets, mut frames): (Vec<_>, _) = (offsets.collect(), Vec::new());
+        for &offset in &offsets {
+            let distance = offset.cast_signed() - self.next.offset.cast_signed();
+            self.file.seek_relative(distance).map_err(LogFault::io(&self.path))?;
+            let stored = unchecked_frame(&mut self.file, self.length.saturating_sub(offset));
+            let Some(stored) = stored.map_err(LogFault::io(&self.path))? else { break };
+            self.next.offset = offset + (LENGTH + stored.len()) as u64;
+            frames.push((Place { offset, ..self.next }.key(), stored));
+        }
+        if let Some(broken) = offsets.get(count_checked(&frames)) {
+            return Err(LogFault::Checksum { row: self.name_of(*broken) });
+        }
+        let change = |(offset, (_, stored)): (u64, (_, Vec<u8>))| {
+            self.next.offset = offset;
+            self.take(&stored[..stored.len() - CHECKSUM])
+        };
+        offsets.into_iter().zip(frames).map(change).collect()
     }
 
     /// The next change. `None` if there is no whole frame with its checksum: nothing more may be read then.
@@ -296,7 +313,11 @@ impl Reader {
 
     /// Of the next frame, for messages.
     pub(super) fn name(&self) -> String {
-        format!("{} at byte {}", self.path.display(), self.next.offset)
+        self.name_of(self.next.offset)
+    }
+
+    pub(super) fn name_of(&self, offset: u64) -> String {
+        format!("{} at byte {offset}", self.path.display())
     }
 }
 

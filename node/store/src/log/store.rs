@@ -38,11 +38,13 @@ pub struct LogConfig {
     pub tail_entries: usize,
     /// A segment with so many bytes is full.
     pub segment_bytes: u64,
+    /// A segment with so many bytes gets an index when it ends, so that a start need not read it.
+    pub indexed_bytes: u64,
 }
 
 impl Default for LogConfig {
     fn default() -> Self {
-        Self { tail_bytes: 8 << 20, tail_entries: 65_536, segment_bytes: 16 << 20 }
+        Self { tail_bytes: 8 << 20, tail_entries: 65_536, segment_bytes: 16 << 20, indexed_bytes: 1 << 20 }
     }
 }
 
@@ -123,7 +125,8 @@ impl LogStore {
         let mut floor = directory::open(dir, identity, config.segment_bytes)?;
         let tail = Tail::new(config.tail_bytes, config.tail_entries);
         let journal = Arc::new(recover(Folder::of_store(dir), &mut floor, tail)?);
-        let flusher = Flusher::start(Arc::clone(&journal), floor, config.segment_bytes)?;
+        let flusher =
+            Flusher::start(Arc::clone(&journal), floor, config.segment_bytes, config.indexed_bytes)?;
         Ok(Self { inner: Arc::new(Inner { flusher, journal, purge_below: Mutex::default() }) })
     }
 
@@ -139,6 +142,12 @@ impl LogStore {
     #[must_use]
     pub fn bounds(&self) -> Bounds {
         self.journal().state().contents.bounds
+    }
+
+    /// Whether the start has left the checksums of older segments to a [scrub](LogStore::scrub).
+    #[must_use]
+    pub fn skipped_segments(&self) -> bool {
+        self.journal().state().skipped_segments
     }
 
     /// Bytes of all entries appended since the store was opened.

@@ -5,6 +5,7 @@ mod crash;
 mod damage;
 mod floor;
 mod format_1;
+mod index;
 mod model;
 mod rules;
 mod seal;
@@ -26,7 +27,12 @@ use super::{Identity, LogConfig, LogEntry, LogFault, LogId, LogStore, Payload, s
 const IDENTITY: Identity = Identity { cluster_id: *b"cluster of tests", node_id: 3 };
 
 fn small() -> LogConfig {
-    LogConfig { tail_bytes: 1 << 20, tail_entries: 8, segment_bytes: 2 << 10 }
+    LogConfig { tail_bytes: 1 << 20, tail_entries: 8, segment_bytes: 2 << 10, ..LogConfig::default() }
+}
+
+/// The same with an index for every segment.
+fn indexed() -> LogConfig {
+    LogConfig { indexed_bytes: 0, ..small() }
 }
 
 fn id(term: u64, index: u64) -> LogId {
@@ -134,8 +140,12 @@ impl Files {
 
     /// Gives the directory too, which has to outlive the store.
     fn open(&self) -> Result<(TempDir, LogStore), LogFault> {
+        self.open_with(small())
+    }
+
+    fn open_with(&self, config: LogConfig) -> Result<(TempDir, LogStore), LogFault> {
         let dir = self.write();
-        open(dir.path()).map(|store| (dir, store))
+        LogStore::open(dir.path(), IDENTITY, config).map(|store| (dir, store))
     }
 }
 

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::executor::block_on;
 use proptest::prelude::*;
 
-use super::{Files, IDENTITY, append, create, entry, id, open};
+use super::{Files, IDENTITY, append, entry, id, indexed, small};
 use crate::log::{LogEntry, LogId, LogStore, Vote};
 
 #[derive(Clone, Debug)]
@@ -20,6 +20,7 @@ enum Step {
     /// Commit so many more.
     Commit(u64),
     Vote,
+    Seal,
     Put(u8, u8),
     Reopen,
     PowerCut,
@@ -34,6 +35,7 @@ fn step() -> impl Strategy<Value = Step> {
         1 => (1..10_u64).prop_map(Step::Purge),
         1 => (1..10_u64).prop_map(Step::Commit),
         1 => Just(Step::Vote),
+        1 => Just(Step::Seal),
         2 => (0..4_u8, any::<u8>()).prop_map(|(key, value)| Step::Put(key, value)),
         1 => Just(Step::Reopen),
         1 => Just(Step::PowerCut),
@@ -109,6 +111,7 @@ impl Model {
                 block_on(store.put_records(twice));
                 self.records.insert(key, value);
             }
+            Step::Seal => _ = block_on(store.seal()),
             Step::Reopen | Step::PowerCut | Step::Downgrade => {}
         }
     }
@@ -122,6 +125,7 @@ impl Model {
         assert_eq!(store.read(0, u64::MAX, usize::MAX).unwrap(), self.log);
         let records: Vec<_> = self.records.clone().into_iter().collect();
         assert_eq!(store.records_with_prefix(b"k"), records);
+        assert_eq!(store.weight_from(0), self.log.iter().map(|entry| entry.weight() as u64).sum::<u64>());
         for e in &self.log {
             assert_eq!(store.id_at(e.id.index), Some(id(e.id.term, e.id.index)));
         }
@@ -129,12 +133,15 @@ impl Model {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 40, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 60, ..ProptestConfig::default() })]
 
     #[test]
-    fn the_store_behaves_like_a_list(steps in proptest::collection::vec(step(), 1..60)) {
+    fn the_store_behaves_like_a_list(steps in proptest::collection::vec(step(), 1..60), has_indexes: bool) {
         let dir = tempfile::tempdir().unwrap();
-        let mut store = create(&dir);
+        let config = if has_indexes { indexed() } else { small() };
+        let open = |path: &std::path::Path| LogStore::open(path, IDENTITY, config);
+        LogStore::create(&dir.path().join("log"), IDENTITY).unwrap();
+        let mut store = open(&dir.path().join("log")).unwrap();
         let mut model = Model { term: 1, ..Model::default() };
         for step in steps {
             if matches!(step, Step::Reopen | Step::Downgrade) {
