@@ -172,8 +172,8 @@ fn the_commands_of_the_readme_work() {
 }
 
 #[test]
-fn the_commands_of_the_page_on_operations_work() {
-    let (ran, _) = run(&house::root().join("docs/operations/README.md"));
+fn the_commands_of_the_page_on_sizing_work() {
+    let (ran, _) = run(&house::root().join("docs/operations/sizing.md"));
     assert!(ran >= 1, "{ran} commands");
 }
 
@@ -219,7 +219,7 @@ fn the_commands_of_the_page_about_members_work() {
 
 #[test]
 fn every_other_block_of_commands_has_a_test() {
-    let runs_here = |path: &String| ["README.md", "docs/operations/README.md"].contains(&path.as_str());
+    let runs_here = |path: &String| ["README.md", "docs/operations/sizing.md"].contains(&path.as_str());
     let runs_elsewhere = |path: &String| {
         RUN_ELSEWHERE.iter().any(|(page, test)| {
             let test = fs::read_to_string(house::root().join(test)).unwrap();

@@ -13,8 +13,9 @@ const MIB: u64 = 1 << 20;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Estimates the disk, memory and network needs of each node, and the number of machines, from
-measurements on 2 CPU cores (see \"Sizing\" in docs/operations/README.md). Ledgers are append-only,
-so disk usage grows over time. Use --days to set how long the disks must last.
+measurements on 2 CPU cores (see docs/operations/sizing.md). Ledgers are append-only, so disk usage
+grows over time. Use --days to set how long the disks must last. The notes say when to rotate
+ledgers, and when to start another cluster.
 
   quorate plan --entries-per-second 200 --value-bytes 1024 --days 365
   quorate plan --entries-per-second 20 --value-bytes 300 --days 1825 --nodes 5 --keys 1000000 -o json")]
