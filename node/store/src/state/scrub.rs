@@ -13,7 +13,7 @@
 //!   ([`indexes`](super::indexes));
 //! - the contents match the log ([`scrub_contents`](super::scrub_contents)).
 //!
-//! There must be no rows of ledgers that do not exist.
+//! There must be no rows of ledgers that do not exist. The head of a dropped ledger is checked when it is loaded.
 
 use std::{
     panic::resume_unwind,
@@ -155,10 +155,16 @@ fn over_ledgers(
     pass: Pass,
     step: &mut dyn FnMut() -> Result<(), StoreFault>,
 ) -> Result<(), StoreFault> {
-    view.ledgers().iter().try_for_each(|ledger| pass(ledger, step))
+    view.ledgers()
+        .iter()
+        .filter(|ledger| ledger.dropped().is_none())
+        .try_for_each(|ledger| pass(ledger, step))
 }
 
 fn check_no_other_rows(view: &ReadView) -> Result<(), StoreFault> {
+    for ledger in view.ledgers().iter().filter(|ledger| ledger.dropped().is_some()) {
+        ledger.check_reclaimed()?;
+    }
     let beyond = rows::ledger(view.cluster().next_ledger);
     for table in Table::ALL.into_iter().filter(|table| *table != Table::Meta) {
         let mut scan = view.database.scan(table, &beyond, None, Direction::Ascending)?;
