@@ -61,7 +61,7 @@ async fn calls_get_the_checkpoints_that_were_not_signed_in_advance() {
         let read = reader.ledger(name(number)).get("key", ReadOptions::new()).await.unwrap();
         assert_eq!(read.value.unwrap().value, "new");
         // The read has brought the node up to date.
-        assert_eq!(cluster.checkpoint(id, &name(number + 3)).size, new[number + 3]);
+        assert_eq!(cluster.checkpoint(id, &name(number + 3)).size.get(), new[number + 3]);
         let ledger = reader.ledger(name(number + 6));
         let latest = ledger.checkpoint(CheckpointOptions::latest()).await.unwrap();
         assert_eq!(latest.checkpoint().size.get(), new[number + 6]);
