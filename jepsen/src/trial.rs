@@ -123,9 +123,7 @@ async fn one(machines: &Arc<Machines>, arguments: &Arguments, seed: u64, out: &P
         clients.add_reader(nodes.cluster.identified(nodes.captive(id)));
     }
     let followers = [Subscriber::start(&all), Subscriber::start(&nodes.cluster.client("follower"))];
-    let neighbours =
-        Neighbours::start(nodes.cluster.client("neighbours"), arguments.neighbours, Arc::clone(&recorder))
-            .await;
+    let neighbours = Neighbours::start(&nodes.cluster, arguments.neighbours, &recorder).await;
 
     let upgrade = machines.previous.as_ref().map(|_| rolling_upgrade(seed, arguments.nodes, &kinds));
     let upgrade = upgrade.unwrap_or_default();

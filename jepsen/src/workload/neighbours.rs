@@ -3,7 +3,8 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::future::join_all;
-use quorate_client::{Client, Transaction, Wait};
+use quorate_client::{Transaction, Wait};
+use quorate_tests::cluster::Cluster;
 use tokio::task::JoinHandle;
 
 use crate::history::Recorder;
@@ -23,8 +24,9 @@ impl Neighbours {
     ///
     /// # Panics
     /// If the cluster is not healthy.
-    pub async fn start(client: Client, count: usize, recorder: Arc<Recorder>) -> Self {
-        let mut ledgers = Vec::new();
+    pub async fn start(cluster: &Cluster, count: usize, recorder: &Arc<Recorder>) -> Self {
+        let (client, recorder, mut ledgers) =
+            (cluster.client("neighbours"), Arc::clone(recorder), Vec::new());
         for name in (0..count).map(|number| format!("neighbour-{number}")) {
             client.create_ledger(&name).await.expect("a healthy cluster");
             ledgers.push(client.ledger(name));

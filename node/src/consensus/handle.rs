@@ -185,10 +185,7 @@ impl Consensus {
         log.limit_purge(next_index(durable.last));
         let (applied_sender, applied) = watch::channel(durable.last);
         let fault = OwnFault::default();
-        let written = log.clone();
-        let load = Load::new(move || written.appended_bytes());
-        let snapshot =
-            CurrentSnapshot::new(Arc::clone(&state), config.snapshot, load, |index| log.weight_from(index));
+        let snapshot = current_snapshot(config, &log, &state);
         let machine = RaftMachine::new(
             Arc::clone(&state),
             snapshot.clone(),
@@ -468,6 +465,16 @@ fn outbound(
         lease: Lease::new(condition.contact.clone(), Duration::from_millis(config.election_max_ms)),
         notices: CommitNotices::new(config.commit_notice_wait, Arc::clone(state)),
     }
+}
+
+fn current_snapshot(
+    config: &ConsensusConfig,
+    log: &LogStore,
+    state: &Arc<dyn ReplicatedState>,
+) -> CurrentSnapshot {
+    let written = log.clone();
+    let load = Load::new(move || written.appended_bytes());
+    CurrentSnapshot::new(Arc::clone(state), config.snapshot, load, |index| log.weight_from(index))
 }
 
 pub(super) fn membership_result<T>(
