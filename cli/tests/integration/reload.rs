@@ -63,8 +63,9 @@ fn a_signal_changes_what_is_logged_and_a_mistake_changes_nothing() {
     fs::write(&config, changed).unwrap();
     server.hang_up();
     wait_for(|| log().contains("[log] was read again").then_some(()));
-    assert!(put().status.success());
+    // At most one slow call a second is logged, and the client's other calls compete for that line.
     let line = wait_for(|| {
+        assert!(put().status.success());
         log().lines().find(|line| line.contains("slow call") && line.contains("Commit")).map(str::to_owned)
     });
     assert!(["took_ms=", "commit_ms=", "apply_ms="].iter().all(|field| line.contains(field)), "{line}");
