@@ -61,13 +61,15 @@ fn opening<T: Serialize>(
     })
 }
 
-/// Items, indented as entries of a list in a document. No string in them holds a line feed: those are escaped.
+/// One or more items, indented as entries of a list in a document. No string in them holds a line feed: those are escaped.
 fn part<T: Serialize>(format: Format, items: &[T], is_first: bool) -> Result<String, CliError> {
     Ok(match format {
         Format::Json => {
-            let text = serde_json::to_string_pretty(items).map_err(CliError::other)?;
-            let inner = text.trim_start_matches('[').trim_end_matches("\n]").replace('\n', "\n  ");
-            if is_first { inner } else { format!(",{inner}") }
+            // An outer list indents them as the document would, which saves a pass over the text.
+            let mut text = serde_json::to_string_pretty(&[items]).map_err(CliError::other)?;
+            text.truncate(text.len() - "\n  ]\n]".len());
+            text.replace_range(.."[\n  [".len(), if is_first { "" } else { "," });
+            text
         }
         Format::Yaml => {
             let text = yaml::text(&items).map_err(CliError::other)?;
