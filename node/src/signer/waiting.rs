@@ -157,6 +157,8 @@ impl Signer {
             }
             found
         };
+        // A call that waits is answered with the first signatures that suffice, because its client has to verify each one.
+        self.verify_spares(ledger, size);
         if let Some(found) = look() {
             return found;
         }
@@ -270,13 +272,17 @@ impl Signer {
         root: Hash,
         required: &Requirement,
     ) -> Result<Option<CosignedNote>, CosignatureError> {
-        self.verify_spares(ledger, size);
         {
             let mut cosignatures = lock(&self.0.cosignatures);
             let checkpoint = cosignatures.checkpoint(ledger, size);
             if let Some(checkpoint) = checkpoint.filter(|checkpoint| checkpoint.root == Some(root)) {
                 let Some(times) = checkpoint.times_meeting(required) else {
-                    return Ok(None);
+                    if checkpoint.spare.is_empty() {
+                        return Ok(None);
+                    }
+                    drop(cosignatures);
+                    self.verify_spares(ledger, size);
+                    return self.cosigned_note(ledger, size, root, required);
                 };
                 let note = checkpoint.note.clone().unwrap_or_else(|| {
                     let nodes = checkpoint.agreeing_nodes();
