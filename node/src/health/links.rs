@@ -62,6 +62,12 @@ impl Links {
         for_majority(rated, peers)
     }
 
+    /// The shortest recent time in which this node reached a majority: the distance, without any queueing.
+    pub(crate) fn distance(&self, peers: &[u64]) -> Duration {
+        let fastest = |peer| self.0.iter().filter_map(|round| round.round_trips.get(peer).copied()).min();
+        for_majority(peers.iter().filter_map(fastest), peers).unwrap_or_default()
+    }
+
     /// The time that this leader needs to reach a majority, if it can reach one only over a degraded link.
     pub(crate) fn degraded_round_trip(&self, peers: &[u64]) -> Option<Duration> {
         let rated = peers.iter().map(|peer| self.degraded_link(*peer).unwrap_or_default());
@@ -135,6 +141,14 @@ mod tests {
         assert_eq!(degraded_after(|_| ([0, 0, 500, 500], 0)), None);
         assert_eq!(degraded_after(|n| ([if (10..13).contains(&n) { 700 } else { 0 }; 2], 0)), None);
         assert_eq!(degraded_after(|_| ([], 0)), None);
+    }
+
+    #[test]
+    fn the_distance_is_that_of_the_nearest_majority_without_queueing() {
+        let queued = links(60, |n| (if n == 7 { [70, 150] } else { [300, 300] }, 0));
+        assert_eq!(queued.distance(&[2, 3]), Duration::from_millis(70));
+        assert_eq!(links(5, |_| ([1, 70, 90, 150], 0)).distance(&[2, 3, 4, 5]), Duration::from_millis(70));
+        assert_eq!(Links::default().distance(&[2, 3]), Duration::ZERO);
     }
 
     #[test]

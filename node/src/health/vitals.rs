@@ -38,12 +38,19 @@ struct Inner {
     /// How long writes were held up in each of the last seconds, the newest last.
     delays: Mutex<VecDeque<Duration>>,
     fitness: Mutex<Fitness>,
+    distance: Mutex<Duration>,
 }
 
 impl Vitals {
     #[must_use]
     pub fn new(disk: DiskGuard, clock: Clock) -> Self {
-        Self(Arc::new(Inner { disk, clock, delays: Mutex::default(), fitness: Mutex::default() }))
+        Self(Arc::new(Inner {
+            disk,
+            clock,
+            delays: Mutex::default(),
+            fitness: Mutex::default(),
+            distance: Mutex::default(),
+        }))
     }
 
     #[must_use]
@@ -62,6 +69,15 @@ impl Vitals {
 
     pub(crate) fn set_fitness(&self, fitness: Fitness) {
         *lock(&self.0.fitness) = fitness;
+    }
+
+    /// The shortest time in which this node reaches a majority; zero while that is unknown.
+    pub(crate) fn distance(&self) -> Duration {
+        *lock(&self.0.distance)
+    }
+
+    pub(crate) fn set_distance(&self, distance: Duration) {
+        *lock(&self.0.distance) = distance;
     }
 
     /// Notes the longest time that a write was held up here in the last second: by a sync, by threads that did not

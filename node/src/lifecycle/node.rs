@@ -85,9 +85,11 @@ impl Node {
         let machine = Arc::new(machine.with_decoded(Arc::clone(chain.decoded())));
         let consensus = start_consensus(config, &node, &log, machine, &peers, &chain).await?;
         signer.start(checkpoints);
-        watchdog::start(&node, &consensus, &signer, Vitals::new(disk.clone(), node.clock.clone()));
-        let strain = strain(&node, &consensus, &signer);
-        let sequencer = Sequencer::start(&node, keys.block, &consensus, &chain, peers.versions(), strain);
+        let vitals = Vitals::new(disk.clone(), node.clock.clone());
+        watchdog::start(&node, &consensus, &signer, vitals.clone());
+        let (strain, distance) = (strain(&node, &consensus, &signer), move || vitals.distance());
+        let sequencer =
+            Sequencer::start(&node, keys.block, &consensus, &chain, peers.versions(), strain, distance);
         let membership = MembershipService::new(&node, &consensus, &sequencer, &signer, peers.versions());
         let activity = Activity {
             transfers: consensus.transfers(),

@@ -93,6 +93,7 @@ impl Watchdog {
             round_trips: probes.iter().map(|probe| (probe.node, probe.round_trip)).collect(),
             traffic_bytes: (leads && !is_backlogged).then_some(traffic_bytes),
         });
+        self.vitals.set_distance(self.links.distance(&peers));
         self.vitals.set_fitness(Fitness {
             quorum_round_trip: self.links.quorum_round_trip(&peers, status.leader),
             is_certifying: self.stalls.is_certifying(),

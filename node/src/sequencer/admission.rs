@@ -65,12 +65,12 @@ impl Admission {
         }
     }
 
-    /// A block of `requests`, proposed at `proposed`, is applied now.
-    pub(super) fn arrived(&self, requests: usize, proposed: Duration, now: Duration) {
+    /// A block of `requests`, on which work began at `begun`, is applied now.
+    pub(super) fn arrived(&self, requests: usize, begun: Duration, now: Duration) {
         let mut recent = lock(&self.recent);
         // Blocks are in flight at the same time: each one's time counts from the arrival of the one before
         // it.
-        let took = now.saturating_sub(proposed.max(recent.last_arrival));
+        let took = now.saturating_sub(begun.max(recent.last_arrival));
         let kept = |sum: u64| sum - sum / BLOCKS;
         recent.requests = kept(recent.requests).saturating_add(u64::try_from(requests).unwrap_or(u64::MAX));
         recent.nanos = kept(recent.nanos).saturating_add(u64::try_from(took.as_nanos()).unwrap_or(u64::MAX));

@@ -120,6 +120,10 @@ impl OpenBlock {
         self.requests.len()
     }
 
+    pub(super) const fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     pub(super) fn is_full(&self) -> bool {
         let founds = self.requests.first().is_some_and(|first| first.request.is_none());
         let BlockBounds { requests, bytes } = self.bounds;

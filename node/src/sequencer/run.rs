@@ -27,6 +27,7 @@ use super::{
     crowd::{Crowd, Strain, Wait},
     features::FeatureGate,
     gather::{BlockBounds, OpenBlock, SubmitError, Waiting},
+    pace::{self, PACED_BLOCKS},
     retries::{LARGE_REQUEST_BYTES, earlier_outcome},
 };
 use crate::{
@@ -53,7 +54,7 @@ pub struct Sequencer {
 
 impl Sequencer {
     /// Starts the loop that puts requests into blocks signed with `key`. `peers` knows the releases of the other nodes.
-    /// `strain` says what fewer blocks would save at the moment.
+    /// `strain` says what fewer blocks would save at the moment, and `distance` how long a round trip to a majority takes at best.
     pub fn start(
         node: &NodeContext,
         key: BlockKey,
@@ -61,6 +62,7 @@ impl Sequencer {
         chain: &Arc<Chain>,
         peers: VersionCheck,
         strain: impl FnMut() -> Strain + Send + 'static,
+        distance: impl Fn() -> Duration + Send + 'static,
     ) -> Self {
         let limits = &node.limits;
         let (queue, waiting) = mpsc::channel(limits.queued_requests);
@@ -73,6 +75,7 @@ impl Sequencer {
             node: node.clone(),
             features: FeatureGate { node: node.clone(), consensus: consensus.clone(), peers },
         };
+        let slot_count = limits.blocks_in_flight + usize::from(PACED_BLOCKS);
         let sealer = Sealer {
             node: node.clone(),
             key,
@@ -80,11 +83,14 @@ impl Sequencer {
             chain: Arc::clone(chain),
             lead: None,
             failed_term: Arc::default(),
-            slots: Arc::new(Semaphore::new(limits.blocks_in_flight)),
+            slots: Arc::new(Semaphore::new(slot_count)),
+            slot_count,
             arrived: Arc::default(),
             last_len: 0,
+            last_proposed: Duration::ZERO,
             crowd: Arc::default(),
             strain: Box::new(strain),
+            distance: Box::new(distance),
             bounds: BlockBounds {
                 requests: limits.block_requests,
                 bytes: limits.block_bytes.min(Limits::MAX_BLOCK_BYTES),
@@ -211,12 +217,16 @@ struct Sealer {
     failed_term: Arc<AtomicU64>,
     /// One permit per block that may be in flight.
     slots: Arc<Semaphore>,
+    slot_count: usize,
     /// Notified when a permit is released.
     arrived: Arc<Notify>,
     /// Number of requests in the previous block.
     last_len: usize,
+    /// When it was proposed, on the monotonic clock.
+    last_proposed: Duration,
     crowd: Arc<Mutex<Crowd>>,
     strain: Box<dyn FnMut() -> Strain + Send>,
+    distance: Box<dyn Fn() -> Duration + Send>,
     bounds: BlockBounds,
     admission: Arc<Admission>,
 }
@@ -253,7 +263,7 @@ impl Sealer {
     /// A block closes at once when no other is in flight. Otherwise it waits until those are applied, or
     /// until it is full or at least as large as the one before it: the fixed cost of a block (signatures,
     /// syncs, messages) is then shared by as many requests as are waiting anyway. A strained leader also
-    /// waits for a [`Crowd`].
+    /// waits for a [`Crowd`]. None of these waits lasts longer than the [`pace`] allows.
     async fn fill(
         &mut self,
         open: &mut OpenBlock,
@@ -261,17 +271,26 @@ impl Sealer {
     ) -> OwnedSemaphorePermit {
         loop {
             open.fill(queue);
-            let on_their_way = self.node.limits.blocks_in_flight - self.slots.available_permits();
+            let on_their_way = self.slot_count - self.slots.available_permits();
             let wait = self.wait_for_crowd(open.len());
             let is_time = open.is_full()
                 || (wait == Wait::Nothing && (on_their_way == 0 || open.len() >= self.last_len));
-            if is_time && let Ok(slot) = Arc::clone(&self.slots).try_acquire_owned() {
+            let since_last = self.node.clock.monotonic().saturating_sub(self.last_proposed);
+            let paced = pace::time_left((self.distance)(), since_last, open.bytes());
+            let is_due = (is_time && on_their_way < self.node.limits.blocks_in_flight)
+                || paced == Some(Duration::ZERO);
+            if is_due && let Ok(slot) = Arc::clone(&self.slots).try_acquire_owned() {
                 return slot;
             }
+            let for_callers = match wait {
+                Wait::Callers(left) => Some(left),
+                Wait::Nothing | Wait::BlocksInFlight => None,
+            };
             let patience = async {
-                match wait {
-                    Wait::Callers(left) => tokio::time::sleep(left).await,
-                    Wait::Nothing | Wait::BlocksInFlight => std::future::pending().await,
+                // A block that is due waits only for a slot.
+                match for_callers.into_iter().chain(paced).min().filter(|_| !is_due) {
+                    Some(left) => tokio::time::sleep(left).await,
+                    None => std::future::pending().await,
                 }
             };
             tokio::select! {
@@ -358,6 +377,9 @@ impl Sealer {
         let (clock, proposed) = (self.node.clock.clone(), self.node.clock.monotonic());
         let (admission, crowd) = (Arc::clone(&self.admission), Arc::clone(&self.crowd));
         lock(&crowd).proposed(block.len());
+        self.last_proposed = proposed;
+        // Time on the wire is the same for any number of requests, so it says nothing about the wait of one more.
+        let work_begins = proposed.saturating_add((self.distance)());
         let proposal = self.consensus.submit(term.get(), payload).await;
         match (&proposal, &mut self.lead) {
             (Ok(_), Some(lead)) => lead.last = Some(link),
@@ -370,7 +392,7 @@ impl Sealer {
                 Err(error) => Err(error),
             };
             match &result {
-                Ok(_) => admission.arrived(block.len(), proposed, clock.monotonic()),
+                Ok(_) => admission.arrived(block.len(), work_begins, clock.monotonic()),
                 Err(_) => drop(failed_term.fetch_max(term.get(), Ordering::AcqRel)),
             }
             lock(&crowd).arrived(block.len(), clock.monotonic());

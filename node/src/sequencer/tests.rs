@@ -106,6 +106,10 @@ struct Leader {
 
 impl Leader {
     async fn start(clock: Clock, strain: Strain) -> Self {
+        Self::start_at(clock, strain, Duration::ZERO).await
+    }
+
+    async fn start_at(clock: Clock, strain: Strain, distance: Duration) -> Self {
         let home = tempfile::tempdir().unwrap();
         let (log_dir, state_dir) = (home.path().join("log"), home.path().join("state"));
         let options = StateOptions { features: NEWER, ..options() };
@@ -137,8 +141,15 @@ impl Leader {
         drop(tokio::time::timeout(Duration::from_secs(20), leads).await.expect("it leads").unwrap());
 
         let peers = peers.versions();
-        let sequencer =
-            Sequencer::start(&node, block_key(1), &consensus, &chain, peers.clone(), move || strain);
+        let sequencer = Sequencer::start(
+            &node,
+            block_key(1),
+            &consensus,
+            &chain,
+            peers.clone(),
+            move || strain,
+            move || distance,
+        );
         let leader = Self { node, sequencer, peers, _home: home };
         leader.found().await;
         leader
@@ -256,6 +267,21 @@ async fn a_strained_leader_waits_for_a_crowd_to_come_back_but_not_for_ever() {
     };
     tokio::join!(leader.crowd("alone", 1), nobody_comes);
     assert_eq!(leader.height(), before + 3);
+}
+
+#[tokio::test]
+async fn a_distant_leader_waits_for_a_quarter_of_a_round_trip_at_most() {
+    let (clock, hand) = Clock::manual(Clock::system().now());
+    let leader = Leader::start_at(clock, Strain::Certification, PATIENCE).await;
+    let before = leader.height();
+    leader.crowd("all", 64).await;
+    let time_passes = async {
+        tokio::time::sleep(4 * PATIENCE).await;
+        assert_eq!(leader.height(), before + 1);
+        hand.advance(PATIENCE / 4);
+    };
+    tokio::join!(leader.crowd("alone", 1), time_passes);
+    assert_eq!(leader.height(), before + 2);
 }
 
 #[tokio::test]
