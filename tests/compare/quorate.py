@@ -75,6 +75,20 @@ class Quorate(Party):
                 "QUORATE_ENDPOINTS": ",".join(endpoints or self.endpoints), "QUORATE_POLICY": policies,
                 "QUORATE_CACERT": str(client / "authority.crt"), "QUORATE_TRUST_DIR": str(self.folder / "trust"), **self.identity}
 
+    @contextlib.contextmanager
+    def state_cache(self, size_bytes: int) -> Iterator[None]:
+        """Restarts the nodes with a state tree cache of this size, and afterwards with their own configuration."""
+        def restart(configs: dict[pathlib.Path, str]) -> None:
+            self.shut_down()
+            for path, text in configs.items():
+                path.write_text(text)
+            self.start()
+
+        own = {path: path.read_text() for path in self.folder.glob("cluster/node-*/quorate.toml")}
+        restart({path: text.replace("\n[storage]\n", f"\n[storage]\nstate_cache_bytes = {size_bytes}\n") for path, text in own.items()})
+        yield
+        restart(own)
+
     def use_api_key(self, signs: bool) -> None:
         """From now on the load comes from a principal of its own."""
         added = self.operate("access", "add", "bench", "--role", "notary", "--ledger", "*", *(["--sign"] if signs else []))

@@ -29,6 +29,7 @@ GET = ["verified-get", "--keys", "1000"]
 JOIN_WRITERS = ["put", "--clients", "16", "--wait", "certified"]
 JOIN_BASELINE_RUNS = 3
 LIMIT_S = 7_200
+LOADING_CACHE_BYTES_PER_KEY = 100
 
 
 def put(clients: int, wait: str) -> list[str]:
@@ -270,10 +271,13 @@ def large(options: argparse.Namespace, folder: pathlib.Path, results: Results) -
     with Quorate(options.quorate, folder / "many", nodes=1) as many:
         (node,) = many.members
         begin = time.monotonic()
-        many.fill(options.large_keys, *values)
+        # With the default cache, loading random keys would take hours.
+        with many.state_cache(max(LOADING_CACHE_BYTES_PER_KEY * options.large_keys, 128 << 20)):
+            many.fill(options.large_keys, *values)
+            many.settle()
+            results.detail("large node: loading and compaction, with a cache for all keys", seconds(time.monotonic() - begin))
         many.settle()
-        results.detail("large node: loading and compaction", seconds(time.monotonic() - begin))
-        note_memory("after loading")
+        note_memory("after a start with default settings")
         with Quorate(options.quorate, folder / "few", nodes=1) as few:
             few.fill(options.small_keys, *values)
             few.settle()
