@@ -29,6 +29,7 @@ GET = ["verified-get", "--keys", "1000"]
 JOIN_WRITERS = ["put", "--clients", "16", "--wait", "certified"]
 JOIN_BASELINE_RUNS = 3
 LIMIT_S = 7_200
+FIRST_WRITES_PER_SECOND = 125
 LOADING_CACHE_BYTES_PER_KEY = 100
 
 
@@ -54,7 +55,7 @@ def stable_leader(party: Quorate | Etcd) -> Iterator[Member]:
         raise RuntimeError(f"{party.name} changed its leader during a run, which invalidates it: use an idle machine")
 
 
-def with_cpu_per_write(party: Quorate, load: list[str], duration: int) -> Run:
+def with_cpu_per_write(party: Quorate, load: list[str], duration: int, warm_up: int) -> Run:
     """CPU time and writes both include the warm-up."""
     def used() -> dict[str, float]:
         followers = [member.processor_s() for member in party.members if member is not leader]
@@ -62,7 +63,7 @@ def with_cpu_per_write(party: Quorate, load: list[str], duration: int) -> Run:
 
     with stable_leader(party) as leader:
         proposed, before = party.proposed(), used()
-        run = party.load(load, duration)
+        run = party.load(load, duration, warm_up=f"{warm_up}s")
         after, writes = used(), party.proposed() - proposed
     party.settle()
     return run | {f"{who}_cpu_us": 1e6 * (after[who] - before[who]) / max(1, writes) for who in after}
@@ -77,7 +78,10 @@ def ledgers(options: argparse.Namespace, folder: pathlib.Path, results: Results)
             party.load([*put(options.clients, "certified"), "--ledgers", str(count)], options.seconds)
             party.settle()
         for wait in WAITS:
-            loads = [functools.partial(with_cpu_per_write, party, [*put(options.clients, wait), "--ledgers", str(count)], options.seconds)
+            # A client's first certified write to each ledger also fetches and verifies a checkpoint.
+            warm_up = 1 + (options.ledgers // FIRST_WRITES_PER_SECOND if wait == "certified" else 0)
+            loads = [functools.partial(with_cpu_per_write, party, [*put(options.clients, wait), "--ledgers", str(count)], options.seconds,
+                                       warm_up)
                      for party, count in sides]
             runs = alternate(f"ledgers, {wait}", options.rounds, *loads)
             results.ratio(f"ledgers_{wait}", THROUGHPUT, *runs)
