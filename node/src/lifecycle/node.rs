@@ -20,7 +20,7 @@ use crate::{
     consensus::{Consensus, ConsensusConfig, Member, MembershipError, SnapshotSettings},
     context::NodeContext,
     evidence::EvidenceFiles,
-    health::{DiskGuard, Vitals},
+    health::DiskGuard,
     http,
     membership::{self, MembershipService, known_peers::KnownPeers},
     peer::Peers,
@@ -85,8 +85,7 @@ impl Node {
         let machine = Arc::new(machine.with_decoded(Arc::clone(chain.decoded())));
         let consensus = start_consensus(config, &node, &log, machine, &peers, &chain).await?;
         signer.start(checkpoints);
-        let vitals = Vitals::new(disk.clone(), node.clock.clone());
-        watchdog::start(&node, &consensus, &signer, vitals.clone());
+        let vitals = watchdog::start(&node, &consensus, &signer, disk.clone());
         let (strain, distance) = (strain(&node, &consensus, &signer), move || vitals.distance());
         let sequencer =
             Sequencer::start(&node, keys.block, &consensus, &chain, peers.versions(), strain, distance);

@@ -16,22 +16,23 @@ use crate::{
     consensus::{Consensus, Probe, Role, Status},
     context::NodeContext,
     health::{
-        Ailment, Fitness, Links, MemoryStalls, Observation, ProbeRound, Replica, StallDetector, Uncertified,
-        Vitals, clock_error, clock_offset, is_slow,
+        Ailment, DiskGuard, Fitness, Links, MemoryStalls, Observation, ProbeRound, Replica, StallDetector,
+        Uncertified, Vitals, clock_error, clock_offset, is_slow,
     },
     signer::Signer,
 };
 
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 
-/// Starts the checks. They end when the node has a fault or consensus has stopped.
-pub(super) fn start(node: &NodeContext, consensus: &Consensus, signer: &Signer, vitals: Vitals) {
+/// Starts the checks. They end when the node has a fault or consensus has stopped. Returns the vitals that they update.
+pub(super) fn start(node: &NodeContext, consensus: &Consensus, signer: &Signer, disk: DiskGuard) -> Vitals {
+    let vitals = Vitals::new(disk, node.clock.clone());
     consensus.watch_condition(vitals.clone());
     let watchdog = Watchdog {
         node: node.clone(),
         consensus: consensus.clone(),
         signer: signer.clone(),
-        vitals,
+        vitals: vitals.clone(),
         is_slow: false,
         links: Links::default(),
         stalls: StallDetector::default(),
@@ -39,6 +40,7 @@ pub(super) fn start(node: &NodeContext, consensus: &Consensus, signer: &Signer, 
         before: Observation::default(),
     };
     tokio::spawn(watchdog.run());
+    vitals
 }
 
 struct Watchdog {
