@@ -275,7 +275,7 @@ def large(options: argparse.Namespace, folder: pathlib.Path, results: Results) -
     with Quorate(options.quorate, folder / "many", nodes=1) as many:
         (node,) = many.members
         begin = time.monotonic()
-        # With the default cache, loading random keys would take hours.
+        # With the default cache, most writes of random keys would miss it.
         with many.state_cache(max(LOADING_CACHE_BYTES_PER_KEY * options.large_keys, 128 << 20)):
             many.fill(options.large_keys, *values)
             many.settle()
