@@ -53,6 +53,7 @@ help:
 	@echo '  make bench           Run the microbenchmarks, which need no cluster'
 	@echo '  make compare         Compare a cluster with etcd'
 	@echo '  make compare-rekor   Compare the Sigstore log with rekor-tiles'
+	@echo '  make compare-go      Compare the Go client with the Rust client'
 	@echo '  make gate-figures    Measure the latency of admission control, and the package gate against sha256sum'
 	@echo '  make event-figures   Measure appending events, and querying them with SQL'
 	@echo '  make curves          Measure scaling with the number of clients, keys, ledgers and nodes, and with the value size'
@@ -168,17 +169,17 @@ background-%:
 # make test
 
 .PHONY: test end-to-end integration deploy-test web python cpu-bound lint-client doc-test audit python-build operator simulation-short
-.PHONY: gateway version-check site-check reference-check
+.PHONY: gateway go go-lint version-check site-check reference-check
 # Tests of clusters sometimes leave the CPUs idle, so the checks that do not depend on timing run at the same time. The suites
 # that run one test at a time come last, two at once. By then python-build has finished writing to its virtual environment.
 test: setup-tests fmt build-all
 	@$(MAKE) -j end-to-end background-cpu-bound
-	@$(MAKE) -j2 --output-sync=target --assume-old=build-all web gateway python
+	@$(MAKE) -j2 --output-sync=target --assume-old=build-all web gateway python go
 
 end-to-end:
 	@$(MAKE) -j1 --assume-old=build-all unit integration deploy-test
 
-cpu-bound: python-build lint lint-client doc-test audit operator simulation-short version-check site-check reference-check
+cpu-bound: python-build lint lint-client go-lint doc-test audit operator simulation-short version-check site-check reference-check
 
 integration: setup-tests build-all
 	$(TEST) --no-fail-fast --test '*'
@@ -195,6 +196,12 @@ gateway: setup-tests build-all
 
 python: build-all
 	client/python/check $(DEBUG)/quorate
+
+go: build-all
+	client/go/check $(DEBUG)/quorate
+
+go-lint:
+	client/go/check --lint
 
 python-build:
 	client/python/check --build
@@ -336,7 +343,7 @@ drills: build build-all
 
 # Measuring
 
-.PHONY: bench compare compare-rekor gate-figures event-figures curves scale audit-figures sick-nodes
+.PHONY: bench compare compare-rekor compare-go gate-figures event-figures curves scale audit-figures sick-nodes
 bench: setup
 	cargo bench --locked -p quorate-core -p quorate-ledger --benches
 
@@ -345,6 +352,9 @@ compare: build-examples
 
 compare-rekor: build
 	tests/compare/rekor $(QUORATE)
+
+compare-go: build
+	tests/compare/go-client --quorate $(QUORATE)
 
 gate-figures: setup-tests build
 	tests/gateway/run $(QUORATE) --capture=no bench_gates.py

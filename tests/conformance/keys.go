@@ -24,6 +24,7 @@ type keys struct {
 	log       key
 	cosigners []key
 	policy    torchwood.Policy
+	file      []byte
 }
 
 // all are the log key and the cosigners.
@@ -35,7 +36,7 @@ func readKeys(text string) (*keys, error) {
 	if err != nil {
 		return nil, err
 	}
-	k := &keys{policy: policy}
+	k := &keys{policy: policy, file: []byte(text)}
 	for line := range strings.Lines(text) {
 		fields := strings.Fields(line)
 		switch {

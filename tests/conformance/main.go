@@ -1,6 +1,6 @@
 // Command conformance checks a cluster with tools that its authors did not write: Tessera's fsck on the tiles,
 // golang.org/x/mod's note and tlog on checkpoints and proofs, torchwood on receipts with a policy; and what C2SP does
-// not specify with the package formats, which was written from docs/formats.md alone.
+// not specify with the Go client, which shares no code with the nodes.
 //
 //	conformance CASES.json
 //

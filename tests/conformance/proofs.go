@@ -9,7 +9,6 @@ import (
 	"filippo.io/torchwood"
 	"golang.org/x/mod/sumdb/note"
 	"golang.org/x/mod/sumdb/tlog"
-	"quorate.dev/conformance/formats"
 )
 
 // checkNotes opens every note with every key, and with the policy.
@@ -72,7 +71,7 @@ func openWithAll(text string, keys *keys) error {
 	return nil
 }
 
-// checkProofs checks inclusion and consistency proofs, each with tlog and with formats.
+// checkProofs checks inclusion and consistency proofs with tlog.
 func checkProofs(out *outcome, cases *Cases, keys *keys) {
 	for n, proof := range cases.Inclusion {
 		what := fmt.Sprintf("inclusion of leaf %d", proof.Index)
@@ -117,14 +116,6 @@ func sizes(proof Consistency) string {
 	return size(proof.Old) + " → " + size(proof.New)
 }
 
-// both gives the verdict on which two independent implementations must agree.
-func both(tlog, own error) error {
-	if (tlog == nil) != (own == nil) {
-		panic(fmt.Sprintf("tlog says %v, formats says %v", tlog, own))
-	}
-	return tlog
-}
-
 func inclusion(proof Inclusion, keys *keys) error {
 	checkpoint, _, err := torchwood.VerifyCheckpoint([]byte(proof.Note), keys.policy)
 	if err != nil {
@@ -134,15 +125,11 @@ func inclusion(proof Inclusion, keys *keys) error {
 	if err != nil {
 		return err
 	}
-	path, own, err := hashes(proof.Path)
+	path, err := hashes(proof.Path)
 	if err != nil {
 		return err
 	}
-	return both(
-		tlog.CheckRecord(path, checkpoint.N, checkpoint.Hash, proof.Index, tlog.RecordHash(leaf)),
-		formats.Inclusion(formats.LeafHash(leaf), uint64(proof.Index), uint64(checkpoint.N), own,
-			formats.Hash(checkpoint.Hash)),
-	)
+	return tlog.CheckRecord(path, checkpoint.N, checkpoint.Hash, proof.Index, tlog.RecordHash(leaf))
 }
 
 func consistency(proof Consistency, keys *keys) error {
@@ -154,25 +141,21 @@ func consistency(proof Consistency, keys *keys) error {
 	if err != nil {
 		return err
 	}
-	path, own, err := hashes(proof.Path)
+	path, err := hashes(proof.Path)
 	if err != nil {
 		return err
 	}
-	return both(
-		tlog.CheckTree(path, newer.N, newer.Hash, old.N, old.Hash),
-		formats.Consistency(uint64(old.N), formats.Hash(old.Hash), uint64(newer.N), formats.Hash(newer.Hash), own),
-	)
+	return tlog.CheckTree(path, newer.N, newer.Hash, old.N, old.Hash)
 }
 
-func hashes(texts []string) ([]tlog.Hash, []formats.Hash, error) {
-	var theirs []tlog.Hash
-	var own []formats.Hash
+func hashes(texts []string) ([]tlog.Hash, error) {
+	var path []tlog.Hash
 	for _, text := range texts {
 		b, err := hex.DecodeString(text)
 		if err != nil || len(b) != tlog.HashSize {
-			return nil, nil, errors.New("no hash")
+			return nil, errors.New("no hash")
 		}
-		theirs, own = append(theirs, tlog.Hash(b)), append(own, formats.Hash(b))
+		path = append(path, tlog.Hash(b))
 	}
-	return theirs, own, nil
+	return path, nil
 }

@@ -1,6 +1,5 @@
-//! Independent tools check a cluster of three nodes: Tessera's fsck, Go's note and tlog, torchwood, and a verifier that was
-//! written from docs/formats.md alone. They accept what the nodes serve, and refuse everything in which one byte was altered. The
-//! program is in `tests/conformance`.
+//! Independent tools check a cluster of three nodes: Tessera's fsck, Go's note and tlog, torchwood, and the Go client.
+//! They accept what the nodes serve, and refuse everything in which one byte was altered. The program is in `tests/conformance`.
 
 use std::{fs, time::Duration};
 
@@ -123,21 +122,9 @@ async fn tools_that_others_wrote_accept_us_and_refuse_one_altered_byte() {
     let said = String::from_utf8_lossy(&ran.stdout) + String::from_utf8_lossy(&ran.stderr);
     assert!(ran.status.success(), "{said}");
     println!("{said}");
-    for tool in ["fsck", "note", "tlog", "torchwood", "formats", "both"] {
+    for tool in ["fsck", "note", "tlog", "torchwood", "client", "both"] {
         let red = format!("red    {tool} ");
         assert!(said.contains(&red), "nothing altered was refused by {tool}:\n{said}");
     }
     assert!(said.contains(" 0 wrong"), "{said}");
-}
-
-#[test]
-fn the_document_of_the_formats_is_enough_to_write_a_verifier() {
-    let Some(go) = Go::find() else {
-        return;
-    };
-    let (code, said) = go.run(["test", "-count=1", "-v", "./formats"]);
-    assert_eq!(code, 0, "{said}");
-    for test in ["TestBlocksGiveTheLeavesAndRoots", "TestStateProofs", "TestReceipts", "TestDeepTree"] {
-        assert!(said.contains(&format!("--- PASS: {test} ")), "{test} did not run:\n{said}");
-    }
 }

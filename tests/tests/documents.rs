@@ -128,6 +128,7 @@ const RUN_ELSEWHERE: &[(&str, &str)] = &[
     ("docs/sigstore.md", "tests/gateway/test_server.py"),
     ("docs/attestations.md", "tests/gateway/test_server.py"),
     ("docs/http-api.md", "tests/gateway/test_server.py"),
+    ("docs/go.md", "client/go/manual_test.go"),
     ("docs/sql.md", "tests/tests/sql.rs"),
     ("docs/notarizing.md", "tests/tests/notarizing.rs"),
     ("docs/operations/runbook/", "tests/tests/runbook.rs"),

@@ -1,0 +1,155 @@
+package quorate
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+
+	"github.com/quorate/quorate/client/go/internal/formats"
+	"github.com/quorate/quorate/client/go/internal/routing"
+	"github.com/quorate/quorate/client/go/internal/verify"
+	pb "github.com/quorate/quorate/client/go/quoratev1"
+)
+
+// The cluster recognises a repeated request until a time that the request states.
+const (
+	minDeduplication = time.Minute
+	// maxDeduplication is the cluster's default limit, less a minute in case the clocks differ.
+	maxDeduplication = 14 * time.Minute
+)
+
+// Committed is a transaction that this client has sent, and that is proven to be in the log. Its values share memory with those that
+// were passed in.
+type Committed struct {
+	Transaction
+	// Repeated is true if the leader reports that an earlier attempt had already committed the transaction.
+	Repeated bool
+
+	proven     *formats.Transaction
+	checkpoint *formats.Checkpoint
+}
+
+// Receipt returns a file that proves the transaction offline, to [VerifyReceipt] or `quorate verify`.
+func (c *Committed) Receipt() ([]byte, error) { return c.proven.Receipt(c.checkpoint) }
+
+// Put sets a key to a value. See [Ledger.Commit].
+func (l *Ledger) Put(ctx context.Context, key string, value []byte, opts ...WriteOption) (*Committed, error) {
+	return l.Commit(ctx, []Write{{Key: key, Value: value}}, opts...)
+}
+
+// Delete removes a key, and keeps its history. It fails with [ErrNotFound] if the key was never written or is already deleted.
+func (l *Ledger) Delete(ctx context.Context, key string, opts ...WriteOption) (*Committed, error) {
+	return l.Commit(ctx, []Write{{Key: key, Delete: true}}, opts...)
+}
+
+// Commit applies 1 to 4,096 writes of distinct keys atomically, and returns once they are certified. It follows the leader and
+// retries until the deadline, and the transaction is applied at most once. After an error, nothing was written unless the error
+// matches [ErrOutcomeUnknown].
+func (l *Ledger) Commit(ctx context.Context, writes []Write, opts ...WriteOption) (*Committed, error) {
+	ctx, cancel := l.client.withTimeout(ctx)
+	defer cancel()
+	request, err := l.newRequest(ctx, writes, opts)
+	if err != nil {
+		return nil, err
+	}
+	// Later attempts would not be recognised as repetitions.
+	ctx, cancel = context.WithDeadline(ctx, fromMicros(request.NotAfter))
+	defer cancel()
+	// This detects a policy for another cluster before anything is written.
+	if _, err := l.beginTrusting(ctx); err != nil {
+		return nil, err
+	}
+	call := &routing.Call{Route: routing.Leader}
+	committed, err := l.commit(ctx, call, request)
+	if err != nil && call.MayHaveRun && !isDecided(err) {
+		return nil, fmt.Errorf("%w; %w", err, ErrOutcomeUnknown)
+	}
+	return committed, err
+}
+
+// isDecided reports whether a refusal was made at the request's position in the log. Had an earlier attempt been committed, the
+// response would have been that transaction.
+func isDecided(err error) bool {
+	rejected, ok := errors.AsType[*RejectedError](err)
+	return ok && slices.Contains([]string{"precondition_failed", "delete_of_absent", reasonKeyReused}, rejected.Reason)
+}
+
+func (l *Ledger) newRequest(ctx context.Context, writes []Write, opts []WriteOption) (*formats.Request, error) {
+	var o writeOptions
+	for _, apply := range opts {
+		apply(&o)
+	}
+	window := maxDeduplication
+	if o.idempotencyKey == nil {
+		deadline, _ := ctx.Deadline()
+		o.idempotencyKey, window = randomBytes(16), max(minDeduplication, 2*min(time.Until(deadline), maxDeduplication/2))
+	}
+	request := &formats.Request{
+		Origin: l.origin(), IdempotencyKey: o.idempotencyKey, NotAfter: uint64(time.Now().Add(window).UnixMicro()),
+		Writes: make([]formats.Write, len(writes)), Preconditions: o.preconditions,
+	}
+	if key := l.client.key; key != nil {
+		request.Author = key.SignsAs
+	}
+	for i := range writes {
+		var err error
+		if request.Writes[i], err = writes[i].operation(&o); err != nil {
+			return nil, err
+		}
+	}
+	return request, nil
+}
+
+func (l *Ledger) commit(ctx context.Context, call *routing.Call, request *formats.Request) (*Committed, error) {
+	var signature []byte
+	if request.Author != "" {
+		signature = l.client.key.Sign(request.Message())
+	}
+	writes, preconditions := encodeWrites(request.Writes), encodePreconditions(request.Preconditions)
+	s, got, err := exchange(ctx, l, call,
+		func(ctx context.Context, node pb.LedgerClient, s *session, opt grpc.CallOption) (*pb.CommitResponse, error) {
+			return node.Commit(ctx, &pb.CommitRequest{
+				Ledger: l.name, IdempotencyKey: request.IdempotencyKey, NotAfter: request.NotAfter, Writes: writes,
+				Preconditions: preconditions, Wait: pb.Wait_WAIT_CERTIFIED, Signature: signature, TrustedSize: sizeOf(s.base),
+				MinCosigners: s.demand.Cosigners, Witnesses: s.demand.Witnesses, MinWitnesses: s.demand.MinWitnesses,
+			}, opt)
+		})
+	if err != nil {
+		return nil, err
+	}
+	tx, err := verify.Commit(s.checkpoint.Tree, request, got)
+	if errors.Is(err, verify.ErrOtherWrites) && got.Known {
+		// An earlier call may have sent the same values with other salts, so the digests do not decide.
+		if s, tx, err = l.transaction(ctx, tx.Index, true); err != nil {
+			return nil, err
+		}
+		if !slices.EqualFunc(tx.Operations, request.Writes, isSameWrite) {
+			message := fmt.Sprintf("the idempotency key belongs to transaction %d, which has other writes or erased values", tx.Index)
+			return nil, &RejectedError{
+				Endpoint: s.replica.Address, Code: codes.InvalidArgument, Reason: reasonKeyReused, Message: message, Index: tx.Index,
+			}
+		}
+	}
+	committed := &Committed{Repeated: got.Known, proven: tx, checkpoint: s.checkpoint}
+	if err == nil {
+		committed.Transaction, err = newTransaction(tx, s.checkpoint)
+	}
+	if err != nil {
+		return nil, s.reject(err)
+	}
+	return committed, nil
+}
+
+func isSameWrite(logged, sent formats.Write) bool {
+	if logged.Kind != sent.Kind || logged.Key != sent.Key || logged.ExpiresAt != sent.ExpiresAt {
+		return false
+	}
+	return sent.Kind == formats.Delete || (logged.Contents != nil && bytes.Equal(logged.Contents.Value, sent.Contents.Value) &&
+		bytes.Equal(logged.Contents.Attributes, sent.Contents.Attributes))
+}

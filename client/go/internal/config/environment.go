@@ -1,0 +1,201 @@
+package config
+
+import (
+	"cmp"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/client/go/internal/formats"
+)
+
+// variable treats a blank value as unset, because CI systems set undefined variables to the empty string.
+func variable(name string) string {
+	if value := os.Getenv(name); strings.TrimSpace(value) != "" {
+		return value
+	}
+	return ""
+}
+
+// checkNotBlank rejects the blank variables that would weaken a check if they counted as unset.
+func (s *Settings) checkNotBlank() error {
+	for name, isOverridden := range map[string]bool{
+		"QUORATE_POLICY": s.Policies != nil, "QUORATE_TRUST_DIR": s.TrustDir != "", "QUORATE_KNOWN_ONLY": s.KnownOnly,
+	} {
+		if _, isSet := os.LookupEnv(name); isSet && !isOverridden && variable(name) == "" {
+			return fmt.Errorf("%s is empty, which would weaken verification; give it a value or unset it", name)
+		}
+	}
+	return nil
+}
+
+// ReadEnvironment fills the settings that are unset from the environment variables, and then from the saved context.
+func (s *Settings) ReadEnvironment() error {
+	if err := errors.Join(s.checkNotBlank(), s.readScalars()); err != nil {
+		return err
+	}
+	saved, err := loadContext(cmp.Or(s.Context, variable("QUORATE_CONTEXT")))
+	if err != nil {
+		return err
+	}
+	var policyFiles []string
+	if list := variable("QUORATE_POLICY"); list != "" {
+		policyFiles = strings.Split(strings.TrimRight(list, ", \t\r\n"), ",")
+	}
+	if err := s.readFiles(policyFiles, variable("QUORATE_CACERT")); err != nil {
+		return err
+	}
+	if s.Endpoints == nil {
+		s.Endpoints = SplitEndpoints(variable("QUORATE_ENDPOINTS"))
+	}
+	if len(s.Endpoints) == 0 {
+		s.Endpoints = saved.Endpoints
+	} else if s.isAnotherCluster(saved) {
+		// Credentials and policies belong to one cluster. A trust store and a CA can serve several.
+		saved = savedContext{TrustDir: saved.TrustDir, CACert: saved.CACert}
+	}
+	if err := s.readFiles(saved.Policy, saved.CACert); err != nil {
+		return err
+	}
+	s.Plaintext = s.Plaintext || saved.Plaintext
+	if s.TrustDir = cmp.Or(s.TrustDir, variable("QUORATE_TRUST_DIR"), saved.TrustDir); s.TrustDir == "" {
+		s.TrustDir, s.isDefaultTrustDir = userPath("XDG_STATE_HOME", ".local/state", "trust"), true
+	}
+	return s.readIdentity(saved)
+}
+
+func (s *Settings) readScalars() (err error) {
+	s.Ledger = variable("QUORATE_LEDGER")
+	s.EvidenceDir = cmp.Or(s.EvidenceDir, variable("QUORATE_EVIDENCE_DIR"))
+	switch value := variable("QUORATE_KNOWN_ONLY"); {
+	case value == "true":
+		s.KnownOnly = true
+	case value != "false" && value != "" && !s.KnownOnly:
+		return fmt.Errorf("QUORATE_KNOWN_ONLY must be true or false, not %q", value)
+	}
+	if value := variable("QUORATE_TIMEOUT"); value != "" && s.Timeout == 0 {
+		if s.Timeout = parseDuration(value); s.Timeout <= 0 {
+			return fmt.Errorf("QUORATE_TIMEOUT must be a duration above zero, such as 500ms, 10s or 1h30m, not %q", value)
+		}
+	}
+	return nil
+}
+
+var (
+	durationPattern = regexp.MustCompile(`^(\d+(ms|s|m|h|d))+$`)
+	daysPattern     = regexp.MustCompile(`\d{1,6}d`)
+)
+
+// parseDuration accepts the units of the command line, which include days. It returns 0 for anything else.
+func parseDuration(text string) time.Duration {
+	if !durationPattern.MatchString(text) {
+		return 0
+	}
+	duration, _ := time.ParseDuration(daysPattern.ReplaceAllStringFunc(text, func(days string) string {
+		number, _ := strconv.Atoi(strings.TrimSuffix(days, "d"))
+		return strconv.Itoa(24*number) + "h"
+	}))
+	return duration
+}
+
+// readFiles loads the policies and the CA certificate, unless they are already set.
+func (s *Settings) readFiles(policies []string, ca string) (err error) {
+	if s.Policies == nil && len(policies) > 0 {
+		if s.Policies, err = readAll(policies); err != nil {
+			return fmt.Errorf("reading the policy: %w", err)
+		}
+		s.policyDir = filepath.Dir(strings.TrimSpace(policies[0]))
+	}
+	if s.CA == nil && ca != "" {
+		if s.CA, err = os.ReadFile(ca); err != nil {
+			return fmt.Errorf("reading the CA certificate: %w", err)
+		}
+	}
+	return nil
+}
+
+func readAll(paths []string) (files [][]byte, err error) {
+	for _, path := range paths {
+		file, err := os.ReadFile(path)
+		if errors.Is(err, fs.ErrNotExist) {
+			// A list may have spaces after its commas.
+			file, err = os.ReadFile(strings.TrimSpace(path))
+		}
+		if err != nil {
+			return nil, err
+		}
+		files = append(files, file)
+	}
+	return files, nil
+}
+
+// isAnotherCluster reports whether the given policies or, without any, the given CA show that the context is for another cluster.
+func (s *Settings) isAnotherCluster(saved savedContext) bool {
+	if given, err := formats.ParsePolicy(s.Policies...); err == nil {
+		files, _ := readAll(saved.Policy)
+		if own, err := formats.ParsePolicy(files...); err == nil {
+			return given.Cluster != own.Cluster
+		}
+	}
+	file, _ := os.ReadFile(saved.CACert)
+	given, own := certificates(s.CA), certificates(file)
+	for certificate := range given {
+		if own[certificate] {
+			return false
+		}
+	}
+	return len(given) > 0 && len(own) > 0
+}
+
+func certificates(file []byte) map[string]bool {
+	found := map[string]bool{}
+	for block, rest := pem.Decode([]byte(formats.RestoreText(file))); block != nil; block, rest = pem.Decode(rest) {
+		found[string(block.Bytes)] = true
+	}
+	return found
+}
+
+// readIdentity applies the precedence of the command line (docs/permissions.md).
+func (s *Settings) readIdentity(saved savedContext) (err error) {
+	cert, key := variable("QUORATE_CERT"), variable("QUORATE_CERT_KEY")
+	switch {
+	case s.APIKey != nil || s.Certificate != nil:
+	case cert != "" || key != "":
+		s.Certificate, err = certificateFiles(cmp.Or(cert, saved.Cert), cmp.Or(key, saved.CertKey))
+	case variable("QUORATE_API_KEY_FILE") != "":
+		err = s.readAPIKey(variable("QUORATE_API_KEY_FILE"))
+	case variable("QUORATE_API_KEY") != "":
+		s.APIKey = new(variable("QUORATE_API_KEY"))
+	case saved.APIKeyFile != "":
+		err = s.readAPIKey(saved.APIKeyFile)
+	case saved.Cert != "" || saved.CertKey != "":
+		s.Certificate, err = certificateFiles(saved.Cert, saved.CertKey)
+	case s.policyDir != "":
+		// `quorate init` and `quorate dev` write the credentials of the first client beside the policies.
+		s.Certificate, err = certificateFiles(filepath.Join(s.policyDir, "client.crt"), filepath.Join(s.policyDir, "client.key"))
+		if errors.Is(err, fs.ErrPermission) {
+			s.Logger.Warn("quorate: continuing without the client certificate beside the policy", "error", err)
+			return nil
+		}
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+	}
+	return err
+}
+
+func (s *Settings) readAPIKey(path string) error {
+	file, err := os.ReadFile(path)
+	if err != nil {
+		return fmt.Errorf("reading the API key: %w", err)
+	}
+	s.APIKey = new(formats.RestoreText(file))
+	return nil
+}

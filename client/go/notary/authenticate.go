@@ -1,0 +1,110 @@
+// Package notary records artifacts as trusted, and authenticates them, by their SHA-256 digest.
+//
+// It uses the records and the rule of the command line: an artifact fails if any of its identities is untrusted, such as the
+// manifest of an image or the package URL of a file.
+package notary
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	quorate "github.com/quorate/quorate/client/go"
+)
+
+// Verdict is what a ledger says about an artifact. The values are those of the command line's JSON output.
+type Verdict string
+
+// The verdicts. Only Trusted permits the use of an artifact.
+const (
+	Trusted Verdict = "trusted"
+	// Untrusted means that the artifact must not be used, or that its record was erased.
+	Untrusted Verdict = "untrusted"
+	// Unsupported means that the artifact is no longer maintained.
+	Unsupported Verdict = "unsupported"
+	// Unknown means that the artifact has no record.
+	Unknown Verdict = "unknown"
+	// Invalid means that a record or an alias entry was overwritten with something else. It may have been an untrust.
+	Invalid Verdict = "invalid"
+	// OtherAuthor means that the record does not meet a [Requirement].
+	OtherAuthor Verdict = "other_author"
+)
+
+func (v Verdict) severity() int {
+	switch v {
+	case Trusted:
+		return 0
+	case Unsupported:
+		return 1
+	case Unknown, OtherAuthor:
+		return 2
+	}
+	return 3
+}
+
+func (v Verdict) isUntrusted() bool { return v.severity() == Untrusted.severity() }
+
+// ErrNotTrusted matches every [*VerdictError].
+var ErrNotTrusted = errors.New("the artifact is not trusted")
+
+// VerdictError is a verified verdict other than [Trusted].
+type VerdictError struct {
+	Digest  Digest
+	Verdict Verdict
+	// WithdrawnAs is the other identity that decided the verdict, such as a package URL. It is empty if the artifact's own record did.
+	WithdrawnAs string
+}
+
+func (e *VerdictError) Error() string {
+	if e.WithdrawnAs != "" {
+		return fmt.Sprintf("sha256:%s has the verdict %s, as %q", e.Digest, e.Verdict, e.WithdrawnAs)
+	}
+	return fmt.Sprintf("sha256:%s has the verdict %s", e.Digest, e.Verdict)
+}
+
+// Is matches [ErrNotTrusted].
+func (e *VerdictError) Is(target error) bool { return target == ErrNotTrusted }
+
+// Requirement is a condition on the transaction that wrote an artifact's latest record.
+type Requirement func(quorate.Transaction) bool
+
+// WrittenBy requires one of these principals as the author. Without a signing key, the author is the leader's claim.
+func WrittenBy(principals ...string) Requirement {
+	return func(tx quorate.Transaction) bool { return tx.Author != "" && slices.Contains(principals, tx.Author) }
+}
+
+// SignedBy requires a valid signature by one of the signing keys with these IDs.
+func SignedBy(keyIDs ...string) Requirement {
+	return func(tx quorate.Transaction) bool {
+		return tx.SignedBy != "" && slices.ContainsFunc(keyIDs, func(id string) bool { return strings.EqualFold(id, tx.SignedBy) })
+	}
+}
+
+// Authenticate returns the record of a trusted artifact. Any other verdict is a [*VerdictError], so an artifact may be used only if
+// the error is nil.
+func Authenticate(ctx context.Context, ledger *quorate.Ledger, digest Digest, requirements ...Requirement) (*Record, error) {
+	s, err := view{}.judge(ctx, ledger, digest)
+	if err != nil {
+		return nil, err
+	}
+	own := s.own
+	if own == Trusted && len(requirements) > 0 {
+		tx, err := ledger.Transaction(ctx, s.record.Index)
+		if err != nil {
+			return nil, err
+		}
+		// Otherwise the signature would not cover the record, and the state would be only the word of the nodes.
+		wroteRecord := slices.ContainsFunc(tx.Operations, func(op quorate.Operation) bool {
+			return op.Key == digest.String() && slices.Equal(op.Value, s.view[op.Key].Value)
+		})
+		if !wroteRecord || slices.ContainsFunc(requirements, func(isMet Requirement) bool { return !isMet(tx) }) {
+			own = OtherAuthor
+		}
+	}
+	if verdict, withdrawnAs := s.result(own); verdict != Trusted {
+		return nil, &VerdictError{digest, verdict, withdrawnAs}
+	}
+	return s.record, nil
+}

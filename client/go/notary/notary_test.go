@@ -1,0 +1,238 @@
+package notary_test
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	quorate "github.com/quorate/quorate/client/go"
+	"github.com/quorate/quorate/client/go/internal/testcluster"
+	"github.com/quorate/quorate/client/go/notary"
+)
+
+func TestMain(m *testing.M) { testcluster.Main(m, 1) }
+
+func ok(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// fixture is an empty ledger, with both clients.
+type fixture struct {
+	*testing.T
+	cluster *testcluster.Cluster
+	ledger  *quorate.Ledger
+}
+
+var ledgers atomic.Int32
+
+func newFixture(t *testing.T) fixture {
+	f, name := fixture{T: t, cluster: testcluster.Shared.With(t)}, fmt.Sprint("test-", ledgers.Add(1))
+	f.cluster.Run("ledger", "create", name)
+	f.ledger = connect(t, name)
+	return f
+}
+
+func connect(t *testing.T, ledger string, opts ...quorate.Option) *quorate.Ledger {
+	client, err := quorate.New(append(opts, quorate.FromEnvironment())...)
+	ok(t, err)
+	t.Cleanup(func() { client.Close() })
+	return client.Ledger(ledger)
+}
+
+func (f fixture) run(args ...string) string {
+	f.Helper()
+	return f.cluster.Run(append(args, "--ledger", f.ledger.Name())...)
+}
+
+func (f fixture) as(role string, flags ...string) *quorate.Ledger {
+	path := filepath.Join(f.TempDir(), "key")
+	f.run(append([]string{"access", "add", role + "-" + f.ledger.Name(), "--role", role, "--out", path}, flags...)...)
+	key, err := os.ReadFile(path)
+	ok(f.T, err)
+	return connect(f.T, f.ledger.Name(), quorate.WithAPIKey(string(key)))
+}
+
+func (f fixture) verdict(digest notary.Digest, requirements ...notary.Requirement) notary.Verdict {
+	f.Helper()
+	_, err := notary.Authenticate(f.Context(), f.ledger, digest, requirements...)
+	if refused, isVerdict := errors.AsType[*notary.VerdictError](err); isVerdict && errors.Is(err, notary.ErrNotTrusted) {
+		return refused.Verdict
+	}
+	ok(f.T, err)
+	return notary.Trusted
+}
+
+// agreed returns the verdicts, which must be those of the command line.
+func (f fixture) agreed(digests ...notary.Digest) (verdicts []notary.Verdict) {
+	f.Helper()
+	args := []string{"authenticate", "--ledger", f.ledger.Name(), "-o", "json"}
+	for _, digest := range digests {
+		args = append(args, "hash:"+digest.String())
+	}
+	output, _ := f.cluster.Command(testcluster.Binary(), args...).Output()
+	var report struct {
+		Artifacts []struct{ Status notary.Verdict }
+	}
+	if err := json.Unmarshal(output, &report); err != nil || len(report.Artifacts) != len(digests) {
+		f.Fatalf("%v: %s", err, output)
+	}
+	for i, digest := range digests {
+		if verdicts = append(verdicts, f.verdict(digest)); verdicts[i] != report.Artifacts[i].Status {
+			f.Errorf("artifact %d is %s, but the command line says %s: %s", i, verdicts[i], report.Artifacts[i].Status, f.run("get", digest.String()))
+		}
+	}
+	return verdicts
+}
+
+func (f fixture) want(digest notary.Digest, verdict notary.Verdict) {
+	f.Helper()
+	if got := f.agreed(digest)[0]; got != verdict {
+		f.Fatalf("the verdict is %s, want %s", got, verdict)
+	}
+}
+
+func artifact(name string, metadata map[string]string) notary.Artifact {
+	return notary.Artifact{Digest: sha256.Sum256([]byte(name)), Name: name, Metadata: metadata}
+}
+
+func (f fixture) notarize(a notary.Artifact, opts ...notary.Option) *notary.Notarized {
+	f.Helper()
+	notarized, err := notary.Notarize(f.Context(), f.ledger, a, opts...)
+	ok(f.T, err)
+	return notarized
+}
+
+func TestTheCasesThatAllInterfacesShare(t *testing.T) {
+	f := newFixture(t)
+	script, err := filepath.Abs("../../../tests/verdicts/cases")
+	ok(t, err)
+	cases := f.cluster.Command(script)
+	cases.Dir, cases.Env = t.TempDir(), append(cases.Env, "QUORATE_LEDGER="+f.ledger.Name())
+	checked := 0
+	for line := range strings.Lines(testcluster.Output(t, cases)) {
+		want, name, _ := strings.Cut(strings.TrimSpace(line), "\t")
+		digest, err := notary.ParseDigest(name)
+		if file, notFile := os.ReadFile(filepath.Join(cases.Dir, name)); notFile == nil {
+			digest, err = sha256.Sum256(file), nil
+		}
+		if err != nil {
+			continue
+		}
+		if checked++; string(f.verdict(digest)) != want {
+			t.Errorf("%s is %s, want %s", name, f.verdict(digest), want)
+		}
+	}
+	if t.Log(checked, "cases"); checked < 25 {
+		t.Fail()
+	}
+}
+
+func TestPackageURLsMatchAsInTheCommandLine(t *testing.T) {
+	f := newFixture(t)
+	table, err := os.ReadFile("testdata/urls.txt")
+	ok(t, err)
+	untrust, digests := []string{"untrust"}, []notary.Digest{}
+	for _, line := range strings.Split(strings.TrimSpace(string(table)), "\n")[1:] {
+		urls := strings.Fields(line)
+		untrust = append(untrust, urls[0])
+		for _, url := range urls {
+			a := artifact("file of "+url, map[string]string{"purl": url})
+			f.notarize(a)
+			digests = append(digests, a.Digest)
+		}
+	}
+	f.run(untrust...)
+	counts := map[notary.Verdict]int{}
+	for _, verdict := range f.agreed(digests...) {
+		counts[verdict]++
+	}
+	if t.Log(counts); counts[notary.Trusted] < 25 || counts[notary.Untrusted] < 60 {
+		t.Fail()
+	}
+}
+
+func TestMalformedRecordsAreReadAsByTheCommandLine(t *testing.T) {
+	f := newFixture(t)
+	var digests []notary.Digest
+	for i, rest := range []string{
+		`"Size":1,"Other":null}`, `"Size":1,"Status":"untrusted","status":"trusted"}`, `"Size":1,"Status":"untrusted","Status":"trusted"}`,
+		`"Size":1,"Status":"Trusted"}`, `"Size":1,"Status":null}`, `"Size":-1}`, `"Size":1.5}`, `"size":1}`, `"Size":1} x`,
+		`"Size":1,"Signer":"NaN \"NaN","Metadata":{"a":[-Infinity]}}`, `"Size":1,"Metadata":[]}`, "\"Size\":1,\"Signer\":\"\xff\"}",
+	} {
+		digests = append(digests, artifact(fmt.Sprint(i), nil).Digest)
+		_, err := f.ledger.Put(t.Context(), digests[i].String(), fmt.Appendf(nil, `{"Name":"n","Kind":"file","Hash":"%s",%s`, digests[i], rest))
+		ok(t, err)
+	}
+	if verdicts := f.agreed(digests...); verdicts[0] != notary.Trusted || verdicts[2] != notary.Invalid {
+		t.Fatal(verdicts)
+	}
+}
+
+func TestLiftingAnUntrust(t *testing.T) {
+	f := newFixture(t)
+	app, writer := artifact("app", nil), f.as("writer")
+	hash := "hash:" + app.Digest.String()
+	_, err := notary.Notarize(t.Context(), writer, app)
+	ok(t, err)
+	f.want(app.Digest, notary.Trusted)
+	f.run("untrust", hash)
+	if !f.notarize(app).LiftedUntrust || f.notarize(app).LiftedUntrust {
+		t.Fatal("only the first record lifts an untrust")
+	}
+
+	f.run("notary", "settings", "--retrust", "explicit")
+	f.run("untrust", hash)
+	for _, ledger := range []*quorate.Ledger{f.ledger, writer} {
+		if _, err := notary.Notarize(t.Context(), ledger, app); !errors.Is(err, notary.ErrRetrustRequired) {
+			t.Fatal(err)
+		}
+	}
+	f.want(app.Digest, notary.Untrusted)
+	f.notarize(app, notary.Retrust())
+	f.want(app.Digest, notary.Trusted)
+}
+
+func TestAliasesOutliveTheirRecord(t *testing.T) {
+	f := newFixture(t)
+	wheel := artifact("wheel", nil)
+	f.notarize(artifact("wheel", map[string]string{"purl": "pkg:pypi/demo@1.0"}))
+	f.notarize(wheel)
+	f.run("untrust", "pkg:pypi/Demo@1.0.0", "hash:"+wheel.Digest.String())
+	// Each retrust overrides one decision.
+	for _, want := range []notary.Verdict{notary.Untrusted, notary.Trusted} {
+		f.notarize(wheel, notary.Retrust())
+		f.want(wheel.Digest, want)
+	}
+
+	f.run("put", "notary/digest/"+wheel.Digest.String(), "overwritten")
+	f.notarize(wheel)
+	f.want(wheel.Digest, notary.Invalid)
+	f.notarize(wheel, notary.Retrust())
+	f.want(wheel.Digest, notary.Trusted)
+}
+
+func TestRequirements(t *testing.T) {
+	f := newFixture(t)
+	app := artifact("app", nil)
+	signed, err := notary.Notarize(t.Context(), f.as("notary", "--sign"), app)
+	ok(t, err)
+	f.run("authenticate", "hash:"+app.Digest.String(), "--signed-by", signed.SignedBy, "--author", signed.Author)
+	if f.verdict(app.Digest, notary.SignedBy("other", signed.SignedBy), notary.WrittenBy(signed.Author)) != notary.Trusted {
+		t.Fatal("the requirements are met")
+	}
+	f.notarize(app)
+	for i, unmet := range []notary.Requirement{notary.SignedBy(signed.SignedBy), notary.SignedBy(""), notary.WrittenBy(signed.Author), notary.WrittenBy()} {
+		if verdict := f.verdict(app.Digest, unmet); verdict != notary.OtherAuthor {
+			t.Errorf("requirement %d: %s", i, verdict)
+		}
+	}
+}

@@ -1,0 +1,144 @@
+package notary
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+)
+
+// Record is what a ledger says about an artifact. The ledger proves that a writer stated it, not that it is true.
+type Record struct {
+	Name string
+	// Kind is "file", "hash", "image", "git" or a kind that another tool defines.
+	Kind string
+	// Size is 0 if it is unknown, as in the records of immudb_wrapper.
+	Size uint64
+	// Signer is only a claim. See [SignedBy] for a signer that is proven.
+	Signer   string
+	Metadata map[string]any
+	// Index is the log index of the transaction that wrote the record.
+	Index uint64
+
+	status Verdict
+}
+
+// decodeFields decodes the named fields of a JSON object, and reports whether that succeeded and the required ones are present.
+// json.Unmarshal would accept a name that is repeated or in another case, and so could read "trusted" where other clients do not.
+func decodeFields(value []byte, fields map[string]any, required ...string) bool {
+	decoder := json.NewDecoder(bytes.NewReader(value))
+	if start, _ := decoder.Token(); start != json.Delim('{') || !json.Valid(value) || !utf8.Valid(value) {
+		return false
+	}
+	seen := map[string]bool{}
+	for decoder.More() {
+		token, _ := decoder.Token()
+		var raw json.RawMessage
+		if decoder.Decode(&raw) != nil {
+			return false
+		}
+		name, _ := token.(string)
+		if target, isKnown := fields[name]; isKnown {
+			if seen[name] || string(raw) == "null" || json.Unmarshal(raw, target) != nil {
+				return false
+			}
+			seen[name] = true
+		}
+	}
+	return !slices.ContainsFunc(required, func(name string) bool { return !seen[name] })
+}
+
+var stringOrNonFinite = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|NaN|-?Infinity`)
+
+// withoutNonFinite replaces the numbers that Python's json module writes, and that JSON does not have.
+func withoutNonFinite(value []byte) []byte {
+	return stringOrNonFinite.ReplaceAllFunc(value, func(match []byte) []byte {
+		if match[0] == '"' {
+			return match
+		}
+		return []byte("null")
+	})
+}
+
+// parseRecord returns nil unless the value is a record of this digest.
+func parseRecord(digest Digest, value []byte) *Record {
+	// The records of immudb_wrapper have no status: being recorded means being trusted.
+	r := &Record{status: Trusted}
+	var hash string
+	var size json.RawMessage
+	fields := map[string]any{
+		"Name": &r.Name, "Kind": &r.Kind, "Size": &size, "Hash": &hash, "Signer": &r.Signer, "Metadata": &r.Metadata, "Status": &r.status,
+	}
+	if !decodeFields(withoutNonFinite(value), fields, "Name", "Kind", "Size", "Hash") || hash != digest.String() ||
+		(size[0] != '"' && json.Unmarshal(size, &r.Size) != nil) || !slices.Contains([]Verdict{Trusted, Untrusted, Unsupported}, r.status) {
+		return nil
+	}
+	return r
+}
+
+func (r *Record) text(name string) string {
+	text, _ := r.Metadata[name].(string)
+	return text
+}
+
+// wrapperKey returns the key of the second record that the Python package writes for a commit, if there is one.
+func (r *Record) wrapperKey() []identity {
+	if r == nil || r.Kind != "git" {
+		return nil
+	}
+	return parseDigestIdentity(r.text("git.record"))
+}
+
+// identities returns the other identities that a record states. They can only withdraw trust.
+func (r *Record) identities(digest Digest) (all []identity) {
+	if r == nil {
+		return nil
+	}
+	names := append(parsePackage(r.Name), parsePackage(r.text("status.name"))...)
+	if i := slices.IndexFunc(names, func(name identity) bool { return name.key == digest }); i >= 0 {
+		all = append(all, names[i])
+	}
+	all = slices.Concat(all, parsePackage(r.text("purl")), r.wrapperKey())
+	if digits, ok := strings.CutPrefix(r.text("image.manifest"), "sha256:"); ok {
+		all = append(all, parseDigestIdentity(digits)...)
+	}
+	commit, ok := r.Metadata["git.commit"]
+	if nested, _ := r.Metadata["git"].(map[string]any); !ok {
+		commit = nested["Commit"]
+	}
+	if id, _ := commit.(string); r.Kind == "git" {
+		all = append(all, parseCommit(id)...)
+	}
+	return all
+}
+
+// aliases is an alias entry. It only points to records, and holds no status.
+type aliases struct {
+	// RefersTo has the records of the artifacts that an identity can stand for, such as the images of an index.
+	RefersTo identityList `json:"refers_to"`
+	// KnownAs has the artifact's stored aliases, oldest first.
+	KnownAs identityList `json:"known_as"`
+}
+
+func parseAliases(value []byte) (entry aliases, ok bool) {
+	ok = decodeFields(value, map[string]any{"refers_to": &entry.RefersTo, "known_as": &entry.KnownAs}, "refers_to", "known_as")
+	return entry, ok
+}
+
+type identityList []identity
+
+// MarshalJSON writes an empty list where the default would be null.
+func (l identityList) MarshalJSON() ([]byte, error) { return json.Marshal(append([]identity{}, l...)) }
+
+func (l *identityList) UnmarshalJSON(value []byte) error {
+	var texts []string
+	err := json.Unmarshal(value, &texts)
+	for _, text := range texts {
+		parsed, problem := parseIdentity(text)
+		*l, err = append(*l, parsed), errors.Join(err, problem)
+	}
+	return err
+}
