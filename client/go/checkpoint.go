@@ -59,7 +59,7 @@ const (
 	Agrees Standing = "agrees"
 	// Behind means that the replica has a prefix of the trusted history.
 	Behind Standing = "behind"
-	// Silent means that the replica did not provide a checkpoint.
+	// Silent means that the replica did not provide a checkpoint, or that it could not be compared.
 	Silent Standing = "silent"
 	// Different means that the replica's checkpoint failed verification.
 	Different Standing = "different"
@@ -74,13 +74,16 @@ type Replica struct {
 	Err        error
 }
 
-// CompareReplicas asks every node for its own checkpoint, and proves that all of them belong to one history. If a replica is
-// [Different], the result comes with its [*VerificationError]. A replica that is silent or behind is not an error.
+// CompareReplicas asks every node for its own checkpoint, and proves that all of them belong to one history. If a response fails
+// verification, the result comes with its [*VerificationError]. A replica that is silent or behind is not an error.
 //
 // Once two contradictory histories are both certified, every later call on the ledger fails.
 func (l *Ledger) CompareReplicas(ctx context.Context) ([]Replica, error) {
 	ctx, cancel := l.client.withTimeout(ctx)
 	defer cancel()
+	if _, err := l.client.members.checkSince(ctx, time.Now()); err != nil {
+		return nil, err
+	}
 	s, err := l.beginTrusting(ctx)
 	if err != nil {
 		return nil, err
@@ -95,11 +98,11 @@ func (l *Ledger) CompareReplicas(ctx context.Context) ([]Replica, error) {
 	var differences []error
 	responded := false
 	for _, replica := range replicas {
-		if responded = responded || replica.Standing != Silent; replica.Standing == Different {
+		if responded = responded || replica.Standing != Silent; errors.Is(replica.Err, ErrUnverified) {
 			differences = append(differences, replica.Err)
 		}
 	}
-	if !responded {
+	if !responded && differences == nil {
 		return replicas, ErrUnavailable
 	}
 	return replicas, errors.Join(differences...)
@@ -123,8 +126,8 @@ func (l *Ledger) compare(ctx context.Context, node *routing.Replica, trustedSize
 		checkpoint, err = l.checkpointOf(ctx, node)
 	}
 	replica := Replica{Endpoint: node.Address, Standing: Agrees, Checkpoint: checkpoint, Err: err}
-	switch {
-	case errors.Is(err, ErrUnverified):
+	switch failed, _ := errors.AsType[*VerificationError](err); {
+	case failed != nil && failed.Endpoint == node.Address:
 		replica.Standing = Different
 	case err != nil:
 		replica.Standing = Silent

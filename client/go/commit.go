@@ -20,8 +20,9 @@ import (
 // The cluster recognises a repeated request until a time that the request states.
 const (
 	minDeduplication = time.Minute
-	// maxDeduplication is the cluster's default limit, less a minute in case the clocks differ.
-	maxDeduplication = 14 * time.Minute
+	// maxDeduplication keeps within the cluster's default limit even if the clocks differ.
+	maxDeduplication = 15*time.Minute - clockSkew
+	clockSkew        = time.Minute
 )
 
 // Committed is a transaction that this client has sent, and that is proven to be in the log. Its values share memory with those that
@@ -49,18 +50,18 @@ func (l *Ledger) Delete(ctx context.Context, key string, opts ...WriteOption) (*
 }
 
 // Commit applies 1 to 4,096 writes of distinct keys atomically, and returns once they are certified. It follows the leader and
-// retries until the deadline, and the transaction is applied at most once. After an error, nothing was written unless the error
-// matches [ErrOutcomeUnknown].
+// retries until the deadline, but for at most 7 minutes, and the transaction is applied at most once. After an error, nothing was
+// written unless the error matches [ErrOutcomeUnknown].
 func (l *Ledger) Commit(ctx context.Context, writes []Write, opts ...WriteOption) (*Committed, error) {
 	ctx, cancel := l.client.withTimeout(ctx)
+	defer cancel()
+	// This leaves the caller time to repeat a request that the cluster still recognises.
+	ctx, cancel = context.WithTimeout(ctx, maxDeduplication/2)
 	defer cancel()
 	request, err := l.newRequest(ctx, writes, opts)
 	if err != nil {
 		return nil, err
 	}
-	// Later attempts would not be recognised as repetitions.
-	ctx, cancel = context.WithDeadline(ctx, fromMicros(request.NotAfter))
-	defer cancel()
 	// This detects a policy for another cluster before anything is written.
 	if _, err := l.beginTrusting(ctx); err != nil {
 		return nil, err
@@ -88,7 +89,7 @@ func (l *Ledger) newRequest(ctx context.Context, writes []Write, opts []WriteOpt
 	window := maxDeduplication
 	if o.idempotencyKey == nil {
 		deadline, _ := ctx.Deadline()
-		o.idempotencyKey, window = randomBytes(16), max(minDeduplication, 2*min(time.Until(deadline), maxDeduplication/2))
+		o.idempotencyKey, window = randomBytes(16), max(minDeduplication, 2*time.Until(deadline))
 	}
 	request := &formats.Request{
 		Origin: l.origin(), IdempotencyKey: o.idempotencyKey, NotAfter: uint64(time.Now().Add(window).UnixMicro()),
@@ -107,6 +108,7 @@ func (l *Ledger) newRequest(ctx context.Context, writes []Write, opts []WriteOpt
 }
 
 func (l *Ledger) commit(ctx context.Context, call *routing.Call, request *formats.Request) (*Committed, error) {
+	since := uint64(time.Now().Add(-clockSkew).UnixMicro())
 	var signature []byte
 	if request.Author != "" {
 		signature = l.client.key.Sign(request.Message())
@@ -123,7 +125,7 @@ func (l *Ledger) commit(ctx context.Context, call *routing.Call, request *format
 	if err != nil {
 		return nil, err
 	}
-	tx, err := verify.Commit(s.checkpoint.Tree, request, got)
+	tx, err := verify.Commit(s.checkpoint.Tree, request, since, got)
 	if errors.Is(err, verify.ErrOtherWrites) && got.Known {
 		// An earlier call may have sent the same values with other salts, so the digests do not decide.
 		if s, tx, err = l.transaction(ctx, tx.Index, true); err != nil {

@@ -21,7 +21,7 @@ const (
 	membersInterval = time.Minute
 	// membersRetry replaces membersInterval after a check that no node responded to.
 	membersRetry   = 10 * time.Second
-	membersTimeout = 2 * time.Second
+	membersTimeout = 3 * time.Second
 )
 
 // memberTracker follows the changes of the cosigner set, each of which both the old and the new members must have signed.
@@ -75,6 +75,8 @@ func follow(m *formats.Membership, proofs []*pb.EpochProof) (_ *formats.Membersh
 			return nil, nil, err
 		}
 		if m.Epoch != 0 {
+			// No signature covers this field, and a false one would make the stored proofs look newer than all later ones.
+			proof.Epoch = m.Epoch
 			followed = append(followed, proof)
 		}
 	}
@@ -146,21 +148,22 @@ func (t *memberTracker) checkSince(ctx context.Context, since time.Time) (member
 }
 
 func (t *memberTracker) fetch(ctx context.Context) error {
+	// The limit is for all pages together, because a node can invent any number of epochs before the policy's own.
+	limited, cancel := context.WithTimeout(ctx, membersTimeout)
+	defer cancel()
 	for from := t.current.Load().Epoch + 1; ; {
 		var page *pb.ListEpochsResponse
-		limited, cancel := context.WithTimeout(ctx, membersTimeout)
 		replica, err := t.pool.Do(limited, &routing.Call{
 			Send: func(ctx context.Context, node pb.LedgerClient, opt grpc.CallOption) (err error) {
 				page, err = node.ListEpochs(ctx, &pb.ListEpochsRequest{FromEpoch: from}, opt)
 				return err
 			},
 		})
-		cancel()
 		if err != nil || len(page.Epochs) == 0 {
 			return exported(err)
 		}
-		membership, followed, err := follow(t.current.Load(), page.Epochs)
 		last := page.Epochs[len(page.Epochs)-1].GetEpoch()
+		membership, followed, err := follow(t.current.Load(), page.Epochs)
 		if err == nil && last < from {
 			err = fmt.Errorf("it ends before the requested epoch %d", from)
 		}

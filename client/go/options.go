@@ -95,8 +95,8 @@ func WithEvidenceDir(dir string) Option { return func(o *options) { o.EvidenceDi
 // WithKnownOnly refuses ledgers of which the trust store has no checkpoint. By default, the first one is accepted on the policy alone.
 func WithKnownOnly() Option { return func(o *options) { o.KnownOnly = true } }
 
-// WithTimeout limits a call whose context has no deadline, including its retries. For an iterator, it limits each page. The default
-// is 10 seconds.
+// WithTimeout limits a call whose context has no deadline, including its retries. If a call needs several requests, such as the
+// pages of a scan, each has this limit. The default is 10 seconds.
 func WithTimeout(timeout time.Duration) Option {
 	return func(o *options) {
 		o.require("WithTimeout", timeout > 0)

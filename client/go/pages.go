@@ -2,6 +2,7 @@ package quorate
 
 import (
 	"context"
+	"fmt"
 	"iter"
 
 	"google.golang.org/grpc"
@@ -26,6 +27,19 @@ func Prefix(prefix string) Range {
 	return Range{First: prefix}
 }
 
+// pageToken is opaque, so a false one shows only in the next page, which another node may have sent in good faith.
+type pageToken struct {
+	bytes  []byte
+	source string
+}
+
+func (t pageToken) reject(s *session, cause error) error {
+	if t.source != "" && t.source != s.replica.Address {
+		cause = fmt.Errorf("%w; the fault may lie with %s, which chose where this page begins", cause, t.source)
+	}
+	return s.reject(cause)
+}
+
 // Scan lists the keys of a range that have a value, or whose value was erased. All entries are as of one log index, and each page is
 // proven complete before any of it is delivered. The list is complete if the iterator ends without an error.
 func (l *Ledger) Scan(ctx context.Context, keys Range, opts ...ReadOption) iter.Seq2[Entry, error] {
@@ -35,11 +49,11 @@ func (l *Ledger) Scan(ctx context.Context, keys Range, opts ...ReadOption) iter.
 		wire.End = []byte(keys.End)
 	}
 	return func(yield func(Entry, error) bool) {
-		var token []byte
+		var token pageToken
 		at, scan := o.at, verify.Scan{First: keys.First, End: keys.End, Reverse: o.reverse}
 		send := func(ctx context.Context, node pb.LedgerClient, s *session, opt grpc.CallOption) (*pb.ScanResponse, error) {
 			return node.Scan(ctx, &pb.ScanRequest{
-				Ledger: l.name, Keys: &pb.ScanRequest_Range{Range: wire}, Reverse: o.reverse, Limit: o.pageSize, PageToken: token,
+				Ledger: l.name, Keys: &pb.ScanRequest_Range{Range: wire}, Reverse: o.reverse, Limit: o.pageSize, PageToken: token.bytes,
 				Options: s.readOptions(o.at),
 			}, opt)
 		}
@@ -56,7 +70,7 @@ func (l *Ledger) Scan(ctx context.Context, keys Range, opts ...ReadOption) iter.
 			}
 			readings, err := scan.Page(snapshot.NotBefore(now), page)
 			if err != nil {
-				yield(Entry{}, s.reject(err))
+				yield(Entry{}, token.reject(s, err))
 				return
 			}
 			for _, reading := range readings {
@@ -64,7 +78,7 @@ func (l *Ledger) Scan(ctx context.Context, keys Range, opts ...ReadOption) iter.
 					return
 				}
 			}
-			token = page.NextPageToken
+			token = pageToken{page.NextPageToken, s.replica.Address}
 		}
 	}
 }
@@ -74,10 +88,10 @@ func (l *Ledger) Scan(ctx context.Context, keys Range, opts ...ReadOption) iter.
 func (l *Ledger) History(ctx context.Context, key string, opts ...ReadOption) iter.Seq2[Entry, error] {
 	o := newReadOptions(opts)
 	return func(yield func(Entry, error) bool) {
-		var token []byte
+		var token pageToken
 		send := func(ctx context.Context, node pb.LedgerClient, s *session, opt grpc.CallOption) (*pb.HistoryResponse, error) {
 			return node.History(ctx, &pb.HistoryRequest{
-				Ledger: l.name, Key: []byte(key), OldestFirst: o.reverse, Limit: o.pageSize, PageToken: token, Options: s.readOptions(o.at),
+				Ledger: l.name, Key: []byte(key), OldestFirst: o.reverse, Limit: o.pageSize, PageToken: token.bytes, Options: s.readOptions(o.at),
 			}, opt)
 		}
 		for history := (verify.History{Key: key, OldestFirst: o.reverse}); !history.Done; {
@@ -88,7 +102,7 @@ func (l *Ledger) History(ctx context.Context, key string, opts ...ReadOption) it
 			}
 			readings, err := history.Page(snapshot, page)
 			if err != nil {
-				yield(Entry{}, s.reject(err))
+				yield(Entry{}, token.reject(s, err))
 				return
 			}
 			for _, reading := range readings {
@@ -96,7 +110,7 @@ func (l *Ledger) History(ctx context.Context, key string, opts ...ReadOption) it
 					return
 				}
 			}
-			token = page.NextPageToken
+			token = pageToken{page.NextPageToken, s.replica.Address}
 		}
 	}
 }

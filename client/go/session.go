@@ -63,7 +63,6 @@ func exchange[R response](ctx context.Context, l *Ledger, call *routing.Call, se
 			return changed
 		}
 		if s.replica, err = l.client.pool.Do(ctx, call); err == nil {
-			call.MayHaveRun = true
 			err = s.accept(ctx, result.GetCheckpoint())
 		}
 		if err == nil {
@@ -134,14 +133,15 @@ func (s *session) rejectShorterLog(ctx context.Context, failure *routing.Failure
 
 func (s *session) chainError(ctx context.Context, err error) error {
 	if inconsistent, ok := errors.AsType[*trust.InconsistentError](err); ok {
-		rejected := s.reject(inconsistent.Err)
-		if inconsistent.Endpoint != "" {
-			rejected.Endpoint = inconsistent.Endpoint
+		// A false proof is the fault of the node that sent it. Evidence is against the checkpoint itself.
+		blamed := *s
+		if inconsistent.Endpoint != "" && !errors.As(err, new(*formats.Evidence)) {
+			blamed.replica = s.ledger.client.pool.At(inconsistent.Endpoint)
 		}
-		return rejected
+		return blamed.reject(inconsistent.Err)
 	}
 	if err == ctx.Err() {
-		return fmt.Errorf("%w: waiting for a consistency proof: %w", ErrUnavailable, err)
+		return fmt.Errorf("%w: waiting for another call to prove or store a checkpoint: %w", ErrUnavailable, err)
 	}
 	return err
 }

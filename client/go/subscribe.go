@@ -92,6 +92,8 @@ func (s *subscription) follow(ctx context.Context) error {
 		}
 		if message, err = s.receive(streamCtx, abort, session, stream, time.Until(opened.Add(staleStream))); err == nil {
 			err = s.advance(ctx, session, message.Checkpoint)
+		} else if ctx.Err() == nil {
+			s.ledger.client.pool.Avoid(routing.AnyNode, session.replica)
 		}
 	}
 	return err
@@ -120,10 +122,9 @@ func (s *subscription) open(
 func (s *subscription) receive(
 	ctx context.Context, abort func(error), session *session, stream pb.Ledger_SubscribeClient, limit time.Duration,
 ) (*pb.SubscribeResponse, error) {
-	pool := s.ledger.client.pool
 	waiting, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer pool.Watch(waiting, new(routing.Call), session.replica, quietStream, abort).Stop()
+	defer s.ledger.client.pool.Watch(waiting, new(routing.Call), session.replica, quietStream, abort).Stop()
 	defer time.AfterFunc(limit, func() { abort(errStale) }).Stop()
 	message, err := stream.Recv()
 	if err == nil {
@@ -134,7 +135,6 @@ func (s *subscription) receive(
 		failure.Message = cause.Error()
 	}
 	// Whatever the cause, opening the next stream shows whether it is permanent.
-	pool.Avoid(routing.AnyNode, session.replica)
 	return nil, fmt.Errorf("%w: %s", ErrUnavailable, failure)
 }
 
@@ -176,8 +176,10 @@ func (s *subscription) deliver(ctx context.Context, session *session, message *p
 			return errStopped
 		}
 	}
-	// This comes last, so that the time that the caller takes does not count against the node.
-	if signed := session.checkpoint.QuorumTime; len(message.Entries) > 0 || signed > s.signed || signed == 0 {
+	// This comes last, so that the time that the caller takes does not count against the node. A fresh checkpoint is no progress
+	// while the node withholds its leaves.
+	signed, isAtEnd := session.checkpoint.QuorumTime, s.feed.Next() == session.checkpoint.Size
+	if len(message.Entries) > 0 || (isAtEnd && (signed > s.signed || signed == 0)) {
 		s.signed, s.progressed = max(signed, s.signed), time.Now()
 	}
 	return nil

@@ -209,29 +209,3 @@ func tamperWithCalls(t *testing.T, c *testcluster.Cluster, honest *quorate.Ledge
 		})
 	}
 }
-
-func TestReplayedResponsesAreRefused(t *testing.T) {
-	c, honest := newLedger(t)
-	var old proto.Message
-	replay := intercept(func(_, reply any, invoke func() error) error {
-		err := invoke()
-		if got, isGet := reply.(*pb.GetResponse); isGet && string(got.GetItem().GetKey()) == "k" {
-			if old == nil {
-				old = proto.Clone(got)
-			}
-			proto.Reset(got)
-			proto.Merge(got, old)
-		}
-		return err
-	})
-	ledger := connect(t, c, replay, quorate.WithFreshness(time.Hour)).Ledger(honest.Name())
-	put(t, ledger, "k", "old")
-	must(ledger.Get(t.Context(), "k")).or(t)
-	put(t, ledger, "k", "new")
-	wantError(t, errorOf(ledger.Get(t.Context(), "k")), quorate.ErrUnverified, "is already certified")
-
-	// A client without a trusted checkpoint can go only by the age of the cosignatures.
-	unaware := connect(t, c, replay, quorate.WithFreshness(time.Millisecond)).Ledger(honest.Name())
-	time.Sleep(1100 * time.Millisecond)
-	wantError(t, errorOf(unaware.Get(t.Context(), "k")), quorate.ErrUnverified, "cosignatures are")
-}

@@ -58,7 +58,8 @@ func IfUnmodifiedAfter(key string, index uint64) WriteOption {
 }
 
 // IdempotencyKey names a request with 1 to 64 bytes, so that it can be repeated after [ErrOutcomeUnknown], even by another process.
-// For 14 minutes, a repetition returns the first transaction. The client's own retries are safe without this option.
+// For 14 minutes after the first call began, a repetition returns the first transaction. The client's own retries are safe without
+// this option.
 func IdempotencyKey(key string) WriteOption {
 	return func(o *writeOptions) { o.idempotencyKey = append([]byte{}, key...) }
 }

@@ -111,6 +111,16 @@ func TestLostResponses(t *testing.T) {
 		wantError(t, err, target, "")
 	}
 	equal(t, put(t, ledger, "k", "twice", quorate.IdempotencyKey("given up")).Operations[0].Revision, 2)
+
+	var closing *quorate.Client
+	closing = connect(t, c, intercept(func(request, _ any, invoke func() error) error {
+		err := invoke()
+		if _, isCommit := request.(*pb.CommitRequest); isCommit && err == nil {
+			closing.Close()
+		}
+		return err
+	}))
+	wantError(t, errorOf(closing.Ledger(direct.Name()).Put(t.Context(), "k", nil)), quorate.ErrOutcomeUnknown, "closed")
 }
 
 func newKey(t *testing.T, c *testcluster.Cluster, ledger *quorate.Ledger, name, role string, flags ...string) *quorate.Ledger {

@@ -1,6 +1,7 @@
 package notary_test
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
@@ -8,8 +9,11 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
+
+	"google.golang.org/grpc"
 
 	quorate "github.com/quorate/quorate/client/go"
 	"github.com/quorate/quorate/client/go/internal/testcluster"
@@ -218,6 +222,34 @@ func TestAliasesOutliveTheirRecord(t *testing.T) {
 	f.want(wheel.Digest, notary.Invalid)
 	f.notarize(wheel, notary.Retrust())
 	f.want(wheel.Digest, notary.Trusted)
+}
+
+func TestAConcurrentUntrustIsNotOverwritten(t *testing.T) {
+	f := newFixture(t)
+	app := artifact("app", nil)
+	f.run("notary", "settings", "--retrust", "explicit")
+	untrust := sync.OnceFunc(func() { f.run("untrust", "hash:"+app.Digest.String()) })
+	racing := connect(t, f.ledger.Name(), quorate.WithDialOptions(grpc.WithUnaryInterceptor(
+		func(ctx context.Context, method string, request, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+			if strings.HasSuffix(method, "/Commit") {
+				untrust()
+			}
+			return invoke(ctx, method, request, reply, conn, opts...)
+		})))
+	if _, err := notary.Notarize(t.Context(), racing, app); !errors.Is(err, notary.ErrRetrustRequired) {
+		t.Fatal(err)
+	}
+}
+
+func TestRemovingOneRecordOfACommitEndsTheTrustInBoth(t *testing.T) {
+	f := newFixture(t)
+	commit, wrapper := artifact("commit", nil), artifact("wrapper", nil)
+	f.notarize(wrapper)
+	f.run("put", commit.Digest.String(),
+		fmt.Sprintf(`{"Name":"c","Kind":"git","Size":1,"Hash":"%s","Metadata":{"git.record":"%s"}}`, commit.Digest, wrapper.Digest))
+	f.want(commit.Digest, notary.Trusted)
+	f.run("delete", wrapper.Digest.String())
+	f.want(commit.Digest, notary.Unknown)
 }
 
 func TestRequirements(t *testing.T) {

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"os/user"
+	"path/filepath"
 	"sync/atomic"
 	"time"
 
@@ -94,10 +96,14 @@ func (s *Settings) OpenTrustStore() (trust.Store, error) {
 	switch {
 	case s.TrustDir == "" && s.KnownOnly:
 		return trust.Store{}, fmt.Errorf("%w: accepting only known ledgers requires a directory", trust.ErrStore)
-	case s.TrustDir == "":
-		if s.isDefaultTrustDir {
-			s.Logger.Warn(consequence, "error", "there is no home directory")
+	case s.TrustDir == "" && s.isDefaultTrustDir:
+		s.Logger.Warn(consequence, "error", "HOME is not set")
+		// Other processes of this user may have stored checkpoints.
+		if account, err := user.Current(); err == nil && filepath.IsAbs(account.HomeDir) {
+			return readOnlyStore(filepath.Join(account.HomeDir, ".local/state/quorate/trust")), nil
 		}
+		return trust.Store{}, nil
+	case s.TrustDir == "":
 		return trust.Store{}, nil
 	}
 	store, err := trust.Open(s.TrustDir)
@@ -105,9 +111,13 @@ func (s *Settings) OpenTrustStore() (trust.Store, error) {
 		return store, err
 	}
 	s.Logger.Warn(consequence, "error", err)
+	return readOnlyStore(s.TrustDir), nil
+}
+
+func readOnlyStore(dir string) trust.Store {
 	// A directory that this user cannot reach holds nothing that this user has stored.
-	if info, err := os.Stat(s.TrustDir); err != nil || !info.IsDir() {
-		return trust.Store{}, nil
+	if info, err := os.Stat(dir); err != nil || !info.IsDir() {
+		return trust.Store{}
 	}
-	return trust.Store{Dir: s.TrustDir, ReadOnly: true}, nil
+	return trust.Store{Dir: dir, ReadOnly: true}
 }

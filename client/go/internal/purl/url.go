@@ -12,6 +12,9 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"golang.org/x/text/cases"
+	"golang.org/x/text/language"
 )
 
 // URL is a package URL without its qualifiers. Equal URLs compare equal.
@@ -152,12 +155,8 @@ func unescape(text string) string {
 // fold decodes once more, because some tools encode twice, and removes differences of case.
 func fold(part string) string { return lower(strings.TrimSpace(unescape(part))) }
 
-var finalSigma = regexp.MustCompile(`([\p{Lu}\p{Ll}])Σ($|[^\p{Lu}\p{Ll}])`)
-
-// lower adds the two rules of Unicode's full case mapping that strings.ToLower omits.
-func lower(text string) string {
-	return strings.ToLower(finalSigma.ReplaceAllString(strings.ReplaceAll(text, "İ", "i\u0307"), "${1}ς${2}"))
-}
+// lower applies Unicode's full case mapping, of which strings.ToLower omits the rules that depend on context.
+func lower(text string) string { return cases.Lower(language.Und).String(text) }
 
 func lowerASCII(text string) string {
 	return strings.Map(func(r rune) rune {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc"
@@ -27,7 +28,7 @@ type Call struct {
 	Send  func(context.Context, pb.LedgerClient, grpc.CallOption) error
 	// IsOutdated, if set, is asked while an attempt is slow. It can end the call with [ErrOutdated].
 	IsOutdated func(context.Context) bool
-	// MayHaveRun is set once an attempt has ended without a statement that it had no effect.
+	// MayHaveRun is set once an attempt has succeeded, or has ended without a statement that it had no effect.
 	MayHaveRun bool
 }
 
@@ -35,7 +36,7 @@ type Call struct {
 // a [*Failure].
 func (p *Pool) Do(ctx context.Context, call *Call) (*Replica, error) {
 	var last *Failure
-	var hopeless map[*Replica]bool
+	var hopeless []*Replica
 	for attempts := 1; ctx.Err() == nil; attempts++ {
 		replica, count := p.pick(call.Route)
 		err := p.attempt(ctx, call, replica, count > 1)
@@ -51,26 +52,27 @@ func (p *Pool) Do(ctx context.Context, call *Call) (*Replica, error) {
 			last = failure
 		}
 		pause := backoffAfter(attempts-count, 250*time.Millisecond)
-		switch failure.reaction() {
-		case giveUp:
+		switch reaction := failure.reaction(); {
+		case reaction == giveUp || (call.Route == Leader && failure.IsBehind()):
 			return nil, failure
-		case backOff:
+		case errors.Is(ctx.Err(), context.Canceled):
+			// That is not the replica's fault, so it keeps the other calls.
+		case reaction == backOff && call.Route == Leader:
 			pause = backoffAfter(attempts, time.Second)
-		case followLeader:
+		case reaction == followLeader:
 			if detail := failure.Detail; detail.Leader == 0 || !p.followLeader(ctx, replica, detail.Leader, detail.LeaderAddress) {
 				p.Avoid(call.Route, replica)
 			}
-		case tryAnotherOnce:
-			if hopeless == nil {
-				hopeless = map[*Replica]bool{}
+		case reaction == tryAnotherOnce:
+			if !slices.Contains(hopeless, replica) {
+				hopeless = append(hopeless, replica)
 			}
-			if hopeless[replica] && attempts > count {
+			if len(hopeless) >= count {
 				return nil, refusal(failure)
 			}
-			hopeless[replica] = true
 			p.Avoid(call.Route, replica)
-		case tryAnother:
-			if attempts%count == 0 {
+		default:
+			if reaction == tryAnother && attempts%count == 0 {
 				p.ask(ctx)
 			}
 			p.Avoid(call.Route, replica)
@@ -101,6 +103,7 @@ func (p *Pool) attempt(ctx context.Context, call *Call, replica *Replica, hasOth
 	var connection peer.Peer
 	err := call.Send(ctx, replica, grpc.Peer(&connection))
 	if err == nil {
+		call.MayHaveRun = true
 		return nil
 	}
 	failure := NewFailure(replica, err)
@@ -120,11 +123,13 @@ func (p *Pool) attempt(ctx context.Context, call *Call, replica *Replica, hasOth
 // Watch begins after a delay to check whether a call should stop waiting for a replica, and then calls abort. The checks end with
 // the context.
 func (p *Pool) Watch(ctx context.Context, call *Call, replica *Replica, delay time.Duration, abort func(error)) *time.Timer {
+	// The checks can outlast the attempt, after which the caller may change the call.
+	route, isOutdated := call.Route, call.IsOutdated
 	return time.AfterFunc(delay, func() {
 		for ctx.Err() == nil {
-			if p.isStranded(ctx, call.Route, replica) {
+			if p.isStranded(ctx, route, replica) {
 				abort(errStranded)
-			} else if call.IsOutdated != nil && call.IsOutdated(ctx) {
+			} else if isOutdated != nil && isOutdated(ctx) {
 				abort(ErrOutdated)
 			}
 			Sleep(ctx, slowCall)

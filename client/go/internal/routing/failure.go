@@ -40,9 +40,6 @@ func (f *Failure) IsBehind() bool {
 	return f.Code == codes.OutOfRange && (strings.HasSuffix(field, "size") || field == "page_token")
 }
 
-// IsFinal reports whether no other attempt can have a different result.
-func (f *Failure) IsFinal() bool { return f.reaction() == giveUp }
-
 type reaction int
 
 const (

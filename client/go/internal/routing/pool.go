@@ -60,6 +60,7 @@ type Replica struct {
 
 	conn                    *grpc.ClientConn
 	isConfigured, encrypted bool
+	traffic                 *traffic
 	// node is 0 until the node's ID is known. It is guarded by the pool's mutex.
 	node uint64
 }
@@ -126,9 +127,9 @@ func (p *Pool) add(address string, encrypted bool) (*Replica, error) {
 	if len(p.replicas) >= maxReplicas || p.lifetime.Err() != nil {
 		return nil, errors.New("no more connections can be opened")
 	}
-	security := insecure.NewCredentials()
+	security := &traffic{TransportCredentials: insecure.NewCredentials()}
 	if encrypted {
-		security = credentials.NewTLS(p.config.TLS)
+		security.TransportCredentials = credentials.NewTLS(p.config.TLS)
 	}
 	// The default backoff grows to two minutes, during which a restarted node would still count as down.
 	reconnect := backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second}
@@ -142,9 +143,16 @@ func (p *Pool) add(address string, encrypted bool) (*Replica, error) {
 	if err != nil {
 		return nil, err
 	}
-	replica := &Replica{LedgerClient: pb.NewLedgerClient(conn), Address: address, conn: conn, encrypted: encrypted}
+	replica := &Replica{LedgerClient: pb.NewLedgerClient(conn), Address: address, conn: conn, encrypted: encrypted, traffic: security}
 	p.replicas = append(p.replicas, replica)
 	return replica, nil
+}
+
+// At returns the replica at an address, or nil.
+func (p *Pool) At(address string) *Replica {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.at(address)
 }
 
 func (p *Pool) at(address string) *Replica {
@@ -189,14 +197,20 @@ func (p *Pool) hasLeft(replica *Replica) bool {
 	return slices.ContainsFunc(p.former, func(member formats.Member) bool { return member.ID == replica.node })
 }
 
-// pick returns the replica for the next attempt, and how many there are.
+// pick returns the replica for the next attempt, and how many are in use.
 func (p *Pool) pick(route Route) (*Replica, int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.hasLeft(p.current[route]) {
 		p.rotate(route)
 	}
-	return p.current[route], len(p.replicas)
+	count := 0
+	for _, replica := range p.replicas {
+		if !p.hasLeft(replica) {
+			count++
+		}
+	}
+	return p.current[route], max(count, 1)
 }
 
 // rotate moves a route to the next replica that has not left the cluster. p.mu must be held.

@@ -139,7 +139,15 @@ func (p *Pool) followLeader(ctx context.Context, follower *Replica, node uint64,
 // isStranded reports whether a call that waits for this replica would do better elsewhere. A replica that is merely slow keeps its
 // calls, because sending a large request again would not help.
 func (p *Pool) isStranded(ctx context.Context, route Route, replica *Replica) bool {
+	reads := replica.traffic.reads.Load()
 	statuses := p.ask(ctx)
+	if route == AnyNode && statuses[replica] == nil {
+		// A shared survey may have ended already, so the replica gets some time of its own.
+		Sleep(ctx, surveyGrace)
+		if replica.traffic.reads.Load() != reads {
+			return false
+		}
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	// How many more of the other nodes name another leader than this one.

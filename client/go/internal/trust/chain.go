@@ -3,7 +3,6 @@ package trust
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 	"sync/atomic"
 
@@ -242,7 +241,7 @@ func (c *Chain) save(ctx context.Context, size uint64) error {
 	case c.saving <- struct{}{}:
 		defer func() { <-c.saving }()
 	case <-ctx.Done():
-		return fmt.Errorf("%w: waiting for another call to write it: %w", ErrStore, ctx.Err())
+		return ctx.Err()
 	}
 	for !isStored() {
 		if err := c.swap(ctx); err != nil {

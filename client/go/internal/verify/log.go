@@ -65,16 +65,16 @@ func erasure(tree formats.Tree, put *formats.Write, wire *pb.Transaction) (uint6
 // ErrOtherWrites means that the request's idempotency key belongs to a transaction whose digests differ from those that were sent.
 var ErrOtherWrites = errors.New("the transaction does not have the writes that were sent")
 
-// Commit verifies that a response proves this request. With [ErrOtherWrites], it also returns the transaction.
-func Commit(tree formats.Tree, request *formats.Request, response *pb.CommitResponse) (*formats.Transaction, error) {
+// Commit verifies that a response proves this request. An earlier call's transaction counts if the cluster still had to recognise it
+// at the time since. With [ErrOtherWrites], Commit also returns the transaction.
+func Commit(tree formats.Tree, request *formats.Request, since uint64, response *pb.CommitResponse) (*formats.Transaction, error) {
 	tx, err := Transaction(tree, response.Transaction)
 	if err != nil {
 		return nil, err
 	}
-	// A known request has the author and the time limit with which it was first sent.
-	isFirst := !response.Known
-	if tx.RequestID != formats.RequestID(tx.Author, request.IdempotencyKey) ||
-		(isFirst && (tx.NotAfter != request.NotAfter || (request.Author != "" && tx.Author != request.Author))) {
+	isInTime := tx.NotAfter == request.NotAfter || (response.Known && tx.NotAfter >= since)
+	if !isInTime || tx.RequestID != formats.RequestID(tx.Author, request.IdempotencyKey) ||
+		(request.Author != "" && tx.Author != request.Author) {
 		return nil, fmt.Errorf("transaction %d belongs to another request", tx.Index)
 	}
 	if len(tx.Operations) != len(request.Writes) {

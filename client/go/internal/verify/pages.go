@@ -28,12 +28,19 @@ func (s *Scan) Page(snapshot *Snapshot, page *pb.ScanResponse) ([]Reading, error
 	if !continues || first < s.First || (s.End != "" && (end == "" || end > s.End)) || (end != "" && end <= first) {
 		return nil, errors.New("the page does not cover the next part of the requested range")
 	}
-	readings, err := snapshot.Range(first, end, page.StateProof, page.Items)
+	writes, err := snapshot.state.Verify(formats.RangeQuery(first, end), page.StateProof)
+	switch s.Done = first == s.First && end == s.End; {
+	case err != nil:
+		return nil, err
+	case !s.Done && len(page.NextPageToken) == 0:
+		return nil, errNoToken
+	case !s.Done && len(writes) == 0:
+		// A range has endlessly many empty parts.
+		return nil, errors.New("a page that is not the last one has no keys")
+	}
+	readings, err := snapshot.readAll(writes, page.Items)
 	if err != nil {
 		return nil, err
-	}
-	if s.Done = first == s.First && end == s.End; !s.Done && len(page.NextPageToken) == 0 {
-		return nil, errNoToken
 	}
 	if s.Reverse {
 		slices.Reverse(readings)

@@ -77,12 +77,8 @@ func (s *Snapshot) Get(key string, stateProof []byte, item *pb.Item) (Reading, e
 	return s.read(latest, item)
 }
 
-// Range verifies the state of every key from first up to end that has been written, in ascending order.
-func (s *Snapshot) Range(first, end string, stateProof []byte, items []*pb.Item) ([]Reading, error) {
-	writes, err := s.state.Verify(formats.RangeQuery(first, end), stateProof)
-	if err != nil {
-		return nil, err
-	}
+// readAll is like read for the latest writes of many keys. It omits those that had not been written yet.
+func (s *Snapshot) readAll(writes []formats.Write, items []*pb.Item) ([]Reading, error) {
 	byKey := make(map[string]*pb.Item, len(items))
 	for _, item := range items {
 		byKey[string(item.GetKey())] = item

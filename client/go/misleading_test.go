@@ -1,0 +1,142 @@
+package quorate_test
+
+// These responses consist of valid proofs, and still must not be believed.
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	quorate "github.com/quorate/quorate/client/go"
+	"github.com/quorate/quorate/client/go/internal/formats"
+	"github.com/quorate/quorate/client/go/internal/testcluster"
+	"github.com/quorate/quorate/client/go/internal/verify"
+	pb "github.com/quorate/quorate/client/go/quoratev1"
+)
+
+func TestReplayedResponsesAreRefused(t *testing.T) {
+	c, honest := newLedger(t)
+	var old proto.Message
+	replay := intercept(func(_, reply any, invoke func() error) error {
+		err := invoke()
+		if got, isGet := reply.(*pb.GetResponse); isGet && string(got.GetItem().GetKey()) == "k" {
+			if old == nil {
+				old = proto.Clone(got)
+			}
+			proto.Reset(got)
+			proto.Merge(got, old)
+		}
+		return err
+	})
+	ledger := connect(t, c, replay, quorate.WithFreshness(time.Hour)).Ledger(honest.Name())
+	put(t, ledger, "k", "old")
+	must(ledger.Get(t.Context(), "k")).or(t)
+	put(t, ledger, "k", "new")
+	wantError(t, errorOf(ledger.Get(t.Context(), "k")), quorate.ErrUnverified, "is already certified")
+
+	// A client without a trusted checkpoint can go only by the age of the cosignatures.
+	unaware := connect(t, c, replay, quorate.WithFreshness(time.Millisecond)).Ledger(honest.Name())
+	time.Sleep(1100 * time.Millisecond)
+	wantError(t, errorOf(unaware.Get(t.Context(), "k")), quorate.ErrUnverified, "cosignatures are")
+}
+
+func TestAnOldTransactionDoesNotAcknowledgeANewRequest(t *testing.T) {
+	c, honest := newLedger(t)
+	var old proto.Message
+	ledger := connect(t, c, intercept(func(request, reply any, invoke func() error) error {
+		commit, isCommit := request.(*pb.CommitRequest)
+		if !isCommit {
+			return invoke()
+		}
+		if old == nil {
+			if err := invoke(); err != nil {
+				return err
+			}
+			old = proto.Clone(reply.(proto.Message))
+			return nil
+		}
+		// The new request has a later time limit, so it is the old one only if the leader says that it was known.
+		proto.Merge(reply.(proto.Message), old)
+		reply.(*pb.CommitResponse).Known = string(commit.Writes[0].GetPut().Value) == "other"
+		return nil
+	})).Ledger(honest.Name())
+	key := quorate.IdempotencyKey("x")
+	first := put(t, ledger, "k", "v", key)
+	wantError(t, errorOf(ledger.Put(t.Context(), "k", []byte("v"), key)), quorate.ErrUnverified, "another request")
+	wantError(t, errorOf(ledger.Put(t.Context(), "k", []byte("other"), key)), quorate.ErrIdempotencyKeyReused, "other writes")
+
+	// An hour later, the cluster no longer knows the request, whatever the leader says.
+	known, later := old.(*pb.CommitResponse), uint64(time.Now().Add(time.Hour).UnixMicro())
+	known.Known = true
+	tree := formats.Tree{Size: first.Checkpoint.Size, Root: first.Checkpoint.Root}
+	if _, err := verify.Commit(tree, &formats.Request{IdempotencyKey: []byte("x")}, later, known); !strings.Contains(fmt.Sprint(err), "another request") {
+		t.Fatal(err)
+	}
+}
+
+func TestTheErasureOfAnotherRevisionHidesNothing(t *testing.T) {
+	c, honest := newLedger(t)
+	first := put(t, honest, "k", "erased")
+	put(t, honest, "k", "withheld")
+	erase(c, honest, "k", 1)
+	var erasure *pb.Transaction
+	ledger := connect(t, c, intercept(func(_, reply any, invoke func() error) error {
+		err := invoke()
+		if got, isGet := reply.(*pb.GetResponse); isGet && string(got.GetItem().GetKey()) == "k" {
+			if got.Item.ErasedBy != nil {
+				erasure = got.Item.ErasedBy
+			}
+			got.Item.Content, got.Item.ErasedBy = nil, erasure
+		}
+		return err
+	})).Ledger(honest.Name())
+	equal(t, must(ledger.Get(t.Context(), "k", quorate.AsOf(first.Index))).or(t).State, quorate.Erased)
+	wantError(t, errorOf(ledger.Get(t.Context(), "k")), quorate.ErrUnverified, "nothing proves that it was erased")
+}
+
+func TestEmptyPagesDoNotProlongAScan(t *testing.T) {
+	c, honest := newLedger(t)
+	put(t, honest, "k", "v")
+	ledger := connect(t, c, intercept(func(_, reply any, invoke func() error) error {
+		err := invoke()
+		if page, isScan := reply.(*pb.ScanResponse); isScan && err == nil {
+			page.Covered.End, page.NextPageToken = []byte("a"), []byte("more")
+		}
+		return err
+	})).Ledger(honest.Name())
+	wantError(t, errorOf(collect(ledger.Scan(t.Context(), quorate.Range{}))), quorate.ErrUnverified, "has no keys")
+}
+
+func TestFalseEpochNumbers(t *testing.T) {
+	c, dir := testcluster.Shared.With(t), t.TempDir()
+	get := func(alter func(*pb.ListEpochsRequest, *pb.ListEpochsResponse)) error {
+		return errorOf(connect(t, c, quorate.WithTrustDir(dir), intercept(func(request, reply any, invoke func() error) error {
+			err := invoke()
+			if page, isEpochs := reply.(*pb.ListEpochsResponse); isEpochs {
+				alter(request.(*pb.ListEpochsRequest), page)
+			}
+			return err
+		})).DefaultLedger().Get(t.Context(), "k"))
+	}
+	// An endless list of unproven epochs only delays the call.
+	ok(t, get(func(request *pb.ListEpochsRequest, page *pb.ListEpochsResponse) {
+		page.Epochs = []*pb.EpochProof{{Epoch: request.FromEpoch}}
+	}))
+	wantError(t, get(func(_ *pb.ListEpochsRequest, page *pb.ListEpochsResponse) { page.Epochs = []*pb.EpochProof{{}} }),
+		quorate.ErrUnverified, "ends before")
+	ok(t, get(func(_ *pb.ListEpochsRequest, page *pb.ListEpochsResponse) {
+		for _, proof := range page.Epochs {
+			proof.Epoch = 1 << 62
+		}
+	}))
+	var stored pb.ListEpochsResponse
+	file := must(os.ReadFile(must(filepath.Glob(dir + "/*.epochs")).or(t)[0])).or(t)
+	ok(t, proto.Unmarshal(bytes.SplitN(file, []byte("\n"), 3)[2], &stored))
+	equal(t, stored.Epochs[0].Epoch, 1)
+}

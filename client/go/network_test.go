@@ -1,0 +1,89 @@
+package quorate_test
+
+import (
+	"bytes"
+	"context"
+	"net"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	quorate "github.com/quorate/quorate/client/go"
+	pb "github.com/quorate/quorate/client/go/quoratev1"
+)
+
+// slowConn carries 10 Mbit/s in each direction. What does not fit queues in the kernel, as it would in a router.
+type slowConn struct{ net.Conn }
+
+const timePerByte = 800 * time.Nanosecond
+
+func (c slowConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b[:min(len(b), 16<<10)])
+	time.Sleep(time.Duration(n) * timePerByte)
+	return n, err
+}
+
+func (c slowConn) Write(b []byte) (int, error) {
+	time.Sleep(time.Duration(len(b)) * timePerByte)
+	return c.Conn.Write(b)
+}
+
+func TestLargeValuesCrossASlowLinkOnce(t *testing.T) {
+	c, direct := newLedger(t)
+	dial := func(ctx context.Context, address string) (net.Conn, error) {
+		conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+		return slowConn{conn}, err
+	}
+	var abandoned atomic.Int32
+	count := intercept(func(request, _ any, invoke func() error) error {
+		err := invoke()
+		switch request.(type) {
+		case *pb.GetRequest, *pb.CommitRequest:
+			if status.Code(err) == codes.Canceled {
+				abandoned.Add(1)
+			}
+		}
+		return err
+	})
+	// Large windows let a whole value queue ahead of later responses.
+	slow := quorate.WithDialOptions(grpc.WithContextDialer(dial), grpc.WithInitialWindowSize(8<<20), grpc.WithInitialConnWindowSize(8<<20))
+	ledger, value := connect(t, c, slow, count).Ledger(direct.Name()), bytes.Repeat([]byte{1}, 4<<20)
+	must(ledger.Put(t.Context(), "k", value)).or(t)
+	equal(t, bytes.Equal(must(ledger.Get(t.Context(), "k")).or(t).Value, value), true)
+	equal(t, abandoned.Load(), 0)
+}
+
+func TestWhichFailuresMoveReads(t *testing.T) {
+	c, direct := newLedger(t)
+	var failure error
+	var served string
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	first := "passthrough:///" + c.Endpoints()[0]
+	fail := func(ctx context.Context, method string, request, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+		if _, isGet := request.(*pb.GetRequest); isGet {
+			if served = conn.Target(); served == first && failure != nil {
+				cancel()
+				return failure
+			}
+		}
+		return invoke(ctx, method, request, reply, conn, opts...)
+	}
+	ledger := connect(t, c, quorate.WithDialOptions(grpc.WithUnaryInterceptor(fail))).Ledger(direct.Name())
+	isServedByFirst := func() bool {
+		must(ledger.Get(t.Context(), "k")).or(t)
+		return served == first
+	}
+	equal(t, isServedByFirst(), true)
+
+	failure = status.FromContextError(context.Canceled).Err()
+	wantError(t, errorOf(ledger.Get(ctx, "k")), context.Canceled, "")
+	failure = nil
+	equal(t, isServedByFirst(), true)
+	failure = status.Error(codes.ResourceExhausted, "too many calls")
+	equal(t, isServedByFirst(), false)
+}
