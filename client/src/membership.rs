@@ -312,11 +312,13 @@ impl KnownEpochs {
     }
 
     /// Verifies one change. Changes before the set that the policy names are skipped.
-    fn follow(&mut self, proof: v1::EpochProof) -> Result<(), Distrust> {
+    fn follow(&mut self, mut proof: v1::EpochProof) -> Result<(), Distrust> {
         let Some(chain) = &mut self.chain else { return Ok(()) };
         if verify::follow_epoch(chain, &proof)? {
             let members = chain.members().iter();
             self.addresses.extend(members.map(|member| (member.node(), member.client_address().to_owned())));
+            // No signature covers this field, and a false one would make the stored proofs look newer than all later ones.
+            proof.epoch = chain.epoch().map_or(0, Epoch::get);
             self.proofs.push(proof);
             self.has_news = self.is_loaded;
         }

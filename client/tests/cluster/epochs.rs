@@ -127,6 +127,20 @@ async fn a_client_that_was_away_follows_to_replicas_it_never_heard_of() {
 }
 
 #[tokio::test]
+async fn a_false_epoch_number_does_not_keep_later_changes_out_of_the_store() {
+    let cluster = cluster().await;
+    cluster.put("a", "1");
+    let trust = tempfile::tempdir().unwrap();
+    let epochs = moved(&cluster);
+    let mislabelled = [v1::EpochProof { epoch: 1 << 62, ..epochs[0].clone() }];
+    // The last process learns of the new replicas only from the store.
+    for (shown, signers) in [(&mislabelled[..], [1, 2, 3]), (&epochs, [4, 5, 6]), (&[], [4, 5, 6])] {
+        show(&cluster, shown, &signers);
+        assert_eq!(value(&client(&cluster.nodes[..3], trust.path())).await.unwrap(), "1");
+    }
+}
+
+#[tokio::test]
 async fn new_replicas_cannot_hide_a_write_that_the_old_ones_certified() {
     let cluster = cluster().await;
     let trust = tempfile::tempdir().unwrap();
