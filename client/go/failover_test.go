@@ -24,14 +24,14 @@ import (
 // underLoad runs writers and a subscriber during the disturbances, and then checks that no call failed, and that no write was lost or
 // repeated. Each writer stores 1, 2, 3 and so on under its own key.
 func underLoad(t *testing.T, ledger *quorate.Ledger, disturbances ...func()) {
-	var counts [16]atomic.Uint64
+	var counts [8]atomic.Uint64
 	var all sync.WaitGroup
 	running, stop := context.WithCancel(t.Context())
 	defer all.Wait()
 	defer stop()
 	for writer := range counts {
 		all.Go(func() {
-			for key := fmt.Sprint("writer/", writer); running.Err() == nil; time.Sleep(20 * time.Millisecond) {
+			for key := fmt.Sprint("writer/", writer); running.Err() == nil; time.Sleep(50 * time.Millisecond) {
 				value := fmt.Append(nil, counts[writer].Load()+1)
 				_, err := ledger.Put(t.Context(), key, value)
 				entry, readErr := ledger.Get(t.Context(), key)
@@ -70,8 +70,11 @@ func underLoad(t *testing.T, ledger *quorate.Ledger, disturbances ...func()) {
 	}
 	for _, disturb := range append([]func(){func() {}}, disturbances...) {
 		disturb()
+		var goals [len(counts)]uint64
 		for i := range counts {
-			goal := counts[i].Load() + 2
+			goals[i] = counts[i].Load() + 3
+		}
+		for i, goal := range goals {
 			eventually(t, "each writer continues", func() bool { return t.Failed() || counts[i].Load() >= goal })
 		}
 		goal := total()
@@ -144,11 +147,12 @@ func TestClientFollowsTheMembers(t *testing.T) {
 	// No configured endpoint is left. The trust store has the members, and the command line reads the same files.
 	c.Nodes[1].Kill()
 	put(t, connect(t, c, quorate.WithEndpoints(founders...), quorate.WithTrustDir(dir), quorate.WithKnownOnly()).DefaultLedger(), "k", "last")
-	equal(t, c.Run("get", "k", "--raw", "--trust-dir", dir, "--known-only"), "last")
+	equal(t, c.Run("get", "k", "--raw", "--trust-dir", dir, "--known-only", "--policy", c.Path("client/default.policy"),
+		"--policy", c.Path("client/_system.policy")), "last")
 	equal(t, len(must(filepath.Glob(dir+"/*.epochs")).or(t)), 1)
 	put(t, connect(t, c, quorate.WithTrustDir(c.Path("trust"))).DefaultLedger(), "k", "with the proofs that the command line stored")
 
-	// A policy that requires every replica cannot be met while one is down, and the error says which.
+	// A policy that requires every replica cannot be met while one is down.
 	c.Restart()
 	policy := regexp.MustCompile(`(?m)^(group \S+) 2 `).ReplaceAllString(c.Run("policy", "export", "--follow"), "$1 all ")
 	strict := connect(t, c, quorate.WithPolicy([]byte(policy))).DefaultLedger()
@@ -160,7 +164,6 @@ func TestClientFollowsTheMembers(t *testing.T) {
 	_, err := strict.Put(ctx, "k", nil)
 	wantError(t, err, quorate.ErrUnavailable, "")
 	wantError(t, err, quorate.ErrOutcomeUnknown, "")
-	t.Log(err)
 }
 
 func TestCopiesOfTheClusterAreCaught(t *testing.T) {

@@ -52,6 +52,8 @@ func TestLargeValuesCrossASlowLinkOnce(t *testing.T) {
 	// Large windows let a whole value queue ahead of later responses.
 	slow := quorate.WithDialOptions(grpc.WithContextDialer(dial), grpc.WithInitialWindowSize(8<<20), grpc.WithInitialConnWindowSize(8<<20))
 	ledger, value := connect(t, c, slow, count).Ledger(direct.Name()), bytes.Repeat([]byte{1}, 4<<20)
+	put(t, ledger, "k", "this finds the leader")
+	abandoned.Store(0)
 	must(ledger.Put(t.Context(), "k", value)).or(t)
 	equal(t, bytes.Equal(must(ledger.Get(t.Context(), "k")).or(t).Value, value), true)
 	equal(t, abandoned.Load(), 0)

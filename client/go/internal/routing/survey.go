@@ -141,30 +141,37 @@ func (p *Pool) followLeader(ctx context.Context, follower *Replica, node uint64,
 func (p *Pool) isStranded(ctx context.Context, route Route, replica *Replica) bool {
 	reads := replica.traffic.reads.Load()
 	statuses := p.ask(ctx)
-	if route == AnyNode && statuses[replica] == nil {
-		// A shared survey may have ended already, so the replica gets some time of its own.
-		Sleep(ctx, surveyGrace)
-		if replica.traffic.reads.Load() != reads {
-			return false
+	// How many of the other nodes follow each leader.
+	followers := map[uint64]int{}
+	for other, status := range statuses {
+		if other != replica && status.Leader != 0 {
+			followers[status.Leader]++
 		}
 	}
+	switch {
+	case len(followers) == 0:
+		return false
+	case route == Leader:
+		return p.leaveFormerLeader(replica, followers)
+	case statuses[replica] != nil:
+		return statuses[replica].Leader == 0
+	}
+	// A shared survey may have ended already, so the replica gets some time of its own.
+	Sleep(ctx, surveyGrace)
+	return replica.traffic.reads.Load() == reads
+}
+
+// leaveFormerLeader sends writes to a node that more of the others follow, and reports whether there is one.
+func (p *Pool) leaveFormerLeader(replica *Replica, followers map[uint64]int) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	// How many more of the other nodes name another leader than this one.
-	others, balance := 0, 0
-	for other, status := range statuses {
-		if other == replica || status.Leader == 0 {
-			continue
-		}
-		others++
-		if status.Leader == replica.node {
-			balance--
-		} else {
-			balance++
+	for node, count := range followers {
+		if count > followers[replica.node] {
+			if leader := p.nodes[node]; leader != nil {
+				p.current[Leader] = leader
+			}
+			return true
 		}
 	}
-	if route == Leader {
-		return balance > 0
-	}
-	return others > 0 && statuses[replica].GetLeader() == 0
+	return false
 }
