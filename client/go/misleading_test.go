@@ -4,6 +4,7 @@ package quorate_test
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -98,6 +99,38 @@ func TestTheErasureOfAnotherRevisionHidesNothing(t *testing.T) {
 	})).Ledger(honest.Name())
 	equal(t, must(ledger.Get(t.Context(), "k", quorate.AsOf(first.Index))).or(t).State, quorate.Erased)
 	wantError(t, errorOf(ledger.Get(t.Context(), "k")), quorate.ErrUnverified, "nothing proves that it was erased")
+}
+
+func TestAnOlderWriteDoesNotPassForTheOneInForce(t *testing.T) {
+	c, honest := newLedger(t)
+	older, inForce := put(t, honest, "k", "older"), put(t, honest, "k", "in force")
+	put(t, honest, "k", "later")
+	var first *pb.Item
+	ledger := connect(t, c, intercept(func(_, reply any, invoke func() error) error {
+		err := invoke()
+		if got, isGet := reply.(*pb.GetResponse); isGet && string(got.GetItem().GetKey()) == "k" {
+			first = cmp.Or(first, got.Item)
+			got.Item.Written, got.Item.Content = first.Written, first.Content
+		}
+		return err
+	})).Ledger(honest.Name())
+	must(ledger.Get(t.Context(), "k", quorate.AsOf(older.Index))).or(t)
+	wantError(t, errorOf(ledger.Get(t.Context(), "k", quorate.AsOf(inForce.Index))), quorate.ErrUnverified, "is missing")
+}
+
+func TestAPageMustBeginWhereTheRangeDoes(t *testing.T) {
+	c, honest := newLedger(t)
+	for _, key := range []string{"a", "b", "c"} {
+		put(t, honest, key, "v")
+	}
+	ledger := connect(t, c, intercept(func(request, _ any, invoke func() error) error {
+		if scan, isScan := request.(*pb.ScanRequest); isScan {
+			scan.Keys = &pb.ScanRequest_Range{Range: &pb.KeyRange{First: []byte("b"), End: []byte("c")}}
+		}
+		return invoke()
+	})).Ledger(honest.Name())
+	wantError(t, errorOf(collect(ledger.Scan(t.Context(), quorate.Range{End: "c"}))), quorate.ErrUnverified, "does not cover")
+	wantError(t, errorOf(collect(ledger.Scan(t.Context(), quorate.Range{First: "b"}, quorate.Reverse()))), quorate.ErrUnverified, "does not cover")
 }
 
 func TestEmptyPagesDoNotProlongAScan(t *testing.T) {

@@ -159,8 +159,9 @@ func (r replica) latest() (writes []Write) {
 	return writes
 }
 
-// fullTree returns the root of the state with these writes, and the proof that reveals all of them.
-func fullTree(sorted []Write) (Hash, []byte) {
+// fullTree returns the root of the state with these writes, and the proof that reveals all of them. The keys agree before
+// this depth.
+func fullTree(sorted []Write, depth int) (Hash, []byte) {
 	switch len(sorted) {
 	case 0:
 		return Hash{}, []byte{0}
@@ -168,13 +169,13 @@ func fullTree(sorted []Write) (Hash, []byte) {
 		op := sorted[0].Encode()
 		return stateLeafHash(sorted[0].Index, op), append(be.AppendUint32(be.AppendUint64([]byte{2}, sorted[0].Index), uint32(len(op))), op...)
 	}
-	first, last, depth := bitsOf(sorted[0].Key), bitsOf(sorted[len(sorted)-1].Key), 0
+	first, last := bitsOf(sorted[0].Key), bitsOf(sorted[len(sorted)-1].Key)
 	for first.at(depth) == last.at(depth) {
 		depth++
 	}
 	split := slices.IndexFunc(sorted, func(w Write) bool { return bitsOf(w.Key).at(depth) == 1 })
-	left, leftProof := fullTree(sorted[:split])
-	right, rightProof := fullTree(sorted[split:])
+	left, leftProof := fullTree(sorted[:split], depth)
+	right, rightProof := fullTree(sorted[split:], depth)
 	return branchHash(depth, left, right), slices.Concat([]byte{3, byte(depth >> 8), byte(depth)}, leftProof, rightProof)
 }
 
@@ -202,7 +203,7 @@ func TestBlocksGiveTheLeavesAndCheckpoints(t *testing.T) {
 				}
 				log.Append(leaf)
 			}
-			root, _ := fullTree(state.latest())
+			root, _ := fullTree(state.latest(), 0)
 			want := CommitLeaf{now, first, uint32(log.Size() - first), root, block.Epoch}
 			if got, err := ParseCommitLeaf(expect.Commit.Leaf); err != nil || *got != want {
 				t.Fatalf("block %d: got %+v (%v), want %+v", n, got, err, want)
@@ -320,7 +321,7 @@ func TestDeepestTree(t *testing.T) {
 		op.ValueDigest = (&Contents{Salt: make([]byte, SaltLen)}).Digest()
 		writes = append(writes, Write{Operation: op, Index: uint64(i)})
 	}
-	_, proof := fullTree(writes)
+	_, proof := fullTree(writes, 0)
 	each(t, func(t *testing.T, v *vectors) {
 		if got, err := (State{Root: Hash(v.Deep.Root)}).Verify(RangeQuery("", ""), proof); !slices.Equal(got, writes) {
 			t.Fatalf("%d keys: %v", len(got), err)
