@@ -167,6 +167,9 @@ func (t *memberTracker) fetch(ctx context.Context) error {
 		if err == nil && last < from {
 			err = fmt.Errorf("it ends before the requested epoch %d", from)
 		}
+		if errors.Is(err, formats.ErrNoQuorum) {
+			err = fmt.Errorf("%w; a policy that requires a witness or more than a majority may need to be exported again", err)
+		}
 		if err != nil {
 			t.pool.Avoid(routing.AnyNode, replica)
 			return &VerificationError{Endpoint: replica.Address, Err: fmt.Errorf("the change of the members is not proven: %w", err)}

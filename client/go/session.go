@@ -112,8 +112,10 @@ func (s *session) explain(ctx context.Context, err error) error {
 	failure, ok := errors.AsType[*routing.Failure](err)
 	switch {
 	case ok && strings.HasSuffix(failure.Detail.Field, "min_cosigners"):
-		if changed, _ := members.awaitChange(ctx, s.members); changed {
+		if changed, err := members.awaitChange(ctx, s.members); changed {
 			return routing.ErrOutdated
+		} else if err != nil {
+			return err
 		}
 	case ok && failure.IsBehind():
 		return s.rejectShorterLog(ctx, failure)

@@ -55,7 +55,8 @@ var (
 	nextPort atomic.Int32
 )
 
-func freePort() int {
+// FreePort returns a port on the loopback address that no other test uses.
+func FreePort() int {
 	for {
 		port := firstPort + (basePort+int(nextPort.Add(1)))%ports
 		if listener, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port)); err == nil {
@@ -83,7 +84,7 @@ func Start(t T, size int, initFlags ...string) *Cluster {
 
 // newNode returns the host and ports, as the command line takes them.
 func (c *Cluster) newNode(id int) string {
-	client, peer, web := freePort(), freePort(), freePort()
+	client, peer, web := FreePort(), FreePort(), FreePort()
 	c.Nodes[id] = &Node{
 		Endpoint: fmt.Sprint("127.0.0.1:", client), Config: c.Path(fmt.Sprintf("node-%d/quorate.toml", id)),
 		http: fmt.Sprint("http://127.0.0.1:", web),
