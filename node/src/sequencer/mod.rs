@@ -5,7 +5,7 @@
 //! Under light load a block is one request and leaves at once; under heavy load blocks grow by themselves,
 //! because requests gather while earlier blocks are in flight. Only on a leader that is strained does a block
 //! wait longer, for callers who are about to come back (`crowd`). When the other nodes are far away, a block
-//! waits for at most a quarter of a round trip (`pace`).
+//! waits for at most a quarter of a round trip while a slot is free (`pace`).
 //!
 //! A (term, height) is used once: after a proposal of a term fails, this node proposes nothing more in that
 //! term, and consensus refuses a proposal made for a term other than its own. *Crash between signing and
