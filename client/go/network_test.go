@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"net"
+	"os"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -13,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	quorate "github.com/quorate/quorate/client/go"
+	"github.com/quorate/quorate/client/go/internal/testcluster"
 	pb "github.com/quorate/quorate/client/go/quoratev1"
 )
 
@@ -88,4 +91,30 @@ func TestWhichFailuresMoveReads(t *testing.T) {
 	equal(t, isServedByFirst(), true)
 	failure = status.Error(codes.ResourceExhausted, "too many calls")
 	equal(t, isServedByFirst(), false)
+}
+
+func TestPlaintextMustBeAllowedAndFindsTheOtherMembers(t *testing.T) {
+	c := testcluster.Start(t, 3, "--open")
+	first := c.Endpoints()[0]
+	c.Stop()
+	for _, node := range c.Nodes {
+		config := must(os.ReadFile(node.Config)).or(t)
+		config = bytes.Replace(config, []byte("insecure_plaintext = false"), []byte("insecure_plaintext = true"), 1)
+		ok(t, os.WriteFile(node.Config, config, 0o600))
+	}
+	c.Restart()
+	policy := quorate.WithPolicy(c.Read("client/default.policy"), c.Read("client/_system.policy"))
+	for endpoint, words := range map[string]string{"http://" + first: "WithPlaintext", first: "no CA certificate"} {
+		if _, err := quorate.New(policy, quorate.WithEndpoints(endpoint)); err == nil || !strings.Contains(err.Error(), words) {
+			t.Fatalf("%s: got the error %v, want one with %q", endpoint, err, words)
+		}
+	}
+	// At least two of these are followers, whose clients have to reach the leader without TLS too.
+	for _, endpoint := range c.Endpoints() {
+		client := must(quorate.New(policy, quorate.WithEndpoints(endpoint), quorate.WithPlaintext(), quorate.WithTimeout(testcluster.Timeout))).or(t)
+		defer client.Close()
+		ledger := client.Ledger("default")
+		put(t, ledger, "k", endpoint)
+		equal(t, string(must(ledger.Get(t.Context(), "k")).or(t).Value), endpoint)
+	}
 }
