@@ -50,7 +50,8 @@ type options struct{ retrust bool }
 // Retrust lifts an untrust deliberately, like `quorate notarize --retrust`.
 func Retrust() Option { return func(o *options) { o.retrust = true } }
 
-// Notarize records an artifact as trusted, replacing any earlier status. It still fails if another of its identities is untrusted.
+// Notarize records an artifact as trusted, replacing any earlier status. [Authenticate] still refuses the artifact if another of
+// its identities is untrusted.
 func Notarize(ctx context.Context, ledger *quorate.Ledger, artifact Artifact, opts ...Option) (*Notarized, error) {
 	var o options
 	for _, apply := range opts {

@@ -164,6 +164,8 @@ func TestPackageURLsMatchAsInTheCommandLine(t *testing.T) {
 	}
 }
 
+func nested(depth int) string { return strings.Repeat("[", depth) + strings.Repeat("]", depth) }
+
 func TestMalformedRecordsAreReadAsByTheCommandLine(t *testing.T) {
 	f := newFixture(t)
 	var digests []notary.Digest
@@ -171,12 +173,33 @@ func TestMalformedRecordsAreReadAsByTheCommandLine(t *testing.T) {
 		`"Size":1,"Other":null}`, `"Size":1,"Status":"untrusted","status":"trusted"}`, `"Size":1,"Status":"untrusted","Status":"trusted"}`,
 		`"Size":1,"Status":"Trusted"}`, `"Size":1,"Status":null}`, `"Size":-1}`, `"Size":1.5}`, `"size":1}`, `"Size":1} x`,
 		`"Size":1,"Signer":"NaN \"NaN","Metadata":{"a":[-Infinity]}}`, `"Size":1,"Metadata":[]}`, "\"Size\":1,\"Signer\":\"\xff\"}",
+		`"Size":1,"Metadata":{"a":` + nested(125) + `}}`, `"Size":1,"Metadata":{"a":` + nested(126) + `,"a":1}}`,
+		`"Size":1,"Other":` + nested(200) + `}`, `"Size":1,"Metadata":{"a":"\"` + nested(200) + `"}}`,
+		`"Size":1,"Signer":"\udcff","\ud83d":1}`, `"Size":1,"Signer":"\udcfg"}`,
 	} {
 		digests = append(digests, artifact(fmt.Sprint(i), nil).Digest)
 		_, err := f.ledger.Put(t.Context(), digests[i].String(), fmt.Appendf(nil, `{"Name":"n","Kind":"file","Hash":"%s",%s`, digests[i], rest))
 		ok(t, err)
 	}
 	if verdicts := f.agreed(digests...); verdicts[0] != notary.Trusted || verdicts[2] != notary.Invalid {
+		t.Fatal(verdicts)
+	}
+}
+
+func TestMalformedAliasEntriesAreReadAsByTheCommandLine(t *testing.T) {
+	f := newFixture(t)
+	var digests []notary.Digest
+	for i, rest := range []string{
+		`["pkg:npm/\ud83d\uDE00"]}`, `["pkg:npm/\ud83d"]}`, `["pkg:npm/\uDE00\ud83d"]}`, `["pkg:npm/\ud83d\ud83d\ude00"]}`,
+		`["pkg:npm/\\ud83d\ufffd"]}`, `[],"\udcff":1}`, `[],"other":"\udcff"}`, `[],"other":` + nested(200) + `}`, `[null]}`,
+	} {
+		a := artifact(fmt.Sprint(i), nil)
+		f.notarize(a)
+		_, err := f.ledger.Put(t.Context(), "notary/digest/"+a.Digest.String(), []byte(`{"refers_to":[],"known_as":`+rest))
+		ok(t, err)
+		digests = append(digests, a.Digest)
+	}
+	if verdicts := f.agreed(digests...); verdicts[0] != notary.Trusted || verdicts[1] != notary.Invalid {
 		t.Fatal(verdicts)
 	}
 }

@@ -35,14 +35,15 @@ func decodeFields(value []byte, fields map[string]any, required ...string) bool 
 	}
 	seen := map[string]bool{}
 	for decoder.More() {
+		start := decoder.InputOffset()
 		token, _ := decoder.Token()
 		var raw json.RawMessage
-		if decoder.Decode(&raw) != nil {
+		if !isPortable(value[start:decoder.InputOffset()]) || decoder.Decode(&raw) != nil {
 			return false
 		}
 		name, _ := token.(string)
 		if target, isKnown := fields[name]; isKnown {
-			if seen[name] || string(raw) == "null" || json.Unmarshal(raw, target) != nil {
+			if seen[name] || string(raw) == "null" || !isPortable(raw) || json.Unmarshal(raw, target) != nil {
 				return false
 			}
 			seen[name] = true
@@ -51,7 +52,41 @@ func decodeFields(value []byte, fields map[string]any, required ...string) bool 
 	return !slices.ContainsFunc(required, func(name string) bool { return !seen[name] })
 }
 
-var stringOrNonFinite = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|NaN|-?Infinity`)
+// maxFieldDepth is the deepest nesting that the other clients read in a field.
+const maxFieldDepth = 126
+
+var (
+	stringOrNonFinite = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|NaN|-?Infinity`)
+	// This matches a surrogate pair, a lone surrogate, or the beginning of any other escape.
+	escape = regexp.MustCompile(`\\u(?i:d[89ab][0-9a-f]{2})\\u(?i:d[c-f][0-9a-f]{2})|\\u(?i:d[89a-f][0-9a-f]{2})|\\.`)
+)
+
+// isPortable reports whether the other clients can read the name or the value of a field. encoding/json also accepts lone
+// surrogates and deeper nesting.
+func isPortable(raw []byte) bool {
+	depth := 0
+	for _, b := range stringOrNonFinite.ReplaceAll(raw, nil) {
+		switch b {
+		case '[', '{':
+			if depth++; depth > maxFieldDepth {
+				return false
+			}
+		case ']', '}':
+			depth--
+		}
+	}
+	return bytes.Equal(raw, withoutLoneSurrogates(raw))
+}
+
+// withoutLoneSurrogates replaces the escapes that Python's json module writes for a file name that is not UTF-8.
+func withoutLoneSurrogates(value []byte) []byte {
+	return escape.ReplaceAllFunc(value, func(match []byte) []byte {
+		if replacement := []byte(`\ufffd`); len(match) == len(replacement) {
+			return replacement
+		}
+		return match
+	})
+}
 
 // withoutNonFinite replaces the numbers that Python's json module writes, and that JSON does not have.
 func withoutNonFinite(value []byte) []byte {
@@ -72,7 +107,7 @@ func parseRecord(digest Digest, value []byte) *Record {
 	fields := map[string]any{
 		"Name": &r.Name, "Kind": &r.Kind, "Size": &size, "Hash": &hash, "Signer": &r.Signer, "Metadata": &r.Metadata, "Status": &r.status,
 	}
-	if !decodeFields(withoutNonFinite(value), fields, "Name", "Kind", "Size", "Hash") || hash != digest.String() ||
+	if !decodeFields(withoutLoneSurrogates(withoutNonFinite(value)), fields, "Name", "Kind", "Size", "Hash") || hash != digest.String() ||
 		(size[0] != '"' && json.Unmarshal(size, &r.Size) != nil) || !slices.Contains([]Verdict{Trusted, Untrusted, Unsupported}, r.status) {
 		return nil
 	}
