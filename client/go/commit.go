@@ -74,11 +74,9 @@ func (l *Ledger) Commit(ctx context.Context, writes []Write, opts ...WriteOption
 	return committed, err
 }
 
-// isDecided reports whether a refusal was made at the request's position in the log. Had an earlier attempt been committed, the
-// response would have been that transaction.
 func isDecided(err error) bool {
 	rejected, ok := errors.AsType[*RejectedError](err)
-	return ok && slices.Contains([]string{"precondition_failed", "delete_of_absent", reasonKeyReused}, rejected.Reason)
+	return ok && routing.IsDecision(rejected.Reason)
 }
 
 func (l *Ledger) newRequest(ctx context.Context, writes []Write, opts []WriteOption) (*formats.Request, error) {
@@ -131,12 +129,18 @@ func (l *Ledger) commit(ctx context.Context, call *routing.Call, request *format
 		if s, tx, err = l.transaction(ctx, tx.Index, true); err != nil {
 			return nil, err
 		}
-		if !slices.EqualFunc(tx.Operations, request.Writes, isSameWrite) {
+		// A value that is merely withheld must not make the same request look like another one.
+		earlier, err := s.complete(ctx, tx, true)
+		if err != nil {
+			return nil, err
+		}
+		if len(tx.Operations) != len(request.Writes) || !slices.EqualFunc(earlier.Operations, request.Writes, isSameWrite) {
 			message := fmt.Sprintf("the idempotency key belongs to transaction %d, which has other writes or erased values", tx.Index)
 			return nil, &RejectedError{
 				Endpoint: s.replica.Address, Code: codes.InvalidArgument, Reason: reasonKeyReused, Message: message, Index: tx.Index,
 			}
 		}
+		return &Committed{Transaction: earlier, Repeated: true, proven: tx, checkpoint: s.checkpoint}, nil
 	}
 	committed := &Committed{Repeated: got.Known, proven: tx, checkpoint: s.checkpoint}
 	if err == nil {
@@ -148,10 +152,14 @@ func (l *Ledger) commit(ctx context.Context, call *routing.Call, request *format
 	return committed, nil
 }
 
-func isSameWrite(logged, sent formats.Write) bool {
-	if logged.Kind != sent.Kind || logged.Key != sent.Key || logged.ExpiresAt != sent.ExpiresAt {
+func isSameWrite(logged Operation, sent formats.Write) bool {
+	if logged.Kind != kinds[sent.Kind] || logged.Key != sent.Key || !logged.ExpiresAt.Equal(fromMicros(sent.ExpiresAt)) {
 		return false
 	}
-	return sent.Kind == formats.Delete || (logged.Contents != nil && bytes.Equal(logged.Contents.Value, sent.Contents.Value) &&
-		bytes.Equal(logged.Contents.Attributes, sent.Contents.Attributes))
+	if sent.Kind == formats.Delete {
+		return true
+	}
+	contentType, attributes := decodeAttributes(sent.Contents.Attributes)
+	return logged.HasValue && bytes.Equal(logged.Value, sent.Contents.Value) && logged.ContentType == contentType &&
+		slices.Equal(logged.Attributes, attributes)
 }

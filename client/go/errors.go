@@ -16,8 +16,8 @@ var (
 	ErrUnverified = errors.New("verification failed")
 	// ErrUnavailable means that no node served the call in time. If the context has ended, the error also matches the context's.
 	ErrUnavailable = routing.ErrUnavailable
-	// ErrOutcomeUnknown accompanies the error of a write that may have been committed. Without it, nothing was written. Repeat such
-	// a write only if it had an [IdempotencyKey]. Otherwise, read to find out what happened.
+	// ErrOutcomeUnknown accompanies the error of a write that may have been committed. Without it, this call wrote nothing.
+	// Repeat such a write only if it had an [IdempotencyKey]. Otherwise, read to find out what happened.
 	ErrOutcomeUnknown = errors.New("the write may have been committed")
 	// ErrPreconditionFailed means that a precondition did not hold. The [*RejectedError] says which.
 	ErrPreconditionFailed = errors.New("precondition failed")

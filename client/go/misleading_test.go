@@ -5,13 +5,17 @@ package quorate_test
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	quorate "github.com/quorate/quorate/client/go"
@@ -79,6 +83,45 @@ func TestAnOldTransactionDoesNotAcknowledgeANewRequest(t *testing.T) {
 	if _, err := verify.Commit(tree, &formats.Request{IdempotencyKey: []byte("x")}, later, known); !strings.Contains(fmt.Sprint(err), "another request") {
 		t.Fatal(err)
 	}
+}
+
+func TestARefusedReadDoesNotDisownAWrite(t *testing.T) {
+	c, honest := newLedger(t)
+	refusal := must(status.New(codes.FailedPrecondition, "false").WithDetails(&pb.ErrorDetail{Reason: "precondition_failed"})).or(t)
+	var ledger *quorate.Ledger
+	var isOvertaken atomic.Bool
+	ledger = connect(t, c, intercept(func(request, _ any, invoke func() error) error {
+		if _, isProof := request.(*pb.ConsistencyProofRequest); isProof && isOvertaken.Load() {
+			return refusal.Err()
+		}
+		err := invoke()
+		// A later write returns first, so this one needs a consistency proof, which any node may be asked for.
+		if commit, isCommit := request.(*pb.CommitRequest); isCommit && err == nil && len(commit.Preconditions) > 0 {
+			put(t, ledger, "later", "v")
+			isOvertaken.Store(true)
+		}
+		return err
+	})).Ledger(honest.Name())
+	_, err := ledger.Put(t.Context(), "k", nil, quorate.IfAbsent("k"))
+	equal(t, must(honest.Get(t.Context(), "k")).or(t).Exists(), true)
+	wantError(t, err, quorate.ErrOutcomeUnknown, "")
+	equal(t, errors.Is(err, quorate.ErrPreconditionFailed), false)
+}
+
+func TestWithheldValuesDoNotDisownARepeatedWrite(t *testing.T) {
+	c, honest := newLedger(t)
+	ledger := connect(t, c, intercept(func(_, reply any, invoke func() error) error {
+		err := invoke()
+		if got, isTransaction := reply.(*pb.GetTransactionResponse); isTransaction && err == nil {
+			got.Transaction.Operations[0].Content = nil
+		}
+		return err
+	})).Ledger(honest.Name())
+	opts := []quorate.WriteOption{quorate.IdempotencyKey("x"), quorate.ContentType("t"), quorate.ExpiresAt(time.Now().Add(time.Hour))}
+	first := put(t, honest, "k", "v", opts...)
+	equal(t, put(t, ledger, "k", "v", opts...).Operations, first.Operations)
+	erase(c, honest, "k", 1)
+	wantError(t, errorOf(ledger.Put(t.Context(), "k", []byte("v"), opts...)), quorate.ErrIdempotencyKeyReused, "erased values")
 }
 
 func TestTheErasureOfAnotherRevisionHidesNothing(t *testing.T) {

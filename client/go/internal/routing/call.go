@@ -107,6 +107,10 @@ func (p *Pool) attempt(ctx context.Context, call *Call, replica *Replica, hasOth
 		return nil
 	}
 	failure := NewFailure(replica, err)
+	// A write can need a read for its proof. The node that serves it must not be able to report the write as refused.
+	if call.Route != Leader && IsDecision(failure.Detail.Reason) {
+		failure.Detail.Reason = ""
+	}
 	if wasSent := connection.Addr != nil; wasSent && !failure.Detail.NoEffect {
 		call.MayHaveRun = true
 	}

@@ -40,6 +40,12 @@ func (f *Failure) IsBehind() bool {
 	return f.Code == codes.OutOfRange && (strings.HasSuffix(field, "size") || field == "page_token")
 }
 
+// IsDecision reports whether a refusal with this reason was made at a write's position in the log. Had an earlier attempt been
+// committed, the response would have been that transaction.
+func IsDecision(reason string) bool {
+	return reason == "precondition_failed" || reason == "delete_of_absent" || reason == "idempotency_key_reused"
+}
+
 type reaction int
 
 const (
