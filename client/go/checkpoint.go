@@ -3,6 +3,7 @@ package quorate
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 
@@ -95,15 +96,19 @@ func (l *Ledger) CompareReplicas(ctx context.Context) ([]Replica, error) {
 		all.Go(func() { replicas[i] = l.compare(ctx, node, s.base.Size) })
 	}
 	all.Wait()
-	var differences []error
-	responded := false
+	var differences, silences []error
 	for _, replica := range replicas {
-		if responded = responded || replica.Standing != Silent; errors.Is(replica.Err, ErrUnverified) {
+		if errors.Is(replica.Err, ErrUnverified) {
 			differences = append(differences, replica.Err)
+		} else if replica.Standing == Silent {
+			silences = append(silences, replica.Err)
 		}
 	}
-	if !responded && differences == nil {
-		return replicas, ErrUnavailable
+	switch {
+	case differences == nil && l.client.pool.IsClosed():
+		return replicas, ErrClosed
+	case len(silences) == len(replicas):
+		return replicas, fmt.Errorf("%w: no replica could be compared: %w", ErrUnavailable, errors.Join(append(silences, ctx.Err())...))
 	}
 	return replicas, errors.Join(differences...)
 }

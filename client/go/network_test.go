@@ -93,6 +93,28 @@ func TestWhichFailuresMoveReads(t *testing.T) {
 	equal(t, isServedByFirst(), false)
 }
 
+func TestAComparisonSaysWhyNoReplicaResponded(t *testing.T) {
+	c := testcluster.Shared.With(t)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	var isDown atomic.Bool
+	client := connect(t, c, quorate.WithPolicy(c.Read("client/default.policy")), intercept(func(request, _ any, invoke func() error) error {
+		if _, isCheckpoint := request.(*pb.GetCheckpointRequest); isCheckpoint && isDown.Load() {
+			cancel()
+			return status.Error(codes.Unavailable, "the link is down")
+		}
+		return invoke()
+	}))
+	ledger := client.DefaultLedger()
+	must(ledger.Checkpoint(ctx)).or(t)
+	isDown.Store(true)
+	_, err := ledger.CompareReplicas(ctx)
+	wantError(t, err, quorate.ErrUnavailable, "the link is down")
+	wantError(t, err, context.Canceled, "")
+	ok(t, client.Close())
+	wantError(t, errorOf(ledger.CompareReplicas(t.Context())), quorate.ErrClosed, "")
+}
+
 func TestPlaintextMustBeAllowedAndFindsTheOtherMembers(t *testing.T) {
 	c := testcluster.Start(t, 3, "--open")
 	first := c.Endpoints()[0]

@@ -233,6 +233,9 @@ func (p *Pool) Avoid(route Route, replica *Replica) {
 	}
 }
 
+// IsClosed reports whether [Pool.Close] has been called.
+func (p *Pool) IsClosed() bool { return p.lifetime.Err() != nil }
+
 // Close closes all connections, and ends the calls in flight.
 func (p *Pool) Close() error {
 	p.mu.Lock()
