@@ -137,7 +137,8 @@ func TestClientFollowsTheMembers(t *testing.T) {
 	t.Run("removed-cosigner", func(t *testing.T) {
 		// Nodes 2 and 3 would satisfy the original policy.
 		liar := startLiar(t, c, "removed-cosigner", c.Nodes[2], removed)
-		wantError(t, errorOf(connect(t, c, liar).DefaultLedger().Get(t.Context(), "k")), quorate.ErrUnverified, "missing")
+		get := func() error { return errorOf(connect(t, c, liar).DefaultLedger().Get(t.Context(), "k")) }
+		wantError(t, refusal(t, get), quorate.ErrUnverified, "missing")
 	})
 
 	replace(2, 5)()

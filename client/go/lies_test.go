@@ -144,6 +144,12 @@ func TestLies(t *testing.T) {
 	}
 
 	t.Run("cross-check", func(t *testing.T) {
+		// If the liar's upstream node were behind, it would forge a smaller size, which is not a fork.
+		must(honest.Get(t.Context(), "k")).or(t)
+		eventually(t, "all nodes have certified the last write", func() bool {
+			replicas, err := honest.CompareReplicas(t.Context())
+			return err == nil && !slices.ContainsFunc(replicas, func(r quorate.Replica) bool { return r.Standing != quorate.Agrees })
+		})
 		dir, log := t.TempDir(), make(lines, 100)
 		endpoints := append(c.Endpoints(), runLiar(t, c, "forged-root", c.Nodes[2], c.Nodes[3]))
 		ledger := connect(t, c, quorate.WithEndpoints(endpoints...), quorate.WithEvidenceDir(dir), quorate.WithCrossCheck(time.Second),

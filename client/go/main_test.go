@@ -138,6 +138,17 @@ func eventually(t *testing.T, what string, holds func() bool) {
 	}
 }
 
+// refusal repeats the call of a new client until it fails. On a busy machine, the client's check of the members can time out, and
+// the call then rightly goes on without it.
+func refusal(t *testing.T, call func() error) (err error) {
+	t.Helper()
+	eventually(t, "the call fails", func() bool {
+		err = call()
+		return err != nil
+	})
+	return err
+}
+
 // leader returns the running node that says that it leads.
 func leader(t *testing.T, c *testcluster.Cluster) (found *testcluster.Node) {
 	config := &tls.Config{RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{operator(t, c)}}

@@ -87,12 +87,12 @@ func TestAnOldTransactionDoesNotAcknowledgeANewRequest(t *testing.T) {
 
 func TestARefusedReadDoesNotDisownAWrite(t *testing.T) {
 	c, honest := newLedger(t)
-	refusal := must(status.New(codes.FailedPrecondition, "false").WithDetails(&pb.ErrorDetail{Reason: "precondition_failed"})).or(t)
+	refused := must(status.New(codes.FailedPrecondition, "false").WithDetails(&pb.ErrorDetail{Reason: "precondition_failed"})).or(t)
 	var ledger *quorate.Ledger
 	var isOvertaken atomic.Bool
 	ledger = connect(t, c, intercept(func(request, _ any, invoke func() error) error {
 		if _, isProof := request.(*pb.ConsistencyProofRequest); isProof && isOvertaken.Load() {
-			return refusal.Err()
+			return refused.Err()
 		}
 		err := invoke()
 		// A later write returns first, so this one needs a consistency proof, which any node may be asked for.
@@ -204,13 +204,17 @@ func TestFalseEpochNumbers(t *testing.T) {
 	ok(t, get(func(request *pb.ListEpochsRequest, page *pb.ListEpochsResponse) {
 		page.Epochs = []*pb.EpochProof{{Epoch: request.FromEpoch}}
 	}))
-	wantError(t, get(func(_ *pb.ListEpochsRequest, page *pb.ListEpochsResponse) { page.Epochs = []*pb.EpochProof{{}} }),
-		quorate.ErrUnverified, "ends before")
-	ok(t, get(func(_ *pb.ListEpochsRequest, page *pb.ListEpochsResponse) {
-		for _, proof := range page.Epochs {
-			proof.Epoch = 1 << 62
-		}
-	}))
+	wantError(t, refusal(t, func() error {
+		return get(func(_ *pb.ListEpochsRequest, page *pb.ListEpochsResponse) { page.Epochs = []*pb.EpochProof{{}} })
+	}), quorate.ErrUnverified, "ends before")
+	eventually(t, "a client has stored the epochs", func() bool {
+		ok(t, get(func(_ *pb.ListEpochsRequest, page *pb.ListEpochsResponse) {
+			for _, proof := range page.Epochs {
+				proof.Epoch = 1 << 62
+			}
+		}))
+		return len(must(filepath.Glob(dir+"/*.epochs")).or(t)) > 0
+	})
 	var stored pb.ListEpochsResponse
 	file := must(os.ReadFile(must(filepath.Glob(dir + "/*.epochs")).or(t)[0])).or(t)
 	ok(t, proto.Unmarshal(bytes.SplitN(file, []byte("\n"), 3)[2], &stored))

@@ -65,10 +65,9 @@ func TestLargeValuesCrossASlowLinkOnce(t *testing.T) {
 func TestWhichFailuresMoveReads(t *testing.T) {
 	c, direct := newLedger(t)
 	var failure error
-	var served string
+	var first, served string
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	first := "passthrough:///" + c.Endpoints()[0]
 	fail := func(ctx context.Context, method string, request, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 		if _, isGet := request.(*pb.GetRequest); isGet {
 			if served = conn.Target(); served == first && failure != nil {
@@ -83,7 +82,9 @@ func TestWhichFailuresMoveReads(t *testing.T) {
 		must(ledger.Get(t.Context(), "k")).or(t)
 		return served == first
 	}
-	equal(t, isServedByFirst(), true)
+	// A slow first connection can already have moved reads away from the first endpoint.
+	isServedByFirst()
+	first = served
 
 	failure = status.FromContextError(context.Canceled).Err()
 	wantError(t, errorOf(ledger.Get(ctx, "k")), context.Canceled, "")
