@@ -181,9 +181,7 @@ async fn a_snapshot_goes_on_where_it_was_cut_whoever_is_killed() {
     let total = wait_received(&cluster, away, 400_000).await;
     assert!(total > 2_000_000, "a snapshot of {total} bytes is over too soon");
     // It is shown while it is on its way, and writes go on.
-    // A new client asks, because a status call is not retried. The old one may still hold the failed connection
-    // attempt of a call that it abandoned while the node was down.
-    let statuses = cluster.client("status").status().await;
+    let statuses = client.status().await;
     let shown = statuses.into_iter().map(|(endpoint, status)| status.expect(&endpoint));
     let directions: BTreeSet<String> =
         shown.flat_map(|status| status.transfers).map(|transfer| transfer.direction).collect();

@@ -167,7 +167,7 @@ impl Client {
     pub async fn ping(&self) -> Result<(), Error> {
         let (replicas, timeout) = (self.shared.replicas.all(), self.shared.settings.timeout.min(ANSWER));
         // All are awaited, because a node closes the connection of an unauthenticated client that abandons calls.
-        let results = join_all(replicas.iter().map(|replica| HealthCheck.send(replica, timeout))).await;
+        let results = join_all(replicas.iter().map(|replica| HealthCheck.probe(replica, timeout))).await;
         results
             .into_iter()
             .reduce(Result::or)
@@ -183,7 +183,7 @@ impl Client {
         let timeout = self.shared.settings.timeout;
         let asked = replicas.into_iter().map(|replica| async move {
             let timeout = timeout.min(if replica.has_left() { FORMER } else { ANSWER });
-            let status = v1::StatusRequest {}.send(&replica, timeout).await;
+            let status = v1::StatusRequest {}.probe(&replica, timeout).await;
             if let Ok(status) = &status {
                 replica.set_node(NodeId::new(status.node_id));
             }

@@ -158,7 +158,7 @@ async fn ask(
 ) -> Result<Arc<CertifiedCheckpoint>, Error> {
     let request = session.checkpoint_request(size, None, Duration::ZERO);
     let limit = ANSWER + Duration::from_millis(request.wait_ms.into());
-    let answer = request.send(replica, session.state.shared.settings.timeout.min(limit)).await;
+    let answer = request.probe(replica, session.state.shared.settings.timeout.min(limit)).await;
     let response = answer.map_err(|failure| failure.into_error(1, Outcome::NotDone))?;
     let accepted = session.accept(replica, response.checkpoint, None)?;
     let got = accepted.checkpoint.certified.checkpoint().size;

@@ -38,6 +38,26 @@ pub(crate) trait Rpc: Clone + Send + Sync {
         timeout: Duration,
     ) -> impl Future<Output = Result<Self::Response, Failure>> + Send;
 
+    /// Sends a request that only this replica can answer, and that nothing else repeats.
+    ///
+    /// tonic keeps the connection attempt of an abandoned call, and gives its failure to the next call, however much later. So
+    /// a replica counts as unreachable only after a second attempt.
+    fn probe(
+        self,
+        replica: &Replica,
+        timeout: Duration,
+    ) -> impl Future<Output = Result<Self::Response, Failure>> + Send {
+        async move {
+            let deadline = Deadline::after(timeout);
+            match (self.clone().send(replica, timeout).await, deadline.remaining()) {
+                (Err(Failure::TryAgain { no_effect: true, .. }), Some(left)) => {
+                    self.send(replica, left).await
+                }
+                (answer, _) => answer,
+            }
+        }
+    }
+
     /// How many cosignatures it asks for, if it asks for any.
     fn min_cosigners(&mut self) -> Option<&mut u32> {
         None

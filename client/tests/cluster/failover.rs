@@ -1,9 +1,12 @@
 //! Replicas fail. Calls succeed as long as one replica can serve them.
 
-use std::sync::Arc;
+use std::io;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use quorate_client::{Client, Error, Outcome, ReadOptions, Transaction};
+use tokio::net::TcpStream;
+use tokio::sync::Notify;
 
 use crate::support::model::policy;
 use crate::support::{Cluster, Mode, client};
@@ -166,4 +169,29 @@ async fn where_nobody_listens_nothing_was_done() {
 #[expect(clippy::disallowed_methods, reason = "a test's own clock")]
 fn started() -> Instant {
     Instant::now()
+}
+
+#[tokio::test]
+async fn a_replica_that_has_returned_is_not_reported_as_down() {
+    let cluster = Cluster::start().await;
+    let (dialled, refuse) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
+    let first = Mutex::new(Some((Arc::clone(&dialled), Arc::clone(&refuse))));
+    let connect = move |host: &str, port| {
+        let (first, address) = (first.lock().unwrap().take(), format!("{host}:{port}"));
+        async move {
+            let Some((dialled, refuse)) = first else { return TcpStream::connect(address).await };
+            dialled.notify_one();
+            refuse.notified().await;
+            Err(io::ErrorKind::ConnectionRefused.into())
+        }
+    };
+    let builder = Client::builder().endpoints([cluster.nodes[0].endpoint()]).policy(policy(2));
+    let client = builder.connect_with(connect).build().unwrap();
+    // The call is abandoned before its connection attempt fails.
+    tokio::select! {
+        statuses = client.status() => panic!("no connection was made: {statuses:?}"),
+        () = dialled.notified() => refuse.notify_one(),
+    }
+    let statuses = client.status().await;
+    assert!(statuses[0].1.is_ok(), "{statuses:?}");
 }
