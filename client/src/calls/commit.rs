@@ -109,8 +109,9 @@ impl Ledger {
         };
         let proof = session.or_reject(&replica, transaction_proof(response.transaction))?;
         let settings = &session.state.shared.settings;
-        // A request that is known may first have been sent without a key.
-        let signed_as = settings.signing.as_ref().filter(|_| !response.known).map(|(name, _)| name);
+        // A request that is known may first have been sent without a key, but never by another principal.
+        let was_sent_without_key = response.known && verify::claims_no_author(&proof);
+        let signed_as = settings.signing.as_ref().filter(|_| !was_sent_without_key).map(|(name, _)| name);
         let author = settings.author.as_ref().or(signed_as).map(String::as_str);
         let rebuilt = match verify::rebuild(&sent.request(author, response.known, &[]), &proof) {
             Err(Distrust::Answer(AnswerError::KeyReused { index })) => {

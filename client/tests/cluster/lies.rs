@@ -6,8 +6,8 @@ use std::time::Duration;
 use futures::TryStreamExt as _;
 use prost::Message as _;
 use quorate_client::{
-    CheckpointOptions, Distrust, Error, KeyState, LogIndex, MemoryTrust, Query, Read, ReadOptions,
-    Transaction, TreeSize, Value,
+    ApiKey, CheckpointOptions, Client, Distrust, Error, KeyState, LogIndex, MemoryTrust, Query, Read,
+    ReadOptions, Transaction, TreeSize, Value,
 };
 use quorate_core::agreement::AgreementError;
 use quorate_core::answer::AnswerError;
@@ -301,6 +301,25 @@ async fn somebody_elses_index_or_leaf_is_no_answer_to_a_commit() {
     node.alter(|alter| alter.commit = Some(Arc::new(no_checkpoint)));
     let what = distrust(ledger.commit(Transaction::new().put("a", "1")).await);
     assert!(matches!(what, Distrust::Missing { .. }), "{what}");
+}
+
+#[tokio::test]
+async fn a_signer_accepts_a_known_request_of_its_own_or_without_an_author_but_not_anothers() {
+    let cluster = Cluster::start().await;
+    let key = ApiKey::generate().unwrap().signing_as("release").unwrap();
+    let signer = Client::builder().endpoints([cluster.nodes[0].endpoint()]).policy(policy(2)).api_key(key);
+    let (signer, first) = (signer.build().unwrap(), client(&cluster.all()));
+    // The test server recognises an idempotency key whoever used it.
+    let repeat_after = async |author: &'static str| {
+        let request = || Transaction::new().put("approval", "yes").idempotency_key(author);
+        cluster.with(|ledger| ledger.author = author);
+        first.ledger("default").commit(request()).await.unwrap();
+        signer.ledger("default").commit(request()).await
+    };
+    assert!(repeat_after("release").await.unwrap().known);
+    assert!(repeat_after("anonymous").await.unwrap().known);
+    let what = distrust(repeat_after("another").await);
+    assert!(matches!(what, Distrust::Answer(AnswerError::AnotherRequest { .. })), "{what}");
 }
 
 /// An alteration that takes the lock of the model, which the server has released by then.

@@ -1,6 +1,7 @@
 //! Verifies the answer to a commit: that it is what was sent, and that it is in the log.
 
 use prost::Message as _;
+use quorate_core::access::ANONYMOUS;
 use quorate_core::answer::{
     AddedToOperation, AnswerError, CommitAnswer, Contents, IncludedTransaction, Meta, RebuiltTransaction,
     SentOperation, SentRequest, TransactionProof,
@@ -65,6 +66,12 @@ pub fn rebuild(sent: &SentRequest<'_>, proof: &TransactionProof) -> Result<Rebui
         meta,
     };
     Ok(RebuiltCommit { transaction: sent.rebuild(answer)?, path: proof.path.clone() })
+}
+
+/// Whether the transaction claims to have no author. [`rebuild`] checks the claim.
+#[must_use]
+pub fn claims_no_author(proof: &TransactionProof) -> bool {
+    proof.meta.as_ref().is_some_and(|meta| author(meta).is_ok_and(|author| author == ANONYMOUS))
 }
 
 /// Proves that a leaf is in the log, before the caller is told that its idempotency key belongs to that transaction.

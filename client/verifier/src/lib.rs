@@ -25,7 +25,7 @@ mod tests;
 mod values;
 
 pub use answer::{AnswerCheckpoint, AsOfIndex};
-pub use commit::{RebuiltCommit, prove_leaf, rebuild, same_request_as};
+pub use commit::{RebuiltCommit, claims_no_author, prove_leaf, rebuild, same_request_as};
 pub use entries::{LeafCheck, ProvenLeaf, edge_before};
 pub use epoch::follow_epoch;
 pub use error::Distrust;
