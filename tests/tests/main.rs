@@ -10,6 +10,7 @@ mod bad_requests;
 mod completeness;
 mod expiry;
 mod jobs;
+mod lagging_replica;
 mod ledgers;
 mod programs;
 mod retry;

@@ -1,8 +1,6 @@
 //! The position of a copy in the log, and the proof that the copy belongs to a ledger.
 
-use std::sync::Arc;
-
-use quorate_client::{CertifiedCheckpoint, CheckpointOptions, Hash, Ledger, ReadOptions, TreeSize};
+use quorate_client::{CertifiedCheckpoint, Hash, Ledger, TreeSize};
 use quorate_core::tree::Frontier;
 use quorate_verifier::edge_before;
 
@@ -84,14 +82,5 @@ impl Status {
             return Ok(());
         }
         Err(Error::Diverged { copied: self.origin.clone(), size, origin: log.origin.clone() })
-    }
-}
-
-/// A certified checkpoint that covers every write acknowledged so far. Asking for the latest checkpoint does not guarantee that,
-/// but a linearizable read of any key does.
-pub(crate) async fn current_checkpoint(ledger: &Ledger) -> Result<Arc<CertifiedCheckpoint>, Error> {
-    match ledger.get(b"\0", ReadOptions::new().linearizable()).await?.checkpoint {
-        Some(checkpoint) => Ok(checkpoint),
-        None => Ok(ledger.checkpoint(CheckpointOptions::latest()).await?),
     }
 }

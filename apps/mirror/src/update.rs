@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::TryStreamExt as _;
-use quorate_client::{CertifiedCheckpoint, Hash, Ledger, LogEntry, LogIndex, OpKind};
+use quorate_client::{CertifiedCheckpoint, Hash, Ledger, LogEntry, LogIndex, OpKind, ReadOptions};
 use quorate_core::entry::{Leaf, Operation};
 use quorate_core::hash::leaf_hash;
 use quorate_proto::convert::EntryParts;
@@ -23,7 +23,7 @@ use crate::error::Error;
 use crate::mirror::Mirror;
 use crate::rows::{self, Row, Transaction};
 use crate::schema::{IS_UNACCOUNTED, LOG, OPERATIONS};
-use crate::status::{Status, current_checkpoint};
+use crate::status::Status;
 
 /// A batch ends with the first block that takes it over one of these sizes.
 const BATCH_ROWS: usize = 10_000;
@@ -82,7 +82,7 @@ impl Mirror {
         let mut status = self.status_or_create().await?;
         let (mut operations, mut waiting_for, mut attempts) = (0, None, 0);
         let checkpoint = loop {
-            let checkpoint = current_checkpoint(ledger).await?;
+            let checkpoint = ledger.current_checkpoint(ReadOptions::new().linearizable()).await?;
             status.prove_prefix(ledger, &checkpoint).await?;
             operations += self.copy(ledger, &mut status, &checkpoint, progress).await?;
             let query = format!("SELECT min(log_index) FROM operations WHERE {IS_UNACCOUNTED}");

@@ -14,7 +14,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use quorate_client::{CertifiedCheckpoint, Checkpoint, Hash, Ledger, LogIndex, OpKind, TreeSize};
+use quorate_client::{
+    CertifiedCheckpoint, Checkpoint, Hash, Ledger, LogIndex, OpKind, ReadOptions, TreeSize,
+};
 use quorate_core::answer::{Contents, Meta};
 use quorate_core::entry::{Leaf, Operation, TransactionLeaf, meta_digest};
 use quorate_core::hash::leaf_hash;
@@ -28,7 +30,7 @@ use crate::error::Error;
 use crate::mirror::Mirror;
 use crate::rows::{self, Row, Transaction};
 use crate::schema::{DOCUMENTS, LOG, OPERATIONS, SBOM_COMPONENTS, Table};
-use crate::status::{Status, current_checkpoint};
+use crate::status::Status;
 
 /// A copy that passed verification.
 #[derive(Debug, Clone)]
@@ -60,7 +62,7 @@ impl Mirror {
         database.verify_definitions().await?;
         let log = check_log(database, &status).await?;
         // Fetched after the snapshot was taken, so it is at least as large as a genuine copy.
-        let checkpoint = current_checkpoint(ledger).await?;
+        let checkpoint = ledger.current_checkpoint(ReadOptions::new().linearizable()).await?;
         status.prove_prefix(ledger, &checkpoint).await?;
         let operations = check_operations(database, log.transactions).await?;
         if check_keys(database).await? != log.state_root {

@@ -13,7 +13,7 @@ use quorate_proto::v1;
 use crate::clock::Deadline;
 use crate::error::{Distrust, Error};
 use crate::ledger::{Ledger, note_of};
-use crate::options::CheckpointOptions;
+use crate::options::{CheckpointOptions, ReadOptions};
 use crate::routing::Answered;
 use crate::session::{Accepted, Session};
 use crate::trust::Prover as _;
@@ -55,6 +55,9 @@ impl AtSize {
 impl Ledger {
     /// Reads a certified checkpoint: the latest, or the one at a given size.
     ///
+    /// The latest is the newest that one replica has certified, so it can lack writes that were acknowledged to other clients.
+    /// [`Ledger::current_checkpoint`] has them.
+    ///
     /// # Errors
     /// [`Error::NotFound`] if the size is not the end of a block, or was not reached in time, and with the reason
     /// `former_members` if too few of its cosigners are still members; [`Error::Unavailable`] if the cosignatures
@@ -66,6 +69,19 @@ impl Ledger {
         };
         session.finish(&accepted).await?;
         Ok(accepted.checkpoint.certified)
+    }
+
+    /// Reads a certified checkpoint that is as recent as a read with these options. With
+    /// [`Consistency::Linearizable`](crate::Consistency::Linearizable), it covers every write that was acknowledged before the call.
+    ///
+    /// # Errors
+    /// The same as [`Ledger::get`]. The caller needs permission to read every key.
+    pub async fn current_checkpoint(&self, options: ReadOptions) -> Result<Arc<CertifiedCheckpoint>, Error> {
+        // Only a read of a key makes the replica catch up with the leader. Any key will do.
+        match self.get([0], options).await?.checkpoint {
+            Some(checkpoint) => Ok(checkpoint),
+            None => self.checkpoint(CheckpointOptions::latest()).await,
+        }
     }
 
     /// Proves that a leaf is in the log at a given size, which must be the end of a block, or at the latest one.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures::TryStreamExt as _;
 use quorate_archive::Writer;
-use quorate_client::{CertifiedCheckpoint, CheckpointOptions, Client, Policy, TreeSize};
+use quorate_client::{CertifiedCheckpoint, CheckpointOptions, Client, Policy, ReadOptions, TreeSize};
 use quorate_context::policy_files;
 use quorate_core::key::VerifierKey;
 use quorate_core::name::LedgerName;
@@ -32,16 +32,19 @@ pub struct LedgerCopy {
     policy: Arc<Policy>,
 }
 
-/// Copies what is new in a ledger, up to a certified checkpoint.
+/// Copies what is new in a ledger, up to the checkpoint `until`, or else up to one that covers every acknowledged write.
 pub(super) async fn copy_ledger(
     client: &Client,
     writer: &mut Writer,
     name: &LedgerName,
-    which: CheckpointOptions,
+    until: Option<CheckpointOptions>,
     progress: &mut impl FnMut(Progress),
 ) -> Result<LedgerCopy, BackupError> {
     let ledger = client.ledger(name.as_str());
-    let certified = ledger.checkpoint(which).await?;
+    let certified = match until {
+        Some(until) => ledger.checkpoint(until).await?,
+        None => ledger.current_checkpoint(ReadOptions::new()).await?,
+    };
     let policy = ledger.policy().await?;
     let size = certified.checkpoint().size;
     let archived = writer.before().and_then(|before| before.ledger(name));

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use quorate_archive::{Published, Writer};
-use quorate_client::{CertifiedCheckpoint, CheckpointOptions, Client, Error, Query, ReadOptions, TrustStore};
+use quorate_client::{CertifiedCheckpoint, Client, Error, Query, ReadOptions, TrustStore};
 use quorate_core::dropped::DROPPED_PREFIX;
 use quorate_core::name::LedgerName;
 
@@ -29,6 +29,7 @@ pub struct Backup {
 }
 
 /// Backs up every ledger that was not dropped, or adds the new entries to the backup that `writer` was opened on.
+/// With a client whose reads are linearizable, the backup holds every write that was acknowledged before the call.
 ///
 /// `epochs` is the result of [`epoch_proofs`]. Writes to the storage block the calling thread. If the call is
 /// interrupted, the previous backup remains valid, and the next call resumes the work.
@@ -41,13 +42,12 @@ pub async fn create(
     if let Some(proofs) = epochs {
         writer.keep_epochs(proofs);
     }
-    let latest = CheckpointOptions::latest();
-    let system = copy_ledger(client, &mut writer, &LedgerName::system(), latest, &mut progress).await?;
+    let system = copy_ledger(client, &mut writer, &LedgerName::system(), None, &mut progress).await?;
     let mut ledgers = Vec::new();
     // The registry as of the checkpoint that is archived: a ledger that is created meanwhile is in the next backup.
     let dropped = names_under(DROPPED_PREFIX, client, &system.certified).await?;
     for name in names_under(REGISTRY, client, &system.certified).await?.difference(&dropped) {
-        ledgers.push(match copy_ledger(client, &mut writer, name, latest, &mut progress).await {
+        ledgers.push(match copy_ledger(client, &mut writer, name, None, &mut progress).await {
             Err(BackupError::Client(error)) if error.is_dropped() => {
                 return Err(BackupError::DroppedMeanwhile(name.to_string()));
             }

@@ -114,10 +114,9 @@ async fn export(
     }
     let name = LedgerName::new(&ledger.name)?;
     let mut writer = Writer::open(&segments, client.cluster())?;
-    let latest = CheckpointOptions::latest();
-    let system = copy_ledger(client, &mut writer, &LedgerName::system(), latest, progress).await?;
+    let system = copy_ledger(client, &mut writer, &LedgerName::system(), None, progress).await?;
     let whole = CheckpointOptions::at_size(ledger.size.unwrap_or_default()).wait(CHECKPOINT_WITHIN);
-    let own = copy_ledger(client, &mut writer, &name, whole, progress).await?;
+    let own = copy_ledger(client, &mut writer, &name, Some(whole), progress).await?;
     writer.publish(&joined_policy(&system, &[own])?)?;
     Archive::open(&segments)?.export(&export, |_| {})?;
     Ok(export)

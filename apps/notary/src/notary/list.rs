@@ -8,8 +8,7 @@ use std::sync::Arc;
 
 use futures::TryStreamExt as _;
 use quorate_client::{
-    CertifiedCheckpoint, CheckpointOptions, Hash, Ledger, LogIndex, LogRecord, Micros, ReadOptions, Revision,
-    TransactionRecord,
+    CertifiedCheckpoint, Hash, Ledger, LogIndex, LogRecord, Micros, ReadOptions, Revision, TransactionRecord,
 };
 
 use super::handle::Notary;
@@ -80,10 +79,10 @@ pub struct Records {
 }
 
 impl Notary {
-    /// Starts a listing that is proven complete up to the latest checkpoint.
+    /// Starts a listing that is proven complete up to the current checkpoint.
     pub async fn list(&self, filter: Filter) -> Result<Records, Error> {
         let ledger = self.ledger.clone();
-        let checkpoint = ledger.checkpoint(CheckpointOptions::latest()).await?;
+        let checkpoint = ledger.current_checkpoint(ReadOptions::new()).await?;
         let mut span = 0..checkpoint.checkpoint().size.get();
         if let Some(since) = filter.since {
             span.start = first_leaf_from(&ledger, since, span.clone()).await?;

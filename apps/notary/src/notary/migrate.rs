@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::TryStreamExt as _;
-use quorate_client::{CheckpointOptions, Hash, LogIndex, LogRecord, Transaction};
+use quorate_client::{Hash, LogIndex, LogRecord, ReadOptions, Transaction};
 
 use super::change::Change;
 use super::handle::Notary;
@@ -47,7 +47,7 @@ impl Notary {
     /// Reads the whole log, and writes the alias entries that are missing. With `dry_run`, it only reports them.
     pub async fn migrate(&self, dry_run: bool) -> Result<Migration, Error> {
         let mark = self.migration_mark().await?;
-        let size = self.ledger.checkpoint(CheckpointOptions::latest()).await?.checkpoint().size.get();
+        let size = self.ledger.current_checkpoint(ReadOptions::new()).await?.checkpoint().size.get();
         let mut found = Withdrawals::default();
         self.find_withdrawals(0, Some(size), &mut found).await?;
         let migration = self.unindexed(found, true, mark).await?;
