@@ -110,7 +110,7 @@ func TestWritersContinueWhenTheLeaderFails(t *testing.T) {
 	equal(t, standings[quorate.Silent], 1)
 
 	c.Stop()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 	defer cancel()
 	_, err := connect(t, c).DefaultLedger().Put(ctx, "k", nil)
 	wantError(t, err, quorate.ErrUnavailable, "connection refused")

@@ -83,6 +83,11 @@ func TestAnOldTransactionDoesNotAcknowledgeANewRequest(t *testing.T) {
 	if _, err := verify.Commit(tree, &formats.Request{IdempotencyKey: []byte("x")}, later, known); !strings.Contains(fmt.Sprint(err), "another request") {
 		t.Fatal(err)
 	}
+	// Nor does a signer accept the transaction of another principal.
+	signed := &formats.Request{IdempotencyKey: []byte("x"), Author: "release"}
+	if _, err := verify.Commit(tree, signed, 0, known); !strings.Contains(fmt.Sprint(err), "another request") {
+		t.Fatal(err)
+	}
 }
 
 func TestARefusedReadDoesNotDisownAWrite(t *testing.T) {

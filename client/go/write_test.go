@@ -129,6 +129,17 @@ func newKey(t *testing.T, c *testcluster.Cluster, ledger *quorate.Ledger, name, 
 	return connect(t, c, quorate.WithAPIKey(string(must(os.ReadFile(path)).or(t)))).Ledger(ledger.Name())
 }
 
+func TestASignerRepeatsAWriteThatItFirstSentWithoutAKey(t *testing.T) {
+	c := testcluster.Start(t, 1, "--open")
+	anonymous := must(quorate.New(quorate.WithEndpoints(c.Endpoints()...), quorate.WithPolicy(c.Read("client/default.policy")),
+		quorate.WithCA(c.Read("client/authority.crt")), quorate.WithTimeout(testcluster.Timeout))).or(t)
+	defer anonymous.Close()
+	ledger := anonymous.DefaultLedger()
+	first := put(t, ledger, "k", "v", quorate.IdempotencyKey("x"))
+	again := put(t, newKey(t, c, ledger, "ci", "writer", "--sign"), "k", "v", quorate.IdempotencyKey("x"))
+	equal(t, []any{again.Repeated, again.Index, again.Author}, []any{true, first.Index, "anonymous"})
+}
+
 func TestAPIKeys(t *testing.T) {
 	c, ledger := newLedger(t)
 	ctx, name := t.Context(), "writer-"+ledger.Name()

@@ -73,8 +73,9 @@ func Commit(tree formats.Tree, request *formats.Request, since uint64, response 
 		return nil, err
 	}
 	isInTime := tx.NotAfter == request.NotAfter || (response.Known && tx.NotAfter >= since)
-	if !isInTime || tx.RequestID != formats.RequestID(tx.Author, request.IdempotencyKey) ||
-		(request.Author != "" && tx.Author != request.Author) {
+	// A request that is known may first have been sent without a key, but never by another principal.
+	isOwn := request.Author == "" || tx.Author == request.Author || (response.Known && tx.Author == "anonymous")
+	if !isInTime || !isOwn || tx.RequestID != formats.RequestID(tx.Author, request.IdempotencyKey) {
 		return nil, fmt.Errorf("transaction %d belongs to another request", tx.Index)
 	}
 	if len(tx.Operations) != len(request.Writes) {
