@@ -10,12 +10,15 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
+
+	"google.golang.org/grpc"
 
 	quorate "github.com/quorate/quorate/client/go"
 	"github.com/quorate/quorate/client/go/internal/testcluster"
@@ -123,6 +126,13 @@ func TestClientFollowsTheMembers(t *testing.T) {
 	dir, founders := filepath.Join(t.TempDir(), "trust"), c.Endpoints()
 	ledger := connect(t, c, quorate.WithTrustDir(dir)).DefaultLedger()
 	put(t, ledger, "k", "v")
+	var streams []context.Context
+	record := func(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+		streams = append(streams, ctx)
+		return open(ctx, desc, conn, method, opts...)
+	}
+	idle := connect(t, c, quorate.WithDialOptions(grpc.WithStreamInterceptor(record))).DefaultLedger()
+	must(idle.Checkpoint(t.Context())).or(t)
 	removed := c.Nodes[3]
 	replace := func(old, joined int) func() {
 		return func() {
@@ -144,6 +154,13 @@ func TestClientFollowsTheMembers(t *testing.T) {
 	replace(2, 5)()
 	put(t, ledger, "k", "after the second change")
 	equal(t, len(must(ledger.CompareReplicas(t.Context())).or(t)), 3)
+
+	// The idle client learns of the changes from its first stream, which it must close when it opens another.
+	for _, err := range idle.Subscribe(t.Context(), 0) {
+		ok(t, err)
+		equal(t, len(slices.DeleteFunc(streams, func(ctx context.Context) bool { return ctx.Err() != nil })), 1)
+		break
+	}
 
 	// No configured endpoint is left. The trust store has the members, and the command line reads the same files.
 	c.Nodes[1].Kill()

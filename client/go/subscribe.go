@@ -76,10 +76,17 @@ func (s *subscription) follow(ctx context.Context) error {
 	streamCtx, abort := context.WithCancelCause(ctx)
 	defer abort(nil)
 	var stream pb.Ledger_SubscribeClient
+	closeStream := func() {}
 	openCtx, cancel := context.WithTimeout(ctx, s.ledger.client.options.Timeout)
 	session, message, err := exchange(openCtx, s.ledger, new(routing.Call),
 		func(attempt context.Context, node pb.LedgerClient, session *session, _ grpc.CallOption) (first *pb.SubscribeResponse, err error) {
-			stream, first, err = s.open(attempt, streamCtx, node, session)
+			// An earlier attempt may have opened a stream for the cosignatures of former members.
+			closeStream()
+			lifetime, cancel := context.WithCancel(streamCtx)
+			closeStream = cancel
+			// The stream outlives the attempt once its first message has arrived.
+			defer context.AfterFunc(attempt, cancel)()
+			stream, first, err = s.open(lifetime, node, session)
 			return first, err
 		})
 	cancel()
@@ -99,22 +106,17 @@ func (s *subscription) follow(ctx context.Context) error {
 	return err
 }
 
-// open starts a stream that outlives the attempt, and waits for its first message for as long as the attempt lasts.
+// open starts a stream, and waits for its first message.
 func (s *subscription) open(
-	attempt, lifetime context.Context, node pb.LedgerClient, session *session,
+	ctx context.Context, node pb.LedgerClient, session *session,
 ) (stream pb.Ledger_SubscribeClient, first *pb.SubscribeResponse, err error) {
-	lifetime, cancel := context.WithCancel(lifetime)
-	detach := context.AfterFunc(attempt, cancel)
-	stream, err = node.Subscribe(lifetime, &pb.SubscribeRequest{
+	stream, err = node.Subscribe(ctx, &pb.SubscribeRequest{
 		Ledger: s.ledger.name, From: s.feed.Next(), Contents: !s.options.withoutValues, Meta: true, Prefix: []byte(s.options.prefix),
 		TrustedSize:  sizeOf(session.base),
 		MinCosigners: session.demand.Cosigners, Witnesses: session.demand.Witnesses, MinWitnesses: session.demand.MinWitnesses,
 	})
 	if err == nil {
 		first, err = stream.Recv()
-	}
-	if err == nil {
-		detach()
 	}
 	return stream, first, err
 }
