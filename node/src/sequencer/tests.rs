@@ -137,7 +137,8 @@ impl Leader {
         };
         consensus.initialize(BTreeMap::from([(1, alone)])).await.unwrap();
         let mut status = consensus.status();
-        let leads = status.wait_for(|status| status.role == Role::Leader);
+        // After a slow election, a node still counts as isolated until its next periodic check.
+        let leads = status.wait_for(|status| status.role == Role::Leader && status.isolation.is_none());
         drop(tokio::time::timeout(Duration::from_secs(20), leads).await.expect("it leads").unwrap());
 
         let peers = peers.versions();
@@ -282,6 +283,21 @@ async fn a_distant_leader_waits_for_a_quarter_of_a_round_trip_at_most() {
     };
     tokio::join!(leader.crowd("alone", 1), time_passes);
     assert_eq!(leader.height(), before + 2);
+}
+
+/// On one thread, so that all requests ask for admission before the first is done.
+#[tokio::test]
+async fn time_on_the_wire_does_not_count_against_admission() {
+    for (distance, is_any_refused) in [(Duration::ZERO, true), (Duration::from_secs(3_600), false)] {
+        let leader = Leader::start_at(Clock::system(), Strain::None, distance).await;
+        let impatient = (0..300).map(|number| {
+            let request = leader.request(&number.to_string(), Vec::new(), Precondition::at_revision("k", 0));
+            leader.sequencer.submit_within(Request { ledger: "events".to_owned(), ..request }, Duration::ZERO)
+        });
+        let outcomes = future::join_all(impatient.map(tokio::task::unconstrained)).await;
+        let is_late = |outcome| matches!(outcome, Err(SubmitError::Late { .. }));
+        assert_eq!(outcomes.into_iter().any(is_late), is_any_refused, "{distance:?}");
+    }
 }
 
 #[tokio::test]

@@ -28,7 +28,10 @@ use crate::{
     consensus::PeerAnswer,
     context::NodeContext,
     evidence::EvidenceFiles,
-    signer::{Outbox, OwnKey, Requirement, SignedRoot, Signer, signer::to_wire},
+    signer::{
+        Outbox, OwnKey, Requirement, SignedRoot, Signer, deferral::Deferral, signer::to_wire,
+        signing_guard::Statement,
+    },
     state_machine::CheckpointSink as _,
     store::{
         log::{LogConfig, LogStore},
@@ -104,6 +107,23 @@ impl Learner {
     fn hear(&self, node: u8, checkpoint: &NewCheckpoint) {
         let message = to_wire(&checkpoint.ledger, checkpoint.size, &signed(node, checkpoint));
         self.signer.receive(NodeId::new(node.into()), vec![message]);
+    }
+
+    /// Acts as if many ledgers were being written. That lasts, because the clock stands still.
+    fn defer_signatures(&self) {
+        let (ledger, root) = (LedgerName::new("busy").unwrap(), sha256(&[b"busy"]));
+        let mut deferral = lock(&self.signer.0.deferral);
+        *deferral = Deferral::new(Some(0));
+        for size in [1, 2].map(TreeSize::new) {
+            let statement = Statement { ledger: ledger.clone(), size, root, time: 5, begins_epoch: false };
+            deferral.offer(vec![statement], self.signer.0.context.clock.monotonic());
+        }
+    }
+
+    /// Waits for a majority, and returns how many cosignatures the note has.
+    async fn count_cosigners(&self, NewCheckpoint { ledger, size, root, .. }: &NewCheckpoint) -> usize {
+        let (required, hour) = (Requirement::default(), Duration::from_secs(3_600));
+        self.signer.wait_for_cosignatures(ledger, *size, *root, &required, hour).await.unwrap().times.len()
     }
 
     fn wait<'a>(&'a self, checkpoint: &'a NewCheckpoint, cosigners: usize) -> Call<'a> {
@@ -182,6 +202,25 @@ async fn signatures_that_came_before_the_block_answer_a_call() {
     let mut calls = MAJORITY.map(|count| node.wait(&wanted, count));
     node.enter(&wanted).await;
     assert!(calls.iter_mut().all(Call::is_answered));
+}
+
+#[tokio::test]
+async fn a_spare_signature_is_served_only_once_verified_and_not_to_a_waiting_call() {
+    let node = Learner::start().await;
+    node.enter(&node.apply("a")).await;
+    node.defer_signatures();
+    for (key, is_genuine, later) in [("genuine", true, 3), ("forged", false, 2)] {
+        let block = block(START, [request("a", key, [put(b"k", b"v")])]);
+        let wanted =
+            apply_to(&node.signer.0.context.state, &block, None).unwrap().outcome.checkpoints.remove(0);
+        node.enter(&wanted).await;
+        let mut waiting = Call::waiting(node.count_cosigners(&wanted).map(|count| assert_eq!(count, 2)));
+        (1..=2).for_each(|signer| node.hear(signer, &wanted));
+        let third = to_wire(&wanted.ledger, wanted.size, &signed(if is_genuine { 3 } else { 1 }, &wanted));
+        node.signer.receive(NodeId::new(3), vec![third]);
+        assert!(waiting.is_answered());
+        assert_eq!(node.count_cosigners(&wanted).await, later, "{key}");
+    }
 }
 
 #[tokio::test]
