@@ -40,7 +40,7 @@ func (p *Pool) Do(ctx context.Context, call *Call) (*Replica, error) {
 	for attempts := 1; ctx.Err() == nil; attempts++ {
 		replica, count := p.pick(call.Route)
 		err := p.attempt(ctx, call, replica, count > 1)
-		if p.lifetime.Err() != nil {
+		if p.IsClosed() {
 			return nil, ErrClosed
 		}
 		failure, ok := errors.AsType[*Failure](err)

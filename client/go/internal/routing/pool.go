@@ -124,7 +124,7 @@ func (p *Pool) add(address string, encrypted bool) (*Replica, error) {
 	if number, err := strconv.ParseUint(port, 10, 16); err != nil || number == 0 || host == "" || strings.ContainsAny(host, "/@?# ") {
 		return nil, errors.New("expected HOST:PORT or https://HOST:PORT")
 	}
-	if len(p.replicas) >= maxReplicas || p.lifetime.Err() != nil {
+	if len(p.replicas) >= maxReplicas || p.IsClosed() {
 		return nil, errors.New("no more connections can be opened")
 	}
 	security := &traffic{TransportCredentials: insecure.NewCredentials()}
@@ -240,7 +240,7 @@ func (p *Pool) IsClosed() bool { return p.lifetime.Err() != nil }
 func (p *Pool) Close() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.lifetime.Err() != nil {
+	if p.IsClosed() {
 		return nil
 	}
 	p.close()
