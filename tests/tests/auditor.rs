@@ -9,7 +9,10 @@ use quorate_client::{Client, Transaction};
 use quorate_core::note::SignedNote;
 use quorate_tests::clock::now;
 use quorate_tests::cluster::{Cluster, free_ports};
+use quorate_tests::shell::Shell;
 use quorate_tests::{http, process};
+
+use crate::access::{closed, done, restored};
 
 pub(crate) const LIMIT: Duration = Duration::from_secs(30);
 
@@ -159,4 +162,29 @@ fn an_auditor_witnesses_logs_that_it_does_not_recompute() {
     assert_eq!(http::get(listen, "/add-checkpoint").unwrap().status, 405);
     assert_eq!(http::post(listen, "/elsewhere", "").unwrap().status, 404);
     assert_eq!(process::signal(&mut witness, "TERM", LIMIT).code(), Some(0));
+}
+
+/// Makes a signed write and an erasure, then returns how many signatures a new audit verifies in `_system` and in `default`.
+fn sign_and_audit(cluster: &Cluster, key: &str) -> [u64; 2] {
+    let operator = Shell::of(cluster).operator();
+    done(operator.run(["access", "add", key, "--role", "eraser", "--ledger", "default"]));
+    done(operator.run(["put", key, "value"]));
+    done(operator.run(["erase", key, "--revision", "1", "--i-understand", key]));
+    let report = done(operator.run("audit --once --all-ledgers --dir audit -o json".split(' '))).document();
+    ["_system", "default"].map(|name| {
+        let ledger = report["ledgers"].as_array().unwrap().iter().find(|ledger| ledger["ledger"] == name);
+        ledger.unwrap()["signatures"].as_str().unwrap().parse().unwrap()
+    })
+}
+
+#[test]
+fn the_authority_in_a_hardened_history_is_verified_across_a_restore() {
+    let cluster = closed();
+    let operator = Shell::of(&cluster).operator();
+    done(operator.run("put unsigned value".split(' ')));
+    done(operator.run("erase unsigned --revision 1 --i-understand unsigned".split(' ')));
+    done(operator.run("hardening enable --recovery-dir recovery --yes".split(' ')));
+    done(operator.run("hardening require-signatures default".split(' ')));
+    assert_eq!(sign_and_audit(&cluster, "before"), [3, 2]);
+    assert_eq!(sign_and_audit(&restored(&cluster), "after"), [4, 4]);
 }

@@ -27,7 +27,8 @@
 //! answered by the audit itself ([`Submissions`]), which alone remembers what it signed.
 //!
 //! [`check_values`] reads the values too, and accepts that one is missing only with the proof that it was erased.
-//! [`SignatureCheck`] verifies that whoever has a signing key signed what is written in its name.
+//! [`SignatureCheck`] verifies that whoever has a signing key signed what is written in its name, and that each change in a
+//! hardened cluster had the authority that it needs.
 //!
 //! A [`Service`] runs all of these for several ledgers, as `quorate audit` does.
 //!
@@ -35,6 +36,7 @@
 //! the right write (it only sees that the key has such a revision).
 
 mod auditor;
+mod authority;
 mod clock;
 mod finding;
 mod follow;

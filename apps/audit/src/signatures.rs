@@ -1,26 +1,28 @@
-//! The authors of a ledger: who has a signing key signed each of its transactions, and nobody signed in another's name.
+//! The authors of a ledger: who has a signing key signed each of its transactions, and nobody signed in another's name. In a
+//! hardened cluster, each transaction also had [the authority that it needs](crate::authority).
 //!
 //! The keys are read from the proven history of `_system`, after the transactions that are judged by them. Where nobody has a
-//! signing key, the ledger is not read for this.
+//! signing key and the cluster is not hardened, the ledger is not read for this.
 
 use std::time::Duration;
 
 use futures::TryStreamExt as _;
 use prost::Message as _;
-use quorate_client::{Client, Delivery, Error, LogIndex, ReadOptions, TransactionRecord};
+use quorate_client::{Client, Delivery, Error, LogIndex, LogLeaf, Meta, ReadOptions, TransactionRecord};
 use quorate_core::access::{ACCESS_KEY, CREDENTIAL_PREFIX, CredentialRecord};
 use quorate_core::lineage::LINEAGE_PREFIX;
 use quorate_core::name::LedgerName;
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
+use crate::authority::AuthorityHistory;
 use crate::finding::Finding;
 use crate::follow::{FollowError, PATIENCE, lacks_cosigners};
-use crate::signing_keys::SigningKeys;
+use crate::signing_keys::{AuthoredTransaction, SigningKeys};
 
 /// How often the caller learns how far this is.
 const NOTE_EVERY: Duration = Duration::from_secs(1);
-/// The pause while there is no signing key, or the keys cannot be read.
+/// The pause between checks of `_system`, and while a ledger needs no check or the keys cannot be read.
 const LOOK_EVERY: Duration = Duration::from_secs(10);
 
 /// Checks the signatures in the ledgers of one cluster.
@@ -32,9 +34,12 @@ pub struct SignatureCheck {
     history: Mutex<KeyHistory>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct KeyHistory {
     keys: SigningKeys,
+    authority: AuthorityHistory,
+    /// The last transaction that was applied. A new subscription repeats those after `next`.
+    applied: Option<LogIndex>,
     /// Where `_system` is read on from.
     next: LogIndex,
 }
@@ -49,7 +54,10 @@ impl SignatureCheck {
     /// With `once`, a check ends when everything certified was read.
     #[must_use]
     pub fn new(client: Client, once: bool) -> Self {
-        Self { client, once, history: Mutex::default() }
+        let authority = AuthorityHistory::new(client.cluster().clone());
+        let history =
+            KeyHistory { keys: SigningKeys::default(), authority, applied: None, next: LogIndex::default() };
+        Self { client, once, history: Mutex::new(history) }
     }
 
     /// Checks a ledger from a log index on, as it grows, and gives the number of signatures that were verified. `reached` is
@@ -67,10 +75,6 @@ impl SignatureCheck {
         reached: impl Fn(LogIndex),
         hindered: impl Fn(&Error),
     ) -> Result<Option<u64>, FollowError> {
-        // The nodes put its transactions together, so nobody can have signed them.
-        if ledger.is_system() {
-            return Ok(Some(0));
-        }
         let (mut position, mut told) = (Position { next: from, signatures: 0 }, None);
         loop {
             let verified = match self.read(ledger, &mut position, &reached).await {
@@ -97,20 +101,22 @@ impl SignatureCheck {
         position: &mut Position,
         reached: impl Fn(LogIndex),
     ) -> Result<(), FollowError> {
-        if self.present_keys().await?.keys.is_empty() {
+        let history = self.present_keys().await?;
+        if ledger.is_registry() {
+            position.signatures = history.authority.signatures();
             return Ok(());
         }
+        if !history.authority.is_hardened() && (history.keys.is_empty() || ledger.is_system()) {
+            return Ok(());
+        }
+        drop(history);
         let subscription = self.client.ledger(ledger.as_str()).subscribe(position.next);
         let (mut segments, mut noted) =
             (subscription.patience(PATIENCE).segments_with_meta(), Instant::now());
         while let Some((segment, metas)) = segments.try_next().await? {
             let history = self.present_keys().await?;
             for (leaf, meta) in segment.leaves.iter().zip(&metas) {
-                let is_signed = history.keys.judge(ledger, leaf, meta.as_ref()).map_err(|error| {
-                    let what = error.to_string();
-                    FollowError::from_finding(Finding { ledger: ledger.to_string(), index: leaf.index, what })
-                })?;
-                position.signatures += u64::from(is_signed);
+                position.signatures += u64::from(history.check(ledger, leaf, meta.as_ref())?);
             }
             position.next = segment.next;
             let is_done = self.once && segment.next >= segment.checkpoint.checkpoint().size.next_index();
@@ -142,8 +148,33 @@ impl SignatureCheck {
     }
 }
 
+fn finding(ledger: &str, index: LogIndex, what: &dyn std::fmt::Display) -> FollowError {
+    FollowError::from_finding(Finding { ledger: ledger.to_owned(), index, what: what.to_string() })
+}
+
 impl KeyHistory {
+    /// Checks a leaf of another ledger, and returns whether it is a signed transaction.
+    fn check(&self, ledger: &LedgerName, leaf: &LogLeaf, meta: Option<&Meta>) -> Result<bool, FollowError> {
+        let found = |what: &dyn std::fmt::Display| finding(ledger.as_str(), leaf.index, what);
+        let Some(transaction) = AuthoredTransaction::read(leaf, meta).map_err(|error| found(&error))? else {
+            return Ok(false);
+        };
+        // Replicas do not require signing keys in internal ledgers.
+        let by_author =
+            !ledger.is_system() && self.keys.judge(ledger, &transaction).map_err(|error| found(&error))?;
+        let by_administrator =
+            self.authority.check(ledger, leaf.index, &transaction).map_err(|error| found(&error))?;
+        Ok(by_author || by_administrator)
+    }
+
     fn take(&mut self, transaction: &TransactionRecord) -> Result<(), FollowError> {
+        if Some(transaction.index) <= self.applied {
+            return Ok(());
+        }
+        self.authority
+            .apply(transaction)
+            .map_err(|error| finding(LedgerName::SYSTEM, transaction.index, &error))?;
+        self.applied = Some(transaction.index);
         if transaction.operations.iter().any(|write| write.key.starts_with(LINEAGE_PREFIX)) {
             self.keys.end_all(transaction.time);
         }
@@ -151,11 +182,7 @@ impl KeyHistory {
             let record = write.value.as_ref().and_then(|value| CredentialRecord::decode(&*value.value).ok());
             let record = record.ok_or_else(|| {
                 let what = format!("the document {} is withheld or malformed", write.key.escape_ascii());
-                FollowError::from_finding(Finding {
-                    ledger: LedgerName::SYSTEM.to_owned(),
-                    index: transaction.index,
-                    what,
-                })
+                finding(LedgerName::SYSTEM, transaction.index, &what)
             })?;
             self.keys.put(record, transaction.time);
         }

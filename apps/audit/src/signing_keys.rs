@@ -6,14 +6,16 @@ use quorate_client::LogLeaf;
 use quorate_core::access::CredentialRecord;
 use quorate_core::answer::Meta;
 use quorate_core::authorship::{SignatureError, SignedMeta, Signer};
-use quorate_core::entry::{EntryError, Leaf, MAX_NOT_AFTER, Operation, meta_digest, ops_root};
+use quorate_core::entry::{
+    EntryError, Leaf, MAX_NOT_AFTER, Operation, TransactionLeaf, meta_digest, ops_root,
+};
 use quorate_core::hash::Hash;
 use quorate_core::name::{ClusterId, LedgerName};
 use quorate_core::position::Micros;
 
 /// Only their times order the transactions of two ledgers, and these come from the clocks of different leaders. So near a change
 /// of keys both sides of it are accepted, for so many microseconds. The replicas know the order, and judge exactly.
-const LEEWAY: u64 = MAX_NOT_AFTER.get();
+pub(crate) const LEEWAY: u64 = MAX_NOT_AFTER.get();
 
 /// The authorship of a transaction cannot be verified.
 #[derive(Debug, thiserror::Error)]
@@ -30,6 +32,36 @@ pub(crate) enum AuthorError {
     WrongKey { author: String, key: Hash },
     #[error("{} had a signing key, and this transaction in its name is not signed", author.escape_debug())]
     Unsigned { author: String },
+}
+
+/// A transaction whose operations and metadata match its leaf.
+pub(crate) struct AuthoredTransaction<'a> {
+    pub(crate) leaf: TransactionLeaf,
+    pub(crate) operations: Vec<Operation>,
+    pub(crate) meta: SignedMeta,
+    pub(crate) meta_bytes: &'a [u8],
+}
+
+impl<'a> AuthoredTransaction<'a> {
+    /// Returns `None` if a proven leaf is not a transaction.
+    pub(crate) fn read(entry: &LogLeaf, meta: Option<&'a Meta>) -> Result<Option<Self>, AuthorError> {
+        // Leaves that cannot be read are found by the audit of the log.
+        let Ok(Leaf::Transaction(leaf)) = Leaf::decode(&entry.leaf) else { return Ok(None) };
+        let meta = meta.filter(|meta| meta_digest(&meta.salt, &meta.bytes) == leaf.meta_digest);
+        let meta_bytes = &meta.ok_or(AuthorError::Meta)?.bytes;
+        let meta = SignedMeta::read(meta_bytes)?;
+        if ops_root(&entry.operations) != leaf.ops_root {
+            return Err(AuthorError::OpsRoot);
+        }
+        let operations = entry.operations.iter().map(|bytes| Operation::decode(bytes));
+        let operations = operations.collect::<Result<Vec<_>, _>>()?;
+        Ok(Some(Self { leaf, operations, meta, meta_bytes }))
+    }
+
+    /// Verifies the signature of a signing key, if there is one.
+    pub(crate) fn signer(&self, ledger: &LedgerName) -> Result<Option<Signer>, SignatureError> {
+        self.meta.signer(ledger, &self.leaf, (0..).zip(&self.operations))
+    }
 }
 
 /// The signing keys of all times.
@@ -90,26 +122,16 @@ impl SigningKeys {
         self.spans.values_mut().flatten().for_each(|span| span.until = span.until.min(time.get()));
     }
 
-    /// Whether a proven leaf is a signed transaction; or what is wrong with it.
+    /// Whether a transaction is signed; or what is wrong with it.
     pub(crate) fn judge(
         &self,
         ledger: &LedgerName,
-        entry: &LogLeaf,
-        meta: Option<&Meta>,
+        transaction: &AuthoredTransaction<'_>,
     ) -> Result<bool, AuthorError> {
-        // Leaves that cannot be read are found by the audit of the log.
-        let Ok(Leaf::Transaction(leaf)) = Leaf::decode(&entry.leaf) else { return Ok(false) };
-        let meta = meta.filter(|meta| meta_digest(&meta.salt, &meta.bytes) == leaf.meta_digest);
-        let meta = meta.ok_or(AuthorError::Meta)?;
-        let meta = SignedMeta::read(&meta.bytes)?;
-        if ops_root(&entry.operations) != leaf.ops_root {
-            return Err(AuthorError::OpsRoot);
-        }
-        let operations = entry.operations.iter().map(|bytes| Operation::decode(bytes));
-        let operations = operations.collect::<Result<Vec<_>, _>>()?;
+        let AuthoredTransaction { leaf, meta, .. } = transaction;
         let time = leaf.time.get();
         let mut spans = self.spans.get(&meta.author).into_iter().flatten().rev();
-        match meta.signer(ledger, &leaf, (0..).zip(&operations))? {
+        match transaction.signer(ledger)? {
             Some(signer) if spans.any(|span| span.allows(&signer, time)) => Ok(true),
             Some(signer) => Err(AuthorError::WrongKey { author: meta.author.clone(), key: signer.key_id() }),
             None if spans.any(|span| span.demands_signature_at(time)) => {
@@ -125,7 +147,7 @@ mod tests {
     use prost::Message as _;
     use quorate_core::access::ed25519_key;
     use quorate_core::authorship::{AuthorKey, Statement, WriteDigest, hash_preconditions};
-    use quorate_core::entry::{OpKind, TransactionLeaf};
+    use quorate_core::entry::OpKind;
     use quorate_core::name::ClusterOrigin;
     use quorate_core::position::{LogIndex, Revision};
 
@@ -136,6 +158,10 @@ mod tests {
 
     fn ledger() -> LedgerName {
         LedgerName::new("builds").unwrap()
+    }
+
+    fn judge(keys: &SigningKeys, entry: &LogLeaf, meta: Option<&Meta>) -> Result<bool, AuthorError> {
+        keys.judge(&ledger(), &AuthoredTransaction::read(entry, meta)?.unwrap())
     }
 
     fn key_of_ci(seed: u8) -> CredentialRecord {
@@ -199,7 +225,7 @@ mod tests {
             ("ci", None, "a", 41 * HOUR, Ok(false)),
         ] {
             let (entry, meta) = transaction(author, seed, deleted, time);
-            match (keys.judge(&ledger(), &entry, Some(&meta)).map_err(|error| error.to_string()), expected) {
+            match (judge(&keys, &entry, Some(&meta)).map_err(|error| error.to_string()), expected) {
                 (Err(found), Err(words)) if found.contains(words) => {}
                 (found, _) => {
                     assert_eq!(found, expected.map_err(str::to_owned), "{author} {seed:?} at {time}")
@@ -215,11 +241,9 @@ mod tests {
         let (signed, signature) = transaction("ci", Some(1), "a", HOUR);
         let (unsigned, _) = transaction("ci", None, "a", HOUR);
         for meta in [None, Some(&signature)] {
-            assert!(keys.judge(&ledger(), &unsigned, meta).unwrap_err().to_string().contains("withheld"));
+            assert!(judge(&keys, &unsigned, meta).unwrap_err().to_string().contains("withheld"));
         }
         let forged = LogLeaf { operations: signed.operations, ..transaction("ci", Some(1), "b", HOUR).0 };
-        assert!(
-            keys.judge(&ledger(), &forged, Some(&signature)).unwrap_err().to_string().contains("ops_root")
-        );
+        assert!(judge(&keys, &forged, Some(&signature)).unwrap_err().to_string().contains("ops_root"));
     }
 }

@@ -35,8 +35,9 @@ mod key;
 The auditor follows the cluster until it is stopped. It recomputes both Merkle trees, revisions,
 request IDs and block times from the entries alone, and compares them with each node's checkpoint,
 which it reads over a separate connection. It also verifies the signatures of authors who have a
-signing key. Progress is saved in --dir, so the audit resumes after a stop or a crash. On a
-mismatch, the auditor writes a file to the evidence directory and exits with code 10.
+signing key, and those of administrators in a hardened cluster. Progress is saved in --dir, so the
+audit resumes after a stop or a crash. On a mismatch, the auditor writes a file to the evidence
+directory and exits with code 10.
 
   quorate audit --dir /var/lib/quorate-audit --all-ledgers --listen 127.0.0.1:7490
   quorate audit --dir audit --once              recompute everything so far, then stop
@@ -120,7 +121,7 @@ struct Audited {
     ledger: String,
     size: String,
     log_root: String,
-    /// How many signatures of authors this run verified; `null` if it could not check them.
+    /// How many signatures of authors and administrators this run verified; `null` if it could not check them.
     signatures: Option<String>,
     /// The final size if the audit ended at a drop. Entries from `size` on were not recomputed.
     dropped_at: Option<String>,
@@ -253,6 +254,8 @@ fn failed(global: &Global, name: &LedgerName, error: FollowError) -> CliError {
     let save = || -> Result<PathBuf, CliError> {
         let directory = evidence::directory(global, &global.settings()?)?;
         create_directory(directory.path())?;
+        // The audit of any ledger also checks `_system`.
+        let name = if finding.ledger == LedgerName::SYSTEM { LedgerName::SYSTEM } else { name.as_str() };
         let path = directory.path().join(format!("audit-{name}-{}.json", finding.index));
         write_atomically(&path, finding.to_json(note.as_deref()).as_bytes())?;
         Ok(path)
