@@ -40,6 +40,7 @@ impl NodeContext {
             settings: quorate_ledger::view::Settings::default(),
             continues: None,
             first_client: None,
+            hardening: None,
             joined: None,
             moved: std::collections::BTreeMap::new(),
         };

@@ -86,6 +86,22 @@ impl Cluster {
         cluster
     }
 
+    /// A running hardened cluster with access control disabled.
+    pub fn start_hardened(count: u64) -> Self {
+        let mut cluster = Self::prepare_hardened(count);
+        cluster.start_all();
+        cluster
+    }
+
+    /// The files of such a cluster.
+    pub fn prepare_hardened(count: u64) -> Self {
+        Self::made_by(count, |out| {
+            let mut command = init(&binary(), out);
+            command.arg("--hardened");
+            command
+        })
+    }
+
     /// A cluster whose files are made and whose nodes do not run.
     pub fn prepare(count: u64) -> Self {
         Self::made_by(count, |out| init(&binary(), out))

@@ -67,6 +67,10 @@ pub(crate) struct Args {
     #[arg(long)]
     fresh: bool,
 
+    /// Harden a new cluster, so that every administrative change requires an administrator's signature
+    #[arg(long)]
+    hardened: bool,
+
     /// First port of a new cluster; node N uses three ports starting at PORT + 10 × (N − 1). With 0, free ports are chosen
     #[arg(long, value_name = "PORT", default_value_t = 0)]
     base_port: u16,
@@ -78,7 +82,8 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     if args.fresh {
         folder.clear()?;
     }
-    let nodes = folder.nodes(NewCluster { nodes: args.nodes, base_port: args.base_port })?;
+    let nodes =
+        folder.nodes(NewCluster { nodes: args.nodes, base_port: args.base_port, hardened: args.hardened })?;
     let executable = std::env::current_exe()
         .map_err(|error| CliError::other(format!("cannot find the path of this binary: {error}")))?;
     block_on(async {

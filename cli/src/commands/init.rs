@@ -4,7 +4,9 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 use quorate_config::cluster::Cluster;
-use quorate_config::provision::{CONFIG_FILE, NodePlan, OPERATOR, Plan, provision};
+use quorate_config::provision::{
+    CONFIG_FILE, NodePlan, OPERATOR, Plan, RECOVERY, provision, provision_hardened,
+};
 use serde::Serialize;
 
 use crate::args::{Global, NodesArgs};
@@ -26,7 +28,10 @@ Access control is enabled by default; add principals with `quorate access`. If a
 for an older release must connect without a key, use --open, and enable access control later with
 `quorate access close`.
 
-  quorate init --name ledger.example/prod --out cluster \\
+Use --hardened in production, so that a compromised node cannot act as an administrator. It also
+creates a recovery key, which you keep offline.
+
+  quorate init --hardened --name ledger.example/prod --out cluster \\
     --node 1=ledger-1.example --node 2=ledger-2.example --node 3=ledger-3.example")]
 pub(crate) struct Args {
     /// Cluster name, which is included in everything the cluster signs: a domain that you control, followed by a path
@@ -39,6 +44,10 @@ pub(crate) struct Args {
     /// Disable access control, so that any client that can reach the cluster can read and write every ledger
     #[arg(long)]
     open: bool,
+
+    /// Require an administrator's signature on every administrative change; this cannot be undone
+    #[arg(long)]
+    hardened: bool,
 
     /// Output directory
     #[arg(long, value_name = "DIR")]
@@ -59,7 +68,24 @@ struct Document {
     /// The first client's certificate and its key; `null` in an open cluster.
     client_cert: Option<String>,
     client_key: Option<String>,
+    #[serde(flatten)]
+    recovery: Option<RecoveryFiles>,
     nodes: Vec<Node>,
+}
+
+/// The paths of a hardened cluster's recovery key and its certificate.
+#[derive(Debug, Serialize)]
+pub(crate) struct RecoveryFiles {
+    recovery_cert: String,
+    recovery_key: String,
+}
+
+impl RecoveryFiles {
+    pub(crate) fn of(out: &Path, cluster: &Cluster) -> Option<Self> {
+        let path =
+            |extension| out.join(RECOVERY).join(RECOVERY).with_extension(extension).display().to_string();
+        cluster.hardening.is_some().then(|| Self { recovery_cert: path("crt"), recovery_key: path("key") })
+    }
 }
 
 #[derive(Debug, Serialize)]
@@ -72,6 +98,7 @@ struct Node {
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let plan = Plan { open: args.open, ..args.nodes.plan(args.name.clone())? };
+    let provision = if args.hardened { provision_hardened } else { provision };
     // A second run would refuse a half-written directory.
     let cluster = uninterrupted(|| provision(&plan, &args.out, clock::now()))?
         .map_err(|error| CliError::usage(error, "`quorate init --help` shows an example"))?;
@@ -108,6 +135,7 @@ fn document(out: &Path, plan: &Plan, cluster: &Cluster) -> Document {
         cert_key: show(&format!("{OPERATOR}/operator.key")),
         client_cert: (!plan.open).then(|| show("client/client.crt")),
         client_key: (!plan.open).then(|| show("client/client.key")),
+        recovery: RecoveryFiles::of(out, cluster),
         nodes: plan.nodes.iter().map(node).collect(),
     }
 }
@@ -144,6 +172,13 @@ fn steps(made: &Document, program: &str) -> String {
         made.out
     ));
     line(format!("Keep {}/authority off the nodes: its key signs certificates for new ones.", made.out));
+    if made.recovery.is_some() {
+        line(format!(
+            "The cluster is hardened. Move {}/{RECOVERY} to offline storage: if every administrator key is lost, only this \
+             key can add another.",
+            made.out
+        ));
+    }
     text
 }
 
@@ -212,6 +247,7 @@ mod tests {
                 cert_key: String::new(),
                 client_cert: None,
                 client_key: None,
+                recovery: None,
                 nodes: Vec::new(),
             };
             let text = steps(&made, "quorate");

@@ -32,7 +32,7 @@ use serde::{Deserialize, Serialize};
 
 use super::addresses::{self, AddressFileError, NewAddress, check_address};
 use crate::ValidationError;
-use crate::{Continued, ContinuedFile};
+use crate::{Continued, ContinuedFile, HardeningFile, InitialKeys};
 
 /// Maximum number of founding nodes.
 pub const MAX_NODES: usize = 9;
@@ -51,6 +51,8 @@ pub struct Cluster {
     pub continues: Option<Continued>,
     /// The public key of the first client; `None` if the cluster is founded open to everybody.
     pub first_client: Option<Bytes>,
+    /// `None` unless the cluster was created hardened. Only `_system` shows whether it was hardened later.
+    pub hardening: Option<InitialKeys>,
     /// On a node that joined later: its id, and the nodes that it may ask first.
     pub joined: Option<Joined>,
     /// Where nodes are reached that moved while no leader could record it.
@@ -97,6 +99,9 @@ pub struct ClusterFile {
     /// Who may use the cluster at first; absent if everybody may.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub access: Option<AccessFile>,
+    /// The first administrator keys; absent unless the cluster was created hardened.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hardening: Option<HardeningFile>,
     #[serde(rename = "node")]
     pub nodes: Vec<MemberFile>,
     /// Only on a node that joined later.
@@ -235,7 +240,18 @@ impl Cluster {
             .map_err(|error| ValidationError::value("access.client_key", error))?
             .map(Bytes::from);
         let joined = file.joined.as_ref().map(|file| joined(file, &members)).transpose()?;
-        Ok(Self { id, origin, members, settings, continues, first_client, joined, moved: BTreeMap::new() })
+        let hardening = file.hardening.as_ref().map(InitialKeys::from_file).transpose()?;
+        Ok(Self {
+            id,
+            origin,
+            members,
+            settings,
+            continues,
+            first_client,
+            hardening,
+            joined,
+            moved: BTreeMap::new(),
+        })
     }
 
     /// The founders' file, which is the same on every node.
@@ -259,6 +275,7 @@ impl Cluster {
             settings,
             continues: self.continues.as_ref().map(Continued::to_file),
             access: self.first_client.as_ref().map(|key| AccessFile { client_key: hex::encode(key) }),
+            hardening: self.hardening.as_ref().map(InitialKeys::to_file),
             nodes: self.members.values().map(node).collect(),
             joined: None,
         }

@@ -15,6 +15,7 @@ pub mod provision;
 pub mod renew;
 
 mod continuation;
+mod hardening;
 mod hosts;
 mod limits;
 mod node;
@@ -24,6 +25,7 @@ mod validation;
 mod witness;
 
 pub use continuation::{Continued, ContinuedFile, ContinuedLedgerFile};
+pub use hardening::{HardeningFile, InitialKeys};
 pub use hosts::client_address;
 pub use limits::Limits;
 pub use node::{

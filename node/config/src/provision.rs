@@ -4,6 +4,7 @@
 //! ```text
 //! OUT/authority/      the authority's certificate and key: keep the key off the nodes
 //! OUT/operator/       an operator's certificate and key: who has them may change the members of the cluster
+//! OUT/recovery/       only if hardened: the recovery key and its certificate, to be kept offline
 //! OUT/client/         what clients need: authority.crt, default.policy, _system.policy, and the first client's certificate and key
 //! OUT/node-N/         everything node N needs: copy it there, then `quorate server --config node-N/quorate.toml`
 //! ```
@@ -13,6 +14,7 @@
 use std::path::{Path, PathBuf};
 
 use quorate_core::{
+    access::credential_id,
     block::BlockKey,
     key::{CosignerKey, LogKey},
     name::{ClusterId, ClusterOrigin, LedgerName},
@@ -23,7 +25,7 @@ use quorate_net::tls::{Authority, AuthorityError, Issued, PeerIdentity, files};
 use zeroize::Zeroizing;
 
 use crate::{
-    ContinuedFile, NodeConfig,
+    ContinuedFile, HardeningFile, NodeConfig,
     cluster::{AccessFile, Cluster, ClusterFile, MemberFile, SettingsFile},
 };
 
@@ -84,7 +86,12 @@ pub enum ProvisionError {
 
 /// Creates all files of a cluster below `out`.
 pub fn provision(plan: &Plan, out: &Path, now: Micros) -> Result<Cluster, ProvisionError> {
-    make(plan, out, now, None)
+    make(plan, out, now, None, false)
+}
+
+/// The same for a hardened cluster, whose administrator keys are the operator certificate's and a recovery key.
+pub fn provision_hardened(plan: &Plan, out: &Path, now: Micros) -> Result<Cluster, ProvisionError> {
+    make(plan, out, now, None, true)
 }
 
 /// The same for a cluster that continues another; the caller fills the data directories.
@@ -93,8 +100,9 @@ pub fn provision_continuing(
     out: &Path,
     now: Micros,
     continues: ContinuedFile,
+    is_hardened: bool,
 ) -> Result<Cluster, ProvisionError> {
-    make(plan, out, now, Some(continues))
+    make(plan, out, now, Some(continues), is_hardened)
 }
 
 fn make(
@@ -102,6 +110,7 @@ fn make(
     out: &Path,
     now: Micros,
     continues: Option<ContinuedFile>,
+    is_hardened: bool,
 ) -> Result<Cluster, ProvisionError> {
     if out.join("node-1").exists() || out.join("authority").exists() {
         return Err(ProvisionError::Occupied(out.to_owned()));
@@ -118,7 +127,14 @@ fn make(
         secrets.push(secret);
     }
     let client = (!plan.open).then(Authority::self_signed_client).transpose()?;
+    let authority = Authority::create(&plan.name, now)?;
+    let operator = authority.issue_operator(id, now)?;
+    let operator_key = hex::encode(operator.public_key()?);
+    let recovery = is_hardened.then(Authority::self_signed_client).transpose()?;
     let file = ClusterFile {
+        hardening: recovery
+            .as_ref()
+            .map(|recovery| HardeningFile { operator_key, recovery_key: hex::encode(&recovery.public_key) }),
         access: client.as_ref().map(|client| AccessFile { client_key: hex::encode(&client.public_key) }),
         name: plan.name.clone(),
         id: id.to_string(),
@@ -131,14 +147,17 @@ fn make(
     let cluster_toml = toml::to_string(&file).map_err(|e| ProvisionError::Plan(e.to_string()))?;
 
     // `out` itself may be open to others, as the root of a disk is: each folder in it is closed.
-    let authority = Authority::create(&plan.name, now)?;
     files::create_private_dir(&out.join("authority"))?;
     authority.save(&out.join("authority"))?;
-    write_client_files(&cluster, &authority, &log_secret, &out.join("client"))?;
+    let administrators = std::iter::once(&operator).chain(recovery.as_ref().map(|recovery| &recovery.issued));
+    write_client_files(&cluster, &authority, administrators, &log_secret, &out.join("client"))?;
     if let Some(client) = &client {
         write_pair(&out.join("client"), CLIENT, &client.issued)?;
     }
-    write_operator(&authority, id, now, &out.join(OPERATOR))?;
+    write_identity(out, OPERATOR, &operator)?;
+    if let Some(recovery) = &recovery {
+        write_identity(out, RECOVERY, &recovery.issued)?;
+    }
     for (node, secret) in plan.nodes.iter().zip(&secrets) {
         let folder = out.join(format!("node-{}", node.id));
         files::create_private_dir(&folder)?;
@@ -274,6 +293,9 @@ fn write_certificates(
 /// Name of the folder with an operator's certificate, and of the files in it without their endings.
 pub const OPERATOR: &str = "operator";
 
+/// The same for the recovery key of a hardened cluster.
+pub const RECOVERY: &str = "recovery";
+
 /// Name of the files with the first client's certificate and key, without their endings. They are in the folder `client`.
 pub const CLIENT: &str = "client";
 
@@ -282,30 +304,29 @@ fn write_pair(folder: &Path, name: &str, issued: &Issued) -> Result<(), Provisio
     Ok(files::write_secret(&folder.join(format!("{name}.key")), issued.key.as_bytes())?)
 }
 
-fn write_operator(
-    authority: &Authority,
-    cluster: ClusterId,
-    now: Micros,
-    folder: &Path,
-) -> Result<(), ProvisionError> {
-    files::create_private_dir(folder)?;
-    write_pair(folder, OPERATOR, &authority.issue_operator(cluster, now)?)
+fn write_identity(out: &Path, name: &str, issued: &Issued) -> Result<(), ProvisionError> {
+    let folder = out.join(name);
+    files::create_private_dir(&folder)?;
+    write_pair(&folder, name, issued)
 }
 
-fn write_client_files(
+fn write_client_files<'a>(
     cluster: &Cluster,
     authority: &Authority,
+    administrators: impl Iterator<Item = &'a Issued>,
     log_secret: &[u8; 32],
     folder: &Path,
 ) -> Result<(), ProvisionError> {
     files::create_private_dir(folder)?;
     files::write_public(&folder.join("authority.crt"), authority.certificate_pem().as_bytes())?;
+    let public_keys = administrators.map(Issued::public_key).collect::<Result<Vec<_>, _>>()?;
     for name in ["default", LedgerName::SYSTEM] {
         let ledger = LedgerName::new(name).map_err(|error| ProvisionError::Plan(error.to_string()))?;
         let log_key = LogKey::derive(log_secret, &cluster.origin.ledger(&ledger));
         let policy = cluster
             .policy(&ledger, log_key.verifier())
             .map_err(|error| ProvisionError::Plan(error.to_string()))?;
+        let policy = policy.with_administrators(public_keys.iter().map(|key| credential_id(key)));
         files::write_public(&folder.join(format!("{name}.policy")), policy.to_string().as_bytes())?;
     }
     Ok(())
@@ -399,6 +420,31 @@ mod tests {
         }
         let policy = std::fs::read_to_string(out.join("client/default.policy")).unwrap();
         assert!(policy.contains("/default+") && policy.contains("/node/3+"), "{policy}");
+    }
+
+    #[test]
+    fn only_a_hardened_cluster_has_administrator_keys_in_its_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let plain = dir.path().join("plain");
+        provision(&plan(), &plain, Micros::new(1)).unwrap();
+        assert!(!plain.join(RECOVERY).exists());
+        assert!(!std::fs::read_to_string(plain.join("node-1/cluster.toml")).unwrap().contains("hardening"));
+
+        let out = dir.path().join("hardened");
+        provision_hardened(&plan(), &out, Micros::new(1)).unwrap();
+        let mut file = Cluster::load(&out.join("node-2/cluster.toml")).unwrap().founders_file();
+        let keys = file.hardening.clone().unwrap();
+        for (name, listed) in [(OPERATOR, &keys.operator_key), (RECOVERY, &keys.recovery_key)] {
+            files::check_private_dir(&out.join(name)).unwrap();
+            let key = std::fs::read_to_string(out.join(format!("{name}/{name}.key"))).unwrap();
+            let issued = Issued { certificate: String::new(), key: key.into() };
+            assert_eq!(hex::encode(issued.public_key().unwrap()), *listed);
+        }
+        for recovery_key in ["not hex".to_owned(), "00".to_owned(), keys.operator_key.clone()] {
+            file.hardening = Some(HardeningFile { recovery_key, ..keys.clone() });
+            let error = Cluster::from_file(&file).unwrap_err().to_string();
+            assert!(error.contains("hardening.recovery_key"), "{error}");
+        }
     }
 
     #[test]

@@ -17,6 +17,7 @@
 //! neither. So the keys that a checked block registers count for the blocks after it at once: the
 //! registration proves that the node holds them, and a known proposer signed that block. Blocks of removed
 //! nodes count as long as Raft accepts them, which means that they were made while the node was a member.
+//! A hardened cluster is [stricter](super::authority).
 
 use std::{
     collections::BTreeMap,
@@ -42,7 +43,10 @@ use quorate_ledger::{
 use quorate_proto::peer::v1 as pb;
 use tower::BoxError;
 
-use super::block::CarriedBlockError;
+use super::{
+    authority::{Decision, EntryAuthority},
+    block::CarriedBlockError,
+};
 use crate::{
     blocks::{CarriedBlock, DecodedBlock, DecodedBlocks, Link},
     clock::Clock,
@@ -82,6 +86,7 @@ pub struct Chain {
     passed: Mutex<Option<(LogId, Option<Link>)>>,
     keys: Mutex<Keys>,
     decoded: Arc<DecodedBlocks>,
+    authority: Option<EntryAuthority>,
 }
 
 /// An accepted block: its position, and what its proposer signed. It is in the log, unless Raft did not
@@ -140,7 +145,13 @@ impl Chain {
             passed: Mutex::default(),
             keys: Mutex::default(),
             decoded: Arc::default(),
+            authority: None,
         }
+    }
+
+    /// Adds the checks of a hardened cluster.
+    pub(crate) fn with_authority(self, authority: EntryAuthority) -> Self {
+        Self { authority: Some(authority), ..self }
     }
 
     /// The blocks that were sealed or checked here, for the thread that applies them.
@@ -310,26 +321,35 @@ impl Chain {
         date_us > self.clock.agreed().get().saturating_add(MAX_AHEAD_US)
     }
 
+    /// Returns `None` if the block must be checked again once it is settled.
     fn check_entry(
         &self,
         id: LogId,
         payload: bytes::Bytes,
         previous: Option<Link>,
-    ) -> Result<Link, ChainError> {
+        is_settled: bool,
+    ) -> Result<Option<Link>, ChainError> {
         let block = CarriedBlock::parse(self.cluster, payload.clone())?;
         let link = block.link();
         if let Some(known) = self.taken(id)? {
             self.no_second(id, &known, &block)?;
             if (known.proposer, &known.signed) == (block.proposer, block.signed()) {
-                return Ok(link);
+                return Ok(Some(link));
             }
         }
         if block.header().term.get() != id.term {
             return Err(ChainError::WrongTerm { term: block.header().term });
         }
+        let body = Block::decode(block.body.clone())?;
+        // This comes first, so that a hardened cluster never verifies a block with a key that is only announced.
+        if let Some(authority) = &self.authority
+            && authority.check_block(id, &block, &body, is_settled).map_err(ChainError::Authority)?
+                == Decision::Wait
+        {
+            return Ok(None);
+        }
         let key = self.key_of(block.proposer);
         block.verify(key.as_ref(), previous)?;
-        let body = Block::decode(block.body.clone())?;
         let time = Micros::new(body.time);
         if self.is_ahead(body.time) {
             self.refused_date.store(body.time, Ordering::Relaxed);
@@ -339,7 +359,7 @@ impl Chain {
         self.announce(&body);
         self.remember(id, Known::of(&block));
         self.decoded.keep(payload, DecodedBlock { carried: block, block: body });
-        Ok(link)
+        Ok(Some(link))
     }
 }
 
@@ -373,6 +393,21 @@ impl BlockGuard for Chain {
     }
 
     fn check(&self, prev: Option<LogId>, entries: &[LogEntry]) -> Result<Guarded, BoxError> {
+        self.check_entries(prev, entries, false)
+    }
+
+    fn check_settled(&self, prev: Option<LogId>, entries: &[LogEntry]) -> Result<Guarded, BoxError> {
+        self.check_entries(prev, entries, true)
+    }
+}
+
+impl Chain {
+    fn check_entries(
+        &self,
+        prev: Option<LogId>,
+        entries: &[LogEntry],
+        is_first_settled: bool,
+    ) -> Result<Guarded, BoxError> {
         let applied = Applied::read(&self.state);
         let passed = || lock(&self.passed);
         let mut previous = match prev.filter(|prev| applied.index < Some(prev.index)) {
@@ -385,11 +420,20 @@ impl BlockGuard for Chain {
                 _ => return Ok(Guarded::Unlinked),
             },
         };
-        for entry in entries {
+        for (position, entry) in entries.iter().enumerate() {
+            let is_settled = is_first_settled && position == 0;
+            if let (Payload::Membership(bytes), Some(authority)) = (&entry.payload, &self.authority)
+                && authority.check_membership(entry, bytes, is_settled)? == Decision::Wait
+            {
+                return Ok(Guarded::Unsettled { position });
+            }
             let Payload::Block(payload) = &entry.payload else {
                 continue;
             };
-            let refused = |error| RefusedEntry { id: entry.id, error };
+            let refused = |error| match error {
+                ChainError::Authority(error) => error,
+                error => RefusedEntry { id: entry.id, error }.into(),
+            };
             // Consensus compares what is already applied here: a different term there is a fault. A different
             // block of the same term no longer changes anything, but it is evidence.
             if applied.index.is_some_and(|index| entry.id.index <= index) {
@@ -400,7 +444,10 @@ impl BlockGuard for Chain {
                 }
                 continue;
             }
-            previous = Some(self.check_entry(entry.id, payload.clone(), previous).map_err(refused)?);
+            match self.check_entry(entry.id, payload.clone(), previous, is_settled).map_err(refused)? {
+                Some(link) => previous = Some(link),
+                None => return Ok(Guarded::Unsettled { position }),
+            }
         }
         *passed() = entries.last().map(|last| (last.id, previous));
         Ok(Guarded::Passed)
@@ -427,6 +474,8 @@ mod tests;
 /// Why a block cannot extend the chain.
 #[derive(Debug, thiserror::Error)]
 enum ChainError {
+    #[error("{0}")]
+    Authority(BoxError),
     #[error(transparent)]
     Log(#[from] LogFault),
     #[error(transparent)]

@@ -3,11 +3,17 @@
 //! * [`CarriedBlock`]: one block as a Raft entry carries it, and the check of its signature
 //! * [`Chain`]: what the last block is, and whether the next ones follow it
 //! * [`DecodedBlocks`]: blocks that are already decoded, for the thread that applies them
+//! * `authority`, `snapshot_metadata`: what a follower of a hardened cluster also checks of entries and snapshots
 
+mod authority;
 mod block;
 mod chain;
 mod decoded;
+pub(crate) mod first_transaction;
+pub(crate) mod snapshot_metadata;
+mod voters;
 
+pub(crate) use authority::EntryAuthority;
 pub use block::{CarriedBlock, CarriedBlockError, Link, seal};
 pub use chain::Chain;
 pub use decoded::{DecodedBlock, DecodedBlocks};

@@ -17,7 +17,7 @@ use std::{
 use futures::{Stream, StreamExt, stream};
 use openraft::{
     errors::RPCError,
-    raft::{AppendEntriesRequest, AppendResult},
+    raft::{AppendEntriesRequest, AppendError, AppendResult},
 };
 use quorate_proto::peer::v1 as pb;
 use tokio::{
@@ -27,7 +27,7 @@ use tokio::{
 };
 use tokio_stream::wrappers::ReceiverStream;
 
-use crate::store::log::{LogId, next_index};
+use crate::store::log::{LogId, LogStore, next_index};
 
 use super::{
     codec,
@@ -133,12 +133,14 @@ impl AppendStream {
         let requests = self.requests.clone();
         let envelope = self.outbound.envelopes.to(self.node);
         let (mut notices, mut input) = (self.outbound.notices.clone(), input.fuse());
+        let log = self.outbound.log.clone();
         let sending = Sending(tokio::spawn(async move {
             while let Some(request) = notices.next(&mut input).await {
                 let prev = request.prev_log_id.as_ref().map(from_raft_id);
                 let last = request.entries.last().map(|entry| from_raft_id(&entry.log_id)).or(prev);
                 let covered = Covered { prev, last, term: from_raft_vote(&request.vote).term };
-                let message = codec::append_request(envelope.clone(), request);
+                let mut message = codec::append_request(envelope.clone(), request);
+                add_known_commit(&mut message, &log);
                 // The reader of the answers finds out that the call is gone.
                 if sent.send(covered).await.is_err() || requests.send(message).await.is_err() {
                     return;
@@ -206,6 +208,7 @@ impl AppendStream {
         self.outbound.followers.update(self.node, |follower| follower.applied = answer.applied_index);
         let result = codec::append_result(answer, covered.prev, covered.last);
         let result = result.map_err(|error| PeerError::failed(self.node, error))?;
+        self.outbound.deposed.check_response(self.node, matches!(result, Err(AppendError::HigherVote(_))))?;
         if result.is_ok() {
             if covered.last > covered.prev {
                 self.outbound.followers.update(self.node, |follower| follower.failed_transfers = 0);
@@ -214,6 +217,21 @@ impl AppendStream {
             self.is_transferring = false;
         }
         Ok(result)
+    }
+}
+
+/// Until a leader has committed an entry of its own term, openraft does not report what it knows to be committed from earlier ones.
+/// A follower of a hardened cluster may have to apply that before it can accept the rest, and the leader may need this follower to
+/// commit anything.
+fn add_known_commit(request: &mut pb::AppendRequest, log: &LogStore) {
+    let reported = request.leader_commit.map(LogId::from);
+    if request.entries.is_empty() || reported.map(|id| id.term) == request.vote.map(|vote| vote.term) {
+        return;
+    }
+    let bounds = log.bounds();
+    // Under a later vote, the marker may belong to another log than the request.
+    if bounds.vote.map(Into::into) == request.vote {
+        request.leader_commit = reported.max(bounds.committed).max(bounds.purged).map(Into::into);
     }
 }
 

@@ -17,7 +17,7 @@ use futures::{
     FutureExt, Stream, StreamExt, future,
     stream::{self, BoxStream},
 };
-use openraft::raft::{AppendEntriesRequest, AppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
 use prost::Message as _;
 use quorate_proto::peer::v1 as pb;
 use tokio::sync::watch;
@@ -35,14 +35,14 @@ use super::{
     peer_transport::{RaftAnswer, RaftHandler},
     read_index::{ReadError, ReadRounds},
     read_quorum,
-    refusal::{Refusal, ensure},
+    refusal::{Refusal, Unauthorised, ensure},
     snapshot_receive::SnapshotReceiver,
     status::Stopped,
 };
 use crate::{
     activity::Direction,
     host,
-    store::log::{Bounds, LogEntry, LogId, LogStore},
+    store::log::{Bounds, LogEntry, LogId, LogStore, Vote},
     sync::lock,
 };
 
@@ -57,6 +57,15 @@ pub trait BlockGuard: Send + Sync + 'static {
     /// The reason to refuse all of them.
     fn check(&self, prev: Option<LogId>, entries: &[LogEntry]) -> Result<Guarded, BoxError>;
 
+    /// The same after [`Guarded::Unsettled`]: `prev` is in the log, and the committed entries up to it are applied. It must decide
+    /// on the first entry.
+    ///
+    /// # Errors
+    /// The reason to refuse all of them.
+    fn check_settled(&self, prev: Option<LogId>, entries: &[LogEntry]) -> Result<Guarded, BoxError> {
+        self.check(prev, entries)
+    }
+
     /// Whether a block was refused for its date, and would be again.
     fn awaits_date(&self) -> bool;
 }
@@ -67,6 +76,10 @@ pub enum Guarded {
     Passed,
     /// What they follow is not known here, so they cannot be checked.
     Unlinked,
+    /// The entries before this position have passed, and the one at it depends on their effects.
+    Unsettled {
+        position: usize,
+    },
 }
 
 /// What answering other nodes needs. Cheap to clone.
@@ -113,7 +126,7 @@ impl Inbound {
         let state = (self.clone(), requests, unanswered);
         stream::unfold(state, move |(this, mut requests, unanswered)| async move {
             let request = requests.next().await?;
-            match host::in_place(request.encoded_len(), || this.check_append(peer, request)) {
+            match this.check_append(peer, request).await {
                 Ok((ids, request)) => {
                     with(&unanswered, |u| u.ids.push_back(ids));
                     Some((request, (this, requests, unanswered)))
@@ -127,13 +140,15 @@ impl Inbound {
         })
     }
 
-    fn check_append(
+    async fn check_append(
         &self,
         peer: NodeId,
         request: pb::AppendRequest,
     ) -> Result<(Vec<LogId>, AppendEntriesRequest<TypeConfig>), Refusal> {
         self.envelopes.check(request.envelope.as_ref(), peer)?;
+        self.condition.deposed.check_request(peer)?;
         let term = request.vote.map_or(0, |vote| vote.term);
+        let bytes = request.encoded_len();
         let mut checked = CheckedAppend::new(request, peer)?;
         if let Some(own) = self.log.bounds().vote.filter(|own| !checked.vote.keeps(own)) {
             // After a restart Raft no longer knows that this node has won its term, and would follow whoever claims it.
@@ -148,17 +163,60 @@ impl Inbound {
         self.no_contradiction(&ids)?;
         self.no_contradiction(checked.commit.as_slice())?;
         if !checked.entries.is_empty() {
-            let taken = self.guard.check(checked.prev, &checked.entries).map_err(Refusal::Block);
-            if taken.inspect_err(|_| self.refused_term.store(term, Ordering::Relaxed))? == Guarded::Unlinked {
-                // Raft tells the leader of the conflict. It must not get the entries: by its turn, the log may have `prev`.
-                checked.entries.clear();
-            }
+            checked = self.guarded(checked, bytes).await?;
         } else if self.refused_term.load(Ordering::Relaxed) == term && self.guard.awaits_date() {
             // That leader can neither take the block back nor commit anything behind it. Its heartbeats must not keep
             // the others from electing one without it.
             return Err(Refusal::Block("this leader's log has a block that is dated too far ahead".into()));
         }
         Ok((ids, checked.into_raft()?))
+    }
+
+    /// Returns the part of a request that has passed the guard and that Raft has yet to see.
+    async fn guarded(&self, mut request: CheckedAppend, bytes: usize) -> Result<CheckedAppend, Refusal> {
+        let mut result = host::in_place(bytes, || self.guard.check(request.prev, &request.entries));
+        loop {
+            let position = match result.map_err(|error| self.refuse_entries(request.vote, error))? {
+                Guarded::Passed => return Ok(request),
+                Guarded::Unlinked => break,
+                Guarded::Unsettled { position } => position,
+            };
+            let prefix = CheckedAppend { entries: request.entries.drain(..position).collect(), ..request };
+            let last = prefix.entries.last().map(|entry| entry.id).or(prefix.prev);
+            if !Box::pin(self.settle(prefix, last)).await? {
+                break;
+            }
+            request.prev = last;
+            result = host::in_place(bytes, || self.guard.check_settled(request.prev, &request.entries));
+        }
+        // Raft tells the leader of the conflict. It must not get the entries: by its turn, the log may have `prev`.
+        Ok(CheckedAppend { entries: Vec::new(), ..request })
+    }
+
+    /// Appends entries up to `last`, and waits until the committed ones are applied. Returns whether Raft accepted them.
+    async fn settle(&self, prefix: CheckedAppend, last: Option<LogId>) -> Result<bool, Refusal> {
+        // Raft must not remember an entry as committed that may yet be refused.
+        let committed = prefix.commit.min(last);
+        let prefix = CheckedAppend { commit: committed, ..prefix };
+        if self.raft.append_entries(prefix.into_raft()?).await.map_err(|_| Refusal::Stopped)?.is_err() {
+            return Ok(false);
+        }
+        let mut applied = self.applied.clone();
+        tokio::select! {
+            biased;
+            reached = applied.wait_for(|applied| *applied >= committed) => reached.map(|_| true).map_err(|_| Refusal::Stopped),
+            _ = self.stopped.clone().wait() => Err(Refusal::Stopped),
+        }
+    }
+
+    fn refuse_entries(&self, leader: Vote, error: BoxError) -> Refusal {
+        self.refused_term.store(leader.term, Ordering::Relaxed);
+        if error.is::<Unauthorised>() {
+            // Refusing only its heartbeats would not do: with the longer log, it would win the next election.
+            tracing::error!(leader = leader.node_id, %error, "the leader sent an unauthorised entry, and is deposed");
+            self.condition.deposed.set(leader.node_id, true);
+        }
+        Refusal::Block(error)
     }
 
     fn answer(
@@ -170,6 +228,9 @@ impl Inbound {
         let ids = with(unanswered, |u| u.ids.pop_front()).unwrap_or_default();
         if result.is_ok() {
             self.no_contradiction(&ids)?;
+        }
+        if let Err(AppendError::Conflict { log_id, .. }) = &result {
+            self.condition.conflict.fetch_max(log_id.index, Ordering::Relaxed);
         }
         Ok(codec::append_response(self.envelopes.to(peer), *self.applied.borrow(), result))
     }
@@ -249,6 +310,7 @@ impl RaftHandler for Inbound {
     fn vote(&self, peer: NodeId, request: pb::VoteRequest) -> RaftAnswer<'_, pb::VoteResponse> {
         let answer = async move {
             self.envelopes.check(request.envelope.as_ref(), peer)?;
+            self.condition.deposed.check_request(peer)?;
             let leader = self.log.bounds().vote.map_or(0, |own| own.node_id);
             let vote = codec::checked_vote(&request, peer, leader)?;
             let answer =
@@ -263,8 +325,9 @@ impl RaftHandler for Inbound {
     }
 
     fn offer_snapshot(&self, peer: NodeId, offer: pb::SnapshotOffer) -> RaftAnswer<'_, pb::SnapshotAnswer> {
-        self.condition.contact.heard();
         let answer = async move {
+            self.condition.deposed.check_request(peer)?;
+            self.condition.contact.heard();
             let result = self.snapshots.offered(peer, offer).await?;
             Ok(pb::SnapshotAnswer { envelope: Some(self.envelopes.to(peer)), result: Some(result) })
         };
@@ -277,6 +340,8 @@ impl RaftHandler for Inbound {
         chunks: BoxStream<'static, pb::SnapshotChunk>,
     ) -> RaftAnswer<'_, pb::SnapshotResponse> {
         let contact = self.condition.contact.clone();
+        let deposed = self.condition.deposed.clone();
+        let chunks = chunks.take_while(move |_| future::ready(!deposed.contains(peer)));
         let chunks = chunks.inspect(move |_| contact.heard()).boxed();
         let answer = async move {
             let received = self.snapshots.receive(peer, chunks).await;
@@ -346,8 +411,16 @@ impl RaftHandler for Inbound {
     ) -> RaftAnswer<'_, pb::TransferLeaderResponse> {
         let answer = async move {
             self.envelopes.check(request.envelope.as_ref(), peer)?;
+            self.condition.deposed.check_request(peer)?;
+            if request.from_leader.is_some_and(|vote| vote.node_id == self.condition.node) {
+                self.condition.takeovers.grant(&self.raft, peer, &request).await?;
+                return Ok(codec::transfer_response(self.envelopes.to(peer), Ok(())));
+            }
             let transfer = codec::checked_transfer(&request, peer)?;
-            self.condition.candidacy.note_transfer();
+            // A transfer postpones automatic ones, so a node that only claims to lead must not count.
+            if request.from_leader == self.log.bounds().vote.map(Into::into) {
+                self.condition.candidacy.note_transfer();
+            }
             let answer = self.raft.handle_transfer_leader(transfer).await.map_err(|_| Refusal::Stopped)?;
             Ok(codec::transfer_response(self.envelopes.to(peer), answer))
         };

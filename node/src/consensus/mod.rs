@@ -28,6 +28,7 @@
 //! | `maintenance`, `retention` | when the state is flushed, and how far the log is purged |
 //! | `membership`, `membership_changes` | who takes part, and how that changes |
 //! | `failover`, `lease` | a leader whose process has ended is replaced at once, and one that is back is not |
+//! | `takeover`, `deposition` | an administrator moves leadership through a follower, or against the leader's will |
 //! | `read_index` | the read barrier |
 //! | `condition`, `contact`, `delay`, `candidacy` | how this node is: who hears whom, how quick it is, whether it should lead |
 //! | `probe` | the condition of the other voters, and the round trip to each |
@@ -47,6 +48,7 @@ mod commit_notice;
 mod condition;
 mod contact;
 mod delay;
+mod deposition;
 mod envelope;
 mod failover;
 mod failure;
@@ -77,6 +79,7 @@ mod snapshot_hashes;
 mod snapshot_receive;
 mod snapshot_send;
 mod status;
+mod takeover;
 #[cfg(test)]
 mod tests;
 
@@ -100,4 +103,6 @@ pub use settings::{ConsensusConfig, SnapshotSettings};
 pub use status::{Role, Status};
 
 pub(crate) use envelope::Envelopes;
+pub(crate) use membership::decode_membership;
 pub(crate) use peer_transport::checked_answer;
+pub(crate) use refusal::Unauthorised;

@@ -29,6 +29,20 @@ impl From<String> for Malformed {
     }
 }
 
+/// An entry that no honest leader of a hardened cluster has in its log. Its sender is deposed.
+#[derive(Debug, thiserror::Error)]
+#[error("entry {id} is not authorised: {violation}")]
+pub(crate) struct Unauthorised {
+    id: LogId,
+    violation: BoxError,
+}
+
+impl Unauthorised {
+    pub(crate) fn new(id: LogId, violation: impl Into<BoxError>) -> Self {
+        Self { id, violation: violation.into() }
+    }
+}
+
 /// A field that must be there.
 pub(crate) fn need<T>(field: Option<T>, name: &'static str) -> Result<T, Malformed> {
     field.ok_or_else(|| MissingField(name).into())
@@ -72,6 +86,13 @@ pub enum Refusal {
     Stopped,
     #[error("this node does not take part yet")]
     NotYet,
+    #[error(
+        "node {0} was deposed by an administrator or for an unauthorised entry; \
+         `quorate member depose {0} --undo` allows it to lead again"
+    )]
+    Deposed(u64),
+    #[error("leadership is not transferred: {0}")]
+    Takeover(&'static str),
 }
 
 impl Refusal {

@@ -15,10 +15,11 @@ use crate::{
     api::{Api, ApiParts, NodeBackend},
     audit_trail::AuditTrail,
     background::{erase, merge, reclaim, scrub, thread::BackgroundThread},
-    blocks::Chain,
+    blocks::{Chain, EntryAuthority},
     config::{NodeConfig, cluster::Cluster},
     consensus::{Consensus, ConsensusConfig, Member, MembershipError, SnapshotSettings},
     context::NodeContext,
+    conviction::Convictions,
     evidence::EvidenceFiles,
     health::DiskGuard,
     http,
@@ -67,8 +68,7 @@ impl Node {
         let Opened { keys, log, peers, known_peers, peer_port } = opened;
         let vkey = keys.vkey.to_string();
         let disk = watch_disk(config);
-        let evidence = EvidenceFiles::open(&config.node.data_dir);
-        let chain = Arc::new(Chain::new(&node, log.clone(), evidence.clone()));
+        let (evidence, convictions, chain) = watch_for_lies(config, &node, &log, &peers, &keys);
         let witnesses = config.witness.iter().map(WitnessSettings::key).collect::<Result<_, _>>()?;
         let outbox = Arc::new(peers.clone());
         let (signer, checkpoints) = Signer::open(
@@ -113,6 +113,7 @@ impl Node {
             membership.clone(),
             Arc::clone(&chain),
             trail.clone(),
+            convictions.clone(),
         );
         let api = Api::new(ApiParts {
             node: node.clone(),
@@ -122,16 +123,16 @@ impl Node {
             membership: Some(membership.clone()),
             audit_trail: Some(trail.clone()),
             evidence,
+            convictions: Some(convictions),
             activity,
             quotas: config.quota.clone(),
             hides_private_ledgers: config.metrics.hide_private_ledgers,
             load: Load::new(move || log.appended_bytes()),
         });
         let (context, servers) = (node, Servers::new());
-        Ok((
-            Self { context, consensus, chain, peers, membership, trail, servers, peer_port, background },
-            api,
-        ))
+        let this =
+            Self { context, consensus, chain, peers, membership, trail, servers, peer_port, background };
+        Ok((this, api))
     }
 
     /// Starts to serve clients.
@@ -179,6 +180,22 @@ impl Node {
         }
         Ok(())
     }
+}
+
+/// Must precede consensus, so that a convicted node never gets a vote after a restart.
+fn watch_for_lies(
+    config: &NodeConfig,
+    node: &NodeContext,
+    log: &LogStore,
+    peers: &Peers,
+    keys: &NodeKeys,
+) -> (EvidenceFiles, Convictions, Arc<Chain>) {
+    let evidence = EvidenceFiles::open(&config.node.data_dir);
+    let convictions = Convictions::start(node, log, peers, &evidence);
+    let authority = EntryAuthority::new(node, log.clone(), keys.log_secret.clone());
+    let chain = Arc::new(Chain::new(node, log.clone(), evidence.clone()).with_authority(authority));
+    tokio::spawn(equivocation::search_on_disagreement(Arc::clone(&chain), peers.clone(), evidence.clone()));
+    (evidence, convictions, chain)
 }
 
 fn watch_disk(config: &NodeConfig) -> DiskGuard {

@@ -31,7 +31,7 @@ use super::{
     retries::{LARGE_REQUEST_BYTES, earlier_outcome},
 };
 use crate::{
-    blocks::{Chain, DecodedBlock, Link, seal},
+    blocks::{Chain, DecodedBlock, Link, first_transaction, seal},
     config::Limits,
     consensus::{Consensus, Outcome, ProposeError, Role},
     context::NodeContext,
@@ -118,6 +118,9 @@ impl Sequencer {
         request: Request,
         patience: Duration,
     ) -> Result<RequestOutcome, SubmitError> {
+        if first_transaction::is_premature(&self.node, &request) {
+            return Err(SubmitError::NotFounded);
+        }
         if let Some(record) = self.features.record_before(&request)? {
             let recorded = self.sequence(record, Duration::MAX).await?;
             if matches!(recorded, RequestOutcome::Rejected(_)) {

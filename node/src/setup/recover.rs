@@ -38,10 +38,12 @@ use super::{
     ContinueError, ContinuedFile, ContinuedLedgerFile,
     restore::next_number,
     successor::{check_plan, make, membership},
+    survivors::check_one_history,
 };
 use crate::{
     config::{NodeConfig, cluster::Cluster},
     consensus::ReplicatedState as _,
+    conviction,
     setup::provision::{Plan, read_seed},
     state_machine::{CheckpointSink, StateMachine},
     store::{
@@ -184,6 +186,8 @@ fn recover_in(
         let log = LogStore::open(&copy, survivor.identity(), LogConfig::default())?;
         candidates.push(Candidate { survivor, bounds: log.bounds(), log });
     }
+    let logs: Vec<_> = candidates.iter().map(|one| (one.survivor.id(), &one.log)).collect();
+    check_one_history(first.cluster.id, &logs)?;
     let best = candidates.iter().max_by_key(|one| (one.bounds.last, std::cmp::Reverse(one.survivor.id())));
     let best = best.ok_or_else(|| ContinueError::Plan("there is no survivor".to_owned()))?;
     let last = best.bounds.last.ok_or_else(|| {
@@ -199,9 +203,10 @@ fn recover_in(
         previous: lineage.previous.clone(),
         ledgers: view.ledgers().iter().map(|ledger| continued(ledger)).collect(),
     };
+    let is_hardened = view.cluster().access.hardening().is_some();
     drop(view);
     let made = lineage.clone();
-    let cluster = make(plan, out, now, continues, |cluster, path, identity| {
+    let cluster = make(plan, out, now, continues, is_hardened, |cluster, path, identity| {
         let (origin, membership) = (cluster.origin.clone(), membership(cluster));
         Ok(state.into_successor(path, identity, Successor { origin, membership, lineage })?)
     })?;
@@ -333,7 +338,10 @@ fn reasons(candidates: &[Candidate<'_>], best: &Candidate<'_>) -> Vec<String> {
         let end =
             one.bounds.last.map_or_else(|| "empty".to_owned(), |last| format!("ends at {last} (term/index)"));
         let chosen = if one.survivor.id() == best.survivor.id() { ": taken, no log ends later" } else { "" };
-        format!("node {}: its Raft log {end}{chosen}", one.survivor.id())
+        let is_convicted = conviction::recorded(&one.log).keys().any(|node| node.get() == one.survivor.id());
+        let warning =
+            if is_convicted { "; this node is convicted, so its history may be forged" } else { "" };
+        format!("node {}: its Raft log {end}{chosen}{warning}", one.survivor.id())
     };
     candidates.iter().map(line).collect()
 }

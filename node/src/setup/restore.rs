@@ -4,7 +4,7 @@ use std::path::Path;
 
 use quorate_archive::{Archive, ArchivedLedger, Block, Transaction};
 use quorate_core::answer::KeyRange;
-use quorate_core::{name::LedgerName, policy::Policy, position::Micros};
+use quorate_core::{hardening::HARDENING_KEY, name::LedgerName, policy::Policy, position::Micros};
 use quorate_ledger::{
     effects::{Content, TransactionRecord},
     replay::{StoredBlock, StoredTransaction},
@@ -59,7 +59,7 @@ pub fn restore(
         ledgers: manifest.ledgers.iter().map(ledger_file).collect(),
     };
     let mut made = None;
-    let cluster = make(plan, out, now, continues, |cluster, path, identity| {
+    let cluster = make(plan, out, now, continues, is_hardened(archive)?, |cluster, path, identity| {
         StateStore::import::<ContinueError>(path, identity, &options(), |importer| {
             for ledger in &manifest.ledgers {
                 fill(archive, ledger, importer, &mut progress)?;
@@ -74,6 +74,19 @@ pub fn restore(
 }
 
 const RESTORED: &str = "restored";
+
+/// Whether the history is hardened. The new cluster's files depend on this, and are created before the history is imported.
+fn is_hardened(archive: &Archive) -> Result<bool, ContinueError> {
+    let mut is_hardened = false;
+    if let Some(system) = archive.manifest().ledger(&LedgerName::system()) {
+        archive.walk(system, |block| {
+            let mut operations = block.transactions().iter().flat_map(Transaction::operations);
+            is_hardened |= operations.any(|operation| operation.key == HARDENING_KEY);
+            Ok::<(), ContinueError>(())
+        })?;
+    }
+    Ok(is_hardened)
+}
 
 /// Imports a ledger: every block, and then the check of its root against the checkpoint.
 fn fill(

@@ -11,7 +11,7 @@ use futures::{FutureExt as _, future::BoxFuture};
 use quorate_core::{
     key::{CosignerKey, LogKey, VerifierKey},
     name::LedgerName,
-    position::{Epoch, NodeId, TreeSize},
+    position::{Epoch, Micros, NodeId, TreeSize},
 };
 use quorate_ledger::{outcome::NewCheckpoint, registry::CosignerSet, view::LedgerHead};
 use quorate_proto::peer::v1 as pb;
@@ -26,11 +26,13 @@ use super::{
     deferral::Deferral,
     external_key::ExternalKey,
     signing_guard::{CheckpointToSign, SigningFault, SigningGuard, Statement, check_state, epoch_statements},
+    signing_time::SigningTime,
     snapshot_signers::{KnownSigners, check_snapshot},
     waiters::{Waiters, Wanted},
     witness_cosignatures::WitnessCosignatures,
 };
 use crate::{
+    blocks::snapshot_metadata,
     consensus::PeerAnswer,
     context::NodeContext,
     evidence::EvidenceFiles,
@@ -90,6 +92,7 @@ pub(super) struct Inner {
     /// Leads to [`Signer::start`].
     to_sign: mpsc::UnboundedSender<NewCheckpoint>,
     batching: Batching,
+    time: SigningTime,
     /// Signs one batch at a time, so that records become durable in order.
     guard: AsyncMutex<SigningGuard>,
     pub(super) cosignatures: Mutex<Cosignatures>,
@@ -100,6 +103,8 @@ pub(super) struct Inner {
     pub(super) witnesses: WitnessCosignatures,
     /// Held by whoever has the signatures of a ledger renewed for all who wait for that.
     pub(super) renewing: Mutex<BTreeMap<LedgerName, Arc<AsyncMutex<()>>>>,
+    /// The latest renewal round of each ledger: its monotonic start, and a channel that closes when it ends.
+    pub(super) rounds: Mutex<BTreeMap<LedgerName, (Duration, watch::Receiver<()>)>>,
     /// The largest size that was certified since somebody first waited for one, by ledger.
     pub(super) certified: Mutex<BTreeMap<LedgerName, watch::Sender<TreeSize>>>,
     /// Counts changes that somebody may wait for.
@@ -138,12 +143,14 @@ impl Signer {
             log_keys: Mutex::default(),
             to_sign,
             batching: Batching::new(context.clock.clone()),
+            time: SigningTime::new(context.clock.clone()),
             guard: AsyncMutex::new(guard?),
             cosignatures: Mutex::new(Cosignatures::new(founders.collect())),
             deferral: Mutex::new(Deferral::new(context.limits.eager_ledgers)),
             released: Notify::new(),
             witnesses: WitnessCosignatures::new(witnesses),
             renewing: Mutex::default(),
+            rounds: Mutex::default(),
             certified: Mutex::default(),
             changes: watch::Sender::new(0),
             waiters: Waiters::default(),
@@ -292,7 +299,7 @@ impl Signer {
         if !health.is_good() {
             return;
         }
-        match guard.promise(batch, clock.now().as_secs()).await {
+        match guard.promise(batch, self.now_s()).await {
             Ok(statements) => {
                 let promised = statements.len();
                 let statements = lock(&self.0.deferral).offer(statements, clock.monotonic());
@@ -430,6 +437,18 @@ impl Signer {
         lock(&self.0.cosignatures).newest_set().majority()
     }
 
+    pub(crate) fn time(&self) -> &SigningTime {
+        &self.0.time
+    }
+
+    /// The time with which a signature would be dated now.
+    pub(super) fn now_s(&self) -> u64 {
+        self.0.time.now(|| {
+            let view = self.0.context.state.view();
+            view.ledgers().iter().map(|ledger| ledger.head().time).max().unwrap_or(Micros::new(0))
+        })
+    }
+
     pub(crate) fn witnesses(&self) -> &WitnessCosignatures {
         &self.0.witnesses
     }
@@ -463,7 +482,8 @@ impl CheckpointSink for Signer {
         let NodeContext { cluster, state, .. } = &self.0.context;
         let founders = Arc::clone(lock(&self.0.cosignatures).founders());
         let known = KnownSigners { founders, set: state.view().cluster().registry.cosigners().cloned() };
-        Ok(check_snapshot(&self.0.log, &cluster.origin, known, snapshot, notes)?)
+        check_snapshot(&self.0.log, &cluster.origin, known, snapshot, notes)?;
+        snapshot_metadata::check(cluster, snapshot)
     }
 
     fn certificates(&self, heads: Vec<Arc<LedgerHead>>) -> BoxFuture<'static, Result<Vec<String>, BoxError>> {

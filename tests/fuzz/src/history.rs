@@ -138,6 +138,7 @@ pub(crate) fn cluster(founders: &[u8]) -> Cluster {
         settings: Settings::default(),
         continues: None,
         first_client: None,
+        hardening: None,
         joined: None,
         moved: BTreeMap::new(),
     }

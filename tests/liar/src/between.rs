@@ -71,7 +71,7 @@ impl Between {
     }
 
     fn caller(&self, peer: NodeId) -> Result<&Caller, Refusal> {
-        self.0.callers.get(&peer).ok_or(Refusal::Stopped)
+        self.0.callers.get(&peer).ok_or_else(|| Refusal::Fault(format!("no keys of node {peer}")))
     }
 
     /// Makes a call of `peer` to the follower, in its name.

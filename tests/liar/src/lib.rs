@@ -4,13 +4,15 @@
 //! real nodes. Towards clients it is a `quorate.v1` server that alters answers and signs checkpoints anew
 //! ([`front`]). Towards the other nodes it is a `quorate.peer.v1` server between a leader and a follower that alters
 //! blocks and signs them with the leader's block key, or alters snapshots ([`between`]). So every lie is told by what a
-//! real node's owner could run, and no hook of it is in the product.
+//! real node's owner could run, and no hook of it is in the product. `leader` takes over a cluster with the keys of a single node.
 //!
 //! [`lie::Lie`] is the list: one for each row of docs/trust.md, "Tested attacks". `stage` runs real
 //! nodes and a lying process beside them, with a real client in front; [`row`] is what came of it.
 
 pub mod between;
 pub mod front;
+#[cfg(feature = "stage")]
+pub mod leader;
 pub mod lie;
 pub mod notes;
 pub mod row;
@@ -21,6 +23,7 @@ pub mod stolen;
 pub mod upstream;
 
 mod alter;
+mod false_success;
 mod streamed;
 
 /// Stands in every build of this package, so that a test can look for it in what is shipped.

@@ -18,6 +18,7 @@ use quorate_ledger::{
     apply::apply,
     block::{Block, Put, Request, Write},
 };
+use quorate_node::consensus::Position;
 use quorate_node::store::{
     faults::StoreFault,
     log::{Identity, LogId},
@@ -76,13 +77,38 @@ impl Taken {
         Err("a snapshot that ends early".into())
     }
 
+    /// A snapshot of a store, under this header.
+    ///
+    /// # Errors
+    /// The store cannot be copied.
+    pub fn of(store: &StateStore, header: pb::SnapshotHeader) -> Result<Self, Failure> {
+        Self::of_copy(&store.snapshot()?, header)
+    }
+
+    fn of_copy(copy: &StateCopy, header: pb::SnapshotHeader) -> Result<Self, Failure> {
+        let (names, files) = read(&copy.path)?;
+        let position = Position { last: copy.applied.last, membership: copy.applied.membership.clone() };
+        Ok(Self {
+            header: pb::SnapshotHeader { meta: Some((&position).into()), files: names, ..header },
+            files,
+        })
+    }
+
     /// Makes of it the state after a block that nobody agreed on, with notes by the leader alone.
     ///
     /// # Errors
     /// Files that are no state store.
     pub fn altered(self, leader: &Stolen) -> Result<Self, Failure> {
         let home = tempfile::tempdir()?;
-        let path = home.path().join("state");
+        let store = self.open(home.path(), leader)?;
+        make_up(&store)?;
+        let copy = store.snapshot()?;
+        Self::of_copy(&copy, pb::SnapshotHeader { notes: notes(&copy, leader), ..self.header })
+    }
+
+    /// Opens the files as a state store below `home`.
+    pub(crate) fn open(&self, home: &Path, leader: &Stolen) -> Result<StateStore, Failure> {
+        let path = home.join("state");
         let identity = Identity { cluster_id: *leader.cluster.id.as_bytes(), node_id: leader.id.get() };
         StateStore::create(&path, identity, &StateOptions::default())?;
         let database = path.join("db-1");
@@ -92,20 +118,7 @@ impl Taken {
         for (file, bytes) in self.header.files.iter().zip(&self.files) {
             fs::write(database.join(&file.name), bytes)?;
         }
-        let store = StateStore::open(&path, identity, StateOptions::default())?;
-        make_up(&store)?;
-        let copy = store.snapshot()?;
-        let (names, files) = read(&copy.path)?;
-        let header = pb::SnapshotHeader {
-            meta: self
-                .header
-                .meta
-                .map(|meta| pb::SnapshotMeta { last_log_id: copy.applied.last.map(Into::into), ..meta }),
-            files: names,
-            notes: notes(&copy, leader),
-            ..self.header
-        };
-        Ok(Self { header, files })
+        Ok(StateStore::open(&path, identity, StateOptions::default())?)
     }
 
     /// The pieces that a receiver asks for, in envelopes like this one.

@@ -11,7 +11,7 @@ use super::destination::discard_on_signal;
 use super::verify::leaves;
 use crate::args::{Global, IdentityArgs, NodesArgs};
 use crate::clock;
-use crate::commands::init::next_steps;
+use crate::commands::init::{RecoveryFiles, next_steps};
 use crate::error::{CliError, Exit};
 
 /// Create a new cluster that continues the history in a backup
@@ -64,6 +64,8 @@ pub(crate) struct Continued {
     /// The first client's certificate and its key, where the history is that of a closed cluster.
     client_cert: String,
     client_key: String,
+    #[serde(flatten)]
+    recovery: Option<RecoveryFiles>,
     ledgers: Vec<Ledger>,
 }
 
@@ -124,6 +126,7 @@ impl Continued {
             loss: Some(lineage.loss.clone()).filter(|loss| !loss.is_empty()),
             client_cert: out.join("client/client.crt").display().to_string(),
             client_key: out.join("client/client.key").display().to_string(),
+            recovery: RecoveryFiles::of(out, cluster),
             ledgers: ledgers.collect(),
         }
     }
@@ -132,12 +135,18 @@ impl Continued {
     pub(crate) fn text(&self, steps: &str) -> String {
         let Self { out, lineage_kind, cluster, previous, lineage, ledgers, .. } = self;
         let ledgers = ledgers.len();
+        let hardening = if self.recovery.is_some() {
+            "The history is hardened, so the signed ledgers stay the same. The new operator certificate and the new recovery key \
+             replace all earlier administrator keys.\n"
+        } else {
+            ""
+        };
         format!(
             "{lineage_kind} in {out}: the cluster {cluster} continues {previous} ({ledgers} ledgers), as recorded in _system \
              under lineage/{lineage}\n\n{steps}\nClients of {previous} do not trust it until they are given the policies \
              and authority.crt in {out}/client.\n\nPrincipals keep their roles and their duty to sign, but no key of {previous} is \
              valid here: create new ones with `quorate access key NAME`. Its issuers (identity providers and CAs) are disabled: \
-             review them with `quorate access issuer list`, then run `quorate access issuer enable NAME`.\n"
+             review them with `quorate access issuer list`, then run `quorate access issuer enable NAME`.\n{hardening}"
         )
     }
 }
@@ -160,6 +169,7 @@ mod tests {
             loss: None,
             client_cert: "c".into(),
             client_key: "k".into(),
+            recovery: None,
             ledgers: vec![ledger],
         };
         let expected = r#"{"schema": 1,"kind": "restored","out": "new","lineage_kind": "restored","cluster": "a/11111111","previous": "a/0a1b2c3d","lineage": "1","policy": "inside","loss": null,"client_cert": "c","client_key": "k","ledgers": [{"ledger": "default","size": "26","log_root": "ab"}]}"#;

@@ -11,7 +11,9 @@ use std::path::{Path, PathBuf};
 use quorate_client::files::create_directory;
 use quorate_config::NodeConfig;
 use quorate_config::cluster::{Cluster, SettingsFile};
-use quorate_config::provision::{CONFIG_FILE, NodePlan, OPERATOR, Plan, provision};
+use quorate_config::provision::{
+    CLUSTER_FILE, CONFIG_FILE, NodePlan, OPERATOR, Plan, RECOVERY, provision, provision_hardened,
+};
 
 use super::gateway::SIGSTORE;
 use super::node::DevNode;
@@ -43,6 +45,7 @@ pub(super) struct NewCluster {
     pub(super) nodes: Option<u16>,
     /// 0: any free ports.
     pub(super) base_port: u16,
+    pub(super) hardened: bool,
 }
 
 impl Folder {
@@ -73,6 +76,11 @@ impl Folder {
 
     /// Deletes the cluster in it, with its data and keys. Anything else in the folder stays.
     pub(super) fn clear(&self) -> Result<(), CliError> {
+        // The name is common, so a directory without the key is not ours.
+        let recovery = self.path.join(RECOVERY);
+        if recovery.join(RECOVERY).with_extension("key").exists() {
+            fs::remove_dir_all(&recovery).map_err(CliError::io("remove", &recovery))?;
+        }
         let entries = fs::read_dir(&self.path).map_err(CliError::io("list", &self.path))?;
         for entry in entries {
             let entry = entry.map_err(CliError::io("list", &self.path))?;
@@ -92,6 +100,9 @@ impl Folder {
             self.make(new)?;
         }
         let nodes = self.known_nodes()?;
+        if new.hardened {
+            self.check_hardened()?;
+        }
         match new.nodes {
             Some(wanted) if usize::from(wanted) != nodes.len() => Err(CliError::usage(
                 format!("--nodes {wanted}: the cluster in {} has {}", self.path.display(), nodes.len()),
@@ -99,6 +110,17 @@ impl Folder {
             )),
             _ => Ok(nodes),
         }
+    }
+
+    fn check_hardened(&self) -> Result<(), CliError> {
+        let cluster = Cluster::load(&self.path.join("node-1").join(CLUSTER_FILE)).map_err(CliError::other)?;
+        if cluster.hardening.is_some() {
+            return Ok(());
+        }
+        Err(CliError::usage(
+            format!("--hardened: the cluster in {} was created without it", self.path.display()),
+            "omit --hardened to resume it, and see `quorate hardening --help`; --fresh deletes it and creates a new one",
+        ))
     }
 
     fn make(&mut self, new: NewCluster) -> Result<(), CliError> {
@@ -119,6 +141,7 @@ impl Folder {
             open: true,
         };
         let making = self.path.join(MAKING);
+        let provision = if new.hardened { provision_hardened } else { provision };
         provision(&plan, &making, clock::now()).map_err(CliError::other)?;
         let entries = fs::read_dir(&making).map_err(CliError::io("list", &making))?;
         for entry in entries {
@@ -188,7 +211,7 @@ fn known_node(folder: &Path, ports: &mut Claims) -> Result<DevNode, CliError> {
 mod tests {
     use super::*;
 
-    const DEFAULT: NewCluster = NewCluster { nodes: None, base_port: 0 };
+    const DEFAULT: NewCluster = NewCluster { nodes: None, base_port: 0, hardened: false };
 
     fn clients(nodes: &[DevNode]) -> Vec<&str> {
         nodes.iter().map(|node| node.client.as_str()).collect()
@@ -206,7 +229,7 @@ mod tests {
             |folder: &Folder| fs::read_to_string(folder.path().join("node-1/cluster.toml")).unwrap();
         let before = cluster(&folder);
         folder.clear().unwrap();
-        assert_eq!(folder.nodes(NewCluster { nodes: Some(1), base_port: 0 }).unwrap().len(), 1);
+        assert_eq!(folder.nodes(NewCluster { nodes: Some(1), ..DEFAULT }).unwrap().len(), 1);
         assert_ne!(cluster(&folder), before);
     }
 
@@ -215,13 +238,27 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mut folder = Folder::lock(dir.path()).unwrap();
         for wrong in [0, 10] {
-            let error =
-                folder.nodes(NewCluster { nodes: Some(wrong), base_port: 0 }).unwrap_err().to_string();
+            let error = folder.nodes(NewCluster { nodes: Some(wrong), ..DEFAULT }).unwrap_err().to_string();
             assert!(error.contains("--nodes"), "{error}");
         }
         folder.nodes(DEFAULT).unwrap();
-        let error = folder.nodes(NewCluster { nodes: Some(5), base_port: 0 }).unwrap_err().to_string();
+        let error = folder.nodes(NewCluster { nodes: Some(5), ..DEFAULT }).unwrap_err().to_string();
         assert!(error.contains("--nodes 5") && error.contains("has 3"), "{error}");
+    }
+
+    #[test]
+    fn hardened_is_never_silently_ignored() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut folder = Folder::lock(dir.path()).unwrap();
+        let hardened = NewCluster { hardened: true, ..DEFAULT };
+        for new in [hardened, DEFAULT, hardened] {
+            folder.nodes(new).unwrap();
+        }
+        folder.clear().unwrap();
+        assert!(!dir.path().join(RECOVERY).exists());
+        folder.nodes(DEFAULT).unwrap();
+        let error = folder.nodes(hardened).unwrap_err().to_string();
+        assert!(error.contains("--hardened"), "{error}");
     }
 
     #[test]

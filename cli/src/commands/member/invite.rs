@@ -58,6 +58,7 @@ pub(super) async fn run(global: &Global, session: &Session, args: &Args) -> Resu
     let invited = invite(&session.client, args.host.plan(args.listen), args.valid, authority.as_ref()).await;
     let Invited { node, expires_at, invitation } = invited.map_err(|error| match error {
         InviteError::Client(error) => error.into(),
+        error @ InviteError::ClusterFile(_) => CliError::unverified(error, "no invitation was written; examine the leader, or move leadership with `quorate member transfer` and invite again"),
         error => CliError::other(error),
     })?;
     let mut inline = None;

@@ -49,6 +49,16 @@ pub struct Issued {
     pub key: Zeroizing<String>,
 }
 
+impl Issued {
+    /// The public key: the DER of a `SubjectPublicKeyInfo`.
+    ///
+    /// # Errors
+    /// [`AuthorityError::Certificate`] if the private key is malformed.
+    pub fn public_key(&self) -> Result<Vec<u8>, AuthorityError> {
+        Ok(KeyPair::from_pem(&self.key)?.subject_public_key_info())
+    }
+}
+
 impl Authority {
     pub const CERTIFICATE_FILE: &str = "authority.crt";
     pub const KEY_FILE: &str = "authority.key";

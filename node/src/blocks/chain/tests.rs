@@ -53,6 +53,7 @@ fn cluster(key: &BlockKey) -> Cluster {
         settings: Settings::default(),
         continues: None,
         first_client: None,
+        hardening: None,
         joined: None,
         moved: BTreeMap::new(),
     }

@@ -2,10 +2,13 @@
 //! table is printed by `make lies`.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
+mod administrators;
 mod backups;
 mod between;
+mod convictions;
 mod copies;
 mod honest;
+mod leader;
 mod members;
 mod values;
 
@@ -243,6 +246,16 @@ async fn table_of_what_nodes_refuse() {
     rows.push(between::another_block_for_one_follower(LIAR).await);
     rows.push(between::an_altered_snapshot(LIAR).await);
     documented("What nodes are told", &rows);
+    println!("{}", Table(rows));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn table_of_what_a_dishonest_leader_proposes() {
+    let mut leader = quorate_liar::leader::Leader::start().await.unwrap();
+    let mut rows = leader::raft::snapshots(&leader).await;
+    rows.extend(leader::transactions::all(&leader).await);
+    rows.extend(leader::raft::entries(&mut leader).await);
+    documented("What a dishonest leader proposes", &rows);
     println!("{}", Table(rows));
 }
 

@@ -1,0 +1,140 @@
+//! The system records that the first transaction of a new, restored or recovered cluster writes.
+//!
+//! They follow from the cluster file and the history, so the followers of a hardened cluster can compare the leader's with their own.
+
+use bytes::Bytes;
+use prost::Message as _;
+use quorate_core::{
+    access::{Grant, Role},
+    hardening::HARDENING_KEY,
+    name::{LedgerName, NameError},
+    position::NodeId,
+};
+use quorate_ledger::{
+    block::Request,
+    features,
+    registry::{COSIGNERS_KEY, CosignerSet, node_key},
+    system,
+};
+
+use crate::{config::cluster::Cluster, context::NodeContext, store::state::ReadView};
+
+/// The ledger with which every cluster starts.
+pub(crate) const DEFAULT_LEDGER: &str = "default";
+
+/// The principal whose certificate is created with a cluster that has access control enabled. It may read and write every ledger.
+const FIRST_CLIENT: &str = "client";
+
+/// The key and the value of a system record.
+type Record = (Vec<u8>, Vec<u8>);
+
+/// Why the first transaction cannot be built.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum FirstTransactionError {
+    #[error(transparent)]
+    Lineage(#[from] prost::DecodeError),
+    #[error(transparent)]
+    Name(#[from] NameError),
+    #[error("there is no epoch after the last one")]
+    EpochOverflow,
+}
+
+/// The records to write in the state `view`. If it continues a history, the first one is the lineage.
+pub(crate) fn records(
+    cluster: &Cluster,
+    view: &ReadView,
+    log_vkey: impl Fn(&LedgerName) -> String,
+) -> Result<Vec<Record>, FirstTransactionError> {
+    let ledger = |name: &LedgerName| {
+        let origin = cluster.origin.ledger(name).to_string();
+        let record = system::LedgerRecord { name: name.to_string(), origin, log_vkey: log_vkey(name) };
+        (system::ledger_key(name), record.encode_to_vec())
+    };
+    let mut records = match &view.cluster().continues {
+        None => of_new_cluster(cluster, ledger(&LedgerName::new(DEFAULT_LEDGER)?)),
+        Some(lineage) => of_continuation(cluster, view, lineage, ledger)?,
+    };
+    if let Some(keys) = &cluster.hardening {
+        let signed_ledgers =
+            view.cluster().access.hardening().map(|inherited| inherited.signed_ledgers.clone());
+        let hardening = keys.record(&cluster.id, signed_ledgers.unwrap_or_default());
+        records.push(feature(features::HARDENING.max(view.cluster().features)));
+        records.push((HARDENING_KEY.to_vec(), hardening.encode_to_vec()));
+    }
+    Ok(records)
+}
+
+/// Whether a leader must not propose this request yet, because its followers accept only the first transaction.
+pub(crate) fn is_premature(node: &NodeContext, request: &Request) -> bool {
+    let is_first = || {
+        request.ledger == LedgerName::SYSTEM && request.writes.iter().any(|write| write.key == COSIGNERS_KEY)
+    };
+    node.cluster.hardening.is_some()
+        && node.state.view().cluster().registry.cosigners().is_none()
+        && !is_first()
+}
+
+fn of_new_cluster(cluster: &Cluster, default_ledger: Record) -> Vec<Record> {
+    let mut records = vec![
+        (COSIGNERS_KEY.to_vec(), cluster.cosigner_set().encode_to_vec()),
+        (system::SETTINGS_KEY.to_vec(), system::SettingsRecord::from(cluster.settings).encode_to_vec()),
+        default_ledger,
+    ];
+    records.extend(nodes(cluster));
+    if let Some(key) = &cluster.first_client {
+        if cluster.hardening.is_none() {
+            records.push(feature(features::ACCESS));
+        }
+        records.push((system::ACCESS_KEY.to_vec(), system::AccessRecord { closed: true }.encode_to_vec()));
+        records.extend(first_client(cluster, key));
+    }
+    records
+}
+
+fn of_continuation(
+    cluster: &Cluster,
+    view: &ReadView,
+    lineage: &Bytes,
+    ledger: impl Fn(&LedgerName) -> Record,
+) -> Result<Vec<Record>, FirstTransactionError> {
+    let epoch = view.cluster().epoch.next().ok_or(FirstTransactionError::EpochOverflow)?;
+    let cosigners = CosignerSet { epoch: epoch.get(), ..cluster.cosigner_set() };
+    let mut records = vec![
+        (system::Lineage::decode(lineage.clone())?.key(), lineage.to_vec()),
+        (COSIGNERS_KEY.to_vec(), cosigners.encode_to_vec()),
+    ];
+    records.extend(nodes(cluster));
+    // The keys in the history are not valid here, because they may have been revoked after the backup.
+    if let Some(key) = cluster.first_client.as_ref().filter(|_| view.cluster().access.is_closed()) {
+        records.extend(first_client(cluster, key));
+    }
+    let names = view.ledgers().iter().map(|ledger| &ledger.head().name);
+    records.extend(names.filter(|name| !name.is_registry()).map(ledger));
+    Ok(records)
+}
+
+fn nodes(cluster: &Cluster) -> impl Iterator<Item = Record> {
+    cluster.node_records().into_iter().map(|node| (node_key(NodeId::new(node.node_id)), node.encode_to_vec()))
+}
+
+fn feature(newest: u32) -> Record {
+    (system::FEATURES_KEY.to_vec(), system::FeaturesRecord { newest }.encode_to_vec())
+}
+
+fn first_client(cluster: &Cluster, key: &Bytes) -> [Record; 2] {
+    let principal = system::PrincipalRecord {
+        name: FIRST_CLIENT.to_owned(),
+        grants: vec![Grant::new(Role::Notary, "*")],
+    };
+    let credential = system::CredentialRecord {
+        cluster_id: Bytes::copy_from_slice(cluster.id.as_bytes()),
+        principal: FIRST_CLIENT.to_owned(),
+        public_key: key.clone(),
+        note: "made with the cluster".to_owned(),
+        ..system::CredentialRecord::default()
+    };
+    [
+        (system::principal_key(FIRST_CLIENT), principal.encode_to_vec()),
+        (system::credential_key(&credential.id()), credential.encode_to_vec()),
+    ]
+}

@@ -1,0 +1,5 @@
+//! A dishonest leader tries every kind of entry on the two honest nodes of a hardened cluster.
+
+pub(crate) mod raft;
+mod requests;
+pub(crate) mod transactions;
