@@ -9,9 +9,9 @@ use quorate_context::variables::Variable;
 use crate::args::{Global, without_empty_variables};
 use crate::commands::{
     access, append, attest, audit, authenticate, backup, bench, certificates, checkpoint, completions,
-    console, context, delete, doctor, erase, events, evidence, export, gate, gateway, get, health, history,
-    import, init, inspect, ledger, list, login, manual, member, metrics, mirror, notarize, notary, plan,
-    policy, put, scan, signer, sigstore, sql, status, tx, untrust, verify, watch, where_used,
+    console, context, delete, doctor, erase, events, evidence, export, gate, gateway, get, hardening, health,
+    history, import, init, inspect, ledger, list, login, manual, member, metrics, mirror, notarize, notary,
+    plan, policy, put, scan, signer, sigstore, sql, status, tx, untrust, verify, watch, where_used,
 };
 #[cfg(feature = "server")]
 use crate::commands::{dev, downgrade, join, recover, server};
@@ -111,6 +111,7 @@ enum Command {
     Bench(bench::Args),
 
     Access(access::Args),
+    Hardening(hardening::Args),
     Login(login::Args),
     Logout(login::LogoutArgs),
     Context(context::Args),
@@ -191,6 +192,7 @@ impl Cli {
             Command::Plan(args) => plan::run(global, args),
             Command::Bench(args) => bench::run(global, args),
             Command::Access(args) => access::run(global, args),
+            Command::Hardening(args) => hardening::run(global, args),
             Command::Login(args) => login::run(global, args),
             Command::Logout(args) => login::logout(global, args),
             Command::Context(args) => context::run(global, args),

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, IsTerminal as _, Write as _};
 
 use crate::error::CliError;
-use crate::output::text;
+use crate::output::{Output, text};
 
 /// Refuses to go on unless `name` is given as confirmation.
 ///
@@ -25,6 +25,17 @@ pub(crate) fn confirm(
         return Ok(());
     }
     Err(CliError::usage(consequence, format!("to confirm: --i-understand {}", text::shell_word(name))))
+}
+
+/// Asks a yes-or-no question. The answer is no without a terminal, and with JSON or YAML output.
+pub(crate) fn ask_yes(output: Output, question: &str) -> Result<bool, CliError> {
+    if !io::stdin().is_terminal() || output.is_document() {
+        return Ok(false);
+    }
+    let mut line = String::new();
+    let asked = write!(io::stderr(), "{question} [y/N] ");
+    asked.and_then(|()| io::stdin().read_line(&mut line)).map_err(CliError::io("read from", "stdin"))?;
+    Ok(["y", "yes"].contains(&line.trim().to_ascii_lowercase().as_str()))
 }
 
 /// Asks on the controlling terminal, which works even if stdin is a pipe. The answer is empty if there is none.

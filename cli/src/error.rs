@@ -30,6 +30,7 @@ use crate::output::text;
 
 mod access;
 mod events;
+mod hardening;
 mod mirror;
 mod notary;
 mod range;
@@ -391,10 +392,12 @@ fn client_advice(error: &ClientError) -> (Exit, &'static str) {
             "give the --idempotency-key of the write, and --author if another principal sent it",
         ),
         ClientError::NotFound { .. } => (Exit::NotFound, ""),
+        ClientError::Denied { message } if message.contains("`quorate hardening ") => (Exit::Error, ""),
         ClientError::Denied { .. } => (Exit::Error, denied_advice(error.denial().unwrap_or_default())),
         ClientError::Server { .. } => {
             (Exit::Error, "`quorate status` shows the state of each node; the node's log says more")
         }
+        ClientError::Untrusted { what, .. } if what.is_weaker_set() => (Exit::Unverified, ""),
         ClientError::Untrusted { .. } => (
             Exit::Unverified,
             "do not repeat it until it is explained: keep this message, and compare `quorate status` and \

@@ -119,6 +119,7 @@ fn the_commands_of_the_page_on_permissions_work() {
         pages.map(|page| std::fs::read_to_string(house::root().join("docs").join(page)).unwrap()).concat();
     let page = page.replace("\\\n", "");
     let cluster = closed();
+    done(Shell::of(&cluster).operator().run(["hardening", "enable", "--recovery-dir", "recovery", "--yes"]));
     std::fs::copy(cluster.path().join("client/authority.crt"), cluster.path().with_file_name("corp-ca.crt"))
         .unwrap();
     let operator = Shell::of(&cluster).operator();

@@ -6,5 +6,5 @@ mod keys;
 mod model;
 mod people;
 mod public;
-mod support;
+pub(crate) mod support;
 mod tokens;

@@ -119,7 +119,7 @@ fn the_tutorial_shows_what_its_commands_print() {
     let all = steps(&read("docs/tutorial.md"));
     assert!(all.len() >= 20, "{} commands", all.len());
     let (dev, rest) = all.split_first().unwrap();
-    assert_eq!(dev.line.command, "quorate dev");
+    assert_eq!(dev.line.command, "quorate dev --hardened");
     let mut machine = Machine::new();
     let started = machine.leave_running(&dev.line.command);
     let mut mismatches: Vec<String> = mismatch(dev, Some(0), &started).into_iter().collect();

@@ -172,6 +172,35 @@ fn nothing_is_dropped(cluster: &Cluster, step: usize) {
     println!("{}", ran.stderr);
 }
 
+fn lacks(program: &Path, command: &str) -> bool {
+    !Command::new(program).args(command.split(' ')).arg("--help").output().unwrap().status.success()
+}
+
+fn enable_hardening(cluster: &Cluster) -> Ran {
+    let command = ManualPage::read("upgrade").blocks("sh @harden").remove(0);
+    Drill::on(cluster).operator().run(&format!("{command} --yes"))
+}
+
+/// Afterwards, a client that cannot sign still reads and writes, but no longer administers.
+fn harden(cluster: &Cluster, old: &Path) {
+    let hardened = enable_hardening(cluster);
+    assert_eq!(hardened.code, 0, "{}", hardened.stderr);
+    let run_old = |command: &str| {
+        Drill::on(cluster)
+            .operator()
+            .run(&format!("'{}' {command}", fs::canonicalize(old).unwrap().display()))
+    };
+    for command in ["ledger create late", "put -l late k v", "get -l late k"] {
+        let ran = run_old(command);
+        assert_eq!(ran.code, 0, "{command}: {}", ran.stderr);
+    }
+    if lacks(old, "hardening") {
+        let refused = run_old("ledger freeze late");
+        assert!(refused.code == 1 && refused.stderr.contains("administrator's signature"), "{refused:?}");
+    }
+    operate(cluster, &["ledger", "freeze", "late"]);
+}
+
 async fn receipt(client: &Client, name: &str) -> (String, String) {
     let write = Transaction::new().put(format!("receipt of {name}"), name.to_owned());
     let committed = client.ledger("default").commit(write).await.unwrap();
@@ -197,8 +226,12 @@ async fn a_rolling_upgrade_loses_nothing_and_every_receipt_holds() {
         replace(&mut cluster, &writers, *id, &new).await;
         receipts.push(receipt(&client, &format!("{} of 3 are new", step + 1)).await);
         assert_eq!(wires(&cluster), ["1", "1", "1"]);
-        if is_older && step < 2 {
+        if step < 2 && lacks(&old, "ledger drop") {
             nothing_is_dropped(&cluster, step);
+        }
+        if step < 2 && lacks(&old, "hardening") {
+            let refused = enable_hardening(&cluster);
+            assert!(refused.code == 1 && refused.stderr.contains("nodes_too_old"), "{refused:?}");
         }
         // Whoever leads may die in the middle of it.
         let leader = cluster.leader(&client).await;
@@ -212,6 +245,9 @@ async fn a_rolling_upgrade_loses_nothing_and_every_receipt_holds() {
     go_back(&mut cluster, order[0], &old);
     receipts.push(receipt(&client, "one went back").await);
     replace(&mut cluster, &writers, order[0], &new).await;
+    harden(&cluster, &old);
+    writers.wait_for_more(writers.count() + 20).await;
+    receipts.push(receipt(&client, "hardened").await);
     let acknowledged = writers.stop().await;
     println!("{} acknowledged writes, upgraded in the order {order:?}", acknowledged.len());
     writer::check(&client, &acknowledged).await;

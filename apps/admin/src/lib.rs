@@ -7,6 +7,8 @@
 //! | [`access`] | grant and revoke roles, register keys and identity providers, enable access control |
 //! | [`backup`] | back up a cluster, or archive a frozen ledger |
 //! | [`capacity`] | estimate the disk, memory and network that a workload needs |
+//! | [`hardening`] | harden a cluster, and maintain its administrator keys |
+//! | [`policy`] | select the administrators that an exported trust policy names |
 //! | [`retention`] | erase many values by prefix, by age or from a list |
 //!
 //! [`quorate_archive`] verifies, exports and imports backups offline.
@@ -16,4 +18,6 @@ pub mod access;
 pub mod backup;
 pub mod capacity;
 mod clock;
+pub mod hardening;
+pub mod policy;
 pub mod retention;

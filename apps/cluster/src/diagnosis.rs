@@ -10,6 +10,8 @@ pub use quorate_config::check::{Finding, Verdict};
 use quorate_runtime::clock::Clock;
 use tokio::net::TcpStream;
 
+use crate::signing_times;
+
 const SECOND_US: u64 = 1_000_000;
 const DAY_US: u64 = 24 * 60 * 60 * SECOND_US;
 
@@ -20,6 +22,8 @@ const CLOCK_FAIL_US: u64 = 30 * SECOND_US;
 /// Certificates that expire sooner are a warning, and so is free space below this, bytes.
 const CERTIFICATE_US: u64 = 30 * DAY_US;
 const SPACE: u64 = 1 << 30;
+
+const HARDENING_TIMEOUT: Duration = Duration::from_secs(3);
 
 const NODE_DOWN: &str = "docs/operations/runbook/node-down.md";
 
@@ -56,7 +60,12 @@ pub async fn examine(client: &Client, ledger: &str, own: Option<OwnNode>) -> Dia
     findings.push(quorum(&health));
     findings.push(versions(&health));
     findings.extend(access(&health));
-    let compared = client.ledger(ledger).compare_replicas().await;
+    let selected = client.ledger(ledger);
+    let future_dated = signing_times::examine(client, &health, ledger, clock.now().get());
+    let (compared, future_dated, hardened) =
+        futures::future::join3(selected.compare_replicas(), future_dated, hardening(client)).await;
+    findings.extend(hardened);
+    findings.extend(future_dated);
     let (finding, differ) = agreement(ledger, compared);
     findings.push(finding);
     Diagnosis { findings, roots_differ: differ }
@@ -153,12 +162,17 @@ fn reported(name: &str, status: &Status, asked: (u64, u64)) -> Vec<Finding> {
         found.push(Finding::fail("fault", name, &status.fault, next));
     }
     if !status.limitation.is_empty() {
-        let verdict = if status.limitation.contains(STALLED) { Verdict::Fail } else { Verdict::Warn };
+        let stands_still = [STALLED, STUCK].iter().any(|mark| status.limitation.contains(mark));
+        let verdict = if stands_still { Verdict::Fail } else { Verdict::Warn };
         found.push(Finding::new(verdict, "limitation", name, &status.limitation, page_about(status)));
     }
     for peer in &status.refused_peers {
         let next = "docs/operations/upgrade.md";
         found.push(Finding::fail("refused", name, format!("does not talk to {}", peer.why), next));
+    }
+    for node in &status.convicted_nodes {
+        let next = "verify the evidence, then replace that node (docs/operations/runbook/convicted-node.md)";
+        found.push(Finding::fail("conviction", name, format!("has convicted node {node}"), next));
     }
     if status.evidence_files > 0 {
         let kept = format!("{} files in {} on its machine", status.evidence_files, status.evidence_dir);
@@ -183,6 +197,8 @@ fn reported(name: &str, status: &Status, asked: (u64, u64)) -> Vec<Finding> {
 
 /// Marks the limitation of a leader whose writes make no progress.
 const STALLED: &str = "this leader is stalled: ";
+/// The same for a follower.
+const STUCK: &str = "this follower is stuck: ";
 
 /// The page of the runbook about what limits a node.
 #[must_use]
@@ -190,6 +206,7 @@ pub fn page_about(status: &Status) -> &'static str {
     match status.limitation.as_str() {
         _ if status.role == "waiting" => NODE_DOWN,
         stall if stall.contains(STALLED) => "docs/operations/runbook/leader-stalled.md",
+        stuck if stuck.contains(STUCK) => "docs/operations/runbook/follower-stuck.md",
         disk if disk.starts_with("read-only: ") => "docs/operations/runbook/disk-full.md",
         signer if signer.contains("it does not cosign: ") => "docs/operations/signer.md",
         clock if clock.contains("its clock is ") => "docs/operations/runbook/clock-wrong.md",
@@ -280,6 +297,24 @@ fn access(cluster: &ClusterHealth) -> Option<Finding> {
         false => "access control is disabled (`quorate access close` enables it)",
     };
     Some(Finding::ok("access", "the cluster", found))
+}
+
+/// Whether the cluster is hardened, if this client can obtain a proof. The other checks report why it cannot.
+async fn hardening(client: &Client) -> Option<Finding> {
+    let proven = tokio::time::timeout(HARDENING_TIMEOUT, Box::pin(client.hardening())).await.ok()?.ok()?;
+    Some(match proven {
+        Some(_) => Finding::ok(
+            "hardening",
+            "the cluster",
+            "administrative changes need an administrator's signature",
+        ),
+        None => Finding::warn(
+            "hardening",
+            "the cluster",
+            "not hardened: one compromised node could change members and access, and destroy data",
+            "run `quorate hardening enable` (docs/operations/hardening.md)",
+        ),
+    })
 }
 
 /// Whether the replicas' certified checkpoints prove one history.

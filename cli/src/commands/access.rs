@@ -17,11 +17,13 @@ mod grants;
 mod issuer;
 mod keys;
 mod logins;
+mod unlisted;
 
 pub(crate) use document::shown_grant;
 use document::{Document, table};
 use grants::{GrantArgs, RevokeArgs};
 use keys::KeyArgs;
+pub(crate) use keys::client_key_in;
 
 /// Manage access control: principals, roles and keys
 #[derive(Debug, clap::Args)]

@@ -1,17 +1,17 @@
 //! `quorate certificates`: new certificates for nodes and operators, before the old ones expire.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Subcommand;
-use quorate_config::renew::{Renewal, Renewed, issue_operator};
+use quorate_config::renew::{PREVIOUS_CERTIFICATE, PREVIOUS_KEY, Renewal, Renewed, issue_operator};
 use quorate_net::tls::Authority;
 use serde::Serialize;
 
 use crate::args::Global;
 use crate::clock;
 use crate::error::{CliError, Exit};
-use crate::output::{Table, time};
+use crate::output::{Table, text, time};
 
 /// Manage node and operator certificates
 #[derive(Debug, clap::Args)]
@@ -103,9 +103,17 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         Command::Operator { authority, cluster_file, out } => {
             let authority = Authority::load(authority).map_err(wrong)?;
             let made = issue_operator(&authority, cluster_file, out, clock::now()).map_err(wrong)?;
+            global.output().hint(&format!(
+                "if the cluster is hardened, an administrator must list this certificate: `quorate hardening add-key {}`",
+                quoted(&made.file)
+            ));
             global.output().result("certificates", &Document { certificates: vec![certificate(made)] }, table)
         }
     }
+}
+
+fn quoted(path: &Path) -> String {
+    text::shell_word(&path.display().to_string())
 }
 
 fn wrong(error: impl ToString) -> CliError {
@@ -122,15 +130,26 @@ fn renew(global: &Global, renewal: &Renewal<'_>, folders: &[PathBuf]) -> Result<
         }
     }
     let of_nodes = certificates.iter().any(|certificate| certificate.renewed && certificate.node.is_some());
-    let of_operator =
-        certificates.iter().any(|certificate| certificate.renewed && certificate.node.is_none());
+    let of_operators =
+        certificates.iter().filter(|certificate| certificate.renewed && certificate.node.is_none());
+    let of_operators: Vec<PathBuf> =
+        of_operators.map(|certificate| PathBuf::from(&certificate.file)).collect();
     if !certificates.is_empty() {
         global.output().result("certificates", &Document { certificates }, table)?;
     }
     if of_nodes {
         global.output().hint("copy each node's tls/ to its machine; the node loads it within 30 seconds");
     }
-    if of_operator {
+    for file in &of_operators {
+        global.output().hint(&format!(
+            "if the cluster is hardened, list the new key with the previous one: `quorate hardening add-key {} --cert {} --cert-key \
+             {}`; then revoke the previous certificate and delete its files",
+            quoted(file),
+            quoted(&file.with_file_name(PREVIOUS_CERTIFICATE)),
+            quoted(&file.with_file_name(PREVIOUS_KEY))
+        ));
+    }
+    if !of_operators.is_empty() {
         global.output().hint(
             "a new operator certificate does not undo what was done with the old one: if that was stolen, review `quorate access \
              changes` and `quorate access list` (docs/operations/keys.md)",

@@ -32,6 +32,7 @@ pub(crate) mod export;
 pub(crate) mod gate;
 pub(crate) mod gateway;
 pub(crate) mod get;
+pub(crate) mod hardening;
 pub(crate) mod health;
 pub(crate) mod history;
 pub(crate) mod import;

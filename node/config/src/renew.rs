@@ -30,6 +30,10 @@ use crate::{
 pub const OPERATOR_CERTIFICATE: &str = "operator.crt";
 pub const OPERATOR_KEY: &str = "operator.key";
 
+/// Where a renewal keeps the operator's previous certificate and key. A hardened cluster lists that key, not the new one.
+pub const PREVIOUS_CERTIFICATE: &str = "previous.crt";
+pub const PREVIOUS_KEY: &str = "previous.key";
+
 /// A certificate that was renewed, or did not need it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Renewed {
@@ -183,7 +187,16 @@ impl Renewal<'_> {
         let cluster =
             der.and_then(|der| operator_of(&der)).ok_or_else(|| RenewError::NotAnOperator(at.clone()))?;
         let files = Files { node: None, certificate: "operator", at: &at, key: &key };
-        files.renew(self.limit(), || Ok(self.authority.issue_operator(cluster, self.now)?))
+        files.renew(self.limit(), || {
+            // After a crash, the pair may be mismatched, and must not replace the copy.
+            if files.usable_until().is_some() {
+                let secret = files::read_secret(&key)?;
+                set_previous_aside(folder)?;
+                replace(&folder.join(PREVIOUS_KEY), |path| files::write_secret(path, &secret))?;
+                replace(&folder.join(PREVIOUS_CERTIFICATE), |path| files::write_public(path, &pem))?;
+            }
+            Ok(self.authority.issue_operator(cluster, self.now)?)
+        })
     }
 
     /// What expires before this time is renewed, seconds.
@@ -229,6 +242,21 @@ impl Files<'_> {
         ServerTls::new(&credentials).ok()?;
         credentials.expires_at()
     }
+}
+
+/// Renames the pair that an earlier renewal kept to `previous-N`, because it may still be the only listed one.
+fn set_previous_aside(folder: &Path) -> Result<(), RenewError> {
+    let mut stems = (1..u32::MAX).map(|number| folder.join(format!("previous-{number}")));
+    // The key moves last, so an interrupted run continues with the same number.
+    let stem = stems.find(|stem| !stem.with_extension("key").exists()).unwrap_or_default();
+    for (name, extension) in [(PREVIOUS_CERTIFICATE, "crt"), (PREVIOUS_KEY, "key")] {
+        let path = folder.join(name);
+        if path.exists() {
+            fs::rename(&path, stem.with_extension(extension))
+                .map_err(|source| RenewError::Replace { path, source })?;
+        }
+    }
+    Ok(())
 }
 
 /// Replaces a file by rename: at any moment either the old or the new one is there.

@@ -14,13 +14,13 @@ use serde_json::{Value, json};
 use crate::access::done;
 
 /// Nothing listens there: the keys of these issuers are stored in the cluster.
-pub(super) const ISSUER_URL: &str = "http://127.0.0.1:1";
+pub(crate) const ISSUER_URL: &str = "http://127.0.0.1:1";
 
-pub(super) fn node() -> Cluster {
+pub(crate) fn node() -> Cluster {
     node_with(|config| config)
 }
 
-pub(super) fn node_with(change: impl Fn(String) -> String) -> Cluster {
+pub(crate) fn node_with(change: impl Fn(String) -> String) -> Cluster {
     let mut cluster = Cluster::made_by(1, |out| {
         let mut init = Command::new(binary());
         init.args(["init", "--name", "test.example/closed", "--out"]).arg(out);
@@ -32,7 +32,7 @@ pub(super) fn node_with(change: impl Fn(String) -> String) -> Cluster {
 }
 
 /// A running node that was restored from the directory `backup` of this cluster.
-pub(super) fn restore(cluster: &Cluster, options: &[&str]) -> Cluster {
+pub(crate) fn restore(cluster: &Cluster, options: &[&str]) -> Cluster {
     let mut restored = Cluster::made_by(1, |out| {
         let mut restore = Command::new(binary());
         restore
@@ -48,7 +48,7 @@ pub(super) fn restore(cluster: &Cluster, options: &[&str]) -> Cluster {
 }
 
 /// A machine with the policies and the CA certificate of a cluster, and no credentials.
-pub(super) fn machine(cluster: &Cluster, name: &str) -> Shell {
+pub(crate) fn machine(cluster: &Cluster, name: &str) -> Shell {
     let home = cluster.path().join(name);
     fs::create_dir(&home).unwrap();
     fs::write(home.join("policy"), cluster.policy().to_string()).unwrap();
@@ -56,23 +56,23 @@ pub(super) fn machine(cluster: &Cluster, name: &str) -> Shell {
     shell.with("QUORATE_TRUST_DIR", home.join("trust")).with("QUORATE_POLICY", home.join("policy"))
 }
 
-pub(super) fn operator(cluster: &Cluster) -> Shell {
+pub(crate) fn operator(cluster: &Cluster) -> Shell {
     Shell::of(cluster).operator()
 }
 
 /// Runs a command whose arguments are separated by spaces.
-pub(super) fn run(shell: &Shell, command: &str) -> Ran {
+pub(crate) fn run(shell: &Shell, command: &str) -> Ran {
     shell.run(command.split(' '))
 }
 
 #[track_caller]
-pub(super) fn ok(shell: &Shell, command: &str) -> Ran {
+pub(crate) fn ok(shell: &Shell, command: &str) -> Ran {
     done(run(shell, command))
 }
 
 /// Runs a command that must exit with this code and print these words to stderr.
 #[track_caller]
-pub(super) fn says(shell: &Shell, command: &str, code: i32, words: &str) {
+pub(crate) fn says(shell: &Shell, command: &str, code: i32, words: &str) {
     let ran = run(shell, command);
     assert!(
         ran.code == code && ran.stderr.contains(words),
@@ -80,25 +80,25 @@ pub(super) fn says(shell: &Shell, command: &str, code: i32, words: &str) {
     );
 }
 
-pub(super) fn now_s() -> u64 {
+pub(crate) fn now_s() -> u64 {
     micros_from_now(Duration::ZERO) / 1_000_000
 }
 
 /// The signing key of an issuer.
-pub(super) struct TokenSigner(KeyPair);
+pub(crate) struct TokenSigner(KeyPair);
 
 impl TokenSigner {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self(KeyPair::generate_for(&PKCS_ED25519).unwrap())
     }
 
     /// Writes its JWK set to a file in the cluster's directory.
-    pub(super) fn write_keys(&self, cluster: &Cluster, name: &str) {
+    pub(crate) fn write_keys(&self, cluster: &Cluster, name: &str) {
         let key = json!({"kty": "OKP", "crv": "Ed25519", "x": BASE64_URL_SAFE_NO_PAD.encode(self.0.public_key_raw())});
         fs::write(cluster.path().join(name), json!({"keys": [key]}).to_string()).unwrap();
     }
 
-    pub(super) fn token(&self, subject: &str, audience: &str, lifetime_s: u64) -> String {
+    pub(crate) fn token(&self, subject: &str, audience: &str, lifetime_s: u64) -> String {
         let encode = |part: Value| BASE64_URL_SAFE_NO_PAD.encode(part.to_string());
         let unique = micros_from_now(Duration::ZERO);
         let claims = json!({"iss": ISSUER_URL, "sub": subject, "aud": audience, "exp": now_s() + lifetime_s, "jti": unique});

@@ -2,6 +2,7 @@
 
 use quorate_client::{Bytes, Hash, Micros};
 use quorate_core::access::credential_id;
+use quorate_core::name::{ClusterId, ClusterOrigin};
 use quorate_core::text::restore;
 use rustls_pki_types::CertificateDer;
 use x509_parser::extensions::GeneralName;
@@ -71,6 +72,17 @@ impl ClientKey {
     /// The ID of the key.
     pub fn id(&self) -> Hash {
         credential_id(&self.public_key)
+    }
+
+    /// Whether the certificate names an operator of this cluster. Nodes check its issuer when it is used.
+    pub(crate) fn is_operator_of(&self, cluster: &ClusterOrigin) -> bool {
+        let Some(Ok(certificate)) = self.certificate.as_deref().map(parse) else { return false };
+        let Ok(Some(names)) = certificate.subject_alternative_name() else { return false };
+        names.value.general_names.iter().any(|name| {
+            let GeneralName::URI(uri) = name else { return false };
+            let id = uri.strip_prefix("quorate:operator:").and_then(|digits| hex::decode(digits).ok());
+            id.is_some_and(|id| ClusterId::try_from(id.as_slice()).is_ok_and(|id| cluster.has_id(&id)))
+        })
     }
 
     /// Checks that a node's TLS handshake accepts the key and its certificate.

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use quorate_client::{Client, Error, MemberInfo, Members};
+use quorate_client::{Client, Error, MemberInfo, Members, NodeId};
+use quorate_core::nodes::{NodeRecord, NodeState};
 use quorate_runtime::clock::Clock;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -54,7 +55,10 @@ pub async fn wait_for(
     loop {
         let missing = match client.admin().members().await {
             Ok(members) => match goal.missing(&members)? {
-                None => return Ok(members),
+                None => match unproven_removal(client, goal).await? {
+                    None => return Ok(members),
+                    Some(missing) => missing,
+                },
                 Some(missing) => missing,
             },
             Err(Error::Unavailable { last, .. }) => format!("no answer: {last}"),
@@ -66,6 +70,21 @@ pub async fn wait_for(
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+}
+
+/// A signed change proves only that the node is leaving. The leader could claim the rest, and let the node keep cosigning.
+async fn unproven_removal(client: &Client, goal: Goal) -> Result<Option<String>, Error> {
+    let id = match goal {
+        Goal::Removed(id) | Goal::Replaced { old: id, .. } if client.is_known_hardened() => id,
+        _ => return Ok(None),
+    };
+    let state = match client.system_records().await {
+        Ok(records) => records.view().nodes.get(&NodeId::new(id)).map(NodeRecord::standing),
+        Err(Error::Unavailable { .. }) => None,
+        Err(error) => return Err(error),
+    };
+    Ok((state != Some(NodeState::Removed))
+        .then(|| format!("the leader has not proven that node {id} is removed")))
 }
 
 impl Goal {

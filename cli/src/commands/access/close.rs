@@ -1,13 +1,12 @@
 //! `quorate access close` and `open`.
 
-use std::io::{self, BufRead as _, IsTerminal as _, Write as _};
-
 use quorate_admin::access::{Lockout, set_closed};
 use quorate_client::{Access, Micros, UnnamedCaller};
 
 use crate::clock;
+use crate::confirm::ask_yes;
 use crate::error::CliError;
-use crate::output::{Output, time};
+use crate::output::time;
 use crate::session::Session;
 
 /// How many callers are listed.
@@ -23,7 +22,8 @@ pub(super) async fn close(session: &Session, yes: bool) -> Result<Access, CliErr
     for warning in shut_out(&Lockout::preview(&session.client, &now, clock::now()).await) {
         session.output.warn(&warning);
     }
-    if !yes && !confirmed(session.output)? {
+    let question = "Each node reports only the callers since its last start. Enable access control?";
+    if !yes && !ask_yes(session.output, question)? {
         return Err(CliError::usage("nothing was changed", "--yes enables access control without asking"));
     }
     let closed = set_closed(&session.client, true).await?;
@@ -62,20 +62,6 @@ fn shut_out(lockout: &Lockout) -> Vec<String> {
             .map(|(endpoint, error)| format!("{endpoint} did not report its callers: {error}")),
     );
     lines
-}
-
-fn confirmed(output: Output) -> Result<bool, CliError> {
-    if !io::stdin().is_terminal() || output.is_document() {
-        return Ok(false);
-    }
-    let failed = CliError::io("read from", "stdin");
-    let asked = write!(
-        io::stderr(),
-        "Each node reports only the callers since its last start. Enable access control? [y/N] "
-    );
-    let mut line = String::new();
-    asked.and_then(|()| io::stdin().lock().read_line(&mut line)).map_err(failed)?;
-    Ok(["y", "yes"].contains(&line.trim().to_ascii_lowercase().as_str()))
 }
 
 #[cfg(test)]

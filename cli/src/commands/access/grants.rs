@@ -8,6 +8,7 @@ use quorate_client::{Access, Bytes, Grant, Hash};
 use quorate_core::access::{self, ANONYMOUS, OPERATOR, Role};
 
 use super::keys::client_key_in;
+use super::unlisted;
 use crate::args::Global;
 use crate::error::CliError;
 use crate::output::text::shell_word;
@@ -104,6 +105,7 @@ pub(super) async fn grant(session: &Session, name: &str, grant: &Grant) -> Resul
     if !admin::can_authenticate(&access, name) {
         session.output.hint(&format!("{name} has no key yet: `quorate access key {name}` creates one"));
     }
+    unlisted::warn(session, name).await;
     if name == ANONYMOUS {
         warn_of_public(session, std::slice::from_ref(grant));
         if grant.role == Role::Reader.name() && admin::public_risk(grant).is_none() {

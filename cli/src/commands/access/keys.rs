@@ -11,6 +11,7 @@ use quorate_context::identity;
 use quorate_core::access::ed25519_key;
 use serde::Serialize;
 
+use super::unlisted;
 use crate::args::{Global, parse_nonzero_duration};
 use crate::clock;
 use crate::error::{CliError, Exit};
@@ -84,7 +85,9 @@ pub(super) async fn add(
     if let Some(ends) = certificate.and_then(|certificate| certificate.expires_at) {
         mention_expiry(session, ends, expires_at);
     }
-    tell(session, args, &credential, secret.as_ref())
+    let exit = tell(session, args, &credential, secret.as_ref())?;
+    unlisted::warn(session, name).await;
+    Ok(exit)
 }
 
 /// Hands the secret out, now that the cluster knows its public key.
@@ -147,7 +150,7 @@ fn mention_expiry(session: &Session, certificate_ends: Micros, key_ends: u64) {
 }
 
 /// The public key of a certificate, or one in a file of its own.
-pub(super) fn client_key_in(path: &Path) -> Result<ClientKey, CliError> {
+pub(crate) fn client_key_in(path: &Path) -> Result<ClientKey, CliError> {
     let next = "give a file that begins with -----BEGIN CERTIFICATE----- or -----BEGIN PUBLIC KEY-----";
     let file = fs::read(path).map_err(CliError::io("read certificate", path))?;
     ClientKey::from_pem(&file)

@@ -24,7 +24,8 @@ address. The command waits until the other nodes can reach it.
 
 To move all nodes at once, stop them and write the new addresses to their node directories, or to
 the directories that you will copy to their machines. The nodes connect to each other at the new
-addresses, and the first leader records them. docs/operations/moving.md explains each step.
+addresses, and the first leader records them. In a hardened cluster, record them yourself by
+repeating the command without --stopped. docs/operations/moving.md explains each step.
 
   quorate member move --node 1=10.1.0.1 --node 2=10.1.0.2 --node 3=10.1.0.3 --stopped node-1 node-2 node-3")]
 pub(super) struct Args {
@@ -84,6 +85,9 @@ pub(super) fn write(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let document = Document { files: files.collect::<Result<_, _>>()? };
     global.output().result("moved", &document, |document| format!("{}\n", document.files.join("\n")))?;
     global.output().hint("each node needs its file beside its cluster.toml when it starts");
+    global
+        .output()
+        .hint("if the cluster is hardened, repeat this command without --stopped once the nodes are running");
     Ok(Exit::Done)
 }
 

@@ -1,0 +1,45 @@
+//! Errors of hardening and its amendments.
+
+use std::path::PathBuf;
+
+use quorate_client::Hash;
+use quorate_client::files::FileError;
+use quorate_core::hardening::AdminKey;
+
+/// A change was not made or, after a client error with an unknown outcome, not confirmed.
+#[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages describe the variants and their fields")]
+pub enum HardenError {
+    #[error(transparent)]
+    Client(#[from] quorate_client::Error),
+    #[error(transparent)]
+    File(#[from] FileError),
+    #[error("this cluster is not hardened")]
+    NotHardened,
+    #[error("this cluster is already hardened, but with other keys, or its list of keys has changed since")]
+    HardenedDifferently,
+    #[error("other administrators keep changing the cluster, so the change could not be completed")]
+    Contended,
+    #[error("hardening requires TLS, and an operator certificate or an administrator's API key")]
+    NoKey,
+    #[error("no registered or listed key has the ID {0}")]
+    UnknownKey(String),
+    #[error("{0} does not name one key")]
+    AmbiguousKey(String),
+    #[error("key {key} cannot be an administrator key: {problem}")]
+    Ineligible { key: Hash, problem: String },
+    #[error("administrative principals have other valid keys: {}", names(.0))]
+    OtherKeys(Vec<AdminKey>),
+    #[error("key {0} is the last key that can manage the list of administrator keys")]
+    LastKey(Hash),
+    #[error("only the recovery key can replace itself, and it cannot be removed")]
+    RecoveryKey,
+    #[error("ledger {ledger} requires signatures because of the pattern {pattern}")]
+    CoveredByPattern { ledger: String, pattern: String },
+    #[error("{} cannot be used for the recovery key: {problem}", path.display())]
+    RecoveryFile { path: PathBuf, problem: String },
+}
+
+fn names(keys: &[AdminKey]) -> String {
+    keys.iter().map(|key| format!("{} of {}", key.id(), key.principal)).collect::<Vec<_>>().join(", ")
+}

@@ -1,0 +1,196 @@
+//! `quorate hardening`: the keys that can sign administrative changes, and the ledgers that accept only signed writes.
+
+use std::path::{Path, PathBuf};
+
+use clap::Subcommand;
+use quorate_admin::hardening::{self as admin, KeyReference, Plan, RecoveryFiles};
+use quorate_core::hardening::SystemRecords;
+
+use super::access::client_key_in;
+use crate::args::Global;
+use crate::clock;
+use crate::confirm;
+use crate::error::{CliError, Exit};
+use crate::output::Output;
+use crate::session::{Session, online};
+
+mod document;
+mod review;
+
+use document::{Document, table};
+
+/// Require administrators' signatures, so that no node can change the cluster by itself
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+In a hardened cluster, every replica verifies each administrative change against a list of
+administrator keys. Commands sign with the operator certificate or API key that they already use.
+A KEY is a key ID, a unique prefix of one, or a certificate file. See docs/operations/hardening.md.
+
+  quorate hardening enable --recovery-dir recovery
+  quorate hardening add-key operator-2/operator.crt
+  quorate hardening require-signatures 'release-*'")]
+pub(crate) struct Args {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Harden a running cluster permanently, after showing what stays in force
+    Enable(EnableArgs),
+    /// Show the administrator keys, the recovery key and the signed ledgers
+    Show,
+    /// List operator certificates or registered keys as administrator keys
+    AddKey {
+        /// Key ID or certificate file
+        #[arg(value_name = "KEY", required = true)]
+        keys: Vec<String>,
+        /// Replace the list: permanently revoke all other listed keys and keys of administrative principals, except your own
+        #[arg(long)]
+        revoke_others: bool,
+    },
+    /// Remove an administrator key from the list, without revoking it
+    RemoveKey {
+        /// Key ID or certificate file
+        #[arg(value_name = "KEY")]
+        key: String,
+    },
+    /// Replace the recovery key, which must be given with --cert and --cert-key
+    RotateRecoveryKey {
+        /// Directory for the new recovery.crt and recovery.key; a key that is already there is used
+        #[arg(long, value_name = "DIR")]
+        recovery_dir: PathBuf,
+    },
+    /// Make a ledger accept only writes that a signing key or an administrator key has signed
+    RequireSignatures {
+        /// Name of the ledger, or a prefix followed by *
+        #[arg(value_name = "LEDGER")]
+        name: String,
+        /// Accept unsigned writes again
+        #[arg(long)]
+        off: bool,
+    },
+}
+
+#[derive(Debug, clap::Args)]
+struct EnableArgs {
+    /// Directory for recovery.crt and recovery.key; a key that is already there is used
+    #[arg(long, value_name = "DIR")]
+    recovery_dir: PathBuf,
+    /// Key ID or certificate file of an administrator key besides your own; may be repeated
+    #[arg(long = "key", value_name = "KEY")]
+    keys: Vec<String>,
+    /// Permanently revoke the keys of administrative principals that are not named
+    #[arg(long)]
+    revoke_others: bool,
+    /// Skip the confirmation prompt
+    #[arg(long)]
+    yes: bool,
+}
+
+pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
+    if global.flags.ledger {
+        return Err(CliError::usage(
+            "--ledger would have no effect: this command applies to the whole cluster",
+            "leave it out; require-signatures takes its ledger as an argument",
+        ));
+    }
+    match &args.command {
+        Command::Show => {
+            let records = online(global, async |session| Ok(session.client.system_records().await?))?;
+            global.output().result("hardening", &Document::of(&records, false, clock::now()), table)
+        }
+        Command::Enable(args) => change(global, async |session| enable(global, session, args).await),
+        Command::AddKey { keys, revoke_others } => change(global, async |session| {
+            let keys = references(keys)?;
+            Ok(match revoke_others {
+                true => admin::replace_keys(&session.client, &keys).await?,
+                false => admin::add_keys(&session.client, &keys).await?,
+            })
+        }),
+        Command::RemoveKey { key } => change(global, async |session| {
+            let changed = admin::remove_key(&session.client, &reference(key)?).await?;
+            session
+                .output
+                .hint("an unlisted key can still read and write until `quorate access revoke` revokes it");
+            Ok(changed)
+        }),
+        Command::RotateRecoveryKey { recovery_dir } => rotate(global, &RecoveryFiles::new(recovery_dir)),
+        Command::RequireSignatures { name, off } => {
+            change(global, async |session| Ok(admin::require_signatures(&session.client, name, !off).await?))
+        }
+    }
+}
+
+/// Makes a change, which returns whether it had an effect, and shows the resulting state.
+fn change(
+    global: &Global,
+    make: impl AsyncFnOnce(&Session) -> Result<bool, CliError>,
+) -> Result<Exit, CliError> {
+    online(global, async |session| {
+        let changed = make(session).await?;
+        report(session.output, &session.client.system_records().await?, changed)
+    })
+}
+
+fn report(output: Output, records: &SystemRecords, changed: bool) -> Result<Exit, CliError> {
+    if !changed {
+        output.hint("nothing was changed: the cluster is already in this state");
+    }
+    output.result("hardening", &Document::of(records, changed, clock::now()), table)
+}
+
+async fn enable(global: &Global, session: &Session, args: &EnableArgs) -> Result<bool, CliError> {
+    let certificate = global.settings()?.cert.as_deref().map(client_key_in).transpose()?;
+    let plan = Plan::new(&session.client, certificate, &references(&args.keys)?, args.revoke_others).await?;
+    if !plan.is_hardened() {
+        session.output.warn(&review::describe(&plan, clock::now()));
+        if !args.yes && !confirm::ask_yes(session.output, "Harden the cluster?")? {
+            return Err(CliError::usage("nothing was changed", "--yes hardens the cluster without asking"));
+        }
+    }
+    let recovery = RecoveryFiles::new(&args.recovery_dir);
+    plan.enable(&session.client, &recovery).await?;
+    advise_on_custody(session.output, &recovery);
+    Ok(!plan.is_hardened())
+}
+
+fn rotate(global: &Global, next: &RecoveryFiles) -> Result<Exit, CliError> {
+    let mut caller = None;
+    let rotation = online(global, async |session| {
+        caller = session.client.public_key();
+        Ok(admin::rotate_recovery_key(&session.client, next).await?)
+    });
+    // The old key has no access once it is replaced, whether by this run or an interrupted one. The new key reads the proof.
+    let successor =
+        Global { cert: Some(next.certificate.clone()), cert_key: Some(next.key.clone()), ..global.clone() };
+    if let Some(key) = next.public_key()?.filter(|key| caller.as_ref().is_some_and(|caller| caller != key))
+        && let Ok(records) = online(&successor, async |session| Ok(session.client.system_records().await?))
+        && records.view().hardening.is_some_and(|hardening| hardening.recovery_key == key)
+    {
+        advise_on_custody(global.output(), next);
+        return report(global.output(), &records, rotation.is_ok());
+    }
+    rotation?;
+    Err(CliError::other(
+        "the cluster did not prove that the recovery key was replaced: keep both keys, and repeat the command",
+    ))
+}
+
+fn advise_on_custody(output: Output, recovery: &RecoveryFiles) {
+    output.hint(&format!(
+        "take {} and its certificate offline: the recovery key has every right, and cannot be replaced if it is lost",
+        recovery.key.display()
+    ));
+}
+
+fn references(arguments: &[String]) -> Result<Vec<KeyReference>, CliError> {
+    arguments.iter().map(|argument| reference(argument)).collect()
+}
+
+fn reference(argument: &str) -> Result<KeyReference, CliError> {
+    if argument.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+        return Ok(KeyReference::Id(argument.to_owned()));
+    }
+    client_key_in(Path::new(argument)).map(KeyReference::Certificate)
+}

@@ -1,0 +1,94 @@
+//! Hardening a running cluster.
+
+use std::fs;
+
+use quorate_tests::{
+    cluster::Cluster,
+    drill::{Drill, ManualPage},
+    shell::Shell,
+};
+
+use super::support::{holder, issue_operator, principal, shown_keys};
+use crate::{
+    access::done,
+    credentials::support::{node, ok, operator, says},
+};
+
+const ENABLE: &str = "hardening enable --recovery-dir recovery";
+
+fn is_recommended(shell: &Shell) -> bool {
+    ok(shell, "doctor").stdout.contains("quorate hardening enable")
+}
+
+#[test]
+fn a_planted_administrator_key_does_not_survive_hardening() {
+    let cluster = node();
+    let operator = operator(&cluster);
+    let (alice, _) = principal(&cluster, "alice", "--role administrator");
+    let (bob, bob_key) = principal(&cluster, "bob", "--role operator");
+    let planted = ok(&operator, "access key alice --sign -o json").document();
+    let planted_key = planted["key_id"].as_str().unwrap();
+    ok(
+        &operator,
+        "access issuer add corp --ca-file client/authority.crt --name app --claim uri=spiffe://corp/app",
+    );
+    assert!(is_recommended(&operator));
+    says(&operator, "hardening require-signatures default", 1, "is not hardened");
+
+    let enable = format!("{ENABLE} --key {} --key operator/operator.crt", &bob_key[..16]);
+    says(&alice, &format!("{enable} --yes"), 2, planted_key);
+    let enable = format!("{enable} --revoke-others");
+    for shown in [planted_key, "node 1 at 127.0.0.1", "app if uri=spiffe://corp/app", "client: notary *"] {
+        says(&alice, &enable, 2, shown);
+    }
+    assert!(!cluster.path().join("recovery").exists());
+    for changed in [true, false] {
+        assert_eq!(ok(&alice, &format!("{enable} --yes -o json")).document()["changed"], changed);
+    }
+    assert_eq!(shown_keys(&bob), ["alice valid", "bob valid", "operator valid"]);
+    says(&alice.clone().with("QUORATE_API_KEY", planted["api_key"].as_str().unwrap()), "get k", 1, "revoked");
+    ok(&alice, "put k unsigned");
+    ok(&bob, "ledger freeze default");
+    assert!(!is_recommended(&operator));
+    // This is what an administrator sees if a leader has hardened the cluster first.
+    says(&alice, &format!("{ENABLE} --yes"), 1, "with other keys");
+    says(&alice, &enable.replace("-dir recovery", "-dir other"), 1, "with other keys");
+}
+
+#[test]
+fn a_refused_attempt_keeps_its_recovery_key_and_earlier_invitations_are_void() {
+    let mut cluster = Cluster::start(1);
+    let operator = operator(&cluster);
+    let enable = format!("{ENABLE} --yes");
+    says(&Shell::of(&cluster), &enable, 2, "an operator certificate");
+    says(
+        &operator,
+        "hardening enable --yes --recovery-dir client/authority.crt/recovery",
+        1,
+        "cannot create directory",
+    );
+    let joining = cluster.new_node();
+    let (invited, invitation) = cluster.invite();
+    says(&operator, &enable, 1, "is joining or leaving");
+    let key_file = cluster.path().join("recovery/recovery.key");
+    let key = fs::read(&key_file).unwrap();
+    ok(&operator, &format!("member remove {joining}"));
+    ok(&operator, &enable);
+    assert_eq!(fs::read(&key_file).unwrap(), key);
+    ok(&holder(&cluster, "recovery/recovery"), "ledger freeze default");
+    let refused = cluster.join(invited, &invitation);
+    assert!(refused.code != 0 && refused.stderr.contains("hardened"), "{refused:?}");
+}
+
+#[test]
+fn the_commands_of_the_page_work() {
+    let cluster = node();
+    issue_operator(&cluster, "operator-2");
+    let successor = issue_operator(&cluster, "operator-3");
+    let drill = Drill::on(&cluster).operator();
+    for command in ManualPage::read("hardening").blocks("sh @operator") {
+        done(drill.run(&command.replace("hardening enable", "hardening enable --yes")));
+    }
+    assert_eq!(shown_keys(&successor), ["operator valid"]);
+    says(&operator(&cluster), "access list", 1, "revoked");
+}
