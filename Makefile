@@ -41,6 +41,7 @@ help:
 	@echo '  make hostile         Send malicious input for ten minutes while a client writes (SECONDS_OF_INPUT=60 for less)'
 	@echo '  make drills          Rehearse every runbook fault and administrative task, and check what the nodes report'
 	@echo '  make lies            Inject each Byzantine fault in docs/trust.md, and print how it is detected'
+	@echo '  make conviction-bench Measure the time from evidence against a leader to the next certified write'
 	@echo '  make jepsen          Inject faults into five real nodes for at least three hours (needs root; docs/fault-testing.md)'
 	@echo '  make network-matrix  Test idle clusters and the largest transaction at 2 to 250 ms and 10 to 100 Mbit/s (needs root)'
 	@echo '  make simulation      Simulate 100 hours of faults from 2,000 seeds (SEEDS=100 for fewer)'
@@ -237,7 +238,7 @@ simulation-short: build-all
 
 LONG_TESTS := doc lint-features release-test fuzz-short wheel-test package-test archive-test compose-test traces-test import kubernetes completeness life rotation hostile \
 	gateway-long network-matrix simulation jepsen
-.PHONY: test-long $(LONG_TESTS) fuzz planted-bugs lies drills
+.PHONY: test-long $(LONG_TESTS) fuzz planted-bugs lies conviction-bench drills
 KEYS ?= 1000000
 ROTATIONS ?= 12
 ENTRIES ?= 100000
@@ -322,7 +323,7 @@ simulation: build-examples
 	$(RELEASE)/examples/simulate --seed $(SEED) --runs $(SEEDS) --record $(CARGO_TARGET_DIR)/simulation-$(COMMIT).jsonl
 
 jepsen: build-tools
-	$(JEPSEN) run --seconds $(SECONDS_EACH) --seed $(SEED) --runs $(RUNS) --neighbours 12 --out $(CARGO_TARGET_DIR)/jepsen/$(COMMIT)
+	$(JEPSEN) run --hardened --seconds $(SECONDS_EACH) --seed $(SEED) --runs $(RUNS) --neighbours 12 --out $(CARGO_TARGET_DIR)/jepsen/$(COMMIT)
 	$(JEPSEN) summary $(CARGO_TARGET_DIR)/jepsen/$(COMMIT)
 
 # Compiles a copy of everything the first time.
@@ -333,6 +334,9 @@ planted-bugs: build-tools
 # Tests print these tables; `make test` runs them too. One at a time, so that their lines do not mix.
 lies: build-all
 	$(TEST) --test lies -- --nocapture --test-threads 1 table
+
+conviction-bench: build-all
+	$(TEST) --test lies -- --nocapture --ignored time_from_evidence
 
 # One at a time, so that no drill is slowed down by another.
 drills: build build-all

@@ -53,6 +53,7 @@ func New(opts ...Option) (*Client, error) {
 	}
 	var ctx context.Context
 	ctx, c.stop = context.WithCancel(context.Background())
+	c.background.Go(func() { c.members.exchangeEvidence(ctx) })
 	if c.options.crossCheck > 0 {
 		c.background.Go(func() { c.crossCheck(ctx) })
 	}

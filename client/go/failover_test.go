@@ -187,7 +187,10 @@ func TestClientFollowsTheMembers(t *testing.T) {
 func TestCopiesOfTheClusterAreCaught(t *testing.T) {
 	c := testcluster.Start(t, 1)
 	ctx, dir, backup := t.Context(), filepath.Join(t.TempDir(), "trust"), filepath.Join(t.TempDir(), "copy")
-	left := func() *quorate.Ledger { return connect(t, c, quorate.WithTrustDir(dir)).DefaultLedger() }
+	// The node would stop at the first evidence.
+	left := func() *quorate.Ledger {
+		return connect(t, c, quorate.WithTrustDir(dir), withoutSubmissions).DefaultLedger()
+	}
 	put(t, left(), "k", "common")
 	c.Stop()
 	testcluster.Output(t, c.Command("cp", "-a", c.Path("node-1"), backup))

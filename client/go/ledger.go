@@ -79,6 +79,9 @@ func (l *Ledger) prepare(ctx context.Context) (*certifier, error) {
 	if old != nil && old.members == members {
 		return old, nil
 	}
+	if err := l.client.members.loadConvictions(members); err != nil {
+		return nil, err
+	}
 	c := &certifier{members: members, demand: members.Demand(), notes: map[string]func() (*formats.Checkpoint, error){}}
 	if old != nil {
 		c.log, c.chain = old.log, old.chain

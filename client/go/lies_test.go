@@ -153,7 +153,7 @@ func TestLies(t *testing.T) {
 		dir, log := t.TempDir(), make(lines, 100)
 		endpoints := append(c.Endpoints(), runLiar(t, c, "forged-root", c.Nodes[2], c.Nodes[3]))
 		ledger := connect(t, c, quorate.WithEndpoints(endpoints...), quorate.WithEvidenceDir(dir), quorate.WithCrossCheck(time.Second),
-			quorate.WithLogger(slog.New(slog.NewTextHandler(log, nil)))).DefaultLedger()
+			withoutSubmissions, quorate.WithLogger(slog.New(slog.NewTextHandler(log, nil)))).DefaultLedger()
 		eventually(t, "the client stops trusting the ledger", func() bool { return errorOf(ledger.Get(t.Context(), "k")) != nil })
 		wantEvidence(t, c, errorOf(ledger.Get(t.Context(), "k")), "fork")
 		equal(t, strings.Contains(<-log, endpoints[3]), true)

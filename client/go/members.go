@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/quorate/quorate/client/go/internal/formats"
@@ -22,6 +25,8 @@ const (
 	// membersRetry replaces membersInterval after a check that no node responded to.
 	membersRetry   = 10 * time.Second
 	membersTimeout = 3 * time.Second
+	// exemptField is the number of the field that stores memberTracker.exemptUntil after the proofs.
+	exemptField = 100
 )
 
 // memberTracker follows the changes of the cosigner set, each of which both the old and the new members must have signed.
@@ -32,10 +37,15 @@ type memberTracker struct {
 
 	current atomic.Pointer[formats.Membership]
 	last    atomic.Pointer[memberCheck]
+	// convicted maps the formats.Key of each convicted node to the evidence against it.
+	convicted sync.Map
 
 	checking lock
 	// proofs lead from the original policy to the current membership. They are guarded by checking.
 	proofs []*pb.EpochProof
+	// exemptUntil is the last epoch that an earlier release followed, when weaker sets needed no approval. Later stored proofs are not
+	// exempt, because a client with a weaker policy may have stored them.
+	exemptUntil uint64
 }
 
 type memberCheck struct {
@@ -59,21 +69,42 @@ func newMemberTracker(policy *formats.Policy, pool *routing.Pool, store trust.St
 	}
 	var stored pb.ListEpochsResponse
 	if err = proto.Unmarshal(file, &stored); err == nil {
-		membership, t.proofs, err = follow(membership, stored.Epochs)
+		t.exemptUntil = storedExemption(&stored)
+		membership, t.proofs, err = follow(membership, stored.Epochs, t.exemptUntil)
 	}
-	if err != nil {
+	// A weaker set is reported when the cluster is asked for that change.
+	if err != nil && !errors.Is(err, formats.ErrWeakerSet) {
 		return nil, store.Damaged(t.origin, trust.Epochs, err)
+	}
+	if t.exemptUntil == math.MaxUint64 {
+		t.exemptUntil = membership.Epoch
 	}
 	t.use(membership)
 	return t, nil
 }
 
-// follow verifies changes, and returns those from the policy's own epoch on.
-func follow(m *formats.Membership, proofs []*pb.EpochProof) (_ *formats.Membership, followed []*pb.EpochProof, err error) {
+// storedExemption returns the last exempt epoch, or math.MaxUint64 if an earlier release stored all the proofs.
+func storedExemption(stored *pb.ListEpochsResponse) uint64 {
+	unknown := stored.ProtoReflect().GetUnknown()
+	if len(unknown) == 0 {
+		return math.MaxUint64
+	}
+	number, kind, size := protowire.ConsumeTag(unknown)
+	if number != exemptField || kind != protowire.VarintType {
+		return 0
+	}
+	epoch, _ := protowire.ConsumeVarint(unknown[size:])
+	return epoch
+}
+
+// follow verifies changes, and returns those from the policy's own epoch on. With an error, it returns what came before it.
+func follow(m *formats.Membership, proofs []*pb.EpochProof, exemptUntil uint64) (_ *formats.Membership, followed []*pb.EpochProof, err error) {
 	for _, proof := range proofs {
-		if m, err = verify.Epoch(m, proof); err != nil {
-			return nil, nil, err
+		next, err := verify.Epoch(m, proof, m.Epoch < exemptUntil)
+		if err != nil {
+			return m, followed, err
 		}
+		m = next
 		if m.Epoch != 0 {
 			// No signature covers this field, and a false one would make the stored proofs look newer than all later ones.
 			proof.Epoch = m.Epoch
@@ -160,10 +191,14 @@ func (t *memberTracker) fetch(ctx context.Context) error {
 			},
 		})
 		if err != nil || len(page.Epochs) == 0 {
+			t.convictListed(limited, page.GetEvidence())
 			return exported(err)
 		}
 		last := page.Epochs[len(page.Epochs)-1].GetEpoch()
-		membership, followed, err := follow(t.current.Load(), page.Epochs)
+		membership, followed, err := follow(t.current.Load(), page.Epochs, 0)
+		if errors.Is(err, formats.ErrWeakerSet) {
+			return &VerificationError{Endpoint: replica.Address, Err: err}
+		}
 		if err == nil && last < from {
 			err = fmt.Errorf("it ends before the requested epoch %d", from)
 		}
@@ -192,7 +227,8 @@ func (t *memberTracker) save(ctx context.Context, proofs []*pb.EpochProof) error
 			stored.Epochs[len(stored.Epochs)-1].GetEpoch() >= proofs[len(proofs)-1].GetEpoch() {
 			return nil, nil
 		}
-		return proto.Marshal(&pb.ListEpochsResponse{Epochs: proofs})
+		file, err := proto.Marshal(&pb.ListEpochsResponse{Epochs: proofs})
+		return protowire.AppendVarint(protowire.AppendTag(file, exemptField, protowire.VarintType), t.exemptUntil), err
 	})
 	if err == nil {
 		t.proofs = proofs

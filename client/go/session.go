@@ -82,7 +82,7 @@ type uncertifiedError struct {
 
 // accept verifies the cosignatures of a checkpoint and its consistency with the trusted history. Pass its error to explain.
 func (s *session) accept(ctx context.Context, proof *pb.CheckpointProof) (err error) {
-	if s.checkpoint, err = s.certify(proof.GetNote()); err != nil {
+	if s.checkpoint, err = s.certifyWithoutConvicted(ctx, proof); err != nil {
 		return &uncertifiedError{err, proof.GetNote()}
 	}
 	if err := s.chain.Accept(ctx, s.checkpoint.Note, s.base, proof.Consistency); err != nil {
@@ -148,7 +148,7 @@ func (s *session) chainError(ctx context.Context, err error) error {
 	return err
 }
 
-// reject reports that the response failed verification, saves any evidence, and sends later reads to another node.
+// reject reports that the response failed verification, submits and saves any evidence, and sends later reads to another node.
 func (s *session) reject(cause error) *VerificationError {
 	client, err := s.ledger.client, &VerificationError{Err: cause}
 	if s.replica != nil {
@@ -157,6 +157,7 @@ func (s *session) reject(cause error) *VerificationError {
 	}
 	if evidence, ok := errors.AsType[*formats.Evidence](cause); ok {
 		err.Evidence = evidence.JSON()
+		client.members.report(err.Evidence)
 		if dir := client.options.EvidenceDir; dir != "" {
 			var problem error
 			if err.EvidenceFile, problem = trust.SaveEvidence(dir, evidence); problem != nil {

@@ -45,7 +45,8 @@ impl Client {
     }
 
     /// Waits until all answers so far are proven consistent with each other and the last trusted checkpoints are
-    /// stored. Also tells the trust store which replicas answer, so that the next process begins with them.
+    /// stored. Also tells the trust store which replicas answer, so that the next process begins with them, and waits
+    /// briefly for evidence that is being submitted.
     ///
     /// This is only needed before the process ends. Then do it if it made calls concurrently, or is short-lived.
     ///
@@ -57,10 +58,15 @@ impl Client {
             let store = move || shared.trust.store_routes(shared.cluster.as_ref(), &routes);
             tokio::task::spawn_blocking(store).await.ok();
         }
-        for ledger in self.used_ledgers() {
-            ledger.flush().await?;
-        }
-        Ok(())
+        let linking = async {
+            for ledger in self.used_ledgers() {
+                ledger.flush().await?;
+            }
+            Ok(())
+        };
+        let linked = linking.await;
+        self.shared.membership.convictions.flush().await;
+        linked
     }
 
     /// The newest checkpoint of each ledger that this client met for the first time.

@@ -18,7 +18,7 @@ use quorate_verifier::registry::{self, LedgerRecord};
 
 use crate::client::Client;
 use crate::error::{ConfigError, Distrust, Error};
-use crate::options::ReadOptions;
+use crate::options::{ReadLimits, ReadOptions};
 use crate::session::{Accepted, LedgerState, Session};
 use crate::transport::Replica;
 
@@ -27,6 +27,7 @@ use crate::transport::Replica;
 pub struct Ledger {
     client: Client,
     name: Arc<str>,
+    pub(crate) limits: ReadLimits,
     /// The state that the last call used.
     state: Arc<Mutex<Option<Arc<LedgerState>>>>,
 }
@@ -35,7 +36,12 @@ impl Client {
     /// Returns a ledger of the cluster. The first call on it checks the name.
     #[must_use]
     pub fn ledger(&self, name: impl Into<String>) -> Ledger {
-        Ledger { client: self.clone(), name: name.into().into(), state: Arc::default() }
+        Ledger {
+            client: self.clone(),
+            name: name.into().into(),
+            limits: ReadLimits::default(),
+            state: Arc::default(),
+        }
     }
 
     /// The policy for a ledger: the client's own if it lists the log. Otherwise the same cosigners, with the log key
@@ -115,6 +121,7 @@ impl Ledger {
         let state = match self.client.used_ledger(&name, &membership) {
             Some(state) => state,
             None => {
+                shared.membership.convictions.load(&membership.policy)?;
                 let policy = self.client.policy_for(&name).await?;
                 self.client.remember_ledger(&name, policy, &membership)
             }
@@ -130,7 +137,9 @@ impl Ledger {
         if let Some(agreement) = agreement.filter(|agreement| agreement.is_required) {
             state.cross_check(&agreement).await?.check()?;
         }
-        state.begin(timeout).await
+        let mut session = state.begin(timeout).await?;
+        session.limits = self.limits;
+        Ok(session)
     }
 }
 
@@ -149,9 +158,10 @@ impl Ledger {
         &self,
         session: &mut Session,
         replica: &Replica,
-        checkpoint: Option<v1::CheckpointProof>,
+        mut checkpoint: Option<v1::CheckpointProof>,
         min_cosigners: Option<u32>,
     ) -> Result<Accepted, Error> {
+        session.replace_convicted(checkpoint.as_mut()).await;
         let accepted = session.check_checkpoint(replica.endpoint(), checkpoint.as_ref(), min_cosigners);
         if !accepted.as_ref().is_err_and(Error::is_unmet_policy) {
             return accepted.inspect_err(|error| session.reject(replica, error));

@@ -82,12 +82,14 @@
 // From the bottom up: `transport` is the network, `trust` the memory, `quorate_verifier` the proofs; none of them knows
 // the others. `routing` finds a replica that answers and `membership` follows them as they are replaced. A `session`
 // puts these together for one call, and `calls` has the calls themselves.
+mod admin_signer;
 mod api_key;
 mod archive;
 mod builder;
 mod calls;
 mod client;
 mod clock;
+mod convictions;
 mod error;
 mod evidence_dir;
 pub mod files;
@@ -114,11 +116,11 @@ pub use calls::{Appended, EventStream};
 pub use calls::{ClaimPattern, Issuer, LoginRule};
 pub use calls::{ClusterHealth, NodeHealth, NodeState};
 pub use calls::{
-    Continuation, ErasureStatus, Freeze, History, HistoryPage, LedgerInfo, LedgerStatus, Lineage,
+    Continuation, Deposition, ErasureStatus, Freeze, History, HistoryPage, LedgerInfo, LedgerStatus, Lineage,
     LineageLedger, Member, RefusedPeer, Scan, ScanPage, SnapshotTransfer, Status, Subscription,
     WitnessStatus,
 };
-pub use calls::{Relay, RelayTarget};
+pub use calls::{Failover, Relay, RelayTarget};
 pub use client::Client;
 pub use error::{ConfigError, Distrust, Error, FailedPrecondition, Outcome, Rejection, TrustError};
 pub use evidence_dir::EvidenceDir;

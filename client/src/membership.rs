@@ -5,8 +5,10 @@
 //! the new set must have signed it. From then on it uses the policy for the newest set, and knows the addresses of its
 //! members. It asks at once when a note does not satisfy the policy, and while a call waits unusually long.
 //!
-//! The proofs are kept in the trust store. Every process verifies them again from the policy on, so the store is not
-//! trusted with anything. A replica that withholds changes only keeps a client where it is: notes signed by the new set
+//! The proofs are kept in the trust store. Every process verifies them again from the policy on, so the store is
+//! trusted only with which changes an earlier release accepted.
+//!
+//! A replica that withholds changes only keeps a client where it is: notes signed by the new set
 //! do not satisfy the old policy.
 
 use std::collections::BTreeSet;
@@ -16,6 +18,7 @@ use std::time::Duration;
 
 use prost::Message as _;
 use quorate_core::epochs::EpochChain;
+use quorate_core::hash::Hash;
 use quorate_core::key::VerifierKey;
 use quorate_core::name::{ClusterOrigin, LedgerName};
 use quorate_core::policy::Policy;
@@ -24,6 +27,7 @@ use quorate_proto::v1;
 use quorate_verifier as verify;
 
 use crate::clock::{Deadline, Stopwatch};
+use crate::convictions::Convictions;
 use crate::error::{Distrust, Error, TrustError};
 use crate::routing::Replicas;
 use crate::trust::{LockWait, TrustStore};
@@ -54,6 +58,7 @@ pub(crate) struct Membership {
 #[derive(Debug)]
 pub(crate) struct MembershipTracker {
     current: RwLock<Arc<Membership>>,
+    pub(crate) convictions: Arc<Convictions>,
     /// Locked while the cluster is asked.
     epochs: tokio::sync::Mutex<KnownEpochs>,
     /// Nobody needs to ask before this time.
@@ -66,14 +71,30 @@ pub(crate) struct MembershipTracker {
     lock_timeout: Duration,
 }
 
+/// The proofs in the trust store. Earlier releases read and write them as a `ListEpochsResponse`.
+#[derive(prost::Message)]
+struct StoredEpochs {
+    #[prost(message, repeated, tag = "1")]
+    epochs: Vec<v1::EpochProof>,
+    /// The last epoch that an earlier release followed, when weaker sets needed no approval. `None` if such a release stored
+    /// all the proofs. Later proofs are not exempt, because a client with a weaker policy may have stored them.
+    #[prost(uint64, optional, tag = "100")]
+    exempt_until: Option<u64>,
+}
+
 #[derive(Debug)]
 struct KnownEpochs {
+    accepts_weaker_sets: bool,
+    /// See [`StoredEpochs::exempt_until`].
+    exempt_until: u64,
     /// `None` if the policy does not allow for other replicas than its own.
     chain: Option<EpochChain>,
     /// The proofs of the chain, in order.
     proofs: Vec<v1::EpochProof>,
     /// Where clients reached each member of any set so far.
     addresses: BTreeSet<(NodeId, String)>,
+    /// The unverified evidence in the last response.
+    evidence: Vec<String>,
     is_loaded: bool,
     /// Whether changes were followed that are neither stored nor in use yet: the call that asked may have been dropped.
     has_news: bool,
@@ -89,20 +110,29 @@ impl MembershipTracker {
         cluster: &ClusterOrigin,
         store: Arc<dyn TrustStore>,
         lock_timeout: Duration,
+        own_key: Option<Hash>,
+        accepts_weaker_sets: bool,
     ) -> Self {
         let system = cluster.ledger(&LedgerName::system()).to_string();
         let knows_system = policy.log(&system).is_some();
-        let chain = EpochChain::begin(Policy::clone(&policy), cluster.clone()).ok();
+        let mut chain = EpochChain::begin(Policy::clone(&policy), cluster.clone()).ok();
+        if let Some((chain, own_key)) = chain.as_mut().zip(own_key) {
+            chain.trust_administrator(own_key);
+        }
         let epochs = KnownEpochs {
+            accepts_weaker_sets,
+            exempt_until: 0,
             chain: chain.filter(|_| knows_system),
             proofs: Vec::new(),
             addresses: BTreeSet::new(),
+            evidence: Vec::new(),
             is_loaded: false,
             has_news: false,
             unanswered: None,
             polled: None,
         };
         Self {
+            convictions: Convictions::new(&policy, cluster, Arc::clone(&store)),
             current: RwLock::new(Arc::new(Membership { policy, earlier_keys: Vec::new(), number: 0 })),
             epochs: tokio::sync::Mutex::new(epochs),
             next_check: Mutex::new(None),
@@ -180,6 +210,10 @@ impl MembershipTracker {
             self.use_newest(epochs, replicas);
             epochs.has_news = false;
         }
+        let members = epochs.chain.as_ref().map(EpochChain::members).unwrap_or_default();
+        // An earlier process may have stored evidence that it could not submit.
+        self.convictions.load(&self.current().policy)?;
+        self.convictions.update(members, &epochs.evidence, replicas);
         answered
     }
 
@@ -222,11 +256,17 @@ impl MembershipTracker {
     fn load(&self, epochs: &mut KnownEpochs) -> Result<(), TrustError> {
         if let Some(bytes) = self.store.load_epochs(&self.system)? {
             let damaged = |reason: String| TrustError::Epochs { origin: self.system.clone(), reason };
-            let stored = v1::ListEpochsResponse::decode(bytes.as_slice())
-                .map_err(|error| damaged(error.to_string()))?;
+            let stored =
+                StoredEpochs::decode(bytes.as_slice()).map_err(|error| damaged(error.to_string()))?;
             for proof in stored.epochs {
-                epochs.follow(proof).map_err(|error| damaged(error.to_string()))?;
+                let is_exempt = stored.exempt_until.is_none_or(|last| epochs.next() <= last);
+                match epochs.follow(proof, is_exempt) {
+                    // The store is intact. The refusal is reported when the cluster is asked for this change.
+                    Err(error) if error.is_weaker_set() => break,
+                    followed => followed.map_err(|error| damaged(error.to_string()))?,
+                }
             }
+            epochs.exempt_until = stored.exempt_until.unwrap_or(epochs.next().saturating_sub(1));
         }
         epochs.is_loaded = true;
         Ok(())
@@ -235,9 +275,10 @@ impl MembershipTracker {
     /// Stores the proofs, unless another process has stored later ones.
     async fn save(&self, epochs: &KnownEpochs) -> Result<(), TrustError> {
         let last_epoch = |bytes: &[u8]| {
-            v1::ListEpochsResponse::decode(bytes).ok().and_then(|stored| Some(stored.epochs.last()?.epoch))
+            StoredEpochs::decode(bytes).ok().and_then(|stored| Some(stored.epochs.last()?.epoch))
         };
-        let new = v1::ListEpochsResponse { epochs: epochs.proofs.clone() }.encode_to_vec();
+        let new = StoredEpochs { epochs: epochs.proofs.clone(), exempt_until: Some(epochs.exempt_until) }
+            .encode_to_vec();
         let newest = epochs.proofs.last().map(|proof| proof.epoch);
         let attempt =
             || ready(self.store.try_swap_epochs(&self.system, &new, &|stored| last_epoch(stored) < newest));
@@ -266,11 +307,12 @@ impl KnownEpochs {
                 return Ok(false);
             };
             let endpoint = answered.replica.endpoint();
+            self.evidence = answered.response.evidence;
             let Some(last) = answered.response.epochs.last().map(|proof| proof.epoch) else {
                 return Ok(true);
             };
             for proof in answered.response.epochs {
-                self.follow(proof).map_err(|what| Error::untrusted(endpoint, what))?;
+                self.follow(proof, false).map_err(|what| Error::untrusted(endpoint, what))?;
             }
             if last < from {
                 let what = Distrust::NotAsked { what: "epochs before the one asked for" };
@@ -312,8 +354,9 @@ impl KnownEpochs {
     }
 
     /// Verifies one change. Changes before the set that the policy names are skipped.
-    fn follow(&mut self, mut proof: v1::EpochProof) -> Result<(), Distrust> {
+    fn follow(&mut self, mut proof: v1::EpochProof, is_exempt: bool) -> Result<(), Distrust> {
         let Some(chain) = &mut self.chain else { return Ok(()) };
+        chain.accept_weaker_sets(is_exempt || self.accepts_weaker_sets);
         if verify::follow_epoch(chain, &proof)? {
             let members = chain.members().iter();
             self.addresses.extend(members.map(|member| (member.node(), member.client_address().to_owned())));

@@ -5,22 +5,25 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use quorate_core::agreement::{AgreementError, advance};
 use quorate_core::checkpoint::Checkpoint;
 use quorate_core::hash::Hash;
 use quorate_core::name::{ClusterOrigin, LedgerName, Origin};
 use quorate_core::note::{OpenedNote, SignedNote};
-use quorate_core::policy::{CertifiedCheckpoint, Policy, PolicyError, Witness};
+use quorate_core::policy::{CertifiedCheckpoint, MAX_CLOCK_SKEW_S, Policy, PolicyError, Witness};
 use quorate_core::position::{LogIndex, TreeSize};
+use quorate_core::proof::consistency;
 use quorate_proto::convert::{CheckpointParts, LeafAt, path_from_wire};
 use quorate_proto::v1;
 use quorate_verifier::{AnswerCheckpoint, AsOfIndex, NoteCache};
 use tokio::sync::Mutex;
 
+use crate::admin_signer::AdminSigner;
 use crate::archive::{Archives, FromArchive};
 use crate::clock::{self, Deadline};
 use crate::error::{Distrust, Error, OrUntrusted as _, Outcome};
 use crate::membership::{Membership, MembershipTracker, SLOW_CALL};
-use crate::options::{Consistency, ReadOptions, Settings};
+use crate::options::{Consistency, ReadLimits, ReadOptions, Settings};
 use crate::routing::{Answered, Replicas};
 use crate::shared_gets::SharedGets;
 use crate::transport::{Replica, Route, Rpc};
@@ -41,6 +44,11 @@ pub(crate) struct Shared {
     pub(crate) trust: Arc<dyn TrustStore>,
     pub(crate) archives: Archives,
     pub(crate) settings: Settings,
+    pub(crate) admin_signer: AdminSigner,
+    /// Whether the latest listing of access was only a node's claim. A change that may be derived from it is not signed.
+    pub(crate) has_unproven_listing: AtomicBool,
+    /// Whether a proof has shown that the cluster is hardened, which is permanent.
+    pub(crate) is_hardened: AtomicBool,
 }
 
 /// What a client knows of one ledger.
@@ -60,7 +68,7 @@ pub(crate) struct LedgerState {
     /// Whether the ledger was dropped and its archive is open, so that requests go there at once.
     pub(crate) is_archived: AtomicBool,
     demands: Demands,
-    notes: NoteCache,
+    pub(crate) notes: NoteCache,
     trust: TrustState,
 }
 
@@ -117,7 +125,7 @@ impl LedgerState {
         let trusted = self.trust.load_newest().await?;
         let deadline = Deadline::after(timeout.unwrap_or(self.shared.settings.timeout));
         let seen = TreeSize::new(self.seen.load(Ordering::Acquire));
-        Ok(Session { state: Arc::clone(self), trusted, seen, deadline })
+        Ok(Session { state: Arc::clone(self), trusted, seen, deadline, limits: ReadLimits::default() })
     }
 
     /// How many keys of replicas the policy has.
@@ -137,11 +145,28 @@ impl LedgerState {
         self.trust.stop_trusting(error);
     }
 
-    /// Writes the evidence in an error to a file. If that fails, the caller still gets it with the error.
-    fn keep_evidence(&self, error: &Error) {
-        if let (Some(directory), Some(evidence)) = (&self.shared.settings.evidence, error.evidence()) {
+    /// Submits the evidence in an error, and writes it to a file. If that fails, the caller still gets it with the error.
+    pub(crate) fn keep_evidence(&self, error: &Error) {
+        let Some(evidence) = error.evidence() else { return };
+        self.shared.membership.convictions.report(evidence, &self.shared.replicas);
+        if let Some(directory) = &self.shared.settings.evidence {
             directory.keep(evidence).ok();
         }
+    }
+
+    /// Checks a note against the policy, without counting convicted nodes.
+    pub(crate) fn certify(&self, note: &str) -> Result<Arc<CertifiedCheckpoint>, PolicyError> {
+        let convictions = &self.shared.membership.convictions;
+        self.notes.open(&convictions.strip(note)).map_err(|error| convictions.explain(&self.policy, error))
+    }
+
+    /// Returns the checkpoint of a note that satisfies the policy only with the signature of a convicted node.
+    pub(crate) fn relies_on_convicted(&self, note: &str) -> Option<Arc<CertifiedCheckpoint>> {
+        let stripped = self.shared.membership.convictions.strip(note);
+        if stripped.len() == note.len() || self.notes.open(&stripped).is_ok() {
+            return None;
+        }
+        self.notes.open(note).ok()
     }
 
     /// The name of the ledger, for requests.
@@ -202,6 +227,23 @@ impl Prover for LedgerState {
         let path = path_from_wire("path", &answered.response.path).or_untrusted(endpoint)?;
         Ok((Arc::clone(endpoint), path))
     }
+
+    async fn prove_elsewhere(&self, old: &Checkpoint, new: &Checkpoint) -> Option<Vec<Hash>> {
+        let request = v1::ConsistencyProofRequest {
+            ledger: self.name(),
+            old_size: old.size.get(),
+            new_size: new.size.get(),
+        };
+        for replica in self.shared.replicas.all() {
+            if let Ok(response) = request.clone().probe(&replica, self.shared.settings.timeout / 3).await
+                && let Ok(path) = path_from_wire("path", &response.path)
+                && consistency::verify(old.size, &old.root, new.size, &new.root, &path).is_ok()
+            {
+                return Some(path);
+            }
+        }
+        None
+    }
 }
 
 /// One call: what was trusted when it began, and when it must be over.
@@ -209,7 +251,8 @@ impl Prover for LedgerState {
 pub(crate) struct Session {
     pub(crate) state: Arc<LedgerState>,
     pub(crate) deadline: Deadline,
-    trusted: Option<Arc<OpenedNote>>,
+    pub(crate) limits: ReadLimits,
+    pub(crate) trusted: Option<Arc<OpenedNote>>,
     seen: TreeSize,
 }
 
@@ -322,7 +365,7 @@ impl Session {
     }
 
     fn consistency(&self, options: ReadOptions) -> Consistency {
-        options.consistency.unwrap_or(self.state.shared.settings.consistency)
+        options.consistency.or(self.limits.consistency).unwrap_or(self.state.shared.settings.consistency)
     }
 
     /// A request for the checkpoint at a size, or for the latest.
@@ -375,7 +418,10 @@ impl Session {
         let wire = checkpoint.ok_or(Distrust::Missing { part: "the checkpoint" }).or_untrusted(endpoint)?;
         let parts = CheckpointParts::try_from(wire).map_err(|error| error.within("checkpoint"));
         let parts = parts.or_untrusted(endpoint)?;
-        let certified = state.notes.open(&parts.note).map_err(|error| {
+        let certified = state.certify(&parts.note).map_err(|error| {
+            if let Some(contradiction) = self.certified_contradiction(&parts) {
+                return Error::untrusted(endpoint, contradiction);
+            }
             // Perhaps the cluster has replaced replicas, and others sign now.
             state.shared.membership.recheck();
             // Even a note that no quorum signed can convict those who did sign it.
@@ -396,7 +442,17 @@ impl Session {
         }
         let position = state.trust.accept(endpoint, self.trusted.as_ref(), &certified, &parts.consistency)?;
         state.seen.fetch_max(certified.checkpoint().size.get(), Ordering::AcqRel);
+        let discounted = state.policy.discount_future_times(&certified, clock::now().as_secs());
+        let certified = discounted.map_or(certified, Arc::new);
         Ok(Accepted { checkpoint: AnswerCheckpoint { certified, commit: parts.commit }, position })
+    }
+
+    /// A fork remains a fork after one of its signers is convicted, because this client may be on the wrong side of it.
+    fn certified_contradiction(&self, parts: &CheckpointParts) -> Option<AgreementError> {
+        let certified = self.state.relies_on_convicted(&parts.note)?;
+        let compared =
+            advance(self.trusted.as_ref()?.note(), &certified, &parts.consistency, self.state.policy.keys());
+        compared.err().filter(|error| matches!(error, AgreementError::Contradiction(_)))
     }
 
     /// Why a note does not satisfy the policy. The most common reason is that it is from another cluster.
@@ -431,7 +487,8 @@ impl Session {
                 self.state.shared.settings.freshness
             }
         };
-        bound.map_or(Ok(()), |bound| check_fresh(certified, bound))
+        let strictest = bound.into_iter().chain(self.limits.max_age).min();
+        strictest.map_or(Ok(()), |bound| check_fresh(&self.state.policy, certified, bound))
     }
 
     /// Asks for the leaf at the log index that a read is as of. It is verified with the rest of the answer.
@@ -490,16 +547,21 @@ impl Session {
     }
 }
 
-/// Checks that the k-th newest cosignature is at most this old, by this machine's clock.
-///
-/// # Errors
-/// [`Distrust::NotFresh`].
-pub(crate) fn check_fresh(certified: &CertifiedCheckpoint, bound: Duration) -> Result<(), Distrust> {
-    let Some(signed) = certified.kth_newest_time() else {
+/// Checks that a quorum has cosigned at most `bound` ago, by this machine's clock. Future-dated cosignatures do not count.
+pub(crate) fn check_fresh(
+    policy: &Policy,
+    certified: &CertifiedCheckpoint,
+    bound: Duration,
+) -> Result<(), Distrust> {
+    if certified.kth_newest_time().is_none() {
         return Ok(());
-    };
+    }
+    let now = clock::now().as_secs();
+    // A longer limit is how users allow for a wrong clock, which may be wrong in either direction.
+    let latest = now.saturating_add(bound.as_secs().max(MAX_CLOCK_SKEW_S));
+    let signed = policy.quorum_time_until(certified, latest).ok_or(Distrust::FUTURE_DATED)?;
     // Cosignatures carry whole seconds: one made within this second may look a second old.
-    let age_secs = clock::now().as_secs().saturating_sub(signed);
+    let age_secs = now.saturating_sub(signed);
     let allowed_secs = bound.as_secs().saturating_add(1);
     match age_secs > allowed_secs {
         true => Err(Distrust::NotFresh { age_secs, allowed_secs }),

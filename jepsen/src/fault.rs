@@ -162,6 +162,8 @@ impl Begun {
         drop(self.held);
         match &self.fault {
             Fault::Crash(ids) => ids.iter().for_each(|id| nodes.start_node(*id)),
+            // A client may hold evidence that it has not been able to submit yet.
+            Fault::Lie(id, lie) if crate::liar::SIGNED_LIES.contains(lie) => nodes.replace(*id)?,
             Fault::Stop(id) | Fault::Lie(id, _) => nodes.start_node(*id),
             Fault::Freeze(ids) => signal(nodes, ids, "CONT"),
             Fault::Cut(_) => network(nodes).join(),

@@ -25,6 +25,9 @@ pub const LIES: [&str; 10] = [
     "omitted-revision",
 ];
 
+/// The lies that the liar signs, for which its node can be convicted.
+pub const SIGNED_LIES: [&str; 2] = ["forged-root", "rolled-back"];
+
 /// How long the honest nodes may take to tell a liar what it begins with.
 const PATIENCE: Duration = Duration::from_secs(60);
 

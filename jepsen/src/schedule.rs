@@ -160,16 +160,14 @@ impl Kind {
         matches!(self, Self::SlowSync | Self::FailingSync | Self::LyingSync)
     }
 
-    /// Whether a node and its data are gone for good afterwards.
+    /// Whether a node and its data may be gone for good afterwards.
     pub const fn loses_a_node(self) -> bool {
-        matches!(self, Self::LyingSync | Self::Damage | Self::Leave | Self::ChangeWhileDown)
+        matches!(self, Self::LyingSync | Self::Damage | Self::Lie | Self::Leave | Self::ChangeWhileDown)
     }
 
     /// Whether it can happen while some nodes are of the previous release, and knows nothing of the present one.
     const fn suits_any_release(self) -> bool {
-        !self.loses_a_node()
-            && !self.is_scenario()
-            && !matches!(self, Self::Lie | Self::Upgrade | Self::Downgrade)
+        !self.loses_a_node() && !self.is_scenario() && !matches!(self, Self::Upgrade | Self::Downgrade)
     }
 
     /// What it does to nodes in this order.

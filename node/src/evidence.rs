@@ -3,7 +3,7 @@
 //! Contract: what two signed statements prove against their signer is written once, under a name that follows from its
 //! content, and never replaced. At most [`MAX_PER_KIND`] files of each kind are kept, so that nobody can fill the disk
 //! with contradictions, nor crowd out one kind with another. `quorate evidence verify` checks a file with public keys
-//! alone. Nothing is decided here: what a contradiction means for this node is decided where it was found.
+//! alone. Nothing is decided here: [`crate::conviction`] subscribes to the evidence, including what exceeds the limit.
 //!
 //! *Crash here:* the file is written under another name, synced and renamed, off the caller's thread. Evidence that is
 //! lost with the process is made again when the contradiction is found again.
@@ -16,7 +16,11 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-use quorate_core::{evidence::Evidence, hash::sha256};
+use quorate_core::{
+    evidence::{Evidence, EvidenceKind},
+    hash::sha256,
+};
+use tokio::sync::{Notify, broadcast};
 
 use crate::sync::lock;
 
@@ -38,6 +42,9 @@ struct Inner {
     directory: PathBuf,
     /// Names of the files that exist or are being written.
     names: Mutex<BTreeSet<String>>,
+    /// Evidence of guilt. Disagreements are kept apart, because a node can cause any number without being convicted.
+    found: broadcast::Sender<String>,
+    disagreement: Notify,
 }
 
 impl EvidenceFiles {
@@ -49,12 +56,27 @@ impl EvidenceFiles {
         let files = fs::read_dir(&directory).into_iter().flatten().flatten();
         let names = files.map(|file| file.file_name().to_string_lossy().into_owned());
         let names = names.filter(|name| name.ends_with(".json")).collect();
-        Self(Arc::new(Inner { directory, names: Mutex::new(names) }))
+        let found = broadcast::Sender::new(MAX_PER_KIND);
+        Self(Arc::new(Inner { directory, names: Mutex::new(names), found, disagreement: Notify::new() }))
+    }
+
+    /// Receives the evidence of guilt that is found from now on.
+    pub(crate) fn subscribe(&self) -> broadcast::Receiver<String> {
+        self.0.found.subscribe()
+    }
+
+    /// Completes when a disagreement was found since this last completed.
+    pub(crate) async fn disagreement(&self) {
+        self.0.disagreement.notified().await;
     }
 
     /// Keeps evidence in a file of its own; returns at once.
     pub fn keep(&self, evidence: &Evidence) {
         let text = evidence.to_json();
+        match evidence.kind() {
+            EvidenceKind::Disagreement => self.0.disagreement.notify_one(),
+            _ => drop(self.0.found.send(text.clone())),
+        }
         let name = name_of(evidence, &text);
         {
             let mut names = lock(&self.0.names);

@@ -19,7 +19,7 @@
 //! * [`health`]: decides whether this node may serve and accept writes
 //! * [`background`]: work that yields to writes, such as scrubbing; [`throttle`] limits its rate, [`activity`] reports it
 //! * [`stages`]: times the stages of slow calls; [`traces`]: exports spans to OpenTelemetry
-//! * [`mod@evidence`]: stores proof that another node lied
+//! * [`mod@evidence`]: stores proof that another node lied; [`conviction`]: isolates that node
 //! * [`lifecycle`]: starts, runs and stops the node
 //! * [`join`]: turns an invitation into a new node
 //! * [`doctor`]: checks a node's host
@@ -32,6 +32,7 @@ pub mod background;
 pub mod blocks;
 pub mod consensus;
 pub mod context;
+pub mod conviction;
 pub mod doctor;
 pub mod evidence;
 mod headroom;

@@ -177,6 +177,13 @@ impl Ledger for Echo {
         nothing()
     }
 
+    async fn submit_evidence(
+        &self,
+        _: Request<v1::SubmitEvidenceRequest>,
+    ) -> Answer<v1::SubmitEvidenceResponse> {
+        nothing()
+    }
+
     async fn login(&self, _: Request<v1::LoginRequest>) -> Answer<v1::LoginResponse> {
         nothing()
     }

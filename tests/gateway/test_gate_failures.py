@@ -109,7 +109,8 @@ def test_a_lying_node_passes_nothing(work, kubernetes):
             front["process"].wait()
         liar = Path(os.environ["QUORATE_BIN"]).with_name("quorate-liar")
         listen = front.get("address", "127.0.0.1:0")
-        front["process"] = work.start(f"{liar} clients --lie {name} {keys} {upstream} --listen {listen}")
+        # A gate that found the real nodes would submit its evidence, and two convictions would stop the cluster.
+        front["process"] = work.start(f"{liar} clients --lie {name} --hide-epochs true {keys} {upstream} --listen {listen}")
         front["address"] = front["process"].stdout.readline().split()[-1]
 
     lie("none")

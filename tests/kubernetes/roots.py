@@ -33,7 +33,8 @@ def configuration(cluster, member):
 
 def diverged(world):
     install_operator(world)
-    cluster = Cluster(world, "diverged").create().ready()
+    # The lie costs two members: the victim diverges, and the leader is convicted.
+    cluster = Cluster(world, "diverged").create(members=5).ready()
     victim, before = cluster.follower(), cluster.pods()
     pod, log = cluster.pod(victim), world.work / "logs/liar"
     configurations = [word for member in [victim, *set(before) - {victim}] for word in configuration(cluster, member)]
@@ -46,13 +47,15 @@ def diverged(world):
         run(*pod.enter(), "nft", f"table ip liar {{ chain way{number} {{ type filter hook {rule}; }}; }}")
     pod.main.signal(signal.SIGKILL)
     until("it is back", lambda: pod.main.status["restartCount"] and pod.main.status["ready"])
+    culprit = cluster.leader()
     cluster.quorate("put", "one", "block")
     check_fenced(world, cluster, victim)
     world.start_writer(cluster)
     cluster.change(version="next", replaceAfterSeconds=1).says("spec.replace")
     assert cluster.pods() == before
     yield "a member gets another block: fenced, and nothing else is changed"
-    assert victim not in cluster.change(version=VERSION, replaceAfterSeconds=600, replace=[victim]).ready().ids()
+    cluster.change(version=VERSION, replaceAfterSeconds=600, replace=[victim, culprit]).ready()
+    assert {victim, culprit}.isdisjoint(cluster.ids())
     assert cluster.get(f"persistentvolumeclaims/diverged-{victim}")
     yield "replace the fenced member"
     liar.kill()

@@ -25,7 +25,7 @@ fn moved(dir: &Path, keep: impl Fn(&mut Vec<EpochProof>)) -> (Archive, Policy) {
     ];
     keep(&mut proofs);
     let mut writer = Writer::open(dir, &cluster.origin).unwrap();
-    writer.keep_epochs(ListEpochsResponse { epochs: proofs }.encode_to_vec());
+    writer.keep_epochs(ListEpochsResponse { epochs: proofs, evidence: Vec::new() }.encode_to_vec());
     for ledger in &cluster.ledgers {
         write(&mut writer, ledger, &[3, 4]).unwrap();
     }

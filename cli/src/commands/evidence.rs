@@ -1,4 +1,4 @@
-//! `quorate evidence`: checks files that prove that somebody lied.
+//! `quorate evidence`: verifies and submits files that prove that a node lied.
 
 use std::path::{Path, PathBuf};
 
@@ -14,13 +14,17 @@ use crate::args::Global;
 use crate::error::{CliError, Exit};
 use crate::output::{Table, text};
 
-/// Verify evidence of node misbehaviour
+mod submit;
+
+/// Verify or submit evidence of node misbehaviour
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-When a command finds signed statements that contradict each other, it saves them as evidence and
-exits with code 10. Anyone can verify the evidence file offline using only public keys.
+When a command finds signed statements that contradict each other, it saves them as evidence,
+submits them to the cluster and exits with code 10. Anyone can verify the evidence file offline
+using only public keys.
 
-  quorate evidence verify evidence-default-26-0a1b2c3d.json --policy default.policy")]
+  quorate evidence verify evidence-default-26-0a1b2c3d.json --policy default.policy
+  quorate evidence submit evidence-default-26-0a1b2c3d.json")]
 pub(crate) struct Args {
     #[command(subcommand)]
     command: Command,
@@ -37,6 +41,12 @@ enum Command {
         /// Path to the cluster.toml of any node, which supplies the keys that sign blocks
         #[arg(long, value_name = "FILE")]
         cluster_file: Option<PathBuf>,
+    },
+    /// Send evidence to all nodes, which verify it and permanently isolate the guilty nodes
+    Submit {
+        /// Evidence file
+        #[arg(value_name = "FILE")]
+        file: PathBuf,
     },
 }
 
@@ -56,8 +66,14 @@ struct Document {
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    let Command::Verify { file, cluster_file } = &args.command;
-    let keys = keys(global, cluster_file.as_deref())?;
+    match &args.command {
+        Command::Verify { file, cluster_file } => verify(global, file, cluster_file.as_deref()),
+        Command::Submit { file } => submit::run(global, file),
+    }
+}
+
+fn verify(global: &Global, file: &Path, cluster_file: Option<&Path>) -> Result<Exit, CliError> {
+    let keys = keys(global, cluster_file)?;
     let refused = |error: EvidenceError| {
         let cause = std::error::Error::source(&error).map(|cause| format!(": {cause}"));
         CliError::unverified(

@@ -101,7 +101,7 @@ async fn survey(global: &Global, session: &Session) -> Result<Survey, CliError> 
         return Err(denied.clone().into());
     }
     let mut replicas: Vec<Replica> =
-        health.nodes.iter().map(|node| Replica::of(node, &session.ledger_name)).collect();
+        health.nodes.iter().map(|node| Replica::among(&health, node, &session.ledger_name)).collect();
     let cluster = health.nodes.iter().find_map(|node| Some(node.answer.as_ref().ok()?.cluster.clone()));
     if let Some(compared) = &compared {
         for shown in &compared.replicas {
@@ -311,6 +311,11 @@ fn notes(replica: &Replica) -> Vec<String> {
         return vec!["the node there was removed from the cluster: nothing is expected of it".to_owned()];
     }
     let mut notes: Vec<String> = replica.kept_evidence.iter().map(KeptEvidence::advice).collect();
+    notes.extend(replica.convicted.iter().map(|node| {
+        format!(
+            "has convicted node {node}, which must be replaced (docs/operations/runbook/convicted-node.md)"
+        )
+    }));
     notes.extend(replica.upkeep.iter().flat_map(Activity::lines));
     notes.extend(replica.refused_peers.iter().map(|peer| format!("does not talk to {}", peer.why)));
     for (what, why) in [
@@ -353,7 +358,7 @@ mod tests {
             r#""roots": "unknown","compared_size": "26","verified": false,"evidence": null,"replicas": [{"endpoint": "https://b:1","error": "refused","node": null,"#,
             r#""version": null,"wire": null,"role": null,"leader": null,"term": null,"lag": null,"size": null,"#,
             r#""certified_size": null,"log_root": null,"state_root": null,"memory_bytes": null,"written_bytes": null,"#,
-            r#""fault": null,"limitation": null,"refused_peers": [],"kept_evidence": null,"upkeep": null,"proven_log_root": null,"signed_by_itself": null,"distrust": null,"history": null,"frozen": null,"dropped": null,"state": null}]}"#
+            r#""fault": null,"limitation": null,"refused_peers": [],"kept_evidence": null,"convicted": [],"upkeep": null,"proven_log_root": null,"signed_by_itself": null,"distrust": null,"history": null,"frozen": null,"dropped": null,"state": null}]}"#
         );
         assert_eq!(compact("status", &document), expected);
     }

@@ -3579,7 +3579,10 @@ func (x *ListEpochsRequest) GetLimit() uint32 {
 type ListEpochsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The proofs in ascending order, without gaps. Empty if `from_epoch` has not begun.
-	Epochs        []*EpochProof `protobuf:"bytes,1,rep,name=epochs,proto3" json:"epochs,omitempty"`
+	Epochs []*EpochProof `protobuf:"bytes,1,rep,name=epochs,proto3" json:"epochs,omitempty"`
+	// Evidence against each convicted node that has not been removed (docs/formats.md, section 4.2). A client verifies it,
+	// and then stops counting that node's cosignatures.
+	Evidence      []string `protobuf:"bytes,8,rep,name=evidence,proto3" json:"evidence,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3617,6 +3620,13 @@ func (*ListEpochsResponse) Descriptor() ([]byte, []int) {
 func (x *ListEpochsResponse) GetEpochs() []*EpochProof {
 	if x != nil {
 		return x.Epochs
+	}
+	return nil
+}
+
+func (x *ListEpochsResponse) GetEvidence() []string {
+	if x != nil {
+		return x.Evidence
 	}
 	return nil
 }
@@ -3792,6 +3802,8 @@ type StatusResponse struct {
 	EvidenceFiles uint64 `protobuf:"varint,45,opt,name=evidence_files,json=evidenceFiles,proto3" json:"evidence_files,omitempty"`
 	// The directory on the node's machine that contains the evidence files.
 	EvidenceDir string `protobuf:"bytes,46,opt,name=evidence_dir,json=evidenceDir,proto3" json:"evidence_dir,omitempty"`
+	// The nodes that this node has convicted and that have not been removed yet.
+	ConvictedNodes []uint64 `protobuf:"varint,47,rep,packed,name=convicted_nodes,json=convictedNodes,proto3" json:"convicted_nodes,omitempty"`
 	// Progress of external witnesses, with one entry per witness and ledger.
 	Witnesses []*WitnessStatus `protobuf:"bytes,50,rep,name=witnesses,proto3" json:"witnesses,omitempty"`
 	// The oldest peer protocol version that this node supports. 0 if the node predates this field and supports only
@@ -4031,6 +4043,13 @@ func (x *StatusResponse) GetEvidenceDir() string {
 		return x.EvidenceDir
 	}
 	return ""
+}
+
+func (x *StatusResponse) GetConvictedNodes() []uint64 {
+	if x != nil {
+		return x.ConvictedNodes
+	}
+	return nil
 }
 
 func (x *StatusResponse) GetWitnesses() []*WitnessStatus {
@@ -4689,6 +4708,99 @@ func (x *LoginResponse) GetOtherPrincipals() []string {
 	return nil
 }
 
+// Evidence against one or more nodes of this cluster.
+type SubmitEvidenceRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Required, at most 32 KiB. The contents of an evidence file (docs/formats.md, section 4.2). Evidence that proves
+	// nothing is rejected with "evidence_invalid".
+	Evidence      string `protobuf:"bytes,1,opt,name=evidence,proto3" json:"evidence,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SubmitEvidenceRequest) Reset() {
+	*x = SubmitEvidenceRequest{}
+	mi := &file_quorate_v1_ledger_proto_msgTypes[57]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SubmitEvidenceRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SubmitEvidenceRequest) ProtoMessage() {}
+
+func (x *SubmitEvidenceRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_quorate_v1_ledger_proto_msgTypes[57]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SubmitEvidenceRequest.ProtoReflect.Descriptor instead.
+func (*SubmitEvidenceRequest) Descriptor() ([]byte, []int) {
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{57}
+}
+
+func (x *SubmitEvidenceRequest) GetEvidence() string {
+	if x != nil {
+		return x.Evidence
+	}
+	return ""
+}
+
+// The result of verifying evidence.
+type SubmitEvidenceResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The nodes that the evidence convicts. Their convictions are durable on this node. Empty for a disagreement.
+	ConvictedNodes []uint64 `protobuf:"varint,1,rep,packed,name=convicted_nodes,json=convictedNodes,proto3" json:"convicted_nodes,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *SubmitEvidenceResponse) Reset() {
+	*x = SubmitEvidenceResponse{}
+	mi := &file_quorate_v1_ledger_proto_msgTypes[58]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SubmitEvidenceResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SubmitEvidenceResponse) ProtoMessage() {}
+
+func (x *SubmitEvidenceResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_quorate_v1_ledger_proto_msgTypes[58]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SubmitEvidenceResponse.ProtoReflect.Descriptor instead.
+func (*SubmitEvidenceResponse) Descriptor() ([]byte, []int) {
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{58}
+}
+
+func (x *SubmitEvidenceResponse) GetConvictedNodes() []uint64 {
+	if x != nil {
+		return x.ConvictedNodes
+	}
+	return nil
+}
+
 var File_quorate_v1_ledger_proto protoreflect.FileDescriptor
 
 const file_quorate_v1_ledger_proto_rawDesc = "" +
@@ -4958,9 +5070,10 @@ const file_quorate_v1_ledger_proto_rawDesc = "" +
 	"\x11ListEpochsRequest\x12\x1d\n" +
 	"\n" +
 	"from_epoch\x18\x01 \x01(\x04R\tfromEpoch\x12\x14\n" +
-	"\x05limit\x18\x02 \x01(\rR\x05limit\"D\n" +
+	"\x05limit\x18\x02 \x01(\rR\x05limit\"`\n" +
 	"\x12ListEpochsResponse\x12.\n" +
-	"\x06epochs\x18\x01 \x03(\v2\x16.quorate.v1.EpochProofR\x06epochs\"\xa6\x01\n" +
+	"\x06epochs\x18\x01 \x03(\v2\x16.quorate.v1.EpochProofR\x06epochs\x12\x1a\n" +
+	"\bevidence\x18\b \x03(\tR\bevidence\"\xa6\x01\n" +
 	"\n" +
 	"EpochProof\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12;\n" +
@@ -4970,7 +5083,7 @@ const file_quorate_v1_ledger_proto_rawDesc = "" +
 	"\vstate_proof\x18\x03 \x01(\fR\n" +
 	"stateProof\x12$\n" +
 	"\x04item\x18\x04 \x01(\v2\x10.quorate.v1.ItemR\x04item\"\x0f\n" +
-	"\rStatusRequest\"\x8e\n" +
+	"\rStatusRequest\"\xb7\n" +
 	"\n" +
 	"\x0eStatusResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x18\n" +
@@ -5004,7 +5117,8 @@ const file_quorate_v1_ledger_proto_rawDesc = "" +
 	"\x18peer_certificate_ends_at\x18# \x01(\x04R\x15peerCertificateEndsAt\x12&\n" +
 	"\x0fdisk_free_bytes\x18$ \x01(\x04R\rdiskFreeBytes\x12%\n" +
 	"\x0eevidence_files\x18- \x01(\x04R\revidenceFiles\x12!\n" +
-	"\fevidence_dir\x18. \x01(\tR\vevidenceDir\x127\n" +
+	"\fevidence_dir\x18. \x01(\tR\vevidenceDir\x12'\n" +
+	"\x0fconvicted_nodes\x18/ \x03(\x04R\x0econvictedNodes\x127\n" +
 	"\twitnesses\x182 \x03(\v2\x19.quorate.v1.WitnessStatusR\twitnesses\x12\x1f\n" +
 	"\voldest_wire\x187 \x01(\rR\n" +
 	"oldestWire\x12\x1f\n" +
@@ -5060,11 +5174,15 @@ const file_quorate_v1_ledger_proto_rawDesc = "" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x1d\n" +
 	"\n" +
 	"expires_at\x18\x02 \x01(\x04R\texpiresAt\x12)\n" +
-	"\x10other_principals\x18\x03 \x03(\tR\x0fotherPrincipals*D\n" +
+	"\x10other_principals\x18\x03 \x03(\tR\x0fotherPrincipals\"3\n" +
+	"\x15SubmitEvidenceRequest\x12\x1a\n" +
+	"\bevidence\x18\x01 \x01(\tR\bevidence\"A\n" +
+	"\x16SubmitEvidenceResponse\x12'\n" +
+	"\x0fconvicted_nodes\x18\x01 \x03(\x04R\x0econvictedNodes*D\n" +
 	"\x04Wait\x12\x14\n" +
 	"\x10WAIT_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eWAIT_COMMITTED\x10\x01\x12\x12\n" +
-	"\x0eWAIT_CERTIFIED\x10\x022\x9e\n" +
+	"\x0eWAIT_CERTIFIED\x10\x022\xf7\n" +
 	"\n" +
 	"\x06Ledger\x12?\n" +
 	"\x06Commit\x12\x19.quorate.v1.CommitRequest\x1a\x1a.quorate.v1.CommitResponse\x12U\n" +
@@ -5084,7 +5202,8 @@ const file_quorate_v1_ledger_proto_rawDesc = "" +
 	"\n" +
 	"ListEpochs\x12\x1d.quorate.v1.ListEpochsRequest\x1a\x1e.quorate.v1.ListEpochsResponse\x12<\n" +
 	"\x05Login\x12\x18.quorate.v1.LoginRequest\x1a\x19.quorate.v1.LoginResponse\x12?\n" +
-	"\x06Status\x12\x19.quorate.v1.StatusRequest\x1a\x1a.quorate.v1.StatusResponseB\x16Z\x14quorate/v1;quoratev1b\x06proto3"
+	"\x06Status\x12\x19.quorate.v1.StatusRequest\x1a\x1a.quorate.v1.StatusResponse\x12W\n" +
+	"\x0eSubmitEvidence\x12!.quorate.v1.SubmitEvidenceRequest\x1a\".quorate.v1.SubmitEvidenceResponseB\x16Z\x14quorate/v1;quoratev1b\x06proto3"
 
 var (
 	file_quorate_v1_ledger_proto_rawDescOnce sync.Once
@@ -5099,7 +5218,7 @@ func file_quorate_v1_ledger_proto_rawDescGZIP() []byte {
 }
 
 var file_quorate_v1_ledger_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_quorate_v1_ledger_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
+var file_quorate_v1_ledger_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
 var file_quorate_v1_ledger_proto_goTypes = []any{
 	(Wait)(0),                        // 0: quorate.v1.Wait
 	(*Write)(nil),                    // 1: quorate.v1.Write
@@ -5159,12 +5278,14 @@ var file_quorate_v1_ledger_proto_goTypes = []any{
 	(*Member)(nil),                   // 55: quorate.v1.Member
 	(*LoginRequest)(nil),             // 56: quorate.v1.LoginRequest
 	(*LoginResponse)(nil),            // 57: quorate.v1.LoginResponse
-	(*Transaction)(nil),              // 58: quorate.v1.Transaction
-	(*CheckpointProof)(nil),          // 59: quorate.v1.CheckpointProof
-	(*ErrorDetail)(nil),              // 60: quorate.v1.ErrorDetail
-	(*Item)(nil),                     // 61: quorate.v1.Item
-	(*Content)(nil),                  // 62: quorate.v1.Content
-	(*Operation)(nil),                // 63: quorate.v1.Operation
+	(*SubmitEvidenceRequest)(nil),    // 58: quorate.v1.SubmitEvidenceRequest
+	(*SubmitEvidenceResponse)(nil),   // 59: quorate.v1.SubmitEvidenceResponse
+	(*Transaction)(nil),              // 60: quorate.v1.Transaction
+	(*CheckpointProof)(nil),          // 61: quorate.v1.CheckpointProof
+	(*ErrorDetail)(nil),              // 62: quorate.v1.ErrorDetail
+	(*Item)(nil),                     // 63: quorate.v1.Item
+	(*Content)(nil),                  // 64: quorate.v1.Content
+	(*Operation)(nil),                // 65: quorate.v1.Operation
 }
 var file_quorate_v1_ledger_proto_depIdxs = []int32{
 	2,  // 0: quorate.v1.Write.put:type_name -> quorate.v1.Put
@@ -5173,50 +5294,50 @@ var file_quorate_v1_ledger_proto_depIdxs = []int32{
 	1,  // 3: quorate.v1.CommitRequest.writes:type_name -> quorate.v1.Write
 	5,  // 4: quorate.v1.CommitRequest.preconditions:type_name -> quorate.v1.Precondition
 	0,  // 5: quorate.v1.CommitRequest.wait:type_name -> quorate.v1.Wait
-	58, // 6: quorate.v1.CommitResponse.transaction:type_name -> quorate.v1.Transaction
-	59, // 7: quorate.v1.CommitResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
+	60, // 6: quorate.v1.CommitResponse.transaction:type_name -> quorate.v1.Transaction
+	61, // 7: quorate.v1.CommitResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
 	9,  // 8: quorate.v1.CommitStreamRequest.commits:type_name -> quorate.v1.StreamedCommit
 	6,  // 9: quorate.v1.StreamedCommit.request:type_name -> quorate.v1.CommitRequest
 	11, // 10: quorate.v1.CommitStreamResponse.limits:type_name -> quorate.v1.CommitStreamLimits
-	59, // 11: quorate.v1.CommitStreamResponse.checkpoints:type_name -> quorate.v1.CheckpointProof
+	61, // 11: quorate.v1.CommitStreamResponse.checkpoints:type_name -> quorate.v1.CheckpointProof
 	12, // 12: quorate.v1.CommitStreamResponse.answers:type_name -> quorate.v1.StreamedAnswer
 	7,  // 13: quorate.v1.StreamedAnswer.response:type_name -> quorate.v1.CommitResponse
 	13, // 14: quorate.v1.StreamedAnswer.refusal:type_name -> quorate.v1.CommitRefusal
-	60, // 15: quorate.v1.CommitRefusal.detail:type_name -> quorate.v1.ErrorDetail
+	62, // 15: quorate.v1.CommitRefusal.detail:type_name -> quorate.v1.ErrorDetail
 	14, // 16: quorate.v1.GetRequest.options:type_name -> quorate.v1.ReadOptions
-	59, // 17: quorate.v1.GetResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
-	61, // 18: quorate.v1.GetResponse.item:type_name -> quorate.v1.Item
+	61, // 17: quorate.v1.GetResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
+	63, // 18: quorate.v1.GetResponse.item:type_name -> quorate.v1.Item
 	14, // 19: quorate.v1.GetManyRequest.options:type_name -> quorate.v1.ReadOptions
-	59, // 20: quorate.v1.GetManyResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
+	61, // 20: quorate.v1.GetManyResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
 	19, // 21: quorate.v1.GetManyResponse.answers:type_name -> quorate.v1.KeyAnswer
-	61, // 22: quorate.v1.KeyAnswer.item:type_name -> quorate.v1.Item
+	63, // 22: quorate.v1.KeyAnswer.item:type_name -> quorate.v1.Item
 	21, // 23: quorate.v1.ScanRequest.range:type_name -> quorate.v1.KeyRange
 	14, // 24: quorate.v1.ScanRequest.options:type_name -> quorate.v1.ReadOptions
-	59, // 25: quorate.v1.ScanResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
+	61, // 25: quorate.v1.ScanResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
 	21, // 26: quorate.v1.ScanResponse.covered:type_name -> quorate.v1.KeyRange
-	61, // 27: quorate.v1.ScanResponse.items:type_name -> quorate.v1.Item
+	63, // 27: quorate.v1.ScanResponse.items:type_name -> quorate.v1.Item
 	14, // 28: quorate.v1.HistoryRequest.options:type_name -> quorate.v1.ReadOptions
-	59, // 29: quorate.v1.HistoryResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
-	58, // 30: quorate.v1.HistoryResponse.superseded_by:type_name -> quorate.v1.Transaction
-	58, // 31: quorate.v1.HistoryResponse.writes:type_name -> quorate.v1.Transaction
-	58, // 32: quorate.v1.HistoryResponse.erasures:type_name -> quorate.v1.Transaction
+	61, // 29: quorate.v1.HistoryResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
+	60, // 30: quorate.v1.HistoryResponse.superseded_by:type_name -> quorate.v1.Transaction
+	60, // 31: quorate.v1.HistoryResponse.writes:type_name -> quorate.v1.Transaction
+	60, // 32: quorate.v1.HistoryResponse.erasures:type_name -> quorate.v1.Transaction
 	26, // 33: quorate.v1.GetTransactionRequest.request:type_name -> quorate.v1.RequestName
 	14, // 34: quorate.v1.GetTransactionRequest.options:type_name -> quorate.v1.ReadOptions
-	59, // 35: quorate.v1.GetTransactionResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
-	58, // 36: quorate.v1.GetTransactionResponse.transaction:type_name -> quorate.v1.Transaction
+	61, // 35: quorate.v1.GetTransactionResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
+	60, // 36: quorate.v1.GetTransactionResponse.transaction:type_name -> quorate.v1.Transaction
 	30, // 37: quorate.v1.ListTransactionsResponse.entries:type_name -> quorate.v1.LogEntry
-	62, // 38: quorate.v1.LogEntry.contents:type_name -> quorate.v1.Content
-	63, // 39: quorate.v1.LogEntry.decoded:type_name -> quorate.v1.Operation
+	64, // 38: quorate.v1.LogEntry.contents:type_name -> quorate.v1.Content
+	65, // 39: quorate.v1.LogEntry.decoded:type_name -> quorate.v1.Operation
 	30, // 40: quorate.v1.SubscribeResponse.entries:type_name -> quorate.v1.LogEntry
-	59, // 41: quorate.v1.SubscribeResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
-	59, // 42: quorate.v1.GetCheckpointResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
+	61, // 41: quorate.v1.SubscribeResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
+	61, // 42: quorate.v1.GetCheckpointResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
 	43, // 43: quorate.v1.CreateLedgerResponse.ledger:type_name -> quorate.v1.LedgerInfo
-	58, // 44: quorate.v1.CreateLedgerResponse.transaction:type_name -> quorate.v1.Transaction
+	60, // 44: quorate.v1.CreateLedgerResponse.transaction:type_name -> quorate.v1.Transaction
 	43, // 45: quorate.v1.ListLedgersResponse.ledgers:type_name -> quorate.v1.LedgerInfo
 	44, // 46: quorate.v1.LedgerInfo.freeze:type_name -> quorate.v1.LedgerFreeze
 	47, // 47: quorate.v1.ListEpochsResponse.epochs:type_name -> quorate.v1.EpochProof
-	59, // 48: quorate.v1.EpochProof.checkpoint:type_name -> quorate.v1.CheckpointProof
-	61, // 49: quorate.v1.EpochProof.item:type_name -> quorate.v1.Item
+	61, // 48: quorate.v1.EpochProof.checkpoint:type_name -> quorate.v1.CheckpointProof
+	63, // 49: quorate.v1.EpochProof.item:type_name -> quorate.v1.Item
 	54, // 50: quorate.v1.StatusResponse.ledgers:type_name -> quorate.v1.LedgerStatus
 	55, // 51: quorate.v1.StatusResponse.members:type_name -> quorate.v1.Member
 	53, // 52: quorate.v1.StatusResponse.transfers:type_name -> quorate.v1.SnapshotTransfer
@@ -5240,25 +5361,27 @@ var file_quorate_v1_ledger_proto_depIdxs = []int32{
 	45, // 70: quorate.v1.Ledger.ListEpochs:input_type -> quorate.v1.ListEpochsRequest
 	56, // 71: quorate.v1.Ledger.Login:input_type -> quorate.v1.LoginRequest
 	48, // 72: quorate.v1.Ledger.Status:input_type -> quorate.v1.StatusRequest
-	7,  // 73: quorate.v1.Ledger.Commit:output_type -> quorate.v1.CommitResponse
-	10, // 74: quorate.v1.Ledger.CommitStream:output_type -> quorate.v1.CommitStreamResponse
-	16, // 75: quorate.v1.Ledger.Get:output_type -> quorate.v1.GetResponse
-	18, // 76: quorate.v1.Ledger.GetMany:output_type -> quorate.v1.GetManyResponse
-	22, // 77: quorate.v1.Ledger.Scan:output_type -> quorate.v1.ScanResponse
-	24, // 78: quorate.v1.Ledger.History:output_type -> quorate.v1.HistoryResponse
-	27, // 79: quorate.v1.Ledger.GetTransaction:output_type -> quorate.v1.GetTransactionResponse
-	29, // 80: quorate.v1.Ledger.ListTransactions:output_type -> quorate.v1.ListTransactionsResponse
-	32, // 81: quorate.v1.Ledger.Subscribe:output_type -> quorate.v1.SubscribeResponse
-	34, // 82: quorate.v1.Ledger.InclusionProof:output_type -> quorate.v1.InclusionProofResponse
-	36, // 83: quorate.v1.Ledger.ConsistencyProof:output_type -> quorate.v1.ConsistencyProofResponse
-	38, // 84: quorate.v1.Ledger.GetCheckpoint:output_type -> quorate.v1.GetCheckpointResponse
-	40, // 85: quorate.v1.Ledger.CreateLedger:output_type -> quorate.v1.CreateLedgerResponse
-	42, // 86: quorate.v1.Ledger.ListLedgers:output_type -> quorate.v1.ListLedgersResponse
-	46, // 87: quorate.v1.Ledger.ListEpochs:output_type -> quorate.v1.ListEpochsResponse
-	57, // 88: quorate.v1.Ledger.Login:output_type -> quorate.v1.LoginResponse
-	49, // 89: quorate.v1.Ledger.Status:output_type -> quorate.v1.StatusResponse
-	73, // [73:90] is the sub-list for method output_type
-	56, // [56:73] is the sub-list for method input_type
+	58, // 73: quorate.v1.Ledger.SubmitEvidence:input_type -> quorate.v1.SubmitEvidenceRequest
+	7,  // 74: quorate.v1.Ledger.Commit:output_type -> quorate.v1.CommitResponse
+	10, // 75: quorate.v1.Ledger.CommitStream:output_type -> quorate.v1.CommitStreamResponse
+	16, // 76: quorate.v1.Ledger.Get:output_type -> quorate.v1.GetResponse
+	18, // 77: quorate.v1.Ledger.GetMany:output_type -> quorate.v1.GetManyResponse
+	22, // 78: quorate.v1.Ledger.Scan:output_type -> quorate.v1.ScanResponse
+	24, // 79: quorate.v1.Ledger.History:output_type -> quorate.v1.HistoryResponse
+	27, // 80: quorate.v1.Ledger.GetTransaction:output_type -> quorate.v1.GetTransactionResponse
+	29, // 81: quorate.v1.Ledger.ListTransactions:output_type -> quorate.v1.ListTransactionsResponse
+	32, // 82: quorate.v1.Ledger.Subscribe:output_type -> quorate.v1.SubscribeResponse
+	34, // 83: quorate.v1.Ledger.InclusionProof:output_type -> quorate.v1.InclusionProofResponse
+	36, // 84: quorate.v1.Ledger.ConsistencyProof:output_type -> quorate.v1.ConsistencyProofResponse
+	38, // 85: quorate.v1.Ledger.GetCheckpoint:output_type -> quorate.v1.GetCheckpointResponse
+	40, // 86: quorate.v1.Ledger.CreateLedger:output_type -> quorate.v1.CreateLedgerResponse
+	42, // 87: quorate.v1.Ledger.ListLedgers:output_type -> quorate.v1.ListLedgersResponse
+	46, // 88: quorate.v1.Ledger.ListEpochs:output_type -> quorate.v1.ListEpochsResponse
+	57, // 89: quorate.v1.Ledger.Login:output_type -> quorate.v1.LoginResponse
+	49, // 90: quorate.v1.Ledger.Status:output_type -> quorate.v1.StatusResponse
+	59, // 91: quorate.v1.Ledger.SubmitEvidence:output_type -> quorate.v1.SubmitEvidenceResponse
+	74, // [74:92] is the sub-list for method output_type
+	56, // [56:74] is the sub-list for method input_type
 	56, // [56:56] is the sub-list for extension type_name
 	56, // [56:56] is the sub-list for extension extendee
 	0,  // [0:56] is the sub-list for field type_name
@@ -5304,7 +5427,7 @@ func file_quorate_v1_ledger_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_quorate_v1_ledger_proto_rawDesc), len(file_quorate_v1_ledger_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   57,
+			NumMessages:   59,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -50,6 +50,7 @@ const (
 	Ledger_ListEpochs_FullMethodName       = "/quorate.v1.Ledger/ListEpochs"
 	Ledger_Login_FullMethodName            = "/quorate.v1.Ledger/Login"
 	Ledger_Status_FullMethodName           = "/quorate.v1.Ledger/Status"
+	Ledger_SubmitEvidence_FullMethodName   = "/quorate.v1.Ledger/SubmitEvidence"
 )
 
 // LedgerClient is the client API for Ledger service.
@@ -97,6 +98,9 @@ type LedgerClient interface {
 	// Returns this node's view of itself and the cluster, for monitoring and leader discovery. The response is not
 	// proven.
 	Status(ctx context.Context, in *StatusRequest, opts ...grpc.CallOption) (*StatusResponse, error)
+	// Submits evidence that a node lied. Any node accepts it, even without a leader. The node verifies the evidence,
+	// isolates the nodes that it proves guilty, and forwards it to its peers. A conviction is permanent.
+	SubmitEvidence(ctx context.Context, in *SubmitEvidenceRequest, opts ...grpc.CallOption) (*SubmitEvidenceResponse, error)
 }
 
 type ledgerClient struct {
@@ -298,6 +302,16 @@ func (c *ledgerClient) Status(ctx context.Context, in *StatusRequest, opts ...gr
 	return out, nil
 }
 
+func (c *ledgerClient) SubmitEvidence(ctx context.Context, in *SubmitEvidenceRequest, opts ...grpc.CallOption) (*SubmitEvidenceResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SubmitEvidenceResponse)
+	err := c.cc.Invoke(ctx, Ledger_SubmitEvidence_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // LedgerServer is the server API for Ledger service.
 // All implementations must embed UnimplementedLedgerServer
 // for forward compatibility.
@@ -343,6 +357,9 @@ type LedgerServer interface {
 	// Returns this node's view of itself and the cluster, for monitoring and leader discovery. The response is not
 	// proven.
 	Status(context.Context, *StatusRequest) (*StatusResponse, error)
+	// Submits evidence that a node lied. Any node accepts it, even without a leader. The node verifies the evidence,
+	// isolates the nodes that it proves guilty, and forwards it to its peers. A conviction is permanent.
+	SubmitEvidence(context.Context, *SubmitEvidenceRequest) (*SubmitEvidenceResponse, error)
 	mustEmbedUnimplementedLedgerServer()
 }
 
@@ -403,6 +420,9 @@ func (UnimplementedLedgerServer) Login(context.Context, *LoginRequest) (*LoginRe
 }
 func (UnimplementedLedgerServer) Status(context.Context, *StatusRequest) (*StatusResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Status not implemented")
+}
+func (UnimplementedLedgerServer) SubmitEvidence(context.Context, *SubmitEvidenceRequest) (*SubmitEvidenceResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SubmitEvidence not implemented")
 }
 func (UnimplementedLedgerServer) mustEmbedUnimplementedLedgerServer() {}
 func (UnimplementedLedgerServer) testEmbeddedByValue()                {}
@@ -706,6 +726,24 @@ func _Ledger_Status_Handler(srv interface{}, ctx context.Context, dec func(inter
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Ledger_SubmitEvidence_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SubmitEvidenceRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(LedgerServer).SubmitEvidence(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Ledger_SubmitEvidence_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(LedgerServer).SubmitEvidence(ctx, req.(*SubmitEvidenceRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Ledger_ServiceDesc is the grpc.ServiceDesc for Ledger service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -768,6 +806,10 @@ var Ledger_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Status",
 			Handler:    _Ledger_Status_Handler,
+		},
+		{
+			MethodName: "SubmitEvidence",
+			Handler:    _Ledger_SubmitEvidence_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

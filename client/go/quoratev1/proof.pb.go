@@ -856,6 +856,7 @@ type ErrorDetail struct {
 	Revision uint64 `protobuf:"varint,5,opt,name=revision,proto3" json:"revision,omitempty"`
 	// For "precondition_failed" and "delete_of_absent", the log index of the key's latest write, absent if there is none.
 	// For "idempotency_key_reused", the log index of the transaction that used the idempotency key.
+	// For "not_certified" from GetCheckpoint, the last log index of the next certified checkpoint, if there is one.
 	Index *uint64 `protobuf:"varint,6,opt,name=index,proto3,oneof" json:"index,omitempty"`
 	// For "precondition_failed" and "delete_of_absent", whether the key exists, which means that it was written and is
 	// neither deleted nor expired.

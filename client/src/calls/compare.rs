@@ -75,7 +75,10 @@ impl LedgerState {
         let mut answers = ask_all(&session, again, Some(size)).await;
         answers.extend(within);
         answers.sort_by(|(a, _), (b, _)| a.endpoint().cmp(b.endpoint()));
-        Ok(judge(answers, size, needed))
+        let comparison = judge(answers, size, needed);
+        let errors = comparison.replicas.iter().filter_map(|replica| replica.checkpoint.as_ref().err());
+        errors.for_each(|error| self.keep_evidence(error));
+        Ok(comparison)
     }
 
     /// Begins a call that trusts a checkpoint, so that every answer can be compared with it.
@@ -84,7 +87,8 @@ impl LedgerState {
         if session.trusted_size().is_some() {
             return Ok(session);
         }
-        let answered = session.call(&session.checkpoint_request(None, None, Duration::ZERO)).await?;
+        let mut answered = session.call(&session.checkpoint_request(None, None, Duration::ZERO)).await?;
+        session.replace_convicted(answered.response.checkpoint.as_mut()).await;
         let accepted = session.accept(&answered.replica, answered.response.checkpoint, None)?;
         session.finish(&accepted).await?;
         self.begin(None).await
@@ -159,7 +163,8 @@ async fn ask(
     let request = session.checkpoint_request(size, None, Duration::ZERO);
     let limit = ANSWER + Duration::from_millis(request.wait_ms.into());
     let answer = request.probe(replica, session.state.shared.settings.timeout.min(limit)).await;
-    let response = answer.map_err(|failure| failure.into_error(1, Outcome::NotDone))?;
+    let mut response = answer.map_err(|failure| failure.into_error(1, Outcome::NotDone))?;
+    session.replace_convicted(response.checkpoint.as_mut()).await;
     let accepted = session.accept(replica, response.checkpoint, None)?;
     let got = accepted.checkpoint.certified.checkpoint().size;
     if size.is_some_and(|wanted| wanted != got) {

@@ -2,25 +2,36 @@
 //! return.
 
 mod access;
+mod admin_records;
 mod append;
 mod cluster;
 mod commit;
 mod compare;
+mod covering;
 mod dropped;
+mod evidence;
+mod failover;
+mod freshness;
 mod get;
+mod hardening;
 mod health;
 mod history;
+mod leadership;
 mod ledger_info;
 mod lineage;
 mod log;
 mod login;
 mod members;
+mod newest;
 mod proofs;
 mod read_ahead;
 mod receipts;
 mod relay;
+mod removal;
 mod scan;
+mod signed_change;
 mod subscribe;
+mod system_records;
 
 pub use access::{
     Access, AccessChange, BackupReport, ClaimPattern, Credential, Grant, Issuer, LoginRule, Principal,
@@ -31,8 +42,10 @@ pub use cluster::{
     ErasureStatus, Freeze, LedgerInfo, LedgerStatus, Member, RefusedPeer, SnapshotTransfer, Status,
     WitnessStatus,
 };
+pub use failover::Failover;
 pub use health::{ClusterHealth, NodeHealth, NodeState};
 pub use history::{History, HistoryPage};
+pub use leadership::Deposition;
 pub use lineage::{Continuation, Lineage, LineageLedger};
 pub use login::Login;
 pub use members::{Admin, Frozen, InvitationInfo, Invited, MemberInfo, Members, MovedNode, PeerAddress};

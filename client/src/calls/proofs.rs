@@ -149,13 +149,15 @@ impl Ledger {
         Err(error)
     }
 
-    /// Whether a note names a node that is not in the policy, and the latest checkpoint continues it. That node's signature is not
+    /// Whether a note names a convicted node or one outside the policy, and the latest checkpoint continues it. That node's signature is not
     /// verified: a replica that makes one up only withholds the others, as it always can.
     async fn is_of_former_members(&self, note: &SignedNote) -> Result<bool, Error> {
         let state = self.state().await?;
         let mut of_nodes =
             note.signatures().iter().filter(|line| state.origin.cluster().node_of(line.name()).is_some());
-        if of_nodes.all(|line| state.policy.keys().iter().any(|key| line.names(key))) {
+        if of_nodes.all(|line| state.policy.keys().iter().any(|key| line.names(key)))
+            && state.relies_on_convicted(&note.to_string()).is_none()
+        {
             return Ok(false);
         }
         let (session, latest) = self.newest_checkpoint(CheckpointOptions::latest()).await?;

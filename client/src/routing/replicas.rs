@@ -32,7 +32,7 @@ pub(crate) struct Replicas {
     known: RwLock<Vec<Arc<Replica>>>,
     /// How many the user named.
     pub(super) named: usize,
-    dialling: Dialling,
+    pub(super) dialling: Dialling,
     /// Calls that wait for a replica are told when this changes.
     pub(super) places: watch::Sender<Places>,
     pub(super) read_patience: Patience,
@@ -47,6 +47,8 @@ pub(crate) struct Replicas {
     pub(super) is_own_cluster: OnceCell<bool>,
     /// When the replicas were last asked which others there are. Locked while they are.
     pub(super) others_asked: tokio::sync::Mutex<Option<Stopwatch>>,
+    /// Members that are only asked for their checkpoints, and when they were looked up.
+    pub(super) unlisted: tokio::sync::Mutex<Option<(Stopwatch, Vec<Arc<Replica>>)>>,
     /// What later processes know already.
     learnt: Mutex<Learnt>,
 }
@@ -96,6 +98,7 @@ impl Replicas {
             claims: tokio::sync::Mutex::default(),
             is_own_cluster: learnt.as_ref().map_or_else(OnceCell::new, |_| OnceCell::new_with(Some(true))),
             others_asked: tokio::sync::Mutex::default(),
+            unlisted: tokio::sync::Mutex::default(),
             learnt: Mutex::default(),
         };
         if let Some(learnt) = &learnt {
@@ -193,7 +196,7 @@ impl Replicas {
     }
 
     /// Remembers where a call was answered.
-    pub(super) fn answered(&self, route: Route, position: usize) {
+    pub(crate) fn answered(&self, route: Route, position: usize) {
         let now = *self.places.borrow();
         match route {
             Route::Leader if now.leader != Some(position) => self.set_leader(Some(position)),
@@ -228,6 +231,18 @@ impl Replicas {
         {
             self.set_reader(*next);
         }
+    }
+
+    /// Makes reads begin with this replica.
+    pub(crate) fn prefer(&self, replica: &Replica) {
+        if let Some(position) = self.add(replica.address().clone()) {
+            self.answered(Route::Any, position);
+        }
+    }
+
+    /// The replicas other than the one with which reads begin.
+    pub(crate) fn other_readers(&self) -> Vec<Arc<Replica>> {
+        self.others(self.first(Route::Any)).into_iter().filter_map(|position| self.at(position)).collect()
     }
 
     /// Where a node is asked now. It may have been known at another address before, such as that of a load balancer.
@@ -273,7 +288,7 @@ impl Replicas {
     }
 
     /// Adds a replica that others named, as `host:port`, and returns its position.
-    pub(super) fn add_member(&self, node: NodeId, address: &str) -> Option<usize> {
+    pub(crate) fn add_member(&self, node: NodeId, address: &str) -> Option<usize> {
         let position = self.add(self.at(0)?.address().sibling(address).ok()?)?;
         self.at(position)?.set_node(node);
         Some(position)

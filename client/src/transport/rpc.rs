@@ -130,6 +130,7 @@ unary! {
     ListLedgersRequest => list_ledgers -> ListLedgersResponse;
     ListEpochsRequest => list_epochs -> ListEpochsResponse;
     StatusRequest => status -> StatusResponse;
+    SubmitEvidenceRequest => submit_evidence -> SubmitEvidenceResponse;
 }
 
 unary! {
@@ -149,11 +150,13 @@ unary! {
     MoveNodesRequest => move_nodes -> ChangeResponse;
     TransferLeadershipRequest => transfer_leadership -> TransferLeadershipResponse;
     DrainRequest => drain -> DrainResponse;
+    DeposeRequest => depose -> DeposeResponse;
     FreezeRequest => freeze -> FreezeResponse;
     ThawRequest => thaw -> FreezeResponse;
     DropLedgerRequest => drop_ledger -> DropLedgerResponse;
     ListAccessRequest => list_access -> ListAccessResponse;
     ChangeAccessRequest => change_access -> ChangeAccessResponse;
+    HardenRequest => harden -> ChangeAccessResponse;
     ReportBackupRequest => report_backup -> ReportBackupResponse;
 }
 
@@ -251,7 +254,7 @@ impl Rpc for HealthCheck {
 }
 
 /// Waits for an answer, but not longer. The server's own notice of the same deadline may come first.
-async fn within<T>(
+pub(super) async fn within<T>(
     replica: &Replica,
     timeout: Duration,
     answer: impl Future<Output = Result<tonic::Response<T>, Status>> + Send,

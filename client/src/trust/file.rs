@@ -8,6 +8,7 @@
 //! ```text
 //! <directory>/<origin with + for />.trust     quorate-trust/v1 \n SHA-256 (hex) of the rest \n the signed note
 //! <directory>/….epochs                        quorate-epochs/v1 \n SHA-256 (hex) of the rest \n changes of the cosigner set
+//! <directory>/<key name>.conviction           quorate-conviction/v1 \n SHA-256 (hex) of the rest \n the evidence
 //! <directory>/<cluster>.routes                which replicas answered last; never an error, whatever it holds
 //! <directory>/….lock                          empty; locked while a process compares and swaps
 //! <directory>/….new                           being written
@@ -31,6 +32,8 @@ use crate::random;
 const HEADER: &str = "quorate-trust/v1";
 /// First line of a file with changes of the cosigner set.
 const EPOCHS_HEADER: &str = "quorate-epochs/v1";
+/// First line of a file with evidence against a node.
+const CONVICTION_HEADER: &str = "quorate-conviction/v1";
 /// Longest file with changes that is read.
 const MAX_EPOCHS: u64 = 64 << 20;
 /// Longest file with a checkpoint that is read: the longest note and two more lines.
@@ -173,6 +176,21 @@ impl TrustStore for FileTrust {
             }
             Ok(())
         })
+    }
+
+    fn load_conviction(&self, key_name: &str) -> Result<Option<String>, TrustError> {
+        let content = read(&self.path(key_name, "conviction"), CONVICTION_HEADER, MAX_FILE)?;
+        Ok(content.map(|evidence| String::from_utf8_lossy(&evidence).into_owned()))
+    }
+
+    /// Does not wait for the lock, because its holder is storing a conviction of the same node.
+    fn store_conviction(&self, key_name: &str, evidence: &str) -> Result<(), TrustError> {
+        if self.load_conviction(key_name)?.is_some() {
+            return Ok(());
+        }
+        let file = with_checksum(CONVICTION_HEADER, evidence.as_bytes());
+        self.with_lock(key_name, || self.replace(key_name, &self.path(key_name, "conviction"), &file))
+            .map(drop)
     }
 
     fn load_routes(&self, cluster: &str) -> Option<String> {

@@ -73,6 +73,10 @@ impl TrustStore for ReadOnlyTrust {
         self.memory.swap_epochs(origin, new, is_older)
     }
 
+    fn load_conviction(&self, key_name: &str) -> Result<Option<String>, TrustError> {
+        self.files.as_ref().map_or(Ok(None), |files| files.load_conviction(key_name))
+    }
+
     fn load_routes(&self, cluster: &str) -> Option<String> {
         self.files.as_ref()?.load_routes(cluster)
     }

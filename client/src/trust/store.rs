@@ -79,6 +79,24 @@ pub trait TrustStore: std::fmt::Debug + Send + Sync {
         self.swap_epochs(origin, new, is_older).map(Attempt::Done)
     }
 
+    /// Returns the stored evidence against the node with this key name. `None` if the node is not convicted.
+    ///
+    /// A store need not keep convictions. Then every process depends on the replicas to report them.
+    ///
+    /// # Errors
+    /// [`TrustError`] if the store cannot be read.
+    fn load_conviction(&self, _key_name: &str) -> Result<Option<String>, TrustError> {
+        Ok(None)
+    }
+
+    /// Stores verified evidence against the node with this key name, unless some is stored already.
+    ///
+    /// # Errors
+    /// [`TrustError`].
+    fn store_conviction(&self, _key_name: &str, _evidence: &str) -> Result<(), TrustError> {
+        Ok(())
+    }
+
     /// Returns the text that was last [stored](TrustStore::store_routes) for this cluster. `None` if there is none, or if it
     /// cannot be read.
     fn load_routes(&self, _cluster: &str) -> Option<String> {

@@ -75,8 +75,8 @@ async fn agreeing_behind_silent_and_different_are_told_apart() {
     assert_eq!(evidence.kind(), EvidenceKind::Fork);
     assert!(matches!(evidence.verify(&Keys::from(&model::policy(2))).unwrap(), Verdict::Guilty { .. }));
     assert!(compared.check().unwrap_err().evidence().is_some());
-    // A replica with a different history does not keep the others from serving.
-    ledger.get("a", ReadOptions::new()).await.unwrap();
+    // All three keys signed both histories, so none of them counts any more.
+    assert!(ledger.get("a", ReadOptions::new()).await.unwrap_err().is_untrusted());
 }
 
 #[tokio::test]

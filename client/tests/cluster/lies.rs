@@ -256,7 +256,8 @@ async fn a_forked_history_convicts_those_who_signed_both() {
     let all = client(&cluster.all());
     assert!(!all.ledger("default").compare_replicas().await.unwrap().agree);
     node.state().model = honest;
-    assert_eq!(ledger.get("a", ReadOptions::new()).await.unwrap().value.unwrap().value, "2");
+    let error = ledger.get("a", ReadOptions::new()).await.unwrap_err();
+    assert!(format!("{error:?}").contains("node-3 (convicted)"), "{error:?}");
 }
 
 #[tokio::test]

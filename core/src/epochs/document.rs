@@ -71,6 +71,12 @@ impl Member {
         &self.client_address
     }
 
+    /// The public key that signs its blocks.
+    #[must_use]
+    pub const fn block_key(&self) -> &[u8; 32] {
+        &self.block_key
+    }
+
     pub(super) fn public_keys(&self) -> [&[u8; 32]; 2] {
         [self.key.public_key(), &self.block_key]
     }

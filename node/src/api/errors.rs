@@ -7,6 +7,7 @@
 //! A refusal is an answer; a [`StoreFault`] is not. [`Problem`] keeps the two apart on the way up, and the
 //! code that answers the call stops the node on a fault.
 
+use quorate_core::hardening::HardeningError;
 use quorate_core::{
     dropped::DroppedLedger,
     position::{LogIndex, Revision},
@@ -112,6 +113,7 @@ reasons! {
     ConsistencyFalse: "consistency_false", InvalidArgument, None;
     WhichMissing: "which_missing", InvalidArgument, None;
     SizesOutOfOrder: "sizes_out_of_order", InvalidArgument, None;
+    EvidenceInvalid: "evidence_invalid", InvalidArgument, None;
     WaitTooLong: "wait_too_long", InvalidArgument, None;
     TooManyCosigners: "too_many_cosigners", InvalidArgument, None;
     IndexBeyondEnd: "index_beyond_end", OutOfRange, None;
@@ -138,6 +140,8 @@ reasons! {
     AccessChanged: "access_changed", FailedPrecondition, None;
     Unauthenticated: "unauthenticated", Unauthenticated, None;
     NotPermitted: "not_permitted", PermissionDenied, None;
+    AdminSignatureRequired: "admin_signature_required", FailedPrecondition, None;
+    AdminSignatureStale: "admin_signature_stale", FailedPrecondition, None;
     SignatureMissing: "signature_missing", PermissionDenied, None;
     SignatureInvalid: "signature_invalid", PermissionDenied, None;
     LoginRefused: "login_refused", PermissionDenied, None;
@@ -172,7 +176,7 @@ impl Reason {
     }
 
     /// Refuses a request with more details; `reason` and `no_effect` in `detail` are filled in here.
-    fn detailed(self, message: impl Into<String>, detail: ErrorDetail) -> Status {
+    pub(super) fn detailed(self, message: impl Into<String>, detail: ErrorDetail) -> Status {
         let (name, code, no_effect) = self.row();
         let detail = ErrorDetail { reason: name.to_owned(), no_effect, ..detail };
         convert::status(code, shortened(message.into()), &detail)
@@ -303,9 +307,27 @@ impl From<Rejection> for Problem {
             Rejection::Denied(Denial::Signature(_) | Denial::NotSigningKey { .. }) => {
                 Reason::SignatureInvalid.of("signature", text)
             }
+            Rejection::Denied(Denial::Hardening(error)) => return error.into(),
             Rejection::Denied(_) => Reason::NotPermitted.refuse(text),
             Rejection::TooManyLedgers => Reason::BlockFull.refuse(text),
         })
+    }
+}
+
+impl From<HardeningError> for Problem {
+    fn from(error: HardeningError) -> Self {
+        let reason = match error {
+            HardeningError::SignatureRequired { .. } | HardeningError::SignedLedger { .. } => {
+                Reason::AdminSignatureRequired
+            }
+            HardeningError::OtherChange => Reason::AdminSignatureStale,
+            HardeningError::InvalidSignature | HardeningError::OtherOrigin | HardeningError::Expired => {
+                Reason::SignatureInvalid
+            }
+            HardeningError::MembershipChanging { .. } => Reason::ChangeUnderWay,
+            _ => Reason::NotPermitted,
+        };
+        Self::Refused(reason.refuse(error.to_string()))
     }
 }
 
@@ -327,6 +349,7 @@ impl From<Refusal> for Problem {
             Refusal::Dropped(_) => with_field(Reason::LedgerDropped, "ledger", text),
             Refusal::NotFrozen(_) => with_field(Reason::NotFrozen, "ledger", text),
             Refusal::OtherArchive { .. } => Reason::ArchiveMismatch.refuse(text),
+            Refusal::Hardening(error) => return error.into(),
             Refusal::Rules(_) => Reason::MemberRules.refuse(text),
             Refusal::Timeout(_) => Reason::Timeout.refuse(text),
             Refusal::System(_) => Reason::OutcomeUnknown.refuse(text),

@@ -6,7 +6,6 @@
 //! replica may only be behind.
 
 use std::{
-    collections::BTreeMap,
     path::PathBuf,
     sync::{
         Arc, Mutex,
@@ -37,6 +36,7 @@ use crate::{
     config::SharedQuotas,
     consensus::ReadError,
     context::NodeContext,
+    conviction::Convictions,
     evidence::EvidenceFiles,
     health::DiskGuard,
     host,
@@ -47,7 +47,6 @@ use crate::{
         faults::StoreFault,
         state::{LedgerView, ReadView},
     },
-    sync::lock,
     throttle::{Load, Rates, Throttle},
 };
 
@@ -56,9 +55,6 @@ pub(super) const MAX_STREAMS: usize = 512;
 
 /// Maximum concurrent commit streams; each waits for its client most of the time.
 pub(super) const MAX_COMMIT_STREAMS: usize = 1_024;
-
-/// How long a read waits for renewed signatures.
-const REFRESH_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The parts that the interface of a node is made of.
 pub struct ApiParts {
@@ -76,6 +72,8 @@ pub struct ApiParts {
     pub audit_trail: Option<AuditTrail>,
     /// Proofs that another node lied.
     pub evidence: EvidenceFiles,
+    /// Acts on submitted evidence; `None` where there are no peers.
+    pub convictions: Option<Convictions>,
     /// Background activity, for the status and the metrics.
     pub activity: Activity,
     /// How much clients write; reads of the log are slower while they do.
@@ -104,8 +102,6 @@ pub(super) struct Inner {
     pub(super) recent_proofs: RecentProofs,
     /// Limits how fast log contents are read.
     pub(super) contents_throttle: Mutex<Throttle>,
-    /// When the signatures of a ledger were last asked to be renewed, monotonic.
-    pub(super) renewed: Mutex<BTreeMap<LedgerName, Duration>>,
     /// When the last question to the leader began that was asked before refusing a caller, monotonic.
     pub(super) caught_up: tokio::sync::Mutex<Option<Duration>>,
     /// Whether a read barrier has passed since the start, and since the last long time without a leader.
@@ -163,7 +159,6 @@ impl Api {
             call_metrics: CallMetrics::default(),
             recent_proofs: RecentProofs::default(),
             contents_throttle,
-            renewed: Mutex::default(),
             caught_up: tokio::sync::Mutex::default(),
             is_caught_up: AtomicBool::new(false),
             unnamed: UnnamedCallers::default(),
@@ -272,7 +267,7 @@ impl Api {
                 return Ok(true);
             }
             if attempt == 0 {
-                self.renew(name).await;
+                self.backend().refresh(name, need).await;
             }
         }
         Ok(false)
@@ -294,24 +289,8 @@ impl Api {
             return Ok(None);
         };
         let enough = need.enough(self.backend().majority());
-        let newest = enough.checked_sub(1).and_then(|place| certified.times.get(place));
-        let now = self.0.parts.node.clock.now().as_secs();
-        Ok(newest.map(|time| Duration::from_secs(now.saturating_sub(*time))))
-    }
-
-    /// Has old signatures of a ledger renewed, at most once a second, and waits briefly for them.
-    pub(super) async fn renew(&self, name: &LedgerName) {
-        let now = self.0.parts.node.clock.monotonic();
-        {
-            let mut renewed = lock(&self.0.renewed);
-            let last = renewed.get(name).copied();
-            if last.is_some_and(|last| now.saturating_sub(last) < Duration::from_secs(1)) {
-                return;
-            }
-            renewed.insert(name.clone(), now);
-        }
-        // If they do not arrive in time, the next read asks again.
-        tokio::time::timeout(REFRESH_TIMEOUT, self.backend().refresh(name)).await.ok();
+        let now = self.0.parts.node.clock.agreed().as_secs();
+        Ok(certified.age_s(enough, now).map(Duration::from_secs))
     }
 
     /// Refuses to wait for more cosignatures than there are cosigners. Outside witnesses are checked when

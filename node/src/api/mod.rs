@@ -30,6 +30,7 @@ mod auth;
 mod backend;
 mod callers;
 mod errors;
+mod evidence;
 #[cfg(feature = "fuzzing")]
 pub mod fuzz;
 mod interface;

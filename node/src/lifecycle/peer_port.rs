@@ -15,6 +15,7 @@ use crate::{
     audit_trail::AuditTrail,
     blocks::Chain,
     consensus::{Consensus, RaftHandler},
+    conviction::Convictions,
     health::Health,
     membership::{MembershipService, known_peers::KnownPeers},
     peer::{
@@ -63,8 +64,9 @@ impl PeerPort {
         membership: MembershipService,
         chain: Arc<Chain>,
         audit_trail: AuditTrail,
+        convictions: Convictions,
     ) {
-        self.node.fill(StartedNode { consensus, signer, membership, chain, audit_trail });
+        self.node.fill(StartedNode { consensus, signer, membership, chain, audit_trail, convictions });
     }
 }
 
@@ -77,7 +79,17 @@ struct NodeAdmission {
 
 impl Admission for NodeAdmission {
     fn authorize(&self, peer: NodeId) -> Result<(), Unauthorized> {
-        Ok(self.known_peers.admit(peer)?)
+        self.known_peers.admit(peer)?;
+        if self.peers.is_banned(peer) {
+            let why =
+                format!("node {peer} is convicted of signing contradictory statements, and must be replaced");
+            return Err(Unauthorized { why, removed_in: None });
+        }
+        Ok(())
+    }
+
+    fn banned(&self, peer: NodeId) -> BoxFuture<'static, ()> {
+        self.peers.banned(peer)
     }
 
     fn enroll(
@@ -100,6 +112,7 @@ struct StartedNode {
     membership: MembershipService,
     chain: Arc<Chain>,
     audit_trail: AuditTrail,
+    convictions: Convictions,
 }
 
 impl PeerHandler for StartedNode {
@@ -135,6 +148,10 @@ impl PeerHandler for StartedNode {
 
     fn record<'a>(&'a self, peer: NodeId, key: &'a str, value: String) -> BoxFuture<'a, bool> {
         self.audit_trail.write_for(peer, key, value).boxed()
+    }
+
+    fn take_evidence(&self, evidence: String) -> BoxFuture<'_, Vec<NodeId>> {
+        self.convictions.submit(evidence).map(Result::unwrap_or_default).boxed()
     }
 
     fn compare_blocks(&self, theirs: &[pb::BlockClaim]) -> Vec<pb::BlockClaim> {

@@ -59,9 +59,11 @@ impl Peers {
         let (open, ended) = oneshot::channel::<()>();
         let requests = Messages(requests.take_until(ended).boxed());
         let opened = self.request(node, route, |mut client| async move { client.append(requests).await });
+        let this = self.clone();
         async move {
             let answers = opened.await?.map(move |answer: Result<_, Status>| {
                 let _keeps_the_call = &open;
+                this.check_not_banned(node)?;
                 answer.map_err(|status| peer_error(node, &status))
             });
             Ok(answers.boxed())
@@ -82,7 +84,9 @@ impl Peers {
     {
         let (client, this) = (self.reach(node, route), self.clone());
         async move {
+            this.check_not_banned(node)?;
             let answer = call(client?).await;
+            this.check_not_banned(node)?;
             answer.map(Response::into_inner).map_err(|status| this.failed(node, &status))
         }
         .boxed()
@@ -163,6 +167,27 @@ impl Peers {
             client.record(pb::RecordRequest { envelope, key, value }).await
         };
         Ok(self.call(node, TIMEOUT, call, |answer| answer.envelope.as_ref()).await?.taken)
+    }
+
+    /// Sends evidence to `node`, even if it is banned, and returns the nodes that it has convicted as a result.
+    ///
+    /// # Errors
+    /// The node did not respond, or its release does not know this call.
+    pub(crate) async fn forward_evidence(
+        &self,
+        node: NodeId,
+        evidence: String,
+    ) -> Result<Vec<u64>, PeerError> {
+        let mut client = self.reach(node, CONTROL)?;
+        let request =
+            pb::ForwardEvidenceRequest { envelope: Some(self.envelopes().to(node.get())), evidence };
+        let call = async move {
+            let response = client.forward_evidence(request).await;
+            response.map(Response::into_inner).map_err(|status| peer_error(node, &status))
+        };
+        let response =
+            checked_answer(self.envelopes(), node.get(), TIMEOUT, call.boxed(), |it| it.envelope.as_ref());
+        Ok(response.await?.convicted_nodes)
     }
 
     /// Shows `node` the blocks that are held here, and gives those that it holds in their places, where they are others.

@@ -46,6 +46,11 @@ pub trait Admission: Send + Sync + 'static {
 
     /// `peer` has made a call, authorized or not, so it is running. Must not block.
     fn called_by(&self, _peer: NodeId) {}
+
+    /// Completes when `peer` is convicted, which ends the streams that it has opened.
+    fn banned(&self, _peer: NodeId) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::pending())
+    }
 }
 
 /// Why a node may not make calls.
@@ -94,6 +99,11 @@ pub trait PeerHandler: Send + Sync + 'static {
     /// What is held here for the same term, height and proposer as these, where it is another block. What two signatures
     /// prove is kept.
     fn compare_blocks(&self, theirs: &[pb::BlockClaim]) -> Vec<pb::BlockClaim>;
+
+    /// Verifies evidence from a peer, and returns the nodes that it convicts once that is durable.
+    fn take_evidence(&self, _evidence: String) -> BoxFuture<'_, Vec<NodeId>> {
+        Box::pin(std::future::ready(Vec::new()))
+    }
 
     /// `peer` has a record for the audit trail, which nobody has checked. Says whether it is taken.
     fn record<'a>(&'a self, peer: NodeId, key: &'a str, value: String) -> BoxFuture<'a, bool>;

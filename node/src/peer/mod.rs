@@ -21,6 +21,7 @@
 //!   plaintext was asked for, a node says who it is in the call's metadata and is believed.
 //! - A node that was removed, or never was one, is refused with the reason ([`Admission`]). So is one whose
 //!   invitation expired unused.
+//! - A convicted node is *banned*: its calls are refused, its streams end, and calls to it fail. Only evidence is exchanged.
 //! - A node answers from the beginning, and takes part later ([`HandlerSlot`]): until then it refuses Raft's messages.
 //! - Nodes of different releases talk when they speak a version of the wire in common, and refuse each other with the
 //!   reason when they do not.

@@ -7,6 +7,7 @@ use std::{
     time::Duration,
 };
 
+use futures::future::BoxFuture;
 use quorate_core::position::NodeId;
 use quorate_proto::peer::v1 as pb;
 use tokio::sync::watch;
@@ -39,6 +40,8 @@ struct Inner {
     peers: Mutex<BTreeMap<NodeId, Peer>>,
     /// Who said that this node was removed, and in which epoch: each one's own word.
     removal_notices: watch::Sender<BTreeMap<NodeId, u64>>,
+    /// Convicted nodes, which are treated as if they had crashed.
+    banned: watch::Sender<BTreeSet<NodeId>>,
 }
 
 /// One peer, at one address.
@@ -68,12 +71,39 @@ impl Peers {
         let envelopes = Envelopes::new(*own.cluster.as_bytes(), own.node.get());
         let dialler = Dialler { own, security, message_bytes, round_trip_target, versions };
         let (peers, removal_notices) = (Mutex::default(), watch::Sender::default());
-        Self(Arc::new(Inner { dialler, envelopes, peers, removal_notices }))
+        Self(Arc::new(Inner { dialler, envelopes, peers, removal_notices, banned: watch::Sender::default() }))
     }
 
     /// Forgets the peers that are not among these.
     pub fn keep(&self, nodes: &BTreeSet<NodeId>) {
         self.lock().retain(|node, _| nodes.contains(node));
+    }
+
+    /// Ends all communication with a convicted node, except for forwarding evidence.
+    pub(crate) fn ban(&self, node: NodeId) {
+        self.0.banned.send_if_modified(|banned| banned.insert(node));
+    }
+
+    pub(crate) fn is_banned(&self, node: NodeId) -> bool {
+        self.0.banned.borrow().contains(&node)
+    }
+
+    /// Completes when a node is banned.
+    pub(crate) fn banned(&self, node: NodeId) -> BoxFuture<'static, ()> {
+        let mut banned = self.0.banned.subscribe();
+        Box::pin(async move {
+            if banned.wait_for(|banned| banned.contains(&node)).await.is_err() {
+                std::future::pending::<()>().await;
+            }
+        })
+    }
+
+    /// Reports a banned node as unreachable, so that its followers elect another leader without waiting for a timeout.
+    pub(super) fn check_not_banned(&self, node: NodeId) -> Result<(), PeerError> {
+        match self.is_banned(node) {
+            true => Err(PeerError::Unreachable { node: node.get(), why: "it is convicted".to_owned() }),
+            false => Ok(()),
+        }
     }
 
     /// The peers that are known.
@@ -154,7 +184,7 @@ impl Peers {
 
     /// Offers cosignatures to every peer; a peer whose queue is full misses them.
     pub(super) fn broadcast(&self, cosignatures: &[pb::Cosignature]) {
-        for peer in self.lock().values() {
+        for (_, peer) in self.lock().iter().filter(|(node, _)| !self.is_banned(**node)) {
             peer.cosignatures.offer(cosignatures.to_vec());
         }
     }

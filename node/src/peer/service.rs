@@ -125,6 +125,15 @@ impl Service {
         self.handlers.node.raft().map_err(status)
     }
 
+    /// The messages of a stream, until its sender is convicted.
+    fn until_banned<T: Send + 'static>(
+        &self,
+        peer: NodeId,
+        request: Request<Streaming<T>>,
+    ) -> BoxStream<'static, T> {
+        intact(request.into_inner()).take_until(self.handlers.admission.banned(peer)).boxed()
+    }
+
     /// A stream of answers that ends when the server stops: long calls must not keep it from stopping.
     fn answers<T: Send + 'static>(
         &self,
@@ -145,7 +154,7 @@ impl Peer for Service {
     ) -> Result<Response<Self::AppendStream>, Status> {
         let peer = self.authorized(&request)?;
         let answers = match self.handlers.node.raft() {
-            Ok(raft) => raft.append(peer.get(), intact(request.into_inner())),
+            Ok(raft) => raft.append(peer.get(), self.until_banned(peer, request)),
             Err(refusal) => stream::once(future::ready(Err(refusal))).boxed(),
         };
         Ok(self.answers(answers.map(|answer| answer.map_err(status))))
@@ -175,7 +184,7 @@ impl Peer for Service {
         let peer = self.authorized(&request)?;
         let raft = self.raft()?;
         tokio::select! {
-            installed = raft.install_snapshot(peer.get(), intact(request.into_inner())) => response(installed),
+            installed = raft.install_snapshot(peer.get(), self.until_banned(peer, request)) => response(installed),
             () = stopped(self.stopping.clone()) => Err(status(Refusal::Stopped)),
         }
     }
@@ -316,6 +325,19 @@ impl Peer for Service {
         Ok(Response::new(pb::RecordResponse { envelope, taken }))
     }
 
+    async fn forward_evidence(
+        &self,
+        request: Request<pb::ForwardEvidenceRequest>,
+    ) -> Result<Response<pb::ForwardEvidenceResponse>, Status> {
+        // Evidence is verified on its own, so a convicted node may send it too.
+        let peer = self.identified(&request)?;
+        let pb::ForwardEvidenceRequest { envelope, evidence } = request.into_inner();
+        let envelope = self.checked(peer, envelope.as_ref())?;
+        let node = self.handlers.node.get().ok_or_else(|| status(Refusal::NotYet))?;
+        let convicted_nodes = node.take_evidence(evidence).await.into_iter().map(NodeId::get).collect();
+        Ok(Response::new(pb::ForwardEvidenceResponse { envelope, convicted_nodes }))
+    }
+
     async fn compare_blocks(
         &self,
         request: Request<pb::CompareBlocksRequest>,
@@ -381,6 +403,8 @@ fn status(refusal: Refusal) -> Status {
         Refusal::Malformed(_) | Refusal::HashMismatch { .. } => Status::invalid_argument(text),
         Refusal::Block(_)
         | Refusal::Contradiction { .. }
+        | Refusal::Deposed(_)
+        | Refusal::Takeover(_)
         | Refusal::Snapshot(_)
         | Refusal::InvalidSnapshot(_) => Status::failed_precondition(text),
         Refusal::Fault(_) => Status::internal(text),

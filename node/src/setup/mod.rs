@@ -17,6 +17,7 @@ mod downgrade;
 mod recover;
 mod restore;
 mod successor;
+mod survivors;
 
 pub(crate) use continuation::check_history;
 pub use downgrade::{DowngradeError, downgrade};

@@ -67,7 +67,7 @@ fn backed_up(home: &Path) -> (Cluster, Policy, Policy) {
     let present = Policy::majority(system.log_key.verifier(), &system.node_keys()[1..]).unwrap();
     let present = Policy::parse(format!("log {}\n{present}", cluster.ledgers[1].log_key.verifier())).unwrap();
     let mut writer = Writer::open(&home.join("archive"), &cluster.origin).unwrap();
-    writer.keep_epochs(ListEpochsResponse { epochs }.encode_to_vec());
+    writer.keep_epochs(ListEpochsResponse { epochs, evidence: Vec::new() }.encode_to_vec());
     cluster.ledgers.iter().for_each(|ledger| write(&mut writer, ledger, &[2, 3]).unwrap());
     writer.publish(&present).unwrap();
     Archive::open(&home.join("archive")).unwrap().export(&home.join("export"), |_| {}).unwrap();

@@ -13,6 +13,7 @@ use tonic::{
 };
 
 use crate::{
+    false_success::FalseSuccess,
     lie::Lie,
     stolen::{Failure, Stolen},
     upstream::Upstream,
@@ -38,6 +39,8 @@ pub struct Front {
     pub(crate) liars: std::sync::Arc<Vec<Stolen>>,
     pub(crate) upstream: Upstream,
     pub(crate) past: Past,
+    /// Whether it withholds the epochs, from which clients would learn the addresses of the honest nodes.
+    pub hides_epochs: bool,
 }
 
 impl Front {
@@ -53,7 +56,7 @@ impl Front {
         key: &str,
     ) -> Result<Self, Failure> {
         let past = Past { ledger: ledger.to_owned(), ..Past::default() };
-        let mut front = Self { lie, liars: std::sync::Arc::new(liars), upstream, past };
+        let mut front = Self { lie, liars: std::sync::Arc::new(liars), upstream, past, hides_epochs: false };
         let options = v1::ReadOptions { prove: true, ..v1::ReadOptions::default() };
         let key = key.to_owned().into_bytes().into();
         let get = v1::GetRequest { ledger: ledger.to_owned(), key, options: Some(options.clone()) };
@@ -79,8 +82,13 @@ impl Front {
     /// # Errors
     /// The server library's.
     pub async fn serve(self, port: Listener) -> Result<(), Failure> {
+        let admin = (self.lie == Lie::FalseSuccess).then_some(FalseSuccess);
         let service = LedgerServer::new(self).max_decoding_message_size(64 << 20);
-        Ok(Server::builder().add_service(service).serve_with_incoming(port.incoming()).await?)
+        Ok(Server::builder()
+            .add_service(service)
+            .add_optional_service(admin)
+            .serve_with_incoming(port.incoming())
+            .await?)
     }
 
     pub(crate) async fn honest_get(&self, request: v1::GetRequest) -> Result<v1::GetResponse, Status> {
@@ -239,6 +247,9 @@ impl Ledger for Front {
         request: Request<v1::ListEpochsRequest>,
     ) -> Result<Response<v1::ListEpochsResponse>, Status> {
         let request = request.into_inner();
+        if self.hides_epochs {
+            return Ok(Response::new(v1::ListEpochsResponse::default()));
+        }
         Ok(Response::new(honest!(self, list_epochs, request)))
     }
 
@@ -282,6 +293,14 @@ impl Ledger for Front {
     ) -> Result<Response<v1::ListLedgersResponse>, Status> {
         let request = request.into_inner();
         Ok(Response::new(honest!(self, list_ledgers, request)))
+    }
+
+    async fn submit_evidence(
+        &self,
+        _: Request<v1::SubmitEvidenceRequest>,
+    ) -> Result<Response<v1::SubmitEvidenceResponse>, Status> {
+        // A liar suppresses evidence.
+        Ok(Response::new(v1::SubmitEvidenceResponse::default()))
     }
 
     async fn login(&self, request: Request<v1::LoginRequest>) -> Result<Response<v1::LoginResponse>, Status> {

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! quorate-liar clients --lie NAME --config NODE.toml [--config ACCOMPLICE.toml]… --upstream HOST:PORT… [--key KEY]
-//!                      [--listen HOST:PORT] [--identity CLIENT_FOLDER]
+//!                      [--listen HOST:PORT] [--identity CLIENT_FOLDER] [--hide-epochs true]
 //! quorate-liar peers   --lie NAME --config FOLLOWER.toml --config OTHER.toml… --listen HOST:PORT --to HOST:PORT
 //!                      [--from-height N]
 //! ```
@@ -41,6 +41,7 @@ struct Arguments {
     listen: String,
     to: String,
     from_height: u64,
+    hides_epochs: bool,
 }
 
 impl Arguments {
@@ -56,6 +57,7 @@ impl Arguments {
             listen: "127.0.0.1:0".to_owned(),
             to: String::new(),
             from_height: 0,
+            hides_epochs: false,
         };
         while let Some(name) = words.next() {
             let value = words.next().ok_or_else(|| format!("{name} takes a value"))?;
@@ -69,6 +71,7 @@ impl Arguments {
                 "--key" => arguments.key = value,
                 "--listen" => arguments.listen = value,
                 "--to" => arguments.to = value,
+                "--hide-epochs" => arguments.hides_epochs = value.parse()?,
                 "--from-height" => arguments.from_height = value.parse()?,
                 _ => return Err(format!("unknown option {name}").into()),
             }
@@ -86,7 +89,8 @@ async fn clients(arguments: Arguments, stolen: Vec<Stolen>) -> Result<(), Failur
     let tls =
         stolen.first().and_then(|node| node.config.tls.clone()).ok_or("the node has no certificates")?;
     let upstream = Upstream::new(&arguments.upstream, &tls.authority, arguments.identity.as_deref())?;
-    let front = Front::new(arguments.lie, stolen, upstream, "default", &arguments.key).await?;
+    let mut front = Front::new(arguments.lie, stolen, upstream, "default", &arguments.key).await?;
+    front.hides_epochs = arguments.hides_epochs;
     let port = front.bind(&arguments.listen).await?;
     listening(port.local_addr());
     front.serve(port).await

@@ -11,7 +11,9 @@ use std::{
     time::Duration,
 };
 
-use quorate_client::{CheckpointOptions, Client, Error, Evidence, FileTrust, Ledger, Policy, Transaction};
+use quorate_client::{
+    CheckpointOptions, Client, ClientBuilder, Error, Evidence, FileTrust, Ledger, Policy, Transaction,
+};
 use quorate_tests::{cluster::Cluster, process, shell::Ran};
 use tempfile::TempDir;
 
@@ -70,9 +72,35 @@ impl Stage {
 
     /// A client of these addresses, with a trust store of its own.
     pub fn client(&self, endpoints: &[SocketAddr], policy: Policy, trust: &str) -> Client {
-        let authority = fs::read(self.cluster.path().join("client/authority.crt")).expect("the authority");
         // Who knows only liars reaches only them: a read that is slow would go to an honest node that it has heard of.
         let is_captive = self.cluster.nodes.values().all(|node| !endpoints.contains(&node.client));
+        self.connect(endpoints, policy, trust, is_captive).build().expect("a client")
+    }
+
+    /// A client that can reach only this node.
+    pub fn confined_to(&self, node: u64, trust: &str) -> Client {
+        self.connect(&[self.cluster.nodes[&node].client], self.cluster.policy(), trust, true)
+            .build()
+            .expect("a client")
+    }
+
+    /// A client with the operator certificate that can reach only this address.
+    pub fn administrator(&self, endpoint: SocketAddr, trust: &str) -> Client {
+        let read = |name| {
+            fs::read(self.cluster.path().join("operator").join(name)).expect("the operator certificate")
+        };
+        let client = self.connect(&[endpoint], self.cluster.policy(), trust, true);
+        client.identity_pem(read("operator.crt"), read("operator.key")).build().expect("a client")
+    }
+
+    fn connect(
+        &self,
+        endpoints: &[SocketAddr],
+        policy: Policy,
+        trust: &str,
+        is_captive: bool,
+    ) -> ClientBuilder {
+        let authority = fs::read(self.cluster.path().join("client/authority.crt")).expect("the authority");
         let ports: Vec<u16> = endpoints.iter().map(SocketAddr::port).collect();
         let connect = move |host: &str, port| {
             let address = (!is_captive || ports.contains(&port)).then(|| format!("{host}:{port}"));
@@ -87,14 +115,23 @@ impl Stage {
             .ca_pem(authority)
             .trust(Arc::new(FileTrust::open(self.folder(trust)).expect("a trust store")))
             .timeout(LIMIT)
-            .build()
-            .expect("a client")
     }
 
     /// A client of the honest nodes.
     pub fn honest(&self, trust: &str) -> Client {
         let endpoints: Vec<_> = self.cluster.nodes.values().map(|node| node.client).collect();
         self.client(&endpoints, self.cluster.policy(), trust)
+    }
+
+    /// Writes until a node holds evidence. The last write may fail, because a conviction can cost the cluster its quorum.
+    pub async fn write_until_evidence_at(&self, node: u64) {
+        let ledger = self.honest("writer").ledger("default");
+        let writing = async {
+            while evidence_of(&self.cluster.path().join(format!("node-{node}"))).is_empty() {
+                ledger.commit(Transaction::new().put("k", "v").timeout(Duration::from_secs(2))).await.ok();
+            }
+        };
+        tokio::time::timeout(LIMIT, writing).await.expect("the node finds evidence");
     }
 
     /// A client that knows the liar alone.

@@ -2,10 +2,15 @@
 //! says one sees is seen, and what it says to do helps.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
-use std::{fs, path::PathBuf, time::Duration};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+    time::Duration,
+};
 
 use bytes::Bytes;
-use quorate_client::{Policy, ReadOptions};
+use quorate_client::{Policy, ReadOptions, Transaction};
 use quorate_core::{
     checkpoint::Checkpoint,
     evidence::Evidence,
@@ -24,9 +29,10 @@ use quorate_node::{peer::Peers, signer::Outbox as _};
 use quorate_proto::peer::v1 as pb;
 use quorate_tests::{
     clock::now,
-    cluster::{Cluster, free_ports},
+    cluster::{Cluster, binary, free_ports},
     drill::{Drill, ManualPage},
     http,
+    shell::Ran,
 };
 
 const LIAR: &str = env!("CARGO_BIN_EXE_quorate-liar");
@@ -111,9 +117,12 @@ async fn a_stolen_cosigner_key_is_found_out_and_counts_for_nothing() {
     let evidence = fs::read_to_string(wait_evidence(&stage, 1)).unwrap();
     let (kind, named) = stage.verify_elsewhere(&evidence, false);
     assert_eq!((kind.as_str(), named), ("fork", vec!["guilty".to_owned(), "node/3".to_owned()]));
+    stage.cluster.wait_unready(VICTIM, "this node is convicted");
+    put(&stage.honest("writer").ledger("default"), "k", "without it").await;
     let drill = Drill::on(&stage.cluster);
     drill.page("stolen-key");
     drill.page("kept-evidence");
+    assert!(drill.page("convicted-node").contains("verify the evidence, then replace that node"));
 
     // What the page says to do: `_system/cosigners` first, then the node.
     assert_eq!(stage.cluster.new_node(), 4);
@@ -121,7 +130,6 @@ async fn a_stolen_cosigner_key_is_found_out_and_counts_for_nothing() {
     let (change, policy): (Vec<String>, Vec<String>) =
         steps.into_iter().partition(|command| command.contains("member"));
     done(&Drill::on(&stage.cluster).operator(), &change);
-    stage.cluster.wait_unready(VICTIM, "this node was removed from the cluster");
     let former = stage.cluster.forget(VICTIM).unwrap().config;
     put(&stage.honest("followed").ledger("default"), "k", "after").await;
     done(&Drill::on(&stage.cluster).operator(), &policy);
@@ -164,7 +172,7 @@ fn with_victim(victim: &Stolen, real: &SignedNote) -> SignedNote {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_diverged_is_kept_off_and_replaced() {
+async fn a_cluster_is_recovered_after_a_follower_applied_a_forked_block() {
     let mut cluster = Cluster::prepare(3);
     // The others reach node 3 through the liar, which feeds it another block.
     let config = cluster.nodes[&VICTIM].config.clone();
@@ -180,24 +188,40 @@ async fn a_node_that_diverged_is_kept_off_and_replaced() {
     stage.cluster.wait_ready();
     stage.cluster.start_node(VICTIM);
     stage.cluster.wait_ready();
-    for n in 0..12 {
-        put(&stage.honest("writer").ledger("default"), "k", &n.to_string()).await;
-    }
+    let writer = stage.honest("writer");
+    let leader = stage.cluster.leader(&writer).await;
+    let honest = if leader == 1 { 2 } else { 1 };
+    stage.write_until_evidence_at(VICTIM).await;
+    stage.cluster.wait_unready(leader, "this node is convicted");
     stage.cluster.wait_unready(VICTIM, "diverged: ledger");
     let drill = Drill::on(&stage.cluster);
     let seen = drill.page("diverged-node");
     assert!(seen.contains("diverged-node.md"), "the doctor does not name the page: {seen}");
-    // The others agree: it is off, and replaced, as the page says.
+    // One signer remains, and the threshold does not fall.
+    let write = Transaction::new().put("k", "lost").timeout(Duration::from_secs(2));
+    assert!(writer.ledger("default").commit(write).await.is_err());
+    let certified = stage.cluster.checkpoint(honest, "default");
     drop(liar);
-    let kept = stage.cluster.path().join("kept");
-    quorate_tests::folder::copy(&stage.cluster.path().join("node-3/data"), &kept).unwrap();
-    stage.cluster.terminate(VICTIM);
-    let new = stage.cluster.new_node();
-    let replace = format!("quorate member replace {VICTIM} --by {new}");
-    done(&Drill::on(&stage.cluster).operator(), &[replace]);
-    stage.cluster.forget(VICTIM);
-    stage.cluster.wait_ready();
-    put(&stage.honest("after").ledger("default"), "k", "after").await;
-    let status = Drill::on(&stage.cluster).run("quorate status");
-    assert_eq!(status.code, 0, "{}{}", status.stdout, status.stderr);
+    for id in 1..=3 {
+        stage.cluster.terminate(id);
+    }
+    for (other, words) in [(leader, "has convicted node"), (VICTIM, "have committed different blocks")] {
+        let mut command = recover(&stage, &[honest, other], &stage.folder("refused"));
+        let ran = Ran::from(command.args(["--node", "1=127.0.0.1"]).output().unwrap());
+        assert!(ran.code == 2 && ran.stderr.contains(words), "{}", ran.stderr);
+    }
+    let mut recovered = Cluster::made_by(3, |out| recover(&stage, &[honest], out));
+    recovered.start_all();
+    let ledger = recovered.client("trust").ledger("default");
+    put(&ledger, "k", "after").await;
+    ledger.continues(&certified).await.unwrap();
+}
+
+fn recover(stage: &Stage, survivors: &[u64], out: &Path) -> Command {
+    let mut command = Command::new(binary());
+    command.args(["recover", "--i-understand", "test.example/cluster", "--out"]).arg(out);
+    for id in survivors {
+        command.arg("--from").arg(stage.config(*id));
+    }
+    command
 }

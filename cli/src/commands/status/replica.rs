@@ -1,6 +1,8 @@
 //! What one replica reports about itself, and what its checkpoint proves.
 
-use quorate_client::{Comparison, Error, NodeHealth, NodeState, ReplicaCheckpoint, Standing, Status};
+use quorate_client::{
+    ClusterHealth, Comparison, Error, NodeHealth, NodeState, ReplicaCheckpoint, Standing, Status,
+};
 use serde::Serialize;
 
 use super::activity::Activity;
@@ -33,6 +35,8 @@ pub(super) struct Replica {
     pub(super) refused_peers: Vec<RefusedPeer>,
     /// Evidence against other nodes that it keeps.
     pub(super) kept_evidence: Option<KeptEvidence>,
+    /// The nodes that it has convicted and that have not been removed.
+    pub(super) convicted: Vec<String>,
     pub(super) upkeep: Option<Activity>,
     /// The log root at the size at which all are compared, proven by a certified checkpoint from this replica.
     pub(super) proven_log_root: Option<String>,
@@ -67,7 +71,23 @@ pub(super) struct KeptEvidence {
 }
 
 impl Replica {
-    pub(super) fn of(node: &NodeHealth, ledger: &str) -> Self {
+    /// What a node reports, and what only the comparison with the other nodes shows.
+    pub(super) fn among(health: &ClusterHealth, node: &NodeHealth, ledger: &str) -> Self {
+        let mut replica = Self::of(node, ledger);
+        if let Ok(status) = &node.answer
+            && status.fault.is_empty()
+        {
+            replica.lag = Some(health.lag(status).to_string());
+            if health.is_cut_off(status) {
+                replica
+                    .limitation
+                    .get_or_insert_with(|| "it does not hear the leader: check its peer port".to_owned());
+            }
+        }
+        replica
+    }
+
+    fn of(node: &NodeHealth, ledger: &str) -> Self {
         let endpoint = node.endpoint.clone();
         let state = Some(node.state).filter(|state| *state != NodeState::Unknown).map(NodeState::name);
         let status = match &node.answer {
@@ -110,6 +130,7 @@ impl Replica {
                 files: status.evidence_files.to_string(),
                 directory: status.evidence_dir.clone(),
             }),
+            convicted: status.convicted_nodes.iter().map(ToString::to_string).collect(),
             upkeep: Some(Activity::of(status, ledger)),
             ..Self::default()
         }

@@ -28,6 +28,7 @@ type Kind string
 const (
 	Checkpoint Kind = "trust"
 	Epochs     Kind = "epochs"
+	Conviction Kind = "conviction"
 )
 
 // Store is a directory of trusted state. Its files and locks are those of the command line and the other clients, so that all of

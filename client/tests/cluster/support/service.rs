@@ -83,6 +83,13 @@ impl ledger_server::Ledger for Node {
     }
 
     /// Believes every token.
+    async fn submit_evidence(
+        &self,
+        _: Request<v1::SubmitEvidenceRequest>,
+    ) -> Result<Response<v1::SubmitEvidenceResponse>, Status> {
+        Err(Status::unimplemented("as in an earlier release"))
+    }
+
     async fn login(&self, request: Request<v1::LoginRequest>) -> Result<Response<v1::LoginResponse>, Status> {
         self.admit(true)?;
         self.state().tokens.push(request.into_inner().token);
@@ -357,7 +364,7 @@ impl ledger_server::Ledger for Node {
         if epochs.is_empty() && self.state().hangs_after_epochs {
             std::future::pending::<()>().await;
         }
-        self.answer(v1::ListEpochsResponse { epochs }).await
+        self.answer(v1::ListEpochsResponse { epochs, evidence: Vec::new() }).await
     }
 
     async fn status(&self, _: Request<v1::StatusRequest>) -> Result<Response<v1::StatusResponse>, Status> {

@@ -270,3 +270,14 @@ fn two_logs_may_have_different_roots() {
     let refused = Evidence::parse(&file.to_string()).unwrap().verify(&keys(&ledger));
     assert!(matches!(refused, Err(EvidenceError::NoContradiction { .. })), "{refused:?}");
 }
+
+#[test]
+fn submitted_evidence_has_a_size_limit() {
+    let ledger = Ledger::new(1);
+    let a = signed(&ledger, &tree(5, None), &[0], 10);
+    let b = signed(&ledger, &tree(5, Some(4)), &[0], 10);
+    let json = Evidence::of_notes(&a, &b).unwrap().to_json();
+    let padded = |size: usize| Evidence::parse_submitted(&format!("{json}{}", " ".repeat(size - json.len())));
+    assert!(padded(Evidence::MAX_SUBMITTED_BYTES).is_ok());
+    assert!(padded(Evidence::MAX_SUBMITTED_BYTES + 1).is_err());
+}

@@ -58,6 +58,8 @@ pub(in crate::api) const TABLE: &[(&str, Need)] = &[
     // The token says who is calling.
     ("Login", Need::Nothing),
     ("Status", Need::Known),
+    // Evidence is verified on its own, whoever submits it.
+    ("SubmitEvidence", Need::Known),
     ("ListMembers", Need::Operate),
     ("Invite", Need::Operate),
     ("Promote", Need::Operate),
@@ -66,11 +68,13 @@ pub(in crate::api) const TABLE: &[(&str, Need)] = &[
     ("MoveNodes", Need::Operate),
     ("TransferLeadership", Need::Operate),
     ("Drain", Need::Operate),
+    ("Depose", Need::Operate),
     ("Freeze", Need::Operate),
     ("Thaw", Need::Operate),
     ("DropLedger", Need::Administer),
     ("ListAccess", Need::Administer),
     ("ChangeAccess", Need::Administer),
+    ("Harden", Need::Administer),
     // Of `_audit`, which every backup includes.
     ("ReportBackup", Need::On(Right::Read)),
     ("/livez", Need::Nothing),
@@ -190,6 +194,7 @@ subjects! {
     DropLedgerRequest;
     v1::LoginRequest, v1::ListLedgersRequest, v1::ListEpochsRequest, v1::StatusRequest, v1::ListMembersRequest,
     v1::InviteRequest, v1::PromoteRequest, v1::RemoveRequest, v1::ReplaceRequest, v1::MoveNodesRequest,
-    v1::TransferLeadershipRequest, v1::DrainRequest, v1::ListAccessRequest, v1::ChangeAccessRequest,
-    tonic::Streaming<v1::CommitStreamRequest>
+    v1::TransferLeadershipRequest, v1::DrainRequest, v1::DeposeRequest, v1::ListAccessRequest, v1::ChangeAccessRequest,
+    v1::HardenRequest,
+    v1::SubmitEvidenceRequest, tonic::Streaming<v1::CommitStreamRequest>
 }

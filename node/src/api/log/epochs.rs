@@ -46,7 +46,7 @@ impl Api {
         for epoch in first..=last {
             epochs.push(self.epoch_proof(&view, Epoch::new(epoch), &deadline).await?);
         }
-        Ok(v1::ListEpochsResponse { epochs })
+        Ok(v1::ListEpochsResponse { epochs, evidence: self.convicted().into_values().collect() })
     }
 
     async fn epoch_proof(

@@ -74,6 +74,7 @@ impl Api {
             peer_certificate_ends_at: peer.map_or(0, Micros::get),
             disk_free_bytes: parts.disk.free().unwrap_or(0),
             evidence_files: u64::try_from(parts.evidence.count()).unwrap_or(u64::MAX),
+            convicted_nodes: self.convicted().keys().map(|node| node.get()).collect(),
             evidence_dir: parts.evidence.directory().display().to_string(),
             witnesses: parts.activity.witnesses.now().into_iter().map(witness).collect(),
             oldest_wire: SPOKEN.oldest,
@@ -102,9 +103,14 @@ impl Api {
             || self.parts().node.health.ailment().map(|ailment| format!("it should not lead: {ailment}"));
         let signer =
             self.parts().node.health.signer_problem().map(|why| format!("it does not cosign: {why}"));
-        let stall = self.parts().node.health.stall();
+        let stall = self.lack_of_progress();
         let all = self.parts().disk.low().or_else(unwell).into_iter().chain(signer).chain(stall);
         all.reduce(|one, other| format!("{one}; {other}"))
+    }
+
+    fn lack_of_progress(&self) -> Option<String> {
+        let health = &self.parts().node.health;
+        health.stall().or_else(|| health.stuck())
     }
 
     /// Refuses a write that this node would have to lead while its disk is nearly full. Another leader may
@@ -153,7 +159,7 @@ impl Api {
         if let Some(isolation) = consensus.isolation {
             return Some(isolation.to_string());
         }
-        if let Some(stall) = self.parts().node.health.stall() {
+        if let Some(stall) = self.lack_of_progress() {
             return Some(stall);
         }
         if !consensus.recovered {

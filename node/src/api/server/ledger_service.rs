@@ -57,6 +57,7 @@ impl Api {
     {
         let origin = CallOrigin::of(&request);
         let caller = self.authorise(name, &origin, request.get_ref()).await?;
+        let caller = self.with_admin_signature(name, caller, request.metadata())?;
         self.charge_read(name, request.get_ref().ledger(), &caller.name)
             .map_err(|over| self.refusal(over))?;
         let (asked, holder) = (timeout_of(request.metadata()), self.holder(&caller));
@@ -291,6 +292,14 @@ impl Ledger for Api {
     async fn list_epochs(&self, request: Request<v1::ListEpochsRequest>) -> Answer<v1::ListEpochsResponse> {
         let work = |api: Api, asked, until| async move { api.answer_list_epochs(asked, until).await };
         self.call("ListEpochs", request, work).await
+    }
+
+    async fn submit_evidence(
+        &self,
+        request: Request<v1::SubmitEvidenceRequest>,
+    ) -> Answer<v1::SubmitEvidenceResponse> {
+        let work = |api: Api, asked, _| async move { api.answer_submit_evidence(asked).await };
+        self.call("SubmitEvidence", request, work).await
     }
 
     async fn login(&self, request: Request<v1::LoginRequest>) -> Answer<v1::LoginResponse> {

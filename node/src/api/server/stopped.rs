@@ -176,6 +176,13 @@ impl Ledger for Stopped {
         self.refuse()
     }
 
+    async fn submit_evidence(
+        &self,
+        _: Request<v1::SubmitEvidenceRequest>,
+    ) -> Answer<v1::SubmitEvidenceResponse> {
+        self.refuse()
+    }
+
     async fn login(&self, _: Request<v1::LoginRequest>) -> Answer<v1::LoginResponse> {
         self.refuse()
     }

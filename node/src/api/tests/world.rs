@@ -225,7 +225,7 @@ impl Backend for Fake {
         2
     }
 
-    fn refresh<'a>(&'a self, _ledger: &'a LedgerName) -> BoxFuture<'a, ()> {
+    fn refresh<'a>(&'a self, _ledger: &'a LedgerName, _need: Requirement) -> BoxFuture<'a, ()> {
         let now = self.clock.now().as_secs();
         if now - self.signed_s.load(Ordering::Relaxed) > 10 {
             self.signed_s.store(now, Ordering::Relaxed);
@@ -314,6 +314,7 @@ impl World {
             disk: disk.clone(),
             membership: None,
             audit_trail: None,
+            convictions: None,
             evidence: crate::evidence::EvidenceFiles::open(home.path()),
             activity: crate::activity::Activity::default(),
             quotas: crate::config::SharedQuotas::default(),

@@ -25,15 +25,15 @@ const EQUIVOCATION: &str = "equivocation";
 const SOON: Duration = Duration::from_secs(20);
 
 /// A cluster whose node 3 is reached by the others through the liar.
-struct Scene {
-    stage: Stage,
+pub(crate) struct Scene {
+    pub(crate) stage: Stage,
     ports: (u16, u16),
     liar: Option<Liar>,
 }
 
 impl Scene {
     /// Nodes 1 and 2 run; node 3 does not yet, so that it does not lead.
-    fn set(liar: &str, lie: Lie, from_height: u64, change: impl Fn(String) -> String) -> Self {
+    pub(crate) fn set(liar: &str, lie: Lie, from_height: u64, change: impl Fn(String) -> String) -> Self {
         let mut cluster = Cluster::prepare(3);
         for node in cluster.nodes.values() {
             let text = change(fs::read_to_string(&node.config).unwrap());
@@ -158,7 +158,7 @@ pub(crate) async fn a_second_block(liar: &str) -> Row {
     let mut scene = Scene::set(liar, Lie::Equivocation, 8, |text| text);
     scene.start_follower();
     scene.stage.cluster.wait_ready();
-    scene.write(12).await;
+    scene.stage.write_until_evidence_at(FOLLOWER).await;
     let line = scene.wait_said("signed two blocks for term");
     let named = scene.wait_evidence(&[FOLLOWER], EQUIVOCATION);
     assert!(named[0] == "guilty" && scene.leaders().contains(&named[1]) && named.len() == 2, "{named:?}");
@@ -175,7 +175,7 @@ pub(crate) async fn another_block_for_one_follower(liar: &str) -> Row {
     let mut scene = Scene::set(liar, Lie::AnotherBlock, 8, |text| text);
     scene.start_follower();
     scene.stage.cluster.wait_ready();
-    scene.write(12).await;
+    scene.stage.write_until_evidence_at(FOLLOWER).await;
     // It computes another root than the others sign, and stops: it is not healed.
     let fault = scene.stage.cluster.wait_unready(FOLLOWER, "diverged");
     // The node that stopped compares its blocks with the others': the leader's two signatures convict the leader.

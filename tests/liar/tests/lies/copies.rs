@@ -4,6 +4,7 @@ use std::fs;
 
 use quorate_client::ReadOptions;
 use quorate_liar::{
+    lie::Lie,
     row::Row,
     stage::{Stage, believe, put},
 };
@@ -61,6 +62,9 @@ pub(crate) async fn told_by_copies(liar: &str) -> Vec<Row> {
     believe(&right).await;
     let read = right.ledger("default").get("balance", ReadOptions::new()).await.unwrap();
     assert_eq!(read.value.unwrap().value, "2", "each client alone sees nothing wrong");
+    // The proxy suppresses the evidence, which would otherwise stop all three nodes.
+    let proxy = stage.lie(Lie::None, &[1]);
+    let left = stage.deceived(&proxy, "left");
     let lie = left.ledger("default").get("balance", ReadOptions::new()).await.unwrap_err();
     let fork = names_keys(stage.refused("different answers to different clients", &lie), "fork");
 
