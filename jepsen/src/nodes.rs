@@ -98,10 +98,11 @@ impl Nodes {
     }
 
     /// Starts a cluster with short logs, on disks of its own where they can be had. The previous release founds it, if there is one.
-    pub fn start_for_faults(machines: &Arc<Machines>, count: u64) -> Self {
+    pub fn start_for_faults(machines: &Arc<Machines>, count: u64, hardened: bool) -> Self {
         let mut nodes = Self::prepare(machines, 1..=count, |out| {
             let mut init = Command::new(machines.previous.as_ref().unwrap_or(&machines.quorate));
             init.args(["init", "--name", "test.example/cluster", "--out"]).arg(out);
+            init.args(hardened.then_some("--hardened"));
             init
         });
         nodes.older = (1..=count).filter(|_| machines.previous.is_some()).collect();

@@ -48,7 +48,8 @@ pub(crate) fn reinstall(world: &mut World, client: &Client, machine: u64) -> Res
         peers: invited.peers.into_iter().map(|peer| (peer.node_id, peer.address)).collect(),
         expires_at: Micros::new(invited.expires_at),
     };
-    let invitation = Invitation::new(terms, &secret, None, Clock::system().now())?;
+    let mut invitation = Invitation::new(terms, &secret, None, Clock::system().now())?;
+    invitation.hardened = invited.hardened;
     let folder = world.folder.join(format!("node-{}", invited.node_id));
     let joining = async move {
         join(&invitation, &folder, Path::new("data"), None, &Clock::system(), |_| {}).await.map(|_| folder)

@@ -43,7 +43,7 @@ pub(crate) struct Passed {
 pub(crate) fn run(seed: u64, length: Duration, only: &[Kind], folder: &Path) -> Result<Passed> {
     let nodes = if one_in(4) { 5 } else { 3 };
     // Never dropped: the process ends with the run.
-    let world = Box::leak(Box::new(World::new(nodes, folder)?));
+    let world = Box::leak(Box::new(World::new(nodes, !seed.is_multiple_of(3), folder)?));
     nemesis::interrupt(world)?;
     world.wait_for("the founding", settled)?;
     let client = world.client(&world.all())?;

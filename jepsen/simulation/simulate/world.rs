@@ -10,7 +10,7 @@ use std::{
 };
 
 use futures::{FutureExt as _, future::LocalBoxFuture};
-use quorate_client::Client;
+use quorate_client::{ApiKey, Client};
 use quorate_core::policy::Policy;
 use quorate_node::{
     clock::Clock,
@@ -42,13 +42,31 @@ pub(crate) struct World {
     /// Of everything that was observed, and when.
     pub(crate) digest: DefaultHasher,
     invariants: Invariants,
+    /// The administrator's key, if the cluster is hardened.
+    operator: Option<ApiKey>,
     /// To the host of all clients.
     tasks: mpsc::UnboundedSender<LocalBoxFuture<'static, ()>>,
 }
 
+/// Does what `init --hardened` does, but with Ed25519 keys: ECDSA keys and signatures use randomness that is not simulated.
+fn harden(nodes: u64, folder: &Path) -> Result<ApiKey> {
+    let operator = ApiKey::generate()?;
+    let digits = |key: &ApiKey| key.public_key().map(|key| format!("{:x}", quorate_client::Bytes::from(key)));
+    let section = format!(
+        "\n[hardening]\noperator_key = \"{}\"\nrecovery_key = \"{}\"\n",
+        digits(&operator)?,
+        digits(&ApiKey::generate()?)?
+    );
+    for id in 1..=nodes {
+        let file = folder.join(format!("node-{id}/cluster.toml"));
+        fs::write(&file, fs::read_to_string(&file)? + &section)?;
+    }
+    Ok(operator)
+}
+
 impl World {
     /// Starts the nodes of a new cluster. Once in a process, after [`kernel::start`].
-    pub(crate) fn new(nodes: u64, folder: &Path) -> Result<Self> {
+    pub(crate) fn new(nodes: u64, hardened: bool, folder: &Path) -> Result<Self> {
         quorate_node::host::simulate(&Turmoil);
         let plan = Plan {
             name: "test.example/simulation".to_owned(),
@@ -58,6 +76,7 @@ impl World {
             open: true,
         };
         provision(&plan, folder, Clock::system().now())?;
+        let operator = hardened.then(|| harden(nodes, folder)).transpose()?;
         let mut sim = turmoil::Builder::new()
             .rng_seed(kernel::random(0..u64::MAX))
             .simulation_duration(Duration::MAX)
@@ -81,7 +100,7 @@ impl World {
             Ok(())
         });
         let (digest, invariants) = Default::default();
-        Ok(Self { sim, machines, folder: folder.to_owned(), digest, invariants, tasks })
+        Ok(Self { sim, machines, folder: folder.to_owned(), digest, invariants, operator, tasks })
     }
 
     pub(crate) fn all(&self) -> Vec<u64> {
@@ -99,7 +118,13 @@ impl World {
         let policy = Policy::parse(&fs::read_to_string(self.folder.join("client/_system.policy"))?)?;
         let client =
             Client::builder().endpoints(machines.iter().copied().map(machine::endpoint)).policy(policy);
-        let client = client.connect_with(|host, port| TcpStream::connect(format!("{host}:{port}")));
+        // Without TLS, no key can approve a removal. In a hardened cluster, every client has the key that does.
+        let client = if self.operator.is_none() { client.accept_weaker_sets() } else { client };
+        let mut client = client.connect_with(|host, port| TcpStream::connect(format!("{host}:{port}")));
+        if let Some(key) = &self.operator {
+            // Connections stay in plaintext, but a client takes the key that signs from its TLS settings.
+            client = client.ca_pem(fs::read(self.folder.join("client/authority.crt"))?).api_key(key.clone());
+        }
         Ok(self.call("a client", async { client.build() })??)
     }
 

@@ -23,7 +23,7 @@ use tokio::task::{JoinHandle, block_in_place};
 use super::asking::LIMIT;
 use crate::{history::Recorder, nodes::Nodes, operator::Operator};
 
-const LEDGER: &str = "promises";
+pub const LEDGER: &str = "promises";
 /// How long a promise is asked about.
 const ASKED_FOR: Duration = Duration::from_secs(60);
 /// Questions between two promises. Each erasure has all nodes rewrite files and purge their logs, so they must be seconds apart.
