@@ -397,11 +397,12 @@ fn client_advice(error: &ClientError) -> (Exit, &'static str) {
         ClientError::Server { .. } => {
             (Exit::Error, "`quorate status` shows the state of each node; the node's log says more")
         }
+        ClientError::Untrusted { what, .. } if what.is_stale() => (Exit::Unverified, "run `quorate doctor`"),
         ClientError::Untrusted { what, .. } if what.is_weaker_set() => (Exit::Unverified, ""),
         ClientError::Untrusted { .. } => (
             Exit::Unverified,
             "do not repeat it until it is explained: keep this message, and compare `quorate status` and \
-             `quorate checkpoint` of each endpoint",
+             `quorate checkpoint --single-node` of each endpoint",
         ),
         ClientError::NotAgreed { .. } => {
             (Exit::Unavailable, "`quorate status` shows which nodes are behind or do not respond")

@@ -203,6 +203,9 @@ pub(crate) fn client_builder(global: &Global, settings: &Context) -> Result<Clie
     }
     global.check_trust_variables()?;
     let mut builder = settings.anonymous_builder()?.timeout(global.timeout);
+    if let Some(limit) = global.max_age {
+        builder = builder.max_age(limit);
+    }
     // Without a home there is no default directory, and evidence is printed instead.
     if let Ok(directory) = evidence::directory(global, settings) {
         builder = builder.evidence_dir(directory.path());

@@ -113,6 +113,15 @@ func WithFreshness(maxAge time.Duration) Option {
 	}
 }
 
+// WithMaxAge sets how old the cosignatures behind a verdict may be, by the local clock. It applies to notary.Authenticate and to
+// reads with [ForVerdict]. The default is the limit of [WithFreshness], or five minutes.
+func WithMaxAge(maxAge time.Duration) Option {
+	return func(o *options) {
+		o.require("WithMaxAge", maxAge > 0)
+		o.MaxAge = maxAge
+	}
+}
+
 // WithCrossCheck runs [Ledger.CompareReplicas] at this interval for every ledger that has been used, and logs what fails.
 func WithCrossCheck(interval time.Duration) Option {
 	return func(o *options) {

@@ -60,7 +60,7 @@ func (l *Ledger) Scan(ctx context.Context, keys Range, opts ...ReadOption) iter.
 		// now is the time at which the first page of a scan of the current state judged expiry. Later pages use it too.
 		var now uint64
 		for !scan.Done {
-			s, page, snapshot, err := readState(ctx, l, at, send)
+			s, page, snapshot, err := readState(ctx, l, at, o.forVerdict, send)
 			if err != nil {
 				yield(Entry{}, err)
 				return
@@ -95,7 +95,7 @@ func (l *Ledger) History(ctx context.Context, key string, opts ...ReadOption) it
 			}, opt)
 		}
 		for history := (verify.History{Key: key, OldestFirst: o.reverse}); !history.Done; {
-			s, page, snapshot, err := readState(ctx, l, o.at, send)
+			s, page, snapshot, err := readState(ctx, l, o.at, o.forVerdict, send)
 			if err != nil {
 				yield(Entry{}, err)
 				return

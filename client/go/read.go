@@ -3,7 +3,6 @@ package quorate
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"google.golang.org/grpc"
 
@@ -20,6 +19,7 @@ type readOptions struct {
 	pageSize               uint32
 	reverse, withoutValues bool
 	prefix                 string
+	forVerdict             bool
 }
 
 func newReadOptions(opts []ReadOption) (o readOptions) {
@@ -31,6 +31,9 @@ func newReadOptions(opts []ReadOption) (o readOptions) {
 
 // AsOf makes Get, GetMany, Scan and History read the ledger as it was at this log index.
 func AsOf(index uint64) ReadOption { return func(o *readOptions) { o.at = &index } }
+
+// ForVerdict applies the age limit of [WithMaxAge] to Get, GetMany, Scan and History, unless they read the past.
+func ForVerdict() ReadOption { return func(o *readOptions) { o.forVerdict = true } }
 
 // PageSize sets how many results Scan and History fetch at once, from 1 to 1,000. The default is 100.
 func PageSize(size uint32) ReadOption { return func(o *readOptions) { o.pageSize = size } }
@@ -46,17 +49,17 @@ func Touching(prefix string) ReadOption { return func(o *readOptions) { o.prefix
 
 // Get reads a key. A key without a value is not an error: see [Entry.Exists].
 func (l *Ledger) Get(ctx context.Context, key string, opts ...ReadOption) (Entry, error) {
-	_, _, reading, err := l.get(ctx, key, newReadOptions(opts).at)
+	_, _, reading, err := l.get(ctx, key, newReadOptions(opts))
 	if err != nil {
 		return Entry{}, err
 	}
 	return newEntry(key, reading), nil
 }
 
-func (l *Ledger) get(ctx context.Context, key string, at *uint64) (s *session, got *pb.GetResponse, reading verify.Reading, err error) {
-	s, got, snapshot, err := readState(ctx, l, at,
+func (l *Ledger) get(ctx context.Context, key string, o readOptions) (s *session, got *pb.GetResponse, reading verify.Reading, err error) {
+	s, got, snapshot, err := readState(ctx, l, o.at, o.forVerdict,
 		func(ctx context.Context, node pb.LedgerClient, s *session, opt grpc.CallOption) (*pb.GetResponse, error) {
-			return node.Get(ctx, &pb.GetRequest{Ledger: l.name, Key: []byte(key), Options: s.readOptions(at)}, opt)
+			return node.Get(ctx, &pb.GetRequest{Ledger: l.name, Key: []byte(key), Options: s.readOptions(o.at)}, opt)
 		})
 	if err != nil {
 		return nil, nil, reading, err
@@ -69,14 +72,14 @@ func (l *Ledger) get(ctx context.Context, key string, at *uint64) (s *session, g
 
 // GetMany reads 1 to 1,000 distinct keys under one checkpoint, and returns an entry for each, in order.
 func (l *Ledger) GetMany(ctx context.Context, keys []string, opts ...ReadOption) ([]Entry, error) {
-	at := newReadOptions(opts).at
+	o := newReadOptions(opts)
 	encoded := make([][]byte, len(keys))
 	for i, key := range keys {
 		encoded[i] = []byte(key)
 	}
-	s, got, snapshot, err := readState(ctx, l, at,
+	s, got, snapshot, err := readState(ctx, l, o.at, o.forVerdict,
 		func(ctx context.Context, node pb.LedgerClient, s *session, opt grpc.CallOption) (*pb.GetManyResponse, error) {
-			return node.GetMany(ctx, &pb.GetManyRequest{Ledger: l.name, Keys: encoded, Options: s.readOptions(at)}, opt)
+			return node.GetMany(ctx, &pb.GetManyRequest{Ledger: l.name, Keys: encoded, Options: s.readOptions(o.at)}, opt)
 		})
 	if err != nil {
 		return nil, err
@@ -97,19 +100,22 @@ func (l *Ledger) GetMany(ctx context.Context, keys []string, opts ...ReadOption)
 
 // readState sends a read, and returns the snapshot under which the caller must verify the response: the ledger as of at, or the
 // current state if at is nil.
-func readState[R response](ctx context.Context, l *Ledger, at *uint64, send sender[R]) (*session, R, *verify.Snapshot, error) {
+func readState[R response](ctx context.Context, l *Ledger, at *uint64, forVerdict bool, send sender[R]) (*session, R, *verify.Snapshot, error) {
 	ctx, cancel := l.client.withTimeout(ctx)
 	defer cancel()
 	s, got, err := exchange(ctx, l, new(routing.Call), send)
 	if err != nil {
 		return nil, got, nil, err
 	}
+	if at == nil {
+		if err := s.checkCurrent(ctx, forVerdict); err != nil {
+			return nil, got, nil, s.reject(err)
+		}
+	}
 	proof := got.GetCheckpoint()
-	snapshot, err := verify.Latest(s.checkpoint, proof)
+	snapshot, err := verify.Latest(s.policy.DiscountFutureTimes(s.checkpoint, unixNow()), proof)
 	switch {
-	case err != nil:
-	case at == nil:
-		err = s.checkCurrent()
+	case err != nil, at == nil:
 	case *at == snapshot.Index():
 		snapshot, err = snapshot.AsOf(*at, proof.CommitLeaf, proof.CommitPath)
 	case *at > snapshot.Index():
@@ -122,19 +128,6 @@ func readState[R response](ctx context.Context, l *Ledger, at *uint64, send send
 		return nil, got, nil, s.reject(err)
 	}
 	return s, got, snapshot, nil
-}
-
-// checkCurrent rejects a response that presents an old state as the current one.
-func (s *session) checkCurrent() error {
-	if s.checkpoint.Size < sizeOf(s.base) {
-		return fmt.Errorf("it shows the ledger at size %d, but size %d is already certified", s.checkpoint.Size, s.base.Size)
-	}
-	// Cosignatures have whole seconds, so a new one can look a second old.
-	limit, signed := s.ledger.client.options.freshness, newCheckpoint(s.checkpoint).Time
-	if limit > 0 && time.Since(signed) > limit+time.Second {
-		return fmt.Errorf("its cosignatures are %v old, which is more than %v", time.Since(signed).Round(time.Second), limit)
-	}
-	return nil
 }
 
 // rewind fetches the leaf at an earlier index, whose time decides what had expired then.

@@ -19,7 +19,7 @@ func (l *Ledger) Receipt(ctx context.Context, index uint64) ([]byte, error) {
 
 // StateReceipt returns a file that proves offline what a key holds now: its value, or that it has none.
 func (l *Ledger) StateReceipt(ctx context.Context, key string) ([]byte, error) {
-	s, got, reading, err := l.get(ctx, key, nil)
+	s, got, reading, err := l.get(ctx, key, readOptions{})
 	if err != nil {
 		return nil, err
 	}

@@ -6,11 +6,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_core::access::credential_id;
 use quorate_core::policy::Policy;
 use quorate_verifier::{ClusterPolicyError, cluster_of, one_policy};
 use tokio::io::{AsyncRead, AsyncWrite};
 use zeroize::Zeroizing;
 
+use crate::admin_signer::AdminSigner;
 use crate::api_key::ApiKey;
 use crate::archive::{ArchiveSource, Archives};
 use crate::client::Client;
@@ -36,6 +38,7 @@ pub struct ClientBuilder {
     connector: Option<Connector>,
     archives: Option<Arc<dyn ArchiveSource>>,
     plaintext: bool,
+    accept_weaker_sets: bool,
     settings: Settings,
 }
 
@@ -164,9 +167,16 @@ impl ClientBuilder {
     }
 
     /// Rejects answers about the present whose checkpoint was cosigned longer ago than this, by this machine's clock.
-    /// Default: no limit, except for reads with [`Consistency::MaxStaleness`].
+    /// Default: no limit, except for [verdicts](Self::max_age) and reads with [`Consistency::MaxStaleness`].
     pub const fn freshness(mut self, bound: Duration) -> Self {
         self.settings.freshness = Some(bound);
+        self
+    }
+
+    /// Sets how old the cosignatures behind a [verdict](crate::Ledger::for_verdicts) may be, by this machine's clock. Nodes
+    /// renew them after 10 seconds, and the remainder allows for clock skew. Default: [`Self::freshness`], or five minutes.
+    pub const fn max_age(mut self, limit: Duration) -> Self {
+        self.settings.max_age = Some(limit);
         self
     }
 
@@ -200,6 +210,16 @@ impl ClientBuilder {
     /// to be consistent with it. [`Client::first_contacts`] lists these ledgers.
     pub const fn known_only(mut self) -> Self {
         self.settings.known_only = true;
+        self
+    }
+
+    /// Follows every membership change that the members have signed, even if the new set tolerates fewer lying nodes than the
+    /// policy. This gives up a protection against a compromised leader: use it to obtain a new [policy](crate::Ledger::policy)
+    /// after a removal that you know to be intended. Other clients that share the trust store are not affected.
+    ///
+    /// Default: such a change must be signed by one of the [policy's administrators](Policy::administrators), or by this client.
+    pub const fn accept_weaker_sets(mut self) -> Self {
+        self.accept_weaker_sets = true;
         self
     }
 
@@ -248,13 +268,20 @@ impl ClientBuilder {
             Some(Identity::Pem { .. }) | None => None,
         };
         let dialling = Dialling { tls: client_tls(&self.tls)?, connector: self.connector };
+        let admin_signer = AdminSigner::new(dialling.tls.as_deref());
+        let own_key = admin_signer.public_key().map(|key| credential_id(&key));
         Ok(Client::new(Shared {
+            admin_signer,
+            has_unproven_listing: false.into(),
+            is_hardened: false.into(),
             replicas: Replicas::new(addresses, dialling, learnt.as_deref())?,
             membership: MembershipTracker::new(
                 Arc::new(policy),
                 &cluster,
                 Arc::clone(&trust),
                 self.settings.timeout,
+                own_key,
+                self.accept_weaker_sets,
             ),
             archives: Archives::new(self.archives),
             cluster,

@@ -180,6 +180,14 @@ impl Agreement {
     }
 }
 
+/// What a [`Ledger`](crate::Ledger) handle requires of all reads through it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) struct ReadLimits {
+    pub(crate) max_age: Option<Duration>,
+    /// Replaces the client's default.
+    pub(crate) consistency: Option<Consistency>,
+}
+
 /// The settings of a client that its calls use.
 #[derive(Debug, Clone)]
 pub(crate) struct Settings {
@@ -187,6 +195,8 @@ pub(crate) struct Settings {
     pub(crate) idempotency_window: Duration,
     pub(crate) consistency: Consistency,
     pub(crate) freshness: Option<Duration>,
+    /// The age limit for verdicts, if the user has set one.
+    pub(crate) max_age: Option<Duration>,
     pub(crate) author: Option<String>,
     /// In whose name transactions are signed, and with which key.
     pub(crate) signing: Option<(String, AuthorKey)>,
@@ -204,6 +214,7 @@ impl Default for Settings {
             idempotency_window: Duration::ZERO,
             consistency: Consistency::Linearizable,
             freshness: None,
+            max_age: None,
             author: None,
             signing: None,
             agreement: None,

@@ -7,3 +7,4 @@
 pub mod diagnosis;
 pub mod membership;
 pub mod node_client;
+mod signing_times;

@@ -8,8 +8,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use futures::FutureExt as _;
-use futures::future::OptionFuture;
-use quorate_client::{CertifiedCheckpoint, Checkpoint, CheckpointOptions, Client, Hash, Ledger, ReadOptions};
+use futures::future::{OptionFuture, try_join_all};
+use quorate_client::{CertifiedCheckpoint, Checkpoint, Client, Consistency, Hash, Ledger};
 use quorate_core::hash::sha256;
 use quorate_notary::{Artifact, Artifacts};
 use tokio::time::Instant;
@@ -18,13 +18,13 @@ use crate::clock::now;
 use crate::decision::{Decision, Refusal, Rule};
 use crate::error::Error;
 use crate::evaluation::Evaluation;
+use crate::failover::on_any_node;
+use crate::head::Head;
 use crate::policy::GatePolicy;
 use crate::results::Results;
 
-/// Any key will do: a linearizable read returns the newest checkpoint, whereas asking for one can reach a lagging replica.
-const PROBE: &str = "gate";
-/// Nodes sign a checkpoint again on request once their signatures are this old.
-const RESIGN_AFTER: Duration = Duration::from_secs(11);
+/// How long the nodes that still respond during an outage have to prove a refusal.
+const RECHECK_TIMEOUT: Duration = Duration::from_secs(3);
 /// A decision stands while its ledgers are unchanged. A record can also expire without a write, which this limit covers.
 const MEMO_LIFETIME: Duration = Duration::from_secs(60);
 
@@ -62,20 +62,14 @@ struct Memo {
     decisions: BTreeMap<(Hash, String), Decision>,
 }
 
-/// The newest checkpoint of a ledger, and when a quorum last signed it.
-struct Head {
-    checkpoint: Arc<CertifiedCheckpoint>,
-    proven_at: SystemTime,
-}
-
 impl Gate {
     /// `default_ledger` applies if the policy names none. Without a `directory` for results, none is reused during an outage.
     pub fn new(client: &Client, policy: GatePolicy, default_ledger: &str, directory: Option<&Path>) -> Self {
-        let ledger = client.ledger(policy.ledger().unwrap_or(default_ledger));
+        let ledger = client.ledger(policy.ledger().unwrap_or(default_ledger)).with_max_age(policy.max_age);
         let scope = sha256(&[format!("{}\n{}\n{policy:?}", client.cluster(), ledger.name()).as_bytes()]);
         let results =
             directory.map(|it| Results { directory: it.join(scope.to_string()), max_age: policy.max_age });
-        let log = policy.needs_log().then(|| client.ledger(&policy.log));
+        let log = policy.needs_log().then(|| client.ledger(&policy.log).with_max_age(policy.max_age));
         Self { policy, client: client.clone(), ledger, log, results, memo: Mutex::default() }
     }
 
@@ -94,10 +88,15 @@ impl Gate {
         let all = [artifacts.all(), artifacts.subjects()].concat();
         let fingerprints: Vec<Hash> = all.iter().map(fingerprint).collect();
         let mut decisions: Vec<_> = all.iter().map(Decision::new).collect();
-        let (head, failure) = match self.evaluate(&all, &fingerprints, &mut decisions).await {
+        let (head, mut failure) = match self.evaluate(&all, &fingerprints, &mut decisions).await {
             Ok(head) => (Some(head), None),
             Err(error) => (None, Some(error)),
         };
+        if failure.as_ref().is_some_and(|error| error.rule() == Rule::Unavailable)
+            && let Err(contradiction) = self.recheck_results(&all, &fingerprints, &mut decisions).await
+        {
+            failure = Some(contradiction);
+        }
         let unsaved = self.save(&fingerprints, &decisions, head.as_ref()).err();
         if let Some(error) = &failure {
             for (decision, fingerprint) in decisions.iter_mut().zip(fingerprints) {
@@ -124,8 +123,9 @@ impl Gate {
         decisions: &mut [Decision],
     ) -> Result<Head, Error> {
         // The client refuses any later response that is older than these, so a node cannot hide a write before them.
-        let log = OptionFuture::from(self.log.as_ref().map(|it| self.head(it))).map(Option::transpose);
-        let (mut head, log) = futures::try_join!(self.head(&self.ledger), log)?;
+        let log = OptionFuture::from(self.log.as_ref().map(|it| Head::read(&self.client, it)))
+            .map(Option::transpose);
+        let (mut head, log) = futures::try_join!(Head::read(&self.client, &self.ledger), log)?;
         let heads: Vec<_> =
             [&head].into_iter().chain(&log).map(|it| it.checkpoint.checkpoint().clone()).collect();
         head.proven_at = log.iter().map(|log| log.proven_at).fold(head.proven_at, SystemTime::min);
@@ -147,7 +147,7 @@ impl Gate {
         let new: Vec<_> = missing.iter().map(|position| artifacts[*position].clone()).collect();
         let mut decided: Vec<_> = new.iter().map(Decision::new).collect();
         let evaluation = Evaluation { policy: &self.policy, ledger: &self.ledger, log: self.log.as_ref() };
-        let result = evaluation.run(&new, &mut decided).await;
+        let result = self.run(&evaluation, &new, &mut decided).await;
         for (position, mut decision) in missing.iter().zip(decided) {
             decision.refusals.sort_by_key(|refusal| (Reverse(refusal.outcome), refusal.rule));
             decisions[*position] = decision;
@@ -160,15 +160,66 @@ impl Gate {
         Ok(head)
     }
 
-    async fn head(&self, ledger: &Ledger) -> Result<Head, Error> {
-        let read = ledger.get(PROBE, ReadOptions::new().linearizable()).await?;
-        let head = match read.checkpoint.map(Head::new).filter(|head| head.age() < RESIGN_AFTER) {
-            Some(head) => head,
-            None => Head::new(ledger.checkpoint(CheckpointOptions::latest()).await?),
+    /// Runs an evaluation, on other nodes if necessary. A proven refusal stands even if a later attempt fails sooner.
+    async fn run(
+        &self,
+        evaluation: &Evaluation<'_>,
+        artifacts: &[Artifact],
+        decisions: &mut [Decision],
+    ) -> Result<(), Error> {
+        let decisions = Mutex::new(decisions);
+        on_any_node(&self.client, || async {
+            let mut attempt: Vec<_> = artifacts.iter().map(Decision::new).collect();
+            let result = evaluation.run(artifacts, &mut attempt).await;
+            let mut decisions = decisions.lock().unwrap_or_else(PoisonError::into_inner);
+            for (decision, attempted) in decisions.iter_mut().zip(attempt) {
+                if result.is_ok() || decision.refusals.is_empty() {
+                    *decision = attempted;
+                }
+            }
+            result
+        })
+        .await
+    }
+
+    /// A leader can cause an outage to hide an untrust. Before results are reused, this looks for refusals in the newest state
+    /// that any node can prove without a leader. It fails only if certified checkpoints are inconsistent.
+    async fn recheck_results(
+        &self,
+        artifacts: &[Artifact],
+        fingerprints: &[Hash],
+        decisions: &mut [Decision],
+    ) -> Result<(), Error> {
+        let Some(results) = &self.results else { return Ok(()) };
+        let reusable: Vec<usize> = (0..artifacts.len())
+            .filter(|at| decisions[*at].refusals.is_empty() && results.is_allowed(fingerprints[*at], now()))
+            .collect();
+        if reusable.is_empty() {
+            return Ok(());
+        }
+        let artifacts: Vec<_> = reusable.iter().map(|at| artifacts[*at].clone()).collect();
+        let mut decided: Vec<_> = artifacts.iter().map(Decision::new).collect();
+        let of_any_age = |ledger: &Ledger| {
+            ledger.with_max_age(Duration::MAX).with_consistency(Consistency::MaxStaleness(Duration::MAX))
         };
-        match head.age() {
-            age if age > self.policy.max_age => Err(Error::Stale { ledger: ledger.name().to_owned(), age }),
-            _ => Ok(head),
+        let ledger = of_any_age(&self.ledger);
+        let log = self.log.as_ref().map(of_any_age);
+        let recheck = async {
+            let newest =
+                try_join_all([&ledger].into_iter().chain(&log).map(|it| it.newest_of_all(None))).await?;
+            if newest.iter().any(Option::is_some) {
+                let evaluation = Evaluation { policy: &self.policy, ledger: &ledger, log: log.as_ref() };
+                self.run(&evaluation, &artifacts, &mut decided).await.ok();
+            }
+            Ok::<(), Error>(())
+        };
+        let rechecked = tokio::time::timeout(RECHECK_TIMEOUT, recheck).await;
+        for (at, decision) in reusable.into_iter().zip(decided) {
+            decisions[at].refusals = decision.refusals;
+        }
+        match rechecked {
+            Ok(Err(error)) if error.rule() == Rule::Unverified => Err(error),
+            _ => Ok(()),
         }
     }
 
@@ -197,19 +248,6 @@ impl Gate {
             });
         }
         saved
-    }
-}
-
-impl Head {
-    /// A trust policy that requires no cosignature proves no time, and then only the time of the response is known.
-    fn new(checkpoint: Arc<CertifiedCheckpoint>) -> Self {
-        let signed = checkpoint.kth_newest_time().map(Duration::from_secs);
-        let signed = signed.and_then(|since| SystemTime::UNIX_EPOCH.checked_add(since));
-        Self { proven_at: signed.into_iter().fold(now(), SystemTime::min), checkpoint }
-    }
-
-    fn age(&self) -> Duration {
-        now().duration_since(self.proven_at).unwrap_or_default()
     }
 }
 

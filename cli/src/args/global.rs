@@ -96,6 +96,10 @@ pub(crate) struct Global {
     )]
     pub(crate) timeout: Duration,
 
+    /// Maximum age of the proof behind a verdict on an artifact; a gate uses the max_age of its policy instead [default: 5m]
+    #[arg(long, global = true, env = "QUORATE_MAX_AGE", value_name = "DURATION", value_parser = parse_nonzero_duration)]
+    pub(crate) max_age: Option<Duration>,
+
     /// Print only results, warnings and errors
     #[arg(long, short = 'q', global = true)]
     pub(crate) quiet: bool,

@@ -228,7 +228,7 @@ fn judge(status: &Document, health: &ClusterHealth) -> (Exit, String) {
 const fn advice(exit: Exit) -> &'static str {
     match exit {
         Exit::Unverified => {
-            "stop relying on this cluster until it is explained; compare `quorate checkpoint --endpoints URL` of each replica"
+            "stop relying on this cluster until it is explained; compare `quorate checkpoint --single-node --endpoints URL` of each replica"
         }
         _ => "check the log of each unhealthy node; a majority of the nodes elects a leader within seconds",
     }

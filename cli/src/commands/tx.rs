@@ -116,7 +116,7 @@ async fn read(
             let (record, receipt) = session.ledger.transaction_without_values(id).await?;
             let verified = receipt.verify(&*session.ledger.policy().await?);
             let verified = verified.map_err(|error| {
-                CliError::unverified(error, "compare `quorate checkpoint` of each endpoint")
+                CliError::unverified(error, "compare `quorate checkpoint --single-node` of each endpoint")
             })?;
             session.output.hint("the values are not shown, because this role cannot read them");
             Ok((record, receipt, verified))

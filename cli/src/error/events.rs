@@ -29,9 +29,10 @@ impl From<Error> for CliError {
             Error::UnknownEvent(_) => {
                 (Exit::NotFound, "check --stream; `quorate events -o json` shows the keys")
             }
-            Error::Contradiction(_) => {
-                (Exit::Unverified, "keep this message, and compare `quorate checkpoint` of each endpoint")
-            }
+            Error::Contradiction(_) => (
+                Exit::Unverified,
+                "keep this message, and compare `quorate checkpoint --single-node` of each endpoint",
+            ),
         };
         Self::message(exit, error, next)
     }

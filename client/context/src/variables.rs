@@ -55,6 +55,7 @@ variables! {
     LEDGER: None,
     OUTPUT: None,
     TIMEOUT: None,
+    MAX_AGE: None,
     SIGNER: None,
     BREAK_GLASS: None,
     PKCS11_MODULE: None,
@@ -111,6 +112,11 @@ pub fn ledger() -> Result<Option<LedgerName>, ContextError> {
 /// The duration in [`TIMEOUT`], such as `30s`.
 pub fn timeout() -> Result<Option<Duration>, ContextError> {
     TIMEOUT.parse(parse_nonzero_duration)
+}
+
+/// The duration in [`MAX_AGE`], such as `5m`.
+pub fn max_age() -> Result<Option<Duration>, ContextError> {
+    MAX_AGE.parse(parse_nonzero_duration)
 }
 
 /// Whether [`KNOWN_ONLY`] is `true`.

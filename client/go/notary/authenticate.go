@@ -83,9 +83,9 @@ func SignedBy(keyIDs ...string) Requirement {
 }
 
 // Authenticate returns the record of a trusted artifact. Any other verdict is a [*VerdictError], so an artifact may be used only if
-// the error is nil.
+// the error is nil. A proof that is older than [quorate.WithMaxAge] allows fails verification.
 func Authenticate(ctx context.Context, ledger *quorate.Ledger, digest Digest, requirements ...Requirement) (*Record, error) {
-	s, err := view{}.judge(ctx, ledger, digest)
+	s, err := view{}.judge(ctx, ledger, digest, quorate.ForVerdict())
 	if err != nil {
 		return nil, err
 	}

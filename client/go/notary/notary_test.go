@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -289,5 +290,21 @@ func TestRequirements(t *testing.T) {
 		if verdict := f.verdict(app.Digest, unmet); verdict != notary.OtherAuthor {
 			t.Errorf("requirement %d: %s", i, verdict)
 		}
+	}
+}
+
+func TestOnlyVerdictsHaveAnAgeLimit(t *testing.T) {
+	name := newFixture(t).ledger.Name()
+	t.Setenv("QUORATE_MAX_AGE", "1ms")
+	strict := connect(t, name)
+	time.Sleep(1500 * time.Millisecond)
+	if _, err := notary.Authenticate(t.Context(), strict, notary.Digest{1}); !errors.Is(err, quorate.ErrUnverified) {
+		t.Errorf("an old proof gave %v", err)
+	}
+	_, err := strict.Get(t.Context(), "k")
+	ok(t, err)
+	_, err = notary.Authenticate(t.Context(), connect(t, name, quorate.WithMaxAge(time.Minute)), notary.Digest{1})
+	if _, isVerdict := errors.AsType[*notary.VerdictError](err); !isVerdict {
+		t.Errorf("a recent proof gave %v", err)
 	}
 }

@@ -21,9 +21,9 @@ type stored struct {
 type view map[string]stored
 
 // read adds keys to the view.
-func (v view) read(ctx context.Context, ledger *quorate.Ledger, keys []string) error {
+func (v view) read(ctx context.Context, ledger *quorate.Ledger, keys []string, opts ...quorate.ReadOption) error {
 	for batch := range slices.Chunk(slices.Compact(slices.Sorted(slices.Values(keys))), keysPerRead) {
-		entries, err := ledger.GetMany(ctx, batch)
+		entries, err := ledger.GetMany(ctx, batch, opts...)
 		if err != nil {
 			return err
 		}
@@ -52,13 +52,13 @@ func lastValue(ctx context.Context, ledger *quorate.Ledger, entry quorate.Entry)
 }
 
 // judge reads keys until the view has every one that counts for the artifact.
-func (v view) judge(ctx context.Context, ledger *quorate.Ledger, digest Digest) (*search, error) {
+func (v view) judge(ctx context.Context, ledger *quorate.Ledger, digest Digest, opts ...quorate.ReadOption) (*search, error) {
 	for {
 		s := v.search(digest)
 		if len(s.missing) == 0 {
 			return s, nil
 		}
-		if err := v.read(ctx, ledger, s.missing); err != nil {
+		if err := v.read(ctx, ledger, s.missing, opts...); err != nil {
 			return nil, err
 		}
 	}

@@ -32,6 +32,8 @@ pub(crate) struct Settings {
     evidence_dir: Option<PathBuf>,
     /// `None` leaves it to the variable.
     timeout: Option<f64>,
+    /// `None` leaves it to the variable.
+    max_age: Option<f64>,
     plaintext: bool,
     /// `false` leaves it to the variable.
     known_only: bool,
@@ -138,6 +140,13 @@ fn builder(py: Python<'_>, settings: Settings) -> PyResult<ClientBuilder> {
     };
     if let Some(timeout) = timeout {
         builder = builder.timeout(timeout);
+    }
+    let max_age = match settings.max_age {
+        Some(given) => Some(seconds(given)?),
+        None => variables::max_age().map_err(|error| config_error(py, error))?,
+    };
+    if let Some(limit) = max_age {
+        builder = builder.max_age(limit);
     }
     if let Some(pem) = settings.cacert {
         builder = builder.ca_pem(restore(&pem));

@@ -20,6 +20,7 @@ use crate::transaction::Transaction;
 pub(crate) struct Ledger {
     connection: Arc<Connection>,
     name: String,
+    is_for_verdicts: bool,
 }
 
 /// As of which log index, how old the answer may be, how long the call may take.
@@ -57,16 +58,22 @@ fn with_options(mut sent: Sent, (idempotency_key, timeout, certified, _): Commit
 
 impl Ledger {
     pub(crate) const fn new(connection: Arc<Connection>, name: String) -> Self {
-        Self { connection, name }
+        Self { connection, name, is_for_verdicts: false }
     }
 
     pub(crate) fn open(&self, py: Python<'_>) -> PyResult<Inner> {
-        self.connection.ledger(py, &self.name)
+        let ledger = self.connection.ledger(py, &self.name)?;
+        Ok(if self.is_for_verdicts { ledger.for_verdicts() } else { ledger })
     }
 }
 
 #[pymethods]
 impl Ledger {
+    /// The same ledger, with the client's age limit on reads of the present.
+    fn for_verdicts(&self) -> Self {
+        Self { connection: Arc::clone(&self.connection), name: self.name.clone(), is_for_verdicts: true }
+    }
+
     fn get(&self, py: Python<'_>, key: &[u8], reading: Reading) -> PyResult<Call> {
         let (ledger, key, options) = (self.open(py)?, Bytes::copy_from_slice(key), options(reading)?);
         Ok(Call::new(async move {

@@ -3,6 +3,7 @@ from __future__ import annotations
 import hashlib
 import os
 import subprocess
+import time
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -101,3 +102,20 @@ def test_a_value_that_is_not_a_record_does_not_lift_an_untrust(ledger: quorate.L
         wrapper.notarize(key, "text", retrust=True)
     cluster.run("notarize", f"hash:{key}", "--ledger", ledger.name)
     assert wrapper.notarize(key, "text") == wrapper.authenticate(key)
+
+
+def test_only_verdicts_have_an_age_limit(ledger: quorate.Ledger, monkeypatch: pytest.MonkeyPatch) -> None:
+    digest = "7" * 64
+    ledger.put("aged", "1")
+    time.sleep(2.5)
+    monkeypatch.setenv("QUORATE_MAX_AGE", "1ms")
+    strict = quorate.Client().ledger(ledger.name)
+    with pytest.raises(quorate.QuorateError, match="s ago"):
+        authenticate(strict, f"hash:{digest}")
+    ledger.put("aged", "1")
+    time.sleep(2.5)
+    with pytest.raises(quorate.QuorateError, match="s ago"):
+        ImmudbWrapper(database=ledger.name).authenticate(digest)
+    assert strict.get("aged").value == b"1"
+    lenient = quorate.Client(max_age=60).ledger(ledger.name)
+    assert authenticate(lenient, f"hash:{digest}").findings[0].status == "unknown"

@@ -9,7 +9,7 @@ use quorate_verifier::{self as verify, AsOfIndex};
 
 use crate::error::Error;
 use crate::ledger::Ledger;
-use crate::options::ReadOptions;
+use crate::options::{ReadLimits, ReadOptions};
 use crate::session::{Accepted, Session};
 use crate::shared_gets::Group;
 use crate::transaction::check_key;
@@ -42,7 +42,8 @@ impl Ledger {
         let state = Arc::clone(&session.state);
         let in_flight = state.gets.begin();
         let start = |group| self.answer_in_background(group, options);
-        let shared = match state.shared.settings.share_gets {
+        // A shared call is checked only against the limits of the handle that starts it.
+        let shared = match state.shared.settings.share_gets && self.limits == ReadLimits::default() {
             true => in_flight.share(&request.key, options, session.deadline, start).await,
             false => None,
         };
@@ -113,7 +114,7 @@ impl Ledger {
         options: ReadOptions,
     ) -> Result<(Accepted, Option<AsOfIndex>), Error> {
         let accepted = self.accept(session, replica, checkpoint, options.min_cosigners).await?;
-        session.or_reject(replica, session.check_age(&accepted.checkpoint.certified, options))?;
+        let accepted = session.require_fresh(replica, accepted, options).await?;
         let as_of = session.as_of(&accepted.checkpoint, options.at).await?;
         Ok((accepted, as_of))
     }

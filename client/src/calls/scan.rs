@@ -192,13 +192,13 @@ impl Scan {
     ) -> Result<ScanPage, Error> {
         let Answered { response, replica } = answered;
         let options = self.options;
-        let accepted =
+        let mut accepted =
             self.ledger.accept(session, &replica, response.checkpoint.clone(), options.min_cosigners).await?;
-        let certified = Arc::clone(&accepted.checkpoint.certified);
         let asked_at = position.at();
         if asked_at.is_none() {
-            session.or_reject(&replica, session.check_age(&certified, options))?;
+            accepted = session.require_fresh(&replica, accepted, options).await?;
         }
+        let certified = Arc::clone(&accepted.checkpoint.certified);
         // The first page of a scan of the present shows the present. The others are as of its last log index.
         let is_present = asked_at.is_none()
             || (options.at.is_none() && asked_at == certified.checkpoint().size.last_index());

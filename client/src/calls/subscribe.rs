@@ -389,7 +389,7 @@ impl FeedReader {
     fn check_progress(&mut self, source: &mut Source, now: &Arc<CertifiedCheckpoint>) -> Result<(), Failure> {
         source.checkpoint = Some(Arc::clone(now));
         if let Some(bound) = source.session.state.shared.settings.freshness
-            && let Err(old) = check_fresh(now, bound)
+            && let Err(old) = check_fresh(&source.session.state.policy, now, bound)
         {
             return Err(Failure::Broken(Error::untrusted(source.replica.endpoint(), old)));
         }

@@ -22,8 +22,45 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 const LEADER_INTERVAL: Duration = Duration::from_millis(250);
 /// They are asked which others there are at most this often.
 const OTHERS_INTERVAL: Duration = Duration::from_secs(2);
+/// How long the list of the members that the user did not name is kept.
+const UNLISTED_KEPT: Duration = Duration::from_secs(60);
 
 impl Replicas {
+    /// The known replicas and, if they are fewer than `expected`, the other members that they name. Calls are not routed to
+    /// those, because their addresses may be unreachable from here.
+    pub(crate) async fn with_unlisted(&self, expected: usize) -> Vec<Arc<Replica>> {
+        let mut replicas = self.all();
+        if replicas.len() >= expected {
+            return replicas;
+        }
+        let mut unlisted = self.unlisted.lock().await;
+        if unlisted.as_ref().is_none_or(|(asked, _)| asked.elapsed() >= UNLISTED_KEPT) {
+            let answers = self.statuses((0..self.len()).collect(), None).await;
+            let members = answers.iter().flat_map(|answer| {
+                answer
+                    .members
+                    .iter()
+                    .filter(|member| member.state != "removed")
+                    .take(expected.saturating_mul(2))
+            });
+            let found = members.filter_map(|member| {
+                let address = replicas.first()?.address().sibling(&member.client_address).ok()?;
+                Replica::new(address, self.dialling.clone()).ok().map(Arc::new)
+            });
+            let mut found: Vec<_> = found.collect();
+            if answers.is_empty() {
+                found.extend(unlisted.take().into_iter().flat_map(|(_, earlier)| earlier));
+            }
+            *unlisted = Some((Stopwatch::start(), found));
+        }
+        for member in unlisted.iter().flat_map(|(_, members)| members) {
+            if replicas.iter().all(|known| known.address() != member.address()) {
+                replicas.push(Arc::clone(member));
+            }
+        }
+        replicas
+    }
+
     /// The position of a node. If it is not known, the replicas are asked.
     pub(crate) async fn locate(&self, node: NodeId) -> Option<usize> {
         if let Some(position) = self.position_of(node) {
@@ -69,6 +106,14 @@ impl Replicas {
             self.add_member(NodeId::new(member.node_id), &member.client_address);
         }
         *last_asked = Some(Stopwatch::start());
+    }
+
+    /// The nodes that respond, and report that they follow a leader without any limitation.
+    pub(crate) async fn followers(&self) -> Vec<NodeId> {
+        let statuses = self.statuses((0..self.len()).collect(), None).await;
+        let followers =
+            statuses.iter().filter(|status| status.role == "follower" && status.limitation.is_empty());
+        followers.map(|status| NodeId::new(status.node_id)).collect()
     }
 
     /// Waits until another replica leads than the one at this position, which has left a write unanswered for longer than

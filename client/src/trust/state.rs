@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use futures::future::try_join_all;
+use quorate_core::agreement::AgreementError;
 use quorate_core::checkpoint::Checkpoint;
 use quorate_core::evidence::Evidence;
 use quorate_core::hash::Hash;
@@ -33,6 +34,15 @@ pub(crate) trait Prover: Send + Sync {
         old: TreeSize,
         new: TreeSize,
     ) -> impl Future<Output = Result<(Arc<str>, Vec<Hash>), Error>> + Send;
+
+    /// A proof that verifies, from any replica, after one replica has sent one that does not.
+    fn prove_elsewhere(
+        &self,
+        _old: &Checkpoint,
+        _new: &Checkpoint,
+    ) -> impl Future<Output = Option<Vec<Hash>>> + Send {
+        std::future::ready(None)
+    }
 }
 
 /// The trusted checkpoints of one log.
@@ -188,7 +198,13 @@ impl TrustState {
                 .map(|(small, large)| prover.prove(small.checkpoint().size, large.checkpoint().size));
             let proofs = try_join_all(proofs).await?;
             for ((small, large), (endpoint, path)) in gaps.iter().zip(proofs) {
-                let closed = self.chain().close_gap(small, large, &path);
+                let mut closed = self.chain().close_gap(small, large, &path);
+                // A failure here is permanent, so one replica must not be able to cause it.
+                if matches!(closed, Err(AgreementError::NotConsistent { .. }))
+                    && let Some(path) = prover.prove_elsewhere(small.checkpoint(), large.checkpoint()).await
+                {
+                    closed = self.chain().close_gap(small, large, &path);
+                }
                 if let Err(error) = closed.or_untrusted(&endpoint) {
                     return Err(self.broken.get_or_init(|| error).clone());
                 }

@@ -7,6 +7,7 @@ mod commit_stream;
 mod dropped;
 mod epochs;
 mod failover;
+mod freshness;
 mod honest;
 mod lies;
 mod login;

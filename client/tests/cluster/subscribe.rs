@@ -185,6 +185,7 @@ async fn replicas_with_nothing_newer_to_show_are_not_listened_to_for_ever() {
 #[tokio::test]
 async fn old_signatures_are_refused_where_freshness_is_asked_for() {
     let cluster = Cluster::start().await;
+    crate::freshness::sign_at(&cluster.all(), 60);
     let fresh = Client::builder()
         .endpoints(cluster.nodes.iter().map(Node::endpoint))
         .policy(model::policy(2))

@@ -113,6 +113,25 @@ pub enum Distrust {
     },
 }
 
+impl Distrust {
+    /// Too many cosignatures are future-dated for the age of a checkpoint to be known.
+    pub const FUTURE_DATED: Self = Self::Missing {
+        part: "a quorum of cosignatures that are not dated in the future; check this machine's clock, and run `quorate doctor`",
+    };
+
+    /// Whether the client needs a new policy, because the cluster has shrunk without an approval that it can verify.
+    #[must_use]
+    pub fn is_weaker_set(&self) -> bool {
+        matches!(self, Self::Epoch(error) if error.is_weaker_set())
+    }
+
+    /// Whether the response is valid but not proven to be recent, which a wrong clock can also cause.
+    #[must_use]
+    pub fn is_stale(&self) -> bool {
+        matches!(self, Self::NotFresh { .. }) || *self == Self::FUTURE_DATED
+    }
+}
+
 fn about(ledger: &str) -> String {
     if ledger.is_empty() { String::new() } else { format!(" about ledger {ledger}") }
 }

@@ -271,6 +271,14 @@ test('the keyboard is enough', () =>
     await says(page, /^Trusted/, '[aria-live]')
   }))
 
+test('signatures that are future-dated by the reader’s clock are refused', () =>
+  visit(url, async (page) => {
+    await page.clock.setFixedTime(Date.now() - 3_600_000)
+    await choose(page, 'app-1.9.tar.gz')
+    await says(page, /in the future.*clock/s)
+    assert.equal(await text(page, '#lies'), '')
+  }))
+
 test('signatures that are old by the reader’s clock are refused', () =>
   visit(url, async (page) => {
     await page.clock.setFixedTime(Date.now() + 3_600_000)

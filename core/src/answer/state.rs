@@ -52,7 +52,7 @@ impl CertifiedState {
     /// newest cosignature time if that is later (and the policy asks for cosignatures at all).
     #[must_use]
     pub fn time(&self) -> Micros {
-        let Some(seconds) = self.checkpoint.kth_newest_time() else {
+        let Some(seconds) = self.checkpoint.effective_time() else {
             return self.commit.time;
         };
         // If the microseconds do not fit a u64, the time is later than every expiry.

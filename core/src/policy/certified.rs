@@ -8,13 +8,17 @@ use crate::checkpoint::Checkpoint;
 use crate::key::{OtherKey, VerifierKey};
 use crate::note::{OpenedNote, SignedNote, Signer};
 
+/// A cosignature is *future-dated* if its time is more than this many seconds ahead of the verifier's clock. It then counts
+/// for certification, but not for freshness or expiry.
+pub const MAX_CLOCK_SKEW_S: u64 = 300;
+
 /// A checkpoint that is signed by its log and cosigned by a quorum of the policy it was opened with.
 ///
 /// ```compile_fail,E0451
 /// use quorate_core::{note::OpenedNote, policy::CertifiedCheckpoint};
 /// // Only `Policy::open` and `Policy::certify` make one.
 /// fn forge(opened: OpenedNote) -> CertifiedCheckpoint {
-///     CertifiedCheckpoint { opened, others: Vec::new(), quorum_time: None }
+///     CertifiedCheckpoint { opened, others: Vec::new(), quorum_time: None, effective_time: None }
 /// }
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,6 +26,7 @@ pub struct CertifiedCheckpoint {
     opened: OpenedNote,
     others: Vec<(OtherKey, u64)>,
     quorum_time: Option<u64>,
+    effective_time: Option<u64>,
 }
 
 impl CertifiedCheckpoint {
@@ -66,6 +71,17 @@ impl CertifiedCheckpoint {
     pub const fn kth_newest_time(&self) -> Option<u64> {
         self.quorum_time
     }
+
+    /// The time by which values expire: [`Self::kth_newest_time`], unless [`Policy::discount_future_times`] has lowered it.
+    #[must_use]
+    pub const fn effective_time(&self) -> Option<u64> {
+        self.effective_time
+    }
+
+    fn is_signed_after(&self, latest: u64) -> bool {
+        self.cosigners().any(|(_, time)| time > latest)
+            || self.other_cosigners().any(|(_, time)| time > latest)
+    }
 }
 
 impl Policy {
@@ -90,10 +106,40 @@ impl Policy {
             return Err(PolicyError::NotSignedByLog { origin });
         }
         let other_times = self.other_times(opened.note())?;
-        let quorum_time = self.quorum_time(&opened, &other_times)?;
+        let quorum_time = self.quorum_time(&opened, &other_times, u64::MAX)?;
         let others = self.other_witnesses.iter().zip(other_times);
         let others = others.filter_map(|(witness, time)| Some((witness.key.clone(), time?))).collect();
-        Ok(CertifiedCheckpoint { opened, others, quorum_time })
+        Ok(CertifiedCheckpoint { opened, others, quorum_time, effective_time: quorum_time })
+    }
+
+    /// The k-th newest time among the cosignatures that are dated no later than `latest`, for a checkpoint that this policy
+    /// certified. `None` if those are not a quorum, or if the policy requires no cosignature.
+    #[must_use]
+    pub fn quorum_time_until(&self, certified: &CertifiedCheckpoint, latest: u64) -> Option<u64> {
+        if !certified.is_signed_after(latest) {
+            return certified.quorum_time;
+        }
+        let time_of = |witness: &OtherSigner| {
+            certified.other_cosigners().find_map(|(key, time)| (*key == witness.key).then_some(time))
+        };
+        let others: Vec<_> = self.other_witnesses.iter().map(time_of).collect();
+        self.quorum_time(&certified.opened, &others, latest).ok().flatten()
+    }
+
+    /// Returns a copy of a checkpoint in which future-dated cosignatures cannot make values expire, or `None` if it needs no
+    /// change. `now` is the verifier's clock, in seconds since the Unix epoch.
+    #[must_use]
+    pub fn discount_future_times(
+        &self,
+        certified: &CertifiedCheckpoint,
+        now: u64,
+    ) -> Option<CertifiedCheckpoint> {
+        let signed = certified.quorum_time?;
+        // If no quorum remains, the verifier's clock may be the wrong one. What has expired even by that clock stays expired.
+        let time = self
+            .quorum_time_until(certified, now.saturating_add(MAX_CLOCK_SKEW_S))
+            .unwrap_or(signed.min(now));
+        (time != signed).then(|| CertifiedCheckpoint { effective_time: Some(time), ..certified.clone() })
     }
 
     fn check_origin(&self, origin: &str) -> Result<(), PolicyError> {
@@ -107,8 +153,13 @@ impl Policy {
         Ok(())
     }
 
-    /// When the quorum was met, counting cosignatures from the newest backwards.
-    fn quorum_time(&self, opened: &OpenedNote, others: &[Option<u64>]) -> Result<Option<u64>, PolicyError> {
+    /// When the quorum was met, counting cosignatures from `latest` backwards.
+    fn quorum_time(
+        &self,
+        opened: &OpenedNote,
+        others: &[Option<u64>],
+        latest: u64,
+    ) -> Result<Option<u64>, PolicyError> {
         let time_of = |member: Member| match member {
             Member::Witness(index) => {
                 let witness = self.witnesses.get(index)?;
@@ -124,8 +175,9 @@ impl Policy {
         let times = opened.cosigners().map(|(_, time)| time);
         let mut times: Vec<u64> = times.chain(others.iter().copied().flatten()).collect();
         times.sort_unstable_by_key(|time| Reverse(*time));
-        let met_since =
-            |since: u64| self.is_met_by(|witness| time_of(witness).is_some_and(|time| time >= since));
+        let met_since = |since: u64| {
+            self.is_met_by(|witness| time_of(witness).is_some_and(|time| (since..=latest).contains(&time)))
+        };
         if let Some(time) = times.into_iter().find(|since| met_since(*since)) {
             return Ok(Some(time));
         }

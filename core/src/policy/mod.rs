@@ -9,6 +9,7 @@
 //! witness <name> <vkey> [<url>]           a replica or an outside witness; type 0x04, or 0x06
 //! group <name> <k|all|any> <name>...      k of these; each name is a member at most once in the whole file
 //! quorum <name|none>                      what must have cosigned; exactly one such line
+//! # quorate-administrator <key ID>        a comment that names one of `Policy::administrators`
 //! ```
 //!
 //! Lines end with a newline, items are separated by spaces and tabs, `#` starts a comment line, names are
@@ -19,8 +20,9 @@
 //! Keys of unknown signature types are read and never count.
 //!
 //! A policy that cannot be met by any signatures does not parse. A weak one does: [`Policy::promise`] says what it is worth.
-//! Nothing here looks at a clock: the caller compares [`CertifiedCheckpoint::kth_newest_time`] with its own.
+//! Nothing here looks at a clock: the caller compares [`Policy::quorum_time_until`] with its own.
 
+mod administrators;
 mod certified;
 mod error;
 mod file;
@@ -31,7 +33,7 @@ mod rules;
 #[cfg(test)]
 mod tests;
 
-pub use certified::CertifiedCheckpoint;
+pub use certified::{CertifiedCheckpoint, MAX_CLOCK_SKEW_S};
 pub use error::{PolicyError, PolicyFileError, PolicyProblem};
 pub use quorum::Promise;
 pub use replace::ReplaceError;

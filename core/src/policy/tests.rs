@@ -93,6 +93,20 @@ fn one_key_counts_once() {
 }
 
 #[test]
+fn future_dated_cosignatures_certify_but_prove_no_time() {
+    let policy = Policy::k_of_n(log().verifier(), &vkeys(1..=3), 2).unwrap();
+    let times = |cosigners: &[(u8, u64)]| {
+        let certified = policy.certify(note(cosigners)).unwrap();
+        let discounted = policy.discount_future_times(&certified, 1_000).unwrap_or(certified);
+        (policy.quorum_time_until(&discounted, 1_300), discounted.effective_time().unwrap())
+    };
+    assert_eq!(times(&[(1, 10), (2, 20), (3, 1_300)]), (Some(20), 20));
+    assert_eq!(times(&[(1, 10), (2, 20), (3, 1_301)]), (Some(10), 10));
+    assert_eq!(times(&[(1, 10), (3, 9_000)]), (None, 10));
+    assert_eq!(times(&[(1, 10), (2, 9_000), (3, 9_000)]), (None, 1_000));
+}
+
+#[test]
 fn the_kth_newest_time_is_when_a_quorum_had_signed() {
     let policy = Policy::k_of_n(log().verifier(), &vkeys(1..=5), 3).unwrap();
     let time = |cosigners: &[(u8, u64)]| policy.certify(note(cosigners)).unwrap().kth_newest_time();
@@ -378,4 +392,19 @@ fn how_many_of_some_witnesses_it_takes_when_the_others_sign() {
     assert_eq!((four.least_of(last), four.least_of(|_| true)), (0, 3));
     let none = Policy::parse(format!("log {}\nquorum none\n", log().verifier())).unwrap();
     assert_eq!((none.least_of(|_| true), none.counted_witnesses().count()), (0, 0));
+}
+
+/// Node 1 signs both of two conflicting states, and each honest node signs one of them.
+#[test]
+fn one_liar_needs_a_deceived_node_and_forks_only_two_of_three() {
+    for (threshold, nodes, can_fork) in [(2, 3, true), (3, 4, false), (4, 5, false), (3, 5, true)] {
+        let policy = Policy::k_of_n(log().verifier(), &vkeys(1..=nodes), threshold).unwrap();
+        let is_certified_with = |honest: u8| {
+            let signers = (1..=nodes).filter(|id| *id == 1 || honest & (1 << id) != 0);
+            policy.certify(note(&signers.map(|id| (id, 1)).collect::<Vec<_>>())).is_ok()
+        };
+        assert!(!is_certified_with(0));
+        let forks = (0..64).step_by(4).any(|side| is_certified_with(side) && is_certified_with(!side));
+        assert_eq!(forks, can_fork, "{threshold} of {nodes}");
+    }
 }

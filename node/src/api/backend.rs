@@ -73,8 +73,8 @@ pub trait Backend: Send + Sync + 'static {
     /// The number of cosignatures that make a majority.
     fn majority(&self) -> usize;
 
-    /// Has the newest checkpoint of a ledger signed again if its signatures are old.
-    fn refresh<'a>(&'a self, ledger: &'a LedgerName) -> BoxFuture<'a, ()>;
+    /// Has the newest checkpoint of a ledger signed again if its signatures are old, and waits briefly for those in `need`.
+    fn refresh<'a>(&'a self, ledger: &'a LedgerName, need: Requirement) -> BoxFuture<'a, ()>;
 
     /// Waits until the newest checkpoint of a ledger, which has this size, has the required cosignatures from the
     /// second `since` or later. False if the ledger has grown instead; true also once `timeout` is over.
@@ -182,8 +182,8 @@ impl Backend for NodeBackend {
         self.signer.majority()
     }
 
-    fn refresh<'a>(&'a self, ledger: &'a LedgerName) -> BoxFuture<'a, ()> {
-        Box::pin(during(Stage::Certify, self.signer.refresh(ledger)))
+    fn refresh<'a>(&'a self, ledger: &'a LedgerName, need: Requirement) -> BoxFuture<'a, ()> {
+        Box::pin(during(Stage::Certify, async move { self.signer.refresh(ledger, &need).await }))
     }
 
     fn cosigned_since<'a>(

@@ -10,6 +10,7 @@
 //! | `node` | the parts of a running node, in the order in which they start |
 //! | `bootstrap` | founds a cluster: its first block and first transaction |
 //! | `watchdog` | checks this node's progress, and compares it with the others |
+//! | `clocks` | confirms the signing time against the clocks of the other voters |
 //! | `handover`, `succession` | transfers leadership when this node is degraded or stops; to whom, and how often |
 //! | `stopped` | a node that does not take part, and says why |
 //! | `equivocation` | after a divergence: whether a leader signed two blocks for one position |
@@ -26,6 +27,7 @@
 //! certificate. A wrong configuration, another node's directory or a port in use ends the process instead.
 
 mod bootstrap;
+mod clocks;
 mod directories;
 mod empty_directory;
 mod equivocation;

@@ -1,14 +1,14 @@
 //! Checks this node once per second, publishes what it finds, and has a degraded leader hand over.
 //!
 //! This file only collects observations. The decisions are pure: `health::diagnosis` (clock and speed), `health::links`
-//! (network), `health::stall` (progress) and `succession`.
+//! (network), `health::stall` and `health::stuck` (progress) and `succession`.
 
 use std::{collections::BTreeMap, time::Duration};
 
 use tokio::time::MissedTickBehavior;
 
 use super::{
-    handover,
+    clocks, handover,
     succession::{Backoff, Reason},
 };
 use crate::{
@@ -16,8 +16,9 @@ use crate::{
     consensus::{Consensus, Probe, Role, Status},
     context::NodeContext,
     health::{
-        Ailment, DiskGuard, Fitness, Links, MemoryStalls, Observation, ProbeRound, Replica, StallDetector,
-        Uncertified, Vitals, clock_error, clock_offset, is_slow,
+        Ailment, DiskGuard, Fitness, FollowerObservation, Links, MemoryStalls, Observation, ProbeRound,
+        Replica, StallDetector, Stuck, StuckDetector, Uncertified, Vitals, clock_error, clock_offset,
+        is_slow,
     },
     signer::Signer,
 };
@@ -36,10 +37,12 @@ pub(super) fn start(node: &NodeContext, consensus: &Consensus, signer: &Signer, 
         is_slow: false,
         links: Links::default(),
         stalls: StallDetector::default(),
+        stuck: StuckDetector::default(),
         backoff: Backoff::default(),
         before: Observation::default(),
     };
     tokio::spawn(watchdog.run());
+    tokio::spawn(clocks::confirm_at_start(consensus.clone(), signer.clone()));
     vitals
 }
 
@@ -51,6 +54,7 @@ struct Watchdog {
     is_slow: bool,
     links: Links,
     stalls: StallDetector,
+    stuck: StuckDetector,
     backoff: Backoff,
     /// What the previous check saw.
     before: Observation,
@@ -68,6 +72,7 @@ impl Watchdog {
             let probes = self.consensus.ask_voters().await;
             let status = self.consensus.status().borrow().clone();
             if !self.node.health.is_good() || status.role == Role::Stopped {
+                self.node.health.set_stuck(None);
                 return self.node.health.set_stall(None);
             }
             self.check(&status, &probes).await;
@@ -86,6 +91,9 @@ impl Watchdog {
         }
         let stall = self.stalls.stall().filter(|_| leads && is_connected).cloned();
         self.node.health.set_stall(stall.clone());
+        let stuck = self.diagnose_follower(status, probes, peers.len() + 1);
+        let is_stuck = stuck.is_some();
+        self.node.health.set_stuck(stuck);
 
         let traffic_bytes = self.node.health.take_request_bytes().max(now.bytes_sent_since(&self.before));
         // An entry that takes a whole round to commit may be saturating the link, however few bytes get through.
@@ -119,7 +127,27 @@ impl Watchdog {
                 break;
             }
         }
-        self.consensus.set_unwell(ailment.is_some() || self.backoff.abstains(time));
+        self.consensus.set_unwell(ailment.is_some() || is_stuck || self.backoff.abstains(time));
+    }
+
+    /// Finds why this node makes no progress, if it follows a leader and is not busy with a snapshot.
+    fn diagnose_follower(&mut self, status: &Status, probes: &[Probe], voters: usize) -> Option<Stuck> {
+        let conflict = self.consensus.take_conflict();
+        let has_snapshot =
+            self.consensus.transfers().now().iter().any(|one| one.direction == Direction::Received);
+        if status.role != Role::Follower || status.isolation.is_some() || has_snapshot {
+            self.stuck = StuckDetector::default();
+            return None;
+        }
+        self.stuck.observe(FollowerObservation {
+            term: status.term,
+            last: status.last_log_index.unwrap_or(0),
+            voters,
+            peers_last: probes.iter().filter_map(|probe| Some(probe.state.last?.index)).collect(),
+            conflict,
+            delay: self.vitals.delay().steady,
+            stall: self.stalls.stall().cloned(),
+        })
     }
 
     /// Finds what keeps this node from leading, and corrects its clock.
@@ -131,6 +159,7 @@ impl Watchdog {
         });
         let ahead_us = clock_error(voters, &offsets.collect::<Vec<_>>());
         self.node.clock.set_error(ahead_us);
+        clocks::confirm(&self.consensus, &self.signer, probes);
         let (own, delays) = (self.vitals.delay(), probes.iter().filter_map(|probe| probe.state.delay));
         self.is_slow = is_slow(self.is_slow, own, &delays.collect::<Vec<_>>());
         match ahead_us {

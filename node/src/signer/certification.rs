@@ -7,6 +7,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    ops::RangeInclusive,
     sync::Arc,
 };
 
@@ -142,11 +143,11 @@ impl CosignedCheckpoint {
         is_certified(&self.in_force, self.later.as_deref(), agrees)
     }
 
-    /// The same checkpoint with only the signatures from this second or later.
-    pub(super) fn since(&self, second: u64) -> Self {
+    /// The same checkpoint with only the signatures from these seconds.
+    pub(super) fn signed_within(&self, seconds: &RangeInclusive<u64>) -> Self {
         let mut recent = Self { note: None, ..self.clone() };
-        recent.by_nodes.retain(|_, signed| signed.time >= second);
-        recent.by_witnesses.retain(|_, signed| signed.time >= second);
+        recent.by_nodes.retain(|_, signed| seconds.contains(&signed.time));
+        recent.by_witnesses.retain(|_, signed| seconds.contains(&signed.time));
         recent
     }
 

@@ -17,6 +17,7 @@
 //! | Why is it signed up to 50 ms late? | `batching` |
 //! | Which are signed only on demand? | `deferral`, `demand` |
 //! | What may this node sign, and what is durable first? | `signing_guard` |
+//! | Which time does a signature carry? | `signing_time` |
 //! | What if the key is in another process, and slow or away? | `external_key`, `backlog` |
 //! | Who has cosigned which checkpoint, and who lied? | `cosignatures` |
 //! | When is a checkpoint signed again, and for whom? | `renewal` |
@@ -43,6 +44,7 @@ mod renewal;
 #[expect(clippy::module_inception, reason = "the signer itself is looked for under its own name")]
 mod signer;
 mod signing_guard;
+mod signing_time;
 mod snapshot_signers;
 #[cfg(test)]
 mod tests;

@@ -11,9 +11,11 @@ use std::{sync::Arc, time::Duration};
 use futures::{Stream, stream::FuturesUnordered};
 use quorate_core::{
     name::LedgerName,
+    policy::MAX_CLOCK_SKEW_S,
     position::{Micros, NodeId, TreeSize},
 };
 use quorate_proto::peer::v1 as pb;
+use tokio::sync::watch;
 
 use super::{
     certification::Requirement,
@@ -25,6 +27,10 @@ use crate::sync::lock;
 /// Age from which a checkpoint is signed again when somebody asks, seconds (trust.md, rule 5).
 const STALE_S: u64 = 10;
 
+/// How long a round of renewals waits for the other members, and the shortest time between two rounds for a ledger.
+const ROUND_TIMEOUT: Duration = Duration::from_millis(500);
+const ROUND_INTERVAL: Duration = Duration::from_secs(1);
+
 /// A signature that is at most this many seconds old shows that its node can sign.
 const ACTIVE_S: u64 = 2;
 
@@ -35,12 +41,39 @@ const PAUSE: Duration = Duration::from_millis(50);
 const ASK_WITNESSES_EVERY: Duration = Duration::from_millis(250);
 
 impl Signer {
-    /// Has the head of a ledger signed again, here and at the other members, where signatures are over 10 s old.
-    pub async fn refresh(&self, ledger: &LedgerName) {
-        let since = self.0.context.clock.now().as_secs().saturating_sub(STALE_S);
-        self.0.witnesses.request(ledger, TreeSize::ZERO, 0);
-        futures::future::join_all(self.members().into_iter().map(|node| self.renew(ledger, node, since)))
-            .await;
+    /// Has the head of a ledger signed again, here and at the other members, where signatures are over 10 s old. Returns as
+    /// soon as the required ones are recent, or when the attempt has ended.
+    pub async fn refresh(&self, ledger: &LedgerName, required: &Requirement) {
+        let since = self.0.context.clock.agreed().as_secs().saturating_sub(STALE_S);
+        let head = lock(&self.0.cosignatures).head_size(ledger);
+        tokio::select! {
+            biased;
+            _ = self.settled(ledger, head, required, since) => {}
+            _ = async { self.join_round(ledger, since).changed().await } => {}
+        }
+    }
+
+    /// Returns a channel that closes when the current round of renewals ends, and starts a round if one is due. The round is a
+    /// task of its own, because other callers still depend on it when the first one has left.
+    fn join_round(&self, ledger: &LedgerName, since: u64) -> watch::Receiver<()> {
+        let now = self.0.context.clock.monotonic();
+        let mut rounds = lock(&self.0.rounds);
+        if let Some((started, round)) = rounds.get(ledger)
+            && now.saturating_sub(*started) < ROUND_INTERVAL
+        {
+            return round.clone();
+        }
+        let (running, round) = watch::channel(());
+        rounds.insert(ledger.clone(), (now, round.clone()));
+        let signer = self.clone();
+        let ledger = ledger.clone();
+        tokio::spawn(async move {
+            signer.0.witnesses.request(&ledger, TreeSize::ZERO, 0);
+            let renewals = signer.members().into_iter().map(|node| signer.renew(&ledger, node, since));
+            tokio::time::timeout(ROUND_TIMEOUT, futures::future::join_all(renewals)).await.ok();
+            drop(running);
+        });
+        round
     }
 
     /// Waits until the head of a ledger, which has this size, carries the required cosignatures from the second `since`
@@ -55,23 +88,25 @@ impl Signer {
         since: u64,
         timeout: Duration,
     ) -> bool {
-        let settled = async {
-            let mut changes = self.0.changes.subscribe();
-            loop {
-                changes.mark_unchanged();
-                if let Some(is_head) = self.is_cosigned_since(ledger, size, required, since) {
-                    return is_head;
-                }
-                if changes.changed().await.is_err() {
-                    std::future::pending::<()>().await;
-                }
-            }
-        };
         tokio::select! {
             biased;
-            is_head = settled => is_head,
+            is_head = self.settled(ledger, size, required, since) => is_head,
             () = self.keep_renewing(ledger, required, since) => true,
             () = tokio::time::sleep(timeout) => true,
+        }
+    }
+
+    /// Waits until [`Self::is_cosigned_since`] has a result.
+    async fn settled(&self, ledger: &LedgerName, size: TreeSize, required: &Requirement, since: u64) -> bool {
+        let mut changes = self.0.changes.subscribe();
+        loop {
+            changes.mark_unchanged();
+            if let Some(is_head) = self.is_cosigned_since(ledger, size, required, since) {
+                return is_head;
+            }
+            if changes.changed().await.is_err() {
+                std::future::pending::<()>().await;
+            }
         }
     }
 
@@ -83,9 +118,11 @@ impl Signer {
         required: &Requirement,
         since: u64,
     ) -> Option<bool> {
+        let recent = since..=self.0.context.clock.agreed().as_secs().saturating_add(MAX_CLOCK_SKEW_S);
         let mut cosignatures = lock(&self.0.cosignatures);
         let is_head = cosignatures.head_size(ledger) <= size;
-        let cosigned = cosignatures.checkpoint(ledger, size).map(|checkpoint| checkpoint.since(since));
+        let cosigned =
+            cosignatures.checkpoint(ledger, size).map(|checkpoint| checkpoint.signed_within(&recent));
         match cosigned.is_some_and(|checkpoint| checkpoint.times_meeting(required).is_some()) {
             true => Some(true),
             false => (!is_head).then_some(false),
@@ -98,7 +135,7 @@ impl Signer {
         let turn = Arc::clone(lock(&self.0.renewing).entry(ledger.clone()).or_default());
         let _turn = turn.lock().await;
         // A second is signed only once it has begun.
-        let begins = Micros::from_secs(since).and_then(|begins| begins.since(self.0.context.clock.now()));
+        let begins = Micros::from_secs(since).and_then(|begins| begins.since(self.0.context.clock.agreed()));
         tokio::time::sleep(Duration::from_micros(begins.unwrap_or_default())).await;
         let members = self.members().into_iter().map(|node| async move {
             while self.renew(ledger, node, since).await {
@@ -131,7 +168,7 @@ impl Signer {
             signed.last().map_or(0, |(_, signed)| signed.time)
         };
         // Any newer signature counts too, so that the node's clock does not have to agree with this one.
-        let recent = self.0.context.clock.now().as_secs().saturating_sub(ACTIVE_S);
+        let recent = self.0.context.clock.agreed().as_secs().saturating_sub(ACTIVE_S);
         let since = recent.min(last_time().saturating_add(1));
         while last_time() < since {
             self.renew(&system, node, since).await;
@@ -206,7 +243,7 @@ impl Signer {
     ) -> Vec<pb::Cosignature> {
         self.demand(|deferral| deferral.demand_for_peer(ledger, from));
         if refresh {
-            self.sign_again(ledger, self.0.context.clock.now().as_secs()).await;
+            self.sign_again(ledger, self.now_s()).await;
         }
         let own = lock(&self.0.cosignatures).signed_by(self.0.context.id, ledger, from, limit);
         let stored = match own.first() {

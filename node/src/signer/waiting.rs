@@ -10,6 +10,7 @@ use quorate_core::{
     key::{KeyId, VerifierKey},
     name::LedgerName,
     note::SignedNote,
+    policy::MAX_CLOCK_SKEW_S,
     position::{NodeId, TreeSize},
 };
 use tokio::sync::watch;
@@ -45,6 +46,14 @@ pub struct CosignedNote {
     pub times: Vec<u64>,
 }
 
+impl CosignedNote {
+    /// The age in seconds of the `count`-th newest cosignature that is not future-dated; `None` if there are too few.
+    pub(crate) fn age_s(&self, count: usize, now_s: u64) -> Option<u64> {
+        let mut times = self.times.iter().filter(|time| **time <= now_s.saturating_add(MAX_CLOCK_SKEW_S));
+        Some(now_s.saturating_sub(*times.nth(count.checked_sub(1)?)?))
+    }
+}
+
 /// A checkpoint with the cosignatures that a call asked for, in a view of its ledger.
 #[derive(Debug, Clone)]
 pub struct CosignedView {
@@ -70,7 +79,7 @@ pub enum CosignatureError {
     /// No signature is known of a checkpoint that a larger certified one covers.
     #[error(
         "this node has no cosignatures for size {size}; while many ledgers are being written, only requested checkpoints are signed \
-         (limits.eager_ledgers); use the latest checkpoint, which covers it"
+         (limits.eager_ledgers); use a later checkpoint, which covers it"
     )]
     Skipped {
         /// The size of the checkpoint.

@@ -134,7 +134,8 @@ impl Notary {
         requirements: &Requirements,
         endorse: Option<Endorse<'_>>,
     ) -> Result<Authentication, Error> {
-        let mut check = Check::start(self, requirements, artifacts.all()).await?;
+        let notary = self.for_verdicts();
+        let mut check = Check::start(&notary, requirements, artifacts.all()).await?;
         check.add_withdrawn(&artifacts.subjects).await?;
         if requirements.components {
             check.add_components().await?;
@@ -165,13 +166,14 @@ impl Notary {
     /// One row for each artifact, without any requirements.
     pub(super) async fn rows(&self, artifacts: &[Artifact]) -> Result<(Vec<Row>, Lookup), Error> {
         let requirements = Requirements::default();
-        let Check { rows, lookup, .. } = Check::start(self, &requirements, artifacts).await?;
+        let notary = self.for_verdicts();
+        let Check { rows, lookup, .. } = Check::start(&notary, &requirements, artifacts).await?;
         Ok((rows, lookup))
     }
 
     /// Finds the most severe withdrawal under the other identities of an artifact. Its own record is left to the caller.
     pub async fn withdrawal(&self, artifact: &Artifact) -> Result<Option<Assessment>, Error> {
-        self.find_withdrawal(&mut Lookup::default(), artifact).await
+        self.for_verdicts().find_withdrawal(&mut Lookup::default(), artifact).await
     }
 
     async fn find_withdrawal(

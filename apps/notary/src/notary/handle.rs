@@ -22,7 +22,7 @@ pub struct Notary {
 }
 
 impl Notary {
-    /// Creates a notary that verifies every read.
+    /// Creates a notary that verifies every read. Its verdicts have an [age limit](Ledger::for_verdicts).
     pub fn new(ledger: Ledger) -> Self {
         Self { ledger, read_options: ReadOptions::new(), observer: Arc::new(()) }
     }
@@ -32,6 +32,11 @@ impl Notary {
     #[must_use]
     pub fn with_read_options(self, read_options: ReadOptions) -> Self {
         Self { read_options, ..self }
+    }
+
+    /// The same notary with the age limit for verdicts. Writes do without it, so that it can never block an untrust.
+    pub(super) fn for_verdicts(&self) -> Self {
+        Self { ledger: self.ledger.for_verdicts(), ..self.clone() }
     }
 
     /// Reports progress and notices to `observer`.

@@ -81,7 +81,7 @@ pub struct Records {
 impl Notary {
     /// Starts a listing that is proven complete up to the current checkpoint.
     pub async fn list(&self, filter: Filter) -> Result<Records, Error> {
-        let ledger = self.ledger.clone();
+        let ledger = self.ledger.for_verdicts();
         let checkpoint = ledger.current_checkpoint(ReadOptions::new()).await?;
         let mut span = 0..checkpoint.checkpoint().size.get();
         if let Some(since) = filter.since {
@@ -90,7 +90,7 @@ impl Notary {
         if let Some(until) = filter.until {
             span.end = first_leaf_from(&ledger, until, span.clone()).await?;
         }
-        let notary = self.clone().with_read_options(ReadOptions::new());
+        let notary = self.for_verdicts().with_read_options(ReadOptions::new());
         Ok(Records { notary, filter, checkpoint, span, leaves: 16 })
     }
 }

@@ -38,9 +38,10 @@ impl Log {
         &self.descriptor
     }
 
-    /// The current rules and untrusts.
+    /// The current rules and untrusts. Verdicts depend on them, so the read has an [age limit](Ledger::for_verdicts).
     pub async fn signers(&self) -> Result<Signers, Error> {
-        decode_signers(&self.require(layout::SIGNERS, ReadOptions::new()).await?.value)
+        let log = Self { ledger: self.ledger.for_verdicts(), descriptor: self.descriptor.clone() };
+        decode_signers(&log.require(layout::SIGNERS, ReadOptions::new()).await?.value)
     }
 
     /// Changes the signers atomically, and returns the result. No gateway appends an entry under the old rules afterwards.

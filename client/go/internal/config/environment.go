@@ -80,6 +80,11 @@ func (s *Settings) readScalars() (err error) {
 	case value != "false" && value != "" && !s.KnownOnly:
 		return fmt.Errorf("QUORATE_KNOWN_ONLY must be true or false, not %q", value)
 	}
+	if value := variable("QUORATE_MAX_AGE"); value != "" && s.MaxAge == 0 {
+		if s.MaxAge = parseDuration(value); s.MaxAge <= 0 {
+			return fmt.Errorf("QUORATE_MAX_AGE must be a duration above zero, such as 30s or 5m, not %q", value)
+		}
+	}
 	if value := variable("QUORATE_TIMEOUT"); value != "" && s.Timeout == 0 {
 		if s.Timeout = parseDuration(value); s.Timeout <= 0 {
 			return fmt.Errorf("QUORATE_TIMEOUT must be a duration above zero, such as 500ms, 10s or 1h30m, not %q", value)

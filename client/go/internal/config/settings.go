@@ -28,7 +28,7 @@ type Settings struct {
 	Certificate           func(*tls.CertificateRequestInfo) (*tls.Certificate, error)
 	TrustDir, EvidenceDir string
 	KnownOnly, Plaintext  bool
-	Timeout               time.Duration
+	Timeout, MaxAge       time.Duration
 	Logger                *slog.Logger
 
 	// policyDir is the directory of the first policy file.

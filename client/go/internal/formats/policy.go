@@ -15,6 +15,8 @@ type Policy struct {
 
 	logs, witnesses []Key
 	quorum          *rule
+	// administrators has the IDs of the keys that can approve a removal.
+	administrators []Hash
 }
 
 // rule is either one witness, or a group of which threshold members must be met. The zero value is `quorum none`.
@@ -92,7 +94,7 @@ func (p *Policy) Log(ledger string) (Key, bool) {
 
 // ForLog returns the policy with this log in place of its own.
 func (p *Policy) ForLog(log Key) *Policy {
-	return &Policy{p.Cluster, []Key{log}, p.witnesses, p.quorum}
+	return &Policy{p.Cluster, []Key{log}, p.witnesses, p.quorum, p.administrators}
 }
 
 func (p *Policy) isReplica(key Key) bool { return key.nodeOf(p.Cluster) != 0 }
@@ -122,6 +124,8 @@ type Checkpoint struct {
 	*Note
 	// QuorumTime is the k-th newest cosignature time in seconds since the Unix epoch, or 0 under `quorum none`.
 	QuorumTime uint64
+	// expiryTime is QuorumTime, unless [Policy.DiscountFutureTimes] has lowered it.
+	expiryTime uint64
 }
 
 // ErrNoQuorum means that a note lacks cosignatures. That is also how a change of the replicas first appears.
@@ -144,7 +148,7 @@ func (p *Policy) Certify(signed string) (*Checkpoint, error) {
 		return c.time, ok
 	})
 	if ok {
-		return &Checkpoint{note, time}, nil
+		return &Checkpoint{note, time, time}, nil
 	}
 	var missing []string
 	for _, key := range p.quorum.keys() {
@@ -155,8 +159,37 @@ func (p *Policy) Certify(signed string) (*Checkpoint, error) {
 	return nil, fmt.Errorf("%w; missing: %s", ErrNoQuorum, strings.Join(missing, ", "))
 }
 
+// MaxClockSkew is how many seconds a cosignature may be ahead of the verifier's clock. A later one is future-dated: it counts for
+// certification, but not for freshness or expiry.
+const MaxClockSkew = 300
+
+// QuorumTimeUntil returns the k-th newest time among the cosignatures that are dated no later than latest, if those are a quorum.
+func (p *Policy) QuorumTimeUntil(c *Checkpoint, latest uint64) (uint64, bool) {
+	if !slices.ContainsFunc(c.cosignatures, func(signed cosignature) bool { return signed.time > latest }) {
+		return c.QuorumTime, true
+	}
+	return p.quorum.metSince(func(key Key) (uint64, bool) {
+		signed, ok := c.cosignatureOf(key)
+		return signed.time, ok && signed.time <= latest
+	})
+}
+
+// DiscountFutureTimes returns a checkpoint in which future-dated cosignatures cannot make values expire.
+func (p *Policy) DiscountFutureTimes(c *Checkpoint, now uint64) *Checkpoint {
+	time, ok := p.QuorumTimeUntil(c, now+MaxClockSkew)
+	if !ok {
+		// The verifier's clock may be the wrong one. What has expired even by that clock stays expired.
+		time = min(c.QuorumTime, now)
+	}
+	if time == c.expiryTime {
+		return c
+	}
+	return &Checkpoint{c.Note, c.QuorumTime, time}
+}
+
 // withReplicas returns the same policy for other replicas (5). That is defined only if all replicas are members of one group.
-func (p *Policy) withReplicas(replicas []Key) (*Policy, error) {
+// Any two quorums of that group share at least overlap members.
+func (p *Policy) withReplicas(replicas []Key, overlap int) (*Policy, error) {
 	external := slices.DeleteFunc(slices.Clone(p.witnesses), p.isReplica)
 	for _, key := range replicas {
 		if slices.ContainsFunc(external, key.collides) {
@@ -176,7 +209,9 @@ func (p *Policy) withReplicas(replicas []Key) (*Policy, error) {
 			for _, key := range replicas {
 				changed.members = append(changed.members, &rule{key: key})
 			}
-			changed.threshold, found = scaleThreshold(old.threshold, len(old.members), len(changed.members)), true
+			size := len(changed.members)
+			changed.threshold = max(scaleThreshold(old.threshold, len(old.members), size), (size+overlap+1)/2)
+			found = true
 		}
 		return changed
 	}
@@ -184,7 +219,7 @@ func (p *Policy) withReplicas(replicas []Key) (*Policy, error) {
 	if !found {
 		return nil, errors.New("the replicas are not the members of one group of the policy")
 	}
-	return &Policy{p.Cluster, p.logs, append(external, replicas...), quorum}, nil
+	return &Policy{p.Cluster, p.logs, append(external, replicas...), quorum, p.administrators}, nil
 }
 
 // scaleThreshold returns how many of size members correspond to k of n.

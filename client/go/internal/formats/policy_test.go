@@ -166,6 +166,10 @@ func TestInvalidPolicies(t *testing.T) {
 
 // change presents a cosigner set under a note with these cosigners.
 func change(m *Membership, epoch uint64, members []int, cosigners ...int) (*Membership, error) {
+	return changeWith(m, epoch, members, nil, cosigners...)
+}
+
+func changeWith(m *Membership, epoch uint64, members []int, approval []byte, cosigners ...int) (*Membership, error) {
 	var encoded [][]byte
 	for _, id := range members {
 		blockKey := hash([]byte{byte(id)})
@@ -175,8 +179,8 @@ func change(m *Membership, epoch uint64, members []int, cosigners ...int) (*Memb
 	for _, id := range cosigners {
 		signers = append(signers, node(id))
 	}
-	return m.Next(signedBy(noteText(epoch, 0), signers...), func(*Checkpoint) ([]byte, error) {
-		return encode(field{number: epoch}, field{list: encoded}), nil
+	return m.Next(signedBy(noteText(epoch, 0), signers...), false, func(*Checkpoint) (*Contents, error) {
+		return &Contents{Attributes: approval, Value: encode(field{number: epoch}, field{list: encoded})}, nil
 	})
 }
 
@@ -236,6 +240,32 @@ func TestWhichNotesAreEvidence(t *testing.T) {
 			if evidence, _ := errors.AsType[*Evidence](err); (err == nil) != (kind == "") || (err != nil && evidence.Kind != kind) {
 				t.Errorf("%q %d: got %v", kind, i, err)
 			}
+		}
+	}
+}
+
+func TestFutureDatedCosignaturesProveNoTime(t *testing.T) {
+	text, policy := noteText(1, 0), mustParse(t, majority)
+	for _, test := range []struct {
+		times   [3]uint64
+		isDated bool
+		expiry  uint64
+	}{
+		{[3]uint64{10, 20, 1300}, true, 20},
+		{[3]uint64{10, 20, 1301}, true, 10},
+		{[3]uint64{10, 9000, 9000}, false, 1000},
+	} {
+		signed := signedBy(text)
+		for i, cosigner := range []signer{node(1), node(2), node(3)} {
+			signed += cosigner.line(text, test.times[i])
+		}
+		checkpoint, err := policy.Certify(signed)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, isDated := policy.QuorumTimeUntil(checkpoint, 1300)
+		if expiry := policy.DiscountFutureTimes(checkpoint, 1000).expiryTime; isDated != test.isDated || expiry != test.expiry {
+			t.Errorf("%+v: got %v, %d", test, isDated, expiry)
 		}
 	}
 }

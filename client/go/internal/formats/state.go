@@ -112,7 +112,7 @@ func (c *Checkpoint) State(leaf []byte, path [][]byte) (State, error) {
 		return State{}, fmt.Errorf("the commit leaf does not belong at log index %d", index)
 	}
 	const micros = 1_000_000
-	return State{commit.StateRoot, max(commit.Time, min(c.QuorumTime, math.MaxUint64/micros)*micros)}, nil
+	return State{commit.StateRoot, max(commit.Time, min(c.expiryTime, math.MaxUint64/micros)*micros)}, nil
 }
 
 // Verify checks a state proof (2.4), and returns the latest write of every key that the query selects, in ascending order.

@@ -44,6 +44,7 @@ class Connection:
         timeout: Optional[float] = None,
         plaintext: bool = False,
         known_only: bool = False,
+        max_age: Optional[float] = None,
     ) -> None:
         settings = _settings.resolve(
             context=context,
@@ -58,6 +59,7 @@ class Connection:
             timeout=timeout,
             plaintext=plaintext,
             known_only=known_only,
+            max_age=max_age,
         )
         self._native = _native.Client(settings)
         if warning := self._native.warning():
@@ -94,6 +96,7 @@ class Client(Connection):
         timeout: How many seconds a call may take, with all its attempts. Default: ``QUORATE_TIMEOUT``, or 10.
         plaintext: Connect without TLS to endpoints that name no scheme.
         known_only: Refuse ledgers that `trust_dir` does not know yet. ``QUORATE_KNOWN_ONLY=true`` does too.
+        max_age: How many seconds old the proof behind a verdict may be. Default: ``QUORATE_MAX_AGE``, or 300.
 
     Leaving ``with`` flushes the client and releases its connections. Unlike after `close`, a later call connects again.
     """

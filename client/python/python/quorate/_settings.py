@@ -2,7 +2,7 @@
 
 What belongs to one cluster never meets the endpoints of another. So the default context is not read if the endpoints
 are an argument, and the variables that describe a cluster are not read if a context is an argument. The native part
-reads variables and contexts with the code of the command line, and adds the timeout and known-only variables.
+reads variables and contexts with the code of the command line, and adds the timeout, age and known-only variables.
 """
 
 from __future__ import annotations
@@ -36,6 +36,7 @@ def resolve(
     timeout: float | None = None,
     plaintext: bool = False,
     known_only: bool = False,
+    max_age: float | None = None,
 ) -> Settings:
     """Put the settings together and read the files that they name."""
 
@@ -78,6 +79,7 @@ def resolve(
         "timeout": timeout,
         "plaintext": plaintext or saved["plaintext"],
         "known_only": known_only,
+        "max_age": max_age,
     }
 
 

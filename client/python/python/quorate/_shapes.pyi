@@ -26,6 +26,7 @@ class Settings(TypedDict):
     timeout: float | None
     plaintext: bool
     known_only: bool
+    max_age: float | None
 
 class Saved(TypedDict):
     endpoints: list[str]

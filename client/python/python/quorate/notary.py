@@ -39,7 +39,7 @@ from typing import IO, Any, Callable, Optional, Union
 
 from quorate import _git, _native
 from quorate._authenticate import Authentication, Finding, authenticate
-from quorate._client import Client
+from quorate._client import Client, Ledger
 from quorate._errors import (
     FrozenError,
     IdempotencyKeyReusedError,
@@ -116,6 +116,7 @@ class ImmudbWrapper:
             timeout=timeout or None,
         )
         self._ledger = client.ledger(database or _setting("DATABASE") or None)
+        self._verdicts = Ledger(self._ledger._native.for_verdicts(), self._ledger.name)  # noqa: SLF001
 
     @classmethod
     def get_version(cls) -> str:
@@ -186,7 +187,7 @@ class ImmudbWrapper:
         commit = _git.head(repo_path)
 
         def read() -> Answer:
-            entries = self._ledger.get_many([commit.key, commit.object_key])
+            entries = self._verdicts.get_many([commit.key, commit.object_key])
             own = entries[1]
             try:
                 linked = None if own.value is None else commit.link(own.value)
@@ -194,7 +195,7 @@ class ImmudbWrapper:
                 return {"error": _check(own) or str(invalid)}
             # A clone of another depth has other ancestors, and so another key, than the one that was notarized.
             if linked and linked != commit.key:
-                entries.insert(1, self._ledger.get(linked))
+                entries.insert(1, self._verdicts.get(linked))
             return self._first(entries, _check, lambda entry: self._withdrawn(entry, commit))
 
         return self._attempt(read)
@@ -211,7 +212,7 @@ class ImmudbWrapper:
 
     def authenticate(self, key: Text) -> Answer:
         """Return the record under this hash, or an ``error`` if it is not trusted."""
-        return self._attempt(lambda: self._first([self._ledger.get(key)], _check, self._withdrawn))
+        return self._attempt(lambda: self._first([self._verdicts.get(key)], _check, self._withdrawn))
 
     def verified_set(self, key: Text, value: Any) -> Answer:
         """Write a value: text, bytes, or any JSON-serializable object."""

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use quorate_core::agreement::{Advance, advance};
 use quorate_core::name::{LedgerName, Origin};
 use quorate_core::note::SignedNote;
-use quorate_core::policy::{CertifiedCheckpoint, Policy, PolicyError, Witness};
+use quorate_core::policy::{CertifiedCheckpoint, MAX_CLOCK_SKEW_S, Policy, PolicyError, Witness};
 use quorate_proto::convert::CheckpointParts;
 use quorate_proto::v1;
 use quorate_verifier::{AnswerCheckpoint, Distrust, cluster_of};
@@ -68,7 +68,9 @@ impl<'a> Requirement<'a> {
     /// Accepts a checkpoint that satisfies the policy and is consistent with the trusted one: enough for what never changes.
     pub(crate) fn accept(&self, wire: Option<v1::CheckpointProof>) -> Outcome<(AnswerCheckpoint, Advance)> {
         let (note, parts) = self.parse(wire)?;
-        let certified = Arc::new(self.policy.certify(note)?);
+        let certified = self.policy.certify(note)?;
+        let certified =
+            Arc::new(self.policy.discount_future_times(&certified, self.question.now).unwrap_or(certified));
         let step = match &self.trusted {
             Some(trusted) => advance(trusted, &certified, &parts.consistency, self.policy.keys())?,
             None => Advance::Forward,
@@ -84,6 +86,9 @@ impl<'a> Requirement<'a> {
             return Err(Distrust::OlderThanTrusted { trusted, got }.into());
         }
         let age = self.signed_at(&accepted.certified).map(|time| self.question.now.saturating_sub(time));
+        if age.is_none() && accepted.certified.kth_newest_time().is_some() {
+            return Err(Distrust::FUTURE_DATED.into());
+        }
         match age.filter(|age| *age > self.question.max_age) {
             Some(age_secs) => {
                 Err(Distrust::NotFresh { age_secs, allowed_secs: self.question.max_age }.into())
@@ -93,15 +98,21 @@ impl<'a> Requirement<'a> {
     }
 
     /// Since when as many replicas have signed as the policy needs. Outside witnesses do not sign again while a ledger stands
-    /// still, so their times count only if it needs no replica.
+    /// still, so their times count only if it needs no replica. Future-dated cosignatures never count.
     fn signed_at(&self, certified: &CertifiedCheckpoint) -> Option<u64> {
+        let latest = self.question.now.saturating_add(self.question.max_age.max(MAX_CLOCK_SKEW_S));
+        let quorum_time = self.policy.quorum_time_until(certified, latest);
         let needed = self.policy.least_of(|witness| self.is_replica(witness.key().name()));
         if needed == 0 {
-            return certified.kth_newest_time();
+            return quorum_time;
         }
-        let times =
-            || certified.cosigners().filter(|(key, _)| self.is_replica(key.name())).map(|(_, time)| time);
+        let times = || {
+            certified
+                .cosigners()
+                .filter(|(key, time)| self.is_replica(key.name()) && *time <= latest)
+                .map(|(_, time)| time)
+        };
         let is_met = |since: &u64| times().filter(|time| time >= since).count() >= needed;
-        times().filter(is_met).max().or(certified.kth_newest_time())
+        times().filter(is_met).max().or(quorum_time)
     }
 }

@@ -137,8 +137,9 @@ impl<E: Into<Distrust>> From<E> for Stop {
             Distrust::Agreement(AgreementError::Contradiction(evidence)) => {
                 ("unverified", Some(evidence.to_json()))
             }
-            // Neither is held against a replica: the reader's clock or policy is the likelier cause.
-            Distrust::NotFresh { .. } => ("stale", None),
+            // None of these is held against a replica: the reader's clock or policy is the likelier cause.
+            stale if stale.is_stale() => ("stale", None),
+            weaker if weaker.is_weaker_set() => ("policy", None),
             Distrust::OtherCluster { .. } => ("policy", None),
             _ => ("unverified", None),
         };

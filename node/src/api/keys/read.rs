@@ -1,7 +1,7 @@
 //! Get and GetMany: what keys hold, or the proof that they hold nothing.
 //!
 //! Clients judge by certified times whether a value has expired: that of the commit leaf, or of the cosignatures if it
-//! is later. Where nobody writes, these stand still. So before a node shows a value that has expired by its own clock, it
+//! is later. Where nobody writes, these stand still. So before a node shows a value that has expired by the agreed time, it
 //! has the checkpoint cosigned again ([`Api::is_dated`]). It never just leaves the value out: nothing would prove that.
 
 use std::{sync::Arc, time::Duration};
@@ -90,7 +90,7 @@ impl Api {
         Deadline::after(&self.parts().node.clock, deadline.patience().min(DATED_WITHIN))
     }
 
-    /// Has a view's head cosigned again if one of these items, read from it, has expired by this node's clock and not
+    /// Has a view's head cosigned again if one of these items, read from it, has expired by the agreed time and not
     /// yet by the certified time. False if the ledger has grown meanwhile: then it has to be read again.
     pub(in crate::api) async fn is_dated(
         &self,
@@ -102,7 +102,7 @@ impl Api {
         if !options.prove || options.at.is_some() {
             return true;
         }
-        let Some(expired) = newest_expiry(items, ledger.head().time, self.parts().node.clock.now()) else {
+        let Some(expired) = newest_expiry(items, ledger.head().time, self.parts().node.clock.agreed()) else {
             return true;
         };
         let patience = until.remaining();
@@ -141,7 +141,7 @@ impl Api {
         match options.at {
             Some(at) => time_of(ledger, at),
             None if options.prove => Ok(ledger.head().time),
-            None => Ok(ledger.head().time.max(self.parts().node.clock.now())),
+            None => Ok(ledger.head().time.max(self.parts().node.clock.agreed())),
         }
     }
 

@@ -46,12 +46,14 @@ impl Api {
         let wait = || self.backend().certified(name, size, root, need, deadline.patience());
         let certified = wait().await?;
         let enough = need.enough(self.backend().majority());
-        let oldest = certified.times.get(enough.saturating_sub(1)).copied().unwrap_or(u64::MAX);
-        let is_old = self.parts().node.clock.now().as_secs().saturating_sub(oldest) > OLD_S;
+        let now = self.parts().node.clock.agreed().as_secs();
+        // If the signatures of a recent block look old, a cosigner's clock is wrong. Writes must not wait because of that.
+        let is_recent = now.checked_sub(ledger.head().time.as_secs()).is_some_and(|age| age <= OLD_S);
+        let is_old = !is_recent && certified.age_s(enough, now).is_none_or(|age| age > OLD_S);
         if !is_old || size < self.backend().certified_size(name) {
             return Ok(certified);
         }
-        self.renew(name).await;
+        self.backend().refresh(name, need).await;
         Ok(wait().await.unwrap_or(certified))
     }
 }

@@ -1,0 +1,52 @@
+//! Finds the state of a ledger that a gate decides on.
+
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use quorate_client::{CertifiedCheckpoint, Client, Distrust, Error as ClientError, Ledger, ReadOptions};
+
+use crate::clock::now;
+use crate::error::Error;
+use crate::failover::on_any_node;
+
+/// Any key will do: only the checkpoint of the read is used.
+const PROBE: &str = "gate";
+
+/// The newest certified checkpoint of a ledger, and when a quorum last signed it or an earlier one.
+pub(crate) struct Head {
+    pub(crate) checkpoint: Arc<CertifiedCheckpoint>,
+    pub(crate) proven_at: SystemTime,
+}
+
+impl Head {
+    /// Makes a linearizable read within the age limit of `ledger`, and then asks all nodes whether they have a newer state.
+    pub(crate) async fn read(client: &Client, ledger: &Ledger) -> Result<Self, Error> {
+        let head = on_any_node(client, || Self::read_once(ledger)).await;
+        head.map_err(|error| name_ledger_if_stale(error, ledger))
+    }
+
+    async fn read_once(ledger: &Ledger) -> Result<Self, Error> {
+        let options = ReadOptions::new().linearizable();
+        let fresh = match ledger.get(PROBE, options).await?.checkpoint {
+            Some(checkpoint) => checkpoint,
+            None => ledger.current_checkpoint(options).await?,
+        };
+        // The time is that of the read: a newer state is at least as fresh, whichever cosignatures a node sends with it.
+        // A trust policy that requires no cosignature proves no time, and then only the time of the response is known.
+        let signed = fresh.effective_time().map(Duration::from_secs);
+        let signed = signed.and_then(|since| SystemTime::UNIX_EPOCH.checked_add(since));
+        let proven_at = signed.into_iter().fold(now(), SystemTime::min);
+        let newer =
+            ledger.newest_of_all(None).await?.filter(|it| it.checkpoint().size > fresh.checkpoint().size);
+        Ok(Self { checkpoint: newer.unwrap_or(fresh), proven_at })
+    }
+}
+
+fn name_ledger_if_stale(error: Error, ledger: &Ledger) -> Error {
+    if let Error::Client(ClientError::Untrusted { what, .. }) = &error
+        && let Distrust::NotFresh { age_secs, .. } = **what
+    {
+        return Error::Stale { ledger: ledger.name().to_owned(), age: Duration::from_secs(age_secs) };
+    }
+    error
+}
