@@ -141,3 +141,18 @@ func TestPlaintextMustBeAllowedAndFindsTheOtherMembers(t *testing.T) {
 		equal(t, string(must(ledger.Get(t.Context(), "k")).or(t).Value), endpoint)
 	}
 }
+
+func TestAWriteThatCannotReachTheLeaderNamesTheRemedy(t *testing.T) {
+	c := testcluster.Shared.With(t)
+	_, port, _ := net.SplitHostPort(strings.TrimPrefix(leader(t, c).Endpoint, "https://"))
+	dial := func(ctx context.Context, address string) (net.Conn, error) {
+		if strings.HasSuffix(address, ":"+port) {
+			return nil, os.ErrPermission
+		}
+		return new(net.Dialer).DialContext(ctx, "tcp", address)
+	}
+	ledger := connect(t, c, quorate.WithDialOptions(grpc.WithContextDialer(dial))).DefaultLedger()
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+	defer cancel()
+	wantError(t, errorOf(ledger.Put(ctx, "k", nil)), quorate.ErrUnavailable, "quorate member transfer")
+}

@@ -6,7 +6,7 @@ use futures::{StreamExt as _, future::join_all};
 use quorate_client::{
     CheckpointOptions, Client, Delivery, LogIndex, ReadOptions, Transaction, TreeSize, Wait,
 };
-use quorate_tests::{audit, cluster::Cluster};
+use quorate_tests::{audit, cluster::Cluster, shell::Shell};
 
 const LEDGERS: usize = 12;
 
@@ -107,4 +107,32 @@ async fn a_snapshot_has_its_heads_signed() {
     audit::replicas(&cluster, &client, &name(7)).await;
     assert!(cluster.metric(follower, &["quorate_snapshots_installed_total"]) > 0);
     assert_eq!(cluster.metric_of_all(&["quorate_snapshots_uncertified_total"]), 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_time_whose_checkpoint_was_never_signed_gets_the_next_one() {
+    let (mut cluster, client) = deferring().await;
+    let ledger = client.ledger(name(0));
+    let put = async |wait| ledger.commit(Transaction::new().put("key", "value").wait(wait)).await.unwrap();
+    let skipped = put(Wait::Committed).await.index.get() + 2;
+    let time = Shell::of(&cluster).script("date -u +%FT%T.%6NZ").stdout;
+    // The checkpoint just before a requested one may be signed too.
+    for _ in 0..3 {
+        put(Wait::Committed).await;
+    }
+    let requested = put(Wait::Certified).await.size.get();
+    put(Wait::Certified).await;
+    wait_until_certified(&client).await;
+    // A restart discards deferred statements, as waiting for 30 s would.
+    (1..=3).for_each(|id| assert_eq!(cluster.terminate(id), Some(0)));
+    cluster.start_all();
+
+    let shell = Shell::of(&cluster);
+    let ran = shell.run(["checkpoint", "-l", &name(0), "--at", time.trim(), "-o", "json"]);
+    assert_eq!(ran.document()["size_at"], skipped.to_string());
+    let next: u64 = ran.document()["size"].as_str().unwrap().parse().unwrap();
+    assert!(skipped < next && next <= requested, "{ran:?}");
+    assert!(ran.stderr.contains("also covers later writes"), "{ran:?}");
+    let exact = shell.run(["checkpoint", "-l", &name(0), "--size", &skipped.to_string(), "--timeout", "2s"]);
+    assert!(exact.stderr.contains("the next certified checkpoint has size"), "{exact:?}");
 }

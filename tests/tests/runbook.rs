@@ -85,6 +85,37 @@ async fn a_leader_that_commits_but_cannot_certify_reports_a_stall() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_is_started_from_an_older_copy() {
+    let mut cluster = Cluster::start(3);
+    let follower = cluster.leader(&cluster.client("trust")).await % 3 + 1;
+    let data = cluster.path().join(format!("node-{follower}/data"));
+    let older = cluster.path().join("older");
+    cluster.kill(follower);
+    quorate_tests::folder::copy(&data, &older).unwrap();
+    cluster.start_node(follower);
+    cluster.wait_ready();
+    cluster
+        .client("trust")
+        .ledger("default")
+        .commit(Transaction::new().put("key", "value").min_cosigners(3))
+        .await
+        .unwrap();
+    cluster.kill(follower);
+    fs::remove_dir_all(&data).unwrap();
+    fs::rename(older, data).unwrap();
+    cluster.start_node(follower);
+
+    cluster.wait_unready(follower, "this follower is stuck: its log lacks entry");
+    let drill = Drill::on(&cluster);
+    assert!(drill.page("follower-stuck").contains("runbook/follower-stuck.md"));
+    let status = drill.run("quorate status -o json").document();
+    let replicas = status["replicas"].as_array().unwrap();
+    let lagging: Vec<_> =
+        replicas.iter().filter(|one| one["lag"] != "0").map(|one| one["node"].clone()).collect();
+    assert_eq!(lagging, [follower.to_string()]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_disks_are_nearly_full() {
     // A reserve that no disk has.
     let cluster = Cluster::start_with(3, |text| {

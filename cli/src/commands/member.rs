@@ -14,8 +14,10 @@ use crate::output::{Table, text, time};
 use crate::session::{Session, online};
 
 mod change;
+mod depose;
 mod invite;
 mod move_nodes;
+mod remove;
 
 use change::{Change, wait_for};
 
@@ -84,12 +86,14 @@ enum Command {
     },
     /// Change the addresses of nodes
     Move(move_nodes::Args),
-    /// Transfer leadership to another node
+    /// Transfer leadership to another node, even if this client cannot reach the leader
     Transfer {
         /// ID of the new leader [default: the most up-to-date voter]
         #[arg(value_name = "NODE")]
         node: Option<u64>,
     },
+    /// Make the other nodes stop following and voting for a node, without its cooperation
+    Depose(depose::Args),
     /// Take a node out of service, so that it gives up leadership and reports that it is not ready
     Drain {
         /// ID of the node
@@ -155,6 +159,7 @@ async fn carry_out(global: &Global, session: &Session, command: &Command) -> Res
     let (admin, output) = (session.client.admin(), session.output);
     let members = match command {
         Command::Invite(args) => return invite::run(global, session, args).await,
+        Command::Depose(args) => return depose::run(session, args).await,
         Command::Drain { node, undo } => {
             let drained = admin.drain(NodeId::new(*node), !undo).await?;
             return output.result("drained", &Drained { node: node.to_string(), drained }, |document| {
@@ -181,10 +186,7 @@ async fn carry_out(global: &Global, session: &Session, command: &Command) -> Res
             admin.promote(NodeId::new(*node), change.expect_epoch).await?;
             wait_for(session, Goal::Member(*node), change).await?
         }
-        Command::Remove { node, change } => {
-            admin.remove(NodeId::new(*node), change.expect_epoch).await?;
-            wait_for(session, Goal::Removed(*node), change).await?
-        }
+        Command::Remove { node, change } => remove::run(session, *node, change).await?,
         Command::Replace { node, by, change } => {
             admin.replace(NodeId::new(*node), NodeId::new(*by), change.expect_epoch).await?;
             wait_for(session, Goal::Replaced { old: *node, new: *by }, change).await?

@@ -12,6 +12,12 @@ use super::cluster::{Member, Status};
 use crate::client::Client;
 use crate::error::Error;
 
+/// Marks the limitation of a follower that makes no progress.
+const STUCK: &str = "this follower is stuck: ";
+
+/// A node that has not heard the leader for this many milliseconds is cut off from it.
+const CUT_OFF_MS: u64 = 5_000;
+
 /// What a node is to the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NodeState {
@@ -72,7 +78,9 @@ impl NodeHealth {
     #[must_use]
     pub fn is_well(&self) -> bool {
         let takes_part = |status: &Status| {
-            status.fault.is_empty() && !["stopped", "waiting"].contains(&status.role.as_str())
+            status.fault.is_empty()
+                && !status.limitation.contains(STUCK)
+                && !["stopped", "waiting"].contains(&status.role.as_str())
         };
         self.answer.as_ref().is_ok_and(takes_part)
     }
@@ -139,7 +147,28 @@ impl ClusterHealth {
         let voters = self.voters();
         let ours = self.nodes.iter().filter(|node| node.state != NodeState::OtherCluster && node.is_well());
         let found = ours.filter_map(|node| Some((node.node?, node.answer.as_ref().ok()?)));
-        found.filter(|(id, _)| voters.contains(id)).collect()
+        found.filter(|(id, status)| voters.contains(id) && !self.is_cut_off(status)).collect()
+    }
+
+    /// Whether the node with this status hears no leader, although one is in contact with a majority.
+    #[must_use]
+    pub fn is_cut_off(&self, status: &Status) -> bool {
+        let mut all = self.nodes.iter().filter_map(|node| node.answer.as_ref().ok());
+        status.leader_silence_ms > CUT_OFF_MS
+            && all.any(|other| {
+                other.cluster == status.cluster && other.role == "leader" && other.leader_silence_ms == 0
+            })
+    }
+
+    /// How many committed Raft entries the node with this status has not applied. A node that receives nothing does not know
+    /// what is committed, so the commit index of a majority counts too.
+    #[must_use]
+    pub fn lag(&self, status: &Status) -> u64 {
+        let peers = self.well().into_values().filter(|other| other.cluster == status.cluster);
+        let mut committed: Vec<u64> = peers.map(|other| other.committed_index).collect();
+        committed.sort_unstable();
+        let of_majority = committed.into_iter().rev().nth(self.voters().len() / 2).unwrap_or(0);
+        of_majority.max(status.committed_index).saturating_sub(status.applied_index)
     }
 
     /// Whether a majority of the voters is well.
@@ -302,6 +331,19 @@ mod tests {
             ..follows(2, 1)
         };
         assert_eq!(judge(vec![stranger]), (false, None));
+    }
+
+    #[test]
+    fn a_follower_that_is_cut_off_is_unhealthy_and_lags() {
+        let members = [member(1, "member"), member(2, "member"), member(3, "member")];
+        let leader = Status { role: "leader".to_owned(), committed_index: 9_999, ..status(1, 1, &members) };
+        let follower = Status { committed_index: 12, ..status(2, 1, &members) };
+        let cut_off = Status { leader_silence_ms: 6_000, committed_index: 7, ..status(3, 1, &members) };
+        let health = ClusterHealth::new([leader, follower, cut_off.clone()].map(answers).into(), CLUSTER);
+        assert_eq!(health.well().len(), 2);
+        assert_eq!(health.lag(&cut_off), 5, "the claim of one node does not count");
+        let alone = ClusterHealth::new(vec![answers(cut_off)], CLUSTER);
+        assert_eq!(alone.well().len(), 1, "there is no leader to hear");
     }
 
     #[test]

@@ -1,15 +1,23 @@
-//! Calls for operators: adding and removing nodes, and freezing and dropping ledgers. The answers are not proven.
+//! Calls for operators: adding and removing nodes, and freezing and dropping ledgers.
+//!
+//! In a hardened cluster, each change is [signed and its effect is proven](super::signed_change). Other responses are not proven.
 
 use std::time::Duration;
 
+use prost::Message as _;
 use quorate_core::checkpoint::Checkpoint;
+use quorate_core::dropped::{DropRecord, dropped_key};
 use quorate_core::frozen::KNOWS_FREEZES;
+use quorate_core::hardening::InvitationKey;
+use quorate_core::name::LedgerName;
+use quorate_core::nodes::{InvitationRecord, invitation_key};
 use quorate_core::position::NodeId;
 use quorate_proto::v1;
 
+use super::admin_records;
 use crate::client::Client;
 use crate::error::{Error, Outcome};
-use crate::transport::Rpc;
+use crate::transport::{Rpc, SIGNATURE_REQUIRED};
 
 pub use quorate_proto::v1::{
     FreezeResponse as Frozen, InvitationInfo, InviteResponse as Invited, ListMembersResponse as Members,
@@ -25,7 +33,7 @@ pub use quorate_proto::v1::{
 /// [`Admin::members`] shows the progress. It is not an error to repeat a request for a change that is in progress or
 /// done.
 #[derive(Debug, Clone)]
-pub struct Admin(Client);
+pub struct Admin(pub(super) Client);
 
 impl Client {
     /// Returns the calls for operators.
@@ -45,13 +53,41 @@ impl Admin {
     }
 
     /// Invites a node: reserves the next node id for the node that presents `secret` within the time `valid`. Zero
-    /// means an hour.
+    /// means an hour. Use a new secret for each call.
     ///
     /// # Errors
     /// [`Error`]. If the outcome is unknown, an id may be reserved that nobody uses, which does no harm.
     pub async fn invite(&self, secret: [u8; 32], valid: Duration) -> Result<Invited, Error> {
         let valid_ms = u64::try_from(valid.as_millis()).unwrap_or(u64::MAX);
-        self.ask(v1::InviteRequest { secret: secret.to_vec().into(), valid_ms }).await
+        // Once a leader has seen the secret, the invitation must never be signed.
+        if !self.0.must_sign().await {
+            return match self.ask(v1::InviteRequest { secret: secret.to_vec().into(), valid_ms }).await {
+                Err(refusal) if refusal.is_rejection(SIGNATURE_REQUIRED) => {
+                    self.0.hardening().await?;
+                    let last = "the cluster did not prove in time that it is hardened: invite again, with a new secret".to_owned();
+                    Err(Error::Unavailable { outcome: Outcome::NotDone, attempts: 1, last })
+                }
+                invited => Ok(Invited { hardened: false, ..invited? }),
+            };
+        }
+        let public_key = InvitationKey::new(&secret).public_key();
+        let mut signed = InvitationRecord::default();
+        let invited = self
+            .0
+            .send_signed(|state, now| {
+                let node = NodeId::new(state.records.view().highest_node_id().saturating_add(1));
+                signed = InvitationRecord::new(
+                    &admin_records::cluster_id(&state.records)?,
+                    node,
+                    &public_key,
+                    now,
+                    valid_ms,
+                );
+                let write = state.records.next_write(&invitation_key(node), signed.encode_to_vec());
+                Ok((v1::InviteRequest { secret: public_key.to_vec().into(), valid_ms }, vec![write]))
+            })
+            .await?;
+        Ok(Invited { node_id: signed.node_id, expires_at: signed.expires_at, hardened: true, ..invited })
     }
 
     /// Makes a joining node a member, and returns the new epoch. The node must have caught up. `expected_epoch` must be
@@ -60,15 +96,11 @@ impl Admin {
     /// # Errors
     /// [`Error::Rejected`] says why this is not possible.
     pub async fn promote(&self, node: NodeId, expected_epoch: u64) -> Result<u64, Error> {
-        Ok(self.ask(v1::PromoteRequest { node_id: node.get(), expected_epoch }).await?.epoch)
-    }
-
-    /// Removes a node permanently. See [`Admin::promote`] for the epoch.
-    ///
-    /// # Errors
-    /// [`Error::Rejected`] says why this is not possible.
-    pub async fn remove(&self, node: NodeId, expected_epoch: u64) -> Result<u64, Error> {
-        Ok(self.ask(v1::RemoveRequest { node_id: node.get(), expected_epoch }).await?.epoch)
+        Ok(self
+            .0
+            .administer(v1::PromoteRequest { node_id: node.get(), expected_epoch }, admin_records::promote)
+            .await?
+            .epoch)
     }
 
     /// Makes the joining node `new` a member and removes `old`, in one step. See [`Admin::promote`] for the epoch.
@@ -77,7 +109,7 @@ impl Admin {
     /// [`Error::Rejected`] says why this is not possible.
     pub async fn replace(&self, old: NodeId, new: NodeId, expected_epoch: u64) -> Result<u64, Error> {
         let request = v1::ReplaceRequest { old_node_id: old.get(), new_node_id: new.get(), expected_epoch };
-        Ok(self.ask(request).await?.epoch)
+        Ok(self.0.administer(request, admin_records::replace).await?.epoch)
     }
 
     /// Records where these nodes are reached from now on, and returns the new epoch. See [`Admin::promote`] for the epoch.
@@ -86,16 +118,11 @@ impl Admin {
     /// [`Error::Rejected`] says why this is not possible; the reason is `nodes_too_old` while a node runs a release that could
     /// not read it.
     pub async fn move_nodes(&self, nodes: Vec<MovedNode>, expected_epoch: u64) -> Result<u64, Error> {
-        Ok(self.ask(v1::MoveNodesRequest { nodes, expected_epoch }).await?.epoch)
-    }
-
-    /// Transfers leadership to this node, or to the voter with the most recent log, and returns the new leader.
-    ///
-    /// # Errors
-    /// [`Error::Rejected`] says why this is not possible.
-    pub async fn transfer_leadership(&self, to: Option<NodeId>) -> Result<NodeId, Error> {
-        let request = v1::TransferLeadershipRequest { node_id: to.map_or(0, NodeId::get) };
-        Ok(NodeId::new(self.ask(request).await?.leader))
+        Ok(self
+            .0
+            .administer(v1::MoveNodesRequest { nodes, expected_epoch }, admin_records::move_nodes)
+            .await?
+            .epoch)
     }
 
     /// Drains a node, so that it serves no new clients, or ends that. The request goes to the node itself. Returns
@@ -128,7 +155,12 @@ impl Admin {
     pub async fn freeze(&self, ledger: &str, reason: &str, expected: Option<u64>) -> Result<Frozen, Error> {
         self.all_know_freezes().await?;
         let (ledger, reason) = (ledger.to_owned(), reason.to_owned());
-        self.ask(v1::FreezeRequest { ledger, reason, expected_revision: expected }).await
+        self.0
+            .administer(
+                v1::FreezeRequest { ledger, reason, expected_revision: expected },
+                admin_records::freeze,
+            )
+            .await
     }
 
     /// Checks that every replica that answers supports frozen ledgers. A silent one has to be upgraded before it comes
@@ -155,7 +187,9 @@ impl Admin {
     /// As [`Admin::freeze`].
     pub async fn thaw(&self, ledger: &str, reason: &str, expected: Option<u64>) -> Result<Frozen, Error> {
         let (ledger, reason) = (ledger.to_owned(), reason.to_owned());
-        self.ask(v1::ThawRequest { ledger, reason, expected_revision: expected }).await
+        self.0
+            .administer(v1::ThawRequest { ledger, reason, expected_revision: expected }, admin_records::thaw)
+            .await
     }
 
     /// Drops a frozen ledger for good, if it has the size and the root of `archived`. Returns the recorded location, which is
@@ -177,14 +211,48 @@ impl Admin {
             log_root: archived.root.as_bytes().to_vec().into(),
             archive: location.to_owned(),
         };
-        match self.ask(request).await {
+        match self.0.try_unsigned(&request).await {
             Err(Error::Server { endpoint, code, .. }) if code == "Unimplemented" => {
                 let message =
                     format!("{endpoint} runs a release that cannot drop ledgers: upgrade every node first");
                 Err(Error::rejected("nodes_too_old", "", message))
             }
-            answer => Ok(answer?.archive),
+            Ok(Some(response)) => Ok(response.archive),
+            Ok(None) => Ok(self.drop_signed(request).await?.archive),
+            Err(error) => Err(error),
         }
+    }
+
+    async fn drop_signed(&self, request: v1::DropLedgerRequest) -> Result<v1::DropLedgerResponse, Error> {
+        let name =
+            LedgerName::new(&request.ledger).map_err(|error| Error::invalid("ledger", error.to_string()))?;
+        let key = dropped_key(&name);
+        // The last leaf needs no proof here: replicas check it against the signed root.
+        let last = self
+            .ask(v1::GetCheckpointRequest {
+                ledger: request.ledger.clone(),
+                size: request.size,
+                wait_ms: 5_000,
+                ..Default::default()
+            })
+            .await;
+        self.0
+            .send_signed(|state, _| {
+                if state.records.get(&key).is_some() {
+                    return Ok((request.clone(), Vec::new()));
+                }
+                let last = last.clone()?.checkpoint.unwrap_or_default();
+                let record = DropRecord {
+                    ledger: request.ledger.clone(),
+                    size: request.size,
+                    root: request.log_root.clone(),
+                    location: request.archive.clone(),
+                    commit_leaf: last.commit_leaf,
+                    commit_path: last.commit_path,
+                };
+                Ok((request.clone(), vec![state.records.next_write(&key, record.encode_to_vec())]))
+            })
+            .await
     }
 
     async fn ask<R: Rpc>(&self, request: R) -> Result<R::Response, Error> {

@@ -22,6 +22,9 @@ const HURRIED: Duration = Duration::from_millis(250);
 /// The reason if a write was held back until its deadline.
 const HELD_BACK: &str = "this client makes more writes than the leader accepts; the write waited for earlier ones until \
                          its deadline and was not sent";
+/// Added to the reason if other replicas respond, but the leader that they name does not.
+const MOVE_LEADERSHIP: &str = "; other nodes respond, but their leader is unavailable to this client: if that lasts, an \
+                               administrator can move leadership with `quorate member transfer`";
 
 /// The next attempt.
 #[derive(Debug, Clone, Copy)]
@@ -61,6 +64,10 @@ pub(super) struct Progress {
     last: String,
     /// Whose cosignatures were missing, as reported by a replica. More useful than the last failure.
     uncertified: Option<String>,
+    /// The position of the leader that a replica last named.
+    named_leader: Option<usize>,
+    /// Positions that were unavailable when they were last asked.
+    unavailable: Vec<usize>,
 }
 
 impl Progress {
@@ -75,6 +82,8 @@ impl Progress {
             outcome: Outcome::NotDone,
             last: String::new(),
             uncertified: None,
+            named_leader: None,
+            unavailable: Vec::new(),
         }
     }
 
@@ -135,6 +144,14 @@ impl Progress {
         self.rounds > 0 && left < HURRIED && matches!(failure, Failure::TryAgain { .. })
     }
 
+    /// Records whether the replica at a position was unavailable, or refused for another reason.
+    pub(super) fn note_availability(&mut self, position: usize, failure: &Failure) {
+        self.unavailable.retain(|other| *other != position);
+        if matches!(failure, Failure::TryAgain { .. }) {
+            self.unavailable.push(position);
+        }
+    }
+
     /// Takes note of a failure. Returns the leader that the replica named. Unless it `is_telling`, the failure is reported
     /// only if there is no other.
     ///
@@ -157,7 +174,7 @@ impl Progress {
             }
             Failure::Busy { message } => (message, true),
             Failure::TryAgain { message, no_effect } => (message, no_effect),
-            Failure::Uncertified { message, no_effect } => {
+            Failure::Uncertified { message, no_effect, .. } => {
                 self.uncertified = Some(message.clone());
                 (message, no_effect)
             }
@@ -182,6 +199,7 @@ impl Progress {
     /// tried yet; after a pause if every replica was.
     pub(super) fn next(&mut self, position: usize, hint: Option<usize>, others: Vec<usize>) -> Next {
         self.tried.push(position);
+        self.named_leader = hint.or(self.named_leader);
         if let Some(new) = self.first_new(hint.into_iter().chain(others.iter().copied())) {
             return Next::now(new);
         }
@@ -204,7 +222,10 @@ impl Progress {
             Route::Leader => self.outcome,
             Route::Any => Outcome::NotDone,
         };
-        let last = self.uncertified.unwrap_or(self.last);
+        let is_leader_unavailable =
+            self.named_leader.is_some_and(|leader| self.unavailable.contains(&leader));
+        let advice = if is_leader_unavailable { MOVE_LEADERSHIP } else { "" };
+        let last = self.uncertified.unwrap_or(self.last + advice);
         let last = if last.is_empty() { "there was no time left to ask".to_owned() } else { last };
         Error::Unavailable { outcome, attempts: self.attempts, last }
     }

@@ -232,6 +232,7 @@ impl Replicas {
         if matches!(failure, Failure::NotLeader { .. }) && self.leads(position) {
             self.set_leader(None);
         }
+        progress.note_availability(position, &failure);
         let leader = progress.note(failure, self.len(), is_telling)?;
         let hint = match leader {
             Some(leader) => self.locate(leader).await,

@@ -3,7 +3,7 @@
 use std::error::Error as _;
 use std::sync::Arc;
 
-use quorate_core::position::{LogIndex, NodeId, Revision};
+use quorate_core::position::{LogIndex, NodeId, Revision, TreeSize};
 use quorate_proto::convert::detail;
 use quorate_proto::v1::ErrorDetail;
 use tonic::{Code, ConnectError, Status};
@@ -30,7 +30,8 @@ pub(crate) enum Failure {
     /// The replica is overloaded and did nothing.
     Busy { message: String },
     /// Too few replicas cosigned in time. Worth reporting, whatever other attempts fail with: it names who is missing.
-    Uncertified { message: String, no_effect: bool },
+    /// `next` is the next size that is certified, if the replica names one.
+    Uncertified { message: String, no_effect: bool, next: Option<TreeSize> },
     /// This replica cannot serve the call. The call fails once every replica has failed like this.
     Broken(Error),
     /// No other attempt will change this.
@@ -44,7 +45,7 @@ impl Failure {
         let (last, outcome) = match self {
             Self::Final(error) | Self::Broken(error) => return error,
             Self::NotLeader { message, .. } | Self::Busy { message } => (message, Outcome::NotDone),
-            Self::TryAgain { message, no_effect } | Self::Uncertified { message, no_effect } => {
+            Self::TryAgain { message, no_effect } | Self::Uncertified { message, no_effect, .. } => {
                 (message, if no_effect { Outcome::NotDone } else { unanswered })
             }
         };
@@ -70,7 +71,8 @@ pub(super) fn failure(endpoint: &Arc<str>, status: &Status) -> Failure {
         // Its queue is full: it did not accept the request.
         Code::ResourceExhausted if detail.no_effect => Failure::Busy { message: message() },
         _ if detail.reason == NOT_CERTIFIED => {
-            Failure::Uncertified { message: message(), no_effect: detail.no_effect }
+            let next = detail.index.and_then(|index| LogIndex::new(index).size_through());
+            Failure::Uncertified { message: message(), no_effect: detail.no_effect, next }
         }
         Code::Unavailable => {
             // Without a connection, no request was sent.

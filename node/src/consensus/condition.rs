@@ -2,7 +2,7 @@
 //! and whether it should lead.
 
 use std::{
-    sync::{Arc, OnceLock},
+    sync::{Arc, OnceLock, atomic::AtomicU64},
     time::Duration,
 };
 
@@ -15,9 +15,11 @@ use super::{
     candidacy::Candidacy,
     contact::{Contact, Isolation},
     delay::LongestDelay,
+    deposition::Deposed,
     membership::NodeId,
     openraft_types::TypeConfig,
     settings::ConsensusConfig,
+    takeover::Takeovers,
 };
 
 /// The condition of this node. Clones share it.
@@ -26,6 +28,10 @@ pub(crate) struct Condition {
     pub(crate) node: NodeId,
     pub(crate) contact: Contact,
     pub(crate) candidacy: Candidacy,
+    pub(crate) deposed: Deposed,
+    pub(crate) takeovers: Takeovers,
+    /// The highest index that a leader expected in this node's log in vain, since this was last taken; 0 if there is none.
+    pub(crate) conflict: Arc<AtomicU64>,
     pub(crate) longest_delay: LongestDelay,
     /// What other nodes are told, once it is watched.
     pub(crate) vitals: Arc<OnceLock<Vitals>>,
@@ -44,6 +50,9 @@ impl Condition {
             node: config.node_id,
             contact: Contact::new(),
             candidacy: Candidacy::new(config.last_resort()),
+            deposed: Deposed::new(config.last_resort().saturating_mul(2)),
+            takeovers: Takeovers::default(),
+            conflict: Arc::default(),
             longest_delay: LongestDelay::default(),
             vitals: Arc::default(),
             isolation: Arc::new(watch::Sender::new(None)),

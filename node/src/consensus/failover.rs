@@ -65,7 +65,7 @@ impl Failover {
         if !vote.committed || leader == own || !self.is_gone(leader).await {
             return Ok(());
         }
-        tracing::info!(leader, "the leader has closed its connections and takes no new ones");
+        tracing::info!(leader, "the leader is deposed, or has closed its connections and takes no new ones");
         // A refused connection takes a round trip. Distant voters need that long to hear of each other's candidacy.
         let turn = self.turn.max(probed.elapsed());
         // To openraft, a transfer to any other node means just this: the lease has ended, if the vote is still the same.
@@ -91,6 +91,9 @@ impl Failover {
     }
 
     async fn is_gone(&self, leader: NodeId) -> bool {
+        if self.condition.deposed.contains(leader) {
+            return true;
+        }
         for _ in 0..PROBES {
             match self.outbound.ask_room(leader).await {
                 Err(PeerError::Unreachable { .. }) => return true,

@@ -1,6 +1,10 @@
 //! [`Consensus`]: the handle by which the rest of the node uses consensus, and how it is started.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use bytes::Bytes;
 use openraft::{
@@ -27,7 +31,7 @@ use super::{
     openraft_state_machine::{Raft, RaftMachine},
     openraft_types::{Applied, Block, OwnFault, TypeConfig},
     outbound::{Follower, Followers, Outbound},
-    peer_transport::{PeerTransport, RaftHandler},
+    peer_transport::{PeerError, PeerTransport, RaftHandler},
     probe::{self, Probe},
     read_index::{ReadError, ReadRounds},
     replicated_state::{Outcome, ReplicatedState},
@@ -36,6 +40,7 @@ use super::{
     snapshot_current::CurrentSnapshot,
     snapshot_receive::SnapshotReceiver,
     status::{self, Status},
+    takeover,
 };
 use crate::{
     activity::Transfers,
@@ -370,6 +375,17 @@ impl Consensus {
         self.condition().longest_delay.take()
     }
 
+    /// The highest index that a leader expected in this node's log in vain, since this was last asked.
+    pub(crate) fn take_conflict(&self) -> Option<u64> {
+        Some(self.condition().conflict.swap(0, Ordering::Relaxed)).filter(|index| *index > 0)
+    }
+
+    /// Asks the leader to transfer leadership to this node, and returns when it has agreed.
+    pub(crate) async fn request_leadership(&self, leader: NodeId) -> Result<(), PeerError> {
+        let applied = *self.inner.applied.borrow();
+        takeover::request(&self.inner.outbound, self.condition().node, leader, applied).await
+    }
+
     /// The voters other than this node.
     pub(crate) fn other_voters(&self) -> Vec<NodeId> {
         let membership = &self.inner.status.borrow().membership;
@@ -462,6 +478,7 @@ fn outbound(
         followers: Followers::default(),
         log: log.clone(),
         retention: Retention::default(),
+        deposed: condition.deposed.clone(),
         lease: Lease::new(condition.contact.clone(), Duration::from_millis(config.election_max_ms)),
         notices: CommitNotices::new(config.commit_notice_wait, Arc::clone(state)),
     }

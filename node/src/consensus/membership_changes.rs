@@ -61,10 +61,21 @@ impl Consensus {
     /// Hands leadership to `node`, if this node leads; otherwise nothing happens.
     ///
     /// # Errors
-    /// [`MembershipError::Stopped`].
+    /// [`MembershipError::Stopped`], or [`MembershipError::Refused`] if the node is deposed.
     pub async fn transfer_leadership(&self, node: NodeId) -> Result<(), MembershipError> {
+        let allowed = self.condition().deposed.check_request(node);
+        allowed.map_err(|refusal| MembershipError::Refused(refusal.to_string()))?;
         self.condition().candidacy.note_transfer();
         self.raft().trigger().transfer_leader(node).await.map_err(|_| MembershipError::Stopped)
+    }
+
+    /// Sets whether this node refuses to follow `node` and to vote for it.
+    pub(crate) fn set_deposed(&self, node: NodeId, is_deposed: bool) {
+        self.condition().deposed.set(node, is_deposed);
+    }
+
+    pub(crate) fn is_deposed(&self, node: NodeId) -> bool {
+        self.condition().deposed.contains(node)
     }
 
     /// Whether this node stands for election when it hears no leader. It votes for others either way, takes over when a

@@ -85,10 +85,13 @@ impl RaftClient {
         pre_vote: bool,
     ) -> Rpc<VoteResponse<TypeConfig>> {
         let Self { outbound, node, .. } = self;
-        let request = codec::vote_request(outbound.envelopes.to(*node), request, pre_vote);
-        let answer = outbound.transport.vote(*node, request);
+        let message = codec::vote_request(outbound.envelopes.to(*node), request, pre_vote);
+        let answer = outbound.transport.vote(*node, message);
         let answer = outbound.ask(*node, outbound.timeouts.vote, answer, |a| a.envelope.as_ref()).await?;
-        codec::vote_result(answer).map_err(|error| PeerError::failed(*node, error).into())
+        let response = codec::vote_result(answer).map_err(|error| PeerError::failed(*node, error))?;
+        let is_granted = response.vote_granted && (pre_vote || response.vote == request.vote);
+        outbound.deposed.check_response(*node, !is_granted)?;
+        Ok(response)
     }
 }
 
@@ -153,7 +156,11 @@ impl NetSnapshot<TypeConfig> for RaftClient {
             return Err(StreamingError::Network(NetworkError::new(&error)));
         };
         let least = snapshot.meta.last_log_id.as_ref().map(from_raft_id);
-        let sending = snapshot_send::send(&self.outbound, self.node, from_raft_vote(&vote), least, &current);
+        let own = from_raft_vote(&vote);
+        let sending = async {
+            let theirs = snapshot_send::send(&self.outbound, self.node, own, least, &current).await?;
+            self.outbound.deposed.check_response(self.node, theirs != own).map(|()| theirs)
+        };
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
             sent = sending => match sent {

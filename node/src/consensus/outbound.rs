@@ -17,6 +17,7 @@ use crate::{
 
 use super::{
     commit_notice::CommitNotices,
+    deposition::Deposed,
     envelope::Envelopes,
     lease::Lease,
     membership::NodeId,
@@ -39,6 +40,7 @@ pub(crate) struct Outbound {
     pub(crate) log: LogStore,
     pub(crate) retention: Retention,
     pub(crate) lease: Lease,
+    pub(crate) deposed: Deposed,
     pub(crate) notices: CommitNotices,
 }
 
@@ -116,7 +118,7 @@ impl Outbound {
         let answer =
             self.ask(node, self.timeouts.transfer, answer, |answer| answer.envelope.as_ref()).await?;
         Ok(VoterState {
-            has_room: answer.has_room,
+            has_room: answer.has_room && !self.deposed.contains(node),
             last: answer.last_log_id.map(Into::into),
             delay: answer.delay_ms.map(|millis| Duration::from_millis(millis.into())),
             clock_us: answer.clock_us,

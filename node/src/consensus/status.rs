@@ -103,6 +103,22 @@ fn update(status: &mut Status, metrics: &Metrics, own: &OwnFault) -> bool {
     new
 }
 
+/// Like [`update`], and ends an isolation in the same step, so that a caller that sees a new leader is not refused.
+fn advance(status: &mut Status, metrics: &Metrics, own: &OwnFault, condition: &Condition) -> bool {
+    let led_in = (status.role == Role::Leader).then_some(status.term);
+    let is_new = update(status, metrics, own);
+    if status.role == Role::Leader && led_in != Some(status.term) {
+        condition.contact.heard();
+    }
+    let is_back =
+        status.isolation.is_some() && condition.contact.silence(metrics) <= condition.isolated_after;
+    if is_back {
+        status.isolation = None;
+        condition.isolation.send_replace(None);
+    }
+    is_new || is_back
+}
+
 /// Sets a field; says whether it is another value.
 fn set<T: PartialEq>(field: &mut T, value: T) -> bool {
     let is_new = *field != value;
@@ -125,6 +141,7 @@ fn look(
 ) -> Option<Isolation> {
     delays.look(condition.contact.now(), LOOK_EVERY);
     let silence = condition.contact.silence(metrics);
+    condition.deposed.expire(silence);
     raft.runtime_config().elect(condition.candidacy.stands(silence));
     let leads = metrics.state == ServerState::Leader;
     raft.runtime_config().heartbeat(!leads || condition.sends_heartbeats(silence));
@@ -159,11 +176,7 @@ pub(crate) fn follow(
                     sender.send_modify(|status| status.recovered = result.is_ok());
                 }
                 changed = metrics.changed() => {
-                    let led = sender.borrow().role == Role::Leader;
-                    sender.send_if_modified(|status| update(status, &metrics.borrow_watched(), &own));
-                    if !led && sender.borrow().role == Role::Leader {
-                        condition.contact.heard();
-                    }
+                    sender.send_if_modified(|status| advance(status, &metrics.borrow_watched(), &own, &condition));
                     stop.send_if_modified(|stopped| set(stopped, sender.borrow().role == Role::Stopped));
                     if changed.is_err() {
                         return;

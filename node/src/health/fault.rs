@@ -11,7 +11,7 @@ use std::sync::{
 
 use tokio::sync::watch;
 
-use super::{diagnosis::Ailment, stall::Stall};
+use super::{diagnosis::Ailment, stall::Stall, stuck::Stuck};
 use crate::sync::lock;
 
 /// Shared by all parts of a node. Cheap to clone.
@@ -25,6 +25,7 @@ struct Inner {
     ailment: Mutex<Option<Ailment>>,
     signer_problem: Mutex<Option<String>>,
     stall: Mutex<Option<Stall>>,
+    stuck: Mutex<Option<Stuck>>,
     request_bytes: AtomicU64,
 }
 
@@ -93,6 +94,21 @@ impl Health {
                 Some(why) => tracing::error!("{why}"),
                 None => tracing::info!("this node no longer reports a stall"),
             }
+        }
+    }
+
+    /// Why this follower makes no progress.
+    pub(crate) fn stuck(&self) -> Option<String> {
+        lock(&self.0.stuck).as_ref().map(Stuck::to_string)
+    }
+
+    /// Records the cause, and logs when it begins or ends.
+    pub(crate) fn set_stuck(&self, stuck: Option<Stuck>) {
+        let before = std::mem::replace(&mut *lock(&self.0.stuck), stuck.clone());
+        match (before, stuck) {
+            (None, Some(stuck)) => tracing::error!("{stuck}"),
+            (Some(_), None) => tracing::info!("this node no longer reports that it is stuck"),
+            _ => {}
         }
     }
 

@@ -5,6 +5,7 @@
 //! * [`Vitals`]: space, speed and time of this node, which it compares with those of the others; an [`Ailment`] keeps it
 //!   from leading while another node could
 //! * `links`, `stall`: whether a leader's network is degraded, and whether its writes make progress
+//! * `stuck`: whether a follower makes progress
 //! * [`abort`]: the process ends at once when it cannot trust its own memory or disk
 
 mod diagnosis;
@@ -13,6 +14,7 @@ mod fault;
 mod links;
 mod memory;
 mod stall;
+mod stuck;
 mod vitals;
 
 pub use diagnosis::{Ailment, Delay, clock_error, is_slow};
@@ -25,5 +27,6 @@ pub(crate) use memory::memory_limit;
 pub use quorate_config::MIN_RESERVE;
 pub use quorate_runtime::abort;
 pub(crate) use stall::{Observation, Replica, Stall, StallDetector, Step, Uncertified};
+pub(crate) use stuck::{FollowerObservation, Stuck, StuckDetector};
 pub(crate) use vitals::Fitness;
 pub use vitals::Vitals;

@@ -21,6 +21,9 @@ const MAX_BACKOFF: Duration = Duration::from_secs(8 * 60);
 /// The backoff starts again after this time without a handover.
 const BACKOFF_RESET: Duration = Duration::from_secs(30 * 60);
 
+/// A node that holds up writes for this long is not merely slow: its clients are about to time out.
+const HUNG: Duration = Duration::from_secs(5);
+
 /// Why another node should lead.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Reason {
@@ -99,9 +102,14 @@ pub(super) struct Backoff {
 
 impl Backoff {
     /// `since_transfer` is the time since the last transfer between any nodes, including one by an administrator.
+    /// It delays only handovers that would make writes faster, never one that ends an outage.
     pub(super) fn allows(&self, reason: &Reason, now: Duration, since_transfer: Duration) -> bool {
         match reason {
             Reason::DiskFull | Reason::Ailment(Ailment::Clock { .. }) => self.elapsed(now) >= MIN_PAUSE,
+            Reason::Ailment(Ailment::Slow { delay }) if *delay >= HUNG => self.elapsed(now) >= MIN_PAUSE,
+            // A repeated stall may be following leadership from node to node.
+            Reason::Stall(_) if self.was_stalled => self.elapsed(now) >= self.pause,
+            Reason::Stall(_) => self.elapsed(now) >= MIN_PAUSE,
             _ => self.elapsed(now) >= self.pause && since_transfer >= FIRST_BACKOFF,
         }
     }
@@ -201,6 +209,21 @@ mod tests {
         assert!(!backoff.abstains(Duration::ZERO));
         backoff.record(&stall(Step::Commit), Duration::ZERO);
         assert_eq!([0, 9, 10].map(|now| backoff.abstains(Duration::from_secs(now))), [true, true, false]);
+    }
+
+    #[test]
+    fn an_earlier_transfer_does_not_prolong_an_outage() {
+        let hung = Reason::Ailment(Ailment::Slow { delay: HUNG });
+        let mut backoff = Backoff::default();
+        backoff.record(&NETWORK, Duration::ZERO);
+        for outage in [&hung, &stall(Step::Commit), &stall(Step::Certify(LedgerName::system()))] {
+            assert!(backoff.allows(outage, MIN_PAUSE, Duration::ZERO), "{outage}");
+            assert!(!backoff.allows(outage, MIN_PAUSE / 2, Duration::MAX), "{outage}");
+        }
+        assert!(!backoff.allows(&SLOW_DISK, MAX_BACKOFF, Duration::ZERO));
+        backoff.record(&stall(Step::Commit), Duration::ZERO);
+        assert!(!backoff.allows(&stall(Step::Commit), MIN_PAUSE, Duration::MAX));
+        assert!(backoff.allows(&hung, MIN_PAUSE, Duration::ZERO));
     }
 
     #[test]

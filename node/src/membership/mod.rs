@@ -19,7 +19,9 @@
 //! | [`certifiable`] | whether enough nodes would sign a removal |
 //! | [`driver`] | takes the steps, on the leader |
 //! | [`service`] | the requests of operators and joining nodes |
+//! | `removal` | removes a node, with the approval that clients verify |
 //! | [`addresses`] | records where nodes are that moved |
+//! | `leadership` | moves leadership through any node |
 //! | [`freeze`] | freezes and thaws ledgers |
 //! | [`drop_ledger`] | drops frozen ledgers that are archived |
 //! | [`refusal`] | why a change is refused |
@@ -36,8 +38,11 @@ pub(crate) mod drop_ledger;
 pub(crate) mod follow;
 pub(crate) mod freeze;
 pub(crate) mod known_peers;
+mod leadership;
 pub(crate) mod plan;
-pub(crate) mod refusal;
+pub(crate) mod proposer;
+mod refusal;
+mod removal;
 pub(crate) mod service;
 mod start;
 

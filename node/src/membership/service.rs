@@ -18,6 +18,7 @@ use std::{
 use bytes::Bytes;
 use prost::Message;
 use quorate_core::{
+    hardening::AdminSignature,
     position::{Epoch, Micros, NodeId},
     precondition::Precondition,
 };
@@ -25,7 +26,7 @@ use quorate_ledger::{
     outcome::{Rejection, RequestOutcome},
     registry::{
         COSIGNERS_KEY, InvitationRecord, NodeRecord, NodeState, Registry, SECRET_LEN, invitation_key,
-        node_key, secret_hash,
+        node_key,
     },
 };
 use quorate_proto::peer::v1 as pb;
@@ -36,19 +37,17 @@ use super::{
     archive, certifiable,
     known_peers::is_removal_pending,
     plan::{Situation, Step, awaiting_certificate, list},
+    proposer::Proposer,
     refusal::Refusal,
 };
 use crate::{
     consensus::{Consensus, Membership, Role, Status},
     context::NodeContext,
     peer::{Joined, VersionCheck},
-    sequencer::{Sequencer, SubmitError, documents},
+    sequencer::{Sequencer, SubmitError},
     signer::Signer,
     store::faults::StoreFault,
 };
-
-/// How long an invitation is valid by default.
-const INVITATION: Duration = Duration::from_secs(60 * 60);
 
 /// How long a leadership transfer may take.
 const HAND_OVER: Duration = Duration::from_secs(10);
@@ -60,7 +59,7 @@ const LOOK_FOR_SIGNATURES: Duration = Duration::from_millis(50);
 
 /// Answers the requests of operators and joining nodes. Cheap to clone.
 #[derive(Clone)]
-pub struct MembershipService(Arc<Inner>);
+pub struct MembershipService(Arc<Inner>, Option<Arc<AdminSignature>>);
 
 struct Inner {
     node: NodeContext,
@@ -95,17 +94,29 @@ impl MembershipService {
         signer: &Signer,
         versions: VersionCheck,
     ) -> Self {
-        Self(Arc::new(Inner {
-            node: node.clone(),
-            consensus: consensus.clone(),
-            sequencer: sequencer.clone(),
-            signer: signer.clone(),
-            versions,
-            judging: Mutex::default(),
-            doing: watch::Sender::new(String::new()),
-            certified: AtomicU64::new(0),
-            drained: AtomicBool::new(false),
-        }))
+        Self(
+            Arc::new(Inner {
+                node: node.clone(),
+                consensus: consensus.clone(),
+                sequencer: sequencer.clone(),
+                signer: signer.clone(),
+                versions,
+                judging: Mutex::default(),
+                doing: watch::Sender::new(String::new()),
+                certified: AtomicU64::new(0),
+                drained: AtomicBool::new(false),
+            }),
+            None,
+        )
+    }
+
+    /// A handle that proposes its changes with an administrator's signature.
+    pub(crate) fn signed_with(&self, signature: Option<Arc<AdminSignature>>) -> Self {
+        Self(Arc::clone(&self.0), signature)
+    }
+
+    pub(super) fn proposer(&self) -> Proposer<'_> {
+        Proposer { sequencer: &self.0.sequencer, clock: &self.0.node.clock, signature: self.1.as_deref() }
     }
 
     pub(crate) fn node(&self) -> &NodeContext {
@@ -249,21 +260,14 @@ impl MembershipService {
     ///
     /// # Errors
     /// [`Refusal`].
-    pub async fn invite(&self, secret: &[u8; SECRET_LEN], valid: Duration) -> Result<Invited, Refusal> {
+    pub async fn invite(&self, secret: &[u8; SECRET_LEN], valid_ms: u64) -> Result<Invited, Refusal> {
         let _one_at_a_time = self.0.judging.lock().await;
         let registry = self.lead().await?;
         let node = NodeId::new(registry.highest_id().get().saturating_add(1));
-        let valid = if valid.is_zero() { INVITATION } else { valid };
-        let valid_us = u64::try_from(valid.as_micros()).unwrap_or(u64::MAX);
-        let expires_at = Micros::new(self.0.node.clock.now().get().saturating_add(valid_us));
-        let hash = secret_hash(&self.0.node.cluster.id, node, secret);
-        let record = InvitationRecord {
-            node_id: node.get(),
-            secret_hash: Bytes::copy_from_slice(hash.as_bytes()),
-            expires_at: expires_at.get(),
-        };
+        let record =
+            InvitationRecord::new(&self.0.node.cluster.id, node, secret, self.proposer().now(), valid_ms);
         self.write(&registry, vec![(invitation_key(node), record.encode_to_vec())]).await?;
-        Ok(Invited { node, expires_at })
+        Ok(Invited { node, expires_at: Micros::new(record.expires_at) })
     }
 
     /// Registers an invited node and returns the log secret, also if it was registered before with this very
@@ -309,35 +313,6 @@ impl MembershipService {
         self.may_change(&registry, expected).await?;
         self.is_ready(&registry, node, None).await?;
         self.change(&registry, &[record.in_state(NodeState::Member)]).await
-    }
-
-    /// Removes a node. Returns the epoch that is then in force.
-    ///
-    /// # Errors
-    /// [`Refusal`].
-    pub async fn remove(&self, node: NodeId, expected: u64) -> Result<Epoch, Refusal> {
-        let _one_at_a_time = self.0.judging.lock().await;
-        let registry = self.lead().await?;
-        let Some(record) = registry.node(node) else {
-            return Err(Refusal::Unknown(node));
-        };
-        match record.standing() {
-            NodeState::Removed | NodeState::Leaving => return Ok(registry.epoch()),
-            NodeState::Joining => {
-                self.expect(&registry, expected)?;
-                let epoch = registry.epoch().get();
-                let gone = NodeRecord { removed_in_epoch: epoch, ..record.in_state(NodeState::Removed) };
-                self.write(&registry, vec![(node_key(node), gone.encode_to_vec())]).await?;
-                return Ok(registry.epoch());
-            }
-            NodeState::Member | NodeState::Unspecified => {}
-        }
-        self.may_change(&registry, expected).await?;
-        let after = registry.with(record.in_state(NodeState::Leaving));
-        self.keeps_quorum(&after).await?;
-        self.write(&registry, vec![(node_key(node), record.in_state(NodeState::Leaving).encode_to_vec())])
-            .await?;
-        Ok(registry.epoch())
     }
 
     /// Makes one node a member and removes another, in one step. Returns the epoch that is then in force.
@@ -388,7 +363,7 @@ impl MembershipService {
         };
         let heir = self.look(&registry, true, |situation| {
             let close = heirs.iter().copied().filter(|id| situation.is_close(*id));
-            close.max_by_key(|id| situation.reached(*id))
+            close.filter(|id| !self.0.consensus.is_deposed(*id)).max_by_key(|id| situation.reached(*id))
         });
         let Some(heir) = heir else {
             return Err(Refusal::State(format!(
@@ -449,7 +424,7 @@ impl MembershipService {
         self.is_certified().await
     }
 
-    fn expect(&self, registry: &Registry, expected: u64) -> Result<(), Refusal> {
+    pub(super) fn expect(&self, registry: &Registry, expected: u64) -> Result<(), Refusal> {
         let found = registry.epoch().get();
         if expected == 0 || expected == found {
             return Ok(());
@@ -491,7 +466,7 @@ impl MembershipService {
     }
 
     /// Refuses if the remaining voters could not commit anything, or if a removal could not be certified.
-    async fn keeps_quorum(&self, after: &Registry) -> Result<(), Refusal> {
+    pub(super) async fn keeps_quorum(&self, after: &Registry) -> Result<(), Refusal> {
         let mut problem = self.look(after, true, |situation| {
             let voters: BTreeSet<u64> = situation.in_state(NodeState::Member).collect();
             if voters.is_empty() {
@@ -507,39 +482,29 @@ impl MembershipService {
 
     /// Commits these records and the cosigner set that follows from them.
     pub(super) async fn change(&self, registry: &Registry, records: &[NodeRecord]) -> Result<Epoch, Refusal> {
-        let after = records.iter().fold(registry.clone(), |registry, record| registry.with(record.clone()));
-        let set = after.next_set();
-        let mut writes = vec![(COSIGNERS_KEY.to_vec(), set.encode_to_vec())];
-        for record in records {
-            writes.push((node_key(NodeId::new(record.node_id)), record.encode_to_vec()));
-        }
-        self.write(registry, writes).await?;
-        Ok(Epoch::new(set.epoch))
-    }
-
-    /// Takes leaving nodes, which no longer vote, out of the cosigner set.
-    pub(crate) async fn retire(&self, nodes: &[NodeId]) -> Result<(), Refusal> {
-        let _one_at_a_time = self.0.judging.lock().await;
-        let registry = self.lead().await?;
-        let epoch = registry.epoch().get().saturating_add(1);
-        let leaving = nodes.iter().filter_map(|node| registry.node(*node));
-        let records: Vec<NodeRecord> = leaving
-            .filter(|record| record.standing() == NodeState::Leaving)
-            .map(|record| NodeRecord { removed_in_epoch: epoch, ..record.in_state(NodeState::Removed) })
-            .collect();
-        if records.is_empty() {
-            return Ok(());
-        }
-        self.change(&registry, &records).await.map(drop)
+        self.write(registry, set_change(registry, records)).await?;
+        Ok(Epoch::new(registry.epoch().get().saturating_add(1)))
     }
 
     /// Commits documents if the epoch is still the one of this registry.
-    async fn write(&self, registry: &Registry, documents: Vec<(Vec<u8>, Vec<u8>)>) -> Result<(), Refusal> {
+    pub(super) async fn write(
+        &self,
+        registry: &Registry,
+        documents: Vec<(Vec<u8>, Vec<u8>)>,
+    ) -> Result<(), Refusal> {
+        self.write_with_attributes(registry, documents, Bytes::new()).await
+    }
+
+    /// The same, with attributes for the first document.
+    pub(super) async fn write_with_attributes(
+        &self,
+        registry: &Registry,
+        documents: Vec<(Vec<u8>, Vec<u8>)>,
+        attributes: Bytes,
+    ) -> Result<(), Refusal> {
         let expected = registry.epoch().get();
-        let key = documents::salt()?;
         let unchanged = vec![Precondition::at_revision(COSIGNERS_KEY, expected)];
-        let request = documents::request(key, documents, unchanged, &self.0.node.clock)?;
-        match self.0.sequencer.submit(request).await? {
+        match self.proposer().submit_with_attributes(documents, attributes, unchanged).await? {
             RequestOutcome::Committed(_) | RequestOutcome::Known { .. } => Ok(()),
             RequestOutcome::Rejected(Rejection::Precondition { .. }) => {
                 Err(Refusal::Epoch { expected, found: self.registry().epoch().get() })
@@ -579,6 +544,16 @@ impl MembershipService {
             (Bytes::new(), Vec::new())
         })
     }
+}
+
+/// The writes of the cosigner set that follows from these records, and then of the records.
+pub(super) fn set_change(registry: &Registry, records: &[NodeRecord]) -> Vec<(Vec<u8>, Vec<u8>)> {
+    let after = records.iter().fold(registry.clone(), |registry, record| registry.with(record.clone()));
+    let mut writes = vec![(COSIGNERS_KEY.to_vec(), after.next_set().encode_to_vec())];
+    for record in records {
+        writes.push((node_key(NodeId::new(record.node_id)), record.encode_to_vec()));
+    }
+    writes
 }
 
 /// Finds a node that is not removed.

@@ -137,8 +137,7 @@ impl Leader {
         };
         consensus.initialize(BTreeMap::from([(1, alone)])).await.unwrap();
         let mut status = consensus.status();
-        // After a slow election, a node still counts as isolated until its next periodic check.
-        let leads = status.wait_for(|status| status.role == Role::Leader && status.isolation.is_none());
+        let leads = status.wait_for(|status| status.role == Role::Leader);
         drop(tokio::time::timeout(Duration::from_secs(20), leads).await.expect("it leads").unwrap());
 
         let peers = peers.versions();

@@ -37,6 +37,9 @@ type Call struct {
 func (p *Pool) Do(ctx context.Context, call *Call) (*Replica, error) {
 	var last *Failure
 	var hopeless []*Replica
+	// leader is the replica to which another one last referred this call, and advice is set while it is unavailable.
+	var leader *Replica
+	var advice string
 	for attempts := 1; ctx.Err() == nil; attempts++ {
 		replica, count := p.pick(call.Route)
 		err := p.attempt(ctx, call, replica, count > 1)
@@ -51,6 +54,9 @@ func (p *Pool) Do(ctx context.Context, call *Call) (*Replica, error) {
 		if last == nil || (ctx.Err() == nil && last.Detail.Reason != "not_certified") {
 			last = failure
 		}
+		if replica == leader && ctx.Err() == nil {
+			advice = failure.leaderAdvice()
+		}
 		pause := backoffAfter(attempts-count, 250*time.Millisecond)
 		switch reaction := failure.reaction(); {
 		case reaction == giveUp || (call.Route == Leader && failure.IsBehind()):
@@ -62,6 +68,8 @@ func (p *Pool) Do(ctx context.Context, call *Call) (*Replica, error) {
 		case reaction == followLeader:
 			if detail := failure.Detail; detail.Leader == 0 || !p.followLeader(ctx, replica, detail.Leader, detail.LeaderAddress) {
 				p.Avoid(call.Route, replica)
+			} else {
+				leader, _ = p.pick(call.Route)
 			}
 		case reaction == tryAnotherOnce:
 			if !slices.Contains(hopeless, replica) {
@@ -79,7 +87,7 @@ func (p *Pool) Do(ctx context.Context, call *Call) (*Replica, error) {
 		}
 		Sleep(ctx, pause)
 	}
-	return nil, unavailable(ctx.Err(), last)
+	return nil, fmt.Errorf("%w%s", unavailable(ctx.Err(), last), advice)
 }
 
 func refusal(failure *Failure) error {

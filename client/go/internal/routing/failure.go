@@ -81,6 +81,15 @@ func (f *Failure) reaction() reaction {
 	return giveUp
 }
 
+// leaderAdvice says what to do about this failure of a node that others name as their leader. It is empty if the node responded.
+func (f *Failure) leaderAdvice() string {
+	if f.reaction() != tryAnother || f.Detail.Reason != "" {
+		return ""
+	}
+	return "; other nodes respond, but their leader is unavailable to this client: if that lasts, an administrator can move " +
+		"leadership with `quorate member transfer`"
+}
+
 // isUntrustedCertificate matches text, because gRPC does not keep the error of a TLS handshake.
 func isUntrustedCertificate(err error) bool {
 	return err != nil && strings.Contains(err.Error(), "tls: failed to verify certificate")

@@ -6,9 +6,11 @@
 
 use std::future::Future;
 
+use prost::Message as _;
 use quorate_core::{
     access::{credential_id, validate_principal},
     dropped::is_location,
+    hardening::HardeningRecord,
     hash::Hash,
     name::LedgerName,
 };
@@ -47,6 +49,11 @@ impl Action {
 
     fn recorded_afterwards(self) -> Self {
         Self { is_recorded_first: false, ..self }
+    }
+
+    /// Whether the action changes replicated state, and so needs a signature in a hardened cluster.
+    pub(super) const fn is_replicated(&self) -> bool {
+        self.is_recorded_first
     }
 
     fn record(&self, caller: &Caller, outcome: &str) -> Value {
@@ -101,7 +108,11 @@ actions! {
         Action::new("drop", json!({ "ledger": asked.ledger, "size": asked.size, "archive": archive }))
     };
     ChangeAccessRequest(asked) => Action::new("access", access(asked));
+    HardenRequest(asked) => Action::new("harden", hardening(asked));
     TransferLeadershipRequest(asked) => Action::new("transfer", json!({ "to": asked.node_id })).recorded_afterwards();
+    DeposeRequest(asked) => {
+        Action::new("depose", json!({ "node": asked.node_id, "undo": asked.undo })).recorded_afterwards()
+    };
     DrainRequest(asked) => {
         Action::new("drain", json!({ "node": asked.node_id, "drain": asked.drain })).recorded_afterwards()
     };
@@ -126,8 +137,22 @@ fn access(change: &v1::ChangeAccessRequest) -> Value {
         "principals": each(&change.principals, |one| json!({ "name": name(&one.name), "grants": each(&one.grants, grant) })),
         "keys": each(&change.credentials, key),
         "issuers": each(&change.issuers, |issuer| json!({ "name": issuer.name, "rules": issuer.rules.len() })),
-        "revoked_keys": each(&change.revoked_keys, |id| json!(Hash::try_from(&**id).ok().map(|id| id.to_string()))),
+        "revoked_keys": each(&change.revoked_keys, |id| key_id(id)),
     })
+}
+
+fn hardening(request: &v1::HardenRequest) -> Value {
+    let record = HardeningRecord::decode(request.record.clone()).unwrap_or_default();
+    json!({
+        "keys": each(&record.keys, |key| json!({ "key_id": key.id().to_string(), "principal": name(&key.principal) })),
+        "recovery_key_id": record.recovery_key_id().to_string(),
+        "signed_ledgers": record.signed_ledgers,
+        "revoked_keys": each(&request.revoked_keys, |id| key_id(id)),
+    })
+}
+
+fn key_id(id: &[u8]) -> Value {
+    json!(Hash::try_from(id).ok().map(|id| id.to_string()))
 }
 
 /// A mail address is refused as a name so that it is not kept permanently. The record of that refusal must not keep it either.

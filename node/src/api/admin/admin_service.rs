@@ -1,11 +1,10 @@
 //! The service `quorate.v1.Admin`: the members of the cluster, frozen ledgers, and who may do what. For operators only
 //! ([`access`](crate::api::auth::access)).
 
-use std::time::Duration;
-
 use bytes::Bytes;
 use quorate_core::{
     dropped::{MAX_LOCATION, is_location},
+    hardening::HardeningError,
     hash::Hash,
     name::LedgerName,
     position::{Epoch, NodeId, TreeSize},
@@ -42,7 +41,11 @@ impl Api {
         F: Future<Output = Result<A, Problem>> + Send,
     {
         let recorded = |api: Api, asked: Q, _, caller: Caller| async move {
-            api.recorded(asked.action(), &caller, work(api.clone(), asked, caller.clone())).await
+            let action = asked.action();
+            if action.is_replicated() && caller.admin_signature.is_none() && api.is_hardened() {
+                return Err(HardeningError::SignatureRequired { action: name.to_owned() }.into());
+            }
+            api.recorded(action, &caller, work(api.clone(), asked, caller.clone())).await
         };
         self.call_by(name, request, recorded).await
     }
@@ -50,6 +53,10 @@ impl Api {
     fn membership(&self) -> Result<&MembershipService, Problem> {
         let membership = self.parts().membership.as_ref();
         membership.ok_or_else(|| Reason::NodeStopped.refuse("this node cannot change the cluster").into())
+    }
+
+    fn membership_for(&self, caller: &Caller) -> Result<MembershipService, Problem> {
+        Ok(self.membership()?.signed_with(caller.admin_signature.clone()))
     }
 
     fn members_now(&self) -> Result<v1::ListMembersResponse, Problem> {
@@ -99,13 +106,17 @@ impl Api {
         })
     }
 
-    async fn invite_node(&self, request: v1::InviteRequest) -> Result<v1::InviteResponse, Problem> {
-        let membership = self.membership()?;
+    async fn invite_node(
+        &self,
+        request: v1::InviteRequest,
+        caller: &Caller,
+    ) -> Result<v1::InviteResponse, Problem> {
+        let membership = self.membership_for(caller)?;
         let secret = <[u8; SECRET_LEN]>::try_from(&*request.secret).map_err(|_| {
             let got = request.secret.len();
             Reason::SecretLength.of("secret", format_args!("{got} bytes, not {SECRET_LEN}"))
         })?;
-        let invited = membership.invite(&secret, Duration::from_millis(request.valid_ms)).await?;
+        let invited = membership.invite(&secret, request.valid_ms).await?;
         let cluster = &membership.node().cluster;
         let file =
             membership.cluster_file().map_err(|error| Reason::OutcomeUnknown.refuse(error.to_string()))?;
@@ -119,6 +130,7 @@ impl Api {
                 .map(|node| v1::PeerAddress { node_id: node.node_id, address: node.peer_address.clone() })
                 .collect(),
             cluster_id: Bytes::copy_from_slice(cluster.id.as_bytes()),
+            hardened: self.is_hardened(),
         })
     }
 
@@ -127,14 +139,19 @@ impl Api {
         state: FreezeState,
         (ledger, reason): (&str, &str),
         expected: Option<u64>,
+        caller: &Caller,
     ) -> Result<v1::FreezeResponse, Problem> {
         let ledger = LedgerName::new(ledger).map_err(|error| Reason::LedgerInvalid.of("ledger", error))?;
         let asked = Freezing { ledger: &ledger, state, reason, expected };
-        let Frozen { freeze, size } = self.membership()?.freeze(asked).await?;
+        let Frozen { freeze, size } = self.membership_for(caller)?.freeze(asked).await?;
         Ok(v1::FreezeResponse { freeze: freeze.map(ledgers::freeze), size: size.get() })
     }
 
-    async fn drop_archived(&self, asked: v1::DropLedgerRequest) -> Result<v1::DropLedgerResponse, Problem> {
+    async fn drop_archived(
+        &self,
+        asked: v1::DropLedgerRequest,
+        caller: &Caller,
+    ) -> Result<v1::DropLedgerResponse, Problem> {
         let ledger =
             LedgerName::new(&asked.ledger).map_err(|error| Reason::LedgerInvalid.of("ledger", error))?;
         if ledger.is_system() {
@@ -155,7 +172,7 @@ impl Api {
             archived: (TreeSize::new(asked.size), root),
             location: &asked.archive,
         };
-        let dropped = self.membership()?.drop_ledger(dropping).await?;
+        let dropped = self.membership_for(caller)?.drop_ledger(dropping).await?;
         Ok(v1::DropLedgerResponse { archive: dropped.location().to_owned() })
     }
 
@@ -194,42 +211,45 @@ impl Admin for Api {
     }
 
     async fn invite(&self, request: Request<v1::InviteRequest>) -> Answer<v1::InviteResponse> {
-        self.administer("Invite", request, |api, asked, _| async move { api.invite_node(asked).await }).await
+        self.administer("Invite", request, |api, asked, caller| async move {
+            api.invite_node(asked, &caller).await
+        })
+        .await
     }
 
     async fn promote(&self, request: Request<v1::PromoteRequest>) -> Answer<v1::ChangeResponse> {
-        let work = |api: Api, asked: v1::PromoteRequest, _| async move {
+        let work = |api: Api, asked: v1::PromoteRequest, caller| async move {
             let id = node("node_id", asked.node_id)?;
-            Ok(changed(api.membership()?.promote(id, asked.expected_epoch).await?))
+            Ok(changed(api.membership_for(&caller)?.promote(id, asked.expected_epoch).await?))
         };
         self.administer("Promote", request, work).await
     }
 
     async fn remove(&self, request: Request<v1::RemoveRequest>) -> Answer<v1::ChangeResponse> {
-        let work = |api: Api, asked: v1::RemoveRequest, _| async move {
+        let work = |api: Api, asked: v1::RemoveRequest, caller| async move {
             let id = node("node_id", asked.node_id)?;
-            Ok(changed(api.membership()?.remove(id, asked.expected_epoch).await?))
+            Ok(changed(api.membership_for(&caller)?.remove(id, asked.expected_epoch, asked.approval).await?))
         };
         self.administer("Remove", request, work).await
     }
 
     async fn replace(&self, request: Request<v1::ReplaceRequest>) -> Answer<v1::ChangeResponse> {
-        let work = |api: Api, asked: v1::ReplaceRequest, _| async move {
+        let work = |api: Api, asked: v1::ReplaceRequest, caller| async move {
             let old = node("old_node_id", asked.old_node_id)?;
             let new = node("new_node_id", asked.new_node_id)?;
-            Ok(changed(api.membership()?.replace(old, new, asked.expected_epoch).await?))
+            Ok(changed(api.membership_for(&caller)?.replace(old, new, asked.expected_epoch).await?))
         };
         self.administer("Replace", request, work).await
     }
 
     async fn move_nodes(&self, request: Request<v1::MoveNodesRequest>) -> Answer<v1::ChangeResponse> {
-        let work = |api: Api, asked: v1::MoveNodesRequest, _| async move {
+        let work = |api: Api, asked: v1::MoveNodesRequest, caller| async move {
             let moves = asked.nodes.into_iter().map(|moved| {
                 let v1::MovedNode { node_id, client_address: client, peer_address: peer } = moved;
                 node("nodes.node_id", node_id).map(|node| Move { node, client, peer })
             });
             let moves = moves.collect::<Result<Vec<_>, _>>()?;
-            Ok(changed(api.membership()?.move_nodes(&moves, asked.expected_epoch).await?))
+            Ok(changed(api.membership_for(&caller)?.move_nodes(&moves, asked.expected_epoch).await?))
         };
         self.administer("MoveNodes", request, work).await
     }
@@ -240,30 +260,30 @@ impl Admin for Api {
     ) -> Answer<v1::TransferLeadershipResponse> {
         let work = |api: Api, asked: v1::TransferLeadershipRequest, _| async move {
             let to = (asked.node_id != 0).then_some(NodeId::new(asked.node_id));
-            let leader = api.membership()?.hand_over(to).await?;
+            let leader = api.membership()?.transfer(to).await?;
             Ok(v1::TransferLeadershipResponse { leader: leader.get() })
         };
         self.administer("TransferLeadership", request, work).await
     }
 
     async fn freeze(&self, request: Request<v1::FreezeRequest>) -> Answer<v1::FreezeResponse> {
-        let work = |api: Api, asked: v1::FreezeRequest, _| async move {
+        let work = |api: Api, asked: v1::FreezeRequest, caller| async move {
             let about = (asked.ledger.as_str(), asked.reason.as_str());
-            api.set_frozen(FreezeState::Frozen, about, asked.expected_revision).await
+            api.set_frozen(FreezeState::Frozen, about, asked.expected_revision, &caller).await
         };
         self.administer("Freeze", request, work).await
     }
 
     async fn thaw(&self, request: Request<v1::ThawRequest>) -> Answer<v1::FreezeResponse> {
-        let work = |api: Api, asked: v1::ThawRequest, _| async move {
+        let work = |api: Api, asked: v1::ThawRequest, caller| async move {
             let about = (asked.ledger.as_str(), asked.reason.as_str());
-            api.set_frozen(FreezeState::Thawed, about, asked.expected_revision).await
+            api.set_frozen(FreezeState::Thawed, about, asked.expected_revision, &caller).await
         };
         self.administer("Thaw", request, work).await
     }
 
     async fn drop_ledger(&self, request: Request<v1::DropLedgerRequest>) -> Answer<v1::DropLedgerResponse> {
-        let work = |api: Api, asked, _| async move { api.drop_archived(asked).await };
+        let work = |api: Api, asked, caller| async move { api.drop_archived(asked, &caller).await };
         self.administer("DropLedger", request, work).await
     }
 
@@ -280,12 +300,26 @@ impl Admin for Api {
         self.administer("ChangeAccess", request, work).await
     }
 
+    async fn harden(&self, request: Request<v1::HardenRequest>) -> Answer<v1::ChangeAccessResponse> {
+        let work = |api: Api, asked, caller| async move { api.write_hardening(asked, &caller).await };
+        self.administer("Harden", request, work).await
+    }
+
     async fn report_backup(
         &self,
         request: Request<v1::ReportBackupRequest>,
     ) -> Answer<v1::ReportBackupResponse> {
         let work = |api: Api, report, _, caller| async move { api.record_backup(report, &caller).await };
         self.call_by("ReportBackup", request, work).await
+    }
+
+    async fn depose(&self, request: Request<v1::DeposeRequest>) -> Answer<v1::DeposeResponse> {
+        let work = |api: Api, asked: v1::DeposeRequest, _| async move {
+            let leader = api.membership()?.depose(node("node_id", asked.node_id)?, asked.undo).await?;
+            let node_id = api.parts().node.id.get();
+            Ok(v1::DeposeResponse { node_id, leader: leader.map_or(0, NodeId::get) })
+        };
+        self.administer("Depose", request, work).await
     }
 
     async fn drain(&self, request: Request<v1::DrainRequest>) -> Answer<v1::DrainResponse> {

@@ -2,6 +2,7 @@
 
 mod checkpoint;
 mod epochs;
+mod next_certified;
 pub(super) mod proofs;
 pub(super) mod recent_proofs;
 pub(super) mod subscribe;

@@ -128,8 +128,8 @@ impl Api {
         if asked > TreeSize::ZERO {
             self.backend().certify_deferred(&ledger, size).await;
         }
-        let checkpoint =
-            self.checkpoint_proof(&ledger, size, CheckpointOptions { trusted, need }, &until).await?;
+        let proven = self.checkpoint_proof(&ledger, size, CheckpointOptions { trusted, need }, &until).await;
+        let checkpoint = proven.map_err(|problem| self.with_next_certified(problem, &ledger, size, need))?;
         Ok(v1::GetCheckpointResponse { checkpoint: Some(checkpoint.into()) })
     }
 

@@ -361,9 +361,8 @@ async fn a_node_that_is_cut_off_knows_it_and_refuses_reads_until_it_is_back() {
 async fn a_node_that_is_alone_by_membership_is_never_isolated() {
     let cluster = Cluster::start(1, quick).await;
     let consensus = &cluster.node(1).consensus;
-    // After a slow election, a node still counts as isolated until its next periodic check.
     let mut status = consensus.status();
-    let leads = status.wait_for(|status| status.role == Role::Leader && status.isolation.is_none());
+    let leads = status.wait_for(|status| status.role == Role::Leader);
     drop(tokio::time::timeout(Duration::from_secs(20), leads).await.expect("it leads").unwrap());
     let waiting = tokio::time::timeout(Duration::from_secs(3), consensus.isolated()).await;
     assert!(waiting.is_err(), "{waiting:?}");

@@ -7,6 +7,7 @@ mod failover;
 mod harness;
 mod hostile;
 mod late_answers;
+mod leadership;
 mod reads;
 mod slow_links;
 mod snapshot_receive;

@@ -1,0 +1,191 @@
+//! Moves leadership, also when the leader is unreachable or does not cooperate. The responses are not proven.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use quorate_core::position::NodeId;
+use quorate_proto::v1;
+
+use super::members::Admin;
+use crate::clock::Deadline;
+use crate::error::{Error, Outcome};
+use crate::random;
+use crate::transport::{Route, Rpc as _};
+
+/// How long the remaining nodes have to respond once enough nodes have.
+const STRAGGLERS: Duration = Duration::from_secs(1);
+
+/// The result of [`Admin::depose`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Deposition {
+    /// The node that leads now.
+    pub leader: NodeId,
+    /// The other members that did not confirm the request.
+    pub unconfirmed: Vec<NodeId>,
+}
+
+impl Admin {
+    /// Transfers leadership to this node, or to a voter that has caught up, and returns the new leader. The client must reach
+    /// either the old leader or the new one.
+    ///
+    /// # Errors
+    /// [`Error::Rejected`] says why this is not possible.
+    pub async fn transfer_leadership(&self, to: Option<NodeId>) -> Result<NodeId, Error> {
+        let deadline = self.0.deadline();
+        if to.is_none() {
+            match self.request_transfer(None, Deadline::after(self.0.shared.settings.timeout / 2)).await {
+                Err(Error::Unavailable { .. }) => {}
+                result => return result,
+            }
+            if let Some(leader) = self.transfer_to_any_follower(deadline).await {
+                return Ok(leader);
+            }
+        }
+        self.request_transfer(to, deadline).await
+    }
+
+    async fn request_transfer(&self, to: Option<NodeId>, deadline: Deadline) -> Result<NodeId, Error> {
+        let request = v1::TransferLeadershipRequest { node_id: to.map_or(0, NodeId::get) };
+        Ok(NodeId::new(self.0.shared.replicas.call(&request, deadline).await?.response.leader))
+    }
+
+    /// Asks the followers to take over, in random order so that none can favour itself. The leader checks their progress.
+    async fn transfer_to_any_follower(&self, deadline: Deadline) -> Option<NodeId> {
+        let replicas = &self.0.shared.replicas;
+        let mut followers = replicas.followers().await;
+        followers.sort_by_cached_key(|_| random::below(u64::MAX));
+        for node in followers {
+            let Some(position) = replicas.locate(node).await else { continue };
+            let replica = replicas.at(position)?;
+            let request = v1::TransferLeadershipRequest { node_id: node.get() };
+            if request.send(&replica, deadline.remaining()? / 2).await.is_ok() {
+                replicas.answered(Route::Leader, position);
+                return Some(node);
+            }
+        }
+        None
+    }
+
+    /// Tells every reachable node neither to follow nor to vote for `node`, or with `undo` to allow it again. If it leads, the
+    /// others elect a new leader without its help.
+    ///
+    /// A node forgets this when it restarts, or when it has no leader for eight election timeouts.
+    ///
+    /// # Errors
+    /// [`Error::Rejected`] with the reason `too_few_confirmations` if `node` could still reach a majority. The nodes that
+    /// confirmed keep the setting.
+    pub async fn depose(&self, node: NodeId, undo: bool) -> Result<Deposition, Error> {
+        let shared = &self.0.shared;
+        // A node that responds with invalid proofs must not be able to prevent this call.
+        shared.membership.update(&shared.replicas).await.ok();
+        shared.replicas.find_others().await;
+        let mut tally = Tally::new(self.policy_members(), node);
+        let replicas = shared.replicas.all();
+        let mut responses = FuturesUnordered::new();
+        for replica in &replicas {
+            responses.push(
+                v1::DeposeRequest { node_id: node.get(), undo }.probe(replica, shared.settings.timeout),
+            );
+        }
+        let mut limit = Duration::MAX;
+        while let Ok(Some(response)) = tokio::time::timeout(limit, responses.next()).await {
+            tally.add(response.map_err(|failure| failure.into_error(1, Outcome::Unknown)));
+            if tally.leader().is_some() {
+                limit = STRAGGLERS;
+            }
+        }
+        let deposition = tally.finish()?;
+        if let Some(position) = shared.replicas.locate(deposition.leader).await {
+            shared.replicas.answered(Route::Leader, position);
+        }
+        Ok(deposition)
+    }
+
+    fn policy_members(&self) -> BTreeSet<NodeId> {
+        self.0.policy().keys().iter().filter_map(|key| self.0.cluster().node_of(key.name())).collect()
+    }
+}
+
+/// Counts the confirmations of a deposition.
+struct Tally {
+    /// The members other than the deposed node.
+    others: BTreeSet<NodeId>,
+    /// Every majority includes one of so many members.
+    needed: usize,
+    /// The members that confirmed, by the leader that they follow.
+    followers: BTreeMap<u64, BTreeSet<NodeId>>,
+    errors: Vec<Error>,
+}
+
+impl Tally {
+    fn new(mut members: BTreeSet<NodeId>, deposed: NodeId) -> Self {
+        let needed = members.len().div_ceil(2);
+        members.remove(&deposed);
+        Self { others: members, needed, followers: BTreeMap::new(), errors: Vec::new() }
+    }
+
+    fn add(&mut self, response: Result<v1::DeposeResponse, Error>) {
+        match response {
+            Ok(v1::DeposeResponse { node_id, leader }) => {
+                self.followers.entry(leader).or_default().extend(self.others.get(&NodeId::new(node_id)));
+            }
+            Err(Error::Server { endpoint, code, .. }) if code == "Unimplemented" => {
+                let message =
+                    format!("{endpoint} runs a release that cannot depose a node: upgrade it first");
+                self.errors.push(Error::rejected("nodes_too_old", "", message));
+            }
+            Err(error) => self.errors.push(error),
+        }
+    }
+
+    fn leader(&self) -> Option<NodeId> {
+        let agreed =
+            self.followers.iter().find(|(leader, nodes)| **leader != 0 && nodes.len() >= self.needed);
+        agreed.map(|(leader, _)| NodeId::new(*leader))
+    }
+
+    fn finish(self) -> Result<Deposition, Error> {
+        let confirmed: BTreeSet<NodeId> = self.followers.values().flatten().copied().collect();
+        if let Some(leader) = self.leader() {
+            return Ok(Deposition {
+                leader,
+                unconfirmed: self.others.difference(&confirmed).copied().collect(),
+            });
+        }
+        let refusal = self.errors.iter().find(|error| !matches!(error, Error::Unavailable { .. }));
+        if let Some(refusal) = refusal.or(self.errors.first()).filter(|_| confirmed.is_empty()) {
+            return Err(refusal.clone());
+        }
+        let summary = format!(
+            "{} other members must confirm the request and follow one leader, and it is in force on {}: repeat it when more \
+             are available",
+            self.needed,
+            confirmed.len()
+        );
+        let message = self.errors.iter().fold(summary, |text, error| format!("{text}; {error}"));
+        Err(Error::rejected("too_few_confirmations", "", message))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_deposition_needs_enough_other_members_that_follow_one_leader() {
+        let leader = |responses: &[(u64, u64)]| {
+            let mut tally = Tally::new([1, 2, 3].map(NodeId::new).into(), NodeId::new(1));
+            for &(node_id, leader) in responses {
+                tally.add(Ok(v1::DeposeResponse { node_id, leader }));
+            }
+            tally.finish().ok().map(|deposition| deposition.leader.get())
+        };
+        assert_eq!(leader(&[(2, 3), (3, 3), (3, 1)]), Some(3));
+        assert_eq!(leader(&[(1, 2), (2, 2), (2, 2), (9, 2)]), None);
+        assert_eq!(leader(&[(2, 0), (3, 0)]), None);
+        assert_eq!(leader(&[(2, 0), (3, 2)]), None);
+    }
+}

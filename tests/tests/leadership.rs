@@ -1,0 +1,81 @@
+//! An administrator moves leadership without reaching the leader.
+
+use std::process::Command;
+
+use quorate_tests::{
+    cluster::{Cluster, binary, free_ports},
+    shell::{Ran, Shell, operate},
+    writer::{self, Writers},
+};
+
+/// Restarts a node with a client port that nobody knows. Returns an administrator's shell that reaches it there.
+fn hide(cluster: &mut Cluster, id: u64) -> Shell {
+    let [port] = free_ports();
+    cluster.terminate(id);
+    cluster
+        .start_node_by(id, Command::new(binary()).env("QUORATE_LISTEN__CLIENT", format!("127.0.0.1:{port}")));
+    cluster.wait_ready();
+    Shell::of(cluster)
+        .operator()
+        .with("QUORATE_ENDPOINTS", format!("https://127.0.0.1:{port}"))
+        .with("QUORATE_TRUST_DIR", cluster.path().join(format!("trust-{port}")))
+}
+
+/// Makes a node the leader, and unreachable for other clients.
+fn hide_leader(cluster: &mut Cluster, id: u64) {
+    done(hide(cluster, id).run(["member", "transfer", &id.to_string()]));
+}
+
+#[track_caller]
+fn done(ran: Ran) {
+    assert_eq!(ran.code, 0, "{}", ran.stderr);
+}
+
+#[track_caller]
+fn fails(ran: Ran, why: &str) {
+    assert!(ran.code != 0 && ran.stderr.contains(why), "{ran:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_reachable_follower_is_enough_to_move_leadership() {
+    let mut cluster = Cluster::start(3);
+    hide(&mut cluster, 3);
+    hide_leader(&mut cluster, 1);
+    let shell = Shell::of(&cluster).operator();
+    fails(shell.run(["put", "key", "value", "--timeout", "2s"]), "`quorate member transfer`");
+    assert_eq!(shell.run(["member", "transfer", "-o", "json"]).document()["leader"], "2");
+    done(shell.run(["put", "key", "value"]));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_is_deposed_without_being_asked_and_then_removed() {
+    let mut cluster = Cluster::start(3);
+    hide_leader(&mut cluster, 1);
+    let shell = Shell::of(&cluster).operator();
+    let deposed = shell.run(["member", "depose", "1", "-o", "json"]).document();
+    assert!(deposed["leader"] == "2" || deposed["leader"] == "3", "{deposed}");
+    done(shell.run(["put", "key", "value"]));
+    done(shell.run(["member", "remove", "1"]));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_deposed_node_leads_only_after_it_is_reinstated() {
+    let cluster = Cluster::start(3);
+    operate(&cluster, &["member", "transfer", "1"]);
+    let client = cluster.client("trust");
+    let writers = Writers::start(client.clone(), 2);
+    let shell = Shell::of(&cluster).operator();
+    fails(Shell::of(&cluster).run(["member", "depose", "1"]), "not allowed");
+    fails(shell.run(["member", "depose", "9"]), "not a node of this cluster");
+    for node in ["1", "2"] {
+        done(shell.run(["member", "depose", node]));
+        writers.wait_for_more(writers.count()).await;
+    }
+    assert_eq!(cluster.leader(&client).await, 3);
+    fails(shell.run(["member", "depose", "3"]), "the only voter that may lead");
+    fails(shell.run(["member", "transfer", "1"]), "`quorate member depose 1 --undo`");
+    fails(shell.run(["member", "transfer"]), "nobody can take over");
+    writer::check(&client, &writers.stop().await).await;
+    done(shell.run(["member", "depose", "1", "--undo"]));
+    assert_eq!(shell.run(["member", "transfer", "-o", "json"]).document()["leader"], "1");
+}
