@@ -53,11 +53,11 @@ def renewed(world):
 
     def renew(suffix):
         """Does what `cmctl renew` does."""
-        before, name = cluster.secret(suffix, "tls.key"), "ca" if suffix == "ca" else f"rekeyed-{suffix}"
+        before, name = cluster.secret(suffix, "tls.crt"), "ca" if suffix == "ca" else f"rekeyed-{suffix}"
         issuing = {"type": "Issuing", "status": "True", "reason": "ManuallyTriggered"}
         world.api.call("PATCH", f"/apis/{GROUP}/namespaces/default/certificates/{name}/status",
                        [{"op": "add", "path": "/status/conditions/-", "value": issuing}], "json", absent=[])
-        until(f"{name} has a new key", lambda: cluster.secret(suffix, "tls.key") != before)
+        until(f"{name} has a new certificate", lambda: cluster.secret(suffix, "tls.crt") != before)
 
     old = cluster.secret("ca", "tls.crt")
     renew("ca")
@@ -75,8 +75,10 @@ def renewed(world):
     yield "cert-manager rekeys its CA; one member is renewed and restarts"
 
     others = [f"{member}-{kind}" for member in cluster.ids() if member != first for kind in ["server", "peer"]]
+    operator_key = cluster.secret("operator", "tls.key")
     for suffix in ["operator", *others]:
         renew(suffix)
+    assert cluster.secret("operator", "tls.key") == operator_key
     restart(cluster, cluster.leader())
     yield "all are renewed; a client with only the old CA keeps writing"
 
@@ -87,7 +89,8 @@ def renewed(world):
 
 def built_in(world):
     install_operator(world)
-    cluster = Cluster(world, "ledger").create().ready()
+    cluster = Cluster(world, "ledger").create(hardened=True).ready()
+    operator_key = cluster.secret("operator", "tls.key")
     world.start_writer(cluster)
     old = published(cluster)
     manual = (world.root / "docs/operations/operator.md").read_text()
@@ -97,4 +100,5 @@ def built_in(world):
     restart(cluster, cluster.follower())
     yield "the built-in authority is replaced with the manual's commands"
     finish_change(world, cluster, new)
+    assert cluster.secret("operator-in-use", "tls.key") == operator_key
     yield "after the overlap, members use only the new one"

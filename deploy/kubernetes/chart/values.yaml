@@ -13,6 +13,9 @@ cluster:
   version: ""
   imagePullSecrets: []
   members: 3
+  # Recommended, and permanent: members require a signature on every administrative change (docs/operations/operator.md).
+  # It needs the operator. For a StatefulSet, use `quorate init --hardened`.
+  # hardened: true
   storage:
     size: 10Gi
     # storageClassName: fast

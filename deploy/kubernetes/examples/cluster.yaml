@@ -7,6 +7,7 @@ spec:
   origin: ledger.example/prod
   image: registry.example/quorate
   version: 0.2.0
+  hardened: true
   storage:
     size: 10Gi
   resources:

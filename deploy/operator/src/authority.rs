@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
     KeyPair, KeyUsagePurpose, SanType,
@@ -43,7 +43,22 @@ pub(crate) fn create(origin: &str, now: i64) -> Result<Pair> {
     Ok(Pair { certificate: params.self_signed(&key)?.pem(), key: key.serialize_pem() })
 }
 
-pub(crate) fn issue(authority: &Pair, name: &str, subject: &Subject, now: i64) -> Result<Pair> {
+/// A recovery key. Members know it by its public key, so its certificate is self-signed and does not expire.
+pub(crate) fn recovery() -> Result<Pair> {
+    let mut params = CertificateParams::default();
+    params.distinguished_name.push(DnType::CommonName, "Quorate recovery key");
+    let key = KeyPair::generate()?;
+    Ok(Pair { certificate: params.self_signed(&key)?.pem(), key: key.serialize_pem() })
+}
+
+/// Issues a certificate for `key`, or for a new key if that is missing or damaged.
+pub(crate) fn issue(
+    authority: &Pair,
+    name: &str,
+    subject: &Subject,
+    key: Option<&str>,
+    now: i64,
+) -> Result<Pair> {
     let mut params = params(name, now, LIFETIME);
     params.use_authority_key_identifier_extension = true;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
@@ -54,7 +69,7 @@ pub(crate) fn issue(authority: &Pair, name: &str, subject: &Subject, now: i64) -
         params.extended_key_usages.push(ExtendedKeyUsagePurpose::ClientAuth);
     }
     let issuer = Issuer::from_ca_cert_pem(&authority.certificate, KeyPair::from_pem(&authority.key)?)?;
-    let key = KeyPair::generate()?;
+    let key = key.and_then(|key| KeyPair::from_pem(key).ok()).map_or_else(KeyPair::generate, Ok)?;
     Ok(Pair { certificate: params.signed_by(&key, &issuer)?.pem(), key: key.serialize_pem() })
 }
 
@@ -74,6 +89,12 @@ pub(crate) fn names(certificate: &str) -> Option<BTreeSet<String>> {
             _ => None,
         });
     Some(names.collect())
+}
+
+/// The DER of a certificate's `SubjectPublicKeyInfo`.
+pub(crate) fn public_key(certificate: &str) -> Result<Vec<u8>> {
+    let (_, pem) = parse_x509_pem(certificate.as_bytes()).context("tls.crt is not a PEM certificate")?;
+    Ok(pem.parse_x509()?.public_key().raw.to_vec())
 }
 
 pub(crate) fn expiry(certificate: &str) -> Option<i64> {
@@ -97,10 +118,20 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_key_can_outlive_its_authority() {
+        let renew =
+            |key| issue(&create("example", DAY).unwrap(), "a", &Subject::default(), key, DAY).unwrap();
+        let first = renew(None);
+        let public = |pair: &Pair| public_key(&pair.certificate).unwrap();
+        assert_eq!(public(&renew(Some(&first.key))), public(&first));
+        assert_ne!(public(&renew(Some("damaged"))), public(&first));
+    }
+
+    #[test]
     fn a_certificate_is_renewed_when_it_is_old_or_has_other_names() {
         let now = 20_000 * DAY;
         let subject = Subject { hosts: vec!["a.example".into()], uri: Some("quorate:node:00:1".into()) };
-        let issued = issue(&create("example", now).unwrap(), "a", &subject, now).unwrap().certificate;
+        let issued = issue(&create("example", now).unwrap(), "a", &subject, None, now).unwrap().certificate;
         assert!(is_good(&issued, &subject, now + 244 * DAY));
         assert!(!is_good(&issued, &subject, now + 246 * DAY));
         assert!(!is_good("damaged", &subject, now));

@@ -301,6 +301,15 @@ spec:
                   rule: self.api || self.console || has(self.sigstore)
                 - message: set either tlsSecretName or insecureHttp
                   rule: has(self.tlsSecretName) != self.insecureHttp
+              hardened:
+                default: false
+                description: |-
+                  Makes members require an administrator's signature on every administrative change. This cannot be undone. Once the cluster
+                  is ready, move the recovery key in the Secret CLUSTER-recovery offline.
+                type: boolean
+                x-kubernetes-validations:
+                - message: "hardening cannot be undone: keep it set to true"
+                  rule: self || !oldSelf
               image:
                 description: Container image of the nodes, without a tag.
                 maxLength: 512

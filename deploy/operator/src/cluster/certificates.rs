@@ -57,16 +57,24 @@ async fn issue(kube: &Kubernetes, cluster: &QuorateCluster, subjects: &[(String,
     let authority = pair(&kube.get(&name).await?.with_context(missing)?)?;
     let now = clock::now().as_second();
     for (name, subject) in subjects {
-        let is_good = kube.get::<Secret>(name).await?.is_some_and(|found| {
-            entry(&found, "ca.crt").is_ok_and(|trusted| trusted == authority.certificate)
-                && pair(&found).is_ok_and(|pair| authority::is_good(&pair.certificate, subject, now))
+        let found = kube.get::<Secret>(name).await?;
+        let is_good = found.as_ref().is_some_and(|found| {
+            entry(found, "ca.crt").is_ok_and(|trusted| trusted == authority.certificate)
+                && pair(found).is_ok_and(|pair| authority::is_good(&pair.certificate, subject, now))
         });
         if !is_good {
-            let issued = authority::issue(&authority, name, subject, now)?;
+            let key =
+                found.filter(|_| keeps_key(cluster, name)).and_then(|found| entry(&found, "tls.key").ok());
+            let issued = authority::issue(&authority, name, subject, key.as_deref(), now)?;
             kube.apply(&secret(&cluster.owned(name, None), &issued, &authority)).await?;
         }
     }
     Ok(())
+}
+
+/// The policy files of clients name the operator's key, so a renewal must not change it.
+fn keeps_key(cluster: &QuorateCluster, name: &str) -> bool {
+    name == cluster.child("operator")
 }
 
 /// Deletes those of a former member.
@@ -100,6 +108,7 @@ fn subjects(cluster: &QuorateCluster, identity: &Identity, ids: &[Id]) -> Vec<(S
 }
 
 fn request(cluster: &QuorateCluster, name: &str, subject: &Subject) -> Value {
+    let rotation = if keeps_key(cluster, name) { "Never" } else { "Always" };
     let mut usages = vec!["digital signature", "server auth"];
     usages.extend(subject.uri.as_ref().map(|_| "client auth"));
     json!({
@@ -116,7 +125,7 @@ fn request(cluster: &QuorateCluster, name: &str, subject: &Subject) -> Value {
             "usages": usages,
             // Nodes warn 30 days before the end, which is when cert-manager would renew by default.
             "renewBeforePercentage": 50,
-            "privateKey": {"algorithm": "ECDSA", "encoding": "PKCS8", "rotationPolicy": "Always"},
+            "privateKey": {"algorithm": "ECDSA", "encoding": "PKCS8", "rotationPolicy": rotation},
         },
     })
 }

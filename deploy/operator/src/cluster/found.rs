@@ -7,7 +7,10 @@ use quorate_client::Policy;
 use serde_json::json;
 
 use super::platform::ASSIGNED_USER;
+use super::recovery;
+use super::rotation::pair;
 use crate::api::cluster::QuorateCluster;
+use crate::authority::public_key;
 use crate::kubernetes::{Kubernetes, is_made_from};
 use crate::objects::member;
 use crate::objects::names::{FOUNDER, MEMBER, member_of};
@@ -48,6 +51,17 @@ impl Identity {
     }
 }
 
+/// The public recovery key for a restored cluster. That key then lists the operator certificate, which needs the cluster's id and so
+/// cannot be issued earlier.
+async fn recovery_key(kube: &Kubernetes, cluster: &QuorateCluster) -> Result<Option<Vec<u8>>> {
+    if !cluster.spec.hardened || cluster.spec.restore.is_none() {
+        return Ok(None);
+    }
+    let recovery =
+        pair(&recovery::provide(kube, cluster).await?).context("a restore needs the private recovery key")?;
+    public_key(&recovery.certificate).map(Some)
+}
+
 /// Takes the next step of founding, and says how far it is.
 pub(super) async fn advance(kube: &Kubernetes, cluster: &QuorateCluster) -> Result<String> {
     let volumes: Vec<PersistentVolumeClaim> = kube.list(&[MEMBER]).await?;
@@ -59,7 +73,8 @@ pub(super) async fn advance(kube: &Kubernetes, cluster: &QuorateCluster) -> Resu
     if volumes.is_empty() {
         kube.create(&member::volume(cluster, FOUNDER)).await?;
     }
-    let (name, wanted) = (cluster.child("founder"), member::founder(cluster));
+    let name = cluster.child("founder");
+    let wanted = member::founder(cluster, recovery_key(kube, cluster).await?.as_deref());
     let waiting = format!("waiting for the Pod {name}");
     let Some(pod) = kube.get::<Pod>(&name).await? else {
         kube.create(&wanted).await?;

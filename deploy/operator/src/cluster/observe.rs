@@ -9,11 +9,13 @@ use futures::future::join_all;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt as _;
+use quorate_client::quorate_core::hardening::SystemRecords;
 use quorate_client::{Client, MemberInfo, Members, Status};
 
 use super::connection::{Connection, address};
 use super::images::Images;
 use super::inventory::Inventory;
+use super::proven_members;
 use super::roots::{self, Verdict};
 use crate::api::cluster::QuorateCluster;
 use crate::kubernetes::is_made_from;
@@ -41,7 +43,27 @@ pub(super) struct Observation {
 pub(super) struct Leader {
     pub(super) members: Members,
     pub(super) direct: Client,
+    pub(super) signing: Client,
     pub(super) verifying: Client,
+    /// The proven system records, if the cluster is hardened or is to be.
+    pub(super) records: Option<SystemRecords>,
+}
+
+impl Leader {
+    /// Replaces its claims about the members with proven records. Without them, the plan waits as it does during a change.
+    async fn prove_members(&mut self) {
+        match self.signing.system_records().await {
+            Ok(records) => {
+                proven_members::correct(
+                    &mut self.members,
+                    &records,
+                    clock::now().as_microsecond().unsigned_abs(),
+                );
+                self.records = Some(records);
+            }
+            Err(error) => self.members.change = format!("the members cannot be proven: {error}"),
+        }
+    }
 }
 
 impl Observation {
@@ -49,12 +71,16 @@ impl Observation {
         cluster: &QuorateCluster,
         inventory: Inventory,
         connection: &Connection,
+        expects_hardening: bool,
     ) -> Self {
         let ask = async |id: Id| (id, connection.status(&cluster.host(id), id).await);
         let answers = join_all(inventory.running(cluster).into_iter().map(ask)).await.into_iter().collect();
         let verdict = Verdict::unknown("no leader answers".to_owned());
         let mut seen = Self { inventory, answers, leader: None, addresses: BTreeMap::new(), verdict };
         seen.leader = seen.ask_leader(cluster, connection).await;
+        if expects_hardening && let Some(leader) = &mut seen.leader {
+            leader.prove_members().await;
+        }
         let ids: Vec<Id> = seen.statuses().into_keys().collect();
         let addresses = join_all(ids.iter().map(|id| seen.address(cluster, connection, *id))).await;
         seen.addresses = ids.into_iter().zip(addresses).collect();
@@ -63,6 +89,14 @@ impl Observation {
                 connection.start_over().await;
             }
             seen.verdict = verdict;
+        }
+        // An administrator may have hardened it with the command line.
+        if !expects_hardening
+            && seen.verdict.roots == state::Roots::Equal
+            && let Some(leader) = &mut seen.leader
+            && matches!(leader.signing.hardening().await, Ok(Some(_)))
+        {
+            leader.prove_members().await;
         }
         seen
     }
@@ -104,7 +138,9 @@ impl Observation {
             return None;
         }
         let addresses = voters.iter().map(|voter| voter.client_address.clone()).collect();
-        Some(Leader { verifying: connection.verifying(addresses).await.ok()?, members, direct })
+        let verifying = connection.verifying(addresses).await.ok()?;
+        let signing = connection.signing(&cluster.host(id), members.epoch).await.ok()?;
+        Some(Leader { members, direct, signing, verifying, records: None })
     }
 
     /// Clients are sent to an external name only once the member has answered there, with a certificate for it.

@@ -11,8 +11,9 @@ use serde_json::json;
 
 use super::connection::{Connection, Credentials};
 use super::found::{self, Identity};
+use super::hardening::{self, Hardening};
 use super::inventory::Inventory;
-use super::observe::Observation;
+use super::observe::{Leader, Observation};
 use super::report::{Report, unseen};
 use super::upkeep::Upkeep;
 use super::{certificates, platform, steps};
@@ -93,13 +94,18 @@ impl Round<'_> {
             }
         }
         let connection = self.connect(identity).await.map_err(|error| failures.pop().unwrap_or(error))?;
-        let seen = Observation::make(cluster, inventory, &connection).await;
+        let expects_hardening = hardening::is_expected(kube, cluster).await?;
+        let seen = Observation::make(cluster, inventory, &connection, expects_hardening).await;
         let state = seen.for_plan(cluster);
         let replace = spec.replace.iter().copied().collect();
         let desired = Desired { members: spec.members.try_into()?, replace, paused: spec.paused };
         let step = next(&desired, &state);
         let (reason, message) = step.describe();
 
+        // Before the step, which needs a listed key, and so that a new cluster is hardened before it invites anybody.
+        if !matches!(step, Step::Wait(Wait::Paused | Wait::RootsDiffer)) {
+            failures.extend(self.harden(&connection, &seen).await.context("spec.hardened").err());
+        }
         // Evictions rely on the budget, so no step is taken without it.
         if let Some(min_available) = min_available(&state).filter(|_| !spec.paused) {
             kube.apply(&network::budget(cluster, min_available)).await?;
@@ -118,6 +124,20 @@ impl Round<'_> {
             failures.extend(Upkeep { kube, cluster, connection: &connection, seen: &seen }.run().await);
         }
         Ok((Report { cluster, seen: &seen, state: &state }.status(&step, &failures), pause))
+    }
+
+    async fn harden(&self, connection: &Connection, seen: &Observation) -> Result<()> {
+        let Self { kube, cluster, context } = *self;
+        let Some(Leader { members, signing: client, records: Some(records), .. }) = &seen.leader else {
+            return Ok(());
+        };
+        let leader_host = cluster.host(members.leader);
+        let hardening =
+            Hardening { kube, cluster, connection, inventory: &seen.inventory, client, leader_host, records };
+        if let Some(message) = Box::pin(hardening.apply()).await? {
+            context.event(cluster, EventType::Warning, "RecoveryKey", &message).await;
+        }
+        Ok(())
     }
 
     async fn connect(&self, identity: Identity) -> Result<Arc<Connection>> {

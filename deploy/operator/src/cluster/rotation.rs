@@ -153,7 +153,7 @@ mod tests {
     fn issue(authority: &Pair, host: &str) -> Issued {
         let subject = Subject { hosts: vec![host.to_owned()], uri: None };
         Issued {
-            pair: authority::issue(authority, "a", &subject, START).unwrap(),
+            pair: authority::issue(authority, "a", &subject, None, START).unwrap(),
             authority: authority.certificate.clone(),
         }
     }

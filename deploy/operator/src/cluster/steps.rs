@@ -31,7 +31,8 @@ pub(super) async fn take(
     staying: impl Fn(Id) -> BTreeSet<Id>,
 ) -> Result<bool> {
     let pod = |id| member::pod(cluster, id, Images::new(cluster, &seen.inventory).of(id));
-    let admin = || seen.leader.as_ref().map(|leader| leader.direct.admin()).context("no leader answers");
+    let leader = || seen.leader.as_ref().context("no leader answers");
+    let admin = || leader().map(|leader| leader.signing.admin());
     match *step {
         Step::Done | Step::Wait(_) => return Ok(false),
         Step::Invite => invite(kube, cluster, &admin()?).await?,
@@ -45,7 +46,7 @@ pub(super) async fn take(
             return kube.evict(&cluster.child(id), uid).await;
         }
         Step::TransferLeadership(id) => {
-            admin()?.transfer_leadership(Some(NodeId::new(id))).await.map(drop)?
+            leader()?.direct.admin().transfer_leadership(Some(NodeId::new(id))).await.map(drop)?
         }
         Step::Promote { id, epoch } => admin()?.promote(NodeId::new(id), epoch).await.map(drop)?,
         Step::Replace { old, new, epoch } => {
@@ -78,7 +79,7 @@ async fn invite(kube: &Kubernetes, cluster: &QuorateCluster, admin: &Admin) -> R
     let id = invited.node_id;
     let peers: Vec<_> =
         invited.peers.iter().map(|peer| json!({"id": peer.node_id, "address": peer.address})).collect();
-    let file = toml::to_string(&json!({
+    let mut file = json!({
         "format": 1,
         "node_id": id,
         "expires_at": invited.expires_at,
@@ -90,9 +91,13 @@ async fn invite(kube: &Kubernetes, cluster: &QuorateCluster, admin: &Admin) -> R
         "secret": hex::encode(secret),
         "cluster_file": invited.cluster_file,
         "peer": peers,
-    }))?;
+    });
+    // Earlier releases reject the field.
+    if invited.hardened {
+        file["hardened"] = true.into();
+    }
     kept["metadata"] = cluster.owned(&name, Some(id));
-    kept["stringData"] = json!({id.to_string(): file});
+    kept["stringData"] = json!({id.to_string(): toml::to_string(&file)?});
     kube.create(&kept).await
 }
 

@@ -4,6 +4,7 @@ use anyhow::{Context as _, Result, ensure};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Service};
 use kube::ResourceExt as _;
 use quorate_client::NodeId;
+use quorate_client::quorate_core::access::credential_id;
 use serde_json::{Value, json};
 
 use super::connection::{Connection, address};
@@ -11,6 +12,7 @@ use super::images::Images;
 use super::observe::{Leader, Observation};
 use super::{access, gateway};
 use crate::api::cluster::QuorateCluster;
+use crate::authority::public_key;
 use crate::kubernetes::Kubernetes;
 use crate::objects::names::{FENCED, FOUNDER, SERVING};
 use crate::objects::{jobs, member, network};
@@ -39,11 +41,11 @@ impl Upkeep<'_> {
                 .await
                 .context("spec.backup"),
             self.grow_volumes().await.context("spec.storage.size"),
-            kube.delete(&member::founder(cluster)).await,
+            kube.delete(&member::founder(cluster, None)).await,
             member::pod(cluster, FOUNDER, cluster.image()).map(drop),
         ];
         if let Some(leader) = &seen.leader {
-            results.push(access::apply(kube, cluster, &leader.direct).await.context("spec.access"));
+            results.push(access::apply(kube, cluster, &leader.signing).await.context("spec.access"));
             if seen.verdict.roots == Roots::Equal {
                 results.push(self.ledgers(leader).await.context("spec.ledgers"));
                 results.push(self.client_settings(leader).await);
@@ -155,9 +157,11 @@ impl Upkeep<'_> {
 
     /// The policy names the present cosigners, proven from the founder on: new clients never trust a former member's key.
     async fn client_settings(&self, leader: &Leader) -> Result<()> {
-        let policy = leader.verifying.policy();
-        // A client that began with two of two would ask for all members from then on. The policy before leads here, too.
-        if policy.witnesses().len() == 2 {
+        // Clients follow a scale-down only if their policy names the key that approved it.
+        let operator = credential_id(&public_key(&self.connection.credentials.operator.certificate)?);
+        let policy = leader.verifying.policy().with_administrators([operator]);
+        // A client that began with an even number would need more than a majority from then on. The policy before leads here, too.
+        if policy.witnesses().len().is_multiple_of(2) {
             return Ok(());
         }
         let host = self.cluster.external_host(None).unwrap_or_else(|| self.cluster.service_host());

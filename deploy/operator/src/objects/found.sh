@@ -16,6 +16,17 @@ if [ ! -d node ]; then
 fi
 # The operator provides certificates and API keys. Nobody is to have those that were made here.
 rm -rf founding node/tls
-sync -f .
 cd node
+# A hardened history continues with the operator's recovery key, whose secret has never been on this volume.
+if generated=$(grep '^recovery_key = ' cluster.toml); then
+  if [ -z "${RECOVERY_KEY:-}" ]; then
+    echo "the backup is of a hardened cluster: set spec.hardened to true" >&2
+    exit 1
+  fi
+  file=$(cat cluster.toml)
+  printf '%srecovery_key = "%s"%s\n' "${file%%"$generated"*}" "$RECOVERY_KEY" "${file#*"$generated"}" >cluster.new
+  sync -f .
+  mv cluster.new cluster.toml
+fi
+sync -f .
 { grep -m 1 '^id = ' cluster.toml; echo ---; cat default.policy; echo ---; cat _system.policy; } >/dev/termination-log

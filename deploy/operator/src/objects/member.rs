@@ -42,10 +42,13 @@ fn with_volume(cluster: &QuorateCluster, id: Id) -> PodBuilder<'_> {
     pod
 }
 
-pub(crate) fn founder(cluster: &QuorateCluster) -> Value {
+pub(crate) fn founder(cluster: &QuorateCluster, recovery_key: Option<&[u8]>) -> Value {
     let mut pod = with_volume(cluster, FOUNDER);
     pod.env("ORIGIN", &cluster.spec.origin);
     pod.env("HOST", &cluster.host(FOUNDER));
+    if let Some(key) = recovery_key {
+        pod.env("RECOVERY_KEY", &hex::encode(key));
+    }
     if let Some(restore) = &cluster.spec.restore {
         pod.backup(&restore.from);
         pod.mount("old", "/etc/quorate/old", json!({"configMap": {"name": restore.policy_config_map}}));

@@ -38,6 +38,11 @@ pub(crate) const API_KEY: &str = "api-key";
 /// The entry of a Secret with a certificate in use that holds all trusted certificate authorities.
 pub(crate) const AUTHORITIES: &str = "authorities.crt";
 
+/// The suffix of the Secret with the recovery key of a hardened cluster.
+pub(crate) const RECOVERY: &str = "recovery";
+/// The suffix of the Secret with the last operator certificate whose key was proven to be an administrator key.
+pub(crate) const LISTED_OPERATOR: &str = "operator-listed";
+
 /// The id in an object's label.
 pub(crate) fn member_of(object: &impl Resource) -> Option<Id> {
     object.labels().get(MEMBER)?.parse().ok()

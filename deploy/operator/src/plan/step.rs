@@ -86,7 +86,7 @@ impl Wait {
             ),
             Self::RootsUnknown => ("Waiting", "waiting until the roots can be compared: see the condition RootsConsistent".into()),
             Self::NoLeader => ("NoLeader", "the members stay as they are until a leader answers: see status.members".into()),
-            Self::Change(change) => ("Waiting", format!("the leader is changing the members: {change}")),
+            Self::Change(change) => ("Waiting", format!("waiting for the membership to settle: {change}")),
             Self::Member(id) => ("Waiting", format!("waiting until member {id} is ready and has caught up")),
         }
     }

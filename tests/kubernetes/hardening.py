@@ -1,0 +1,72 @@
+"""Scenarios of hardened clusters."""
+
+import json
+
+from cluster import APP, Cluster
+from commands import refused, run, until
+from documents import MANIFESTS, install_operator
+
+
+def is_hardened(cluster):
+    return json.loads(cluster.quorate("hardening", "show", "-o", "json"))["hardened"]
+
+
+def wait_until_listed(cluster, old_key):
+    until("the new operator key is listed", lambda: cluster.secret("operator-listed", "tls.key") not in [None, old_key])
+    assert cluster.secret("operator-listed", "tls.key") == cluster.secret("operator", "tls.key")
+
+
+def hardened(world):
+    install_operator(world)
+    cluster = Cluster(world, "ledger").create(members=1, expose={"domain": "ledger.example"}).ready()
+    assert not is_hardened(cluster)
+    assert is_hardened(cluster.change(hardened=True).ready())
+    assert "offline" in dict(cluster.events())["RecoveryKey"]
+    for unset in [False, None]:
+        patch = json.dumps({"spec": {"hardened": unset}})
+        refused("cannot be undone", "kubectl", "patch", "quoratecluster/ledger", "--type=merge", "-p", patch)
+    manual = (world.root / "docs/operations/operator.md").read_text().split("## Hardening")[1].split("```")
+    move_offline, put_back = (manual[block].split("\n", 1)[1] for block in [1, 3])
+    run("bash", "-eo", "pipefail", "-c", move_offline)
+    yield "harden a running cluster, and move the recovery key offline"
+
+    cluster.change(expose=None).ready()
+    # The trust store knows only the external name.
+    run("rm", "-r", cluster.folder / "trust")
+    cluster.change(access={"principals": [APP | {"grants": [*APP["grants"], {"role": "eraser", "ledger": "*"}]}]}).ready()
+    cluster.quorate("put", "secret", "value")
+    cluster.quorate("erase", "secret", "--revision", "1", "--i-understand", "secret")
+    yield "take back expose; a principal that becomes an eraser can sign"
+
+    key = cluster.secret("operator", "tls.key")
+    cluster.kubectl("delete", "secret", "ledger-operator")
+    wait_until_listed(cluster, key)
+    key = cluster.secret("operator", "tls.key")
+    cluster.change(paused=True).says("paused")
+    cluster.kubectl("delete", "secret", "ledger-operator", "ledger-operator-listed")
+    cluster.change(paused=False).says("put the Secret ledger-recovery back")
+    run("bash", "-eo", "pipefail", "-c", put_back)
+    wait_until_listed(cluster, key)
+    yield "the operator key is rotated, then lost and recovered"
+
+    world.start_writer(cluster.change(members=5).ready())
+    assert len(cluster.change(members=3).ready().ids()) == 3
+    yield "scale to five; a client that needs three follows back to three"
+
+    acknowledged = world.writer.acknowledged()
+    world.stop_writer()
+    run("kubectl", "apply", "-f", f"{MANIFESTS}/examples/backup.yaml")
+    cluster.says("", kind="Complete", status="True", path="quoratebackups/first")
+    cluster.delete()
+    source = {"from": {"volume": {"claimName": "backups", "path": "ledger"}}, "policyConfigMap": "ledger-identity"}
+    restored = Cluster(world, "restored").create(restore=source)
+    restored.says("set spec.hardened")
+    restored.change(hardened=True).ready().check_holds(acknowledged)
+    audit = json.loads(restored.quorate("audit", "--once", "--dir", "audit", "-o", "json"))
+    assert audit["ledgers"][0]["signatures"] == "1", audit
+    yield "restore, grow to three, and audit the authority of the whole history"
+
+    fresh = Cluster(world, "fresh").create(hardened=True).ready()
+    reasons = [reason for reason, _ in fresh.events()]
+    assert is_hardened(fresh) and reasons.index("RecoveryKey") < reasons.index("Inviting"), reasons
+    yield "a new cluster is hardened before its second member is invited"
