@@ -22,6 +22,8 @@ pub(crate) fn follow(
     changes: ListEpochsResponse,
 ) -> Option<Policy> {
     let mut chain = EpochChain::begin(policy.clone(), cluster.clone()).ok()?;
+    // An archive outlives its cluster, from which alone a new policy could be exported.
+    chain.accept_weaker_sets(true);
     for proof in changes.epochs {
         // Those before the replicas that the policy names lead to others, and are passed over.
         if chain.follow(link(proof)?).is_err() && chain.epoch().is_some() {

@@ -18,6 +18,7 @@ use std::{
 use prost::Message;
 use quorate_core::{
     block::BlockKey,
+    hardening::InvitationKey,
     key::{CosignerKey, KeyError, SignatureType, VerifierKey},
     name::ClusterId,
     position::{Micros, NodeId},
@@ -259,7 +260,10 @@ async fn register(
         life: directory_id.to_bytes(),
         removed_in_epoch: 0,
         moved_at: 0,
+        approval: Default::default(),
     };
+    let record =
+        if invitation.hardened { InvitationKey::new(&invitation.secret()?).sign(record) } else { record };
     let own = PeerIdentity { cluster: cluster.id, node: id };
     let peers = Peers::new(own, security(&config, own, clock)?, config.limits.message_bytes);
     let secret = ask(&peers, cluster.peers(), record.encode_to_vec().into(), clock, says).await?;

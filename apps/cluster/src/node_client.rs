@@ -63,7 +63,9 @@ pub fn builder_of_node(
     let others = others.map(|member| member.client.clone());
     // This node knows the others, who may have taken the founders' places, or moved.
     let own = std::iter::once(client_address(config));
+    // A cluster file keeps naming the initial members, however far the cluster has shrunk.
     let builder = Client::builder()
+        .accept_weaker_sets()
         .endpoints(own.chain(others).map(|address| format!("{scheme}://{address}")))
         .policy(cluster.policy(ledger, log_key)?);
     Ok(match tls {

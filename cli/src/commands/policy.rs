@@ -15,6 +15,7 @@ use crate::error::{CliError, Exit};
 use crate::output::{Table, text};
 use crate::session::online;
 
+mod follow;
 mod publish;
 
 /// Show or export the trust policy
@@ -41,10 +42,14 @@ separate channel, such as by phone.
         #[arg(long, value_name = "FILE")]
         out: Option<PathBuf>,
 
-        /// Fetch the current cosigners from the cluster and verify each membership change; by default, the cosigners of the
+        /// Fetch the current cosigners and administrators from the cluster and verify each membership change; by default, the cosigners of the
         /// existing policy are printed offline
         #[arg(long)]
         follow: bool,
+
+        /// Follow even to a set of cosigners that tolerates fewer lying nodes, without an administrator's signature on the change
+        #[arg(long, requires = "follow")]
+        accept_weaker: bool,
     },
     /// Write the file from which anyone can set up a client for a public ledger (--ledger)
     #[command(after_help = "\
@@ -79,6 +84,8 @@ struct Document {
     fork_impossible_up_to: Option<String>,
     may_be_down: String,
     provably_guilty: String,
+    /// The IDs of their keys.
+    administrators: Vec<String>,
 }
 
 /// The document `policy_export`.
@@ -98,10 +105,13 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     match &args.command {
         Command::Show => show(global, &files, &policy),
         Command::Publish { out } => publish::run(global, out),
-        Command::Export { out, follow } => match policy_files::for_ledger(&policy, ledger) {
+        Command::Export { out, follow, accept_weaker } => match policy_files::for_ledger(&policy, ledger) {
             Some(policy) if !follow => export(global, policy, out.as_deref()),
             _ => online(global, async |session| {
-                let policy = session.ledger.policy().await?;
+                let policy = match follow {
+                    true => follow::current_policy(global, session, *accept_weaker).await?,
+                    false => Policy::clone(&*session.ledger.policy().await?),
+                };
                 let policy = policy_files::for_ledger(&policy, ledger)
                     .ok_or_else(|| CliError::other("the policy of the ledger does not list its log"))?;
                 export(global, policy, out.as_deref())
@@ -149,6 +159,7 @@ fn show(global: &Global, files: &[PathBuf], policy: &Policy) -> Result<Exit, Cli
         fork_impossible_up_to: promise.fork_impossible_up_to.map(|liars| liars.to_string()),
         may_be_down: promise.may_be_down.to_string(),
         provably_guilty: promise.provably_guilty.to_string(),
+        administrators: policy.administrators().iter().map(Hash::to_string).collect(),
     };
     global.output().result("policy", &document, |document| table(document, policy))
 }
@@ -169,9 +180,14 @@ fn table(document: &Document, policy: &Policy) -> String {
         &document.may_be_down,
         &document.provably_guilty,
     ]);
+    let administrators = match document.administrators.as_slice() {
+        [] => "none".to_owned(),
+        ids => ids.join(" "),
+    };
     format!(
         "{keys}\n{row}\nThis policy: {}.\nNodes run by one operator may lie together; only an outside witness or auditor \
-         protects against the operator.\n\nfiles: {}\nfingerprint, to read out:\n{}\n",
+         protects against the operator.\n\nadministrators (not covered by the fingerprint): {administrators}\n\
+         files: {}\nfingerprint, to read out:\n{}\n",
         policy.promise(),
         document.files.join(" "),
         spoken(&policy.fingerprint())
@@ -204,11 +220,12 @@ mod tests {
             fork_impossible_up_to: some("0"),
             may_be_down: "1".into(),
             provably_guilty: "1".into(),
+            administrators: vec!["ab".into()],
         };
         let expected = concat!(
             r#"{"schema": 1,"kind": "policy","files": ["p"],"fingerprint": "00","logs": [{"name": "o","vkey": "o+1+2"}],"#,
             r#""witnesses": [{"name": "node-1","vkey": "node-1+1+2"}],"counted_witnesses": "3","threshold": "2","#,
-            r#""fork_impossible_up_to": "0","may_be_down": "1","provably_guilty": "1"}"#
+            r#""fork_impossible_up_to": "0","may_be_down": "1","provably_guilty": "1","administrators": ["ab"]}"#
         );
         assert_eq!(compact("policy", &document), expected);
         let document =

@@ -34,14 +34,16 @@ pub fn load(paths: &[PathBuf]) -> Result<Policy, ContextError> {
         }
     }
     file.extend(rules);
-    Policy::parse(file.concat()).map_err(|source| ContextError::Policy { path: path.clone(), source })
+    let merged =
+        Policy::parse(file.concat()).map_err(|source| ContextError::Policy { path: path.clone(), source })?;
+    Ok(merged.with_administrators(policies.iter().flat_map(Policy::administrators).copied()))
 }
 
-/// A policy for these logs alone, with the witnesses and the quorum of `rules`.
+/// A policy for these logs alone, with the witnesses, the administrators and the quorum of `rules`.
 pub fn with_logs(logs: &[&VerifierKey], rules: &Policy) -> Result<Policy, PolicyFileError> {
     let mut file: Vec<u8> = logs.iter().flat_map(|key| format!("log {key}\n").into_bytes()).collect();
     file.extend(lines(rules, false).concat());
-    Policy::parse(file)
+    Ok(Policy::parse(file)?.with_administrators(rules.administrators().clone()))
 }
 
 /// The policy with only the log of this ledger, if it lists it.
@@ -65,7 +67,7 @@ fn read(path: &Path) -> Result<Policy, ContextError> {
 
 /// The lines of the printed policy that name logs, or all others.
 fn lines(policy: &Policy, logs: bool) -> Vec<Vec<u8>> {
-    let bytes = policy.to_bytes();
+    let bytes = policy.with_administrators([]).to_bytes();
     let lines = bytes.split_inclusive(|byte| *byte == b'\n');
     lines.filter(|line| line.starts_with(b"log ") == logs).map(<[u8]>::to_vec).collect()
 }
@@ -104,6 +106,16 @@ mod tests {
         assert_eq!(merged.logs().len(), 2);
         assert_eq!(merged.witnesses().len(), 3);
         assert_eq!(load(&[a]).unwrap(), policy("default", [1, 2, 3]));
+    }
+
+    #[test]
+    fn the_administrators_of_all_files_are_kept() {
+        let dir = tempfile::tempdir().unwrap();
+        let ids = [1, 2].map(|byte| quorate_core::hash::Hash::new([byte; 32]));
+        let a = write(dir.path(), "a", &policy("default", [1, 2, 3]).with_administrators([ids[0]]));
+        let b = write(dir.path(), "b", &policy("_system", [1, 2, 3]).with_administrators([ids[1]]));
+        let exported = for_ledger(&load(&[a, b]).unwrap(), "default").unwrap().unwrap();
+        assert!(exported.administrators().iter().eq(&ids));
     }
 
     #[test]

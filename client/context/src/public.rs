@@ -60,7 +60,8 @@ impl PublicLedger {
         fingerprint: &Hash,
         directory: &Path,
     ) -> Result<(Context, LedgerName), PublicLedgerError> {
-        let policy = Policy::parse(&self.policy)?;
+        // The fingerprint does not cover administrators.
+        let policy = Policy::parse(&self.policy)?.with_administrators([]);
         if policy.fingerprint() != *fingerprint {
             return Err(PublicLedgerError::Fingerprint);
         }

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use prost::Message as _;
-use quorate_client::{Client, Distrust, Error, FileTrust, ReadOptions, Transaction, TrustError};
+use quorate_client::{
+    Client, ClientBuilder, Distrust, Error, FileTrust, ReadOptions, Transaction, TrustError, TrustStore as _,
+};
 use quorate_core::epochs::{COSIGNERS_KEY, Cosigner, CosignerSet, EpochError};
 use quorate_core::state_tree::Query;
 use quorate_model::put;
@@ -60,6 +62,15 @@ fn moved(cluster: &Cluster) -> Vec<v1::EpochProof> {
     ]
 }
 
+/// From nodes 1, 2, 3 to node 1 alone, without approvals.
+fn shrunk(cluster: &Cluster) -> Vec<v1::EpochProof> {
+    vec![
+        change(cluster, &set(cluster, 1, &[1, 2, 3]), &[1, 2]),
+        change(cluster, &set(cluster, 2, &[1, 2]), &[1, 2]),
+        change(cluster, &set(cluster, 3, &[1]), &[1, 2]),
+    ]
+}
+
 /// All nodes report these changes, and serve notes that these nodes signed.
 fn show(cluster: &Cluster, epochs: &[v1::EpochProof], signers: &[u8]) {
     for node in &cluster.nodes {
@@ -70,13 +81,15 @@ fn show(cluster: &Cluster, epochs: &[v1::EpochProof], signers: &[u8]) {
 }
 
 fn client(nodes: &[Node], trust: &std::path::Path) -> Client {
+    builder(nodes, trust).build().unwrap()
+}
+
+fn builder(nodes: &[Node], trust: &std::path::Path) -> ClientBuilder {
     Client::builder()
         .endpoints(nodes.iter().map(Node::endpoint))
         .policy(model::policy(2))
         .trust(Arc::new(FileTrust::open(trust).unwrap()))
         .timeout(std::time::Duration::from_secs(3))
-        .build()
-        .unwrap()
 }
 
 async fn value(client: &Client) -> Result<String, Error> {
@@ -173,19 +186,37 @@ async fn a_client_follows_to_fewer_replicas_than_its_policy_requires() {
     let cluster = cluster().await;
     cluster.put("a", "1");
     let trust = tempfile::tempdir().unwrap();
-    let client = client(&cluster.nodes[..3], trust.path());
+    let client = builder(&cluster.nodes[..3], trust.path()).accept_weaker_sets().build().unwrap();
     assert_eq!(value(&client).await.unwrap(), "1");
-    let epochs = [
-        change(&cluster, &set(&cluster, 1, &[1, 2, 3]), &[1, 2]),
-        change(&cluster, &set(&cluster, 2, &[1, 2]), &[1, 2]),
-        change(&cluster, &set(&cluster, 3, &[1]), &[1, 2]),
-    ];
-    show(&cluster, &epochs, &[1]);
+    show(&cluster, &shrunk(&cluster), &[1]);
     client.ledger("default").commit(Transaction::new().put("a", "2")).await.unwrap();
     assert_eq!(value(&client).await.unwrap(), "2");
     // More than the policy requires is what the caller wants, and can't be had.
     let error = client.ledger("default").get("a", ReadOptions::new().min_cosigners(2)).await.unwrap_err();
     assert!(matches!(error, Error::InvalidArgument { .. }), "{error}");
+}
+
+#[tokio::test]
+async fn only_a_weaker_set_that_an_earlier_release_stored_needs_no_approval() {
+    let cluster = cluster().await;
+    cluster.put("a", "1");
+    let mut epochs = shrunk(&cluster);
+    show(&cluster, &epochs, &[1]);
+    let trust = tempfile::tempdir().unwrap();
+    let new_client = || client(&cluster.nodes[..1], trust.path());
+    let lenient = builder(&cluster.nodes[..1], trust.path()).accept_weaker_sets().build().unwrap();
+    value(&lenient).await.unwrap();
+    assert!(refused(value(&new_client()).await.unwrap_err()).is_weaker_set());
+
+    let earlier = v1::ListEpochsResponse { epochs: epochs.clone(), ..Default::default() }.encode_to_vec();
+    let system = format!("{}/_system", lenient.cluster());
+    FileTrust::open(trust.path()).unwrap().swap_epochs(&system, &earlier, &|_| true).unwrap();
+    // The first client stores a further change, and must preserve the exemption for the second.
+    epochs.push(change(&cluster, &set(&cluster, 4, &[1]), &[1]));
+    show(&cluster, &epochs, &[1]);
+    for _ in 0..2 {
+        assert_eq!(value(&new_client()).await.unwrap(), "1");
+    }
 }
 
 #[tokio::test]

@@ -23,7 +23,7 @@ pub enum ClusterPolicyError {
     TwoClusters(ClusterOrigin, ClusterOrigin),
 }
 
-/// One policy for the logs of all of these.
+/// One policy for the logs and administrators of all of these.
 pub fn one_policy(policies: &[Policy]) -> Result<Option<Policy>, ClusterPolicyError> {
     let Some((first, others)) = policies.split_first() else { return Ok(None) };
     if others.is_empty() {
@@ -42,12 +42,13 @@ pub fn one_policy(policies: &[Policy]) -> Result<Option<Policy>, ClusterPolicyEr
         });
     }
     let file: Vec<u8> = logs.into_iter().chain(rules).flatten().collect();
-    Ok(Some(Policy::parse(file)?))
+    let administrators = policies.iter().flat_map(Policy::administrators).copied();
+    Ok(Some(Policy::parse(file)?.with_administrators(administrators)))
 }
 
 /// The lines of a policy that name logs, and the others in their order.
 fn split(policy: &Policy) -> (Vec<Vec<u8>>, Vec<Vec<u8>>) {
-    let bytes = policy.to_bytes();
+    let bytes = policy.with_administrators([]).to_bytes();
     let lines = bytes.split_inclusive(|byte| *byte == b'\n').map(<[u8]>::to_vec);
     lines.partition(|line| line.starts_with(b"log "))
 }

@@ -107,7 +107,8 @@ export class Session {
         const { kind, evidence } = caught(error)
         if (evidence || (kind !== 'unverified' && kind !== 'input')) throw error
         if (isUnmetPolicy(caught(error))) await new Promise((done) => setTimeout(done, EPOCH_PROOF_MS))
-        await this.followAt(call).catch(caught)
+        const refusal = await this.followAt(call).catch(caught)
+        if (refusal instanceof QuorateError && refusal.kind === 'policy') throw refusal
         if (this.current.fingerprint === before) throw error
         return this.attempt<T>(ledger, question, verifier, call)
       }

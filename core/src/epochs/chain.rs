@@ -2,9 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::approval::approver;
 use super::document::{COSIGNERS_KEY, CosignerSet, Member};
 use super::error::EpochError;
+use super::tolerance::Tolerance;
 use crate::answer::{Bundle, Proven, Reading};
+use crate::hash::Hash;
 use crate::key::VerifierKey;
 use crate::name::ClusterOrigin;
 use crate::note::SignedNote;
@@ -29,6 +32,12 @@ pub struct EpochChain {
     /// The policy that it began with. Each later one is made from this: two of two no longer says that it was a majority.
     first: Policy,
     policy: Policy,
+    /// `policy` without a raised threshold. Links are verified with it, because nodes guarantee only a majority's signatures on them.
+    link_policy: Policy,
+    /// What a set must tolerate unless it is approved: as much as `first`, or less after an approved removal.
+    required: Tolerance,
+    administrators: BTreeSet<Hash>,
+    accepts_weaker_sets: bool,
     epoch: Option<Epoch>,
     members: Vec<Member>,
     /// The public keys of all sets so far, including this one, and the node each belongs to.
@@ -53,13 +62,27 @@ impl EpochChain {
         Ok(Self {
             keys: keys.iter().filter_map(|key| Some((*key.public_key(), node(key)?))).collect(),
             nodes: keys.iter().filter_map(node).collect(),
+            required: Tolerance::of(&policy, &cluster)?,
+            administrators: policy.administrators().clone(),
+            accepts_weaker_sets: false,
             cluster,
             first: policy.clone(),
+            link_policy: policy.clone(),
             policy,
             epoch: None,
             members: Vec::new(),
             earlier: Vec::new(),
         })
+    }
+
+    /// Accepts approvals by this key too, without naming it in the policy.
+    pub fn trust_administrator(&mut self, key_id: Hash) {
+        self.administrators.insert(key_id);
+    }
+
+    /// Sets whether the following links count as approved, whoever signed them.
+    pub const fn accept_weaker_sets(&mut self, accept: bool) {
+        self.accepts_weaker_sets = accept;
     }
 
     /// The policy for the newest set, for every log of the first policy.
@@ -93,7 +116,7 @@ impl EpochChain {
     /// [`EpochError`] says which check failed.
     pub fn follow(&mut self, link: EpochLink) -> Result<Epoch, EpochError> {
         let next = self.epoch.and_then(Epoch::next).unwrap_or_default();
-        let by_old = self.policy.certify(link.note.clone());
+        let by_old = self.link_policy.certify(link.note.clone());
         let by_old = by_old.map_err(|source| EpochError::NotByOld { epoch: next, source })?;
         let proven = Proven::open(by_old, link.bundle)?;
         let Reading::Value(document) = proven.get(COSIGNERS_KEY)? else {
@@ -109,10 +132,39 @@ impl EpochChain {
             self.check_is_the_policys(epoch, &members)?;
         }
         let keys: Vec<VerifierKey> = members.iter().map(|member| member.key.clone()).collect();
-        let policy = self.first.with_replicas(&self.cluster, &keys)?;
-        policy.certify(link.note).map_err(|source| EpochError::NotByNew { epoch, source })?;
+        let link_policy = self.first.with_replicas(&self.cluster, &keys)?;
+        link_policy.certify(link.note).map_err(|source| EpochError::NotByNew { epoch, source })?;
+        let offered = Tolerance::of(&link_policy, &self.cluster)?;
+        let required = self.required_of(&members, offered, document.attributes())?;
+        if offered.to_forge < required.to_forge {
+            return Err(EpochError::weaker_set(epoch, offered.to_forge, required.to_forge));
+        }
+        let policy = link_policy.with_overlap(&self.cluster, required.to_fork)?;
+        self.link_policy = link_policy;
+        self.required = required;
         self.accept(epoch, members, policy);
         Ok(epoch)
+    }
+
+    /// What the next set, and the unapproved ones after it, must tolerate.
+    fn required_of(
+        &self,
+        next: &[Member],
+        offered: Tolerance,
+        attributes: &[u8],
+    ) -> Result<Tolerance, EpochError> {
+        let approver =
+            self.epoch.and_then(|epoch| approver(attributes, &self.cluster, epoch, &self.members, next));
+        let required =
+            if self.accepts_weaker_sets || approver.is_some_and(|key| self.administrators.contains(&key)) {
+                offered
+            } else if next.len() > self.members.len() {
+                // An approval wears off as the cluster grows again. The larger set does not count yet: it may be half of a replacement.
+                Tolerance::of(&self.policy, &self.cluster)?
+            } else {
+                self.required
+            };
+        Ok(required.at_most(Tolerance::of(&self.first, &self.cluster)?))
     }
 
     fn accept(&mut self, epoch: Epoch, members: Vec<Member>, policy: Policy) {

@@ -13,13 +13,20 @@
 //! The client's own policy says how many of how many must sign, and which witnesses besides. This rule is
 //! applied to each new set ([`Policy::with_replicas`](crate::policy::Policy::with_replicas)).
 //!
+//! The policy in force tolerates as many liars as the first one, unless an administrator approved a removal
+//! ([`removal_subject`]). A set that would need fewer signatures is refused. For one that would only be easier to fork, the
+//! threshold is raised.
+//!
 //! What this cannot see: whether there is a later set. And whoever holds enough keys of an old set can write
 //! another history for a client that stopped there, so the keys of nodes that left must be destroyed.
 
+mod approval;
 mod chain;
 mod document;
 mod error;
+mod tolerance;
 
+pub use approval::removal_subject;
 pub use chain::{EpochChain, EpochLink};
 pub use document::{COSIGNERS_KEY, Cosigner, CosignerSet, Member};
 pub use error::EpochError;

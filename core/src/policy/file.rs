@@ -1,11 +1,13 @@
 //! Policies as files: read line by line, made from keys, and written.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::str::FromStr;
 
+use super::administrators::{ADMINISTRATOR, parse_key_id};
 use super::error::{PolicyFileError, PolicyProblem};
 use super::rules::{Group, Label, Log, MAX_POLICY_BYTES, Member, OtherSigner, Policy, Quorum, Witness};
+use crate::hash::Hash;
 use crate::key::{KeyError, OtherKey, SignatureType, VerifierKey};
 use crate::name::split_node;
 use crate::text::{self, parse_decimal};
@@ -67,7 +69,7 @@ impl Policy {
         Self::parse(format!("{file}{group}\nquorum cosigners\n"))
     }
 
-    /// The policy as a file, without comments: logs, witnesses, groups, quorum. Reads as the same policy.
+    /// The policy as a file: logs, witnesses, groups, quorum, administrators. Reads as the same policy.
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut file = Vec::new();
@@ -82,6 +84,9 @@ impl Policy {
         let rule = self.quorum.rule.as_ref();
         let name = rule.map_or(b"none".as_slice(), |(name, _)| name.as_bytes());
         line(&mut file, &[b"quorum", name], None);
+        for key_id in &self.administrators {
+            line(&mut file, &[b"#", ADMINISTRATOR, key_id.to_string().as_bytes()], None);
+        }
         file
     }
 
@@ -110,6 +115,7 @@ struct Draft {
     other_logs: Vec<OtherSigner>,
     other_witnesses: Vec<OtherSigner>,
     groups: Vec<Group>,
+    administrators: BTreeSet<Hash>,
     /// All Ed25519 keys, and the lines they are on.
     keys: Vec<(VerifierKey, usize)>,
     /// The same for keys of other signature types.
@@ -131,6 +137,10 @@ impl Draft {
         let items: Vec<&[u8]> = separated.filter(|item| !item.is_empty()).collect();
         match items.as_slice() {
             [] => Ok(()),
+            [b"#", ADMINISTRATOR, key_id] => {
+                self.administrators.extend(parse_key_id(key_id));
+                Ok(())
+            }
             [first, ..] if first.starts_with(b"#") => Ok(()),
             [b"log", rest @ ..] => self.log(line, rest),
             [b"witness", rest @ ..] => self.witness(line, rest),
@@ -225,6 +235,7 @@ impl Draft {
             other_logs: self.other_logs,
             other_witnesses: self.other_witnesses,
             quorum: Quorum { groups: self.groups, rule },
+            administrators: self.administrators,
         })
     }
 

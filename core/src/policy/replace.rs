@@ -42,24 +42,7 @@ impl Policy {
         cluster: &ClusterOrigin,
         replicas: &[VerifierKey],
     ) -> Result<Self, ReplaceError> {
-        let is_replica = |member: &Member| match member {
-            Member::Witness(index) => {
-                let witness = self.witnesses.get(*index);
-                witness.is_some_and(|witness| cluster.node_of(witness.key.name()).is_some())
-            }
-            Member::Other(_) | Member::Group(_) => false,
-        };
-        let with = |group: &&Group| group.members.iter().any(|(_, member)| is_replica(member));
-        let structure = || ReplaceError::Structure { cluster: cluster.clone() };
-        let mut groups = self.quorum.groups.iter().filter(with);
-        let (Some(changed), None) = (groups.next(), groups.next()) else {
-            return Err(structure());
-        };
-        let members = changed.members.iter().filter(|(_, member)| is_replica(member)).count();
-        let by_itself = matches!(&self.quorum.rule, Some((_, member)) if is_replica(member));
-        if members != self.replicas(cluster).count() || by_itself {
-            return Err(structure());
-        }
+        let changed = self.replica_group(cluster)?;
         let names: Vec<Vec<u8>> = replicas.iter().map(|key| name_of(cluster, key)).collect();
         let mut file = Vec::new();
         self.log_lines(&mut file);
@@ -77,7 +60,7 @@ impl Policy {
                 group_line(&mut file, group);
                 continue;
             }
-            let others = group.members.iter().filter(|(_, member)| !is_replica(member));
+            let others = group.members.iter().filter(|(_, member)| !self.is_replica(cluster, *member));
             let others = others.map(|(name, _)| name.as_bytes());
             let all: Vec<&[u8]> = names.iter().map(Vec::as_slice).chain(others).collect();
             let threshold = threshold(group.threshold, group.members.len(), all.len()).to_string();
@@ -88,7 +71,38 @@ impl Policy {
         let name =
             self.quorum.rule.as_ref().map_or(b"none".as_slice(), |(name, _): &(Label, _)| name.as_bytes());
         line(&mut file, &[b"quorum", name], None);
-        Ok(Self::parse(file)?)
+        Ok(Self { administrators: self.administrators.clone(), ..Self::parse(file)? })
+    }
+
+    /// The threshold and the size of the group that has the replicas.
+    pub(crate) fn replica_rule(&self, cluster: &ClusterOrigin) -> Result<(usize, usize), ReplaceError> {
+        self.replica_group(cluster).map(|group| (group.threshold, group.members.len()))
+    }
+
+    /// Raises the threshold of the group that has the replicas, until any two of its quorums share `overlap` members.
+    pub(crate) fn with_overlap(&self, cluster: &ClusterOrigin, overlap: usize) -> Result<Self, ReplaceError> {
+        let name = &self.replica_group(cluster)?.name;
+        let mut raised = self.clone();
+        for group in raised.quorum.groups.iter_mut().filter(|group| group.name == *name) {
+            let size = group.members.len();
+            group.threshold = size.saturating_add(overlap).div_ceil(2).clamp(group.threshold, size);
+        }
+        Ok(raised)
+    }
+
+    fn replica_group(&self, cluster: &ClusterOrigin) -> Result<&Group, ReplaceError> {
+        let is_replica = |(_, member): &(Label, Member)| self.is_replica(cluster, *member);
+        let replicas_in = |group: &Group| group.members.iter().filter(|member| is_replica(member)).count();
+        let is_quorum_alone = self.quorum.rule.as_ref().is_some_and(is_replica);
+        let group = self.quorum.groups.iter().find(|group| replicas_in(group) > 0);
+        group
+            .filter(|group| replicas_in(group) == self.replicas(cluster).count() && !is_quorum_alone)
+            .ok_or_else(|| ReplaceError::Structure { cluster: cluster.clone() })
+    }
+
+    fn is_replica(&self, cluster: &ClusterOrigin, member: Member) -> bool {
+        let Member::Witness(index) = member else { return false };
+        self.witnesses.get(index).is_some_and(|witness| cluster.node_of(witness.key.name()).is_some())
     }
 }
 

@@ -1,5 +1,6 @@
 //! A policy as data: logs, witnesses, and the rule over them.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use crate::hash::{Hash, sha256};
@@ -188,6 +189,7 @@ pub struct Policy {
     pub(super) other_logs: Vec<OtherSigner>,
     pub(super) other_witnesses: Vec<OtherSigner>,
     pub(super) quorum: Quorum,
+    pub(super) administrators: BTreeSet<Hash>,
     /// The keys of all logs and witnesses, in this order: what a note is opened with.
     pub(super) keys: Vec<VerifierKey>,
 }
@@ -224,10 +226,10 @@ impl Policy {
         &self.keys
     }
 
-    /// SHA-256 of the printed policy, short enough to compare by voice. Comments and spacing do not count; the
-    /// order of the lines does.
+    /// SHA-256 of the printed policy, short enough to compare by voice. Comments, administrators and spacing do not
+    /// count; the order of the lines does.
     #[must_use]
     pub fn fingerprint(&self) -> Hash {
-        sha256(&[&self.to_bytes()])
+        sha256(&[&self.with_administrators([]).to_bytes()])
     }
 }

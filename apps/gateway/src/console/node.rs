@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use hyper::HeaderMap;
 use prost::Message as _;
-use quorate_client::{Policy, Relay};
+use quorate_client::{Client, Policy, Relay};
 use quorate_cluster::node_client::{builder_of_node, log_key_of_node};
 use quorate_config::NodeConfig;
 use quorate_config::cluster::Cluster;
@@ -32,6 +32,7 @@ struct Node {
     cluster: Cluster,
     relay: Relay,
     /// The owner's, or that of the founders for `_system`.
+    client: Client,
     policy: Policy,
     is_owners_policy: bool,
     is_public: fn(&str) -> bool,
@@ -54,8 +55,15 @@ pub async fn serve_for_node(
         builder_of_node(config, &cluster, &system, &log_key)?.anonymous().timeout(TIMEOUT).build()?;
     let is_owners_policy = owners_policy.is_some();
     let policy = owners_policy.unwrap_or_else(|| Policy::clone(&client.policy()));
-    let node =
-        Node { config: config.clone(), cluster, relay: client.relay(), policy, is_owners_policy, is_public };
+    let node = Node {
+        config: config.clone(),
+        cluster,
+        relay: client.relay(),
+        client,
+        policy,
+        is_owners_policy,
+        is_public,
+    };
     let guard = Guard { hosts: console.hosts.clone(), origins: console.allow_origins.clone() };
     server::spawn(console.listen, guard, node).await
 }
@@ -92,6 +100,11 @@ impl Host for Node {
         if !self.is_owners_policy {
             // The public may not read the registry in `_system`, where clients look these keys up.
             let names = self.public_ledgers().await;
+            // The page would refuse to follow from the initial members to a weaker set.
+            let current = self.client.policy();
+            if current.threshold() < policy.threshold() {
+                policy = Policy::clone(&current);
+            }
             let keys = names.iter().map(|name| log_key_of_node(&self.config, &self.cluster, name));
             let keys = tokio::task::block_in_place(|| keys.collect::<Result<Vec<_>, _>>())
                 .map_err(Refusal::internal)?;

@@ -1,6 +1,7 @@
 package formats
 
 import (
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"slices"
@@ -23,6 +24,7 @@ func ParsePolicy(files ...[]byte) (*Policy, error) {
 			return nil, errors.New("the files do not have the same cosigners and quorum; export them again from one cluster")
 		}
 		first.logs = append(first.logs, parser.logs...)
+		first.administrators = append(first.administrators, parser.administrators...)
 	}
 	if first == nil || len(first.logs) == 0 {
 		return nil, errors.New("it names no log")
@@ -54,6 +56,11 @@ func parsePolicyFile(file []byte) (*policyParser, error) {
 	p := &policyParser{names: map[string]*rule{"none": nil}}
 	for i, line := range strings.Split(RestoreText(file), "\n") {
 		items := strings.FieldsFunc(line, func(r rune) bool { return r == ' ' || r == '\t' })
+		if len(items) == 3 && items[0] == "#" && items[1] == "quorate-administrator" {
+			if id, err := hex.DecodeString(items[2]); err == nil && len(id) == len(Hash{}) {
+				p.administrators = append(p.administrators, Hash(id))
+			}
+		}
 		if len(items) == 0 || strings.HasPrefix(items[0], "#") {
 			continue
 		}

@@ -48,15 +48,21 @@ type Membership struct {
 
 	// Each policy is derived from the original one: "two of two" no longer says that the rule was a majority.
 	original *Policy
+	// linkPolicy is Policy without a raised threshold. It verifies changes, on which nodes guarantee only a majority's signatures.
+	linkPolicy *Policy
+	// required is what a set must tolerate unless it is approved: as much as original, or less after an approved removal.
+	required tolerance
 }
 
 // NewMembership starts with the replicas of a policy.
-func NewMembership(policy *Policy) *Membership { return &Membership{Policy: policy, original: policy} }
+func NewMembership(policy *Policy) *Membership {
+	return &Membership{Policy: policy, original: policy, linkPolicy: policy, required: policy.tolerance()}
+}
 
 // CanChange reports whether the policy can verify changes of the replicas, and has a rule for new ones.
 func (m *Membership) CanChange() bool {
 	_, hasSystem := m.original.Log(SystemLedger)
-	_, err := m.original.withReplicas(nil)
+	_, err := m.original.withReplicas(nil, 0)
 	return hasSystem && err == nil
 }
 
@@ -70,11 +76,11 @@ func keysOf(members []Member) (keys []Key) {
 	return keys
 }
 
-// Next verifies the checkpoint that begins the next epoch (5). readSet must return the verified value of [CosignersKey] there.
-// For epochs before the one that the original policy names, Next returns m.
-func (m *Membership) Next(signed string, readSet func(*Checkpoint) ([]byte, error)) (*Membership, error) {
+// Next verifies the checkpoint that begins the next epoch (5). readSet must return the verified contents of [CosignersKey] there.
+// For epochs before the one that the original policy names, Next returns m. An exempt change needs no approval.
+func (m *Membership) Next(signed string, exempt bool, readSet func(*Checkpoint) (*Contents, error)) (*Membership, error) {
 	system, _ := m.original.Log(SystemLedger)
-	checkpoint, err := m.Policy.ForLog(system).Certify(signed)
+	checkpoint, err := m.linkPolicy.ForLog(system).Certify(signed)
 	if err != nil && m.Epoch == 0 {
 		return m, nil
 	}
@@ -85,8 +91,8 @@ func (m *Membership) Next(signed string, readSet func(*Checkpoint) ([]byte, erro
 	if err != nil {
 		return nil, err
 	}
-	next := &Membership{Policy: m.Policy, Former: slices.Clone(m.Former), original: m.original}
-	if next.Epoch, next.Members, err = parseCosignerSet(record, m.Policy.Cluster); err != nil {
+	next := &Membership{Policy: m.Policy, Former: slices.Clone(m.Former), original: m.original, linkPolicy: m.linkPolicy, required: m.required}
+	if next.Epoch, next.Members, err = parseCosignerSet(record.Value, m.Policy.Cluster); err != nil {
 		return nil, fmt.Errorf("the cosigner set is invalid: %w", err)
 	}
 	if m.Epoch == 0 {
@@ -98,8 +104,11 @@ func (m *Membership) Next(signed string, readSet func(*Checkpoint) ([]byte, erro
 	if err := next.succeed(m); err != nil {
 		return nil, err
 	}
-	if _, err := next.Policy.ForLog(system).Certify(signed); err != nil {
+	if _, err := next.linkPolicy.ForLog(system).Certify(signed); err != nil {
 		return nil, fmt.Errorf("the members of epoch %d did not sign its beginning: %w", next.Epoch, err)
+	}
+	if err := next.keepTolerance(m, exempt || m.isApproved(next.Members, record.Attributes)); err != nil {
+		return nil, err
 	}
 	return next, nil
 }
@@ -116,7 +125,7 @@ func (p *Policy) hasExactly(replicas []Key) bool {
 	return count == len(replicas)
 }
 
-// succeed checks the set against its predecessor, and derives its policy.
+// succeed checks the set against its predecessor, and derives its linkPolicy.
 func (m *Membership) succeed(previous *Membership) (err error) {
 	if m.Epoch != previous.Epoch+1 {
 		return fmt.Errorf("epoch %d does not follow epoch %d", m.Epoch, previous.Epoch)
@@ -131,7 +140,7 @@ func (m *Membership) succeed(previous *Membership) (err error) {
 			return fmt.Errorf("node %d of epoch %d reuses a retired key or ID", member.ID, m.Epoch)
 		}
 	}
-	m.Policy, err = m.original.withReplicas(keysOf(m.Members))
+	m.linkPolicy, err = m.original.withReplicas(keysOf(m.Members), 0)
 	return err
 }
 

@@ -157,8 +157,8 @@ func errOmitted(key string) error {
 }
 
 // Epoch verifies one change of the cosigner set. See [formats.Membership.Next].
-func Epoch(membership *formats.Membership, proof *pb.EpochProof) (*formats.Membership, error) {
-	return membership.Next(proof.GetCheckpoint().GetNote(), func(checkpoint *formats.Checkpoint) ([]byte, error) {
+func Epoch(membership *formats.Membership, proof *pb.EpochProof, exempt bool) (*formats.Membership, error) {
+	return membership.Next(proof.GetCheckpoint().GetNote(), exempt, func(checkpoint *formats.Checkpoint) (*formats.Contents, error) {
 		snapshot, err := Latest(checkpoint, proof.Checkpoint)
 		if err != nil {
 			return nil, err
@@ -170,6 +170,6 @@ func Epoch(membership *formats.Membership, proof *pb.EpochProof) (*formats.Membe
 		if reading.Write == nil || reading.Write.Contents == nil {
 			return nil, errors.New("the proof of an epoch has no cosigner set")
 		}
-		return reading.Write.Contents.Value, nil
+		return reading.Write.Contents, nil
 	})
 }

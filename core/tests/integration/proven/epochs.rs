@@ -10,6 +10,8 @@ use quorate_core::policy::{Policy, ReplaceError};
 use quorate_core::position::{Epoch, NodeId};
 use quorate_model::{ClusterKeys, Ledger, Op, put};
 
+mod approvals;
+
 /// A cluster's ledger of itself. Node n has the place n − 1.
 struct System {
     ledger: Ledger,

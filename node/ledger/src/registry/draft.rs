@@ -13,7 +13,7 @@ use super::{
     Cosigner, CosignerSet, InvitationRecord, LIFE_LEN, MAX_COSIGNERS, MAX_INVITATION_US, NodeError,
     NodeRecord, NodeState, Registry, SECRET_LEN, check_addresses, check_cosigner, secret_hash,
 };
-use crate::view::ClusterState;
+use crate::{block::MAX_ATTRIBUTES, view::ClusterState};
 
 /// Takes the documents of a request one by one; [`Draft::finish`] checks that they fit together.
 #[derive(Debug)]
@@ -24,6 +24,7 @@ pub(crate) struct Draft {
     /// The epoch in force before the block.
     epoch: Epoch,
     time: Micros,
+    is_hardened: bool,
     /// Position of the last write that has to fit the others.
     last: usize,
     /// The nodes that the request removes: position of the write, node, and `removed_in_epoch`.
@@ -38,6 +39,7 @@ impl Draft {
             cluster: cluster.id.zip(cluster.origin.clone()),
             epoch,
             time,
+            is_hardened: cluster.access.hardening().is_some(),
             last: 0,
             removed: Vec::new(),
         }
@@ -78,7 +80,13 @@ impl Draft {
         }
         match self.before.node(id).cloned() {
             None => self.register(id, &record)?,
-            Some(before) => {
+            Some(mut before) => {
+                let starts_removal =
+                    before.standing() == NodeState::Member && record.standing() == NodeState::Leaving;
+                // A larger approval would not fit into the attributes of the next set.
+                if self.is_hardened && starts_removal && record.approval.len() <= MAX_ATTRIBUTES {
+                    before.approval = record.approval.clone();
+                }
                 check_step(&before, &record)?;
                 if record.standing() == NodeState::Removed {
                     self.removed.push((position, id, record.removed_in_epoch));
@@ -101,6 +109,9 @@ impl Draft {
         }
         if record.removed_in_epoch != 0 {
             return Err(RegistryError::UnexpectedRemovalEpoch);
+        }
+        if !record.approval.is_empty() {
+            return Err(RegistryError::UnexpectedApproval);
         }
         if record.moved_at != 0 {
             return Err(RegistryError::UnexpectedMove);
@@ -129,7 +140,9 @@ impl Draft {
         let Some(invitation) = self.before.invitation(id) else {
             return Err(RegistryError::NotInvited { id });
         };
-        let secret = <[u8; SECRET_LEN]>::try_from(&*record.invitation_secret)
+        // In a hardened cluster, the secret is a public key. Its signature follows, and has been verified.
+        let public_key = record.invitation_secret.get(..SECRET_LEN).filter(|_| self.is_hardened);
+        let secret = <[u8; SECRET_LEN]>::try_from(public_key.unwrap_or(&record.invitation_secret))
             .map_err(|_| RegistryError::SecretLength { len: record.invitation_secret.len() })?;
         if secret_hash(cluster, id, &secret).as_bytes().as_slice() != &*invitation.secret_hash {
             return Err(RegistryError::WrongSecret { id });
@@ -301,6 +314,8 @@ pub(crate) enum RegistryError {
     WrongRemovalEpoch { id: NodeId, said: u64, epoch: Epoch },
     #[error("moved_at must be 0 for a node that registers")]
     UnexpectedMove,
+    #[error("approval must be empty for a node that registers")]
+    UnexpectedApproval,
     #[error("a founder is a member from the beginning, without invitation and life")]
     InvalidInitialMember,
     #[error("state must be joining for a node that registers")]

@@ -1,0 +1,136 @@
+//! The system records that each administrative request writes, built from proven state.
+//!
+//! A request that is already fulfilled, or that cannot be executed, has no records. The leader then responds as it does in any
+//! cluster, and the signature authorises nothing.
+
+use prost::Message as _;
+use quorate_core::epochs::COSIGNERS_KEY;
+use quorate_core::frozen::{FreezeRecord, FreezeState, frozen_key};
+use quorate_core::hardening::{RecordWrite, SystemRecords};
+use quorate_core::name::{ClusterId, LedgerName};
+use quorate_core::nodes::{NodeRecord, NodeState, node_key};
+use quorate_core::position::{Micros, NodeId};
+use quorate_proto::convert::{ExpectedRevision, InvalidChange, PlannedRecord};
+use quorate_proto::v1;
+
+use super::system_records::unreadable;
+use crate::error::Error;
+
+type Writes = Result<Vec<RecordWrite>, Error>;
+
+/// The full ID of a hardened cluster. The origin has only a part of it.
+pub(super) fn cluster_id(records: &SystemRecords) -> Result<ClusterId, Error> {
+    let hardening = records
+        .view()
+        .hardening
+        .ok_or_else(|| unreadable("a node demands a signature, but the cluster is not hardened"))?;
+    ClusterId::try_from(&*hardening.cluster_id).map_err(unreadable)
+}
+
+pub(super) fn promote(request: &v1::PromoteRequest, records: &SystemRecords, _: Micros) -> Writes {
+    let promoted = transition(records, request.node_id, NodeState::Joining, NodeState::Member);
+    node_writes(records, request.expected_epoch, promoted)
+}
+
+pub(super) fn remove(request: &v1::RemoveRequest, records: &SystemRecords, _: Micros) -> Writes {
+    let removal = node(records, request.node_id).and_then(|node| node.removal(epoch(records)));
+    node_writes(
+        records,
+        request.expected_epoch,
+        removal.map(|record| record.approved(request.approval.clone())),
+    )
+}
+
+pub(super) fn replace(request: &v1::ReplaceRequest, records: &SystemRecords, _: Micros) -> Writes {
+    let new = transition(records, request.new_node_id, NodeState::Joining, NodeState::Member);
+    let old = transition(records, request.old_node_id, NodeState::Member, NodeState::Leaving);
+    node_writes(records, request.expected_epoch, new.zip(old).into_iter().flat_map(|(new, old)| [new, old]))
+}
+
+pub(super) fn move_nodes(request: &v1::MoveNodesRequest, records: &SystemRecords, now: Micros) -> Writes {
+    let moved = request.nodes.iter().filter_map(|moved| {
+        node(records, moved.node_id)?.moved_to(&moved.client_address, &moved.peer_address, now)
+    });
+    node_writes(records, request.expected_epoch, moved)
+}
+
+pub(super) fn epoch(records: &SystemRecords) -> u64 {
+    records.revision(COSIGNERS_KEY)
+}
+
+fn node(records: &SystemRecords, id: u64) -> Option<&NodeRecord> {
+    records.view().nodes.get(&NodeId::new(id))
+}
+
+fn transition(records: &SystemRecords, id: u64, from: NodeState, to: NodeState) -> Option<NodeRecord> {
+    node(records, id).filter(|node| node.standing() == from).map(|node| node.in_state(to))
+}
+
+fn node_writes(
+    records: &SystemRecords,
+    expected_epoch: u64,
+    nodes: impl IntoIterator<Item = NodeRecord>,
+) -> Writes {
+    let write =
+        |node: NodeRecord| records.next_write(&node_key(NodeId::new(node.node_id)), node.encode_to_vec());
+    let writes: Vec<_> = nodes.into_iter().map(write).collect();
+    if !writes.is_empty() && expected_epoch != 0 {
+        check_revision(records, COSIGNERS_KEY, expected_epoch, "epoch_changed")?;
+    }
+    Ok(writes)
+}
+
+pub(super) fn freeze(request: &v1::FreezeRequest, records: &SystemRecords, _: Micros) -> Writes {
+    set_frozen(records, &request.ledger, FreezeState::Frozen, &request.reason, request.expected_revision)
+}
+
+pub(super) fn thaw(request: &v1::ThawRequest, records: &SystemRecords, _: Micros) -> Writes {
+    set_frozen(records, &request.ledger, FreezeState::Thawed, &request.reason, request.expected_revision)
+}
+
+fn set_frozen(
+    records: &SystemRecords,
+    ledger: &str,
+    state: FreezeState,
+    reason: &str,
+    expected: Option<u64>,
+) -> Writes {
+    let Ok(ledger) = LedgerName::new(ledger) else { return Ok(Vec::new()) };
+    let key = frozen_key(&ledger);
+    if let Some(expected) = expected {
+        check_revision(records, &key, expected, "freeze_changed")?;
+    }
+    let record = FreezeRecord::new(&ledger, state, reason);
+    if records.record::<FreezeRecord>(&key).map_err(unreadable)?.is_frozen() == record.is_frozen() {
+        return Ok(Vec::new());
+    }
+    Ok(vec![records.next_write(&key, record.encode_to_vec())])
+}
+
+/// The writes of a change of access.
+pub(super) fn planned(planned: Result<Vec<PlannedRecord>, InvalidChange>, records: &SystemRecords) -> Writes {
+    let write = |record: PlannedRecord| {
+        if let ExpectedRevision::Exactly(expected) = record.expected {
+            check_revision(records, &record.key, expected, "access_changed")?;
+        }
+        Ok(records.next_write(&record.key, record.value))
+    };
+    planned
+        .map_err(|invalid| Error::invalid(invalid.field, invalid.problem))?
+        .into_iter()
+        .map(write)
+        .collect()
+}
+
+/// A dishonest leader would skip the caller's condition, so it is checked before anything is signed.
+fn check_revision(records: &SystemRecords, key: &[u8], expected: u64, reason: &str) -> Result<(), Error> {
+    let found = records.revision(key);
+    if found == expected {
+        return Ok(());
+    }
+    let message = format!(
+        "the system record {} was changed concurrently (revision {found}, expected {expected}): review it, then repeat the change",
+        key.escape_ascii()
+    );
+    Err(Error::rejected(reason, "", message))
+}

@@ -1,0 +1,179 @@
+//! Applies the rules of a [hardened cluster](quorate_core::hardening) to the requests of a block.
+//!
+//! Authority is checked against the state after the block's earlier requests. A leader therefore gains nothing by putting a request
+//! into the same block as the hardening or the revocation that forbids it.
+
+use prost::{Message as _, bytes::Bytes};
+use quorate_core::{
+    access::{ANONYMOUS, CLUSTER, OPERATOR, Right},
+    authorship::{SignatureError, SignedMeta},
+    hardening::{
+        AdminMeta, AdminSignature, HardeningError, RecordWrite, SystemTransaction, SystemView,
+        request_digest, writes_subject,
+    },
+    hash::Hash,
+    name::{LedgerName, Origin},
+    position::{LogIndex, Micros},
+};
+
+use crate::{access::Denial, block::Request, judge::Facts, removal, signatures};
+
+/// Checks the authority for a request to `_system` that would get this log index. Returns whether an administrator signed it.
+pub(crate) fn authorise_records(
+    view: &SystemView<'_>,
+    request: &Request,
+    facts: &Facts,
+    index: LogIndex,
+    time: Micros,
+) -> Result<bool, Denial> {
+    let writes = request.writes.iter().zip(&facts.writes).map(|(write, facts)| RecordWrite {
+        key: write.key.clone(),
+        revision: facts.newest.map_or(0, |newest| newest.revision.get()).saturating_add(1),
+        // Anything but a put is rejected when the record is validated.
+        value: write.put.as_ref().map(|put| put.value.clone()).unwrap_or_default(),
+    });
+    let writes: Vec<RecordWrite> = writes.collect();
+    let is_signed =
+        view.authorise(&SystemTransaction { index, time, author: &request.author, writes: &writes })?;
+    removal::check_pending(view, request)?;
+    Ok(is_signed)
+}
+
+/// Checks the authority for a request to any other ledger. Its credential, its roles and the signature of a signing key have been
+/// checked already.
+pub(crate) fn authorise_writes(
+    view: &SystemView<'_>,
+    request: &Request,
+    ledger: &LedgerName,
+    time: Micros,
+) -> Result<(), Denial> {
+    let admin_key = verify_admin_signature(view, request, ledger)?;
+    let has_request_signature = SignedMeta::read(&request.meta)?.signature.is_some();
+    let signing_key = Hash::try_from(&*request.credential).ok().filter(|_| has_request_signature);
+    if request.writes.iter().any(|write| write.erase.is_some()) {
+        let key = admin_key.or(signing_key).ok_or_else(unsigned_erasure)?;
+        check_administrator(view, request, &key, time)?;
+        return Ok(check_erasures(view, request, ledger)?);
+    }
+    if ledger.is_system() {
+        return Ok(check_audit_record(request)?);
+    }
+    let is_signed_ledger = view.hardening.is_some_and(|hardening| hardening.requires_signatures(ledger));
+    let unsigned = || HardeningError::SignedLedger { ledger: ledger.to_string() };
+    let checked = match (admin_key, signing_key) {
+        (Some(key), _) => match check_administrator(view, request, &key, time) {
+            // Clients try the key that they have. This one needs a signing key, not administrative power.
+            Err(HardeningError::NotListed { .. }) if is_signed_ledger => Err(unsigned()),
+            checked => checked,
+        },
+        (None, Some(_)) => Ok(()),
+        (None, None) if is_signed_ledger => Err(unsigned()),
+        (None, None) => check_unsigned_author(view, request),
+    };
+    Ok(checked?)
+}
+
+/// The refusal of an erasure that has no signature.
+#[must_use]
+pub fn unsigned_erasure() -> HardeningError {
+    HardeningError::SignatureRequired { action: "an erasure".to_owned() }
+}
+
+/// The metadata that stores an administrator's signature of this request, and the subject that it must have signed. Returns `None`
+/// if the request is malformed.
+#[must_use]
+pub fn admin_meta(
+    request: &Request,
+    origin: &Origin,
+    signature: AdminSignature,
+) -> Option<(AdminMeta, Hash)> {
+    let statement = signatures::statement(request, origin.clone())?;
+    let digest = request_digest(&statement.preconditions, &request.idempotency_key);
+    let meta = AdminMeta { signature: Some(signature), request: Bytes::copy_from_slice(digest.as_bytes()) };
+    Some((meta, writes_subject(&digest, statement.not_after, &statement.writes)))
+}
+
+/// Returns the key of the administrator's signature in the metadata, if there is one.
+fn verify_admin_signature(
+    view: &SystemView<'_>,
+    request: &Request,
+    ledger: &LedgerName,
+) -> Result<Option<Hash>, Denial> {
+    let meta = AdminMeta::decode(request.meta.clone()).map_err(|_| SignatureError::Malformed("meta"))?;
+    let Some(signature) = &meta.signature else { return Ok(None) };
+    let origin = &view.origin.ledger(ledger);
+    let (expected, subject) =
+        admin_meta(request, origin, signature.clone()).ok_or(SignatureError::Malformed("request"))?;
+    // Auditors depend on the stored digest.
+    if meta != expected {
+        return Err(HardeningError::OtherChange.into());
+    }
+    Ok(Some(signature.verify(origin, &subject)?))
+}
+
+fn check_administrator(
+    view: &SystemView<'_>,
+    request: &Request,
+    key: &Hash,
+    time: Micros,
+) -> Result<(), HardeningError> {
+    let principal = view.administrator(key, time)?;
+    // Requests are deduplicated by author, so a leader could otherwise repeat this one under another name.
+    if principal != request.author {
+        return Err(HardeningError::OtherAuthor {
+            author: request.author.clone(),
+            principal: principal.to_owned(),
+        });
+    }
+    Ok(())
+}
+
+/// Erasing requires the role even if access control is disabled.
+fn check_erasures(
+    view: &SystemView<'_>,
+    request: &Request,
+    ledger: &LedgerName,
+) -> Result<(), HardeningError> {
+    let grants = view.grants(&request.author);
+    let mut erasures = request.writes.iter().filter(|write| write.erase.is_some());
+    let is_granted = erasures.all(|write| {
+        grants
+            .iter()
+            .any(|grant| grant.allows(Right::Erase, ledger) && write.key.starts_with(&grant.key_prefix))
+    });
+    if is_granted || request.author == OPERATOR {
+        return Ok(());
+    }
+    Err(HardeningError::NotGranted {
+        principal: request.author.clone(),
+        action: format!("this erasure in ledger {ledger}"),
+    })
+}
+
+/// Nodes add records to the audit trail, but cannot delete them or make them expire.
+fn check_audit_record(request: &Request) -> Result<(), HardeningError> {
+    let only_adds =
+        request.writes.iter().all(|write| write.put.as_ref().is_some_and(|put| put.expires_at == 0));
+    if request.author == CLUSTER && only_adds {
+        return Ok(());
+    }
+    Err(HardeningError::NotGranted {
+        principal: request.author.clone(),
+        action: "changing the audit trail".to_owned(),
+    })
+}
+
+/// An unsigned author is the leader's claim, but it must be a possible one. Otherwise, revoking the only signing key of a principal
+/// would let the leader write in its name.
+fn check_unsigned_author(view: &SystemView<'_>, request: &Request) -> Result<(), HardeningError> {
+    let author = request.author.as_str();
+    let mut certificate_rules =
+        view.issuers.values().filter(|issuer| issuer.is_ca()).flat_map(|issuer| &issuer.rules);
+    if !request.credential.is_empty()
+        || [ANONYMOUS, OPERATOR].contains(&author)
+        || certificate_rules.any(|rule| rule.principal == author)
+    {
+        return Ok(());
+    }
+    Err(HardeningError::UnknownAuthor { author: author.to_owned() })
+}

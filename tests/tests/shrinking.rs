@@ -1,0 +1,84 @@
+//! Clients follow to a set that needs fewer signatures only with an administrator's approval, or with a new policy.
+
+use quorate_core::policy::Policy;
+use quorate_tests::{
+    cluster::Cluster,
+    shell::{Ran, Shell},
+};
+
+#[track_caller]
+fn succeed(shell: &Shell, command: &str) -> Ran {
+    let ran = shell.run(command.split(' '));
+    assert_eq!(ran.code, 0, "{command}: {}", ran.stderr);
+    ran
+}
+
+#[track_caller]
+fn assert_needs_new_policy(shell: &Shell, command: &str) {
+    let ran = shell.run(command.split(' '));
+    assert_eq!(ran.code, 10, "{command}: {}", ran.stderr);
+    assert!(ran.stderr.contains("quorate policy export --follow --accept-weaker"), "{}", ran.stderr);
+}
+
+fn exported(shell: &Shell) -> Policy {
+    Policy::parse(succeed(shell, "policy export --follow").stdout).unwrap()
+}
+
+/// The remaining node completes the removal, so it must find the approval in its state.
+fn remove_leader(cluster: &Cluster, shell: &Shell) -> Ran {
+    succeed(shell, &format!("member remove {}", cluster.members()["leader"].as_str().unwrap()))
+}
+
+#[test]
+fn clients_follow_a_removal_that_their_administrator_signed() {
+    for (start, administrators) in [(Cluster::start as fn(u64) -> Cluster, 1), (Cluster::start_hardened, 2)] {
+        let cluster = start(2);
+        let client = Shell::of(&cluster);
+        let removed = remove_leader(&cluster, &client.clone().operator());
+        assert!(!removed.stderr.contains("new policy"), "{}", removed.stderr);
+        succeed(&client, "put k v");
+        let policy = exported(&client);
+        assert_eq!(policy.threshold(), 1);
+        assert_eq!(policy.administrators().len(), administrators);
+        assert_eq!(policy.administrators(), cluster.policy().administrators());
+    }
+}
+
+#[test]
+fn a_removal_with_another_key_needs_a_new_policy() {
+    let cluster = Cluster::start(2);
+    let client = Shell::of(&cluster);
+    succeed(&client, "put k v");
+    succeed(
+        &client,
+        "certificates operator --authority authority --cluster-file node-1/cluster.toml --out other",
+    );
+    let other = client
+        .clone()
+        .with("QUORATE_CERT", "other/operator.crt")
+        .with("QUORATE_CERT_KEY", "other/operator.key");
+    assert!(remove_leader(&cluster, &other).stderr.contains("new policy"));
+    assert_eq!(exported(&other).administrators().len(), 2, "it follows its own removal, and adds its key");
+    assert_needs_new_policy(&client, "put k refused");
+    assert_needs_new_policy(&client, "policy export --follow");
+
+    succeed(&other, "backup create --to backup");
+    succeed(&client, "backup verify backup --policy client/_system.policy");
+    succeed(&client, "policy export --follow --accept-weaker --ledger _system --out new.policy");
+    assert_needs_new_policy(&client, "get k");
+    assert_eq!(succeed(&client.with("QUORATE_POLICY", "new.policy"), "get k --raw --known-only").stdout, "v");
+}
+
+#[test]
+fn a_cluster_without_tls_shrinks_with_a_new_policy() {
+    let cluster = Cluster::start_with(2, |text| {
+        text.replace("insecure_plaintext = false", "insecure_plaintext = true")
+    });
+    let shell =
+        Shell::of(&cluster).with("QUORATE_ENDPOINTS", cluster.endpoints().join(",").replace("https", "http"));
+    let shell = shell.with("QUORATE_CACERT", "");
+    assert!(succeed(&shell, "--plaintext member remove 2").stderr.contains("new policy"));
+    assert_needs_new_policy(&shell, "--plaintext put k v");
+    succeed(&shell, "--plaintext policy export --follow --accept-weaker --ledger _system --out new.policy");
+    succeed(&shell.with("QUORATE_POLICY", "new.policy"), "--plaintext put k v");
+}
