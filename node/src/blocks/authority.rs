@@ -100,7 +100,7 @@ impl EntryAuthority {
         }
     }
 
-    /// Fails with [`Unauthorised`], or with a fault of the log.
+    /// Fails with [`Unauthorised`] if the leader is certainly at fault.
     pub(super) fn check_block(
         &self,
         id: LogId,
@@ -108,7 +108,7 @@ impl EntryAuthority {
         block: &Block,
         is_settled: bool,
     ) -> Result<Decision, BoxError> {
-        if hardens(block) {
+        if writes_record(block, HARDENING_KEY) {
             self.has_seen_hardening.store(true, Ordering::Relaxed);
         }
         let view = self.state.view();
@@ -121,7 +121,7 @@ impl EntryAuthority {
         if !is_settled {
             return Ok(Decision::Wait);
         }
-        checked.map_err(|violation| Unauthorised::new(id, violation))?;
+        checked.map_err(|violation| self.refusal(id, &view, violation))?;
         let membership = self.membership_before(id, &view)?;
         match removed.find(|node| membership.is_voter(node.node_id)) {
             Some(node) => Err(Unauthorised::new(id, BlockViolation::RemovesVoter(node.node_id)).into()),
@@ -150,7 +150,7 @@ impl EntryAuthority {
             None => voters::check_initial(&self.cluster, &next),
             Some(_) => voters::check_step(registry, &self.membership_before(id, &view)?, &next),
         };
-        checked.map_err(|violation| Unauthorised::new(id, violation))?;
+        checked.map_err(|violation| self.refusal(id, &view, violation))?;
         Ok(Decision::Accept)
     }
 
@@ -159,20 +159,37 @@ impl EntryAuthority {
         if id.index < next_index(view.applied().last) {
             return Ok(false);
         }
-        let mut is_hardened = self.cluster.hardening.is_some()
+        Ok(self.cluster.hardening.is_some()
             || view.cluster().access.hardening().is_some()
-            || self.has_seen_hardening.load(Ordering::Relaxed);
-        if !is_hardened {
+            || self.has_seen_hardening.load(Ordering::Relaxed)
             // These blocks may have been accepted before a restart, or proposed by this node.
-            self.scan(self.log.bounds().committed.max(view.applied().last), id, |payload| {
-                if let Payload::Block(bytes) = payload
-                    && let Ok(carried) = CarriedBlock::parse(self.cluster.id, bytes)
-                {
-                    is_hardened |= Block::decode(carried.body).is_ok_and(|block| hardens(&block));
-                }
-            })?;
+            || self.has_write(self.log.bounds().committed.max(view.applied().last), id, HARDENING_KEY)?)
+    }
+
+    /// An honest leader may report a commit late. It is not deposed while an unapplied node record could authorise its entry, and
+    /// reports the commit when it sends the entry again.
+    fn refusal(&self, id: LogId, view: &ReadView, violation: impl Into<BoxError>) -> BoxError {
+        match self.has_write(view.applied().last, id, NODE_PREFIX) {
+            Ok(false) => Unauthorised::new(id, violation).into(),
+            Ok(true) => {
+                format!("entry {id} cannot be accepted before the node records that precede it are committed")
+                    .into()
+            }
+            Err(fault) => fault.into(),
         }
-        Ok(is_hardened)
+    }
+
+    /// Whether a block between two entries of the log writes a system record with this prefix.
+    fn has_write(&self, after: Option<LogId>, before: LogId, prefix: &[u8]) -> Result<bool, LogFault> {
+        let mut is_found = false;
+        self.scan(after, before, |payload| {
+            if let Payload::Block(bytes) = payload
+                && let Ok(carried) = CarriedBlock::parse(self.cluster.id, bytes)
+            {
+                is_found |= Block::decode(carried.body).is_ok_and(|block| writes_record(&block, prefix));
+            }
+        })?;
+        Ok(is_found)
     }
 
     fn membership_before(&self, id: LogId, view: &ReadView) -> Result<Membership, BoxError> {
@@ -270,8 +287,8 @@ fn system_requests(block: &Block) -> impl Iterator<Item = &Request> {
     block.requests.iter().filter(|request| request.ledger == LedgerName::SYSTEM)
 }
 
-fn hardens(block: &Block) -> bool {
-    system_requests(block).flat_map(|request| &request.writes).any(|write| write.key == HARDENING_KEY)
+fn writes_record(block: &Block, prefix: &[u8]) -> bool {
+    system_requests(block).flat_map(|request| &request.writes).any(|write| write.key.starts_with(prefix))
 }
 
 /// The system records of one kind in a block. The transition function rejects those that do not decode.

@@ -11,7 +11,7 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::{Stream, StreamExt as _, stream::Fuse};
-use openraft::raft::AppendEntriesRequest;
+use openraft::{EntryPayload, raft::AppendEntriesRequest};
 use tokio::time::{Instant, timeout};
 
 use super::{
@@ -57,6 +57,9 @@ impl CommitNotices {
     /// openraft takes what a request says for said, so one may say less only if another follows: when its last entry is committed.
     fn may_repeat(&self, request: &Request) -> bool {
         let last = request.entries.last().map(|entry| entry.log_id);
-        last > request.leader_commit && !self.state.is_awaited()
+        // A follower of a hardened cluster checks a configuration against the records that it has applied.
+        let has_membership =
+            request.entries.iter().any(|entry| matches!(entry.payload, EntryPayload::Membership(_)));
+        last > request.leader_commit && !has_membership && !self.state.is_awaited()
     }
 }

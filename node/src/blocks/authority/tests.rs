@@ -178,6 +178,17 @@ fn only_the_first_transaction_of_the_cluster_file_is_accepted() {
 }
 
 #[test]
+fn a_leader_is_not_deposed_for_reporting_a_commit_late() {
+    let follower = Follower::new(|_| ());
+    let entry =
+        LogEntry { id: id(0), payload: Payload::Block(follower.seal(0, &follower.first_transaction()).1) };
+    follower.authority.log.append(vec![entry], Box::new(|| ())).unwrap();
+    let dependent = follower.block(vec![(b"principals/x".to_vec(), Vec::new())]);
+    let error = follower.check(1, &dependent, true).unwrap_err();
+    assert!(!error.is::<Unauthorised>(), "{error}");
+}
+
+#[test]
 fn the_first_voters_are_those_of_the_cluster_file() {
     let follower = Follower::new(|_| ());
     assert!(follower.accepts_voters(&[1, 2, 3]));
