@@ -312,6 +312,11 @@ impl Error {
         Self::rejected(DROPPED, "ledger", ledger.to_string())
     }
 
+    /// Whether the cluster rejected the call for this reason.
+    pub(crate) fn is_rejection(&self, reason: &str) -> bool {
+        matches!(self, Self::Rejected(rejection) if rejection.reason == reason)
+    }
+
     pub(crate) fn unreadable_archive(message: String) -> Self {
         Self::rejected("archive_unreadable", "", message)
     }

@@ -233,6 +233,14 @@ pub fn credential_key(id: &Hash) -> Vec<u8> {
     [CREDENTIAL_PREFIX, id.to_string().as_bytes()].concat()
 }
 
+/// Whether a name, or a name prefix followed by `*`, covers a ledger. A prefix never covers an internal ledger.
+pub(crate) fn covers_ledger(pattern: &str, ledger: &LedgerName) -> bool {
+    match pattern.strip_suffix('*') {
+        Some(prefix) => !ledger.is_system() && ledger.as_str().starts_with(prefix),
+        None => ledger.as_str() == pattern,
+    }
+}
+
 impl Grant {
     /// A role on all keys of a ledger.
     #[must_use]
@@ -243,11 +251,7 @@ impl Grant {
     /// Whether it gives a right on a ledger: on some of its keys at least. `*` stands for the ledgers that clients write to.
     #[must_use]
     pub fn allows(&self, right: Right, ledger: &LedgerName) -> bool {
-        let covers = match self.ledger.strip_suffix('*') {
-            _ if self.role().is_of_cluster() => true,
-            Some(beginning) => !ledger.is_system() && ledger.as_str().starts_with(beginning),
-            None => ledger.as_str() == self.ledger,
-        };
+        let covers = self.role().is_of_cluster() || covers_ledger(&self.ledger, ledger);
         covers && self.role().allows(right)
     }
 

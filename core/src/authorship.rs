@@ -50,7 +50,13 @@ impl WriteDigest {
         Self::new(OpKind::Erase, revision, &Hash::ZERO, key)
     }
 
-    fn of(operation: &Operation) -> Self {
+    pub(crate) const fn hash(&self) -> &Hash {
+        &self.0
+    }
+
+    /// The digest of the write that produced an operation.
+    #[must_use]
+    pub fn of(operation: &Operation) -> Self {
         let number = match operation.kind {
             OpKind::Put | OpKind::Delete => operation.expires_at.map_or(0, Micros::get),
             OpKind::Erase => operation.revision.get(),

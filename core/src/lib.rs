@@ -15,7 +15,8 @@
 //! | verify an answer, a receipt, evidence | [`answer`], [`receipt`], [`authorship`], [`evidence`] |
 //! | hash, build and verify the log's tree | [`hash`], [`tree`], [`proof`] |
 //! | hash, build and verify the state's tree | [`state_tree`] |
-//! | read what a ledger stores | [`entry`], [`block`], [`access`], [`login`], [`frozen`], [`dropped`], [`lineage`], [`possession`] |
+//! | read what a ledger stores | [`entry`], [`block`], [`access`], [`login`], [`frozen`], [`dropped`], [`lineage`], [`nodes`], [`possession`] |
+//! | sign and verify administrative changes | [`hardening`] |
 //! | make a transaction conditional | [`precondition`] |
 //! | name and number things | [`name`], [`position`] |
 //! | read a file that people have saved | [`text`] |
@@ -39,11 +40,13 @@ pub mod entry;
 pub mod epochs;
 pub mod evidence;
 pub mod frozen;
+pub mod hardening;
 pub mod hash;
 pub mod key;
 pub mod lineage;
 pub mod login;
 pub mod name;
+pub mod nodes;
 pub mod note;
 pub mod policy;
 pub mod position;

@@ -12,6 +12,7 @@
 //! | `Transaction` | [`TransactionProof`](quorate_core::answer::TransactionProof) |
 //! | `KeyRange` | [`KeyRange`](quorate_core::answer::KeyRange) |
 //! | `Precondition` | [`Precondition`](quorate_core::precondition::Precondition) |
+//! | `ChangeAccessRequest`, `HardenRequest` | system records, by [`access_records`] and [`hardening_records`] |
 //! | `CheckpointProof` | [`CheckpointParts`] |
 //! | `Item` | [`ItemParts`] |
 //! | `LogEntry` | [`EntryParts`] |
@@ -20,6 +21,8 @@
 //! Conversions consume their argument, so that a value is copied at most once. [`status()`] puts an
 //! [`ErrorDetail`](crate::v1::ErrorDetail) into a gRPC status, and [`detail`] takes it out again.
 
+mod access_change;
+mod access_list;
 mod checkpoint;
 mod decoded;
 mod entry;
@@ -34,6 +37,8 @@ mod status;
 mod tests;
 mod transaction;
 
+pub use access_change::{ExpectedRevision, InvalidChange, PlannedRecord, access_records, hardening_records};
+pub use access_list::list_access;
 pub use checkpoint::{CheckpointParts, LeafAt};
 pub use decoded::decode_entry;
 pub use entry::EntryParts;

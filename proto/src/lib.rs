@@ -42,5 +42,8 @@ pub mod peer {
     }
 }
 
+/// The gRPC metadata that carries an encoded [`AdminSignature`](quorate_core::hardening::AdminSignature).
+pub const ADMIN_SIGNATURE_METADATA: &str = "quorate-admin-signature-bin";
+
 /// The compiled descriptors of both packages (a serialized `FileDescriptorSet`), for gRPC reflection.
 pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));

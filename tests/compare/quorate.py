@@ -26,7 +26,7 @@ class Quorate(Party):
     start_limit_s = 600
 
     def __init__(self, program: pathlib.Path, folder: pathlib.Path, nodes: int = 3, apart: bool = False, closed: bool = False,
-                 under: Sequence[str] = (), copy_of: pathlib.Path | None = None) -> None:
+                 hardened: bool = False, under: Sequence[str] = (), copy_of: pathlib.Path | None = None) -> None:
         """`apart`: the nodes on the first half of the cores, the load on the others. `under`: what runs each node. `copy_of`: the
         directory of a stopped cluster on the same file system, whose data and ports this one starts with."""
         self.program, self.folder = program, folder
@@ -38,7 +38,7 @@ class Quorate(Party):
         if copy_of:
             shutil.copytree(copy_of / "cluster", folder / "cluster", copy_function=link_or_copy)
         else:
-            self.initialise(nodes, closed)
+            self.initialise(nodes, closed, hardened)
         configs = {f"node-{n}": folder / f"cluster/node-{n}/quorate.toml" for n in range(1, nodes + 1)}
         listen = {name: tomllib.loads(config.read_text())["listen"] for name, config in configs.items()}
         self.clients = {name: f"https://{addresses['client']}" for name, addresses in listen.items()}
@@ -51,11 +51,12 @@ class Quorate(Party):
                         for name, config in configs.items()]
         self.start()
 
-    def initialise(self, nodes: int, closed: bool) -> None:
+    def initialise(self, nodes: int, closed: bool, hardened: bool) -> None:
         ports = free_ports(3 * nodes)
         # Release 0.1.0 makes only open clusters.
         can_close = b"--open" in subprocess.check_output([self.program, "init", "--help"])
         access = ["--open"] if can_close and not closed else []
+        access += ["--hardened"] if hardened else []
         init = [self.program, "init", *access, "--name", "compare.example/bench", "--listen", "127.0.0.1", "--out", self.folder / "cluster"]
         for n in range(nodes):
             client, peer, http = ports[3 * n:3 * n + 3]

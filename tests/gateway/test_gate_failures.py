@@ -110,7 +110,8 @@ def test_a_lying_node_passes_nothing(work, kubernetes):
         liar = Path(os.environ["QUORATE_BIN"]).with_name("quorate-liar")
         listen = front.get("address", "127.0.0.1:0")
         # A gate that found the real nodes would submit its evidence, and two convictions would stop the cluster.
-        front["process"] = work.start(f"{liar} clients --lie {name} --hide-epochs true {keys} {upstream} --listen {listen}")
+        options = f"--lie {name} --hide-epochs true {keys} {upstream} --listen {listen}"
+        front["process"] = work.start(f"{liar} clients {options}")
         front["address"] = front["process"].stdout.readline().split()[-1]
 
     lie("none")

@@ -23,6 +23,19 @@ fn sources_keep_to_the_layout() {
 }
 
 #[test]
+fn the_trust_model_names_tests_that_exist() {
+    let sources: String = files(&[".rs"]).iter().map(|path| read(path)).collect();
+    let page = read("docs/trust.md");
+    let section =
+        page.split("\n#").find(|section| section.starts_with("# What one bad node can still do")).unwrap();
+    let names: Vec<&str> = section.split('`').skip(1).step_by(2).collect();
+    assert!(names.len() > 10, "{names:?}");
+    for name in names {
+        assert!(sources.contains(&format!("fn {name}()")), "docs/trust.md names the missing test {name}");
+    }
+}
+
+#[test]
 fn no_source_files_use_each_other() {
     let sources: Vec<(String, String)> =
         files(&[".rs"]).into_iter().map(|path| (read(&path), path)).collect();

@@ -15,7 +15,7 @@ use super::index::{Index, key_of};
 use super::keys::KeyReader;
 use super::known::blocking;
 use crate::error::Error;
-use crate::transport::{Failure, Rpc, StreamableCommit};
+use crate::transport::{Failure, Rpc, Signed, StreamableCommit};
 
 /// A message of a stream ends after this many bytes.
 const MESSAGE_BYTES: usize = 1 << 20;
@@ -59,6 +59,8 @@ pub(crate) trait FromArchive: Rpc + 'static {
 }
 
 impl FromArchive for v1::CommitRequest {}
+
+impl FromArchive for Signed<v1::CommitRequest> {}
 
 impl FromArchive for StreamableCommit {}
 

@@ -1,8 +1,14 @@
-//! Calls for administrators: who may do what. The answers are not proven; the documents in `_system` are.
+//! Calls for administrators: who may do what. The results are proven only in a hardened cluster.
+
+use std::sync::atomic::Ordering;
 
 use futures::future::join_all;
-use quorate_proto::v1;
+use quorate_core::access::{ACCESS_KEY, AccessRecord, credential_id};
+use quorate_core::hardening::SystemRecords;
+use quorate_proto::{convert, v1};
 
+use super::admin_records;
+use super::system_records::unreadable;
 use crate::client::Client;
 use crate::error::{Error, Outcome};
 use crate::transport::Rpc as _;
@@ -19,7 +25,12 @@ impl Client {
     /// [`Error::Denied`] if the caller is not an administrator.
     pub async fn list_access(&self) -> Result<Access, Error> {
         let answered = self.shared.replicas.call(&v1::ListAccessRequest {}, self.deadline()).await;
-        Ok(answered.map_err(Error::of_read)?.response)
+        let claimed = answered.map_err(Error::of_read)?.response;
+        let is_hardened = self.must_sign().await;
+        let listing =
+            if is_hardened { proven_listing(&self.system_records().await?, claimed)? } else { claimed };
+        self.shared.has_unproven_listing.store(!is_hardened, Ordering::Release);
+        Ok(listing)
     }
 
     /// Changes who may do what, in one transaction of `_system`, and returns its log index.
@@ -31,7 +42,17 @@ impl Client {
     /// [`Error::Denied`] if the caller is not an administrator. [`Error::Rejected`] with the reason `access_changed` if a
     /// revision is another one, or `nodes_too_old` if a replica runs a release without permissions.
     pub async fn change_access(&self, change: AccessChange) -> Result<u64, Error> {
-        Ok(self.shared.replicas.call(&change, self.deadline()).await?.response.index)
+        let response = self.administer(change, |change, records, _| {
+            // Callers copy grants and rules from a listing, so a node could otherwise have its inventions signed.
+            if self.shared.has_unproven_listing.load(Ordering::Acquire) {
+                let message =
+                    "the cluster is hardened, but the last listing of access was not proven: list it again";
+                return Err(Error::rejected("access_changed", "", message.to_owned()));
+            }
+            let cluster = admin_records::cluster_id(records)?;
+            admin_records::planned(convert::access_records(change.clone(), &cluster, records.view()), records)
+        });
+        Ok(response.await?.index)
     }
 
     /// Records a completed backup in the cluster's audit trail, if it has one.
@@ -55,4 +76,24 @@ impl Client {
         }))
         .await
     }
+}
+
+/// Takes only the logins and the unnamed callers from a node's listing. Both are claims of nodes in any case.
+fn proven_listing(records: &SystemRecords, claimed: Access) -> Result<Access, Error> {
+    let view = records.view();
+    // Revoking a false login must not revoke a real key.
+    let is_login = |login: &Credential| {
+        let is_listed = view
+            .hardening
+            .is_some_and(|hardening| hardening.keys.iter().any(|key| key.public_key == login.public_key));
+        let id = credential_id(&login.public_key);
+        !login.issuer.is_empty()
+            && *login.id == *id.as_bytes()
+            && !is_listed
+            && !view.credentials.contains_key(&id)
+    };
+    let logins = claimed.credentials.into_iter().filter(is_login);
+    let closed = records.record::<AccessRecord>(ACCESS_KEY).map_err(unreadable)?.closed;
+    let listing = convert::list_access::<Error>(view, closed, logins, |key| Ok(Some(records.revision(key))))?;
+    Ok(Access { unnamed: claimed.unnamed, ..listing })
 }

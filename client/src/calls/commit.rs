@@ -7,6 +7,7 @@ use bytes::Bytes;
 use quorate_core::answer::{AnswerError, SentRequest, TransactionProof};
 use quorate_core::authorship::{Statement, hash_preconditions};
 use quorate_core::entry::{Salt, request_id};
+use quorate_core::hardening::{request_digest, writes_subject};
 use quorate_core::position::{LogIndex, Micros, TreeSize};
 use quorate_proto::v1;
 use quorate_verifier::{self as verify, RebuiltCommit};
@@ -18,7 +19,7 @@ use crate::options::CheckpointOptions;
 use crate::routing::Answered;
 use crate::session::{Accepted, Session};
 use crate::transaction::{Transaction, Wait, Write, encoded_attributes, sent_operations};
-use crate::transport::StreamableCommit;
+use crate::transport::{SIGNATURE_REQUIRED, Signed, StreamableCommit};
 use crate::values::{Committed, TransactionId};
 
 /// The cluster recognises a repeated request for at least this long, unless the caller sets another time: enough for a
@@ -66,8 +67,15 @@ impl Ledger {
         let request = sent.to_wire(&session, sent.signature(&session)?);
         let streamed = session.state.shared.settings.stream_commits && !transaction.erases();
         let answered = match streamed {
-            true => session.call(&StreamableCommit(Arc::new(request))).await?,
-            false => session.call(&request).await?,
+            true => session.call(&StreamableCommit(Arc::new(request))).await,
+            false => session.call(&request).await,
+        };
+        let answered = match answered {
+            // Boxed, so that the future of an ordinary write stays small.
+            Err(refusal) if refusal.is_rejection(SIGNATURE_REQUIRED) => {
+                Box::pin(sent.repeat_signed(&session, refusal)).await?
+            }
+            answered => answered?,
         };
         self.verify_commit(&mut session, &sent, answered).await.map_err(|error| match error {
             // What failed is a read for the proof. The transaction is committed.
@@ -165,6 +173,21 @@ impl Sent<'_> {
             writes: self.transaction.writes.iter().map(Write::signed).collect(),
         };
         Ok(Bytes::copy_from_slice(&key.sign(&statement)))
+    }
+
+    /// Repeats an erasure, or a write to a signed ledger, with an administrator's signature. The idempotency key stays the same.
+    async fn repeat_signed(
+        &self,
+        session: &Session,
+        refusal: Error,
+    ) -> Result<Answered<v1::CommitResponse>, Error> {
+        let request =
+            request_digest(&hash_preconditions(&self.transaction.preconditions), &self.idempotency_key);
+        let writes: Vec<_> = self.transaction.writes.iter().map(Write::signed).collect();
+        let subject = writes_subject(&request, self.not_after, &writes);
+        let signer = &session.state.shared.admin_signer;
+        let signature = signer.sign(&session.state.origin, clock::now(), &subject).map_err(|_| refusal)?;
+        session.call(&Signed { request: self.to_wire(session, Bytes::new()), signature }).await
     }
 
     fn to_wire(&self, session: &Session, signature: Bytes) -> v1::CommitRequest {

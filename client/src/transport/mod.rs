@@ -10,10 +10,12 @@ mod connect;
 mod failure;
 mod replica;
 mod rpc;
+mod signed;
 mod tls;
 
 pub(crate) use connect::{Connector, Dialling, EndpointAddress};
 pub(crate) use failure::Failure;
 pub(crate) use replica::Replica;
 pub(crate) use rpc::{EntryStream, FeedStream, HealthCheck, Route, Rpc, StreamableCommit};
+pub(crate) use signed::{SIGNATURE_REQUIRED, Signed};
 pub(crate) use tls::{Identity, TlsFiles, client_tls};

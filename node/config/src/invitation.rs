@@ -54,6 +54,9 @@ pub struct Invitation {
     peer_port: u16,
     http_port: u16,
     secret: String,
+    /// Whether the cluster is hardened. The node then signs its record with the secret, and never reveals it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub hardened: bool,
     cluster_file: String,
     #[serde(rename = "peer")]
     peers: Vec<PeerFile>,
@@ -113,6 +116,7 @@ impl Invitation {
             peer_port,
             http_port,
             secret: hex::encode(secret),
+            hardened: false,
             cluster_file: terms.cluster_file,
             peers: terms.peers.into_iter().map(|(id, address)| PeerFile { id, address }).collect(),
             tls: None,

@@ -17,6 +17,7 @@ use quorate_core::{
         OPERATOR, PRINCIPAL_PREFIX, PrincipalRecord, REVOCATION_PREFIX, RevocationRecord, Right,
     },
     authorship::{SignatureError, SignedMeta},
+    hardening::{HardeningError, HardeningRecord},
     hash::Hash,
     login::{ISSUER_PREFIX, IssuerRecord, LOGIN_PREFIX, LoginRecord, MAX_TOKEN_LIFE, PROVIDERS_KEY, TokenId},
     name::{ClusterId, ClusterOrigin, LedgerName},
@@ -32,6 +33,8 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Access {
     closed: bool,
+    /// In a restored cluster, it is that of the previous cluster until the first transaction.
+    hardening: Option<Arc<HardeningRecord>>,
     principals: Arc<BTreeMap<String, PrincipalRecord>>,
     credentials: Arc<BTreeMap<Hash, CredentialRecord>>,
     /// The principals that write only with a signature, by `credentials`.
@@ -52,6 +55,7 @@ pub struct Access {
 #[derive(Debug, Default)]
 pub struct AccessDocuments {
     pub mode: Option<AccessRecord>,
+    pub hardening: Option<HardeningRecord>,
     pub principals: Vec<PrincipalRecord>,
     pub credentials: Vec<CredentialRecord>,
     pub revocations: Vec<RevocationRecord>,
@@ -92,6 +96,8 @@ pub enum Denial {
     NotSigningKey { principal: String },
     #[error(transparent)]
     Signature(#[from] SignatureError),
+    #[error(transparent)]
+    Hardening(#[from] HardeningError),
 }
 
 impl Access {
@@ -99,12 +105,14 @@ impl Access {
     /// are not accepted: the backup may predate their revocation.
     #[must_use]
     pub fn from_documents(cluster: &ClusterId, documents: AccessDocuments) -> Self {
-        let AccessDocuments { mode, principals, credentials, revocations, issuers, logins, time } = documents;
+        let AccessDocuments { mode, hardening, principals, credentials, revocations, issuers, logins, time } =
+            documents;
         let is_own = |id: &[u8]| id == cluster.as_bytes();
         let credentials = credentials.into_iter().map(|record| (record.id(), record));
         let (credentials, inherited) = credentials.partition(|(_, record)| is_own(&record.cluster_id));
         let mut access = Self {
             closed: mode.unwrap_or_default().closed,
+            hardening: hardening.map(Arc::new),
             principals: Arc::new(
                 principals.into_iter().map(|record| (record.name.clone(), record)).collect(),
             ),
@@ -133,6 +141,12 @@ impl Access {
     #[must_use]
     pub const fn is_closed(&self) -> bool {
         self.closed
+    }
+
+    /// The administrator keys, if the cluster is hardened.
+    #[must_use]
+    pub fn hardening(&self) -> Option<&HardeningRecord> {
+        self.hardening.as_deref()
     }
 
     #[must_use]
@@ -203,6 +217,10 @@ impl Access {
 
     pub(crate) fn set_closed(&mut self, closed: bool) {
         self.closed = closed;
+    }
+
+    pub(crate) fn harden(&mut self, record: HardeningRecord) {
+        self.hardening = Some(Arc::new(record));
     }
 
     pub(crate) fn put_principal(&mut self, record: PrincipalRecord) {
@@ -343,7 +361,7 @@ impl Access {
         cluster: &ClusterOrigin,
         ledger: &LedgerName,
     ) -> Result<(), Denial> {
-        if self.signers.is_empty() {
+        if self.signers.is_empty() && self.hardening.is_none() {
             return Ok(());
         }
         let principal = || request.author.clone();

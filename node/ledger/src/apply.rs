@@ -8,6 +8,7 @@
 //! What a block changes in settings, cosigner set and frozen or dropped ledgers holds from the next block on. A ledger that it creates is
 //! born with a commit leaf and takes requests from the next block on. A document of `_system` that this version does not know
 //! stops the node: a newer version knows what it changes, and ignoring it would make this replica diverge.
+//! A [hardened](crate::hardening) cluster rejects such a document instead, and its changes of access hold from the next request on.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -25,8 +26,8 @@ use crate::{
     block::{Block, Request},
     effects::{Effects, LedgerEffects},
     error::{ApplyError, GenesisError},
-    features,
-    judge::{self, Rules, malformed},
+    features, hardening,
+    judge::{self, Facts, Rules, malformed},
     open_ledger::{Earlier, OpenLedger},
     outcome::{BlockOutcome, Committed, NewCheckpoint, Rejection, RequestOutcome},
     registry::{CosignerSet, Registry},
@@ -145,6 +146,8 @@ where
     fn found(&mut self, block: &Block) -> Result<(), GenesisError> {
         let genesis = match (&self.before.origin, &block.genesis) {
             (Some(_), None) => return Ok(()),
+            // A fault would let one leader stop every replica.
+            (Some(_), Some(_)) if self.is_hardened() => return Ok(()),
             (Some(origin), Some(_)) => return Err(GenesisError::Exists { origin: origin.clone() }),
             (None, None) => return Err(GenesisError::Missing),
             (None, Some(_)) if !block.requests.is_empty() => return Err(GenesisError::HasRequests),
@@ -177,7 +180,7 @@ where
             Earlier::Forgotten => true,
             Earlier::Never => false,
         };
-        if self.before.features >= features::ACCESS {
+        if self.before.features >= features::ACCESS || self.is_hardened() {
             if let Some(Earlier::Known(index)) = self.ids[position].without_name.map(|id| ledger.earlier(&id))
             {
                 return Ok(Judged::Done(RequestOutcome::Known { index }));
@@ -208,17 +211,9 @@ where
         let named = if id == LedgerId::SYSTEM { self.named(request)? } else { BTreeMap::new() };
         let judged =
             judge::judge(request, &facts, &rules).map_err(NotCommitted::from).and_then(|operations| {
-                let changes = if id == LedgerId::SYSTEM {
-                    let rules = SystemRules {
-                        cluster: &self.after,
-                        epoch: self.before.epoch,
-                        time: rules.time,
-                        ledgers: &named,
-                        features: self.view.features(),
-                    };
-                    system::judge(request, &facts, &rules)?
-                } else {
-                    Vec::new()
+                let changes = match id {
+                    LedgerId::SYSTEM => self.system_changes(request, &facts, ledger, &named)?,
+                    _ => Vec::new(),
                 };
                 self.check_room(id, &changes)?;
                 Ok((operations, changes))
@@ -234,11 +229,58 @@ where
         Ok(Judged::Committed { ledger: id, index })
     }
 
+    fn is_hardened(&self) -> bool {
+        self.after.access.hardening().is_some()
+    }
+
+    fn origin(&self) -> &ClusterOrigin {
+        self.before.origin.as_ref().expect("a cluster with a ledger is founded")
+    }
+
     fn check_author(&self, request: &Request, ledger: &OpenLedger<'a, V>) -> Result<(), Denial> {
-        let ClusterState { access, origin, .. } = &self.before;
+        let access = if self.is_hardened() { &self.after.access } else { &self.before.access };
         access.judge(request, ledger.name(), ledger.time())?;
-        let origin = origin.as_ref().expect("a cluster with a ledger is founded");
-        access.judge_signature(request, origin, ledger.name())
+        access.judge_signature(request, self.origin(), ledger.name())?;
+        if self.is_hardened() && ledger.id() != LedgerId::SYSTEM {
+            hardening::authorise_writes(
+                &self.after.system_view(self.origin()),
+                request,
+                ledger.name(),
+                ledger.time(),
+            )?;
+        }
+        Ok(())
+    }
+
+    /// Checks the authority for a request to `_system` and its records, and returns what they change.
+    fn system_changes(
+        &self,
+        request: &Request,
+        facts: &Facts,
+        system: &OpenLedger<'a, V>,
+        named: &NamedLedgers,
+    ) -> Result<Vec<SystemChange>, NotCommitted> {
+        let view = self.after.system_view(self.origin());
+        let is_signed =
+            hardening::authorise_records(&view, request, facts, system.next_index(), system.time())
+                .map_err(Rejection::from)?;
+        let rules = SystemRules {
+            cluster: &self.after,
+            epoch: self.before.epoch,
+            time: system.time(),
+            ledgers: named,
+            features: self.view.features(),
+        };
+        // A later release records its feature before it writes anything unknown. Without an administrator's signature on that
+        // record, an unknown field can only come from a leader that tries to stop the other replicas.
+        let enables_feature =
+            is_signed && request.writes.iter().any(|write| write.key == features::FEATURES_KEY);
+        match system::judge(request, facts, &rules) {
+            Err(NotCommitted::Newer(record)) if self.is_hardened() && !enables_feature => {
+                Err(malformed("writes".to_owned(), format!("unknown system record: {record}")).into())
+            }
+            judged => judged,
+        }
     }
 
     /// The rejection of a request whose ledger cannot be opened.
@@ -320,6 +362,7 @@ where
             SystemChange::Dropped(dropped) => {
                 Arc::make_mut(&mut self.after.dropped).insert(dropped.name().clone(), dropped);
             }
+            SystemChange::Hardening(record) => self.after.access.harden(record),
             SystemChange::Closed(closed) => self.after.access.set_closed(closed),
             SystemChange::Principal(record) => self.after.access.put_principal(record),
             SystemChange::Credential(record) => self.after.access.put_credential(record),

@@ -10,7 +10,11 @@
 //!
 //! **A new feature** is a new last entry of [`Features::KNOWN`].
 
-use quorate_core::{dropped::DROPPED_PREFIX, name::LedgerName};
+use quorate_core::{
+    dropped::DROPPED_PREFIX,
+    hardening::{ADMIN_SIGNATURE_KEY, HARDENING_KEY},
+    name::LedgerName,
+};
 
 use crate::{access, block::Request, registry::has_moved_node, signatures};
 
@@ -34,6 +38,10 @@ pub const SIGNED_REMOVAL: u32 = 4;
 /// and the revocation of operator certificates.
 pub const SINGLE_SIGN_ON: u32 = 5;
 
+/// Number of the feature `hardening`. In a hardened cluster, recording a later feature requires an administrator's signature,
+/// because the record stops every node that does not know the feature.
+pub const HARDENING: u32 = 7;
+
 /// The features that a release knows. Each has a number, the same in every release: its place in the list, from 1.
 #[derive(Debug, Clone, Copy)]
 pub struct Features(&'static [Feature]);
@@ -47,6 +55,7 @@ impl Features {
         Feature { name: "signed removal", is_in: |_| false },
         Feature { name: "single sign-on", is_in: access::needs_single_sign_on },
         Feature { name: "dropped ledgers", is_in: drops_a_ledger },
+        Feature { name: "hardening", is_in: needs_hardening },
     ]);
 
     /// The features of another release, to see how that one and this one get along.
@@ -72,6 +81,11 @@ impl Features {
 fn drops_a_ledger(request: &Request) -> bool {
     request.ledger == LedgerName::SYSTEM
         && request.writes.iter().any(|write| write.key.starts_with(DROPPED_PREFIX))
+}
+
+fn needs_hardening(request: &Request) -> bool {
+    request.ledger == LedgerName::SYSTEM
+        && request.writes.iter().any(|write| write.key == HARDENING_KEY || write.key == ADMIN_SIGNATURE_KEY)
 }
 
 /// Key of the [`FeaturesRecord`].

@@ -79,7 +79,7 @@ where
         self.born || !self.transactions.is_empty()
     }
 
-    fn next_index(&self) -> LogIndex {
+    pub(crate) fn next_index(&self) -> LogIndex {
         self.index_of(self.transactions.len())
     }
 

@@ -20,6 +20,8 @@
 //! | `issuers/<name>` | [`IssuerRecord`] | whose tokens and certificates are accepted |
 //! | `providers` | [`ProvidersRecord`] | none; clients read it to find out where people log in |
 //! | `logins/<token>` | [`LoginRecord`] | the one key that a token is good for, and whose it is |
+//! | `hardening` | [`HardeningRecord`] | administrative changes need the signature of one of these keys |
+//! | `admin-signature` | [`AdminSignature`] | authorises the other writes of its transaction |
 //! | `features` | [`FeaturesRecord`] | which [features](crate::features) blocks may hold from now on |
 //! | `lineage/<n>` | [`Lineage`] | where the history comes from; written by the first transaction of a cluster that continues another |
 //!
@@ -36,7 +38,7 @@
 //! in the state of the cluster is read back at start in `node/store/src/state/documents.rs`. It is a
 //! [feature](crate::features), so that no node is stopped by it.
 //!
-//! Who may write here is judged before, by [`crate::access`].
+//! Who may write here is judged before, by [`crate::access`] and [`crate::hardening`].
 
 use std::{collections::BTreeMap, fmt::Display, sync::Arc};
 
@@ -44,6 +46,7 @@ use prost::{Message, bytes::Bytes};
 use quorate_core::{
     dropped::{DROPPED_PREFIX, DropRecord, DroppedLedger},
     entry::MAX_NOT_AFTER,
+    hardening::{ADMIN_SIGNATURE_KEY, AdminSignature, HARDENING_KEY, HardeningRecord},
     hash::Hash,
     key::{KeyError, SignatureType, VerifierKey},
     login::LoginError,
@@ -51,6 +54,7 @@ use quorate_core::{
     position::{Epoch, Micros},
 };
 
+use self::decode::{check_features, decode, shown};
 use crate::{
     block::{Put, Request, Write},
     features::{Features, SINGLE_SIGN_ON},
@@ -60,6 +64,9 @@ use crate::{
     view::{ClusterState, LedgerHead, Settings},
 };
 
+mod decode;
+
+pub use self::decode::Unreadable;
 pub use crate::{
     features::{FEATURES_KEY, FeaturesRecord},
     registry::{COSIGNERS_KEY, Cosigner, CosignerSet},
@@ -137,6 +144,7 @@ pub(crate) enum SystemChange {
     Dropped(Arc<DroppedLedger>),
     /// Whether the cluster asks who is calling.
     Closed(bool),
+    Hardening(HardeningRecord),
     Principal(PrincipalRecord),
     Credential(CredentialRecord),
     Revocation(Hash),
@@ -232,7 +240,8 @@ pub(crate) fn judge(
     rules: &SystemRules<'_>,
 ) -> Result<Vec<SystemChange>, NotCommitted> {
     // The writes of a request do not see each other, so another one could thaw the ledger that is dropped.
-    if request.writes.len() > 1 && request.writes.iter().any(|write| write.key.starts_with(DROPPED_PREFIX)) {
+    let records = request.writes.iter().filter(|write| write.key != ADMIN_SIGNATURE_KEY).count();
+    if records > 1 && request.writes.iter().any(|write| write.key.starts_with(DROPPED_PREFIX)) {
         return Err(malformed("writes".to_owned(), "a drop is a transaction of its own".to_owned()).into());
     }
     let mut draft = Draft::new(rules.cluster, rules.epoch, rules.time);
@@ -273,6 +282,8 @@ fn change_of(
             draft.set(write.document()?, write.position).map_err(|error| write.invalid(error)).map(|()| None)
         }
         SETTINGS_KEY => check_settings(&write.document()?).map_err(|error| write.invalid(error)).map(Some),
+        HARDENING_KEY => hardening(write, rules).map(Some),
+        ADMIN_SIGNATURE_KEY => write.document::<AdminSignature>().map(|_| None),
         FEATURES_KEY => features(write, rules).map(Some),
         key if key.starts_with(NODE_PREFIX) => {
             let id = id(NODE_PREFIX)?;
@@ -309,6 +320,12 @@ fn change_of(
         }
         unknown => Err(NotCommitted::Newer(shown(unknown))),
     }
+}
+
+fn hardening(write: &DocumentWrite<'_>, rules: &SystemRules<'_>) -> Result<SystemChange, NotCommitted> {
+    let record: HardeningRecord = write.document()?;
+    record.validate(write.cluster(rules)?).map_err(|error| write.invalid(error))?;
+    Ok(SystemChange::Hardening(record))
 }
 
 fn principal(write: &DocumentWrite<'_>) -> Result<SystemChange, NotCommitted> {
@@ -374,18 +391,6 @@ fn features(write: &DocumentWrite<'_>, rules: &SystemRules<'_>) -> Result<System
         return Err(write.invalid(problem));
     }
     Ok(SystemChange::Features(record.newest))
-}
-
-/// Whether this version knows the features of a record; if not, says which it does know.
-fn check_features(record: &FeaturesRecord, known: Features) -> Result<(), Unreadable> {
-    let (newest, known) = (record.newest, known.newest());
-    if newest <= known {
-        return Ok(());
-    }
-    Err(Unreadable::Newer(format!(
-        "{} allows features up to number {newest}, and this version knows {known}",
-        shown(FEATURES_KEY)
-    )))
 }
 
 /// The ledger that a key freezes, thaws or drops, if it is such a key with a valid name.
@@ -504,25 +509,6 @@ fn check_continued_ledger(write: &DocumentWrite<'_>, cluster: &ClusterState) -> 
     check_ledger(&write.document()?, &name, origin).map_err(|problem| write.invalid(problem))
 }
 
-/// Why a document cannot be read.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Unreadable {
-    #[error("a document of _system that does not decode: {0}")]
-    Malformed(String),
-    /// Its key or one of its fields is not known to this version: a newer one wrote it.
-    #[error("a document of _system that this version does not know: {0}")]
-    Newer(String),
-}
-
-fn decode<M: Message + Default>(key: &[u8], bytes: &Bytes) -> Result<M, Unreadable> {
-    let document = M::decode(bytes.clone()).map_err(|error| Unreadable::Malformed(error.to_string()))?;
-    if document.encode_to_vec() != *bytes {
-        let problem = "is not in the one encoding of the fields that this version knows";
-        return Err(Unreadable::Newer(format!("{} {problem}", shown(key))));
-    }
-    Ok(document)
-}
-
 /// Whether this version, which knows these features, knows a document that is stored in `_system`: its key, and all of its
 /// fields.
 ///
@@ -532,6 +518,8 @@ pub fn check_known(key: &[u8], document: &Bytes, features: Features) -> Result<(
     match key {
         COSIGNERS_KEY => decode::<CosignerSet>(key, document).map(drop),
         SETTINGS_KEY => decode::<SettingsRecord>(key, document).map(drop),
+        HARDENING_KEY => decode::<HardeningRecord>(key, document).map(drop),
+        ADMIN_SIGNATURE_KEY => decode::<AdminSignature>(key, document).map(drop),
         FEATURES_KEY => check_features(&decode(key, document)?, features),
         key if key.starts_with(NODE_PREFIX) => decode::<NodeRecord>(key, document).map(drop),
         key if key.starts_with(INVITATION_PREFIX) => decode::<InvitationRecord>(key, document).map(drop),
@@ -548,10 +536,6 @@ pub fn check_known(key: &[u8], document: &Bytes, features: Features) -> Result<(
         key if key.starts_with(LINEAGE_PREFIX) => decode::<Lineage>(key, document).map(drop),
         unknown => Err(Unreadable::Newer(shown(unknown))),
     }
-}
-
-fn shown(key: &[u8]) -> String {
-    format!("\"{}\"", key.escape_ascii())
 }
 
 /// Why the settings or the record of a ledger are invalid.

@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use prost::bytes::Bytes;
 use quorate_core::{
     dropped::DroppedLedger,
+    hardening::SystemView,
     hash::Hash,
     name::{ClusterId, ClusterOrigin, LedgerName},
     position::{BlockHeight, Epoch, LogIndex, Micros, Revision},
@@ -54,6 +55,25 @@ pub struct ClusterState {
     pub access: Access,
     /// Number of the newest [feature](crate::features) that blocks may hold; 0: none.
     pub features: u32,
+}
+
+impl ClusterState {
+    /// The system records, for the rules that replicas share with clients and auditors.
+    #[must_use]
+    pub fn system_view<'a>(&'a self, origin: &'a ClusterOrigin) -> SystemView<'a> {
+        SystemView {
+            origin,
+            hardening: self.access.hardening(),
+            principals: self.access.principals(),
+            credentials: self.access.credentials(),
+            inherited_credentials: self.access.inherited_credentials(),
+            revocations: self.access.revocations(),
+            issuers: self.access.issuers(),
+            disabled_issuers: self.access.disabled_issuers(),
+            nodes: self.registry.nodes(),
+            invitations: self.registry.invitations(),
+        }
+    }
 }
 
 /// Settings by which requests are judged: replicated in `_system`, never configured per node.

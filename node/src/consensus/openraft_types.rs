@@ -158,6 +158,10 @@ impl OwnFault {
         error
     }
 
+    pub(crate) fn get(&self) -> Option<&Failure> {
+        self.0.get()
+    }
+
     /// The failure; `other` when none was kept.
     pub(crate) fn or(&self, other: &impl Display) -> Failure {
         self.0.get().cloned().unwrap_or_else(|| Failure::lasting(other))

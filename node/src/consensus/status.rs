@@ -79,7 +79,8 @@ type Metrics = openraft::RaftMetrics<TypeConfig>;
 /// which is large, is read only when it is another.
 fn update(status: &mut Status, metrics: &Metrics, own: &OwnFault) -> bool {
     let (role, fault) = match (&metrics.running_state, metrics.state) {
-        (Err(Fatal::Stopped), _) => (Role::Stopped, None),
+        // openraft reports no cause if it finds its state machine gone before it receives that machine's error.
+        (Err(Fatal::Stopped), _) => (Role::Stopped, own.get().map(ToString::to_string)),
         (Err(fatal @ Fatal::StorageError(_)), _) => (Role::Stopped, Some(own.or(fatal).to_string())),
         (Err(fatal @ Fatal::Panicked), _) => (Role::Stopped, Some(fatal.to_string())),
         (Ok(()), ServerState::Learner) => (Role::Learner, None),

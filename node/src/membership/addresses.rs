@@ -28,17 +28,14 @@ impl MembershipService {
     pub async fn move_nodes(&self, moves: &[Move], expected: u64) -> Result<Epoch, Refusal> {
         let _one_at_a_time = self.alone().await;
         let registry = self.lead().await?;
-        let now = self.node().clock.now().get();
+        let now = self.proposer().now();
         let mut records = Vec::new();
         for Move { node, client, peer } in moves {
             for address in [client, peer] {
                 check_address(address)
                     .map_err(|problem| Refusal::State(format!("node {node}: {problem}")))?;
             }
-            let record = known(&registry, *node)?;
-            if (&record.client_address, &record.peer_address) != (client, peer) {
-                records.push(record.moved(client, peer, now.max(record.moved_at.saturating_add(1))));
-            }
+            records.extend(known(&registry, *node)?.moved_to(client, peer, now));
         }
         if records.is_empty() {
             return Ok(registry.epoch());
@@ -49,6 +46,10 @@ impl MembershipService {
 
     /// The records for moves that this node was told of in a file, because there was no leader to record them.
     pub(crate) fn unrecorded(&self, registry: &Registry) -> Vec<NodeRecord> {
+        // A local file has no authority in a hardened cluster. Nodes keep using it until an administrator signs the move.
+        if self.node().state.view().cluster().access.hardening().is_some() {
+            return Vec::new();
+        }
         let moves = unrecorded_moves(registry, &self.node().cluster);
         let records = moves.filter_map(|(id, new)| {
             let record = registry.node(id).filter(|record| record.standing() != NodeState::Removed)?;

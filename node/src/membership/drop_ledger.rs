@@ -45,8 +45,10 @@ impl MembershipService {
             DropRecord::new(asked.ledger, &ledger.head().frontier, last_leaf(&ledger)?, asked.location);
         drop(ledger);
         record.clone().validate().map_err(|error| Refusal::Rules(error.to_string()))?;
-        let outcome =
-            self.submit(vec![(dropped_key(asked.ledger), record.encode_to_vec())], Vec::new()).await?;
+        let outcome = self
+            .proposer()
+            .submit(vec![(dropped_key(asked.ledger), record.encode_to_vec())], Vec::new())
+            .await?;
         // After a rejection, this says what has changed.
         let dropped = self.droppable(asked)?.dropped().cloned();
         dropped.ok_or_else(|| match outcome {

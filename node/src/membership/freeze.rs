@@ -20,10 +20,7 @@ use quorate_ledger::{
 };
 
 use super::{MembershipService, refusal::Refusal};
-use crate::{
-    sequencer::documents,
-    store::{faults::StoreFault, state::Freeze},
-};
+use crate::store::{faults::StoreFault, state::Freeze};
 
 /// What an operator asks for.
 #[derive(Debug, Clone, Copy)]
@@ -85,7 +82,7 @@ impl MembershipService {
         let record = FreezeRecord::new(ledger, state, reason);
         let unchanged = vec![Precondition::at_revision(frozen_key(ledger), found)];
         let written = vec![(frozen_key(ledger), record.encode_to_vec())];
-        let outcome = self.submit(written, unchanged).await?;
+        let outcome = self.proposer().submit(written, unchanged).await?;
         let after = self.frozen(ledger)?.ok_or_else(|| Refusal::UnknownLedger(ledger.clone()))?;
         match outcome {
             RequestOutcome::Committed(_) | RequestOutcome::Known { .. } => Ok(after),
@@ -107,17 +104,5 @@ impl MembershipService {
             return Ok(None);
         };
         Ok(Some(Frozen { freeze: view.freeze(ledger)?, size: head.size() }))
-    }
-
-    /// Commits documents if the conditions hold.
-    pub(super) async fn submit(
-        &self,
-        written: Vec<(Vec<u8>, Vec<u8>)>,
-        conditions: Vec<Precondition>,
-    ) -> Result<RequestOutcome, Refusal> {
-        let key = documents::salt()?;
-        let clock = &self.node().clock;
-        let request = documents::request(key, written, conditions, clock)?;
-        Ok(self.sequencer().submit(request).await?)
     }
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use quorate_core::{
     dropped::DroppedLedger,
+    hardening::HardeningError,
     name::LedgerName,
     position::{NodeId, TreeSize},
 };
@@ -76,6 +77,8 @@ pub enum Refusal {
     /// The rules of `_system` forbid it.
     #[error("{0}")]
     Rules(String),
+    #[error(transparent)]
+    Hardening(#[from] HardeningError),
     /// It could not be sequenced.
     #[error(transparent)]
     Submit(#[from] SubmitError),

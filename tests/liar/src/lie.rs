@@ -5,6 +5,8 @@
 pub enum Lie {
     /// None: answers are handed on as they are.
     None,
+    /// Every administrative call is acknowledged with an empty response, and discarded.
+    FalseSuccess,
     /// Another root in every checkpoint, signed with all keys it holds.
     ForgedRoot,
     /// The checkpoint of when it started, signed again with the present time.
@@ -52,6 +54,7 @@ pub enum Lie {
 /// All of them with their names.
 const NAMES: &[(Lie, &str)] = &[
     (Lie::None, "none"),
+    (Lie::FalseSuccess, "false-success"),
     (Lie::ForgedRoot, "forged-root"),
     (Lie::RolledBack, "rolled-back"),
     (Lie::ReplayedCosignatures, "replayed-cosignatures"),

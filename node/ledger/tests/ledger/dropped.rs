@@ -23,7 +23,7 @@ use super::{
 };
 
 /// Writes to a ledger, and returns the record that would drop it afterwards.
-fn grow(replica: &mut Replica, ledger: &str, key: &str) -> DropRecord {
+pub(super) fn grow(replica: &mut Replica, ledger: &str, key: &str) -> DropRecord {
     let mut log: Frontier = replica.head(ledger).frontier.clone();
     let effects = replica.apply(&block(START, [to(ledger, key)])).ledgers.remove(0);
     log.push(effects.leaf_hashes[0]);

@@ -26,7 +26,7 @@ fn by(author: &str, name: &str, at: u64, write: Write) -> Request {
 }
 
 /// The name of a token that expires so many seconds after the start.
-fn token(text: &str, after_s: u64) -> TokenId {
+pub(super) fn token(text: &str, after_s: u64) -> TokenId {
     let claims = format!("{{\"exp\":{},\"jti\":\"{text}\"}}", Micros::new(START).as_secs() + after_s);
     Token::read(&format!("e30.{}.c2ln", base64url(claims.as_bytes()))).unwrap().id()
 }
@@ -41,7 +41,7 @@ fn base64url(bytes: &[u8]) -> String {
     digits.collect()
 }
 
-fn issuer(key_in_audience: bool) -> IssuerRecord {
+pub(super) fn issuer(key_in_audience: bool) -> IssuerRecord {
     let claims = vec![ClaimPattern { name: "sub".to_owned(), value: "a".to_owned() }];
     IssuerRecord {
         cluster_id: Bytes::copy_from_slice(CLUSTER_ID.as_bytes()),

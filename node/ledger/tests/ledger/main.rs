@@ -9,6 +9,7 @@ mod deep;
 mod dropped;
 mod features;
 mod frozen;
+mod hardening;
 mod histories;
 mod lineage;
 mod logins;

@@ -1,52 +1,33 @@
-//! `ChangeAccess`: each change is one transaction of `_system` whose author is the administrator.
-//!
-//! The checks here are stricter than those that replicas apply, which must stay the same as in earlier releases.
+//! `ChangeAccess` and `Harden`: each change is one transaction of `_system` whose author is the administrator.
 
 use std::time::Duration;
 
 use bytes::Bytes;
-use prost::Message;
+use prost::Message as _;
 use quorate_core::{
-    access::{
-        ACCESS_KEY, AccessRecord, CredentialRecord, Grant, PrincipalRecord, RevocationRecord, Role,
-        credential_key, principal_key, revocation_key,
-    },
-    hash::Hash,
-    login::{
-        ClaimPattern, IssuerRecord, LoginRule, PROVIDERS_KEY, ProvidersRecord, issuer_key, validate_key_set,
-    },
-    name::LedgerName,
+    hardening::{ADMIN_SIGNATURE_KEY, HardeningError, SystemView},
+    name::{ClusterId, LedgerName},
     position::Revision,
     precondition::Precondition,
 };
 use quorate_ledger::{
-    access::Access,
     block::{Put, Write},
     outcome::{Rejection, RequestOutcome},
 };
-use quorate_proto::v1;
+use quorate_proto::{
+    convert::{self, ExpectedRevision, InvalidChange, PlannedRecord},
+    v1,
+};
 
-use crate::{
-    api::{
-        auth::caller::Caller,
-        errors::{Problem, Reason},
-        interface::Api,
-        writes::commit::{completed, draw},
-    },
-    config::cluster::Cluster,
-    store::state::ReadView,
+use crate::api::{
+    auth::caller::Caller,
+    errors::{Problem, Reason},
+    interface::Api,
+    writes::commit::{completed, draw},
 };
 
 /// How long a change stays valid, microseconds.
 const VALID_US: u64 = 60 * 1_000_000;
-
-/// The transaction of a change, and the state against which it was checked.
-struct Change<'a> {
-    view: &'a ReadView,
-    cluster: &'a Cluster,
-    writes: Vec<Write>,
-    conditions: Vec<Precondition>,
-}
 
 impl Api {
     pub(in crate::api) async fn change_access(
@@ -58,9 +39,33 @@ impl Api {
             let problem = "the caller is not authenticated by a key or a certificate, so no one could disable access control again";
             return Err(Reason::OperatorOnly.of("closed", problem).into());
         }
-        let (writes, conditions) = self.transaction_of(request, caller)?;
+        check_not_own(&request.revoked_keys, caller)?;
+        self.write_records(caller, |cluster, view| convert::access_records(request, cluster, view)).await
+    }
+
+    pub(in crate::api) async fn write_hardening(
+        &self,
+        request: v1::HardenRequest,
+        caller: &Caller,
+    ) -> Result<v1::ChangeAccessResponse, Problem> {
+        if caller.admin_signature.is_none() {
+            return Err(HardeningError::SignatureRequired { action: "Harden".to_owned() }.into());
+        }
+        check_not_own(&request.revoked_keys, caller)?;
+        self.write_records(caller, |cluster, view| convert::hardening_records(request, cluster, view)).await
+    }
+
+    async fn write_records(
+        &self,
+        caller: &Caller,
+        build: impl FnOnce(&ClusterId, SystemView<'_>) -> Result<Vec<PlannedRecord>, InvalidChange>,
+    ) -> Result<v1::ChangeAccessResponse, Problem> {
+        let (mut writes, conditions) = self.transaction_of(build)?;
         if writes.is_empty() {
             return Err(Reason::WritesEmpty.of("principals", "the request changes nothing").into());
+        }
+        if let Some(signature) = &caller.admin_signature {
+            writes.push(put(ADMIN_SIGNATURE_KEY.to_vec(), signature.encode_to_vec())?);
         }
         let once =
             (Bytes::copy_from_slice(&draw()?), self.parts().node.clock.now().get().saturating_add(VALID_US));
@@ -81,141 +86,36 @@ impl Api {
 
     fn transaction_of(
         &self,
-        request: v1::ChangeAccessRequest,
-        caller: &Caller,
+        build: impl FnOnce(&ClusterId, SystemView<'_>) -> Result<Vec<PlannedRecord>, InvalidChange>,
     ) -> Result<(Vec<Write>, Vec<Precondition>), Problem> {
-        let (view, cluster) = (self.view(), &self.parts().node.cluster);
-        let mut change = Change { view: &view, cluster, writes: Vec::new(), conditions: Vec::new() };
-        if let Some(closed) = request.closed {
-            change.put(ACCESS_KEY.to_vec(), &AccessRecord { closed }, None)?;
+        let view = self.view();
+        let cluster = &self.parts().node.cluster;
+        let records = build(&cluster.id, view.cluster().system_view(&cluster.origin))
+            .map_err(|invalid| Reason::AccessInvalid.of(invalid.field, invalid.problem))?;
+        let mut writes = Vec::new();
+        let mut conditions = Vec::new();
+        for PlannedRecord { key, value, expected } in records {
+            let revision = match expected {
+                ExpectedRevision::Any => None,
+                ExpectedRevision::Current => Some(view.system_revision(&key)?.map_or(0, Revision::get)),
+                ExpectedRevision::Exactly(revision) => Some(revision),
+            };
+            conditions.extend(revision.map(|revision| Precondition::at_revision(key.clone(), revision)));
+            writes.push(put(key, value)?);
         }
-        for (position, principal) in request.principals.into_iter().enumerate() {
-            let revision = principal.revision;
-            let record = principal_record(principal, position)?;
-            change.put(principal_key(&record.name), &record, revision)?;
-        }
-        for (position, credential) in request.credentials.into_iter().enumerate() {
-            change.put_credential(credential, position)?;
-        }
-        for (position, key_id) in request.revoked_keys.into_iter().enumerate() {
-            let invalid = |problem| Reason::AccessInvalid.of(format!("revoked_keys[{position}]"), problem);
-            let id = Hash::try_from(&*key_id).map_err(|_| invalid("a key ID has 32 bytes"))?;
-            if caller.shown_key == Some(id) {
-                return Err(invalid(
-                    "this is the caller's own key: issue another certificate, and use it to revoke this one",
-                )
-                .into());
-            }
-            change.put(revocation_key(&id), &RevocationRecord { key_id }, None)?;
-        }
-        change.put_issuers(request.issuers)?;
-        Ok((change.writes, change.conditions))
+        Ok((writes, conditions))
     }
 }
 
-impl Change<'_> {
-    fn access(&self) -> &Access {
-        &self.view.cluster().access
-    }
-
-    /// Adds a document that must have this revision, if one is given.
-    fn put(&mut self, key: Vec<u8>, document: &impl Message, revision: Option<u64>) -> Result<(), Problem> {
-        self.conditions.extend(revision.map(|revision| Precondition::at_revision(key.clone(), revision)));
-        let salt = Bytes::copy_from_slice(&draw()?);
-        let put =
-            Put { salt, attributes: Bytes::new(), value: document.encode_to_vec().into(), expires_at: 0 };
-        self.writes.push(Write { key: key.into(), put: Some(put), erase: None });
-        Ok(())
-    }
-
-    /// Adds a document that must not have changed since the state that was checked.
-    fn replace(&mut self, key: Vec<u8>, document: &impl Message) -> Result<(), Problem> {
-        let revision = self.view.system_revision(&key)?.map_or(0, Revision::get);
-        self.put(key, document, Some(revision))
-    }
-
-    fn put_credential(&mut self, credential: v1::Credential, position: usize) -> Result<(), Problem> {
-        let record = CredentialRecord {
-            cluster_id: Bytes::copy_from_slice(self.cluster.id.as_bytes()),
-            principal: credential.principal,
-            public_key: credential.public_key,
-            expires_at: credential.expires_at,
-            revoked: credential.revoked,
-            note: credential.note,
-            signs: credential.signs,
-        };
-        let (id, field) = (record.id(), format!("credentials[{position}]"));
-        record.validate(&self.cluster.id).map_err(|problem| Reason::AccessInvalid.of(&field, problem))?;
-        if record.revoked {
-            return self.put(credential_key(&id), &record, None);
-        }
-        if self.access().is_revoked(&id) {
-            let problem =
-                format!("the key {id} was revoked, and cannot be registered again: generate a new key");
-            return Err(Reason::AccessInvalid.of(field, problem).into());
-        }
-        self.replace(credential_key(&id), &record)
-    }
-
-    fn put_issuers(&mut self, issuers: Vec<v1::Issuer>) -> Result<(), Problem> {
-        let (mut after, mut concerns_people) = (self.access().issuers().clone(), false);
-        for (position, issuer) in issuers.into_iter().enumerate() {
-            let (revision, field) = (issuer.revision, format!("issuers[{position}]"));
-            let mut record = issuer_record(issuer, self.cluster);
-            let has_same_url = |other: &IssuerRecord| other.url == record.url && other.name != record.name;
-            record.shares_url = record.is_enabled() && !record.is_ca() && after.values().any(has_same_url);
-            record.validate(&self.cluster.id).map_err(|error| Reason::AccessInvalid.of(&field, error))?;
-            let before =
-                after.get(&record.name).or_else(|| self.access().disabled_issuers().get(&record.name));
-            // A key set that an earlier release accepted must not prevent the removal of a rule.
-            if !record.keys.is_empty() && before.is_none_or(|before| before.keys != record.keys) {
-                validate_key_set(&record.keys).map_err(|error| Reason::AccessInvalid.of(&field, error))?;
-            }
-            concerns_people |= record.is_for_people() || before.is_some_and(IssuerRecord::is_for_people);
-            self.put(issuer_key(&record.name), &record, revision)?;
-            after.insert(record.name.clone(), record);
-        }
-        if concerns_people {
-            self.replace(PROVIDERS_KEY.to_vec(), &ProvidersRecord::of(after.values()))?;
-        }
-        Ok(())
-    }
+fn put(key: Vec<u8>, value: Vec<u8>) -> Result<Write, Problem> {
+    let salt = Bytes::copy_from_slice(&draw()?);
+    let put = Put { salt, attributes: Bytes::new(), value: value.into(), expires_at: 0 };
+    Ok(Write { key: key.into(), put: Some(put), erase: None })
 }
 
-fn issuer_record(issuer: v1::Issuer, cluster: &Cluster) -> IssuerRecord {
-    let pattern = |claim: v1::ClaimPattern| ClaimPattern { name: claim.name, value: claim.value };
-    let rule = |rule: v1::LoginRule| LoginRule {
-        principal: rule.principal,
-        claims: rule.claims.into_iter().map(pattern).collect(),
-    };
-    let needs_audience = issuer.audience.is_empty() && issuer.certificates.is_empty();
-    IssuerRecord {
-        cluster_id: Bytes::copy_from_slice(cluster.id.as_bytes()),
-        name: issuer.name,
-        url: issuer.url,
-        audience: if needs_audience { cluster.origin.as_str().to_owned() } else { issuer.audience },
-        keys_url: issuer.keys_url,
-        keys: issuer.keys,
-        key_in_audience: issuer.key_in_audience,
-        disabled: issuer.disabled && !issuer.rules.is_empty(),
-        rules: issuer.rules.into_iter().map(rule).collect(),
-        client_id: issuer.client_id,
-        scopes: issuer.scopes,
-        certificates: issuer.certificates,
-        shares_url: false,
-    }
-}
-
-fn principal_record(principal: v1::Principal, position: usize) -> Result<PrincipalRecord, Problem> {
-    let wrong =
-        |problem: String| Problem::from(Reason::AccessInvalid.of(format!("principals[{position}]"), problem));
-    let grant = |grant: v1::Grant| {
-        let role = Role::named(&grant.role);
-        let role = role.ok_or_else(|| wrong(format!("there is no role {:?}", grant.role)))?;
-        Ok(Grant { key_prefix: grant.key_prefix, ..Grant::new(role, grant.ledger) })
-    };
-    let grants = principal.grants.into_iter().map(grant).collect::<Result<_, Problem>>()?;
-    let record = PrincipalRecord { name: principal.name, grants };
-    record.validate().map_err(|error| wrong(error.to_string()))?;
-    Ok(record)
+fn check_not_own(revoked_keys: &[Bytes], caller: &Caller) -> Result<(), Problem> {
+    let is_own = |id: &Bytes| caller.shown_key.is_some_and(|own| **id == *own.as_bytes());
+    let Some(position) = revoked_keys.iter().position(is_own) else { return Ok(()) };
+    let problem = "this is the caller's own key: issue another certificate, and use it to revoke this one";
+    Err(Reason::AccessInvalid.of(format!("revoked_keys[{position}]"), problem).into())
 }

@@ -8,9 +8,9 @@ use std::future::Future;
 
 use prost::Message as _;
 use quorate_core::{
-    access::{credential_id, validate_principal},
+    access::{OPERATOR, credential_id, validate_principal},
     dropped::is_location,
-    hardening::HardeningRecord,
+    hardening::{AdminKey, HardeningRecord},
     hash::Hash,
     name::LedgerName,
 };
@@ -143,8 +143,12 @@ fn access(change: &v1::ChangeAccessRequest) -> Value {
 
 fn hardening(request: &v1::HardenRequest) -> Value {
     let record = HardeningRecord::decode(request.record.clone()).unwrap_or_default();
+    let key = |key: &AdminKey| {
+        let principal = if key.principal == OPERATOR { Some(OPERATOR) } else { name(&key.principal) };
+        json!({ "key_id": key.id().to_string(), "principal": principal })
+    };
     json!({
-        "keys": each(&record.keys, |key| json!({ "key_id": key.id().to_string(), "principal": name(&key.principal) })),
+        "keys": each(&record.keys, key),
         "recovery_key_id": record.recovery_key_id().to_string(),
         "signed_ledgers": record.signed_ledgers,
         "revoked_keys": each(&request.revoked_keys, |id| key_id(id)),

@@ -3,11 +3,12 @@
 //! A caller has the roles of its principal, of a person's other groups, and of `anonymous`. A transaction has one author, so each
 //! call is made as the first of these principals that may make it.
 
-use std::{iter, net::IpAddr};
+use std::{iter, net::IpAddr, sync::Arc};
 
 use quorate_core::{
     access::{ANONYMOUS, Grant, LEDGER_PREFIX, Right},
     dropped::DROPPED_PREFIX,
+    hardening::AdminSignature,
     hash::Hash,
     login::{IssuerRecord, PROVIDERS_KEY, TokenId},
     name::LedgerName,
@@ -40,6 +41,8 @@ pub(in crate::api) struct Caller {
     pub(super) is_cut_off: bool,
     /// Why it is nobody although it showed a key.
     pub(super) problem: Option<String>,
+    /// The signature that came with the call. Every replica verifies it when the request is applied.
+    pub(in crate::api) admin_signature: Option<Arc<AdminSignature>>,
 }
 
 impl Caller {
@@ -55,6 +58,7 @@ impl Caller {
             is_node: false,
             is_cut_off: false,
             problem: None,
+            admin_signature: None,
         }
     }
 

@@ -53,6 +53,10 @@ impl Api {
             let problem = Some("the connection has no TLS".to_owned());
             return Ok(Caller { is_operator: !access.is_closed(), problem, ..anonymous });
         }
+        // The recovery key depends on neither the CA nor the revocations, which a stolen administrator key could change.
+        if access.hardening().is_some_and(|hardening| info.credential == Some(hardening.recovery_key_id())) {
+            return Ok(Caller { name: OPERATOR.to_owned(), is_operator: true, ..anonymous });
+        }
         if info.operator {
             return match info.credential.filter(|key| access.is_revoked(key)) {
                 Some(key) => Err(Reason::Unauthenticated.refuse(format!(

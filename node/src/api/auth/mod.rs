@@ -1,6 +1,7 @@
 //! Authentication and authorization, including login with the token of an identity provider.
 
 pub(super) mod access;
+mod admin_signature;
 pub(super) mod announcements;
 pub(super) mod caller;
 mod identity;

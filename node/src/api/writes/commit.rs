@@ -13,13 +13,14 @@ use quorate_core::{
     access::ed25519_key,
     answer::{Contents, Meta, RevealedOperation, TransactionProof},
     entry::Salt,
+    hardening::AdminSignature,
     login::LoginMeta,
     name::LedgerName,
     position::{LogIndex, TreeSize},
     precondition::Precondition,
 };
 use quorate_ledger::{
-    block,
+    block, hardening,
     outcome::{Committed, RequestOutcome},
     signatures,
 };
@@ -62,6 +63,12 @@ impl Api {
     ) -> Result<v1::CommitResponse, Problem> {
         match Action::erase(&request) {
             None => self.write(request, deadline, &caller, caller_compares).await,
+            // The client repeats the request with a signature, and only that attempt belongs in the audit trail.
+            Some(_)
+                if self.is_hardened() && request.signature.is_empty() && caller.admin_signature.is_none() =>
+            {
+                Err(hardening::unsigned_erasure().into())
+            }
             // Boxed, so that the future of an ordinary write stays small.
             Some(erase) => {
                 Box::pin(self.recorded(
@@ -105,6 +112,9 @@ impl Api {
         )?;
         if !checked.signature.is_empty() {
             meta.bytes = self.signed_meta(&request, &checked.ledger, &checked.signature, caller)?;
+            request.meta = meta.bytes.clone().into();
+        } else if let Some(signature) = &caller.admin_signature {
+            meta.bytes.extend(self.admin_meta(&request, &checked.ledger, signature)?);
             request.meta = meta.bytes.clone().into();
         }
         let mut sent = Sent { meta, drawn, writes };
@@ -184,6 +194,19 @@ impl Api {
         let statement =
             statement.ok_or_else(|| Reason::Malformed.refuse("such a request cannot be signed"))?;
         Ok(statement.meta(&key, signature).encode_to_vec())
+    }
+
+    /// The fields of the metadata that hold an administrator's signature.
+    fn admin_meta(
+        &self,
+        request: &block::Request,
+        ledger: &LedgerName,
+        signature: &AdminSignature,
+    ) -> Result<Vec<u8>, Problem> {
+        let origin = self.parts().node.cluster.origin.ledger(ledger);
+        let (meta, _) = hardening::admin_meta(request, &origin, signature.clone())
+            .ok_or_else(|| Reason::Malformed.refuse("such a request cannot be signed"))?;
+        Ok(meta.encode_to_vec())
     }
 
     /// The size under which to prove a transaction that was committed before: the newest with the required cosignatures if

@@ -152,7 +152,6 @@ impl ReplicatedState for Toy {
             if !self.lenient && entry.id.index != expected {
                 return Err(StoreFault::mismatch("toy", expected, entry.id.index));
             }
-            state.position.last = Some(entry.id);
             match entry.payload {
                 Payload::Blank => {}
                 Payload::Membership(bytes) => state.position.membership = Some((entry.id, bytes)),
@@ -168,6 +167,8 @@ impl ReplicatedState for Toy {
                     outcomes.push(Arc::new(BlockOutcome { height, requests: vec![], checkpoints: vec![] }));
                 }
             }
+            // Only now: a concurrent snapshot must not include an entry that failed.
+            state.position.last = Some(entry.id);
         }
         if self.lenient {
             *self.durable.lock().unwrap() = state.clone();

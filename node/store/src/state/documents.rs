@@ -9,6 +9,7 @@ use prost::Message;
 use quorate_core::{
     answer::KeyRange,
     dropped::{DROPPED_PREFIX, DropRecord, DroppedLedger},
+    hardening::HARDENING_KEY,
     login::MAX_TOKEN_LIFE,
     name::LedgerName,
     position::{Micros, Revision},
@@ -111,6 +112,7 @@ pub(super) fn access(view: &ReadView) -> Result<Access, StoreFault> {
     let time = system.head().time;
     let documents = AccessDocuments {
         mode: newest(system, ACCESS_KEY)?,
+        hardening: newest(system, HARDENING_KEY)?,
         principals: all(system, PRINCIPAL_PREFIX)?,
         credentials: all(system, CREDENTIAL_PREFIX)?,
         revocations: all(system, REVOCATION_PREFIX)?,

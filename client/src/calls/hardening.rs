@@ -1,0 +1,77 @@
+//! Hardens a cluster, and changes its administrator keys.
+
+use bytes::Bytes;
+use prost::Message as _;
+use quorate_core::hardening::{ADMIN_SIGNATURE_KEY, HardeningRecord, RecordWrite, SystemRecords};
+use quorate_core::hash::Hash;
+use quorate_core::name::ClusterId;
+use quorate_proto::{convert, v1};
+
+use super::admin_records;
+use super::system_records::{ProvenState, unreadable};
+use crate::client::Client;
+use crate::error::Error;
+
+impl Client {
+    /// The public key of this client's certificate or API key, as the DER of a `SubjectPublicKeyInfo`.
+    #[must_use]
+    pub fn public_key(&self) -> Option<Vec<u8>> {
+        self.shared.admin_signer.public_key()
+    }
+
+    /// Hardens the cluster, or replaces its administrator keys, recovery key and signed ledgers with those of `wanted`, whose other
+    /// fields are ignored. The keys in `revoke` are revoked in the same transaction. Hardening cannot be undone.
+    ///
+    /// `reviewed` is the result of [`Client::system_records`] on which the caller based its decision. To harden a cluster, `wanted`
+    /// must list [this client's key](Client::public_key).
+    ///
+    /// # Errors
+    /// [`Error::Rejected`] with the reason `access_changed` if the records differ from `reviewed`, or `nodes_too_old`.
+    pub async fn harden(
+        &self,
+        reviewed: &SystemRecords,
+        wanted: &HardeningRecord,
+        revoke: &[Hash],
+    ) -> Result<(), Error> {
+        // Replicas reject the record if this claim is false.
+        let status = self.shared.replicas.call(&v1::StatusRequest {}, self.deadline()).await?.response;
+        let cluster = ClusterId::try_from(&*status.cluster_id).map_err(unreadable)?;
+        let build = |state: &ProvenState, _| {
+            if !reviewable(&state.records).eq(reviewable(reviewed)) {
+                let message = "the members, keys or roles of the cluster have changed: review them, then repeat the command";
+                return Err(Error::rejected("access_changed", "", message.to_owned()));
+            }
+            let view = state.records.view();
+            let record = HardeningRecord {
+                cluster_id: status.cluster_id.clone(),
+                hardened_at: view.hardening.map_or(state.next_index.get(), |current| current.hardened_at),
+                last_unsigned_node: view
+                    .hardening
+                    .map_or(view.highest_node_id(), |current| current.last_unsigned_node),
+                ..wanted.clone()
+            };
+            let request = v1::HardenRequest {
+                record: record.encode_to_vec().into(),
+                revoked_keys: revoke.iter().map(|id| Bytes::copy_from_slice(id.as_bytes())).collect(),
+            };
+            let writes = admin_records::planned(
+                convert::hardening_records(request.clone(), &cluster, view),
+                &state.records,
+            )?;
+            Ok((request, writes))
+        };
+        match self.send_signed(build).await {
+            Err(Error::Server { endpoint, code, .. }) if code == "Unimplemented" => {
+                let message =
+                    format!("{endpoint} runs a release that cannot be hardened: upgrade every node first");
+                Err(Error::rejected("nodes_too_old", "", message))
+            }
+            response => response.map(drop),
+        }
+    }
+}
+
+/// The leader records the feature in response to the first attempt, so that record cannot count as a concurrent change.
+fn reviewable(records: &SystemRecords) -> impl Iterator<Item = &RecordWrite> {
+    records.writes().filter(|write| write.key != "features" && write.key != ADMIN_SIGNATURE_KEY)
+}

@@ -1,0 +1,69 @@
+//! Why a hardened cluster refuses a transaction.
+
+use crate::hash::Hash;
+
+/// The rule of a hardened cluster that a transaction violates.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the messages describe the variants")]
+pub enum HardeningError {
+    #[error(
+        "{action} requires an administrator's signature, because this cluster is hardened: use a current release of the client, \
+         with a key that `quorate hardening show` lists"
+    )]
+    SignatureRequired { action: String },
+    #[error(
+        "ledger {ledger} accepts only signed writes: use a signing key (`quorate access key NAME --sign`), or a key that `quorate \
+         hardening show` lists"
+    )]
+    SignedLedger { ledger: String },
+    #[error("the administrator's signature does not verify")]
+    InvalidSignature,
+    #[error("the administrator's signature is for another cluster or ledger")]
+    OtherOrigin,
+    #[error(
+        "the administrator signed a different change, or the cluster has changed since: repeat the command"
+    )]
+    OtherChange,
+    #[error(
+        "the administrator's signature is more than 15 minutes old: check the client's clock, and repeat the command"
+    )]
+    Expired,
+    #[error(
+        "key {key} is not an administrator key of this hardened cluster: an administrator can add a registered key or an operator \
+         certificate with `quorate hardening add-key`, but not a login"
+    )]
+    NotListed { key: Hash },
+    #[error("key {key} is revoked, has expired, or is not registered to {principal}: use another key")]
+    InvalidKey { key: Hash, principal: String },
+    #[error("{principal} has no role that allows {action}")]
+    NotGranted { principal: String, action: String },
+    #[error("the request is attributed to {author}, but is signed with a key of {principal}")]
+    OtherAuthor { author: String, principal: String },
+    #[error(
+        "the request is attributed to {author}, but names no key or issuer by which {author} can be known"
+    )]
+    UnknownAuthor { author: String },
+    #[error("only the recovery key can replace the recovery key: repeat the command with its certificate")]
+    RecoveryKey,
+    #[error(
+        "node {node} is joining or leaving: complete the membership change before you harden the cluster"
+    )]
+    MembershipChanging { node: u64 },
+    #[error(
+        "the history of this cluster is hardened, so its first transaction must keep that and the signed ledgers"
+    )]
+    NotContinued,
+    #[error(
+        "only Ed25519 and ECDSA P-256 keys can sign administrative changes: use an API key or an operator certificate"
+    )]
+    KeyType,
+    #[error("the system record {key} is invalid: {problem}")]
+    InvalidRecord { key: String, problem: String },
+}
+
+impl HardeningError {
+    pub(super) fn invalid(key: &[u8], problem: impl ToString) -> Self {
+        Self::InvalidRecord { key: key.escape_ascii().to_string(), problem: problem.to_string() }
+    }
+}

@@ -1,0 +1,29 @@
+//! Hardened clusters, in which every administrative change carries a signature that replicas and auditors verify.
+//!
+//! A cluster is hardened once `_system` has a [`HardeningRecord`], which lists the keys of its administrators. System records are
+//! never deleted, so nothing turns hardening off. From then on, [`SystemView::authorise`] accepts a transaction of `_system` only
+//! if it has an [`AdminSignature`] or is one of the few that grant no administrative power.
+//!
+//! A signature is itself a system record, and covers its own revision. It therefore executes at most once, and one that a leader
+//! withholds becomes void with the next administrative change, whatever the leader does with block time.
+
+mod error;
+mod invitation;
+mod public_key;
+mod record;
+mod rules;
+mod signature;
+mod system_records;
+mod view;
+
+pub use error::HardeningError;
+pub use invitation::InvitationKey;
+pub use public_key::AdminPublicKey;
+pub use record::{AdminKey, HARDENING_KEY, HardeningRecord, MAX_ADMIN_KEYS, MAX_SIGNED_LEDGERS};
+pub use rules::SystemTransaction;
+pub use signature::{
+    ADMIN_SIGNATURE_KEY, AdminMeta, AdminSignature, RecordWrite, SIGNATURE_LIFETIME, records_subject,
+    request_digest, writes_subject,
+};
+pub use system_records::SystemRecords;
+pub use view::{SystemView, is_administrative};
