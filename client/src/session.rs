@@ -419,6 +419,10 @@ impl Session {
         let parts = CheckpointParts::try_from(wire).map_err(|error| error.within("checkpoint"));
         let parts = parts.or_untrusted(endpoint)?;
         let certified = state.certify(&parts.note).map_err(|error| {
+            // A fork that was found during this call has convicted its signers, and is the real cause.
+            if let Some(failure) = state.trust.failure() {
+                return failure.clone();
+            }
             if let Some(contradiction) = self.certified_contradiction(&parts) {
                 return Error::untrusted(endpoint, contradiction);
             }

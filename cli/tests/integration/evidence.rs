@@ -17,19 +17,23 @@ fn files(folder: &Path) -> Vec<PathBuf> {
     entries.map(Iterator::collect).unwrap_or_default()
 }
 
-#[test]
-fn two_histories_under_one_key_are_found_kept_and_verified() {
-    let home = tempfile::tempdir().unwrap();
-    let node = Server::start(home.path(), "a");
+/// Two copies of one node with different histories, and their client's directory. The default trust store has seen the left one.
+fn forked(home: &Path) -> (Server, Server, PathBuf) {
+    let node = Server::start(home, "a");
     let folder = node.folder.clone();
     assert!(node.command(&folder, &["put", "greeting", "hello"]).status.success());
     let (left, right) = node.split("copy");
-
-    // Two histories; then one trust store meets both: the second answer contradicts what was believed of the first.
-    let elsewhere = home.path().join("elsewhere").display().to_string();
+    let elsewhere = home.join("elsewhere").display().to_string();
     let put = right.command(&folder, &["put", "balance", "2", "--trust-dir", &elsewhere]);
     assert!(put.status.success(), "{}", told(&put));
     assert!(left.command(&folder, &["put", "balance", "1"]).status.success());
+    (left, right, folder)
+}
+
+#[test]
+fn two_histories_under_one_key_are_found_kept_and_verified() {
+    let home = tempfile::tempdir().unwrap();
+    let (left, right, folder) = forked(home.path());
     let lie = right.command(&folder, &["get", "balance"]);
     assert_eq!(lie.status.code(), Some(10), "{}", told(&lie));
     let kept = files(&home.path().join(".local/state/quorate/evidence"));
@@ -49,8 +53,13 @@ fn two_histories_under_one_key_are_found_kept_and_verified() {
     fs::write(&altered, fs::read_to_string(file).unwrap().replacen("node/1 ", "node/1 A", 1)).unwrap();
     let altered = left.command(&folder, &["evidence", "verify", &altered.display().to_string()]);
     assert_eq!(altered.status.code(), Some(10), "{}", told(&altered));
+}
 
-    // Somebody who believes nothing yet compares both, as replicas of one cluster.
+/// This needs its own nodes, because the first client that sees the fork submits the evidence, which stops them.
+#[test]
+fn a_new_client_finds_two_histories_by_comparing_the_replicas() {
+    let home = tempfile::tempdir().unwrap();
+    let (left, right, folder) = forked(home.path());
     let both = format!("{},{}", left.endpoint(), right.endpoint());
     let [trust, proofs] = ["fresh", "proofs"].map(|name| home.path().join(name).display().to_string());
     let place = ["--endpoints", &both, "--trust-dir", &trust, "--evidence-dir", &proofs];

@@ -219,6 +219,11 @@ impl TrustState {
         self.broken.get_or_init(|| error.clone());
     }
 
+    /// The error that ended the trust in this ledger, if any.
+    pub(crate) fn failure(&self) -> Option<&Error> {
+        self.broken.get()
+    }
+
     /// The evidence that a note, which need not satisfy the policy, contradicts a trusted checkpoint.
     pub(crate) fn contradicted_by(&self, note: &str) -> Option<Evidence> {
         let opened = SignedNote::parse(note).ok()?.open(&self.keys).ok()?;

@@ -111,9 +111,9 @@ impl Front {
         Ok(())
     }
 
-    /// What is read of the log, without its values.
-    pub(crate) fn entries_of(&self, entries: &mut [v1::LogEntry]) {
-        if self.lie == Lie::WithheldValues {
+    /// What is read of the log, without its values. `_system` stays whole, or an auditor might report that lie first.
+    pub(crate) fn entries_of(&self, ledger: &str, entries: &mut [v1::LogEntry]) {
+        if self.lie == Lie::WithheldValues && ledger != "_system" {
             let contents = entries.iter_mut().flat_map(|entry| &mut entry.contents);
             contents.for_each(|content| *content = v1::Content::default());
         }

@@ -220,7 +220,7 @@ impl Ledger for Front {
         let (front, answers) = (self.clone(), honest!(self, list_transactions, request));
         let altered = answers.map(move |answer| {
             answer.map(|mut answer| {
-                front.entries_of(&mut answer.entries);
+                front.entries_of(&request.ledger, &mut answer.entries);
                 answer
             })
         });
@@ -235,7 +235,7 @@ impl Ledger for Front {
         let (front, answers) = (self.clone(), honest!(self, subscribe, request));
         let altered = answers.map(move |answer| {
             answer.map(|mut answer| {
-                front.entries_of(&mut answer.entries);
+                front.entries_of(&request.ledger, &mut answer.entries);
                 answer
             })
         });
