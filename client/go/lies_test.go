@@ -105,14 +105,16 @@ func lieTests(index *uint64) map[string][]lieTest {
 
 func TestEveryLieHasATest(t *testing.T) {
 	source := string(must(os.ReadFile("../../tests/liar/src/lie.rs")).or(t))
-	betweenNodes, tests := []string{"dated-ahead", "equivocation", "another-block", "altered-snapshot"}, lieTests(nil)
+	// These are told to other nodes, or in administrative calls, which this client does not make.
+	notApplicable := []string{"dated-ahead", "equivocation", "another-block", "altered-snapshot", "false-success"}
+	tests := lieTests(nil)
 	names := regexp.MustCompile(`\(Lie::\w+, "(.+)"\)`).FindAllStringSubmatch(source, -1)
 	for _, name := range names {
-		if _, isTested := tests[name[1]]; !isTested && !slices.Contains(betweenNodes, name[1]) {
+		if _, isTested := tests[name[1]]; !isTested && !slices.Contains(notApplicable, name[1]) {
 			t.Errorf("there is no test for the lie %s", name[1])
 		}
 	}
-	equal(t, len(names), len(tests)+len(betweenNodes))
+	equal(t, len(names), len(tests)+len(notApplicable))
 }
 
 func TestLies(t *testing.T) {
