@@ -2,7 +2,7 @@
 
 import type { Comparison, ReplicaView } from '../src/index.js'
 import type { Context } from './context.js'
-import { button, type Child, code, facts, fill, h, heading, muted, name, p, row, table } from './dom.js'
+import { button, type Child, code, facts, fill, h, heading, muted, name, p, row, saveButton, table } from './dom.js'
 import { capital, card, count, failure, hostOf, list, number, pill, replicaName, sentence, type Tone, time } from './parts.js'
 
 const EVERY_MS = 2000
@@ -14,6 +14,8 @@ const STANDINGS: Record<ReplicaView['standing'], [Tone, string]> = {
   different: ['bad', 'different'],
   silent: ['plain', 'no answer'],
 }
+
+const CONVICTED: [Tone, string] = ['bad', 'convicted']
 
 type Sample = Comparison & { at: number }
 
@@ -40,7 +42,7 @@ export function cluster({ client, ledger, signal }: Context): Child {
           { class: 'replicas' },
           now.replicas.map((view) => replica(view, ledger.name, now, before)),
         ),
-        muted('Roots, signatures and epochs are verified. The rest is what each node reports.'),
+        muted('Roots, signatures, convictions and epochs are verified. The rest is what each node reports.'),
         epochs(now),
       )
       before = now
@@ -88,8 +90,8 @@ function stripes(root: string): HTMLElement {
 }
 
 function replica(view: ReplicaView, ledger: string, now: Sample, before?: Sample): HTMLElement {
-  const { status, checkpoint, error } = view
-  const [tone, standing] = STANDINGS[view.standing]
+  const { status, checkpoint, error, conviction } = view
+  const [tone, standing] = conviction && view.standing !== 'different' ? CONVICTED : STANDINGS[view.standing]
   const sizeAt = (one?: ReplicaView) => one?.status?.ledgers.find((other) => other.name === ledger)?.size
   const [size, earlier] = [sizeAt(view), sizeAt(before?.replicas.find((other) => other.endpoint === view.endpoint))]
   const rate =
@@ -122,6 +124,10 @@ function replica(view: ReplicaView, ledger: string, now: Sample, before?: Sample
         ['Version', status.version],
       ),
     problem && sentence(problem),
+    conviction && [
+      p('Its own signatures prove that it lied, so its key no longer counts.'),
+      row(saveButton('Save the conviction', `conviction-node-${view.node}.json`, conviction)),
+    ],
   )
 }
 

@@ -1,7 +1,7 @@
 /** Starts the page, and shows the view that its address names. */
 
 import { fromBase64, toText } from '../src/bytes.js'
-import { isUnmetPolicy } from '../src/error.js'
+import { isUnmetPolicy, needsConvicted } from '../src/error.js'
 import { Client, type QuorateError, useWasm } from '../src/index.js'
 import { Relay } from '../src/relay.js'
 import { browse, key, transaction } from './browse.js'
@@ -46,6 +46,8 @@ function showLie(error: QuorateError, config: Config): void {
   const { replica, message, evidence } = error
   const known = replica && lies.get(replica.endpoint)
   if (!replica || (known && (known.hasEvidence || !evidence))) return
+  // An honest replica may not know of the conviction yet, or may have no other signatures.
+  if (needsConvicted(error)) return
   const relayed =
     config.source !== 'user' && ` The ${isGateway(config) ? 'gateway' : 'node'} that relayed it may have changed it on the way.`
   const element = card(

@@ -8,13 +8,16 @@ import type { Question } from './verifier.js'
 export interface ReplicaView extends Replica {
   /**
    * `agrees`: it has signed the root that a majority has. `unsigned`: it shows a root without its own signature, or one that no
-   * majority has signed. `different`: another root, or an answer that fails verification.
+   * majority has signed. `different`: another root, or an answer that fails verification. The signature of a convicted node
+   * does not count, so such a node never `agrees`.
    */
   standing: 'agrees' | 'unsigned' | 'behind' | 'different' | 'silent'
   status: ReplicaStatus | null
   /** With the nodes whose signatures under it are verified. */
   checkpoint: { size: number; root: string; signers: number[]; note: string } | null
   error: QuorateError | null
+  /** The verified evidence that convicts this node, as a file for `quorate evidence verify`. */
+  conviction: string | null
 }
 
 export interface Comparison {
@@ -37,7 +40,7 @@ export async function compare(session: Session, ledger: string): Promise<Compari
   await session.follow(TIMEOUT_MS)
   const { relay, current: policy, epochs } = session
   const replicas = (await relay.replicas()).map(
-    (replica): ReplicaView => ({ ...replica, standing: 'silent', status: null, checkpoint: null, error: null }),
+    (replica): ReplicaView => ({ ...replica, standing: 'silent', status: null, checkpoint: null, error: null, conviction: null }),
   )
   const ask = <T>(view: ReplicaView, question: Question) =>
     session.verifier.online<T>({ ...question, ledger, policy: policy.text }, relay.to(view, TIMEOUT_MS)).catch((error) => {
@@ -72,8 +75,9 @@ export async function compare(session: Session, ledger: string): Promise<Compari
 
   for (const node of policy.nodes.filter((node) => !replicas.some((view) => view.node === node))) {
     const error = new QuorateError('unavailable', 'the relay does not know its address')
-    replicas.push({ endpoint: '', node, standing: 'silent', status: null, checkpoint: null, error })
+    replicas.push({ endpoint: '', node, standing: 'silent', status: null, checkpoint: null, error, conviction: null })
   }
+  for (const view of replicas) view.conviction = view.node ? session.convictions.against(view.node) : null
   replicas.sort((a, b) => (a.node ?? Infinity) - (b.node ?? Infinity))
   const agreeing = new Set(replicas.filter((view) => view.standing === 'agrees').map((view) => view.node)).size
   return { size, replicas, agreeing, policy, epochs }
@@ -86,7 +90,7 @@ function judge(session: Session, replicas: ReplicaView[], size: number, majority
     if (!view.checkpoint) continue
     const { root, note } = view.checkpoint
     const signers = signersOf(root)
-    // If majorities have signed both roots, nobody can tell which is right.
+    // If majorities have signed both roots, nobody can tell which is right. A fork remains one after a conviction.
     const rival = shown.find((other) => other.root !== root && signersOf(other.root).size >= Math.min(majority, signers.size))
     if (view.checkpoint.size < size) {
       view.standing = 'behind'
@@ -96,13 +100,21 @@ function judge(session: Session, replicas: ReplicaView[], size: number, majority
         note,
         rival.note,
       )
+      if (evidence) session.convictions.add(session.current, [evidence])
       view.standing = 'different'
       view.error = session.relay.blame(
         view,
         new QuorateError('unverified', `its root at size ${size} is not the one that others signed`, evidence),
       )
     } else {
-      view.standing = signers.size >= majority && signers.has(view.node ?? 0) ? 'agrees' : 'unsigned'
+      view.standing = 'unsigned'
     }
+  }
+  // In a second pass, because the first can convict a signer.
+  const convicted = session.convictions.among(session.current)
+  for (const view of replicas) {
+    if (!view.checkpoint || view.standing !== 'unsigned') continue
+    const counted = [...signersOf(view.checkpoint.root)].filter((node) => !convicted.includes(node))
+    if (counted.length >= majority && counted.includes(view.node ?? 0)) view.standing = 'agrees'
   }
 }

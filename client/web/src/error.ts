@@ -30,3 +30,6 @@ export function caught(error: unknown): QuorateError {
 
 /** Whether signatures were missing, and none was wrong. */
 export const isUnmetPolicy = (error: QuorateError) => error.message.startsWith('the policy is not met')
+
+/** Whether the policy would be met if convicted nodes counted. An honest replica can send such a response. */
+export const needsConvicted = (error: QuorateError) => isUnmetPolicy(error) && error.message.includes('; convicted, ')

@@ -1,6 +1,7 @@
-/** What a client trusts: the policy for the present nodes, the key of each ledger, and its newest checkpoint. */
+/** What a client trusts: the policy for the present nodes, the convictions, the key of each ledger, and its newest checkpoint. */
 
 import { type Bytes, toBase64 } from './bytes.js'
+import { Convictions } from './convictions.js'
 import { caught, isUnmetPolicy, QuorateError } from './error.js'
 import { Relay } from './relay.js'
 import type { Checkpoint, Entry, Epoch, Page, Policy } from './types.js'
@@ -15,7 +16,7 @@ export interface Options {
   secret?: string
   /** How old the signatures under an answer about the present may be, by this device's clock. Default: 300. */
   maxAgeSeconds?: number
-  /** Keeps the newest checkpoints, which later answers must continue; `localStorage` will do. Default: memory. */
+  /** Keeps the convictions, and the newest checkpoints, which later responses must continue; `localStorage` will do. Default: memory. */
   storage?: { getItem(name: string): string | null; setItem(name: string, note: string): void }
   /** Is told of every answer that fails verification, also if another replica then gives a good one. */
   onLie?: (error: QuorateError) => void
@@ -26,10 +27,23 @@ const SYSTEM = '_system'
 const EPOCHS_MS = 60_000
 /** The proof of a change is there a moment after the first notes that only the new nodes have signed. */
 const EPOCH_PROOF_MS = 1000
+/** How long a replica may take to list evidence, or to send other cosignatures for a checkpoint. */
+const PROBE_MS = 2000
+/** The pause between requests for cosignatures that replace a convicted node's. */
+const COSIGNATURE_MS = 100
+
+/** What a replica proves about the nodes. `evidence` is not verified yet. */
+interface Members {
+  epochs: Epoch[]
+  blockKeys: Record<string, string>
+  evidence: string[]
+}
 
 export class Session {
   readonly given: Policy
+  readonly convictions: Convictions
   epochs: Epoch[] = []
+  private polledAt = performance.now()
   private followed: { done: Promise<unknown>; at: number } | undefined
   private readonly registered = new Map<string, Uint8Array>()
   private readonly storage: NonNullable<Options['storage']>
@@ -46,6 +60,7 @@ export class Session {
       getItem: (name) => notes.get(name) ?? null,
       setItem: (name, note) => notes.set(name, note),
     }
+    this.convictions = new Convictions(verifier, this.storage, this.given.fingerprint)
   }
 
   get relay(): Relay {
@@ -58,19 +73,41 @@ export class Session {
     return this.epochs.at(-1)?.policy ?? this.given
   }
 
-  /** Follows changes of the nodes. If nobody answers, the policy stays, and the read that comes next says what is wrong. */
+  /** Follows changes of the nodes and convictions. If nobody answers, the policy stays, and the read that comes next says what is wrong. */
   async follow(maxAge = EPOCHS_MS): Promise<void> {
     if (!this.followed || performance.now() - this.followed.at >= maxAge) {
       const done = Promise.resolve(this.connection?.any((call) => this.followAt(call)).catch(caught))
       this.followed = { done, at: performance.now() }
     }
+    if (performance.now() - this.polledAt >= Math.max(maxAge, PROBE_MS)) {
+      this.polledAt = performance.now()
+      // In the background, so that a silent replica delays no read.
+      this.pollEvidence().catch(() => {})
+    }
     await this.followed.done
   }
 
   private async followAt(call: Call): Promise<void> {
-    if (!this.given.ledgers.includes(SYSTEM)) return
-    const epochs = await this.verifier.online<Epoch[]>({ ask: 'epochs', policy: this.given.text, ledger: SYSTEM }, call)
-    if (epochs.length > this.epochs.length) this.epochs = epochs
+    const question = { ask: 'epochs', policy: this.given.text, ledger: SYSTEM }
+    const members = this.given.ledgers.includes(SYSTEM) && (await this.verifier.online<Members | null>(question, call))
+    // A policy that cannot follow changes still has the keys to verify evidence against cosigners.
+    if (!members) return this.evidenceAt(call)
+    if (members.epochs.length > this.epochs.length) {
+      this.epochs = members.epochs
+      this.convictions.blockKeys = members.blockKeys
+    }
+    this.convictions.add(this.current, members.evidence)
+  }
+
+  private async evidenceAt(call: Call): Promise<void> {
+    const listed = await this.verifier.online<string[]>({ ask: 'listedEvidence' }, call)
+    this.convictions.add(this.current, listed)
+  }
+
+  /** Asks all replicas for evidence. The one that the client usually asks may be the culprit. */
+  private async pollEvidence(): Promise<void> {
+    const replicas = await this.relay.replicas()
+    await Promise.allSettled(replicas.map((replica) => this.evidenceAt(this.relay.to(replica, PROBE_MS))))
   }
 
   /** The policy file for a ledger. Its key is read from `_system`, with proof, if the policy does not list it. */
@@ -132,12 +169,45 @@ export class Session {
     const stored = () => this.storage.getItem(name) ?? ''
     const trusted = stored()
     const maxAge = this.options.maxAgeSeconds ?? 300
-    const result = await verifier.online<T & { checkpoint: Checkpoint }>({ ...question, policy, ledger, trusted, maxAge }, call)
+    const convicted = this.convictions.among(this.current)
+    const result = await verifier
+      .online<T & { checkpoint: Checkpoint }>(
+        { ...question, policy, ledger, trusted, maxAge, convicted },
+        this.withOtherCosigners(call, convicted),
+      )
+      .catch((error) => {
+        const { evidence } = caught(error)
+        if (evidence) this.convictions.add(this.current, [evidence])
+        throw error
+      })
     // If another read has stored one meanwhile, nothing proves that this one continues it.
     if (stored() === trusted && result.checkpoint.size >= Number(trusted.split('\n')[1] ?? 0)) {
       this.storage.setItem(name, result.checkpoint.note)
     }
     return { ...result, policy }
+  }
+
+  /**
+   * A read calls `GetCheckpoint` only to replace a convicted node's cosignature. Any replica may have the missing one, so these
+   * calls go to each in turn, and a failure counts as an empty response.
+   */
+  private withOtherCosigners(call: Call, convicted: number[]): Call {
+    let turn = 0
+    const slow = new Set<string>()
+    return async (name, request) => {
+      if (name !== 'GetCheckpoint') return call(name, request)
+      const all = await this.relay.replicas()
+      const usable = all.filter(({ endpoint, node }) => !slow.has(endpoint) && !convicted.includes(node ?? 0))
+      const replica = usable[turn % usable.length]
+      if (!replica) return new Uint8Array()
+      if (turn++ > 0) await new Promise((done) => setTimeout(done, COSIGNATURE_MS))
+      const asked = performance.now()
+      const response = await this.relay.to(replica, PROBE_MS)(name, request).catch(caught)
+      if (!(response instanceof QuorateError)) return response
+      // A replica that is only behind refuses at once, and is worth asking again.
+      if (performance.now() - asked > PROBE_MS / 2) slow.add(replica.endpoint)
+      return new Uint8Array()
+    }
   }
 
   /** What any replica says. Not verified. */

@@ -9,6 +9,8 @@ export interface Question {
   policy?: string
   ledger?: string
   trusted?: string
+  convicted?: number[]
+  blockKeys?: Record<string, string>
   now?: number
   maxAge?: number
   keys?: string[]

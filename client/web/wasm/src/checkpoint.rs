@@ -3,17 +3,22 @@
 use std::sync::Arc;
 
 use quorate_core::agreement::{Advance, advance};
+use quorate_core::hash::Hash;
 use quorate_core::name::{LedgerName, Origin};
-use quorate_core::note::SignedNote;
+use quorate_core::note::{NoteSignature, SignedNote};
 use quorate_core::policy::{CertifiedCheckpoint, MAX_CLOCK_SKEW_S, Policy, PolicyError, Witness};
 use quorate_proto::convert::CheckpointParts;
 use quorate_proto::v1;
 use quorate_verifier::{AnswerCheckpoint, Distrust, cluster_of};
 
-use crate::exchange::{Outcome, Question, Stop};
+use crate::exchange::{Exchange, Outcome, Question, Stop};
+
+/// How many notes are requested to replace one that needs a convicted node.
+const MAX_REPLACEMENTS: usize = 10;
 
 /// What the checkpoint of an answer has to meet.
 pub(crate) struct Requirement<'a> {
+    exchange: &'a Exchange,
     question: &'a Question,
     pub(crate) policy: Policy,
     pub(crate) origin: Origin,
@@ -21,7 +26,8 @@ pub(crate) struct Requirement<'a> {
 }
 
 impl<'a> Requirement<'a> {
-    pub(crate) fn of(question: &'a Question) -> Outcome<Self> {
+    pub(crate) fn of(exchange: &'a Exchange) -> Outcome<Self> {
+        let question = &exchange.question;
         let policy = question.policy()?;
         let ledger = LedgerName::new(&question.ledger).map_err(Stop::input)?;
         let origin = cluster_of(&policy).map_err(Stop::cluster_policy)?.ledger(&ledger);
@@ -29,7 +35,7 @@ impl<'a> Requirement<'a> {
         let damaged = |error| {
             Stop::input(format!("the stored checkpoint is damaged ({error}): clear this site's data"))
         };
-        Ok(Self { question, policy, origin, trusted: trusted.transpose().map_err(damaged)? })
+        Ok(Self { exchange, question, policy, origin, trusted: trusted.transpose().map_err(damaged)? })
     }
 
     fn is_replica(&self, key_name: &str) -> bool {
@@ -68,7 +74,7 @@ impl<'a> Requirement<'a> {
     /// Accepts a checkpoint that satisfies the policy and is consistent with the trusted one: enough for what never changes.
     pub(crate) fn accept(&self, wire: Option<v1::CheckpointProof>) -> Outcome<(AnswerCheckpoint, Advance)> {
         let (note, parts) = self.parse(wire)?;
-        let certified = self.policy.certify(note)?;
+        let certified = self.certify(note, &parts.consistency)?;
         let certified =
             Arc::new(self.policy.discount_future_times(&certified, self.question.now).unwrap_or(certified));
         let step = match &self.trusted {
@@ -95,6 +101,66 @@ impl<'a> Requirement<'a> {
             }
             None => Ok(accepted),
         }
+    }
+
+    /// Checks a note against the policy, without counting convicted nodes.
+    fn certify(&self, note: SignedNote, consistency: &[Hash]) -> Outcome<CertifiedCheckpoint> {
+        let unmet = match self.policy.certify(self.without_convicted(&note)) {
+            Ok(certified) => return Ok(certified),
+            Err(error) => error,
+        };
+        let Ok(with_convicted) = self.policy.certify(note) else { return Err(unmet.into()) };
+        // A fork remains a fork after one of its signers is convicted, because this client may be on the wrong side of it.
+        if let Some(trusted) = &self.trusted {
+            advance(trusted, &with_convicted, consistency, self.policy.keys())?;
+        }
+        self.replacement(&with_convicted)?.ok_or_else(|| {
+            let signers = with_convicted.cosigners().map(|(key, _)| key.name());
+            let convicted: Vec<_> = signers.filter(|name| self.is_convicted(name)).collect();
+            Stop::unverified(format!("{unmet}; convicted, and not counted: {}", convicted.join(", ")))
+        })
+    }
+
+    /// Asks for a note of the same checkpoint that needs no convicted node. A replica responds with the first signatures that
+    /// suffice, so the others usually arrive a moment later.
+    fn replacement(&self, wanted: &CertifiedCheckpoint) -> Outcome<Option<CertifiedCheckpoint>> {
+        let options = self.options().unwrap_or_default();
+        let request = v1::GetCheckpointRequest {
+            ledger: self.question.ledger.clone(),
+            size: wanted.checkpoint().size.get(),
+            min_cosigners: options.min_cosigners,
+            witnesses: options.witnesses,
+            min_witnesses: options.min_witnesses,
+            ..Default::default()
+        };
+        for _ in 0..MAX_REPLACEMENTS {
+            let offered = match self.exchange.call::<v1::GetCheckpointResponse>("GetCheckpoint", &request) {
+                Err(need @ Stop::Need { .. }) => return Err(need),
+                // It may come from another replica, so a bad response is not held against the one that is being read.
+                response => response.and_then(|response| self.parse(response.checkpoint)).ok(),
+            };
+            let certified =
+                offered.and_then(|(note, _)| self.policy.certify(self.without_convicted(&note)).ok());
+            if certified.as_ref().is_some_and(|certified| certified.checkpoint() == wanted.checkpoint()) {
+                return Ok(certified);
+            }
+        }
+        Ok(None)
+    }
+
+    fn is_convicted(&self, key_name: &str) -> bool {
+        let node = self.origin.cluster().node_of(key_name);
+        node.is_some_and(|node| self.question.convicted.contains(&node.into()))
+    }
+
+    fn without_convicted(&self, note: &SignedNote) -> SignedNote {
+        let counts = |line: &NoteSignature| !self.is_convicted(line.name());
+        if note.signatures().iter().all(counts) {
+            return note.clone();
+        }
+        let mut stripped = SignedNote::new(note.checkpoint().clone());
+        note.signatures().iter().filter(|line| counts(line)).for_each(|line| stripped.add(line.clone()));
+        stripped
     }
 
     /// Since when as many replicas have signed as the policy needs. Outside witnesses do not sign again while a ledger stands

@@ -17,33 +17,36 @@ const MAX_PAGES: usize = 100;
 /// While clients write, some replica is always a moment behind.
 const CATCH_UP_MS: u32 = 1_000;
 
-/// The cosigner sets from that of the policy on, each with its policy. All verified.
+/// The cosigner sets from that of the policy on, each with its policy, and the block keys of the last set. These are verified, but
+/// the evidence that the replica lists with them is not.
 pub(crate) fn epochs(exchange: &Exchange) -> Outcome<Value> {
-    let Requirement { policy, origin, .. } = Requirement::of(&exchange.question)?;
-    let mut epochs = Vec::new();
+    let Requirement { policy, origin, .. } = Requirement::of(exchange)?;
     // A policy may allow for no other replicas than its own.
-    let Ok(mut chain) = EpochChain::begin(policy, origin.cluster().clone()) else { return Ok(epochs.into()) };
-    let (mut from_epoch, mut proofs) = (1, Vec::new());
+    let Ok(mut chain) = EpochChain::begin(policy, origin.cluster().clone()) else { return Ok(Value::Null) };
+    let (mut from_epoch, mut proofs, mut evidence) = (1, Vec::new(), Vec::new());
     for _ in 0..MAX_PAGES {
         let page: v1::ListEpochsResponse =
             exchange.call("ListEpochs", &v1::ListEpochsRequest { from_epoch, limit: 0 })?;
+        evidence = page.evidence;
         let Some(last) = page.epochs.last() else { break };
         from_epoch = last.epoch.saturating_add(1);
         proofs.extend(page.epochs);
     }
+    let mut epochs = Vec::new();
     for proof in &proofs {
         if follow_epoch(&mut chain, proof)? {
             epochs.push(object! {epoch: chain.epoch().map(u64::from), policy: describe(chain.policy())?});
         }
     }
-    Ok(epochs.into())
+    let block_keys = chain.members().iter().map(|member| (member.key().name(), base64(member.block_key())));
+    Ok(object! {epochs: epochs, blockKeys: block_keys.collect::<Value>(), evidence: evidence})
 }
 
 /// A replica's checkpoint at a size, or its newest, with the nodes whose signatures under it are verified. They need not be a
 /// quorum: a root that one replica has signed alone is what a comparison is to find.
 pub(crate) fn signed_root(exchange: &Exchange) -> Outcome<Value> {
     let question = &exchange.question;
-    let required = Requirement::of(question)?;
+    let required = Requirement::of(exchange)?;
     let request = v1::GetCheckpointRequest {
         ledger: question.ledger.clone(),
         size: question.index,

@@ -23,6 +23,10 @@ pub(crate) struct Question {
     pub(crate) ledger: String,
     /// The note of the newest checkpoint that was accepted before; empty if there is none.
     pub(crate) trusted: String,
+    /// The nodes whose cosignatures do not count.
+    pub(crate) convicted: Vec<u64>,
+    /// The proven block key of each node in base64, by the name of its cosigner key.
+    pub(crate) block_keys: BTreeMap<String, String>,
     /// By the caller's clock, seconds since the Unix epoch.
     pub(crate) now: u64,
     /// Seconds.

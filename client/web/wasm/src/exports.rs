@@ -10,7 +10,7 @@ use sha2::{Digest as _, Sha256};
 use crate::exchange::{Exchange, Outcome, Stop};
 use crate::reads::Cursor;
 use crate::shapes::{base64, object};
-use crate::{cluster, offline, reads, records};
+use crate::{cluster, convictions, offline, reads, records};
 
 /// A listing, and a file that is hashed, each have an instance of the module to themselves.
 #[derive(Default)]
@@ -75,6 +75,8 @@ impl Instance {
             "history" => reads::history(exchange, &mut self.cursor),
             "transaction" => reads::transaction(exchange),
             "epochs" => cluster::epochs(exchange),
+            "listedEvidence" => convictions::listed(exchange),
+            "convictions" => convictions::verify(exchange),
             "signedRoot" => cluster::signed_root(exchange),
             "status" => cluster::status(exchange),
             "leaves" => cluster::leaves(exchange),

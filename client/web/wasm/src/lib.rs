@@ -6,6 +6,7 @@
 
 mod checkpoint;
 mod cluster;
+mod convictions;
 mod exchange;
 mod exports;
 mod offline;

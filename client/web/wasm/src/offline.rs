@@ -37,7 +37,7 @@ pub(crate) fn describe(policy: &Policy) -> Outcome<Value> {
 
 /// The policy for a ledger whose document the caller has read from the registry, verified.
 pub(crate) fn ledger_policy(exchange: &Exchange) -> Outcome<Value> {
-    let Requirement { policy, origin, .. } = Requirement::of(&exchange.question)?;
+    let Requirement { policy, origin, .. } = Requirement::of(exchange)?;
     let (_, key) = registry::parse(&exchange.rest().concat(), origin.ledger(), origin.as_str())
         .map_err(Stop::unverified)?;
     Ok(registry::policy_for_log(&policy, &key).map_err(Stop::policy)?.to_string().into())

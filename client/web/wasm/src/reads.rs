@@ -25,7 +25,7 @@ pub(crate) struct Cursor {
 
 pub(crate) fn get(exchange: &Exchange) -> Outcome<Value> {
     let question = &exchange.question;
-    let (required, key) = (Requirement::of(question)?, question.key()?);
+    let (required, key) = (Requirement::of(exchange)?, question.key()?);
     let request =
         v1::GetRequest { ledger: question.ledger.clone(), key: key.clone(), options: required.options() };
     let response: v1::GetResponse = exchange.call("Get", &request)?;
@@ -44,7 +44,7 @@ pub(crate) fn get(exchange: &Exchange) -> Outcome<Value> {
 
 pub(crate) fn get_many(exchange: &Exchange) -> Outcome<Value> {
     let question = &exchange.question;
-    let required = Requirement::of(question)?;
+    let required = Requirement::of(exchange)?;
     let request = v1::GetManyRequest {
         ledger: question.ledger.clone(),
         keys: question.keys()?,
@@ -58,7 +58,7 @@ pub(crate) fn get_many(exchange: &Exchange) -> Outcome<Value> {
 
 pub(crate) fn scan(exchange: &Exchange, cursor: &mut Cursor) -> Outcome<Value> {
     let question = &exchange.question;
-    let (required, range) = (Requirement::of(question)?, KeyRange::prefix(&question.key()?));
+    let (required, range) = (Requirement::of(exchange)?, KeyRange::prefix(&question.key()?));
     let request = v1::ScanRequest {
         ledger: question.ledger.clone(),
         keys: Some(v1::scan_request::Keys::Range(range.clone().into())),
@@ -87,7 +87,7 @@ pub(crate) fn scan(exchange: &Exchange, cursor: &mut Cursor) -> Outcome<Value> {
 
 pub(crate) fn history(exchange: &Exchange, cursor: &mut Cursor) -> Outcome<Value> {
     let question = &exchange.question;
-    let required = Requirement::of(question)?;
+    let required = Requirement::of(exchange)?;
     let request = v1::HistoryRequest {
         ledger: question.ledger.clone(),
         key: question.key()?,
@@ -107,7 +107,7 @@ pub(crate) fn history(exchange: &Exchange, cursor: &mut Cursor) -> Outcome<Value
 
 pub(crate) fn transaction(exchange: &Exchange) -> Outcome<Value> {
     let question = &exchange.question;
-    let (required, index) = (Requirement::of(question)?, LogIndex::new(question.index));
+    let (required, index) = (Requirement::of(exchange)?, LogIndex::new(question.index));
     let request = v1::GetTransactionRequest {
         ledger: question.ledger.clone(),
         which: Some(v1::get_transaction_request::Which::Index(index.get())),
