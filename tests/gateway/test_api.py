@@ -2,7 +2,7 @@
 
 import pytest
 
-from harness import ROOT, http, require
+from harness import ROOT, eventually, http, require
 from signing import b64, sha256
 
 
@@ -107,6 +107,25 @@ def test_verdicts(work, api):
     assert len({it["index"] for it in api("POST", "notarize", most)["artifacts"]}) == 1
     for name in [str(work.dir / "app"), "dir://.", "sbom://app"]:
         api("POST", "authenticate", {"artifacts": [{"id": name}]}, 400)
+
+
+def test_a_verdict_needs_a_checkpoint_within_max_age(work, api):
+    strict = Caller(work, work.gateway("--api --max-age 1s"))
+    app = {"artifacts": [{"id": f"sha256:{sha256(b'app')}"}]}
+    api("POST", "notarize", app)
+
+    def refusal():
+        headers = {"Authorization": f"Bearer {strict.key}"}
+        response = http("POST", f"{strict.base}/authenticate", json=app, headers=headers)
+        return response.status_code != 200 and (response.status_code, response.json())
+
+    # Nodes renew the cosignatures of an idle ledger only after 10 seconds, so they soon exceed this limit.
+    status, problem = eventually(refusal, 30)
+    assert (status, problem["reason"]) == (502, "unverified")
+    assert "the call allows" in problem["detail"]
+    # The limit applies only to verdicts, and the default one is longer.
+    assert strict("GET", f"keys/{sha256(b'app')}")["value"]
+    assert api("POST", "authenticate", app)["passed"]
 
 
 def test_callers_get_exactly_their_own_rights(work, api):
