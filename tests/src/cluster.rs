@@ -365,6 +365,17 @@ pub fn small_queue(text: String) -> String {
     changed
 }
 
+/// For [`Cluster::start_with`]: a late heartbeat on a busy machine causes no election.
+///
+/// # Panics
+/// If the default configuration has other values than expected.
+pub fn slow_elections(text: String) -> String {
+    let text = text.replace("election_min_ms = 400", "election_min_ms = 2000");
+    let text = text.replace("election_max_ms = 800", "election_max_ms = 3000");
+    assert!(text.contains("election_min_ms = 2000") && text.contains("election_max_ms = 3000"), "{text}");
+    text
+}
+
 /// Ports that are free at the moment. They are below the range from which the operating system takes ports for outgoing
 /// connections: a client could otherwise occupy the port of a killed node before the node starts again.
 pub fn free_ports<const N: usize>() -> [u16; N] {

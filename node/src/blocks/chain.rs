@@ -8,7 +8,7 @@
 //! link to the chain, and a time at most a minute ahead of this node's clock,
 //! or of the others' if a majority of them agrees that this node's clock is wrong. A second block for an entry
 //! whose block is known is refused; if both are signed they are evidence, because a leader uses each (term,
-//! height) only once.
+//! height) only once. Only a later leader can replace such a block, after consensus has discarded it from the log.
 //!
 //! A checked block is kept decoded until it is applied ([`DecodedBlocks`]).
 //!
@@ -213,10 +213,10 @@ impl Chain {
             let Some(entry) = entries.into_iter().next() else {
                 return Err(damaged(&format!("no entry {at}")));
             };
-            if let Some(known) = self.recall(entry.id) {
-                return Ok(Some(known.link));
-            }
             if let Payload::Block(payload) = entry.payload {
+                if let Some(known) = self.recall(entry.id) {
+                    return Ok(Some(known.link));
+                }
                 let block = CarriedBlock::parse(self.cluster, payload).map_err(|error| damaged(&error))?;
                 let known = Known::of(&block);
                 self.remember(entry.id, known);
@@ -296,7 +296,7 @@ impl Chain {
     }
 
     /// Refuses a different block for an entry that already has one: a Raft entry is one block of one leader,
-    /// and the first one accepted stays. Two signatures of one proposer are kept as evidence.
+    /// and the first one accepted stays until a later leader replaces it. Two signatures of one proposer are kept as evidence.
     fn no_second(&self, id: LogId, known: &Known, block: &CarriedBlock) -> Result<(), ChainError> {
         if known.link == block.link() {
             return Ok(());
@@ -314,6 +314,10 @@ impl Chain {
         let first = key.and_then(|key| known.signed.verify(&key).ok());
         let both = first.and_then(|first| Evidence::of_blocks(&first, &signed));
         both.iter().for_each(|evidence| self.evidence.keep(evidence));
+        let has_later_leader = self.log.bounds().vote.is_some_and(|vote| vote.term > id.term);
+        if has_later_leader && self.log.id_at(id.index) != Some(id) {
+            return Ok(());
+        }
         Err(ChainError::Equivocation { proposer: block.proposer, term, height })
     }
 
@@ -390,6 +394,18 @@ fn signed(cluster: ClusterId, claim: &pb::BlockClaim) -> Option<SignedBlock> {
 impl BlockGuard for Chain {
     fn awaits_date(&self) -> bool {
         self.is_ahead(self.refused_date.load(Ordering::Relaxed))
+    }
+
+    fn last_block(&self, id: LogId) -> Option<Hash> {
+        let is_held = || self.log.id_at(id.index) == Some(id);
+        let mut applied = Applied::read(&self.state);
+        if applied.index > Some(id.index) {
+            // The applied block may be a later one, so only the log can tell.
+            applied = Applied { index: None, last_block: None };
+        }
+        let link = is_held().then(|| self.at_or_before(id.index, &applied))?.ok()??;
+        // A new leader may have replaced the entries while they were read.
+        is_held().then_some(link.hash)
     }
 
     fn check(&self, prev: Option<LogId>, entries: &[LogEntry]) -> Result<Guarded, BoxError> {

@@ -30,7 +30,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use crate::store::log::{LogId, LogStore, next_index};
 
 use super::{
-    codec,
+    codec, fork_repair,
     membership::NodeId,
     openraft_types::{TypeConfig, from_raft_id, from_raft_vote},
     outbound::Outbound,
@@ -134,6 +134,8 @@ impl AppendStream {
         let envelope = self.outbound.envelopes.to(self.node);
         let (mut notices, mut input) = (self.outbound.notices.clone(), input.fuse());
         let log = self.outbound.log.clone();
+        // A heartbeat names an entry that the follower has compared already.
+        let guard = Some(self.outbound.guard.clone()).filter(|_| self.traffic == Traffic::Entries);
         let sending = Sending(tokio::spawn(async move {
             while let Some(request) = notices.next(&mut input).await {
                 let prev = request.prev_log_id.as_ref().map(from_raft_id);
@@ -141,6 +143,9 @@ impl AppendStream {
                 let covered = Covered { prev, last, term: from_raft_vote(&request.vote).term };
                 let mut message = codec::append_request(envelope.clone(), request);
                 add_known_commit(&mut message, &log);
+                if let Some(guard) = &guard {
+                    fork_repair::add_block_hash(&mut message, guard.as_ref());
+                }
                 // The reader of the answers finds out that the call is gone.
                 if sent.send(covered).await.is_err() || requests.send(message).await.is_err() {
                     return;
@@ -231,7 +236,7 @@ fn add_known_commit(request: &mut pb::AppendRequest, log: &LogStore) {
     let bounds = log.bounds();
     // Under a later vote, the marker may belong to another log than the request.
     if bounds.vote.map(Into::into) == request.vote {
-        request.leader_commit = reported.max(bounds.committed).max(bounds.purged).map(Into::into);
+        request.leader_commit = reported.max(bounds.known_committed()).map(Into::into);
     }
 }
 

@@ -31,7 +31,7 @@ fn optional_id(id: Option<pb::LogId>) -> Result<Option<LogId>, Malformed> {
 }
 
 /// Whether one log can have both entries.
-fn fit(one: LogId, other: LogId) -> bool {
+pub(super) fn fit(one: LogId, other: LogId) -> bool {
     one.index.cmp(&other.index) == one.cmp(&other)
 }
 
@@ -45,6 +45,7 @@ pub(crate) fn append_request(
         prev_log_id: request.prev_log_id.as_ref().map(|id| from_raft_id(id).into()),
         entries: request.entries.into_iter().map(|entry| from_raft_entry(entry).into()).collect(),
         leader_commit: request.leader_commit.as_ref().map(|id| from_raft_id(id).into()),
+        ..Default::default()
     }
 }
 
@@ -82,13 +83,18 @@ impl CheckedAppend {
         ensure(prev.max(commit).is_none_or(|id| id.term <= vote.term), || {
             format!("a position later than its own term {}", vote.term)
         })?;
+        let checked = Self { vote, prev, entries, commit };
         if let Some(commit) = commit {
-            let mut ids = prev.into_iter().chain(entries.iter().map(|entry| entry.id));
-            ensure(ids.all(|id| fit(id, commit)), || {
+            ensure(checked.ids().all(|id| fit(id, commit)), || {
                 format!("the committed entry {commit} is not of the log that is sent")
             })?;
         }
-        Ok(Self { vote, prev, entries, commit })
+        Ok(checked)
+    }
+
+    /// `prev`, followed by the ids of the entries.
+    pub(crate) fn ids(&self) -> impl Iterator<Item = LogId> {
+        self.prev.into_iter().chain(self.entries.iter().map(|entry| entry.id))
     }
 
     pub(crate) fn into_raft(self) -> Result<raft::AppendEntriesRequest<TypeConfig>, Malformed> {

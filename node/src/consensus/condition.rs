@@ -13,6 +13,7 @@ use crate::health::Vitals;
 
 use super::{
     candidacy::Candidacy,
+    commit_reports::CommitReports,
     contact::{Contact, Isolation},
     delay::LongestDelay,
     deposition::Deposed,
@@ -30,6 +31,7 @@ pub(crate) struct Condition {
     pub(crate) candidacy: Candidacy,
     pub(crate) deposed: Deposed,
     pub(crate) takeovers: Takeovers,
+    pub(crate) commits: CommitReports,
     /// The highest index that a leader expected in this node's log in vain, since this was last taken; 0 if there is none.
     pub(crate) conflict: Arc<AtomicU64>,
     pub(crate) longest_delay: LongestDelay,
@@ -52,6 +54,7 @@ impl Condition {
             candidacy: Candidacy::new(config.last_resort()),
             deposed: Deposed::new(config.last_resort().saturating_mul(2)),
             takeovers: Takeovers::default(),
+            commits: CommitReports::default(),
             conflict: Arc::default(),
             longest_delay: LongestDelay::default(),
             vitals: Arc::default(),

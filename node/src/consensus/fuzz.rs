@@ -41,7 +41,8 @@ pub fn decoders() -> [Decoder; 2] {
     let accepted = pb::append_response::Result::Accepted(pb::AppendAccepted { matching: last });
     let changed = pb::transfer_leader_response::Result::VoteChanged(LEADS.into());
     let messages = vec![
-        pb::AppendRequest { envelope: None, vote, prev_log_id, entries, leader_commit: last }.encode_to_vec(),
+        pb::AppendRequest { vote, prev_log_id, entries, leader_commit: last, ..Default::default() }
+            .encode_to_vec(),
         pb::AppendResponse { result: Some(accepted), ..Default::default() }.encode_to_vec(),
         pb::VoteRequest { vote: asks, last_log_id: last, ..Default::default() }.encode_to_vec(),
         pb::VoteResponse { envelope: None, vote, granted: true, last_log_id: last }.encode_to_vec(),

@@ -18,12 +18,13 @@ use tokio::{
 };
 
 use super::{
+    block_guard::BlockGuard,
     commit_notice::CommitNotices,
     condition::Condition,
     contact::Isolation,
     envelope::Envelopes,
     failover,
-    inbound::{BlockGuard, Inbound},
+    inbound::Inbound,
     lease::Lease,
     maintenance,
     membership::{Member, NodeId},
@@ -200,7 +201,7 @@ impl Consensus {
         );
         let machine = machine.map_err(|e| StartError::Recovery(e.into()))?;
         let condition = Condition::new(config);
-        let outbound = outbound(config, transport, &log, &state, &condition);
+        let outbound = outbound(config, transport, &log, &state, &guard, &condition);
         let (envelopes, timeouts) = (outbound.envelopes.clone(), outbound.timeouts);
         let raft_log = RaftLog::new(log.clone(), config.max_append_bytes, fault.clone());
         let appends = raft_log.appends.clone();
@@ -428,6 +429,8 @@ impl Consensus {
         if let Err(error) = self.inner.raft.shutdown().await {
             tracing::error!(%error, "consensus did not end in good order");
         }
+        // Otherwise the status of a former leader could go on saying that it leads.
+        self.inner.inbound.stopped.clone().wait().await;
         self.inner.tasks.iter().for_each(AbortHandle::abort);
     }
 
@@ -467,6 +470,7 @@ fn outbound(
     transport: Arc<dyn PeerTransport>,
     log: &LogStore,
     state: &Arc<dyn ReplicatedState>,
+    guard: &Arc<dyn BlockGuard>,
     condition: &Condition,
 ) -> Outbound {
     Outbound {
@@ -477,6 +481,7 @@ fn outbound(
         transfers: Transfers::default(),
         followers: Followers::default(),
         log: log.clone(),
+        guard: Arc::clone(guard),
         retention: Retention::default(),
         deposed: condition.deposed.clone(),
         lease: Lease::new(condition.contact.clone(), Duration::from_millis(config.election_max_ms)),

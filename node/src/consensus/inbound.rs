@@ -24,10 +24,12 @@ use tokio::sync::watch;
 use tower::BoxError;
 
 use super::{
+    block_guard::{BlockGuard, Guarded},
     codec::{self, CheckedAppend},
     condition::Condition,
     contact::LeaderStream,
     envelope::Envelopes,
+    fork_repair,
     lease::Lease,
     membership::NodeId,
     openraft_state_machine::Raft,
@@ -42,45 +44,9 @@ use super::{
 use crate::{
     activity::Direction,
     host,
-    store::log::{Bounds, LogEntry, LogId, LogStore, Vote},
+    store::log::{LogId, LogStore, Vote},
     sync::lock,
 };
-
-/// Looks at the entries of a leader before Raft sees them: proposer's signature, chain, time (formats.md §1).
-///
-/// Called in the order of arrival, on an async worker: it must be quick. The same entries may come again,
-/// and uncommitted ones may be replaced by those of a later leader.
-pub trait BlockGuard: Send + Sync + 'static {
-    /// Checks entries that follow `prev` (`None`: they start the log).
-    ///
-    /// # Errors
-    /// The reason to refuse all of them.
-    fn check(&self, prev: Option<LogId>, entries: &[LogEntry]) -> Result<Guarded, BoxError>;
-
-    /// The same after [`Guarded::Unsettled`]: `prev` is in the log, and the committed entries up to it are applied. It must decide
-    /// on the first entry.
-    ///
-    /// # Errors
-    /// The reason to refuse all of them.
-    fn check_settled(&self, prev: Option<LogId>, entries: &[LogEntry]) -> Result<Guarded, BoxError> {
-        self.check(prev, entries)
-    }
-
-    /// Whether a block was refused for its date, and would be again.
-    fn awaits_date(&self) -> bool;
-}
-
-/// What the [`BlockGuard`] says of entries that it does not refuse.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Guarded {
-    Passed,
-    /// What they follow is not known here, so they cannot be checked.
-    Unlinked,
-    /// The entries before this position have passed, and the one at it depends on their effects.
-    Unsettled {
-        position: usize,
-    },
-}
 
 /// What answering other nodes needs. Cheap to clone.
 #[derive(Clone)]
@@ -104,9 +70,17 @@ pub(crate) struct Inbound {
 /// The requests of one append stream that Raft has not answered yet, and why the stream was refused.
 #[derive(Default)]
 struct Unanswered {
-    /// Ids of each request's entries, in order.
+    /// The ids in each request, in order. They are omitted for a request that does not continue the log.
     ids: VecDeque<Vec<LogId>>,
     refusal: Option<Refusal>,
+}
+
+impl Unanswered {
+    /// Whether the log will contain an entry once Raft has processed these requests, given whether it `is_in_log` now.
+    fn will_hold(&self, id: LogId, is_in_log: bool) -> bool {
+        let mut sent = self.ids.iter().flatten();
+        sent.clone().all(|sent| codec::fit(*sent, id)) && (is_in_log || sent.any(|sent| *sent == id))
+    }
 }
 
 type SharedUnanswered = Arc<Mutex<Unanswered>>;
@@ -126,11 +100,8 @@ impl Inbound {
         let state = (self.clone(), requests, unanswered);
         stream::unfold(state, move |(this, mut requests, unanswered)| async move {
             let request = requests.next().await?;
-            match this.check_append(peer, request).await {
-                Ok((ids, request)) => {
-                    with(&unanswered, |u| u.ids.push_back(ids));
-                    Some((request, (this, requests, unanswered)))
-                }
+            match this.check_append(peer, request, &unanswered).await {
+                Ok(request) => Some((request, (this, requests, unanswered))),
                 Err(refusal) => {
                     tracing::warn!(peer, %refusal, "an append request was refused");
                     with(&unanswered, |u| u.refusal = Some(refusal));
@@ -144,11 +115,13 @@ impl Inbound {
         &self,
         peer: NodeId,
         request: pb::AppendRequest,
-    ) -> Result<(Vec<LogId>, AppendEntriesRequest<TypeConfig>), Refusal> {
+        unanswered: &SharedUnanswered,
+    ) -> Result<AppendEntriesRequest<TypeConfig>, Refusal> {
         self.envelopes.check(request.envelope.as_ref(), peer)?;
         self.condition.deposed.check_request(peer)?;
         let term = request.vote.map_or(0, |vote| vote.term);
         let bytes = request.encoded_len();
+        let prev_block_hash = request.prev_block_hash.clone();
         let mut checked = CheckedAppend::new(request, peer)?;
         if let Some(own) = self.log.bounds().vote.filter(|own| !checked.vote.keeps(own)) {
             // After a restart Raft no longer knows that this node has won its term, and would follow whoever claims it.
@@ -156,12 +129,23 @@ impl Inbound {
                 format!("node {peer} claims term {term}, which node {} has won", own.node_id)
             })?;
             // Of course its last entries may differ from those of its successor. It only has to be told that there is one.
-            let heartbeat = CheckedAppend { entries: Vec::new(), ..checked };
-            return Ok((Vec::new(), heartbeat.into_raft()?));
+            let heartbeat = CheckedAppend { entries: Vec::new(), commit: None, ..checked }.into_raft()?;
+            with(unanswered, |u| u.ids.push_back(Vec::new()));
+            return Ok(heartbeat);
         }
-        let ids: Vec<LogId> = checked.prev.into_iter().chain(checked.entries.iter().map(|e| e.id)).collect();
-        self.no_contradiction(&ids)?;
+        self.no_contradiction(&checked.ids().collect::<Vec<_>>())?;
         self.no_contradiction(checked.commit.as_slice())?;
+        let committed = self.log.bounds().known_committed().max(self.condition.commits.passed());
+        let fork = host::in_place(bytes, || {
+            fork_repair::first_fork(&checked, &prev_block_hash, committed, &self.log, self.guard.as_ref())
+        })?;
+        if let Some(fork) = fork {
+            Box::pin(fork_repair::discard(&self.raft, checked.vote, fork)).await?;
+            if checked.prev == Some(fork) {
+                // Raft reports a conflict, and the leader sends earlier entries.
+                checked.entries.clear();
+            }
+        }
         if !checked.entries.is_empty() {
             checked = self.guarded(checked, bytes).await?;
         } else if self.refused_term.load(Ordering::Relaxed) == term && self.guard.awaits_date() {
@@ -169,7 +153,19 @@ impl Inbound {
             // the others from electing one without it.
             return Err(Refusal::Block("this leader's log has a block that is dated too far ahead".into()));
         }
-        Ok((ids, checked.into_raft()?))
+        with(unanswered, |unanswered| {
+            let holds = |id: LogId| unanswered.will_hold(id, self.holds(id));
+            let ids = if checked.prev.is_none_or(holds) { checked.ids().collect() } else { Vec::new() };
+            let request = self.condition.commits.limit(checked, holds)?.into_raft()?;
+            unanswered.ids.push_back(ids);
+            Ok(request)
+        })
+    }
+
+    /// Whether the log contains this entry, or may have contained it before a purge.
+    fn holds(&self, id: LogId) -> bool {
+        self.log.id_at(id.index) == Some(id)
+            || self.log.bounds().purged.is_some_and(|purged| id <= purged && id.index <= purged.index)
     }
 
     /// Returns the part of a request that has passed the guard and that Raft has yet to see.
@@ -195,11 +191,15 @@ impl Inbound {
 
     /// Appends entries up to `last`, and waits until the committed ones are applied. Returns whether Raft accepted them.
     async fn settle(&self, prefix: CheckedAppend, last: Option<LogId>) -> Result<bool, Refusal> {
-        // Raft must not remember an entry as committed that may yet be refused.
-        let committed = prefix.commit.min(last);
-        let prefix = CheckedAppend { commit: committed, ..prefix };
-        if self.raft.append_entries(prefix.into_raft()?).await.map_err(|_| Refusal::Stopped)?.is_err() {
-            return Ok(false);
+        // The commit position counts only once the entries are in the log, so it is sent again after them.
+        let notice = CheckedAppend { prev: last, entries: Vec::new(), ..prefix };
+        let mut committed = None;
+        for request in [prefix, notice] {
+            let request = self.condition.commits.limit(request, |id| self.holds(id))?;
+            committed = request.commit.min(last);
+            if self.raft.append_entries(request.into_raft()?).await.map_err(|_| Refusal::Stopped)?.is_err() {
+                return Ok(false);
+            }
         }
         let mut applied = self.applied.clone();
         tokio::select! {
@@ -261,14 +261,13 @@ impl Inbound {
 
     /// Refuses ids that differ from what is committed here. Of a purged position, only the latest term that it can have is known.
     fn no_contradiction(&self, ids: &[LogId]) -> Result<(), Refusal> {
-        let Bounds { committed, purged, .. } = self.log.bounds();
-        // A snapshot that is installed does not move the commit marker.
-        let Some(committed) = committed.max(purged) else {
+        let bounds = self.log.bounds();
+        let Some(committed) = bounds.known_committed() else {
             return Ok(());
         };
         for theirs in ids.iter().take_while(|id| id.index <= committed.index) {
             let is_older = |purged: &LogId| theirs.index <= purged.index && purged.term < theirs.term;
-            let ours = self.log.id_at(theirs.index).or(purged.filter(is_older));
+            let ours = self.log.id_at(theirs.index).or(bounds.purged.filter(is_older));
             if let Some(ours) = ours.filter(|ours| ours != theirs) {
                 tracing::error!(%ours, %theirs, "a leader contradicts what is committed here");
                 return Err(Refusal::Contradiction { ours, theirs: *theirs });

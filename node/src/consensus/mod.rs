@@ -14,10 +14,11 @@
 //! | part | what |
 //! |---|---|
 //! | `handle` | [`Consensus`]: starts everything; what the rest of the node calls |
-//! | `replicated_state`, `peer_transport` | what consensus asks of the state, and of the connections to other nodes |
+//! | `replicated_state`, `block_guard`, `peer_transport` | what consensus asks of the state, of blocks, and of the connections to other nodes |
 //! | `openraft_log`, `openraft_state_machine`, `openraft_network` | the three adapters that openraft asks for |
 //! | `openraft_types`, `codec` | openraft's types and messages, to and from ours |
 //! | `inbound`, `refusal` | calls of other nodes: the checks, and why one is refused |
+//! | `commit_reports`, `fork_repair` | how a follower survives a false commit position, and an uncommitted forked block |
 //! | `outbound`, `append_stream` | calls to other nodes; the one that carries the log |
 //! | `commit_notice` | why a follower may learn a little later what is committed |
 //! | `envelope` | who says what to whom, in every message |
@@ -42,9 +43,11 @@
 
 mod append_stream;
 mod applier;
+mod block_guard;
 mod candidacy;
 mod codec;
 mod commit_notice;
+mod commit_reports;
 mod condition;
 mod contact;
 mod delay;
@@ -52,6 +55,7 @@ mod deposition;
 mod envelope;
 mod failover;
 mod failure;
+mod fork_repair;
 #[cfg(feature = "fuzzing")]
 pub mod fuzz;
 mod handle;
@@ -84,11 +88,11 @@ mod takeover;
 mod tests;
 
 pub use crate::store::log::{LogEntry, LogId, Payload, Vote};
+pub use block_guard::{BlockGuard, Guarded};
 pub use contact::Isolation;
 pub use envelope::EnvelopeError;
 pub use failure::Failure;
 pub use handle::{Consensus, MembershipError, Proposal, ProposeError, StartError};
-pub use inbound::{BlockGuard, Guarded};
 pub use membership::{Member, Membership, NodeId, encode_membership};
 pub use membership_changes::Progress;
 pub use outbound::VoterState;

@@ -136,8 +136,8 @@ impl RaftLogStorage<TypeConfig> for RaftLog {
 
     async fn save_committed(&mut self, committed: Option<RaftLogId>) -> io::Result<()> {
         let Some(committed) = committed.as_ref().map(from_raft_id) else { return Ok(()) };
-        // A leader can name an entry as committed in one request, and send another one for its place in the next. The node stops
-        // then, but without this marker, with which it would never start again.
+        // `commit_reports` prevents this, unless a dishonest leader wins a race between two of its streams. The node stops then,
+        // but without this marker, with which it would never start again.
         let is_purged = self
             .store
             .bounds()

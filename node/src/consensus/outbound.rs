@@ -16,6 +16,7 @@ use crate::{
 };
 
 use super::{
+    block_guard::BlockGuard,
     commit_notice::CommitNotices,
     deposition::Deposed,
     envelope::Envelopes,
@@ -38,6 +39,7 @@ pub(crate) struct Outbound {
     pub(crate) transfers: Transfers,
     pub(crate) followers: Followers,
     pub(crate) log: LogStore,
+    pub(crate) guard: Arc<dyn BlockGuard>,
     pub(crate) retention: Retention,
     pub(crate) lease: Lease,
     pub(crate) deposed: Deposed,

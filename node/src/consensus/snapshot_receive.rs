@@ -173,12 +173,6 @@ impl SnapshotReceiver {
         self.incoming.try_lock().map_err(|_| Refusal::Snapshot("another one is being received".to_owned()))
     }
 
-    /// The last entry known to be committed. Installing a snapshot purges the log, but does not move the commit marker.
-    fn committed(&self) -> Option<LogId> {
-        let bounds = self.log.bounds();
-        bounds.committed.max(bounds.purged)
-    }
-
     async fn receive_files(
         &self,
         expected: &Expected,
@@ -198,7 +192,7 @@ impl SnapshotReceiver {
         self.write_files(peer, &mut chunks, writer, &moving, hashes).await?;
         moving.checking();
         self.check_content(expected, hashes).await?;
-        check_against(position, *vote, self.committed())?;
+        check_against(position, *vote, self.log.bounds().known_committed())?;
         let answered = self.install(expected).await?;
         if vote.keeps(&answered) {
             let seconds = clock.monotonic().saturating_sub(began).as_secs_f64();
@@ -240,7 +234,7 @@ impl SnapshotReceiver {
 
     fn judge(&self, header: &pb::SnapshotHeader, peer: NodeId) -> Result<Judged, Refusal> {
         let (vote, position) = check_header(header, peer)?;
-        let committed = self.committed();
+        let committed = self.log.bounds().known_committed();
         if let Some(own) = self.log.bounds().vote.filter(|own| !vote.keeps(own)) {
             return Ok(Judged::Settled(own));
         }
@@ -309,7 +303,10 @@ impl SnapshotReceiver {
             return;
         };
         // The directory is unlocked between two calls of a transfer. Removing it then would restart the transfer from nothing.
-        if incoming.active.is_some_and(|(last, at)| last > self.committed() && at.elapsed() < self.idle) {
+        if incoming
+            .active
+            .is_some_and(|(last, at)| last > self.log.bounds().known_committed() && at.elapsed() < self.idle)
+        {
             return;
         }
         incoming.expected = None;

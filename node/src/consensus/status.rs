@@ -8,6 +8,7 @@ use tokio::{sync::watch, task::JoinHandle, time::MissedTickBehavior};
 use crate::store::log::LogId;
 
 use super::{
+    commit_reports::CommitReports,
     condition::Condition,
     contact::Isolation,
     delay::{Appends, DelayWatch},
@@ -149,6 +150,21 @@ fn look(
     (silence > condition.isolated_after).then(|| Isolation::of(metrics.id, leads, membership))
 }
 
+/// Waits until this node has applied what was committed when it first heard from a leader. Returns `false` if consensus stops first.
+async fn recover(raft: &Raft, commits: &CommitReports) -> bool {
+    if raft.wait_for_recovery(None).await.is_err() {
+        return false;
+    }
+    // Raft knows only of the committed entries that have arrived.
+    let target = commits.reported();
+    let has_caught_up = |metrics: &Metrics| {
+        // The report may be false, so a later leader can lower the target.
+        let target = commits.reported().min(target).or(target);
+        metrics.state == ServerState::Leader || metrics.last_applied.as_ref().map(from_raft_id) >= target
+    };
+    raft.wait(None).metrics(has_caught_up, "the reported commit position").await.is_ok()
+}
+
 /// Follows the metrics of `raft`, and how this node is; a failed store is described in the words of `own`. The task ends
 /// when consensus does.
 pub(crate) fn follow(
@@ -164,7 +180,7 @@ pub(crate) fn follow(
     let (sender, receiver) = watch::channel(first);
     let raft = raft.clone();
     let task = tokio::spawn(async move {
-        let recovered = raft.wait_for_recovery(None);
+        let recovered = recover(&raft, &condition.commits);
         tokio::pin!(recovered);
         let mut waiting = true;
         let mut delays = DelayWatch::new(condition.longest_delay.clone(), appends);
@@ -172,9 +188,9 @@ pub(crate) fn follow(
         looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
-                result = &mut recovered, if waiting => {
+                is_recovered = &mut recovered, if waiting => {
                     waiting = false;
-                    sender.send_modify(|status| status.recovered = result.is_ok());
+                    sender.send_modify(|status| status.recovered = is_recovered);
                 }
                 changed = metrics.changed() => {
                     sender.send_if_modified(|status| advance(status, &metrics.borrow_watched(), &own, &condition));

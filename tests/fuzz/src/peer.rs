@@ -216,6 +216,7 @@ impl Run<'_> {
             prev_log_id: prev.map(Into::into),
             entries,
             leader_commit: near(*choices.one_of(&[prev, end, None]), choices).map(Into::into),
+            ..Default::default()
         }];
         // A leader does not wait for the answer to one request before it sends the next.
         if choices.below(2) == 1 && requests[0].entries.len() > 1 {

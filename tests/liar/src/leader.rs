@@ -25,7 +25,11 @@ use quorate_node::{
     tls::{Limits, listen},
 };
 use quorate_proto::peer::v1 as pb;
-use quorate_tests::{clock::now, cluster::Cluster, http};
+use quorate_tests::{
+    clock::now,
+    cluster::{Cluster, slow_elections},
+    http,
+};
 use tokio::{task::JoinSet, time::sleep};
 
 use crate::{
@@ -67,21 +71,33 @@ impl Sender {
 
     /// Sends entries to both followers, and claims that they are committed.
     async fn append(&self, prev: Option<LogId>, entries: &[LogEntry]) -> Vec<Result<(), Failure>> {
-        let send = |to| async move {
-            let request = pb::AppendRequest {
-                envelope: self.envelope(to),
-                vote: Some(self.vote),
-                prev_log_id: prev.map(Into::into),
-                entries: entries.iter().cloned().map(Into::into).collect(),
-                leader_commit: entries.last().map(|last| last.id.into()),
-            };
+        let commit = entries.last().map(|last| last.id);
+        join_all(FOLLOWERS.map(|to| self.append_to(to, prev, entries, commit))).await
+    }
+
+    async fn append_to(
+        &self,
+        to: u64,
+        prev: Option<LogId>,
+        entries: &[LogEntry],
+        commit: Option<LogId>,
+    ) -> Result<(), Failure> {
+        let request = pb::AppendRequest {
+            envelope: self.envelope(to),
+            vote: Some(self.vote),
+            prev_log_id: prev.map(Into::into),
+            entries: entries.iter().cloned().map(Into::into).collect(),
+            leader_commit: commit.map(Into::into),
+            ..Default::default()
+        };
+        let exchange = async {
             let mut responses = self.peers.append(to, stream::iter([request]).boxed()).await?;
             match responses.next().await.ok_or("no response")??.result {
                 Some(pb::append_response::Result::Accepted(_)) => Ok(()),
                 other => Err(Failure::from(format!("{other:?}"))),
             }
         };
-        tokio::time::timeout(TIMEOUT, join_all(FOLLOWERS.map(send))).await.expect("the followers respond")
+        tokio::time::timeout(TIMEOUT, exchange).await.expect("the follower responds")
     }
 }
 
@@ -89,12 +105,7 @@ impl Leader {
     /// Starts a hardened cluster of three, and takes the place of node 1.
     pub async fn start() -> Result<Self, Failure> {
         let mut cluster = Cluster::prepare_hardened(3);
-        // A late heartbeat on a busy machine must not end the attack.
-        let patient = |text: String| {
-            text.replace("election_min_ms = 400", "election_min_ms = 2000")
-                .replace("election_max_ms = 800", "election_max_ms = 3000")
-        };
-        (1..=3).for_each(|node| cluster.configure(node, patient));
+        (1..=3).for_each(|node| cluster.configure(node, slow_elections));
         cluster.start_all();
         cluster.terminate(1);
         let stolen = Stolen::read(&cluster.forget(1).ok_or("no node 1")?.config)?;
@@ -113,7 +124,7 @@ impl Leader {
     }
 
     /// Claims a later term, which Raft's followers believe, and sends heartbeats from then on.
-    pub async fn take_over(&mut self) -> Result<(), Failure> {
+    pub async fn claim_term(&mut self) -> Result<(), Failure> {
         let start = now();
         // A follower that still believes this node to be down starts an election at once.
         loop {
@@ -134,6 +145,12 @@ impl Leader {
                 sleep(HEARTBEAT).await;
             }
         });
+        Ok(())
+    }
+
+    /// Claims a later term, and commits the longest log of the followers.
+    pub async fn take_over(&mut self) -> Result<(), Failure> {
+        self.claim_term().await?;
         let logs = FOLLOWERS.into_iter().map(|node| self.log_of(node)).collect::<Result<Vec<_>, _>>()?;
         let mut log = logs.into_iter().max_by_key(|log| log.last().map(|last| last.id)).unwrap_or_default();
         let applied = self.view().applied().last;
@@ -182,6 +199,23 @@ impl Leader {
         let mut refusals: Vec<_> =
             results.into_iter().map(|result| result.expect_err("a follower accepted the entry")).collect();
         refusals.remove(0).to_string()
+    }
+
+    /// Sends one follower the next entry, if any, and reports an arbitrary commit position.
+    pub async fn send(
+        &self,
+        to: u64,
+        payload: Option<Payload>,
+        commit: Option<LogId>,
+    ) -> Result<(), Failure> {
+        let last = self.view().applied().last;
+        let entry = payload.map(|payload| self.entry_after(last, payload));
+        self.sender.append_to(to, last, entry.as_slice(), commit).await
+    }
+
+    /// Falls silent, and leaves the cluster to the honest nodes.
+    pub fn resign(self) -> Cluster {
+        self.cluster
     }
 
     async fn commit(

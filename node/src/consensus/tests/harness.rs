@@ -231,6 +231,10 @@ impl BlockGuard for Guard {
     fn awaits_date(&self) -> bool {
         self.awaits_date.load(Ordering::Relaxed)
     }
+
+    fn last_block(&self, _id: LogId) -> Option<quorate_core::hash::Hash> {
+        None
+    }
 }
 
 pub(super) struct Node {

@@ -7,8 +7,8 @@ use futures::{StreamExt, stream};
 use quorate_proto::peer::v1 as pb;
 use sha2::Digest as _;
 
-use super::harness::{CLUSTER, Cluster, quick};
-use crate::consensus::{Consensus, EnvelopeError, LogId, NodeId, Refusal, Vote};
+use super::harness::{CLUSTER, Cluster, eventually, quick};
+use crate::consensus::{Consensus, EnvelopeError, LogId, NodeId, Payload, Refusal, Vote};
 
 fn envelope(from: NodeId, to: NodeId) -> Option<pb::Envelope> {
     Some(pb::Envelope { cluster_id: Bytes::from_static(&CLUSTER), from, to })
@@ -104,6 +104,7 @@ async fn entries_that_do_not_follow_each_other_are_refused() {
             prev_log_id: prev,
             entries,
             leader_commit: None,
+            ..Default::default()
         };
         assert!(matches!(append(consensus, leader, request).await, Err(Refusal::Malformed(_))));
     }
@@ -129,6 +130,7 @@ async fn numbers_that_would_overflow_and_commits_of_another_log_are_refused() {
             prev_log_id: Some(prev.into()),
             entries: Vec::new(),
             leader_commit: Some(commit.into()),
+            ..Default::default()
         };
         assert!(matches!(append(consensus, leader, request).await, Err(Refusal::Malformed(_))));
     }
@@ -136,26 +138,87 @@ async fn numbers_that_would_overflow_and_commits_of_another_log_are_refused() {
     cluster.settled(11).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_commit_that_a_later_request_contradicts_is_not_stored() {
-    let (mut cluster, node, leader, term) = follower().await;
-    cluster.isolate(node);
-    let consensus = cluster.node(node).consensus.clone();
-    let (last, later) = (consensus.log().bounds().last.unwrap(), term + 5);
-    let request = |entries, commit: Option<LogId>| pb::AppendRequest {
-        envelope: envelope(leader, node),
-        vote: vote(later, leader, true),
-        prev_log_id: Some(last.into()),
+/// A request of `from` as the leader of `term`.
+fn entries_of(
+    (from, term): (NodeId, u64),
+    to: NodeId,
+    prev: LogId,
+    entries: Vec<pb::Entry>,
+    commit: Option<LogId>,
+) -> pb::AppendRequest {
+    pb::AppendRequest {
+        envelope: envelope(from, to),
+        vote: vote(term, from, true),
+        prev_log_id: Some(prev.into()),
         entries,
         leader_commit: commit.map(Into::into),
+        ..Default::default()
+    }
+}
+
+async fn wait_applied(consensus: &Consensus, id: LogId) {
+    eventually("the entry is applied", || (*consensus.applied().borrow() == Some(id)).then_some(())).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_commit_that_a_later_request_contradicts_does_not_stop_the_follower() {
+    let (cluster, node, leader, term) = follower().await;
+    cluster.isolate(node);
+    let consensus = &cluster.node(node).consensus;
+    let last = consensus.log().bounds().last.unwrap();
+    let (liar, never_sent) = ((leader, term + 5), LogId { term, index: 1_000 });
+    for prev in [last, never_sent] {
+        append(consensus, leader, entries_of(liar, node, prev, Vec::new(), Some(never_sent))).await.unwrap();
+    }
+    let next = LogId { term: liar.1, index: last.index + 1 };
+    let entries = vec![block(next.term, next.index, b"other")];
+    append(consensus, leader, entries_of(liar, node, last, entries, None)).await.unwrap();
+    append(consensus, leader, entries_of(liar, node, next, Vec::new(), Some(next))).await.unwrap();
+    wait_applied(consensus, next).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_later_leader_replaces_an_uncommitted_block_that_differs_from_its_own() {
+    let (cluster, node, leader, term) = follower().await;
+    cluster.isolate(node);
+    let consensus = &cluster.node(node).consensus;
+    let last = consensus.log().bounds().last.unwrap();
+    let (liar, successor) = ((leader, term + 5), (6 - node - leader, term + 6));
+    let ids = [1, 2, 3].map(|offset| LogId { term: liar.1, index: last.index + offset });
+    let blocks = |texts: &[&'static [u8]]| {
+        ids.iter().zip(texts).map(|(id, text)| block(id.term, id.index, text)).collect::<Vec<_>>()
     };
-    append(&consensus, leader, request(Vec::new(), Some(LogId { term, index: 1_000 }))).await.unwrap();
-    // The node may stop before it answers.
-    append(&consensus, leader, request(vec![block(later, last.index + 1, b"other")], None)).await.ok();
-    assert!(consensus.stopped().await.unwrap().contains("a log without it"));
-    drop(consensus);
+    let send = async |from: (NodeId, u64), texts, commit| {
+        append(consensus, from.0, entries_of(from, node, last, blocks(texts), commit)).await.unwrap();
+        consensus.log().bounds().last
+    };
+    assert_eq!(send(liar, &[b"same", b"forked", b"later"], None).await, Some(ids[2]));
+    assert_eq!(send(successor, &[b"same"], None).await, Some(ids[2]), "equal blocks truncate nothing");
+    assert_eq!(send(successor, &[b"same", b"true"], Some(ids[1])).await, Some(ids[1]));
+    wait_applied(consensus, ids[1]).await;
+    let stored = consensus.log().read(ids[1].index, ids[2].index, 0).unwrap();
+    assert_eq!(stored[0].payload, Payload::Block(Bytes::from_static(b"true")));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restarted_follower_has_not_recovered_until_it_reaches_the_reported_commit() {
+    let (mut cluster, node, leader, term) = follower().await;
+    cluster.isolate(node);
     cluster.kill(node).await;
     cluster.restart(node).await;
+    let consensus = &cluster.node(node).consensus;
+    let last = consensus.log().bounds().last.unwrap();
+    let ids = [1, 2].map(|offset| LogId { term, index: last.index + offset });
+    for (prev, id) in [(last, ids[0]), (ids[0], ids[1])] {
+        assert!(!consensus.status().borrow().recovered);
+        let entries = vec![block(id.term, id.index, b"missed")];
+        append(consensus, leader, entries_of((leader, term), node, prev, entries, Some(ids[1])))
+            .await
+            .unwrap();
+        wait_applied(consensus, id).await;
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    eventually("recovery", || consensus.status().borrow().recovered.then_some(())).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -169,6 +232,7 @@ async fn an_entry_that_contradicts_a_committed_one_is_refused() {
         prev_log_id: Some(LogId { term, index: committed.index - 1 }.into()),
         entries: vec![block(term + 5, committed.index, b"slipped in")],
         leader_commit: None,
+        ..Default::default()
     };
     let refused = append(consensus, leader, request).await;
     let theirs = LogId { term: term + 5, index: committed.index };
@@ -190,6 +254,7 @@ async fn a_deposed_leader_is_told_so_and_not_taken_for_a_liar() {
         prev_log_id: Some(LogId { term: term - 1, index: committed.index - 1 }.into()),
         entries: vec![block(term - 1, committed.index, b"never committed")],
         leader_commit: None,
+        ..Default::default()
     };
     let answer = append(consensus, deposed, request).await.unwrap().result;
     assert_eq!(answer, vote(term, leader, true).map(pb::append_response::Result::HigherVote));
@@ -223,6 +288,7 @@ async fn a_block_that_the_guard_refuses_or_cannot_check_never_reaches_the_log() 
         prev_log_id: Some(LogId { term, index: before }.into()),
         entries: vec![block(term, before + 1, bytes)],
         leader_commit: None,
+        ..Default::default()
     };
     assert!(matches!(append(consensus, leader, request(b"forged")).await, Err(Refusal::Block(_))));
     let answer = append(consensus, leader, request(b"unlinked")).await.unwrap().result;

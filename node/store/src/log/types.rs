@@ -54,6 +54,14 @@ pub struct Bounds {
     pub vote: Option<Vote>,
 }
 
+impl Bounds {
+    /// The last entry known to be committed. Installing a snapshot purges the log, but does not move the commit marker.
+    #[must_use]
+    pub fn known_committed(&self) -> Option<LogId> {
+        self.committed.max(self.purged)
+    }
+}
+
 /// For whom this node voted in a term, and whether that candidate is known to lead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Vote {

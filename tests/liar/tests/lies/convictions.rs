@@ -178,6 +178,7 @@ async fn a_client_submits_what_it_finds_and_stops_counting_the_key() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_auditor_submits_what_it_finds() {
     let stage = Stage::start(LIAR);
+    operate(&stage.cluster, &["member", "transfer", "3"]);
     put(&stage.honest("writer").ledger("default"), "k", "v").await;
     believe(&stage.honest("auditor")).await;
     let forger = stage.lie(Lie::ForgedRoot, &[CULPRIT]);
@@ -192,4 +193,6 @@ async fn the_auditor_submits_what_it_finds() {
     ]);
     assert_eq!(ran.code, 10, "{}", ran.stderr);
     stage.cluster.wait_unready(CULPRIT, "this node is convicted");
+    put(&stage.honest("writer").ledger("default"), "k", "after").await;
+    assert_eq!(status(&stage, CULPRIT).await.role, "stopped");
 }

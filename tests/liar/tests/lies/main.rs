@@ -254,7 +254,11 @@ async fn table_of_what_a_dishonest_leader_proposes() {
     let mut leader = quorate_liar::leader::Leader::start().await.unwrap();
     let mut rows = leader::raft::snapshots(&leader).await;
     rows.extend(leader::transactions::all(&leader).await);
+    rows.push(leader::uncommitted::false_commit(&mut leader).await);
     rows.extend(leader::raft::entries(&mut leader).await);
+    drop(leader);
+    // A conviction is permanent, so this attack needs a cluster of its own.
+    rows.push(leader::uncommitted::fork(quorate_liar::leader::Leader::start().await.unwrap()).await);
     documented("What a dishonest leader proposes", &rows);
     println!("{}", Table(rows));
 }

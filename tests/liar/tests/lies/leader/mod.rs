@@ -3,3 +3,4 @@
 pub(crate) mod raft;
 mod requests;
 pub(crate) mod transactions;
+pub(crate) mod uncommitted;
