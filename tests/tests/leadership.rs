@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use quorate_tests::{
-    cluster::{Cluster, binary, free_ports},
+    cluster::{Cluster, binary, free_ports, slow_elections},
     shell::{Ran, Shell, operate},
     writer::{self, Writers},
 };
@@ -38,18 +38,18 @@ fn fails(ran: Ran, why: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_reachable_follower_is_enough_to_move_leadership() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = Cluster::start_with(3, slow_elections);
     hide(&mut cluster, 3);
     hide_leader(&mut cluster, 1);
     let shell = Shell::of(&cluster).operator();
-    fails(shell.run(["put", "key", "value", "--timeout", "2s"]), "`quorate member transfer`");
+    fails(shell.run(["put", "key", "value", "--timeout", "5s"]), "`quorate member transfer`");
     assert_eq!(shell.run(["member", "transfer", "-o", "json"]).document()["leader"], "2");
     done(shell.run(["put", "key", "value"]));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_is_deposed_without_being_asked_and_then_removed() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = Cluster::start_with(3, slow_elections);
     hide_leader(&mut cluster, 1);
     let shell = Shell::of(&cluster).operator();
     let deposed = shell.run(["member", "depose", "1", "-o", "json"]).document();
@@ -61,17 +61,20 @@ async fn a_leader_is_deposed_without_being_asked_and_then_removed() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_deposed_node_leads_only_after_it_is_reinstated() {
     let cluster = Cluster::start(3);
-    operate(&cluster, &["member", "transfer", "1"]);
     let client = cluster.client("trust");
     let writers = Writers::start(client.clone(), 2);
     let shell = Shell::of(&cluster).operator();
     fails(Shell::of(&cluster).run(["member", "depose", "1"]), "not allowed");
     fails(shell.run(["member", "depose", "9"]), "not a node of this cluster");
     for node in ["1", "2"] {
+        operate(&cluster, &["member", "transfer", node]);
         done(shell.run(["member", "depose", node]));
         writers.wait_for_more(writers.count()).await;
     }
     assert_eq!(cluster.leader(&client).await, 3);
+    // Without a handover, node 3 may lack entries that node 1 has, and could then not be elected.
+    let log = std::fs::read_to_string(cluster.log_file(2)).unwrap();
+    assert!(log.contains("transferred leadership, because this node is being deposed"), "{log}");
     fails(shell.run(["member", "depose", "3"]), "the only voter that may lead");
     fails(shell.run(["member", "transfer", "1"]), "`quorate member depose 1 --undo`");
     fails(shell.run(["member", "transfer"]), "nobody can take over");

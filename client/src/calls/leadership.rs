@@ -17,6 +17,9 @@ use crate::transport::{Route, Rpc as _};
 /// How long the remaining nodes have to respond once enough nodes have.
 const STRAGGLERS: Duration = Duration::from_secs(1);
 
+/// How long a node that is being deposed has to transfer leadership, before the others stop following it.
+const HANDOVER: Duration = Duration::from_secs(3);
+
 /// The result of [`Admin::depose`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
@@ -69,8 +72,8 @@ impl Admin {
         None
     }
 
-    /// Tells every reachable node neither to follow nor to vote for `node`, or with `undo` to allow it again. If it leads, the
-    /// others elect a new leader without its help.
+    /// Tells every reachable node neither to follow nor to vote for `node`, or with `undo` to allow it again. If it leads and
+    /// does not transfer leadership within three seconds, the others elect a new leader without its help.
     ///
     /// A node forgets this when it restarts, or when it has no leader for eight election timeouts.
     ///
@@ -84,11 +87,17 @@ impl Admin {
         shared.replicas.find_others().await;
         let mut tally = Tally::new(self.policy_members(), node);
         let replicas = shared.replicas.all();
+        let request = v1::DeposeRequest { node_id: node.get(), undo };
+        if !undo
+            && let Some(position) = shared.replicas.locate(node).await
+            && let Some(target) = shared.replicas.at(position)
+        {
+            // An honest leader hands over first, which brings its successor's log up to date. Its response proves nothing.
+            request.probe(&target, HANDOVER.min(shared.settings.timeout)).await.ok();
+        }
         let mut responses = FuturesUnordered::new();
         for replica in &replicas {
-            responses.push(
-                v1::DeposeRequest { node_id: node.get(), undo }.probe(replica, shared.settings.timeout),
-            );
+            responses.push(request.probe(replica, shared.settings.timeout));
         }
         let mut limit = Duration::MAX;
         while let Ok(Some(response)) = tokio::time::timeout(limit, responses.next()).await {

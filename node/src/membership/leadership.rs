@@ -49,6 +49,17 @@ impl MembershipService {
                      depose NODE --undo`"
                 )));
             }
+            // Once the others stop following this node, none of them can catch up, and the longest log may be a deposed node's.
+            if node == self.node().id && self.status().role == Role::Leader {
+                match self.hand_over(None).await {
+                    Ok(to) => {
+                        tracing::warn!(%to, "transferred leadership, because this node is being deposed")
+                    }
+                    Err(error) => {
+                        tracing::warn!(%error, "this node is being deposed, and could not transfer leadership")
+                    }
+                }
+            }
         }
         consensus.set_deposed(node.get(), !undo);
         tracing::warn!(%node, deposed = !undo, "an administrator changed whether a node may lead");
