@@ -92,6 +92,11 @@ fn an_unlisted_certificate_and_a_login_have_no_administrative_power() {
             says(shell, command, 1, NOT_LISTED);
         }
     }
+    // A leader can forge a login, which must not let it keep or regain leadership.
+    for command in ["member depose 1 --undo", "member drain 1", "member transfer 1"] {
+        says(&login, command, 1, NOT_LISTED);
+    }
+    ok(&holder(&cluster, "second/operator"), "member drain 1 --undo");
     says(&operator, &format!("hardening add-key {login_key}"), 4, "no registered or listed key");
     ok(&operator, &format!("access revoke admins --key {login_key}"));
     assert_eq!(run(&login, "get k").code, 1);

@@ -69,3 +69,43 @@ fn the_recovery_key_takes_the_cluster_back_from_a_thief() {
     says(&recovery, "hardening show -o json", 1, "unauthenticated");
     ok(&holder(&cluster, "next/recovery"), "ledger thaw default");
 }
+
+/// The steps of docs/operations/keys.md, with restarts in the place of waiting for the nodes to reload their files.
+#[test]
+fn administrators_and_the_recovery_key_outlive_a_change_of_the_authority() {
+    let mut cluster = hardened(3);
+    let operator = operator(&cluster);
+    let home = cluster.path();
+    let script = |text: &str| {
+        let ran = operator.script(&format!("cd {} && {text}", home.display()));
+        assert_eq!(ran.code, 0, "{text}: {}", ran.stderr);
+    };
+    let mut trust = |file: &str| {
+        script(&format!("for to in node-*/tls client; do cp {file} $to/authority.crt; done"));
+        for node in 1..=3 {
+            cluster.terminate(node);
+            cluster.start_node(node);
+            cluster.wait_ready();
+        }
+    };
+    script("quorate init --name ledger.example/authority-2 --node 1=localhost --out new");
+    script("cat authority/authority.crt new/authority/authority.crt >both.crt");
+    trust("both.crt");
+    let renew = "certificates renew --authority new/authority --within 1000";
+    ok(&operator, &format!("{renew} node-1 node-2 node-3"));
+    ok(&operator, &suggested(&ok(&operator, &format!("{renew} operator")).stderr));
+    trust("both.crt");
+    trust("new/authority/authority.crt");
+    script("rm -r authority && mv new/authority authority");
+
+    says(
+        &holder(&cluster, "operator/previous"),
+        "ledger freeze default --timeout 2s",
+        3,
+        "refuse the client certificate",
+    );
+    ok(&operator, "ledger freeze default");
+    ok(&holder(&cluster, "recovery/recovery"), "ledger thaw default");
+    assert_eq!(cluster.new_node(), 4);
+    ok(&operator, "member promote 4");
+}

@@ -42,7 +42,9 @@ impl Api {
     {
         let recorded = |api: Api, asked: Q, _, caller: Caller| async move {
             let action = asked.action();
-            if action.is_replicated() && caller.admin_signature.is_none() && api.is_hardened() {
+            if !action.is_replicated() {
+                api.check_listed(&caller)?;
+            } else if caller.admin_signature.is_none() && api.is_hardened() {
                 return Err(HardeningError::SignatureRequired { action: name.to_owned() }.into());
             }
             api.recorded(action, &caller, work(api.clone(), asked, caller.clone())).await

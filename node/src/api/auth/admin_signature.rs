@@ -1,9 +1,13 @@
 //! Receives an administrator's signature with a call. Nothing here confers authority: every replica verifies the signature.
+//! A call that only this node executes has no signature, and is checked here instead.
 
 use std::sync::Arc;
 
 use prost::Message as _;
-use quorate_core::{access::OPERATOR, hardening::AdminSignature};
+use quorate_core::{
+    access::OPERATOR,
+    hardening::{AdminSignature, HardeningError},
+};
 use quorate_proto::ADMIN_SIGNATURE_METADATA;
 use tonic::{Status, metadata::MetadataMap};
 
@@ -13,6 +17,18 @@ use crate::api::{errors::Reason, interface::Api};
 impl Api {
     pub(in crate::api) fn is_hardened(&self) -> bool {
         self.view().cluster().access.hardening().is_some()
+    }
+
+    /// Refuses a caller whose key a dishonest leader could have recorded, such as a login. This node has verified a certificate
+    /// itself, so that needs no listing.
+    pub(in crate::api) fn check_listed(&self, caller: &Caller) -> Result<(), HardeningError> {
+        let view = self.view();
+        match view.cluster().access.hardening().zip(caller.credential) {
+            Some((hardening, key)) if hardening.keys.iter().all(|listed| listed.id() != key) => {
+                Err(HardeningError::NotListed { key })
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Attaches the signature in a call's metadata to its caller.
