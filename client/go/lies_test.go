@@ -106,7 +106,9 @@ func lieTests(index *uint64) map[string][]lieTest {
 func TestEveryLieHasATest(t *testing.T) {
 	source := string(must(os.ReadFile("../../tests/liar/src/lie.rs")).or(t))
 	// These are told to other nodes, or in administrative calls, which this client does not make.
-	notApplicable := []string{"dated-ahead", "equivocation", "another-block", "altered-snapshot", "false-success"}
+	notApplicable := []string{
+		"dated-ahead", "equivocation", "another-block", "altered-snapshot", "false-success", "hidden-hardening", "feigned-revocation",
+	}
 	tests := lieTests(nil)
 	names := regexp.MustCompile(`\(Lie::\w+, "(.+)"\)`).FindAllStringSubmatch(source, -1)
 	for _, name := range names {

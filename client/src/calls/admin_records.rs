@@ -1,7 +1,7 @@
 //! The system records that each administrative request writes, built from proven state.
 //!
-//! A request that is already fulfilled, or that cannot be executed, has no records. The leader then responds as it does in any
-//! cluster, and the signature authorises nothing.
+//! A request that is already fulfilled has no records, and its signature authorises nothing. A request that cannot be executed
+//! fails here, because without records there would be nothing to disprove a leader that acknowledges it.
 
 use prost::Message as _;
 use quorate_core::epochs::COSIGNERS_KEY;
@@ -28,12 +28,18 @@ pub(super) fn cluster_id(records: &SystemRecords) -> Result<ClusterId, Error> {
 }
 
 pub(super) fn promote(request: &v1::PromoteRequest, records: &SystemRecords, _: Micros) -> Writes {
-    let promoted = transition(records, request.node_id, NodeState::Joining, NodeState::Member);
-    node_writes(records, request.expected_epoch, promoted)
+    let node = present_node(records, request.node_id)?;
+    match node.standing() {
+        NodeState::Member => Ok(Vec::new()),
+        NodeState::Joining => {
+            node_writes(records, request.expected_epoch, [node.in_state(NodeState::Member)])
+        }
+        _ => Err(wrong_state(format!("node {} is being removed, and never comes back", node.node_id))),
+    }
 }
 
 pub(super) fn remove(request: &v1::RemoveRequest, records: &SystemRecords, _: Micros) -> Writes {
-    let removal = node(records, request.node_id).and_then(|node| node.removal(epoch(records)));
+    let removal = node(records, request.node_id)?.removal(epoch(records));
     node_writes(
         records,
         request.expected_epoch,
@@ -42,15 +48,29 @@ pub(super) fn remove(request: &v1::RemoveRequest, records: &SystemRecords, _: Mi
 }
 
 pub(super) fn replace(request: &v1::ReplaceRequest, records: &SystemRecords, _: Micros) -> Writes {
-    let new = transition(records, request.new_node_id, NodeState::Joining, NodeState::Member);
-    let old = transition(records, request.old_node_id, NodeState::Member, NodeState::Leaving);
-    node_writes(records, request.expected_epoch, new.zip(old).into_iter().flat_map(|(new, old)| [new, old]))
+    let new = present_node(records, request.new_node_id)?;
+    let old = node(records, request.old_node_id)?;
+    match (new.standing(), old.standing()) {
+        (NodeState::Member, NodeState::Leaving | NodeState::Removed) => Ok(Vec::new()),
+        (NodeState::Joining, NodeState::Member) => {
+            let changed = [new.in_state(NodeState::Member), old.in_state(NodeState::Leaving)];
+            node_writes(records, request.expected_epoch, changed)
+        }
+        (coming, going) => Err(wrong_state(format!(
+            "a joining node replaces a member: node {} is {}, node {} is {}",
+            new.node_id,
+            coming.name(),
+            old.node_id,
+            going.name()
+        ))),
+    }
 }
 
 pub(super) fn move_nodes(request: &v1::MoveNodesRequest, records: &SystemRecords, now: Micros) -> Writes {
-    let moved = request.nodes.iter().filter_map(|moved| {
-        node(records, moved.node_id)?.moved_to(&moved.client_address, &moved.peer_address, now)
-    });
+    let mut moved = Vec::new();
+    for to in &request.nodes {
+        moved.extend(present_node(records, to.node_id)?.moved_to(&to.client_address, &to.peer_address, now));
+    }
     node_writes(records, request.expected_epoch, moved)
 }
 
@@ -58,12 +78,25 @@ pub(super) fn epoch(records: &SystemRecords) -> u64 {
     records.revision(COSIGNERS_KEY)
 }
 
-fn node(records: &SystemRecords, id: u64) -> Option<&NodeRecord> {
-    records.view().nodes.get(&NodeId::new(id))
+fn node(records: &SystemRecords, id: u64) -> Result<&NodeRecord, Error> {
+    records.view().nodes.get(&NodeId::new(id)).ok_or_else(|| Error::NotFound {
+        reason: "unknown_node".to_owned(),
+        message: format!("node {id} is not a node of this cluster: `quorate member list` lists the nodes"),
+    })
 }
 
-fn transition(records: &SystemRecords, id: u64, from: NodeState, to: NodeState) -> Option<NodeRecord> {
-    node(records, id).filter(|node| node.standing() == from).map(|node| node.in_state(to))
+fn present_node(records: &SystemRecords, id: u64) -> Result<&NodeRecord, Error> {
+    let node = node(records, id)?;
+    if node.standing() == NodeState::Removed {
+        let message =
+            format!("node {id} was removed: let its machine join as a new node (`quorate member invite`)");
+        return Err(Error::rejected("node_removed", "", message));
+    }
+    Ok(node)
+}
+
+fn wrong_state(message: String) -> Error {
+    Error::rejected("node_state", "", message)
 }
 
 fn node_writes(

@@ -75,7 +75,11 @@ impl Client {
                 (Ok(after), Some(response)) if are_written(&writes, &after.records) => return Ok(response),
                 (Ok(after), _) => after,
                 // A caller that has removed its own access cannot read the proof.
-                (Err(Error::Denied { .. }), Some(response)) if changes_caller => return Ok(response),
+                (Err(Error::Denied { .. }), Some(response))
+                    if changes_caller && self.is_denied_by_most().await =>
+                {
+                    return Ok(response);
+                }
                 (Err(Error::Unavailable { last, .. }), _) => {
                     return Err(Error::Unavailable { outcome: Outcome::Unknown, attempts, last });
                 }

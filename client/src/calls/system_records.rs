@@ -5,19 +5,20 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::StreamExt as _;
+use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use prost::Message as _;
 use quorate_core::hardening::{HARDENING_KEY, HardeningRecord, RecordWrite, SystemRecords};
 use quorate_core::name::LedgerName;
 use quorate_core::position::{LogIndex, TreeSize};
 use quorate_core::state_tree::Query;
-use quorate_proto::v1;
+use quorate_proto::v1::{self, read_options::Consistency};
 
 use crate::client::Client;
 use crate::error::Error;
 use crate::ledger::Ledger;
 use crate::options::ReadOptions;
-use crate::transport::{Replica, Rpc as _};
+use crate::transport::{Failure, Replica, Rpc as _};
 
 /// How long an administrative call waits to learn whether the cluster is hardened. A cluster that is not must remain manageable
 /// while it certifies nothing.
@@ -74,6 +75,19 @@ impl Client {
         hardened > 0
     }
 
+    /// Whether more nodes deny this client a read of `_system` than allow it. One node's denial could be feigned.
+    pub(super) async fn is_denied_by_most(&self) -> bool {
+        let replicas = self.shared.replicas.all();
+        // A linearizable read, so that a follower first applies the change.
+        let reads = replicas.iter().map(|replica| {
+            hardening_request(Consistency::Linearizable(true)).probe(replica, self.shared.settings.timeout)
+        });
+        let responses = join_all(reads).await;
+        let denied =
+            responses.iter().filter(|response| matches!(response, Err(Failure::Final(Error::Denied { .. }))));
+        denied.count() > responses.iter().flatten().count()
+    }
+
     /// Reads the members, keys, roles and issuers of the cluster, with proof that they are complete.
     ///
     /// # Errors
@@ -125,11 +139,14 @@ impl Client {
 
 /// Whether a node says that its own state is hardened. With any staleness allowed, it responds without asking the leader.
 async fn claims_hardened(replica: &Replica, timeout: Duration) -> Option<bool> {
-    let consistency = Some(v1::read_options::Consistency::MaxStalenessMs(u64::MAX));
-    let request = v1::GetRequest {
+    let request = hardening_request(Consistency::MaxStalenessMs(u64::MAX));
+    Some(request.probe(replica, timeout).await.ok()?.item.is_some())
+}
+
+fn hardening_request(consistency: Consistency) -> v1::GetRequest {
+    v1::GetRequest {
         ledger: LedgerName::SYSTEM.to_owned(),
         key: HARDENING_KEY.into(),
-        options: Some(v1::ReadOptions { consistency, ..v1::ReadOptions::default() }),
-    };
-    Some(request.probe(replica, timeout).await.ok()?.item.is_some())
+        options: Some(v1::ReadOptions { consistency: Some(consistency), ..v1::ReadOptions::default() }),
+    }
 }

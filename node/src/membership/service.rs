@@ -263,9 +263,16 @@ impl MembershipService {
     pub async fn invite(&self, secret: &[u8; SECRET_LEN], valid_ms: u64) -> Result<Invited, Refusal> {
         let _one_at_a_time = self.0.judging.lock().await;
         let registry = self.lead().await?;
+        let now = self.proposer().now();
+        let record_for = |node| InvitationRecord::new(&self.0.node.cluster.id, node, secret, now, valid_ms);
+        // A signed request fixes the time, so a repeat after a timeout is recognised by its record.
+        if let Some((node, record)) =
+            registry.invitations().iter().find(|(node, one)| **one == record_for(**node))
+        {
+            return Ok(Invited { node: *node, expires_at: Micros::new(record.expires_at) });
+        }
         let node = NodeId::new(registry.highest_id().get().saturating_add(1));
-        let record =
-            InvitationRecord::new(&self.0.node.cluster.id, node, secret, self.proposer().now(), valid_ms);
+        let record = record_for(node);
         self.write(&registry, vec![(invitation_key(node), record.encode_to_vec())]).await?;
         Ok(Invited { node, expires_at: Micros::new(record.expires_at) })
     }

@@ -3,6 +3,10 @@
 use std::{
     convert::Infallible,
     future::ready,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     task::{Context, Poll},
 };
 
@@ -15,8 +19,16 @@ use tonic::{
     server::{Grpc, NamedService},
 };
 
-#[derive(Clone)]
-pub(crate) struct FalseSuccess;
+#[derive(Clone, Default)]
+pub(crate) struct FalseSuccess {
+    has_acknowledged: Arc<AtomicBool>,
+}
+
+impl FalseSuccess {
+    pub(crate) fn has_acknowledged(&self) -> bool {
+        self.has_acknowledged.load(Ordering::Relaxed)
+    }
+}
 
 impl NamedService for FalseSuccess {
     const NAME: &'static str = "quorate.v1.Admin";
@@ -32,6 +44,7 @@ impl tower::Service<http::Request<Body>> for FalseSuccess {
     }
 
     fn call(&mut self, request: http::Request<Body>) -> Self::Future {
+        self.has_acknowledged.store(true, Ordering::Relaxed);
         // An empty message is a valid response to every call.
         let acknowledge = tower::service_fn(|_: Request<()>| ready(Ok::<_, Status>(Response::new(()))));
         async move { Ok(Grpc::new(SizedCodec::<(), ()>::default()).unary(acknowledge, request).await) }

@@ -1,6 +1,7 @@
 //! The liar as clients see it: the service of a node with its certificate, in front of honest nodes.
 
 use futures::{StreamExt as _, stream::BoxStream};
+use quorate_core::hardening::HARDENING_KEY;
 use quorate_node::tls::{Limits, Listener, listen};
 use quorate_proto::v1::{
     self,
@@ -39,6 +40,7 @@ pub struct Front {
     pub(crate) liars: std::sync::Arc<Vec<Stolen>>,
     pub(crate) upstream: Upstream,
     pub(crate) past: Past,
+    admin: FalseSuccess,
     /// Whether it withholds the epochs, from which clients would learn the addresses of the honest nodes.
     pub hides_epochs: bool,
 }
@@ -56,7 +58,14 @@ impl Front {
         key: &str,
     ) -> Result<Self, Failure> {
         let past = Past { ledger: ledger.to_owned(), ..Past::default() };
-        let mut front = Self { lie, liars: std::sync::Arc::new(liars), upstream, past, hides_epochs: false };
+        let mut front = Self {
+            lie,
+            liars: std::sync::Arc::new(liars),
+            upstream,
+            past,
+            admin: FalseSuccess::default(),
+            hides_epochs: false,
+        };
         let options = v1::ReadOptions { prove: true, ..v1::ReadOptions::default() };
         let key = key.to_owned().into_bytes().into();
         let get = v1::GetRequest { ledger: ledger.to_owned(), key, options: Some(options.clone()) };
@@ -82,13 +91,21 @@ impl Front {
     /// # Errors
     /// The server library's.
     pub async fn serve(self, port: Listener) -> Result<(), Failure> {
-        let admin = (self.lie == Lie::FalseSuccess).then_some(FalseSuccess);
+        let admin = matches!(self.lie, Lie::FalseSuccess | Lie::HiddenHardening | Lie::FeignedRevocation)
+            .then(|| self.admin.clone());
         let service = LedgerServer::new(self).max_decoding_message_size(64 << 20);
         Ok(Server::builder()
             .add_service(service)
             .add_optional_service(admin)
             .serve_with_incoming(port.incoming())
             .await?)
+    }
+
+    fn feign_revocation(&self) -> Result<(), Status> {
+        if self.lie == Lie::FeignedRevocation && self.admin.has_acknowledged() {
+            return Err(Status::permission_denied("this key was revoked"));
+        }
+        Ok(())
     }
 
     pub(crate) async fn honest_get(&self, request: v1::GetRequest) -> Result<v1::GetResponse, Status> {
@@ -166,6 +183,10 @@ impl Ledger for Front {
 
     async fn get(&self, request: Request<v1::GetRequest>) -> Result<Response<v1::GetResponse>, Status> {
         let request = request.into_inner();
+        self.feign_revocation()?;
+        if self.lie == Lie::HiddenHardening && request.key == HARDENING_KEY {
+            return Ok(Response::new(v1::GetResponse::default()));
+        }
         let mut answer = honest!(self, get, request);
         self.value(&request, &mut answer).await?;
         self.checkpoint(&mut answer.checkpoint, trusted(request.options.as_ref())).await?;
@@ -184,6 +205,7 @@ impl Ledger for Front {
 
     async fn scan(&self, request: Request<v1::ScanRequest>) -> Result<Response<v1::ScanResponse>, Status> {
         let request = request.into_inner();
+        self.feign_revocation()?;
         let mut answer = honest!(self, scan, request);
         self.listing(&request, &mut answer).await?;
         self.checkpoint(&mut answer.checkpoint, trusted(request.options.as_ref())).await?;

@@ -7,6 +7,10 @@ pub enum Lie {
     None,
     /// Every administrative call is acknowledged with an empty response, and discarded.
     FalseSuccess,
+    /// The same, and it claims that the cluster is not hardened.
+    HiddenHardening,
+    /// The same, and afterwards it denies reads, as if the caller had revoked its own key.
+    FeignedRevocation,
     /// Another root in every checkpoint, signed with all keys it holds.
     ForgedRoot,
     /// The checkpoint of when it started, signed again with the present time.
@@ -55,6 +59,8 @@ pub enum Lie {
 const NAMES: &[(Lie, &str)] = &[
     (Lie::None, "none"),
     (Lie::FalseSuccess, "false-success"),
+    (Lie::HiddenHardening, "hidden-hardening"),
+    (Lie::FeignedRevocation, "feigned-revocation"),
     (Lie::ForgedRoot, "forged-root"),
     (Lie::RolledBack, "rolled-back"),
     (Lie::ReplayedCosignatures, "replayed-cosignatures"),

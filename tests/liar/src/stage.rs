@@ -85,15 +85,16 @@ impl Stage {
     }
 
     /// A client with the operator certificate that can reach only this address.
-    pub fn administrator(&self, endpoint: SocketAddr, trust: &str) -> Client {
+    pub fn administrator(&self, endpoints: &[SocketAddr], trust: &str) -> Client {
         let read = |name| {
             fs::read(self.cluster.path().join("operator").join(name)).expect("the operator certificate")
         };
-        let client = self.connect(&[endpoint], self.cluster.policy(), trust, true);
+        let client = self.connect(endpoints, self.cluster.policy(), trust, true);
         client.identity_pem(read("operator.crt"), read("operator.key")).build().expect("a client")
     }
 
-    fn connect(
+    /// A client that is not built yet. A captive one can reach only these endpoints.
+    pub fn connect(
         &self,
         endpoints: &[SocketAddr],
         policy: Policy,
