@@ -195,9 +195,14 @@ impl Cluster {
             .map_err(|source| ClusterError::Unreadable { path: path.to_owned(), source })?;
         let invalid = |problem| ClusterError::Invalid { path: path.to_owned(), problem };
         let text = text::read(&file).map_err(|error| invalid(error.to_string()))?;
-        let file: ClusterFile = toml::from_str(&text).map_err(|error| invalid(error.to_string()))?;
-        let cluster = Self::from_file(&file).map_err(|error| invalid(error.to_string()))?;
+        let cluster = Self::parse(&text).map_err(invalid)?;
         Ok(Self { moved: addresses::load(path)?, ..cluster })
+    }
+
+    /// Validates the text of a cluster file. The error describes the problem.
+    pub fn parse(text: &str) -> Result<Self, String> {
+        let file: ClusterFile = toml::from_str(text).map_err(|error| error.to_string())?;
+        Self::from_file(&file).map_err(|error| error.to_string())
     }
 
     /// Validates a cluster file; the error names the key.

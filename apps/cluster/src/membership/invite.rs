@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use quorate_client::{Client, Micros, NodeId};
+use quorate_client::{Client, Micros, NodeId, PeerAddress};
+use quorate_config::cluster::Cluster;
 use quorate_config::invitation::{Invitation, InvitationError, Terms};
 use quorate_config::provision::NodePlan;
-use quorate_core::nodes::NodeState;
+use quorate_core::nodes::{NodeRecord, NodeState};
 use quorate_net::tls::Authority;
 use quorate_runtime::clock::Clock;
 use zeroize::Zeroizing;
@@ -44,28 +45,37 @@ pub async fn invite(
 ) -> Result<Invited, InviteError> {
     let mut secret = Zeroizing::new([0; 32]);
     getrandom::fill(secret.as_mut()).map_err(InviteError::Random)?;
-    let invited = client.admin().invite(*secret, valid_for).await?;
+    let invited = reserve(client, *secret, valid_for).await?;
     let expires_at = Micros::new(invited.expires_at);
-    let records = if invited.hardened { Some(Box::pin(client.system_records()).await?) } else { None };
-    let peers = match &records {
-        Some(records) => {
-            let nodes = records.view().nodes.values().filter(|node| node.standing() != NodeState::Removed);
-            nodes.map(|node| (node.node_id, node.peer_address.clone())).collect()
-        }
-        None => invited.peers.into_iter().map(|peer| (peer.node_id, peer.address)).collect(),
-    };
     let terms = Terms {
         node: NodePlan { id: invited.node_id, ..plan },
         cluster_file: invited.cluster_file,
-        peers,
+        peers: invited.peers.into_iter().map(|peer| (peer.node_id, peer.address)).collect(),
         expires_at,
     };
     let mut invitation = Invitation::new(terms, &secret, authority, Clock::system().now())?;
     invitation.hardened = invited.hardened;
-    if let Some(records) = &records
-        && let Some(part) = cluster_file::difference(client, records, &invitation.cluster()?).await?
-    {
+    Ok(Invited { node: NodeId::new(invited.node_id), expires_at, invitation })
+}
+
+/// Reserves a node id for `secret`, and returns what the new node needs to join. In a hardened cluster, the peers are those of the
+/// proven records, and the leader's cluster file is compared with them.
+pub async fn reserve(
+    client: &Client,
+    secret: [u8; 32],
+    valid_for: Duration,
+) -> Result<quorate_client::Invited, InviteError> {
+    let mut invited = client.admin().invite(secret, valid_for).await?;
+    if !invited.hardened {
+        return Ok(invited);
+    }
+    let records = Box::pin(client.system_records()).await?;
+    let file = Cluster::parse(&invited.cluster_file).map_err(InvitationError::Malformed)?;
+    if let Some(part) = cluster_file::difference(client, &records, &file).await? {
         return Err(InviteError::ClusterFile(part));
     }
-    Ok(Invited { node: NodeId::new(invited.node_id), expires_at, invitation })
+    let nodes = records.view().nodes.values().filter(|node| node.standing() != NodeState::Removed);
+    let peer = |node: &NodeRecord| PeerAddress { node_id: node.node_id, address: node.peer_address.clone() };
+    invited.peers = nodes.map(peer).collect();
+    Ok(invited)
 }

@@ -8,4 +8,4 @@ mod goal;
 mod invite;
 
 pub use goal::{Goal, WaitError, wait_for};
-pub use invite::{InviteError, Invited, invite};
+pub use invite::{InviteError, Invited, invite, reserve};

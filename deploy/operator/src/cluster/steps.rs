@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow};
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
-use quorate_client::{Admin, MovedNode, NodeId};
+use quorate_client::{Client, MovedNode, NodeId};
 use ring::rand::{SystemRandom, generate};
 use serde_json::json;
 
@@ -35,7 +35,7 @@ pub(super) async fn take(
     let admin = || leader().map(|leader| leader.signing.admin());
     match *step {
         Step::Done | Step::Wait(_) => return Ok(false),
-        Step::Invite => invite(kube, cluster, &admin()?).await?,
+        Step::Invite => invite(kube, cluster, &leader()?.signing).await?,
         Step::DropInvitation(_) => kube.delete(&json!(seen.inventory.invitation)).await?,
         Step::CreateVolume(id) => kube.create(&member::volume(cluster, id)).await?,
         Step::CreatePod(id) => {
@@ -69,13 +69,13 @@ pub(super) async fn take(
 
 /// Writes the file that `quorate member invite` would, without certificates: the Pod has those in Secrets of their own. If we
 /// crash before it is kept, an id stays unused.
-async fn invite(kube: &Kubernetes, cluster: &QuorateCluster, admin: &Admin) -> Result<()> {
+async fn invite(kube: &Kubernetes, cluster: &QuorateCluster, client: &Client) -> Result<()> {
     let name = cluster.child("invitation");
     let mut kept = json!({"apiVersion": "v1", "kind": "Secret", "metadata": cluster.owned(&name, None)});
     let secret: [u8; 32] = generate(&SystemRandom::new()).map_err(|_| anyhow!("no random bytes"))?.expose();
     // Each invitation stays in `_system` permanently, so none is asked for that could not be kept.
     kube.dry_run(&kept).await?;
-    let invited = admin.invite(secret, INVITATION).await?;
+    let invited = quorate_cluster::membership::reserve(client, secret, INVITATION).await?;
     let id = invited.node_id;
     let peers: Vec<_> =
         invited.peers.iter().map(|peer| json!({"id": peer.node_id, "address": peer.address})).collect();
