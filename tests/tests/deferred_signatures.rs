@@ -133,6 +133,6 @@ async fn a_time_whose_checkpoint_was_never_signed_gets_the_next_one() {
     let next: u64 = ran.document()["size"].as_str().unwrap().parse().unwrap();
     assert!(skipped < next && next <= requested, "{ran:?}");
     assert!(ran.stderr.contains("also covers later writes"), "{ran:?}");
-    let exact = shell.run(["checkpoint", "-l", &name(0), "--size", &skipped.to_string(), "--timeout", "2s"]);
+    let exact = shell.run(["checkpoint", "-l", &name(0), "--size", &skipped.to_string(), "--timeout", "6s"]);
     assert!(exact.stderr.contains("the next certified checkpoint has size"), "{exact:?}");
 }

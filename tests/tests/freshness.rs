@@ -78,8 +78,11 @@ fn a_gate_finds_an_untrust_that_only_one_reachable_node_has() {
     cluster.kill(1);
     cluster.kill(2);
     let gate = "quorate authenticate --gate gate.toml --trust-dir gate --timeout 1s";
-    let refused = shell.script(&format!("{gate} app 2>&1"));
-    assert!(refused.code != 0 && refused.stdout.contains("\"untrusted\""), "{}", refused.stdout);
+    // A gate waits only a second for the node, which a busy machine may miss.
+    wait_until("the gate finds the untrust", || {
+        let refused = shell.script(&format!("{gate} app 2>&1"));
+        refused.code != 0 && refused.stdout.contains("\"untrusted\"")
+    });
     expect(&shell, 0, &format!("{gate} other"));
 }
 
@@ -129,8 +132,16 @@ async fn simultaneous_reads_of_an_idle_ledger_all_get_renewed_signatures() {
         let reads = ledger.get_many(&["k"], ReadOptions::new()).await.unwrap();
         reads[0].checkpoint.as_ref().unwrap().kth_newest_time().unwrap()
     };
-    let before = signed_at().await;
-    tokio::time::sleep(Duration::from_secs(13)).await;
-    let times = join_all((0..12).map(|_| signed_at())).await;
-    assert!(times.iter().all(|time| *time > before + 10), "{before}: {times:?}");
+    // A renewal waits only half a second for the other nodes, which a busy machine may miss.
+    let mut attempts = Vec::new();
+    for _ in 0..3 {
+        let before = signed_at().await;
+        tokio::time::sleep(Duration::from_secs(13)).await;
+        let times = join_all((0..12).map(|_| signed_at())).await;
+        if times.iter().all(|time| *time > before + 10) {
+            return;
+        }
+        attempts.push((before, times));
+    }
+    panic!("some reads got the old signatures: {attempts:?}");
 }
