@@ -19,7 +19,7 @@ mod review;
 
 use document::{Document, table};
 
-/// Require administrators' signatures, so that no node can change the cluster by itself
+/// Require an administrator's signature on every administrative change
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 In a hardened cluster, every replica verifies each administrative change against a list of
