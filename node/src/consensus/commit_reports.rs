@@ -75,7 +75,7 @@ fn committed_here(request: &CheckedAppend, reported: LogId, holds: impl Fn(LogId
     if request.entries.is_empty() && reported.term == request.vote.term && holds(reported) {
         return Some(reported);
     }
-    request.ids().last()
+    request.ids().last().filter(|last| fit(*last, reported))
 }
 
 #[cfg(test)]
@@ -113,6 +113,7 @@ mod tests {
             (request((1, 1), &[], Some((1, 2))), Some((1, 1))),
             (request((3, 900), &[], Some((3, 900))), None),
             (request((3, 4), &[], Some((2, 2))), None),
+            (request((3, 4), &[(3, 5)], Some((1, 900))), None),
         ] {
             let limited = CommitReports::default().limit(request.clone(), holds).unwrap();
             assert_eq!(limited.commit, expected.map(id), "{request:?}");
