@@ -9,10 +9,8 @@
 //! leaves no folder behind, unless an earlier run may have registered it.
 
 use std::{
-    collections::BTreeMap,
     fs,
     path::{Path, PathBuf},
-    time::Duration,
 };
 
 use prost::Message;
@@ -36,7 +34,7 @@ use crate::{
         invitation::{Invitation, InvitationError},
     },
     lifecycle::{RunError, prepare_directory},
-    peer::{Joined, Peers},
+    peer::Peers,
     setup::provision::{
         CLUSTER_FILE, CONFIG_FILE, COSIGNER_PUBLIC_FILE, LOG_SECRET_FILE, NodeSecrets, ProvisionError,
         config_text, random, read_seed, write_seed,
@@ -44,14 +42,10 @@ use crate::{
     tls::{Credentials, PeerIdentity, PeerSecurity, PeerTls, Roots, TlsError, files},
 };
 
+mod registration;
+
 /// Marks a folder whose node may not be registered yet.
 const MARKER: &str = "joining";
-
-/// How long to keep asking the cluster.
-const PATIENCE: Duration = Duration::from_secs(60);
-
-/// Pause after all nodes were asked.
-const PAUSE: Duration = Duration::from_millis(300);
 
 /// Why a node has not joined.
 #[derive(Debug, thiserror::Error)]
@@ -67,7 +61,8 @@ pub enum JoinError {
     #[error("the cluster refused this node: {0}")]
     Refused(String),
     #[error(
-        "no leader responded within {PATIENCE:?}: {0}; the directory is kept, and the same command resumes from here"
+        "no leader responded within {timeout:?}: {0}; the directory is kept, and the same command resumes from here",
+        timeout = registration::TIMEOUT
     )]
     Silent(String),
     #[error(
@@ -266,7 +261,9 @@ async fn register(
         if invitation.hardened { InvitationKey::new(&invitation.secret()?).sign(record) } else { record };
     let own = PeerIdentity { cluster: cluster.id, node: id };
     let peers = Peers::new(own, security(&config, own, clock)?, config.limits.message_bytes);
-    let secret = ask(&peers, cluster.peers(), record.encode_to_vec().into(), clock, says).await?;
+    let decision =
+        registration::ask(&peers, cluster.peers(), record.encode_to_vec().into(), clock, says).await;
+    let secret = decision.map_err(JoinError::Silent)?.map_err(JoinError::Refused)?;
     let file = config.keys.log_secret.parent().unwrap_or(dir).join(LOG_SECRET_FILE);
     keep(&file, &secret)?;
     fs::remove_file(dir.join(MARKER)).map_err(|source| io("remove", &dir.join(MARKER), source))?;
@@ -310,32 +307,4 @@ fn security(config: &NodeConfig, own: PeerIdentity, clock: &Clock) -> Result<Pee
     let credentials = Credentials::load(&tls.peer_certificate, &tls.peer_key)?;
     let roots = Roots::load(&tls.authority)?;
     Ok(PeerSecurity::Tls(PeerTls::new(own, credentials, roots, clock.now())?))
-}
-
-/// Asks the nodes in turn until the leader has decided.
-async fn ask(
-    peers: &Peers,
-    addresses: BTreeMap<NodeId, String>,
-    record: bytes::Bytes,
-    clock: &Clock,
-    says: impl Fn(&str),
-) -> Result<Zeroizing<[u8; 32]>, JoinError> {
-    for (node, address) in &addresses {
-        peers.learn_address(*node, address);
-    }
-    let mut last = "no node was asked".to_owned();
-    let end = clock.monotonic().saturating_add(PATIENCE);
-    while clock.monotonic() < end {
-        for (node, address) in &addresses {
-            last = match peers.join(*node, record.clone()).await {
-                Ok(Joined::Registered(secret)) => return Ok(secret),
-                Ok(Joined::Refused(why)) => return Err(JoinError::Refused(why)),
-                Ok(Joined::NotLeader(_)) => format!("node {node} at {address} does not lead"),
-                Err(error) => format!("node {node} at {address}: {error}"),
-            };
-            says(&last);
-        }
-        tokio::time::sleep(PAUSE).await;
-    }
-    Err(JoinError::Silent(last))
 }

@@ -10,8 +10,8 @@ use std::{
 
 use quorate_client::{AccessChange, Error, NodeId, Outcome};
 use quorate_core::access::credential_id;
-use quorate_liar::{lie::Lie, stage::Stage};
-use quorate_tests::{cluster::Cluster, http};
+use quorate_liar::{leader::Leader, lie::Lie, stage::Stage};
+use quorate_tests::{cluster::Cluster, http, shell::operate};
 use tokio::{
     io::{self, AsyncReadExt as _, AsyncWriteExt as _, DuplexStream},
     net::TcpStream,
@@ -58,6 +58,15 @@ async fn one_node_cannot_hide_the_hardening_or_feign_a_revocation() {
     let reviewed = recovery.system_records().await.unwrap();
     let error = recovery.harden(&reviewed, &wanted, &[stolen]).await.unwrap_err();
     assert!(matches!(error, Error::Denied { .. } | Error::Unavailable { .. }), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_deposed_node_cannot_keep_its_replacement_from_joining() {
+    // Its peer port refuses every new node.
+    let mut leader = Leader::start().await.unwrap();
+    operate(&leader.cluster, &["member", "depose", "1"]);
+    assert_eq!(leader.cluster.new_node(), 4);
+    operate(&leader.cluster, &["member", "replace", "1", "--by", "4"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
