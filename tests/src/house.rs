@@ -127,7 +127,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "quorate-notary",
         ],
     ),
-    ("deploy/operator/Cargo.toml", &["quorate-client"]),
+    ("deploy/operator/Cargo.toml", &["quorate-client", "quorate-cluster"]),
     ("client/context/Cargo.toml", &["quorate-core", "quorate-client"]),
     (
         "apps/admin/Cargo.toml",
