@@ -1,9 +1,11 @@
 """One cluster with access control enabled serves all tests. Each test has its own ledgers and directory."""
 
+import subprocess
+
 import pytest
 
 from admission import Kubernetes
-from harness import Cluster, Workspace
+from harness import ROOT, Cluster, Workspace
 from signing import Cosign, Log
 
 
@@ -47,3 +49,8 @@ def log(work):
 @pytest.fixture
 def cosign(log, cosign_version):
     return Cosign(log, cosign_version)
+
+
+def pytest_terminal_summary(terminalreporter):
+    for report in terminalreporter.stats.get("skipped", []):
+        subprocess.run([ROOT / "tools/skip", f"{report.nodeid}: {report.longrepr[2]}"], check=True)

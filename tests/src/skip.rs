@@ -1,6 +1,6 @@
 //! Tests that cannot run on this machine: they say loudly that they were skipped, or fail where that is not allowed.
 
-use std::{env, thread};
+use std::{env, fs::OpenOptions, io::Write as _, thread};
 
 /// Set where every test has to run.
 pub const NO_SKIP: &str = "QUORATE_NO_SKIP";
@@ -12,6 +12,12 @@ pub const NO_SKIP: &str = "QUORATE_NO_SKIP";
 pub fn skip(why: &str, unless: &[&str]) {
     let forbidden = |variable: &&&str| env::var_os(variable).is_some_and(|value| !value.is_empty());
     say(why, unless.iter().find(forbidden).copied());
+    // The test runner hides the message, so `tools/list-skipped` prints it at the end.
+    if let Some(list) = env::var_os("SKIPPED_CHECKS") {
+        let line = format!("{}: {}\n", thread::current().name().unwrap_or("a test"), why.replace('\n', " "));
+        let file = OpenOptions::new().append(true).open(list);
+        file.and_then(|mut file| file.write_all(line.as_bytes())).expect("the list of skipped checks");
+    }
 }
 
 fn say(why: &str, forbidden_by: Option<&str>) {

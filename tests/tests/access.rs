@@ -250,8 +250,10 @@ fn every_tool_needs_no_more_than_its_role() {
 #[test]
 fn nobody_gets_a_role_while_an_older_node_runs() {
     let Some(old) = std::env::var_os("QUORATE_PREVIOUS_BIN") else {
-        println!("skipped: QUORATE_PREVIOUS_BIN is not set");
-        return;
+        return quorate_tests::skip::skip(
+            "QUORATE_PREVIOUS_BIN does not name a release without access control",
+            &[],
+        );
     };
     let mut cluster = Cluster::made_by(3, |out| {
         let mut init = Command::new(&old);

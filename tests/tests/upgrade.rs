@@ -212,7 +212,10 @@ async fn a_rolling_upgrade_loses_nothing_and_every_receipt_holds() {
     let ((old, is_older), new) = (previous(), binary());
     match is_older {
         true => println!("from {} to {}", old.display(), new.display()),
-        false => println!("QUORATE_PREVIOUS_BIN is not set: the present program stands for both"),
+        false => quorate_tests::skip::skip(
+            "this release was upgraded to itself; `make upgrade-test` starts from the previous one",
+            &[],
+        ),
     }
     let mut cluster = cluster_of(&old);
     let client = cluster.client("trust");

@@ -2,6 +2,7 @@
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::{env, fs};
 
 use flate2::write::GzEncoder;
@@ -88,9 +89,9 @@ pub(super) fn is_installed(program: &str) -> bool {
     let found =
         env::split_paths(&env::var_os("PATH").unwrap_or_default()).any(|dir| dir.join(program).is_file());
     if !found {
-        let is_required = env::var_os("QUORATE_NO_SKIP").is_some_and(|value| !value.is_empty());
-        assert!(!is_required, "{program} is not installed, and QUORATE_NO_SKIP is set");
-        eprintln!("\n!!! SKIPPED: {program} is not installed\n");
+        let mut skip = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../tools/skip"));
+        skip.arg(format!("tests of images: {program} is not installed")).arg("QUORATE_NO_SKIP");
+        assert!(skip.status().unwrap().success(), "{program} is not installed, and QUORATE_NO_SKIP is set");
     }
     found
 }
