@@ -10,8 +10,22 @@ QUORATE := $(RELEASE)/quorate
 # Always the whole workspace: cargo selects features by the packages it is given, and other features compile dependencies again.
 TEST := cargo test --locked --workspace
 
-.PHONY: help
+.PHONY: help help-all
 help:
+	@echo 'make demo         Run a tour on three local nodes, in which a lying leader is caught'
+	@echo 'make gate-demo    Untrust one library, and watch apt, dnf and Kubernetes refuse it'
+	@echo 'make build        Build the optimised binary'
+	@echo 'make check        Check formatting, and run the lints and unit tests'
+	@echo 'make test         Run those checks and the end-to-end tests'
+	@echo 'make test-long    Run the long tests, which take hours and need root'
+	@echo 'make lies         Inject Byzantine faults, and print how each is detected'
+	@echo 'make compare      Benchmark a cluster against etcd'
+	@echo 'make site         Build the manual as a searchable site'
+	@echo 'make package      Build a Debian package'
+	@echo 'make clean        Remove the build outputs'
+	@echo 'make help-all     List all targets'
+
+help-all:
 	@echo 'Building:'
 	@echo '  make demo            Run a tour on three local nodes: notarize files, kill the leader, verify every response'
 	@echo '  make gate-demo       Untrust one library, and watch apt, dnf and Kubernetes refuse what contains it (docs/gates.md)'
@@ -32,6 +46,8 @@ help:
 	@echo '  make check           Check formatting, and run the lints and unit tests'
 	@echo '  make test            Run those checks and the end-to-end tests'
 	@echo '  make test-long       Run for hours (needs root): $(LONG_TESTS)'
+	@echo '  make compat          Open the data, and use the interfaces, of earlier releases (tests/compat)'
+	@echo '  make upgrade-test    Build the previous release from git, and upgrade a cluster from it under load'
 	@echo '  make release-test    Run the cluster tests against the release build'
 	@echo '  make gateway-long    Test the gateway with two versions of cosign, Fulcio and a timestamp authority'
 	@echo '  make compose-test    Run the steps of deploy/compose/README.md with a private Docker daemon (needs root)'
@@ -169,13 +185,17 @@ background-%:
 
 # make test
 
-.PHONY: test end-to-end integration deploy-test web python cpu-bound lint-client doc-test audit python-build operator simulation-short
+.PHONY: test test-stages compat end-to-end integration deploy-test web python cpu-bound lint-client doc-test audit python-build operator simulation-short
 .PHONY: gateway go go-lint version-check site-check reference-check
+test:
+	@tools/list-skipped $(MAKE) test-stages
+
 # Tests of clusters sometimes leave the CPUs idle, so the checks that do not depend on timing run at the same time. The suites
 # that run one test at a time come last, two at once. By then python-build has finished writing to its virtual environment.
-test: setup-tests fmt build-all
+test-stages: setup-tests fmt build-all
 	@$(MAKE) -j end-to-end background-cpu-bound
 	@$(MAKE) -j2 --output-sync=target --assume-old=build-all web gateway python go
+	@$(MAKE) --assume-old=build-all compat
 
 end-to-end:
 	@$(MAKE) -j1 --assume-old=build-all unit integration deploy-test
@@ -200,6 +220,12 @@ python: build-all
 
 go: build-all
 	client/go/check $(DEBUG)/quorate
+
+# It uses the Python package and the Helm that `make python` and `make gateway` have installed, if they are there.
+COMPAT = $(addprefix PYTHON=,$(wildcard $(CARGO_TARGET_DIR)/python/venv/bin/python)) tests/compat/run.sh $(DEBUG)/quorate
+
+compat: setup-tests build-all
+	$(COMPAT)
 
 go-lint:
 	client/go/check --lint
@@ -236,7 +262,7 @@ simulation-short: build-all
 
 # make test-long
 
-LONG_TESTS := doc lint-features release-test fuzz-short wheel-test package-test archive-test compose-test traces-test import kubernetes completeness life rotation hostile \
+LONG_TESTS := doc lint-features release-test compat-long upgrade-test fuzz-short wheel-test package-test archive-test compose-test traces-test import kubernetes completeness life rotation hostile \
 	gateway-long network-matrix simulation jepsen
 .PHONY: test-long $(LONG_TESTS) fuzz planted-bugs lies conviction-bench drills
 KEYS ?= 1000000
@@ -252,7 +278,7 @@ JEPSEN := $(RELEASE)/quorate-jepsen --quorate $(QUORATE)
 
 # One hour of faults and ten simulated hours. On their own, `make jepsen` and `make simulation` run longer.
 test-long:
-	@$(MAKE) -j1 --keep-going $(LONG_TESTS) RUNS=4 SEEDS=200
+	@tools/list-skipped $(MAKE) -j1 --keep-going $(LONG_TESTS) RUNS=4 SEEDS=200
 
 # The example and the features select the dependencies that `lint` has checked.
 doc: setup
@@ -265,6 +291,17 @@ lint-features:
 
 release-test: setup-tests build-tools build-examples build-all
 	QUORATE_BIN=$(QUORATE) $(TEST) --test cluster -- --include-ignored
+
+compat-long: setup-tests build-all
+	$(COMPAT) --long
+
+PREVIOUS_RELEASE := 756c345
+PREVIOUS_BINARY := $(CARGO_TARGET_DIR)/previous/quorate-$(PREVIOUS_RELEASE)
+
+upgrade-test: build-all
+	tools/build-commit $(PREVIOUS_RELEASE) cli quorate $(PREVIOUS_BINARY)
+	rm -rf $(dir $(PREVIOUS_BINARY))build
+	QUORATE_PREVIOUS_BIN=$(PREVIOUS_BINARY) $(TEST) --test cluster -- --nocapture upgrade::a_rolling_upgrade
 
 gateway-long: setup-tests build-tools
 	tests/gateway/run $(QUORATE) --long
