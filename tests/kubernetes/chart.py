@@ -1,6 +1,7 @@
 """Scenarios of the chart's values, and of releases that an earlier chart has installed."""
 
 import json
+import pathlib
 
 from cluster import APP, VERSION
 from commands import refused, run, until
@@ -9,6 +10,7 @@ from statefulset import CHART, Nodes
 
 # The commit whose manifests tests/kubernetes/install keeps, and whose image has the tag `previous`.
 PREVIOUS = "10e1df9"
+COMPATIBLE = pathlib.Path(__file__).resolve().parents[1] / "compat/chart"
 RESOURCES = {"requests": {"cpu": 1, "memory": "2Gi"}, "limits": {"memory": 4294967296}}
 PULL = [{"name": "pull"}]
 PLACEMENT = {"nodeSelector": {"pool": "ledgers"}, "tolerations": [{"key": "ledgers", "operator": "Exists"}]}
@@ -66,18 +68,36 @@ def check_refusals():
     for expected, values in [
         ("cluster.version was read as the number 1.1", "cluster: {origin: a, version: 1.10}"),
         ("cluster.version was read as the number 1,", "{mode: statefulset, cluster: {version: 1.0}}"),
-        ("operator.version was read as the number", "{mode: none, operator: {version: 20260131}}"),
         ("nodeselector", "{mode: none, operator: {nodeselector: {a: b}}}"),
         ("clutser", "{mode: none, clutser: {}}"),
-        ("/mode", "mode: StatefulSet"),
         ("cluster.storage.class is unknown", "cluster: {origin: a, storage: {class: fast}}"),
         ("cluster.access.principals[0].grant is unknown", "cluster: {origin: a, access: {principals: [{name: a, grant: []}]}}"),
         ("cluster.backup needs the operator", "{mode: statefulset, cluster: {backup: {schedule: '@daily'}}}"),
         ("gateway.enabled needs nodes", "{mode: none, gateway: {enabled: true}}"),
+    ]:
+        run("helm", "template", CHART, "-f", "-", input=values)
+        refused(expected, "helm", "template", CHART, "--set=strictValues=true", "-f", "-", input=values)
+    for expected, values in [
+        ("operator.version was read as the number", "{mode: none, operator: {version: 20260131}}"),
+        ("/mode", "mode: StatefulSet"),
         ("the chart sets app.kubernetes.io/name", "{mode: none, operator: {pods: {labels: {app.kubernetes.io/name: a}}}}"),
     ]:
         refused(expected, "helm", "template", CHART, "-f", "-", input=values)
     assert "quorate-operator:20260131" in render({"mode": "none"}, "--set=operator.version=20260131")
+
+
+def check_warnings(previous):
+    """The API server accepts what the chart makes of the files that tests/compat/chart.py renders without one."""
+    for file in sorted(COMPATIBLE.glob("*.yaml")):
+        name = f"loose-{file.stem}"
+        where = ["--namespace", name, "--create-namespace", "--skip-crds", "-f", file]
+        # Server-side apply refuses unknown fields. Client-side apply, the only kind in Helm 3, lets the API server drop them.
+        run("helm", "install", name, f"{previous}/chart", *where, "--server-side=false")
+        notes = run("helm", "upgrade", name, CHART, *where)
+        assert ("WARNING: " in notes) == (file.stem != "plain"), f"{file.name}:\n{notes}"
+        run("helm", "uninstall", name, *where[:2])
+        run("helm", "install", name, CHART, *where)
+        run("helm", "uninstall", name, *where[:2])
 
 
 def check_additions():
@@ -126,8 +146,10 @@ def values(world):
         run("helm", "upgrade", release[0], CHART, *release[1:], "--reuse-values")
         run("helm", "uninstall", *release[:3])
     yield f"values for {PREVIOUS} render the same, and their releases upgrade"
+    check_warnings(previous)
+    yield f"releases of {PREVIOUS} with unknown keys, wrong types or numbers as tags upgrade with a warning"
     check_refusals()
-    yield "numbers as tags, and values that would be dropped, are refused"
+    yield "strictValues refuses numbers as tags, and values that would be dropped"
     check_additions()
     yield "labels, account, volumes, placement and user reach every Pod"
 

@@ -143,7 +143,8 @@ def statefulset(world):
 
     api_key = administrator("access", "add", "app", "--role=reader", "--ledger=default").strip()
     assert "hello" in gateway.expect("GET", KEY, Authorization=f"Bearer {api_key}")
-    refused("either tlsSecretName or", "helm", "template", f"{MANIFESTS}/chart", "--set=mode=statefulset,gateway.enabled=true")
+    refused("either tlsSecretName or", "helm", "template", f"{MANIFESTS}/chart",
+            "--set=mode=statefulset,gateway.enabled=true,strictValues=true")
     gateway.create_secrets(administrator)
     administrator("access", "add", "log", "--role=notary", "--ledger=sigstore", "--out=api-key")
     cluster.kubectl("create", "secret", "generic", "quorate-key-log", "--from-file=api-key")

@@ -4,6 +4,10 @@
 #   none         no nodes: only the operator is installed
 mode: operator
 
+# false: the release notes warn about unknown keys, values that have no effect or the wrong type, and tags that are not in quotes.
+# true: they are errors. Recommended, especially with `helm template` or a parent chart, which do not show the notes.
+strictValues: false
+
 # With the operator: any field of `kubectl explain quoratecluster.spec`. A StatefulSet takes those below, and ignores origin.
 cluster:
   # Required: a domain of yours and a path, such as ledger.example/prod. It can never be changed.

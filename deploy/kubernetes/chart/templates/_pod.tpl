@@ -1,10 +1,6 @@
-{{/* The tag for a version value. YAML reads 1.10 as 1.1 and 1.0 as 1, so only --set can pass a number unchanged. */}}
+{{/* The image tag of "cluster" or "operator". */}}
 {{- define "quorate.tag" -}}
-{{- $version := (get .root.Values .of).version }}
-{{- if kindIs "float64" $version }}
-{{- fail (printf "%s.version was read as the number %v, which may not be the tag that you wrote: put it in quotes" .of $version) }}
-{{- end }}
-{{- $version | default .root.Chart.AppVersion }}
+{{- (get .root.Values .of).version | default .root.Chart.AppVersion }}
 {{- end }}
 
 {{/* The image of "cluster" or "operator". */}}

@@ -1,3 +1,4 @@
+{{- include "quorate.checkValues" . }}
 {{- if (.Values.admission).enabled }}
 {{- $name := printf "%s-admission" .Release.Name }}
 {{- $global := printf "%s-%s" .Release.Namespace $name }}

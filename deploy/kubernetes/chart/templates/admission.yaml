@@ -1,3 +1,4 @@
+{{- include "quorate.checkValues" . }}
 {{- if (.Values.admission).enabled }}
 {{- $admission := .Values.admission }}
 {{- $cluster := .Values.cluster }}

@@ -1,3 +1,4 @@
+{{- include "quorate.checkValues" . }}
 {{- if and (.Values.gateway).enabled (eq .Values.mode "statefulset") }}
 {{- $gateway := .Values.gateway }}
 {{- $cluster := .Values.cluster }}

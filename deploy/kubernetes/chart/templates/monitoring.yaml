@@ -1,3 +1,4 @@
+{{- include "quorate.checkValues" . }}
 {{- $monitoring := .Values.monitoring | default dict }}
 {{- $release := .Release.Name }}
 {{- $namespace := .Release.Namespace }}

@@ -1,3 +1,4 @@
+{{- include "quorate.checkValues" . }}
 {{- if and .Values.operator.install (ne .Values.mode "statefulset") }}
 {{- $name := printf "%s-operator" .Release.Name }}
 {{- $namespace := quote .Release.Namespace }}

@@ -1,3 +1,4 @@
+{{- include "quorate.checkValues" . }}
 {{- if eq .Values.mode "statefulset" }}
 {{- $name := .Release.Name }}
 {{- $cluster := .Values.cluster }}
