@@ -16,8 +16,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/client/go/internal/apikey"
 	"github.com/quorate/quorate/client/go/internal/formats"
+	"github.com/quorate/quorate/client/go/internal/keyring"
 	"github.com/quorate/quorate/client/go/internal/routing"
 	"github.com/quorate/quorate/client/go/internal/trust"
 )
@@ -31,8 +31,6 @@ type Client struct {
 	pool    *routing.Pool
 	store   trust.Store
 	members *memberTracker
-	// key is nil unless the client has an API key.
-	key *apikey.Key
 	// ledgers maps a name to its *Ledger.
 	ledgers sync.Map
 
@@ -77,19 +75,19 @@ func (c *Client) open() error {
 	if err != nil {
 		return fmt.Errorf("trust policy: %w", err)
 	}
-	tlsConfig, key, err := o.TLS()
+	keys, err := keyring.New(o.Config)
 	if err != nil {
 		return err
 	}
 	if c.store, err = o.OpenTrustStore(); err != nil {
 		return err
 	}
-	c.cluster, c.key, o.Timeout = policy.Cluster, key, cmp.Or(o.Timeout, defaultTimeout)
+	c.cluster, o.Timeout = policy.Cluster, cmp.Or(o.Timeout, defaultTimeout)
 	if o.EvidenceDir == "" && o.TrustDir != "" {
 		o.EvidenceDir = filepath.Join(o.TrustDir, "..", "evidence")
 	}
 	c.pool, err = routing.New(routing.Config{
-		Cluster: c.cluster, Endpoints: o.Endpoints, TLS: tlsConfig, Plaintext: o.Plaintext, DialOptions: o.dialOptions,
+		Cluster: c.cluster, Endpoints: o.Endpoints, Keyring: keys, Plaintext: o.Plaintext, DialOptions: o.dialOptions,
 	})
 	if err != nil {
 		return err

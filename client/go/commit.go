@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 
+	"github.com/quorate/quorate/client/go/internal/apikey"
 	"github.com/quorate/quorate/client/go/internal/formats"
 	"github.com/quorate/quorate/client/go/internal/routing"
 	"github.com/quorate/quorate/client/go/internal/verify"
@@ -93,9 +94,6 @@ func (l *Ledger) newRequest(ctx context.Context, writes []Write, opts []WriteOpt
 		Origin: l.origin(), IdempotencyKey: o.idempotencyKey, NotAfter: uint64(time.Now().Add(window).UnixMicro()),
 		Writes: make([]formats.Write, len(writes)), Preconditions: o.preconditions,
 	}
-	if key := l.client.key; key != nil {
-		request.Author = key.SignsAs
-	}
 	for i := range writes {
 		var err error
 		if request.Writes[i], err = writes[i].operation(&o); err != nil {
@@ -107,13 +105,18 @@ func (l *Ledger) newRequest(ctx context.Context, writes []Write, opts []WriteOpt
 
 func (l *Ledger) commit(ctx context.Context, call *routing.Call, request *formats.Request) (*Committed, error) {
 	since := uint64(time.Now().Add(-clockSkew).UnixMicro())
+	var signer *apikey.Key
 	var signature []byte
-	if request.Author != "" {
-		signature = l.client.key.Sign(request.Message())
-	}
 	writes, preconditions := encodeWrites(request.Writes), encodePreconditions(request.Preconditions)
 	s, got, err := exchange(ctx, l, call,
 		func(ctx context.Context, node pb.LedgerClient, s *session, opt grpc.CallOption) (*pb.CommitResponse, error) {
+			// The key can change only while no attempt can have been committed.
+			if key := call.Credentials.Key; key != signer {
+				signer, request.Author, signature = key, key.SignsAs, nil
+				if request.Author != "" {
+					signature = key.Sign(request.Message())
+				}
+			}
 			return node.Commit(ctx, &pb.CommitRequest{
 				Ledger: l.name, IdempotencyKey: request.IdempotencyKey, NotAfter: request.NotAfter, Writes: writes,
 				Preconditions: preconditions, Wait: pb.Wait_WAIT_CERTIFIED, Signature: signature, TrustedSize: sizeOf(s.base),

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/quorate/quorate/client/go/internal/config"
+	"github.com/quorate/quorate/client/go/internal/keyring"
 )
 
 // Option configures a [Client]. Options take precedence over the environment, whatever their order.
@@ -33,6 +34,8 @@ func (o *options) require(option string, isValid bool) {
 
 // FromEnvironment reads the QUORATE_* environment variables and the saved contexts, as the command line does, and shares its trust
 // store. Without this option, the client reads no variables and no configuration.
+//
+// The client reloads the CA certificate, client certificate and API key when their files change.
 func FromEnvironment() Option { return func(o *options) { o.readsEnvironment = true } }
 
 // WithSavedContext is like [FromEnvironment], but selects one of the contexts that `quorate context list` shows.
@@ -61,23 +64,22 @@ func WithPolicy(files ...[]byte) Option {
 	}
 }
 
-// WithCA sets the PEM certificates of the authority that issued the nodes' certificates.
+// WithCA sets the PEM certificates of the authority that issued the nodes' certificates. They are fixed for the life of the client.
 func WithCA(pem []byte) Option {
 	return func(o *options) {
 		o.require("WithCA", len(pem) > 0)
-		o.CA = pem
+		o.CA = keyring.Fixed(pem)
 	}
 }
 
 // WithAPIKey authenticates with the text of an API key. With a signing key, the client also signs each transaction.
-func WithAPIKey(key string) Option { return func(o *options) { o.APIKey, o.Certificate = &key, nil } }
+func WithAPIKey(key string) Option {
+	return func(o *options) { o.APIKey, o.Certificate = keyring.Fixed([]byte(key)), nil }
+}
 
 // WithCertificate authenticates with a TLS client certificate.
 func WithCertificate(certificate tls.Certificate) Option {
-	return func(o *options) {
-		o.APIKey = nil
-		o.Certificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &certificate, nil }
-	}
+	return func(o *options) { o.APIKey, o.Certificate = nil, &certificate }
 }
 
 // WithTrustDir keeps the accepted checkpoints in a directory, so that the next process detects a rewritten history. Any number of

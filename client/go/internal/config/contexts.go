@@ -28,6 +28,9 @@ type savedContext struct {
 	APIKeyFile string       `toml:"api_key_file"`
 	TrustDir   string       `toml:"trust_dir"`
 	Plaintext  bool         `toml:"plaintext"`
+
+	// file and name say where the context was found.
+	file, name string
 }
 
 // endpointList is a list, or a single string as in QUORATE_ENDPOINTS.
@@ -53,13 +56,17 @@ func SplitEndpoints(text string) []string {
 	return strings.FieldsFunc(text, func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(`,"'`, r) })
 }
 
+// contextsFile returns the path of the saved contexts, or "" if the user has none.
+func contextsFile() string {
+	return absolute(cmp.Or(variable("QUORATE_CONFIG"), userPath("XDG_CONFIG_HOME", ".config", "contexts.toml")))
+}
+
 // loadContext returns the context with this name, or the default one. Without either, the result is empty.
-func loadContext(name string) (savedContext, error) {
+func loadContext(path, name string) (savedContext, error) {
 	var file struct {
 		Default  string                  `toml:"default"`
 		Contexts map[string]savedContext `toml:"contexts"`
 	}
-	path := cmp.Or(variable("QUORATE_CONFIG"), userPath("XDG_CONFIG_HOME", ".config", "contexts.toml"))
 	text, err := os.ReadFile(path)
 	if err != nil && path != "" && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR) {
 		return savedContext{}, fmt.Errorf("reading the contexts: %w; set QUORATE_CONFIG to use another file", err)
@@ -77,6 +84,7 @@ func loadContext(name string) (savedContext, error) {
 	if !ok && name != "" {
 		return savedContext{}, fmt.Errorf("there is no context %q; the saved ones are %q", name, slices.Sorted(maps.Keys(file.Contexts)))
 	}
+	saved.file, saved.name = path, name
 	return saved, nil
 }
 

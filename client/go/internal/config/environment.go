@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/client/go/internal/formats"
+	"github.com/quorate/quorate/client/go/internal/keyring"
 )
 
 // variable treats a blank value as unset, because CI systems set undefined variables to the empty string.
@@ -41,7 +42,7 @@ func (s *Settings) ReadEnvironment() error {
 	if err := errors.Join(s.checkNotBlank(), s.readScalars()); err != nil {
 		return err
 	}
-	saved, err := loadContext(cmp.Or(s.Context, variable("QUORATE_CONTEXT")))
+	saved, err := loadContext(contextsFile(), cmp.Or(s.Context, variable("QUORATE_CONTEXT")))
 	if err != nil {
 		return err
 	}
@@ -61,8 +62,12 @@ func (s *Settings) ReadEnvironment() error {
 		// Credentials and policies belong to one cluster. A trust store and a CA can serve several.
 		saved = savedContext{TrustDir: saved.TrustDir, CACert: saved.CACert}
 	}
+	usesSavedCA := s.CA == nil
 	if err := s.readFiles(saved.Policy, saved.CACert); err != nil {
 		return err
+	}
+	if usesSavedCA {
+		saved.follow(s.CA, func(c savedContext) []string { return []string{c.CACert} })
 	}
 	s.Plaintext = s.Plaintext || saved.Plaintext
 	if s.TrustDir = cmp.Or(s.TrustDir, variable("QUORATE_TRUST_DIR"), saved.TrustDir); s.TrustDir == "" {
@@ -119,7 +124,7 @@ func (s *Settings) readFiles(policies []string, ca string) (err error) {
 		s.policyDir = filepath.Dir(strings.TrimSpace(policies[0]))
 	}
 	if s.CA == nil && ca != "" {
-		if s.CA, err = os.ReadFile(ca); err != nil {
+		if s.CA, err = readSource(ca); err != nil {
 			return fmt.Errorf("reading the CA certificate: %w", err)
 		}
 	}
@@ -149,8 +154,11 @@ func (s *Settings) isAnotherCluster(saved savedContext) bool {
 			return given.Cluster != own.Cluster
 		}
 	}
+	if s.CA == nil {
+		return false
+	}
 	file, _ := os.ReadFile(saved.CACert)
-	given, own := certificates(s.CA), certificates(file)
+	given, own := certificates(s.CA.Texts[0]), certificates(formats.RestoreText(file))
 	for certificate := range given {
 		if own[certificate] {
 			return false
@@ -159,9 +167,9 @@ func (s *Settings) isAnotherCluster(saved savedContext) bool {
 	return len(given) > 0 && len(own) > 0
 }
 
-func certificates(file []byte) map[string]bool {
+func certificates(text string) map[string]bool {
 	found := map[string]bool{}
-	for block, rest := pem.Decode([]byte(formats.RestoreText(file))); block != nil; block, rest = pem.Decode(rest) {
+	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
 		found[string(block.Bytes)] = true
 	}
 	return found
@@ -173,18 +181,20 @@ func (s *Settings) readIdentity(saved savedContext) (err error) {
 	switch {
 	case s.APIKey != nil || s.Certificate != nil:
 	case cert != "" || key != "":
-		s.Certificate, err = certificateFiles(cmp.Or(cert, saved.Cert), cmp.Or(key, saved.CertKey))
+		err = s.readKeyPair(cmp.Or(cert, saved.Cert), cmp.Or(key, saved.CertKey))
 	case variable("QUORATE_API_KEY_FILE") != "":
 		err = s.readAPIKey(variable("QUORATE_API_KEY_FILE"))
 	case variable("QUORATE_API_KEY") != "":
-		s.APIKey = new(variable("QUORATE_API_KEY"))
+		s.APIKey = keyring.Fixed([]byte(variable("QUORATE_API_KEY")))
 	case saved.APIKeyFile != "":
 		err = s.readAPIKey(saved.APIKeyFile)
+		saved.follow(s.APIKey, func(c savedContext) []string { return []string{c.APIKeyFile} })
 	case saved.Cert != "" || saved.CertKey != "":
-		s.Certificate, err = certificateFiles(saved.Cert, saved.CertKey)
+		err = s.readKeyPair(saved.Cert, saved.CertKey)
+		saved.follow(s.KeyPair, func(c savedContext) []string { return []string{c.Cert, c.CertKey} })
 	case s.policyDir != "":
 		// `quorate init` and `quorate dev` write the credentials of the first client beside the policies.
-		s.Certificate, err = certificateFiles(filepath.Join(s.policyDir, "client.crt"), filepath.Join(s.policyDir, "client.key"))
+		err = s.readKeyPair(filepath.Join(s.policyDir, "client.crt"), filepath.Join(s.policyDir, "client.key"))
 		if errors.Is(err, fs.ErrPermission) {
 			s.Logger.Warn("quorate: continuing without the client certificate beside the policy", "error", err)
 			return nil
@@ -196,11 +206,19 @@ func (s *Settings) readIdentity(saved savedContext) (err error) {
 	return err
 }
 
-func (s *Settings) readAPIKey(path string) error {
-	file, err := os.ReadFile(path)
-	if err != nil {
+func (s *Settings) readAPIKey(path string) (err error) {
+	if s.APIKey, err = readSource(path); err != nil {
 		return fmt.Errorf("reading the API key: %w", err)
 	}
-	s.APIKey = new(formats.RestoreText(file))
+	return nil
+}
+
+func (s *Settings) readKeyPair(certFile, keyFile string) (err error) {
+	if certFile == "" || keyFile == "" {
+		return errors.New("a client certificate needs both QUORATE_CERT and QUORATE_CERT_KEY, or cert and cert_key in the context")
+	}
+	if s.KeyPair, err = readSource(certFile, keyFile); err != nil {
+		return fmt.Errorf("loading the client certificate %s: %w", certFile, err)
+	}
 	return nil
 }

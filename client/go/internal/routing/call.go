@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/peer"
 
+	"github.com/quorate/quorate/client/go/internal/keyring"
 	pb "github.com/quorate/quorate/client/go/quoratev1"
 )
 
@@ -30,6 +31,18 @@ type Call struct {
 	IsOutdated func(context.Context) bool
 	// MayHaveRun is set once an attempt has succeeded, or has ended without a statement that it had no effect.
 	MayHaveRun bool
+	// Credentials are those of the latest attempt. They are set before Send is called.
+	Credentials *keyring.Credentials
+}
+
+// adopt switches to other credentials if that is safe, and reports whether it did. The cluster deduplicates per principal, so a
+// write that may have been committed could be applied again under another identity.
+func (c *Call) adopt(credentials *keyring.Credentials) bool {
+	if credentials == c.Credentials || (c.Route == Leader && c.MayHaveRun && !credentials.HasSameIdentity(c.Credentials)) {
+		return false
+	}
+	c.Credentials = credentials
+	return true
 }
 
 // Do repeats a call until it succeeds or is refused, or until the context ends. It returns the replica that responded. A refusal is
@@ -41,6 +54,7 @@ func (p *Pool) Do(ctx context.Context, call *Call) (*Replica, error) {
 	var leader *Replica
 	var advice string
 	for attempts := 1; ctx.Err() == nil; attempts++ {
+		call.adopt(p.config.Keyring.Current())
 		replica, count := p.pick(call.Route)
 		err := p.attempt(ctx, call, replica, count > 1)
 		if p.IsClosed() {
@@ -53,6 +67,12 @@ func (p *Pool) Do(ctx context.Context, call *Call) (*Replica, error) {
 		// The error that names the missing cosigners says more than the timeouts that follow it.
 		if last == nil || (ctx.Err() == nil && last.Detail.Reason != "not_certified") {
 			last = failure
+		}
+		if failure.blamesCredentials() {
+			if p.config.Keyring.Reload(); call.adopt(p.config.Keyring.Latest()) {
+				hopeless = nil
+				continue
+			}
 		}
 		if replica == leader && ctx.Err() == nil {
 			advice = failure.leaderAdvice()
@@ -109,7 +129,7 @@ func (p *Pool) attempt(ctx context.Context, call *Call, replica *Replica, hasOth
 	defer p.Watch(ctx, call, replica, slowCall, abort).Stop()
 
 	var connection peer.Peer
-	err := call.Send(ctx, replica, grpc.Peer(&connection))
+	err := call.Send(ctx, pb.NewLedgerClient(channel{p, replica, call.Credentials}), grpc.Peer(&connection))
 	if err == nil {
 		call.MayHaveRun = true
 		return nil

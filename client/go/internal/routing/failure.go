@@ -90,6 +90,11 @@ func (f *Failure) leaderAdvice() string {
 		"leadership with `quorate member transfer`"
 }
 
+// blamesCredentials reports whether another identity or CA certificate could avoid the failure.
+func (f *Failure) blamesCredentials() bool {
+	return f.Code == codes.Unauthenticated || f.Code == codes.PermissionDenied || isUntrustedCertificate(f)
+}
+
 // isUntrustedCertificate matches text, because gRPC does not keep the error of a TLS handshake.
 func isUntrustedCertificate(err error) bool {
 	return err != nil && strings.Contains(err.Error(), "tls: failed to verify certificate")

@@ -5,7 +5,6 @@ package routing
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -13,24 +12,17 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"time"
+	"sync/atomic"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/backoff"
-	"google.golang.org/grpc/credentials"
-	"google.golang.org/grpc/credentials/insecure"
-	"google.golang.org/grpc/keepalive"
 
 	"github.com/quorate/quorate/client/go/internal/formats"
+	"github.com/quorate/quorate/client/go/internal/keyring"
 	pb "github.com/quorate/quorate/client/go/quoratev1"
 )
 
-const (
-	// maxReplicas bounds the addresses that nodes can make a client remember.
-	maxReplicas = 256
-	// maxResponseBytes is above a node's default limits.message_bytes, with room for the proofs.
-	maxResponseBytes = 128 << 20
-)
+// maxReplicas bounds the addresses that nodes can make a client remember.
+const maxReplicas = 256
 
 // Route says which nodes can serve a call.
 type Route int
@@ -46,21 +38,20 @@ type Config struct {
 	// Cluster is the origin of the cluster.
 	Cluster   string
 	Endpoints []string
-	// TLS is nil if there is no CA certificate.
-	TLS *tls.Config
+	Keyring   *keyring.Keyring
 	// Plaintext allows endpoints without TLS.
 	Plaintext   bool
 	DialOptions []grpc.DialOption
 }
 
-// Replica is the connection to one address.
+// Replica is one address of a node. Its requests use the current credentials.
 type Replica struct {
 	pb.LedgerClient
 	Address string
 
-	conn                    *grpc.ClientConn
 	isConfigured, encrypted bool
-	traffic                 *traffic
+	// reads is counted by [traffic].
+	reads atomic.Uint64
 	// node is 0 until the node's ID is known. It is guarded by the pool's mutex.
 	node uint64
 }
@@ -72,8 +63,9 @@ type Pool struct {
 	lifetime context.Context
 	close    context.CancelFunc
 
-	mu       sync.Mutex
-	replicas []*Replica
+	mu          sync.Mutex
+	replicas    []*Replica
+	connections []*connection
 	// current is where the next call on each route goes.
 	current [2]*Replica
 	// nodes has the address under which each node last responded or, failing that, was named.
@@ -105,7 +97,7 @@ func (p *Pool) addEndpoint(endpoint string) error {
 	switch {
 	case isHTTP && encrypted:
 		return errors.New("it is not encrypted: use https://, or allow this with WithPlaintext")
-	case encrypted && p.config.TLS == nil:
+	case encrypted && p.config.Keyring.Latest().TLS() == nil:
 		return errors.New("no CA certificate: use WithCA, or FromEnvironment with QUORATE_CACERT or a saved context")
 	}
 	replica, err := p.add(address, encrypted)
@@ -127,23 +119,12 @@ func (p *Pool) add(address string, encrypted bool) (*Replica, error) {
 	if len(p.replicas) >= maxReplicas || p.IsClosed() {
 		return nil, errors.New("no more connections can be opened")
 	}
-	security := &traffic{TransportCredentials: insecure.NewCredentials()}
-	if encrypted {
-		security.TransportCredentials = credentials.NewTLS(p.config.TLS)
-	}
-	// The default backoff grows to two minutes, during which a restarted node would still count as down.
-	reconnect := backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second}
-	conn, err := grpc.NewClient("passthrough:///"+address, append([]grpc.DialOption{
-		grpc.WithTransportCredentials(security),
-		grpc.WithUserAgent("quorate-go"),
-		grpc.WithConnectParams(grpc.ConnectParams{Backoff: reconnect, MinConnectTimeout: 10 * time.Second}),
-		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 30 * time.Second}),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxResponseBytes)),
-	}, p.config.DialOptions...)...)
-	if err != nil {
+	replica := &Replica{Address: address, encrypted: encrypted}
+	replica.LedgerClient = pb.NewLedgerClient(channel{pool: p, replica: replica})
+	// This reports invalid dial options before the first call.
+	if _, err := (channel{p, replica, p.config.Keyring.Latest()}).connect(); err != nil {
 		return nil, err
 	}
-	replica := &Replica{LedgerClient: pb.NewLedgerClient(conn), Address: address, conn: conn, encrypted: encrypted, traffic: security}
 	p.replicas = append(p.replicas, replica)
 	return replica, nil
 }
@@ -245,8 +226,9 @@ func (p *Pool) Close() error {
 	}
 	p.close()
 	var errs []error
-	for _, replica := range p.replicas {
-		errs = append(errs, replica.conn.Close())
+	for _, conn := range p.connections {
+		errs = append(errs, conn.Close())
 	}
+	p.connections = nil
 	return errors.Join(errs...)
 }

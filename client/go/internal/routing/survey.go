@@ -139,7 +139,7 @@ func (p *Pool) followLeader(ctx context.Context, follower *Replica, node uint64,
 // isStranded reports whether a call that waits for this replica would do better elsewhere. A replica that is merely slow keeps its
 // calls, because sending a large request again would not help.
 func (p *Pool) isStranded(ctx context.Context, route Route, replica *Replica) bool {
-	reads := replica.traffic.reads.Load()
+	reads := replica.reads.Load()
 	statuses := p.ask(ctx)
 	// How many of the other nodes follow each leader.
 	followers := map[uint64]int{}
@@ -158,7 +158,7 @@ func (p *Pool) isStranded(ctx context.Context, route Route, replica *Replica) bo
 	}
 	// A shared survey may have ended already, so the replica gets some time of its own.
 	Sleep(ctx, surveyGrace)
-	return replica.traffic.reads.Load() == reads
+	return replica.reads.Load() == reads
 }
 
 // leaveFormerLeader sends writes to a node that more of the others follow, and reports whether there is one.

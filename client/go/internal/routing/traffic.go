@@ -12,11 +12,11 @@ import (
 // that arrive show that the node is alive. It wraps the credentials, because that leaves the choice of a dialer to the user.
 type traffic struct {
 	credentials.TransportCredentials
-	reads atomic.Uint64
+	reads *atomic.Uint64
 }
 
 func (t *traffic) ClientHandshake(ctx context.Context, authority string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	return t.TransportCredentials.ClientHandshake(ctx, authority, countedConn{raw, &t.reads})
+	return t.TransportCredentials.ClientHandshake(ctx, authority, countedConn{raw, t.reads})
 }
 
 type countedConn struct {
