@@ -31,5 +31,5 @@ check "data of 10e1df9" ./closed.sh check "$QUORATE" format-2-10e1df9.tar.zst
 check "application data and HTTP routes of 756c345" ./apps.sh check "$QUORATE" apps-756c345.tar.zst
 check "command line" ./cli.sh
 ./surface.py check "$QUORATE" "$root" surface-*.txt
-if command -v helm >/dev/null; then ./chart.py; else "$root/tools/skip" "chart values of earlier releases: helm is not installed"; fi
+if command -v helm >/dev/null; then check "chart values" ./chart.py; else "$root/tools/skip" "chart values of earlier releases: helm is not installed"; fi
 if [ "${2:-}" = --long ]; then CARGO_TARGET_DIR="$target/compat" sdk/run.sh; fi
