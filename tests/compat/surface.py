@@ -40,13 +40,13 @@ def run(*command: str) -> str:
 def commands(quorate: str, path: tuple[str, ...] = ()) -> Iterator[str]:
     text = run(quorate, *path, "--help")
     yield " ".join(("command", *path))
-    for flag in re.findall(r"^ {2,6}(?:-\w, )?(--[a-z0-9-]+)", text, re.M):
+    for flag in re.findall(r"^ {2,6}(?:-\w, )?(--[a-z0-9-]+)", text, re.MULTILINE):
         yield " ".join(("command", *path, flag))
     for variable in re.findall(r"\[env: (\w+)", text):
         yield f"variable {variable}"
-    for heading, block in re.findall(r"^([A-Z][^\n:]*):\n((?: .*\n)+)", text, re.M):
+    for heading, block in re.findall(r"^([A-Z][^\n:]*):\n((?: .*\n)+)", text, re.MULTILINE):
         if not path or heading == "Commands":  # the top level may group its commands under other headings
-            for name in re.findall(r"^  ([a-z][a-z0-9-]*)(?:  |$)", block, re.M):
+            for name in re.findall(r"^  ([a-z][a-z0-9-]*)(?:  |$)", block, re.MULTILINE):
                 if name != "help":
                     yield from commands(quorate, (*path, name))
 
