@@ -25,7 +25,7 @@ use quorate_core::policy::PolicyFileError;
 use quorate_core::position::Micros;
 use quorate_core::receipt::ReceiptError;
 
-use crate::clock;
+use crate::clock_skew;
 use crate::output::text;
 
 mod access;
@@ -288,7 +288,7 @@ fn clock_difference(error: &ClientError) -> Option<String> {
         _ => return None,
     };
     let (before, _) = message.rsplit_once(" µs")?;
-    clock::difference(Micros::new(before.rsplit(' ').next()?.parse().ok()?))
+    clock_skew::difference(Micros::new(before.rsplit(' ').next()?.parse().ok()?))
 }
 
 fn client_reason(error: &ClientError) -> &str {

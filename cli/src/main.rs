@@ -30,7 +30,7 @@ mod args;
 mod cli;
 #[cfg(not(feature = "server"))]
 mod client_only;
-mod clock;
+mod clock_skew;
 mod commands;
 mod confirm;
 mod copy;

@@ -2,9 +2,9 @@
 
 use quorate_client::{ClientBuilder, Error};
 use quorate_context::login::{Expired, Renewal};
+use quorate_time::clock;
 
 use crate::args::Global;
-use crate::clock;
 use crate::error::CliError;
 use crate::output::time;
 

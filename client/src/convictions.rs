@@ -17,9 +17,9 @@ use quorate_core::note::NoteSignature;
 use quorate_core::policy::{Policy, PolicyError};
 use quorate_core::position::NodeId;
 use quorate_proto::v1;
+use quorate_time::clock::Stopwatch;
 use tokio::task::JoinHandle;
 
-use crate::clock::Stopwatch;
 use crate::error::TrustError;
 use crate::routing::Replicas;
 use crate::transport::{Replica, Rpc as _};

@@ -24,9 +24,9 @@ use quorate_core::name::{ClusterOrigin, LedgerName};
 use quorate_core::policy::Policy;
 use quorate_core::position::{Epoch, NodeId};
 use quorate_proto::v1;
+use quorate_time::clock::{Deadline, Stopwatch};
 use quorate_verifier as verify;
 
-use crate::clock::{Deadline, Stopwatch};
 use crate::convictions::Convictions;
 use crate::error::{Distrust, Error, TrustError};
 use crate::routing::Replicas;

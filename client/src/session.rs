@@ -15,12 +15,12 @@ use quorate_core::position::{LogIndex, TreeSize};
 use quorate_core::proof::consistency;
 use quorate_proto::convert::{CheckpointParts, LeafAt, path_from_wire};
 use quorate_proto::v1;
+use quorate_time::clock::{self, Deadline};
 use quorate_verifier::{AnswerCheckpoint, AsOfIndex, NoteCache};
 use tokio::sync::Mutex;
 
 use crate::admin_signer::AdminSigner;
 use crate::archive::{Archives, FromArchive};
-use crate::clock::{self, Deadline};
 use crate::error::{Distrust, Error, OrUntrusted as _, Outcome};
 use crate::membership::{Membership, MembershipTracker, SLOW_CALL};
 use crate::options::{Consistency, ReadLimits, ReadOptions, Settings};

@@ -9,9 +9,9 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_time::clock::Deadline;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::clock::Deadline;
 use crate::error::Error;
 use crate::options::ReadOptions;
 use crate::values::{Read, Value};

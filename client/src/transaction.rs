@@ -85,6 +85,11 @@ impl Transaction {
         self
     }
 
+    /// Writes a value under a key that one of Quorate's own applications has reserved.
+    pub fn put_reserved(self, key: quorate_keys::Key, value: impl Into<Bytes>, options: PutOptions) -> Self {
+        self.put_with(key, value, options)
+    }
+
     /// Destroys the value that this revision of a key wrote, with its attributes and salt, on every node and permanently.
     /// The key keeps its newest revision; lengths, times, digests and all proofs stay. For operators.
     ///

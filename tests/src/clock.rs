@@ -2,7 +2,7 @@
 
 use std::{
     thread,
-    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
+    time::{Duration, Instant},
 };
 
 /// How long a condition may take to hold.
@@ -18,10 +18,8 @@ pub fn now() -> Instant {
 }
 
 /// The time after `span`, in microseconds since the Unix epoch, for the time limits of requests.
-#[expect(clippy::disallowed_methods, reason = "this is the clock module")]
 pub fn micros_from_now(span: Duration) -> u64 {
-    let then = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default() + span;
-    u64::try_from(then.as_micros()).unwrap_or(u64::MAX)
+    quorate_time::clock::from_now(span).get()
 }
 
 /// Waits until a condition holds.

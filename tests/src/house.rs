@@ -24,7 +24,7 @@ const FENCES: &[Fence] = &[
             "proto/",
             "node/src/api/",
             "node/src/peer/",
-            "node/net/src/tls/connection.rs",
+            "foundation/net/src/tls/connection.rs",
             "client/src/transport",
             "client/tests/",
             "node/tests/",
@@ -45,9 +45,9 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     ("apps/bench/Cargo.toml", &["quorate-core", "quorate-client"]),
     ("apps/import/Cargo.toml", &["quorate-core", "quorate-archive", "quorate-archive-s3", "quorate-client"]),
     ("tests/model/Cargo.toml", &["quorate-core"]),
-    ("node/runtime/Cargo.toml", &["quorate-core"]),
-    ("node/net/Cargo.toml", &["quorate-core", "quorate-runtime"]),
-    ("node/config/Cargo.toml", &["quorate-core", "quorate-ledger", "quorate-net"]),
+    ("foundation/runtime/Cargo.toml", &["quorate-core"]),
+    ("foundation/net/Cargo.toml", &["quorate-core", "quorate-runtime"]),
+    ("foundation/config/Cargo.toml", &["quorate-core", "quorate-ledger", "quorate-net"]),
     ("node/store/Cargo.toml", &["quorate-core", "quorate-proto", "quorate-ledger", "quorate-runtime"]),
     (
         "apps/cluster/Cargo.toml",
@@ -80,7 +80,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     ),
     ("apps/range/Cargo.toml", &["quorate-core", "quorate-verifier", "quorate-client"]),
     ("apps/signer/Cargo.toml", &["quorate-net"]),
-    ("node/ledger/Cargo.toml", &["quorate-core"]),
+    ("ledger/Cargo.toml", &["quorate-core"]),
     (
         "node/Cargo.toml",
         &[
@@ -151,7 +151,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
 ];
 
 /// Packages without runtime, input, output, clock and randomness.
-const PURE: &[&str] = &["core/", "node/ledger/", "client/verifier/"];
+const PURE: &[&str] = &["core/", "ledger/", "client/verifier/"];
 
 /// Licences that a dependency may have, or offer as a choice.
 pub const LICENCES: &[&str] = &[

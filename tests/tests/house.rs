@@ -112,7 +112,7 @@ fn a_planted_violation_of_each_rule_is_found() {
         ("node/src/api/x.rs", "//! x\nlet x: openraft::Vote;\n", "openraft"),
         ("client/src/verify.rs", "//! x\nuse tonic::Status;\n", "tonic"),
         ("core/src/x.rs", "//! x\nuse std::time::Instant;\n", "pure"),
-        ("node/ledger/src/x.rs", "//! x\nuse tokio::sync::Mutex;\n", "pure"),
+        ("ledger/src/x.rs", "//! x\nuse tokio::sync::Mutex;\n", "pure"),
     ] {
         let problems = source_problems(path, text);
         assert!(problems.iter().any(|p| p.contains(word)), "{path}: {word} not found in {problems:?}");

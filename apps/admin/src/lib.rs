@@ -17,7 +17,6 @@
 pub mod access;
 pub mod backup;
 pub mod capacity;
-mod clock;
 pub mod hardening;
 pub mod policy;
 pub mod retention;

@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 
 use quorate_client::{Client, Error, Hash};
 use quorate_core::access::{OPERATOR, Right};
+use quorate_time::clock;
 
-use crate::{access::ClientKey, clock};
+use crate::access::ClientKey;
 
 /// The administrators of the client's own policy, and its `certificate` if that is an operator certificate.
 pub fn known_administrators(client: &Client, certificate: Option<&ClientKey>) -> BTreeSet<Hash> {
@@ -29,5 +30,5 @@ pub async fn current_administrators(
             || view.grants(principal).iter().any(|grant| grant.role().allows(Right::Operate))
     };
     let listed = hardening.keys.iter().map(|key| key.id()).chain([hardening.recovery_key_id()]);
-    Ok(listed.filter(|key| view.administrator(key, clock::time_of_day()).is_ok_and(can_remove)).collect())
+    Ok(listed.filter(|key| view.administrator(key, clock::now()).is_ok_and(can_remove)).collect())
 }

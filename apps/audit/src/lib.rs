@@ -37,7 +37,6 @@
 
 mod auditor;
 mod authority;
-mod clock;
 mod finding;
 mod follow;
 pub mod http;

@@ -11,9 +11,9 @@ use std::path::{Path, PathBuf};
 use quorate_core::checkpoint::Checkpoint;
 use quorate_core::key::CosignerKey;
 use quorate_core::policy::Policy;
+use quorate_time::clock;
 use redb::{Database, ReadableTable as _, TableDefinition};
 
-use crate::clock;
 use crate::store::{Promise, StoreError};
 use crate::submission::{Answer, Recorded, Refusal, Submission, signature_line};
 
@@ -109,7 +109,7 @@ impl Records {
                 Ok(checkpoint) => checkpoint,
                 Err(refusal) => return Ok(Err(refusal)),
             };
-            let time_secs = before.map_or(0, |before| before.time_secs).max(clock::now_secs());
+            let time_secs = before.map_or(0, |before| before.time_secs).max(clock::now().as_secs());
             let promise = Promise { size: checkpoint.size, time_secs, root: checkpoint.root };
             table.insert(origin, promise.encode().as_slice()).map_err(|error| self.error(error))?;
             (checkpoint, time_secs)

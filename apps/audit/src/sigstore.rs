@@ -55,12 +55,9 @@ pub(crate) async fn check_gateway(
 ) -> Result<Result<(), GatewayError>, FollowError> {
     let url = format!("{}/api/v2/checkpoint", gateway.as_str().trim_end_matches('/'));
     let cause = match fetch(&url).await {
-        Err(error) => {
-            let causes =
-                std::iter::successors(Some(&error as &dyn std::error::Error), |error| error.source());
-            causes.last().map(ToString::to_string).unwrap_or_default()
-        }
-        Ok(note) => match log.verify_checkpoint(&note).await {
+        Err(error) => quorate_http::root_cause(&error),
+        Ok(None) => format!("the checkpoint is larger than {MAX_NOTE_BYTES} bytes"),
+        Ok(Some(note)) => match log.verify_checkpoint(&String::from_utf8_lossy(&note)).await {
             Ok(_) => return Ok(Ok(())),
             Err(
                 error @ (Error::Invalid { .. }
@@ -73,22 +70,10 @@ pub(crate) async fn check_gateway(
     Ok(Err(GatewayError { url, cause }))
 }
 
-async fn fetch(url: &str) -> reqwest::Result<String> {
-    rustls::crypto::ring::default_provider().install_default().ok();
-    let mut response = reqwest::Client::builder()
-        .timeout(FETCH_TIMEOUT)
-        .build()?
-        .get(url)
-        .send()
-        .await?
-        .error_for_status()?;
-    let mut note = Vec::new();
-    while note.len() <= MAX_NOTE_BYTES
-        && let Some(chunk) = response.chunk().await?
-    {
-        note.extend_from_slice(&chunk);
-    }
-    Ok(String::from_utf8_lossy(&note).into_owned())
+async fn fetch(url: &str) -> reqwest::Result<Option<Vec<u8>>> {
+    let client = quorate_http::client().timeout(FETCH_TIMEOUT).build()?;
+    let response = client.get(url).send().await?.error_for_status()?;
+    quorate_http::read_body(response, MAX_NOTE_BYTES).await
 }
 
 fn finding(ledger: &Ledger, index: LogIndex, error: Error) -> FollowError {

@@ -8,9 +8,9 @@ use quorate_client::CertifiedCheckpoint;
 use quorate_core::key::CosignerKey;
 use quorate_core::note::SignedNote;
 use quorate_core::policy::Policy;
+use quorate_time::clock;
 
 use crate::auditor::{AuditError, Auditor};
-use crate::clock;
 use crate::submission::{Answer, Refusal, Submission, signature_line};
 
 /// The key of a witness.
@@ -40,7 +40,7 @@ impl Witness {
             return Ok(None);
         }
         auditor.check_root(checkpoint, "the quorum")?;
-        let Some(time) = auditor.promise(clock::now_secs())? else {
+        let Some(time) = auditor.promise(clock::now().as_secs())? else {
             return Ok(None);
         };
         let mut note = certified.note().clone();
@@ -74,7 +74,7 @@ impl Witness {
             Some(_) => return Ok(Answer::Refused(Refusal::OtherRoot(size))),
             None => return Ok(Answer::Refused(Refusal::NotRecomputed(size))),
         }
-        let Some(time) = auditor.promise_at((size, checkpoint.root), clock::now_secs())? else {
+        let Some(time) = auditor.promise_at((size, checkpoint.root), clock::now().as_secs())? else {
             return Ok(Answer::Refused(Refusal::NotRecomputed(size)));
         };
         let line = signature_line(&self.key, checkpoint.clone(), time);

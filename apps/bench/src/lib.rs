@@ -21,7 +21,6 @@
 
 pub mod chart;
 mod choice;
-mod clock;
 mod config;
 mod error;
 mod keys;

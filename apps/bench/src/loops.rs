@@ -12,10 +12,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use quorate_time::clock::Stopwatch;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
-use crate::clock::Stopwatch;
 use crate::error::Error;
 use crate::recording::{Ended, Failed, Kind, Recorder};
 use crate::schedule::Schedule;

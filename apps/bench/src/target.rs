@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_client::{Client, Ledger, Status};
+use quorate_time::clock::Stopwatch;
 
-use crate::clock::Stopwatch;
 use crate::config::Config;
 use crate::error::Error;
 use crate::loops;

@@ -73,6 +73,7 @@ impl Workload {
         (0..count).zip(connections.iter().cycle()).map(client).collect()
     }
 
+    #[expect(clippy::disallowed_methods, reason = "the user chooses the prefix of the keys")]
     fn transaction(&self, numbers: impl IntoIterator<Item = u64>, rng: &mut Rng) -> Transaction {
         numbers.into_iter().fold(Transaction::new(), |transaction, number| {
             transaction.put(self.keys.key(number), random_value(rng, self.value_bytes))

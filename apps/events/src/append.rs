@@ -5,6 +5,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
 use quorate_client::Ledger;
+use quorate_keys::registry::EVENT;
 
 use crate::error::Error;
 use crate::file::{Follower, Rotation};
@@ -26,7 +27,7 @@ pub async fn append_pipe(
     options: &Options,
     summary: &mut Summary,
 ) -> Result<(), Error> {
-    position::probe(ledger, &options.stream.prefix().into()).await?;
+    position::probe(ledger, &EVENT.key(format!("{}/", options.stream.name()))).await?;
     let for_reader = options.clone();
     let chunks = sink::spawn(options.split_long_lines, move |sink| read_pipe(input, sink, &for_reader));
     write(ledger, chunks, None, options, summary).await

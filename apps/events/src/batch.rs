@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_client::{Error as ClientError, Ledger, LogIndex, Precondition, PutOptions, Transaction};
+use quorate_keys::registry::EVENT;
 use tokio::time::Instant;
 
 use crate::error::Error;
@@ -39,13 +40,14 @@ impl Batch {
         let conditions = unwritten.chain(previous.map(|key| Precondition::at_revision(key, 1)));
         let mut transaction = conditions.fold(Transaction::new(), Transaction::precondition);
         for (key, event) in all_keys.into_iter().zip(chunk.events) {
-            transaction = transaction.put_with(key, event, options.put.clone());
+            let key = EVENT.recognise(&key).expect("a stream makes the keys of events");
+            transaction = transaction.put_reserved(key, event, options.put.clone());
         }
         if let Some((cursor, position)) = cursor.zip(chunk.position) {
             let json = PutOptions::new().content_type("application/json");
             transaction = transaction
                 .precondition(Precondition::at_revision(cursor.key.clone(), cursor.revision))
-                .put_with(cursor.key.clone(), serde_json::json!(position).to_string(), json);
+                .put_reserved(cursor.key.clone(), serde_json::json!(position).to_string(), json);
             cursor.revision += 1;
         }
         Ok(Self { transaction, count, keys })

@@ -3,12 +3,13 @@
 //! A position holds no hash or piece of the file, since either would let a reader confirm a guess of an erased event. Instead, a restart
 //! recognises the file by comparing it with the events in the position's own transaction.
 
-use bytes::Bytes;
 use quorate_client::{
     Error as ClientError, EventStream, Ledger, LogIndex, OpKind, OperationRecord, Outcome, Precondition,
-    Revision, Transaction,
+    PutOptions, Revision, Transaction,
 };
 use quorate_core::display;
+use quorate_keys::Key;
+use quorate_keys::registry::EVENT_POSITION;
 use serde::{Deserialize, Serialize};
 
 use crate::error::Error;
@@ -26,7 +27,7 @@ pub(crate) struct Position {
 /// The key of a position, and the revision that the next batch replaces.
 #[derive(Debug, Clone)]
 pub(crate) struct Cursor {
-    pub(crate) key: Bytes,
+    pub(crate) key: Key,
     pub(crate) revision: u64,
 }
 
@@ -37,18 +38,18 @@ pub(crate) struct Saved {
 }
 
 /// Outside `events/`, so that erasing old events by their prefix does not erase positions.
-pub(crate) fn key(stream: &EventStream, source: &[u8]) -> Bytes {
-    [b"events.positions/", stream.name().as_bytes(), b"/", source].concat().into()
+pub(crate) fn key(stream: &EventStream, source: &[u8]) -> Key {
+    EVENT_POSITION.key(format!("{}/", stream.name())).join(source)
 }
 
 /// Checks that the caller can write this key now, and returns the log index of its newest write.
 ///
 /// The transaction contradicts itself, so it is always rejected. Unlike a read, it needs only the role `writer`.
-pub(crate) async fn probe(ledger: &Ledger, key: &Bytes) -> Result<Option<LogIndex>, Error> {
+pub(crate) async fn probe(ledger: &Ledger, key: &Key) -> Result<Option<LogIndex>, Error> {
     let impossible = Transaction::new()
-        .precondition(Precondition::Absent(key.clone()))
-        .precondition(Precondition::Exists(key.clone()))
-        .put(key.clone(), "");
+        .precondition(Precondition::Absent(key.clone().into()))
+        .precondition(Precondition::Exists(key.clone().into()))
+        .put_reserved(key.clone(), "", PutOptions::new());
     match ledger.commit(impossible).await {
         Err(ClientError::Rejected(why)) if let Some(failed) = why.precondition => Ok(failed.index),
         Err(ClientError::Unavailable { attempts, last, .. }) => {
@@ -60,13 +61,14 @@ pub(crate) async fn probe(ledger: &Ledger, key: &Bytes) -> Result<Option<LogInde
 }
 
 /// Reads a position. That it is the newest is not proven here, but the next batch requires its revision.
-pub(crate) async fn load(ledger: &Ledger, key: Bytes) -> Result<(Cursor, Option<Saved>), Error> {
+pub(crate) async fn load(ledger: &Ledger, key: Key) -> Result<(Cursor, Option<Saved>), Error> {
     let Some(index) = probe(ledger, &key).await? else { return Ok((Cursor { key, revision: 0 }, None)) };
     let mut events = ledger.transaction(index).await?.operations;
-    let place = events.iter().position(|operation| operation.key == key && operation.kind != OpKind::Erase);
+    let place =
+        events.iter().position(|operation| operation.key == key.as_ref() && operation.kind != OpKind::Erase);
     let place = place.ok_or(Error::Contradiction("the transaction that it named has no position"))?;
     let written = events.remove(place);
-    let unusable = |problem| Error::Position { key: display::key(&key), problem };
+    let unusable = |problem| Error::Position { key: display::key(key.as_ref()), problem };
     let saved = match (written.kind, written.value) {
         (OpKind::Delete, _) => None,
         (_, None) => return Err(unusable("was erased")),

@@ -5,11 +5,10 @@ use std::io::Write as _;
 use std::path::Path;
 
 use quorate_client::files::{FileError, create_directory};
-use quorate_client::to_micros;
-use quorate_sigstore::rfc3339;
+use quorate_time::clock;
+use quorate_time::rfc3339;
 use serde_json::json;
 
-use crate::clock::now;
 use crate::decision::Decision;
 
 /// The name of the log in its directory.
@@ -27,7 +26,7 @@ pub fn record(
     );
     let user = ["SUDO_USER", "USER", "LOGNAME"].into_iter().find_map(|name| std::env::var(name).ok());
     let line = json!({
-        "time": rfc3339(to_micros(now())),
+        "time": rfc3339(clock::now()),
         "user": user,
         "reason": reason,
         "ledger": ledger,

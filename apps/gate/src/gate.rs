@@ -12,9 +12,9 @@ use futures::future::{OptionFuture, try_join_all};
 use quorate_client::{CertifiedCheckpoint, Checkpoint, Client, Consistency, Hash, Ledger};
 use quorate_core::hash::sha256;
 use quorate_notary::{Artifact, Artifacts};
+use quorate_time::clock;
 use tokio::time::Instant;
 
-use crate::clock::now;
 use crate::decision::{Decision, Refusal, Rule};
 use crate::error::Error;
 use crate::evaluation::Evaluation;
@@ -102,7 +102,10 @@ impl Gate {
             for (decision, fingerprint) in decisions.iter_mut().zip(fingerprints) {
                 decision.is_reused = error.rule() == Rule::Unavailable
                     && decision.refusals.is_empty()
-                    && self.results.as_ref().is_some_and(|it| it.is_allowed(fingerprint, now()));
+                    && self
+                        .results
+                        .as_ref()
+                        .is_some_and(|it| it.is_allowed(fingerprint, clock::system_time()));
                 if !decision.is_reused {
                     decision.refusals.push(error.refusal(&decision.name));
                 }
@@ -192,7 +195,10 @@ impl Gate {
     ) -> Result<(), Error> {
         let Some(results) = &self.results else { return Ok(()) };
         let reusable: Vec<usize> = (0..artifacts.len())
-            .filter(|at| decisions[*at].refusals.is_empty() && results.is_allowed(fingerprints[*at], now()))
+            .filter(|at| {
+                decisions[*at].refusals.is_empty()
+                    && results.is_allowed(fingerprints[*at], clock::system_time())
+            })
             .collect();
         if reusable.is_empty() {
             return Ok(());
@@ -228,7 +234,7 @@ impl Gate {
         let mut memo = self.memo.lock().unwrap_or_else(PoisonError::into_inner);
         if memo.since.is_none_or(|since| since.elapsed() >= MEMO_LIFETIME) {
             *memo = Memo { since: Some(Instant::now()), ..Memo::default() };
-            self.results.iter().for_each(|results| results.prune(now()));
+            self.results.iter().for_each(|results| results.prune(clock::system_time()));
         }
         if memo.heads != heads {
             (memo.heads, memo.decisions) = (heads.to_vec(), BTreeMap::new());

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use quorate_client::{CertifiedCheckpoint, Client, Distrust, Error as ClientError, Ledger, ReadOptions};
+use quorate_time::clock;
 
-use crate::clock::now;
 use crate::error::Error;
 use crate::failover::on_any_node;
 
@@ -35,7 +35,7 @@ impl Head {
         // A trust policy that requires no cosignature proves no time, and then only the time of the response is known.
         let signed = fresh.effective_time().map(Duration::from_secs);
         let signed = signed.and_then(|since| SystemTime::UNIX_EPOCH.checked_add(since));
-        let proven_at = signed.into_iter().fold(now(), SystemTime::min);
+        let proven_at = signed.into_iter().fold(clock::system_time(), SystemTime::min);
         let newer =
             ledger.newest_of_all(None).await?.filter(|it| it.checkpoint().size > fresh.checkpoint().size);
         Ok(Self { checkpoint: newer.unwrap_or(fresh), proven_at })

@@ -8,7 +8,6 @@
 
 mod approvals;
 pub mod break_glass;
-mod clock;
 mod components;
 mod decision;
 mod error;

@@ -14,7 +14,6 @@ mod admission;
 mod api;
 mod budget;
 mod certificate;
-mod clock;
 mod config;
 pub mod console;
 mod error;

@@ -6,6 +6,8 @@
 use futures::TryStreamExt as _;
 use quorate_client::{KeyState, Query, ReadOptions, Revision};
 use quorate_core::display;
+use quorate_keys::Key;
+use quorate_keys::registry::IMPORT;
 use serde::{Deserialize, Serialize};
 
 use crate::batch::{Job, OTHER_SOURCE, Position};
@@ -13,7 +15,7 @@ use crate::error::Error;
 use crate::event::Event;
 use crate::imported;
 use crate::report::Counts;
-use crate::source::{Identity, RESERVED};
+use crate::source::Identity;
 
 /// The value of the cursor's key, as JSON.
 #[derive(Serialize, Deserialize)]
@@ -23,8 +25,8 @@ pub(crate) struct Cursor {
     pub(crate) counts: Counts,
 }
 
-pub(crate) fn key(name: &str) -> String {
-    format!("{RESERVED}{name}")
+pub(crate) fn key(name: &str) -> Key {
+    IMPORT.key(name)
 }
 
 /// The name of the source's cursor. Tables whose first rows have the same key are numbered, and are told apart by the
@@ -37,7 +39,7 @@ pub(crate) async fn name(job: &Job<'_>, identity: &Identity) -> Result<String, E
     // Listing the cursors keeps the hash of the first row out of the request.
     let cursors = Query::Prefix(key(&format!("{}/", job.source.survey().kind)).into());
     let cursors = job.ledger.scan(cursors, ReadOptions::new()).keys_only().with_absent().all().await?;
-    if cursors.iter().any(|cursor| cursor.key == key(hashed_name)) {
+    if cursors.iter().any(|cursor| cursor.key == key(hashed_name).as_ref()) {
         (job.observer)(Event::Hint(&format!(
             "an earlier release began this import, and left hashes of its rows in the name and the values of {}: read \
              \"Erasing imported data\" in the manual before you erase a row",
@@ -61,7 +63,7 @@ pub(crate) async fn name(job: &Job<'_>, identity: &Identity) -> Result<String, E
 }
 
 /// Reads the cursor, and checks that this job can continue from it. `None` if nothing is imported yet.
-pub(crate) async fn read(job: &Job<'_>, key: &str) -> Result<Option<(Cursor, Revision)>, Error> {
+pub(crate) async fn read(job: &Job<'_>, key: &Key) -> Result<Option<(Cursor, Revision)>, Error> {
     let read = job.ledger.get(key, ReadOptions::new()).await?;
     let Some(revision) = read.written.map(|written| written.revision) else { return Ok(None) };
     let is_table = !job.source.mode().is_chained();
@@ -77,7 +79,7 @@ pub(crate) async fn read(job: &Job<'_>, key: &str) -> Result<Option<(Cursor, Rev
         return Err(Error::rejected(
             format!(
                 "the key {} was deleted or overwritten, so it is not known how much is imported",
-                display::line(key)
+                display::line(&key.to_string())
             ),
             "put back its last value, which `quorate history` shows",
         ));

@@ -13,6 +13,7 @@ use futures::TryStreamExt as _;
 use quorate_client::{Entry, OpKind, Precondition, PutOptions, Query, ReadOptions, Transaction, Value};
 use quorate_core::display;
 use quorate_core::hash::sha256;
+use quorate_keys::Key;
 
 use crate::amendments::{Amendments, BLOCK, TABLE_ID, TableChange, origin};
 use crate::batch::Job;
@@ -25,7 +26,7 @@ const WRITES: usize = 1_000;
 const BYTES: usize = 2 << 20;
 
 /// Deletes the documents of the tables that are dropped at the end of the source.
-pub(crate) async fn delete(job: &Job<'_>, cursor: &str, tally: &mut Tally) -> Result<(), Error> {
+pub(crate) async fn delete(job: &Job<'_>, cursor: &Key, tally: &mut Tally) -> Result<(), Error> {
     let Some(amendments) = job.source.amendments() else { return Ok(()) };
     let names = amendments.tables.iter().filter_map(|(_, change)| match change {
         TableChange::Drop { name } => Some(name),
@@ -52,7 +53,7 @@ pub(crate) async fn delete(job: &Job<'_>, cursor: &str, tally: &mut Tally) -> Re
 
 async fn delete_table(
     job: &Job<'_>,
-    cursor: &str,
+    cursor: &Key,
     (amendments, table): (&Amendments, &str),
     tally: &mut Tally,
 ) -> Result<usize, Error> {
@@ -65,7 +66,7 @@ async fn delete_table(
         let options = PutOptions::new().attribute(BLOCK, dropped.to_string()).attribute(TABLE_ID, id);
         transaction = transaction
             .delete(key.clone())
-            .put_with(format!("{cursor}/dropped/{}", sha256(&[&key])), key.clone(), options)
+            .put_reserved(cursor.join(format!("/dropped/{}", sha256(&[&key]))), key.clone(), options)
             .precondition(Precondition::RevisionEquals(key, Some(value.revision)));
         count += 1;
         if transaction.len() >= WRITES {
@@ -76,12 +77,13 @@ async fn delete_table(
 }
 
 /// Restores the documents of undropped tables. This comes before the new blocks, which may update or delete them.
-pub(crate) async fn restore(job: &Job<'_>, cursor: &str, tally: &mut Tally) -> Result<(), Error> {
+#[expect(clippy::disallowed_methods, reason = "the keys come from the source")]
+pub(crate) async fn restore(job: &Job<'_>, cursor: &Key, tally: &mut Tally) -> Result<(), Error> {
     let Some(amendments) = job.source.amendments().filter(|_| !job.dry_run) else { return Ok(()) };
     if !amendments.tables.iter().any(|(_, change)| matches!(change, TableChange::Undrop { .. })) {
         return Ok(());
     }
-    let prefix = Query::Prefix(format!("{cursor}/dropped/").into());
+    let prefix = Query::Prefix(cursor.join("/dropped/").into());
     let mut records = job.ledger.scan(prefix, ReadOptions::new()).stream();
     let (mut transaction, mut bytes) = (Transaction::new(), 0);
     while let Some(Entry { key: record, value, .. }) = records.try_next().await? {

@@ -7,6 +7,7 @@ use std::collections::HashMap;
 
 use bytes::Bytes;
 use quorate_client::{KeyState, Transaction};
+use quorate_keys::Key;
 
 use crate::batch::{Batch, Batches, Job};
 use crate::cursor::{self, Cursor};
@@ -47,7 +48,7 @@ pub(crate) async fn import(
 }
 
 /// Imports from the cursor to the end. False if somebody else moves the cursor meanwhile.
-async fn attempt(job: &Job<'_>, key: &str, tally: &mut Tally) -> Result<bool, Error> {
+async fn attempt(job: &Job<'_>, key: &Key, tally: &mut Tally) -> Result<bool, Error> {
     let (cursor, revision) = cursor::read(job, key).await?.unzip();
     let (position, counts) = cursor.map(|cursor| (cursor.position, cursor.counts)).unzip();
     tally.counts = counts.unwrap_or_default();
@@ -89,7 +90,7 @@ async fn gather(batches: &mut Batches) -> Vec<Batch> {
 async fn commit(
     job: &Job<'_>,
     group: &[Batch],
-    key: &str,
+    key: &Key,
     pipeline: &mut Pipeline<'_>,
     tally: &mut Tally,
 ) -> Result<bool, Error> {
@@ -139,9 +140,10 @@ async fn deletable(job: &Job<'_>, group: &[Batch]) -> Result<HashMap<Bytes, bool
 }
 
 /// The entries of a batch as writes. `deletes` is how many deletions came before it.
+#[expect(clippy::disallowed_methods, reason = "the keys come from the source")]
 fn writes(
     batch: &Batch,
-    cursor: &str,
+    cursor: &Key,
     mut deletes: usize,
     deletable: &mut HashMap<Bytes, bool>,
 ) -> Transaction {
@@ -160,8 +162,8 @@ fn writes(
                 }
                 // A deletion has no attributes, so its time and transaction get a key of their own.
                 deletes += 1;
-                let record = format!("{cursor}/deleted/{deletes:012}");
-                transaction = transaction.put_with(record, key.clone(), options.clone());
+                let record = cursor.join(format!("/deleted/{deletes:012}"));
+                transaction = transaction.put_reserved(record, key.clone(), options.clone());
             }
             Entry::LeftOut(_) => {}
         }

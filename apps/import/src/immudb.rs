@@ -28,10 +28,10 @@ use self::wire::{
     EntriesSpec, ONLY_DIGEST, RAW_VALUE, State, Tx, TxEntry, TxList, TxScanRequest, VerifiableTx,
     VerifiableTxRequest,
 };
-use crate::clock;
 use crate::error::Error;
 use crate::event::{Event, Observer};
 use crate::source::{Entry, Identity, Mode, Reader, Sink, Survey, Unit};
+use quorate_time::clock;
 
 /// Most transactions that immudb sends at once.
 const MAX_PAGE: u32 = 1_000;
@@ -215,7 +215,7 @@ fn unit(id: u64, before: Option<Hash>, tx: Tx) -> Result<Unit, Flaw> {
     if tx.header.id != id || before.is_some_and(|before| before != previous) {
         return Err(Flaw::BrokenChain);
     }
-    let time = clock::rfc3339(u64::try_from(tx.header.time_s).map_err(|_| Flaw::NegativeTime)?);
+    let time = quorate_time::rfc3339_secs(u64::try_from(tx.header.time_s).map_err(|_| Flaw::NegativeTime)?);
     let options = PutOptions::new().attribute("immudb.tx", id.to_string()).attribute("immudb.time", time);
     let entries = tx.entries.iter().map(|stored| entry(stored, options.clone())).collect::<Result<_, _>>()?;
     Ok(Unit { number: id, digest, previous, entries })
@@ -238,7 +238,7 @@ fn entry(stored: &TxEntry, mut options: PutOptions) -> Result<Entry, Flaw> {
     let expires_s = stored.metadata.expiration.as_ref().map(|at| u64::try_from(at.time_s).unwrap_or(0));
     options.expires_at = expires_s.map(micros);
     if !proof::has_its_value(stored) {
-        let now_s = clock::now_s();
+        let now_s = clock::now().as_secs();
         let expired_s = expires_s.filter(|at| stored.value.is_empty() && *at <= now_s + CLOCK_SLACK_S);
         let expired_s = expired_s.ok_or(Flaw::ValueHash)?;
         // An empty value that has expired takes its place: it hides the one before, and keeps the revisions in step.

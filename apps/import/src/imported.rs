@@ -8,6 +8,7 @@ use quorate_client::{
     Error as ClientError, Ledger, LogIndex, LogRecord, OpKind, OperationRecord, Revision, TransactionRecord,
 };
 use quorate_core::display;
+use quorate_keys::Key;
 
 use crate::batch::{Job, OTHER_SOURCE};
 use crate::error::Error;
@@ -22,7 +23,7 @@ const MAX_GAP: u64 = 8;
 /// The rows in the transactions that wrote the cursor, up to its revision `last`, in order.
 pub(crate) fn writes(
     ledger: &Ledger,
-    cursor: &str,
+    cursor: &Key,
     last: Revision,
 ) -> BoxStream<'static, Result<OperationRecord, ClientError>> {
     let moves = ledger.history(cursor).oldest_first().stream();
@@ -63,7 +64,7 @@ fn transactions(
 }
 
 /// Checks that the table begins with the rows that are imported, and returns their number.
-pub(crate) async fn compare(job: &Job<'_>, cursor: &str, last: Revision) -> Result<usize, Error> {
+pub(crate) async fn compare(job: &Job<'_>, cursor: &Key, last: Revision) -> Result<usize, Error> {
     let (mut stored, mut batches) = (writes(job.ledger, cursor, last), job.batches(None));
     let (mut batch, mut rows, mut erased) = (Vec::new().into_iter(), 0, 0);
     while let Some(write) = stored.try_next().await? {

@@ -20,7 +20,6 @@
 mod amendments;
 mod batch;
 mod blocking;
-mod clock;
 mod cursor;
 mod dropped;
 mod error;

@@ -10,6 +10,7 @@
 use bytes::Bytes;
 use futures::future::join_all;
 use quorate_client::{Committed, Error, Ledger, Precondition, PutOptions, Revision, Transaction};
+use quorate_keys::Key;
 
 use crate::batch::is_conflict;
 
@@ -38,22 +39,22 @@ pub(crate) enum Stop {
 
 pub(crate) struct Pipeline<'a> {
     ledger: &'a Ledger,
-    cursor: Bytes,
+    cursor: Key,
     /// The cursor's revision; 0 if it was never written.
     revision: u64,
-    run: Bytes,
+    run: Key,
     /// The revision of `run` that this run wrote.
     claim: Option<Revision>,
     window: usize,
 }
 
 impl<'a> Pipeline<'a> {
-    pub(crate) fn new(ledger: &'a Ledger, cursor: &str, revision: Option<Revision>) -> Self {
+    pub(crate) fn new(ledger: &'a Ledger, cursor: &Key, revision: Option<Revision>) -> Self {
         Self {
             ledger,
-            cursor: cursor.to_owned().into(),
+            cursor: cursor.clone(),
             revision: revision.map_or(0, Revision::get),
-            run: format!("{cursor}/run").into(),
+            run: cursor.join("/run"),
             claim: None,
             window: WINDOW,
         }
@@ -91,11 +92,11 @@ impl<'a> Pipeline<'a> {
         let transaction = step
             .writes
             .clone()
-            .put_with(self.cursor.clone(), step.cursor.clone(), options)
+            .put_reserved(self.cursor.clone(), step.cursor.clone(), options)
             .precondition(Precondition::at_revision(self.cursor.clone(), revision));
         match self.claim {
-            None => transaction.put(self.run.clone(), Bytes::new()),
-            claim => transaction.precondition(Precondition::RevisionEquals(self.run.clone(), claim)),
+            None => transaction.put_reserved(self.run.clone(), Bytes::new(), PutOptions::new()),
+            claim => transaction.precondition(Precondition::RevisionEquals(self.run.clone().into(), claim)),
         }
     }
 

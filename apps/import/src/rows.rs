@@ -60,6 +60,7 @@ async fn write(
 }
 
 /// The writes of the rows that the ledger lacks, and how many rows it had and has removed.
+#[expect(clippy::disallowed_methods, reason = "the keys come from the source")]
 async fn missing(
     job: &Job<'_>,
     batch: &Batch,

@@ -10,7 +10,7 @@ use crate::amendments::Amendments;
 use crate::error::Error;
 
 /// The keys under which imports keep their own records.
-pub(crate) const RESERVED: &str = "_import/";
+pub(crate) const RESERVED: &str = quorate_keys::registry::IMPORT.prefix();
 
 /// Takes the units of a source, in order. An error ends the reading.
 pub(crate) type Sink<'a> = &'a mut dyn FnMut(Unit) -> Result<(), Error>;

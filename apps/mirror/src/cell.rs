@@ -1,7 +1,7 @@
 //! The values of columns, in a form that both databases can store.
 
-use chrono::{DateTime, SecondsFormat};
 use quorate_client::{LogIndex, Micros};
+use quorate_time::{rfc3339, rfc3339_signed};
 
 /// The last microsecond of the year 9999. A later time would not sort correctly as text.
 const LATEST_TIME: i64 = 253_402_300_799_999_999;
@@ -36,8 +36,7 @@ impl Cell {
     }
 
     pub(crate) fn unix_micros(micros: i64) -> Self {
-        let time = DateTime::from_timestamp_micros(micros).unwrap_or_default();
-        Self::Text(time.to_rfc3339_opts(SecondsFormat::Micros, true))
+        Self::Text(rfc3339_signed(micros).unwrap_or_else(|| rfc3339(Micros::new(0))))
     }
 
     pub(crate) fn text(text: &str) -> Self {

@@ -3,6 +3,7 @@
 //! A document is stored in parts under `PREFIX/SHA256/NUMBER`, and is named `PREFIX/SHA256` here. Its rows depend only on the
 //! current values of those keys, so they are replaced whenever one of them is written or erased.
 
+use quorate_keys::registry::{ATTESTATION_DOCUMENT, SBOM};
 use quorate_notary::{Artifact, Identity, Package, Sbom, StoredFile};
 use sha2::{Digest as _, Sha256};
 
@@ -12,7 +13,7 @@ use crate::error::Error;
 use crate::rows::Row;
 use crate::schema::{DOCUMENTS, SBOM_COMPONENTS};
 
-pub(crate) const PREFIXES: [&str; 2] = ["sbom/", "attestation-document/"];
+pub(crate) const PREFIXES: [&str; 2] = [SBOM.prefix(), ATTESTATION_DOCUMENT.prefix()];
 
 /// The rows of one document.
 pub(crate) struct Derived {

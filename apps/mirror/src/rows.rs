@@ -6,6 +6,7 @@ use prost::Message as _;
 use quorate_client::{LogIndex, OpKind, ValueAttributes};
 use quorate_core::answer::{Contents, Meta};
 use quorate_core::entry::{Leaf, Operation};
+use quorate_keys::registry::{ATTESTATION, ATTESTATION_DOCUMENT, EVENT, SBOM};
 use quorate_notary::Record;
 use quorate_verifier::author_from_meta;
 use serde_json::json;
@@ -98,7 +99,7 @@ fn of_contents(key: Option<&str>, Contents { salt, attributes, value }: Contents
 
 /// The stream in a key of the form `events/STREAM/ID`.
 fn stream_of(key: &str) -> Option<&str> {
-    let (stream, _) = key.strip_prefix("events/")?.split_once('/')?;
+    let (stream, _) = key.strip_prefix(EVENT.prefix())?.split_once('/')?;
     Some(stream)
 }
 
@@ -114,7 +115,7 @@ fn artifact(key: &str, value: &[u8]) -> Option<serde_json::Value> {
         "status": record.status.word(),
         "signer": record.claimed_signer().map(without_nul),
         "manifest": text("image.manifest").as_deref().and_then(|digest| digest.strip_prefix("sha256:")),
-        "document": text("sbom.sha256").map(|digest| format!("sbom/{digest}")),
+        "document": text("sbom.sha256").map(|digest| SBOM.key(digest).to_string()),
     }))
 }
 
@@ -125,13 +126,13 @@ fn attestation(key: &str, value: &[u8]) -> Option<serde_json::Value> {
         format: String,
         predicate_type: String,
     }
-    let (subject, digest) = key.strip_prefix("attestation/")?.split_once('/')?;
+    let (subject, digest) = key.strip_prefix(ATTESTATION.prefix())?.split_once('/')?;
     let reference: Reference = serde_json::from_slice(value).ok()?;
     Some(json!({
         "type": "attestation",
         "subject": subject,
         "predicate_type": without_nul(&reference.predicate_type),
         "format": without_nul(&reference.format),
-        "document": format!("attestation-document/{digest}"),
+        "document": ATTESTATION_DOCUMENT.key(digest).to_string(),
     }))
 }

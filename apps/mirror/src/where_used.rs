@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_client::{Hash, LogIndex};
+use quorate_keys::registry::SBOM;
 use quorate_notary::Package;
 
 use crate::cell::Cell;
@@ -109,8 +110,8 @@ impl Snapshot {
         let searched =
             self.database.rows("SELECT count(*) FROM documents WHERE sbom_format IS NOT NULL", &[]).await?;
         let unreadable = "SELECT DISTINCT l.document FROM artifact_documents AS l LEFT JOIN documents AS d ON d.document = l.document \
-             WHERE coalesce(d.is_intact, 0) = 0 OR (d.sbom_format IS NULL AND l.document LIKE 'sbom/%') ORDER BY 1";
-        let unreadable = self.database.rows(unreadable, &[]).await?;
+             WHERE coalesce(d.is_intact, 0) = 0 OR (d.sbom_format IS NULL AND l.document LIKE $1) ORDER BY 1";
+        let unreadable = self.database.rows(unreadable, &[Cell::Text(format!("{}%", SBOM.prefix()))]).await?;
         Ok(Uses {
             found: found.into_iter().collect::<BTreeSet<_>>().into_iter().collect(),
             searched: searched.iter().flatten().find_map(Cell::as_u64).unwrap_or_default(),

@@ -2,7 +2,6 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use chrono::{DateTime, SecondsFormat};
 use prost::Message as _;
 use quorate_client::ValueAttributes;
 use quorate_core::authorship::SignedMeta;
@@ -29,7 +28,7 @@ pub(crate) const VALUE: usize = 6;
 pub(crate) const VALUE_ENCODING: usize = 12;
 
 /// The end of the year 9999, after which RFC 3339 has no spelling. An expiry time can be any number.
-const LAST_TIME: i64 = 253_402_300_799_999_999;
+const LAST_TIME: u64 = 253_402_300_799_999_999;
 
 /// The text of each column; empty where there is nothing to show.
 pub(crate) type Row = [String; COLUMNS.len()];
@@ -105,7 +104,5 @@ fn describe(attributes: &[u8]) -> (String, String) {
 }
 
 pub(crate) fn rfc3339(time: Micros) -> String {
-    let date = i64::try_from(time.get()).ok().filter(|time| *time <= LAST_TIME);
-    let date = date.and_then(DateTime::from_timestamp_micros);
-    date.map_or_else(|| time.get().to_string(), |date| date.to_rfc3339_opts(SecondsFormat::Micros, true))
+    if time.get() <= LAST_TIME { quorate_time::rfc3339(time) } else { time.get().to_string() }
 }

@@ -7,8 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_client::{Hash, Ledger, LogIndex, Micros, PutOptions, Query, ReadOptions, Transaction, Value};
 use quorate_core::hash::sha256;
+use quorate_keys::Key;
+use quorate_keys::registry::{ATTESTATION, ATTESTATION_DOCUMENT};
 use quorate_notary::StoredFile;
 use quorate_signature::PublicKey;
+use quorate_time::clock::now;
 use serde::{Deserialize, Serialize};
 
 use crate::error::Error;
@@ -19,9 +22,7 @@ use crate::log::handle::{Log, write_at};
 use crate::signer::credential::Credential;
 use crate::signer::registry::{Rule, Signers};
 use crate::signer::report::Signer;
-use crate::time::now;
 
-const DOCUMENTS: &str = "attestation-document";
 const SUBJECTS_PER_TRANSACTION: usize = 500;
 
 /// The attestations in one ledger.
@@ -141,19 +142,25 @@ impl Attestations {
                 keys,
             })
         };
-        StoredFile::store(&self.ledger, ReadOptions::new(), DOCUMENTS, &document.bytes).await?;
-        let keys: Vec<String> = document
+        StoredFile::store(
+            &self.ledger,
+            ReadOptions::new(),
+            ATTESTATION_DOCUMENT.directory(),
+            &document.bytes,
+        )
+        .await?;
+        let keys: Vec<Key> = document
             .statement
             .subjects
             .iter()
-            .map(|subject| format!("{}{sha256}", prefix(subject)))
+            .map(|subject| prefix(subject).join(sha256.to_string()))
             .collect();
         for keys in keys.chunks(SUBJECTS_PER_TRANSACTION) {
             let mut transaction = Transaction::new();
             for (key, read) in keys.iter().zip(self.ledger.get_many(keys, ReadOptions::new()).await?) {
                 let reference = reference(read.value.as_ref());
                 if read.value.is_none_or(|stored| stored.value != reference || stored.expires_at.is_some()) {
-                    transaction = transaction.put_with(
+                    transaction = transaction.put_reserved(
                         key.clone(),
                         reference,
                         PutOptions::new().content_type("application/json"),
@@ -175,7 +182,7 @@ impl Attestations {
             let scan = self.ledger.scan(Query::Prefix(prefix.clone().into()), ReadOptions::new());
             for entry in scan.with_absent().all().await? {
                 let key = String::from_utf8_lossy(&entry.key).into_owned();
-                let document = key[prefix.len()..].to_owned();
+                let document = key[prefix.as_ref().len()..].to_owned();
                 let is_new = found.get(&document).is_none_or(|known| known.verified.is_err());
                 let Some(index) = entry.written.map(|it| it.index).filter(|_| is_new) else { continue };
                 let verified = match entry.value {
@@ -195,9 +202,9 @@ impl Attestations {
 
     async fn load(&self, subject: &str, document: &str, index: LogIndex) -> Result<Attestation, Error> {
         Hash::from_hex(document).map_err(|error| Error::invalid("attestation key", error))?;
-        let (value, time) = write_at(&self.ledger, &format!("{}{document}", prefix(subject)), index).await?;
+        let (value, time) = write_at(&self.ledger, &prefix(subject).join(document), index).await?;
         let Reference { size, keys, .. } = json::parse("attestation reference", &value.value)?;
-        let file = StoredFile { prefix: DOCUMENTS, sha256: document.to_owned(), size };
+        let file = StoredFile { prefix: ATTESTATION_DOCUMENT.directory(), sha256: document.to_owned(), size };
         let bytes = file.fetch(&self.ledger, ReadOptions::new()).await?;
         let document = Document::parse(
             bytes.ok_or(Error::Unverified("the stored document is missing or was changed"))?,
@@ -211,8 +218,8 @@ impl Attestations {
     }
 }
 
-fn prefix(subject: &str) -> String {
-    format!("attestation/{subject}/")
+fn prefix(subject: &str) -> Key {
+    ATTESTATION.key(format!("{subject}/"))
 }
 
 /// The signers of a document, among its own certificate and `keys`. A signed document must have at least one.

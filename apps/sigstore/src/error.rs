@@ -56,7 +56,8 @@ impl Error {
         Self::Invalid { what, problem: problem.to_string() }
     }
 
-    pub(crate) fn damaged_key(key: &str) -> Self {
+    pub(crate) fn damaged_key(key: impl AsRef<[u8]>) -> Self {
+        let key = String::from_utf8_lossy(key.as_ref());
         Self::Damaged(format!("the key {key} is missing or has been overwritten"))
     }
 }

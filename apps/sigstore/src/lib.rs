@@ -20,7 +20,6 @@ mod format;
 mod log;
 mod rehash;
 mod signer;
-mod time;
 
 #[cfg(test)]
 mod tests;
@@ -40,7 +39,7 @@ pub use log::sequencer::{Inclusion, Sequencer};
 pub use log::setup::Setup;
 pub use log::verify::VerifiedBundle;
 pub use quorate_signature::{PublicKey, SecretKey};
+pub use quorate_time::rfc3339;
 pub use signer::credential::{Credential, SignerId, read_public_key};
 pub use signer::registry::{Rule, Signers, Standing, matches_wildcard};
 pub use signer::report::Signer;
-pub use time::rfc3339;

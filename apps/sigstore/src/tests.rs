@@ -4,6 +4,7 @@ use quorate_client::{Hash, LogIndex, Micros, OpKind, OperationRecord, Revision, 
 use quorate_core::hash::sha256;
 use quorate_core::proof::inclusion;
 use quorate_core::tree::{Frontier, MemoryTree, NodeReader as _};
+use quorate_keys::Key;
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, CustomExtension, DnType, ExtendedKeyUsagePurpose,
     IsCa, KeyPair, PublicKeyData as _, SanType, SigningKey as _, date_time_ymd,
@@ -65,9 +66,9 @@ fn batches_continue_the_tree_across_tile_boundaries() {
     }
 }
 
-fn transaction(writes: impl IntoIterator<Item = (String, Vec<u8>)>) -> TransactionRecord {
+fn transaction(writes: impl IntoIterator<Item = (Key, Vec<u8>)>) -> TransactionRecord {
     let (index, revision, time) = (LogIndex::new(1), Revision::FIRST, Micros::new(1));
-    let operation = |(key, value): (String, Vec<u8>)| OperationRecord {
+    let operation = |(key, value): (Key, Vec<u8>)| OperationRecord {
         position: 0,
         kind: OpKind::Put,
         key: key.into(),
@@ -95,7 +96,7 @@ fn the_audit_finds_every_fault_planted_in_a_batch() {
     let (key, mut signers, mut replay) =
         (KeyPair::generate().unwrap(), Signers::default(), Replay::default());
     signers.allow("release", &Rule::key(&public(&key))).unwrap();
-    replay.apply(&transaction([(layout::SIGNERS.to_owned(), encode(&signers))])).unwrap();
+    replay.apply(&transaction([(layout::SIGNERS, encode(&signers))])).unwrap();
     let batch = |entries: &[Entry]| transaction(Batch::new(&Frontier::new(), entries).writes);
     let honest = batch(&[entry(&key, "a"), entry(&key, "b")]);
     replay.clone().apply(&honest).unwrap();

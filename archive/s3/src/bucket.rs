@@ -109,8 +109,7 @@ impl Bucket {
         prefix: &str,
     ) -> Result<Self, BucketError> {
         let failed = |reason: String| BucketError { bucket: bucket.to_owned(), reason };
-        // One provider for the whole process. If another part installed it first, it is the same.
-        rustls::crypto::ring::default_provider().install_default().ok();
+        quorate_http::tls::install_provider();
         let retry = RetryConfig { max_retries: 10, retry_timeout: RETRY_FOR, ..RetryConfig::default() };
         let options = options.with_timeout(REQUEST_TIMEOUT);
         let store = builder

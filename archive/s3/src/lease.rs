@@ -19,9 +19,9 @@ use std::{
 
 use object_store::{Error, PutMode, UpdateVersion};
 use quorate_archive::{ArchiveError, MANIFEST};
+use quorate_time::clock;
 
 use crate::{
-    clock,
     holder::Holder,
     objects::{Found, Objects, Removal, whole},
     record::{Publication, Terms},
@@ -147,11 +147,11 @@ impl Lease {
         let (mut refusals, mut attempt) = (0, 0);
         loop {
             // The signature is dated by this machine's clock, and checked by that of the store.
-            let behind = self.read(state)?.written.saturating_sub(clock::now());
+            let behind = self.read(state)?.written.saturating_sub(clock::now().as_secs());
             let valid_for = state.terms.seconds / 2 + behind;
             let request = self.objects.sign_removal(name, Duration::from_secs(valid_for))?;
             let unanswered = state.terms.removes_until;
-            state.terms.removes_until = unanswered.max(Some(clock::now() + valid_for));
+            state.terms.removes_until = unanswered.max(Some(clock::now().as_secs() + valid_for));
             self.announce(state)?;
             attempt += 1;
             match self.objects.send_removal(name, request)? {

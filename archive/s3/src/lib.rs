@@ -10,7 +10,6 @@
 //! Credentials, region and endpoint come from the environment variables that Amazon's own tools use.
 
 mod bucket;
-mod clock;
 mod holder;
 mod large;
 mod lease;

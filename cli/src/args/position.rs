@@ -1,9 +1,9 @@
 //! A position in the log, given as a log index or as a commit time.
 
 use quorate_client::{Ledger, LogIndex, Micros};
+use quorate_time::clock;
 
 use super::time_range::{TimeError, parse_at, parse_since};
-use crate::clock;
 use crate::error::CliError;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -4,9 +4,9 @@ use std::ops::Range;
 
 use chrono::{DateTime, NaiveDate, NaiveDateTime, NaiveTime};
 use quorate_core::position::Micros;
+use quorate_time::clock;
 
 use super::parse_duration;
-use crate::clock;
 use crate::error::CliError;
 
 const DAY_US: i64 = 86_400_000_000;

@@ -7,11 +7,11 @@ use quorate_client::Hash;
 use quorate_gate::GatePolicy;
 use quorate_notary::{Authentication, Finding, Outcome, Requirements, Verdict, receipt_file};
 use quorate_sigstore::{Bundle, VerifiedBundle};
+use quorate_time::clock::Stopwatch;
 use serde::Serialize;
 
 use super::notarize::LISTED;
 use crate::args::{ArtifactArgs, Global, LogArgs, parse_key_id, read_file};
-use crate::clock::Stopwatch;
 use crate::error::{CliError, Exit};
 use crate::gate::{BreakGlassArgs, Checks, with_session};
 use crate::output::json::{self, Checkpoint};

@@ -9,7 +9,6 @@ use quorate_bench::{Error, Failed, Failures, Measurement, Target};
 use quorate_client::{Client, MemoryTrust};
 
 use crate::args::Global;
-use crate::clock::Stopwatch;
 use crate::error::{CliError, Exit};
 use crate::output::time;
 use crate::session::{Session, client_builder, online};
@@ -24,6 +23,7 @@ mod tests;
 
 use args::{SweepArgs, WorkloadArgs};
 use document::{Bench, BenchSweep};
+use quorate_time::clock::Stopwatch;
 
 /// Measure the throughput and latency of a cluster
 #[derive(Debug, clap::Args)]

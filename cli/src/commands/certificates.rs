@@ -6,10 +6,10 @@ use std::time::Duration;
 use clap::Subcommand;
 use quorate_config::renew::{PREVIOUS_CERTIFICATE, PREVIOUS_KEY, Renewal, Renewed, issue_operator};
 use quorate_net::tls::Authority;
+use quorate_time::clock;
 use serde::Serialize;
 
 use crate::args::Global;
-use crate::clock;
 use crate::error::{CliError, Exit};
 use crate::output::{Table, text, time};
 

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use quorate_client::files::write_atomically;
 use quorate_client::{Micros, Read, Value};
+use quorate_time::clock;
 use serde::Serialize;
 
 use crate::args::{ArchiveArgs, AtArgs, Global, KeyArgs, parse_nonzero_duration};
-use crate::clock;
 use crate::error::{CliError, Exit};
 use crate::output::json::{Checkpoint, Item};
 use crate::output::{text, time};

@@ -8,7 +8,6 @@ use quorate_core::hardening::SystemRecords;
 
 use super::access::client_key_in;
 use crate::args::Global;
-use crate::clock;
 use crate::confirm;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
@@ -18,6 +17,7 @@ mod document;
 mod review;
 
 use document::{Document, table};
+use quorate_time::clock;
 
 /// Require an administrator's signature on every administrative change
 #[derive(Debug, clap::Args)]

@@ -12,10 +12,10 @@ use quorate_import::{Error, ErrorKind, Event, Options, Source};
 
 use self::report::Document;
 use crate::args::Global;
-use crate::clock::Stopwatch;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, text};
 use crate::session::online;
+use quorate_time::clock::Stopwatch;
 
 /// Import data from immudb, Amazon QLDB, CSV or JSON lines into a ledger
 #[derive(Debug, clap::Args)]

@@ -7,10 +7,10 @@ use quorate_config::cluster::Cluster;
 use quorate_config::provision::{
     CONFIG_FILE, NodePlan, OPERATOR, Plan, RECOVERY, provision, provision_hardened,
 };
+use quorate_time::clock;
 use serde::Serialize;
 
 use crate::args::{Global, NodesArgs};
-use crate::clock;
 use crate::error::{CliError, Exit};
 use crate::output::text::shell_word;
 use crate::process::program;

@@ -9,6 +9,7 @@ use quorate_client::{ApiKey, Hash};
 use quorate_context::identity::{keep, key_in_use, parse};
 use quorate_context::login::{LoginError, TokenLogin};
 use quorate_context::{Account, AccountError, Context, Contexts, contexts_file, variables};
+use quorate_time::clock;
 use serde::Serialize;
 use zeroize::Zeroizing;
 
@@ -17,7 +18,6 @@ mod people;
 use super::access::shown_grant;
 use super::context::checked;
 use crate::args::Global;
-use crate::clock;
 use crate::error::{CliError, Exit};
 use crate::output::{text, time};
 use crate::session::online_as;

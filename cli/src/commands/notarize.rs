@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use quorate_notary::{Claim, NotarizeOptions, Recorded, Status, receipt_file};
+use quorate_time::clock::Stopwatch;
 use serde::Serialize;
 
 use crate::args::{ArtifactArgs, Global, RecordArgs};
-use crate::clock::Stopwatch;
 use crate::error::{CliError, Exit};
 use crate::output::json::{Artifact, Checkpoint};
 use crate::output::notary::warnings;

@@ -4,10 +4,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use quorate_client::files::read_value;
-use quorate_client::{PutOptions, Transaction};
+use quorate_client::{Micros, PutOptions, Transaction};
+use quorate_time::clock;
 
 use crate::args::{Global, KeyArgs, WriteArgs, parse_attribute, parse_nonzero_duration};
-use crate::clock;
 use crate::error::{CliError, Exit};
 use crate::session::online;
 
@@ -63,7 +63,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         };
         let expires_at = match args.expires_in {
             None => None,
-            Some(after) => Some(clock::from_now(after).ok_or_else(|| {
+            Some(after) => Some(expiry_after(after).ok_or_else(|| {
                 CliError::usage(
                     "--expires-in is too long for any clock",
                     "leave it out: then the value never expires",
@@ -75,4 +75,8 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         let transaction = Transaction::new().put_with(key.clone(), value, options);
         args.write.commit(session, &key, transaction, "put").await
     })
+}
+
+fn expiry_after(lifetime: Duration) -> Option<Micros> {
+    clock::now().checked_add(u64::try_from(lifetime.as_micros()).ok()?)
 }

@@ -6,13 +6,13 @@ use std::time::Duration;
 use quorate_cluster::node_client::client_of_node;
 use quorate_core::name::LedgerName;
 use quorate_node::setup::{Survivor, recover};
+use quorate_time::clock;
 use serde::Serialize;
 
 use super::backup::destination::discard_on_signal;
 use super::backup::{Continued, refused};
 use super::init::next_steps;
 use crate::args::{Global, NodesArgs};
-use crate::clock;
 use crate::confirm::confirm;
 use crate::error::{CliError, Exit};
 use crate::process::block_on;

@@ -1,10 +1,10 @@
 //! `quorate untrust` and `quorate unsupport`: record another status for artifacts.
 
 use quorate_notary::{Artifacts, Claim, Error, Notary, Recorded};
+use quorate_time::clock::Stopwatch;
 
 use super::notarize::report;
 use crate::args::{ArtifactArgs, Global, RecordArgs};
-use crate::clock::Stopwatch;
 use crate::error::{CliError, Exit};
 use crate::session::online;
 

@@ -12,7 +12,7 @@ const MAX_RESPONSE: usize = 1 << 20;
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "the messages describe the variants")]
 pub enum HttpError {
-    #[error("{}", with_causes(.0))]
+    #[error("{}", quorate_http::causes(.0))]
     Request(reqwest::Error),
     #[error("the server responded with {0}")]
     Status(StatusCode),
@@ -28,32 +28,17 @@ impl From<reqwest::Error> for HttpError {
     }
 }
 
-/// The library's errors do not say why a connection failed, but their causes do.
-fn with_causes(error: &reqwest::Error) -> String {
-    let first: &dyn std::error::Error = error;
-    let causes = std::iter::successors(Some(first), |error| error.source());
-    causes.map(ToString::to_string).collect::<Vec<_>>().join(": ")
-}
-
 /// A client that follows at most this many redirections. Requests that carry a secret must follow none.
 pub(crate) fn client(redirections: usize) -> Result<Client, HttpError> {
-    // Only the first call has an effect.
-    rustls::crypto::ring::default_provider().install_default().ok();
-    let builder = Client::builder().timeout(TIMEOUT).redirect(redirect::Policy::limited(redirections));
-    Ok(builder.user_agent(concat!("quorate/", env!("CARGO_PKG_VERSION"))).build()?)
+    Ok(quorate_http::client().timeout(TIMEOUT).redirect(redirect::Policy::limited(redirections)).build()?)
 }
 
 /// The status and body of the response.
 pub(crate) async fn send(request: RequestBuilder) -> Result<(StatusCode, Vec<u8>), HttpError> {
-    let mut response = request.send().await?;
-    let mut body = Vec::new();
-    while let Some(chunk) = response.chunk().await? {
-        body.extend_from_slice(&chunk);
-        if body.len() > MAX_RESPONSE {
-            return Err(HttpError::TooLarge);
-        }
-    }
-    Ok((response.status(), body))
+    let response = request.send().await?;
+    let status = response.status();
+    let body = quorate_http::read_body(response, MAX_RESPONSE).await?;
+    Ok((status, body.ok_or(HttpError::TooLarge)?))
 }
 
 /// The JSON document in a successful response.

@@ -12,9 +12,9 @@ use quorate_core::position::{LogIndex, Micros};
 use quorate_core::state_tree::Query;
 use quorate_proto::convert::{EntryParts, ItemParts};
 use quorate_proto::v1::{self, KeyState};
+use quorate_time::clock;
 
 use super::index::{Index, key_of};
-use crate::clock;
 use crate::error::Error;
 
 /// The default and the largest number of items on a page, as on a node.

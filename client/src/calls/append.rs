@@ -9,12 +9,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::Bytes;
 use quorate_core::entry::MAX_OPS;
 use quorate_core::position::LogIndex;
+use quorate_keys::registry::EVENT;
+use quorate_time::clock;
 
 use crate::error::Error;
 use crate::ledger::Ledger;
+use crate::random;
 use crate::transaction::{PutOptions, Transaction};
 use crate::values::Committed;
-use crate::{clock, random};
 
 const MAX_NAME: usize = 128;
 
@@ -56,7 +58,7 @@ impl EventStream {
     /// The prefix of the keys of its events, for [`Subscription::prefix`](crate::Subscription::prefix) and scans.
     #[must_use]
     pub fn prefix(&self) -> String {
-        format!("events/{}/", self.0)
+        format!("{}{}/", EVENT.prefix(), self.0)
     }
 
     /// Makes keys for the events of one transaction. [`Ledger::append`] does this itself.

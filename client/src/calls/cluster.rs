@@ -11,11 +11,11 @@ use quorate_core::name::LedgerName;
 use quorate_core::position::{NodeId, Revision, TreeSize};
 use quorate_core::state_tree::Query;
 use quorate_proto::v1;
+use quorate_time::clock::{self, Deadline};
 use quorate_verifier::registry::{self, LedgerRecord};
 
 use super::dropped;
 use crate::client::Client;
-use crate::clock::{self, Deadline};
 use crate::error::{Distrust, Error, Outcome};
 use crate::options::ReadOptions;
 use crate::random;

@@ -10,9 +10,9 @@ use quorate_core::entry::{Salt, request_id};
 use quorate_core::hardening::{request_digest, writes_subject};
 use quorate_core::position::{LogIndex, Micros, TreeSize};
 use quorate_proto::v1;
+use quorate_time::clock;
 use quorate_verifier::{self as verify, RebuiltCommit};
 
-use crate::clock;
 use crate::error::{Distrust, Error, Outcome};
 use crate::ledger::Ledger;
 use crate::options::CheckpointOptions;

@@ -13,9 +13,9 @@ use futures::future::join_all;
 use quorate_core::agreement::{AgreementError, Comparison as Compared, compare as compare_notes};
 use quorate_core::policy::CertifiedCheckpoint;
 use quorate_core::position::TreeSize;
+use quorate_time::clock::Deadline;
 
 use super::cluster::ANSWER;
-use crate::clock::Deadline;
 use crate::error::{Distrust, Error, Outcome};
 use crate::ledger::{Ledger, MEMBERSHIP_CHECKS};
 use crate::options::Agreement;

@@ -13,10 +13,10 @@ use quorate_core::name::LedgerName;
 use quorate_core::position::TreeSize;
 use quorate_proto::convert::path_to_wire;
 use quorate_proto::v1;
+use quorate_time::clock::Deadline;
 
 use crate::archive::{FromArchive, Index, Known, Needs, blocking};
 use crate::client::Client;
-use crate::clock::Deadline;
 use crate::error::{Distrust, Error};
 use crate::ledger::{Ledger, note_of};
 use crate::options::ReadOptions;

@@ -7,9 +7,9 @@ use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use quorate_core::position::NodeId;
 use quorate_proto::v1;
+use quorate_time::clock::Deadline;
 
 use super::members::Admin;
-use crate::clock::Deadline;
 use crate::error::{Error, Outcome};
 use crate::random;
 use crate::transport::{Route, Rpc as _};

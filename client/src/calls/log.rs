@@ -10,9 +10,9 @@ use futures::stream::{BoxStream, try_unfold};
 use quorate_core::position::{LogIndex, TreeSize};
 use quorate_proto::convert::EntryParts;
 use quorate_proto::v1;
+use quorate_time::clock::Deadline;
 use quorate_verifier::{LeafCheck, ProvenLeaf};
 
-use crate::clock::Deadline;
 use crate::error::{Distrust, Error, OrUntrusted as _, Outcome};
 use crate::ledger::Ledger;
 use crate::options::CheckpointOptions;

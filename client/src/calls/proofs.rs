@@ -9,8 +9,8 @@ use quorate_core::policy::CertifiedCheckpoint;
 use quorate_core::position::{LogIndex, TreeSize};
 use quorate_core::proof::{consistency, inclusion};
 use quorate_proto::v1;
+use quorate_time::clock::Deadline;
 
-use crate::clock::Deadline;
 use crate::error::{Distrust, Error};
 use crate::ledger::{Ledger, note_of};
 use crate::options::{CheckpointOptions, ReadOptions};

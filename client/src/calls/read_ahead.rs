@@ -3,9 +3,9 @@
 //! A response that was read ahead is verified like any other, when its page is asked for. A failure is never reported: the page is then
 //! requested again.
 
+use quorate_time::clock::Deadline;
 use tokio::task::JoinHandle;
 
-use crate::clock::Deadline;
 use crate::error::Error;
 use crate::routing::Answered;
 use crate::session::Session;

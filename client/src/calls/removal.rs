@@ -7,10 +7,10 @@ use quorate_core::hardening::AdminPublicKey;
 use quorate_core::name::LedgerName;
 use quorate_core::position::{Epoch, NodeId};
 use quorate_proto::v1;
+use quorate_time::clock;
 
 use super::admin_records;
 use super::members::Admin;
-use crate::clock;
 use crate::error::Error;
 
 impl Admin {

@@ -12,10 +12,10 @@ use quorate_core::policy::CertifiedCheckpoint;
 use quorate_core::position::TreeSize;
 use quorate_core::state_tree::Query;
 use quorate_proto::v1;
+use quorate_time::clock::Deadline;
 use quorate_verifier::{self as verify, ScanPosition};
 
 use super::read_ahead::{Fetched, ReadAhead};
-use crate::clock::Deadline;
 use crate::error::Error;
 use crate::ledger::Ledger;
 use crate::options::ReadOptions;

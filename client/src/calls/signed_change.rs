@@ -9,10 +9,10 @@ use quorate_core::hardening::{
 };
 use quorate_core::name::LedgerName;
 use quorate_core::position::Micros;
+use quorate_time::clock;
 
 use super::system_records::ProvenState;
 use crate::client::Client;
-use crate::clock;
 use crate::error::{Error, Outcome};
 use crate::transport::{Rpc, SIGNATURE_REQUIRED, Signed};
 

@@ -24,9 +24,9 @@ use quorate_core::policy::CertifiedCheckpoint;
 use quorate_core::position::{LogIndex, TreeSize};
 use quorate_proto::convert::{EntryParts, path_from_wire};
 use quorate_proto::v1;
+use quorate_time::clock::Deadline;
 use quorate_verifier::{LeafCheck, ProvenLeaf};
 
-use crate::clock::Deadline;
 use crate::error::{Distrust, Error, OrUntrusted as _, Outcome};
 use crate::ledger::Ledger;
 use crate::options::ReadOptions;

@@ -11,9 +11,9 @@ use futures::stream::FuturesUnordered;
 use quorate_core::name::ClusterOrigin;
 use quorate_core::position::NodeId;
 use quorate_proto::v1;
+use quorate_time::clock::{Deadline, Stopwatch};
 
 use super::Replicas;
-use crate::clock::{Deadline, Stopwatch};
 use crate::transport::{Replica, Route, Rpc as _};
 
 /// How long a replica may take to say who it is.

@@ -6,12 +6,12 @@
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
 
 use quorate_core::position::NodeId;
+use quorate_time::clock::{self, Stopwatch};
 use tokio::sync::{OnceCell, watch};
 
 use super::learnt::Learnt;
 use super::patience::{Patience, SecondReads};
 use super::write_limit::WriteLimit;
-use crate::clock::{self, Stopwatch};
 use crate::error::ConfigError;
 use crate::transport::{Dialling, EndpointAddress, Replica, Route};
 

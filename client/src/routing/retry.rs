@@ -25,10 +25,10 @@ use std::task::Poll;
 use std::time::Duration;
 
 use futures::FutureExt as _;
+use quorate_time::clock::{Deadline, Stopwatch};
 
 use super::Replicas;
 use super::progress::{Next, Progress};
-use crate::clock::{Deadline, Stopwatch};
 use crate::error::Error;
 use crate::transport::{Failure, Replica, Route, Rpc};
 

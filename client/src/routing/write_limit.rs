@@ -13,9 +13,8 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use quorate_time::clock::{Deadline, Stopwatch};
 use tokio::sync::{Semaphore, SemaphorePermit};
-
-use crate::clock::{Deadline, Stopwatch};
 
 /// The limit at the start: more than most programs ever have in flight.
 const INITIAL: usize = 4_096;

@@ -9,12 +9,12 @@ use futures::stream::BoxStream;
 use futures::{FutureExt as _, StreamExt as _};
 use quorate_proto::codec::SizedCodec;
 use quorate_proto::v1;
+use quorate_time::clock::Deadline;
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::{Request, Status};
 
 use super::Replica;
 use super::failure::{Failure, failure};
-use crate::clock::Deadline;
 
 /// Which replica a request goes to first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

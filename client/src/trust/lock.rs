@@ -10,9 +10,10 @@ use std::sync::{Mutex, MutexGuard, PoisonError, RwLockReadGuard};
 use std::time::Duration;
 use std::{io, thread};
 
+use quorate_time::clock::Deadline;
+
 use super::fork::delay_forks;
 use super::store::Attempt;
-use crate::clock::Deadline;
 use crate::error::{Error, TrustError};
 use crate::random;
 

@@ -13,12 +13,12 @@ use quorate_core::key::VerifierKey;
 use quorate_core::note::{OpenedNote, SignedNote};
 use quorate_core::policy::CertifiedCheckpoint;
 use quorate_core::position::TreeSize;
+use quorate_time::clock::Deadline;
 use tokio::sync::{Mutex as AsyncMutex, OnceCell};
 
 use super::chain::{ChainPosition, CheckpointChain};
 use super::lock::LockWait;
 use super::{Swap, TrustStore};
-use crate::clock::Deadline;
 use crate::error::{Error, OrUntrusted as _, TrustError};
 
 /// How often a compare-and-swap is tried while other processes keep changing the store.

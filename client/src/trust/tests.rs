@@ -19,10 +19,10 @@ use quorate_core::note::SignedNote;
 use quorate_core::policy::{CertifiedCheckpoint, Policy};
 use quorate_core::position::{NodeId, TreeSize};
 use quorate_core::tree::{MemoryTree, consistency_path, root_at};
+use quorate_time::clock::Deadline;
 
 use super::state::MAX_UNLINKED;
 use super::*;
-use crate::clock::Deadline;
 use crate::error::{Distrust, Error, TrustError};
 
 /// A log whose leaves are numbers, and a fork of it that differs from `fork_at` on.

@@ -2,7 +2,7 @@
 
 use std::{
     sync::{Arc, Mutex},
-    time::{Duration, UNIX_EPOCH},
+    time::Duration,
 };
 
 use bytes::Bytes;
@@ -93,8 +93,8 @@ impl AuditTrail {
         Record { key: format!("{AUDIT_LOGIN_PREFIX}{}/{key}", self.now()), value }
     }
 
-    fn now(&self) -> humantime::Rfc3339Timestamp {
-        humantime::format_rfc3339_micros(UNIX_EPOCH + Duration::from_micros(self.0.node.clock.agreed().get()))
+    fn now(&self) -> String {
+        quorate_time::rfc3339(self.0.node.clock.agreed())
     }
 
     pub(crate) fn count_denial(&self, principal: &str, call: &'static str, reason: String) {

@@ -45,7 +45,7 @@ pub(crate) enum KeyError {
 enum FetchError {
     #[error(transparent)]
     Url(#[from] UrlError),
-    #[error("{}", with_causes(.0))]
+    #[error("{}", quorate_http::causes(.0))]
     Http(#[from] reqwest::Error),
     #[error("{place} is the metadata of another issuer, {issuer}")]
     WrongIssuer { place: String, issuer: String },
@@ -179,34 +179,9 @@ fn follow(attempt: Attempt<'_>) -> reqwest::redirect::Action {
 /// Reads a small JSON document.
 async fn get<T: DeserializeOwned>(url: &str) -> Result<T, FetchError> {
     validate_url(url)?;
-    // Only the first call has an effect.
-    rustls::crypto::ring::default_provider().install_default().ok();
-    let client = reqwest::Client::builder()
-        .redirect(Policy::custom(follow))
-        .timeout(TIMEOUT)
-        .user_agent(concat!("quorate/", env!("CARGO_PKG_VERSION")))
-        .build();
-    let asked = async {
-        let mut response = client?.get(url).send().await?.error_for_status()?;
-        let mut body = Vec::new();
-        while let Some(chunk) = response.chunk().await? {
-            body.extend_from_slice(&chunk);
-            if body.len() > MAX_ANSWER {
-                break;
-            }
-        }
-        Ok::<_, reqwest::Error>(body)
-    };
-    let body = asked.await?;
-    if body.len() > MAX_ANSWER {
-        return Err(FetchError::TooLarge { url: url.to_owned() });
-    }
+    let client = quorate_http::client().redirect(Policy::custom(follow)).timeout(TIMEOUT).build()?;
+    let response = client.get(url).send().await?.error_for_status()?;
+    let body = quorate_http::read_body(response, MAX_ANSWER).await?;
+    let body = body.ok_or_else(|| FetchError::TooLarge { url: url.to_owned() })?;
     serde_json::from_slice(&body).map_err(|error| FetchError::Json { url: url.to_owned(), error })
-}
-
-/// The library's errors do not say why a connection failed, but their causes do.
-fn with_causes(error: &reqwest::Error) -> String {
-    let first: &dyn std::error::Error = error;
-    let causes = std::iter::successors(Some(first), |error| error.source());
-    causes.map(ToString::to_string).collect::<Vec<_>>().join(": ")
 }

@@ -54,8 +54,7 @@ impl Exporter {
         if let Some(other) = protocol.ok().filter(|name| !["", "http/protobuf"].contains(&name.as_str())) {
             return Err(ExporterError::Protocol { other });
         }
-        // It fails if there is one already.
-        rustls::crypto::ring::default_provider().install_default().ok();
+        quorate_http::tls::install_provider();
         let exporter = SpanExporter::builder().with_http().build()?;
         let provider =
             SdkTracerProvider::builder().with_resource(resource(node)).with_batch_exporter(exporter).build();

@@ -1,16 +1,13 @@
 //! Loads a witness from its `[[witness]]` table in the configuration.
 
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 pub use quorate_config::{WitnessError, WitnessSettings};
 use quorate_core::key::VerifierKey;
-use rustls::{ClientConfig, RootCertStore};
-use rustls_pki_types::{CertificateDer, pem::PemObject};
+use quorate_http::tls;
+use rustls::ClientConfig;
 
 use super::connection::WitnessAddress;
-
-/// The authorities that this system trusts, where Debian keeps them.
-const SYSTEM_AUTHORITIES: &str = "/etc/ssl/certs/ca-certificates.crt";
 
 /// A witness that can be asked.
 #[derive(Debug, Clone)]
@@ -44,23 +41,16 @@ pub(super) fn load(settings: &WitnessSettings) -> Result<Witness, WitnessError> 
 }
 
 fn tls(settings: &WitnessSettings) -> Result<Arc<ClientConfig>, WitnessError> {
-    let path = settings.authority.clone().unwrap_or_else(|| PathBuf::from(SYSTEM_AUTHORITIES));
-    let cannot = |problem: String| {
-        let what =
-            format!("{}: {problem}; name a PEM file with the authorities of the witness", path.display());
-        settings.error("authority", what)
+    let roots = match &settings.authority {
+        None => tls::system_roots().map_err(|_| "this system has no CA certificates".to_owned()),
+        Some(path) => {
+            let pem = std::fs::read(path).map_err(|error| error.to_string());
+            let roots = pem.and_then(|pem| tls::roots(&pem).map_err(|error| error.to_string()));
+            roots.map_err(|problem| format!("{}: {problem}", path.display()))
+        }
     };
-    let pem = std::fs::read(&path).map_err(|error| cannot(error.to_string()))?;
-    let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
-    let mut roots = RootCertStore::empty();
-    // A system has many authorities: one that this library cannot read does no harm.
-    let (taken, _) =
-        roots.add_parsable_certificates(certificates.map_err(|error| cannot(error.to_string()))?);
-    if taken == 0 {
-        return Err(cannot("there is no certificate in it".to_owned()));
-    }
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let versions = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
-    let builder = versions.map_err(|error| cannot(error.to_string()))?;
-    Ok(Arc::new(builder.with_root_certificates(roots).with_no_client_auth()))
+    let roots = roots.map_err(|problem| {
+        settings.error("authority", format!("{problem}; name a PEM file with the authorities of the witness"))
+    })?;
+    Ok(Arc::new(tls::config().with_root_certificates(roots).with_no_client_auth()))
 }

@@ -199,7 +199,7 @@ async fn a_witness_behind_tls_has_to_be_vouched_for() {
     assert!(refused.contains("witness.authority of \"w\"") && refused.contains("ca.pem"), "{refused}");
     std::fs::write(&authority, "nothing").unwrap();
     let refused = load(&settings(authority.clone())).unwrap_err().to_string();
-    assert!(refused.contains("no certificate in it"), "{refused}");
+    assert!(refused.contains("contains no certificate"), "{refused}");
     // A server with a certificate of that authority, and one of another.
     let (own, other) = (Tls::new(), Tls::new());
     for (vouched, server) in [(true, &own), (false, &other)] {

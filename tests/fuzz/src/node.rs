@@ -1,4 +1,4 @@
-//! The node's decoders that need no store. Those that are private have their targets beside them (`node/runtime/src/fuzz.rs`).
+//! The node's decoders that need no store. Those that are private have their targets beside them (`foundation/runtime/src/fuzz.rs`).
 
 use bytes::Bytes;
 use quorate_core::position::Micros;

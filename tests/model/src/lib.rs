@@ -3,7 +3,7 @@
 //! A [`Ledger`] has real trees and real keys. Beside them it keeps plain records of what was written where, so that a
 //! test can say what is true without asking the code under test. `answers` makes the proofs.
 //!
-//! The tests of core, client, archive and audit share this package. Those of the transition function (`node/ledger`) do
+//! The tests of core, client, archive and audit share this package. Those of the transition function (`ledger`) do
 //! not: they have an oracle of their own, which must not share code with anything.
 #![expect(clippy::unwrap_used, reason = "only tests use it")]
 

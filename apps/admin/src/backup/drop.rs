@@ -16,11 +16,11 @@ use quorate_core::hash::Hash;
 use quorate_core::name::LedgerName;
 use quorate_notary::Verdict;
 use quorate_notary::rule::Slot;
+use quorate_time::clock;
 
 use super::copy::Progress;
 use super::error::BackupError;
 use super::frozen::{CHECKPOINT_WITHIN, frozen_ledger};
-use crate::clock;
 
 /// A ledger whose archive was verified, and which may be dropped. Only [`plan_drop`] makes one.
 #[derive(Debug)]
@@ -119,7 +119,7 @@ impl DropPlan {
     /// and must be told that the request was committed. After a drop, no node would know that.
     #[must_use]
     pub fn wait(&self) -> Duration {
-        let left = self.retried_until.since(clock::time_of_day()).filter(|_| !self.is_done);
+        let left = self.retried_until.since(clock::now()).filter(|_| !self.is_done);
         Duration::from_micros(left.unwrap_or_default().min(quorate_core::entry::MAX_NOT_AFTER.get()))
     }
 

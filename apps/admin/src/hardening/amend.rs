@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use quorate_client::{Client, Error, Hash};
 use quorate_core::access::{OPERATOR, Right};
 use quorate_core::hardening::{AdminKey, HardeningRecord, SystemView};
+use quorate_time::clock;
 
 use super::error::HardenError;
 use super::keys::{KeyReference, extended, unlisted_keys};
 use super::recovery::RecoveryFiles;
-use crate::clock;
 
 /// How often a change is decided before it is abandoned.
 const ATTEMPTS: usize = 10;
@@ -20,7 +20,7 @@ const REVOCATION_BATCH: usize = 2_048;
 /// Lists the named keys in addition to the current ones.
 pub async fn add_keys(client: &Client, named: &[KeyReference]) -> Result<bool, HardenError> {
     amend(client, |view, record| {
-        record.keys = extended(record.keys.clone(), named, view, clock::time_of_day())?;
+        record.keys = extended(record.keys.clone(), named, view, clock::now())?;
         Ok(Vec::new())
     })
     .await
@@ -30,7 +30,7 @@ pub async fn add_keys(client: &Client, named: &[KeyReference]) -> Result<bool, H
 pub async fn replace_keys(client: &Client, named: &[KeyReference]) -> Result<bool, HardenError> {
     let own = client.public_key().ok_or(HardenError::NoKey)?;
     amend(client, |view, record| {
-        let now = clock::time_of_day();
+        let now = clock::now();
         let wanted = extended(Vec::new(), named, view, now)?;
         let (kept, removed): (Vec<_>, Vec<_>) =
             record.keys.drain(..).partition(|key| key.public_key == own || wanted.contains(key));
@@ -54,7 +54,7 @@ pub async fn remove_key(client: &Client, named: &KeyReference) -> Result<bool, H
             return Err(HardenError::RecoveryKey);
         }
         let manages_keys = |key: &Hash| {
-            view.administrator(key, clock::time_of_day()).is_ok_and(|principal| {
+            view.administrator(key, clock::now()).is_ok_and(|principal| {
                 principal == OPERATOR
                     || view.grants(principal).iter().any(|grant| grant.role().allows(Right::Administer))
             })

@@ -3,12 +3,12 @@
 use quorate_client::{Client, Hash};
 use quorate_core::access::credential_id;
 use quorate_core::hardening::{AdminKey, HARDENING_KEY, HardeningRecord, SystemRecords};
+use quorate_time::clock;
 
 use super::error::HardenError;
 use super::keys::{KeyReference, extended, unlisted_keys};
 use super::recovery::RecoveryFiles;
 use crate::access::ClientKey;
-use crate::clock;
 
 /// What hardening would do, for an administrator to review.
 #[derive(Debug)]
@@ -39,7 +39,7 @@ impl Plan {
             None if view.credentials.contains_key(&own_id) => KeyReference::Id(own_id.to_string()),
             None => return Err(HardenError::NoKey),
         };
-        let now = clock::time_of_day();
+        let now = clock::now();
         let keys = extended(Vec::new(), &[&[own], named].concat(), view, now)?;
         let revoked = unlisted_keys(view, &keys, now);
         if view.hardening.is_none() && !revoked.is_empty() && !revoke_others {

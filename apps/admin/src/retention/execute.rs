@@ -10,9 +10,9 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use futures::future::join_all;
 use quorate_client::{Error, Ledger, Transaction};
+use quorate_time::clock::Stopwatch;
 
 use super::select::{Plan, Target};
-use crate::clock;
 
 /// The number of values in the first batch, and in any batch that the cluster is too slow for.
 const MIN_BATCH: usize = 32;
@@ -35,7 +35,7 @@ impl Plan {
     ) -> Result<(), Error> {
         let (mut rounds, mut size, mut stop) = (rounds(&self.targets), MIN_BATCH, pin!(stop));
         while !rounds.is_empty() && stop.as_mut().now_or_never().is_none() {
-            let start = clock::now();
+            let start = Stopwatch::start();
             let commits = take_batch(&mut rounds, size).into_iter().map(|transaction| async move {
                 let count = transaction.len();
                 ledger.commit(transaction).await.map(|_| count)
@@ -43,7 +43,7 @@ impl Plan {
             let results = join_all(commits).await;
             results.iter().flatten().for_each(|count| erased(*count));
             results.into_iter().try_for_each(|result| result.map(drop))?;
-            size = next_size(size, clock::now() - start);
+            size = next_size(size, start.elapsed());
         }
         Ok(())
     }

@@ -7,7 +7,6 @@
 mod error;
 mod execute;
 mod list;
-mod protected;
 mod select;
 
 pub use error::RetentionError;

@@ -7,9 +7,9 @@ use futures::TryStreamExt as _;
 use quorate_client::{
     Bytes, CheckpointOptions, Ledger, LogIndex, LogRecord, Micros, OpKind, OperationRecord, Revision,
 };
+use quorate_keys::registry::is_protected;
 
 use super::error::{MAX_VALUES, RetentionError};
-use super::protected::is_protected;
 
 /// The value that one revision of a key wrote.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

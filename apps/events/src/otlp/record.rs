@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use chrono::{DateTime, SecondsFormat};
+use quorate_time::rfc3339_nanos;
 use serde::{Serialize, Serializer};
 
 use super::messages::{AnyValue, KeyValue, LogRecord, Resource, Scope};
@@ -90,10 +90,7 @@ impl<'a> Record<'a> {
 
 /// Always with nine decimals, so that times sort as text.
 fn time(nanos: u64) -> Option<String> {
-    const SECOND: u64 = 1_000_000_000;
-    let time =
-        DateTime::from_timestamp((nanos / SECOND).try_into().ok()?, (nanos % SECOND).try_into().ok()?)?;
-    (nanos != 0).then(|| time.to_rfc3339_opts(SecondsFormat::Nanos, true))
+    (nanos != 0).then(|| rfc3339_nanos(nanos))
 }
 
 impl Members<'_> {

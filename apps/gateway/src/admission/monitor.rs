@@ -11,6 +11,7 @@ use futures::stream::FuturesUnordered;
 use quorate_client::Hash;
 use quorate_gate::{Refusal, Rule};
 use quorate_notary::{Artifact, Kind, Outcome, RegistryImage};
+use quorate_time::clock;
 use serde::Deserialize;
 use serde_json::json;
 use tokio::sync::watch;
@@ -22,7 +23,6 @@ use super::kubernetes::{Api, ApiError};
 use super::mirror::{Mirror, Object};
 use super::secrets::PullSecrets;
 use super::workload::{ImageUse, PodSpec, list};
-use crate::clock::now;
 use crate::telemetry::Telemetry;
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -181,7 +181,7 @@ impl Monitor {
             });
             refusals.retain(|key, _| self.contents.borrow().contains_key(key));
             containers.sort_by(|one, other| (&one.namespace, &one.pod).cmp(&(&other.namespace, &other.pod)));
-            let checked_at = is_complete.then(now).or(self.findings.borrow().checked_at);
+            let checked_at = is_complete.then(clock::system_time).or(self.findings.borrow().checked_at);
             let flagged = containers.iter().map(|it| (it.namespace.as_str(), it.verdict(), it.uid.as_str()));
             with.telemetry.recheck(flagged.collect(), self.break_glass_events().len(), checked_at);
             self.findings.send_replace(Findings { checked_at, pods, containers });
@@ -252,7 +252,7 @@ impl Monitor {
 }
 
 async fn create(api: &Api, event: Event) -> Result<String, ApiError> {
-    api.create(&["namespaces", &event.namespace, "events"], &event.to_object(now())).await?;
+    api.create(&["namespaces", &event.namespace, "events"], &event.to_object(clock::system_time())).await?;
     Ok(event.name)
 }
 

@@ -3,14 +3,14 @@
 use chrono::DateTime;
 use hyper::StatusCode;
 use percent_encoding::percent_decode_str;
-use quorate_client::{Entry, KeyState, LogIndex, Micros, OpKind, Query, Read, to_micros};
+use quorate_client::{Entry, KeyState, LogIndex, Micros, OpKind, Query, Read};
 use quorate_core::answer::KeyRange;
-use quorate_sigstore::rfc3339;
+use quorate_time::clock;
+use quorate_time::rfc3339;
 use serde_json::{Value as Json, json};
 
 use super::input::{Call, as_of, decimal};
 use super::output::{checkpoint, item};
-use crate::clock;
 use crate::problem::Problem;
 
 const POSITION: &str = "a log index, or a time such as 2026-12-01T09:30:00Z";
@@ -47,7 +47,7 @@ async fn read_position(
                 Some(index) => index,
                 None => call.ledger.index_at(time).await?.get(),
             };
-            Ok((Some(index), Some(time.min(to_micros(clock::now())))))
+            Ok((Some(index), Some(time.min(clock::now()))))
         }
     }
 }

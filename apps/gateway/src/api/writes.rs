@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use chrono::DateTime;
 use hyper::StatusCode;
 use quorate_client::{LogIndex, Micros, Precondition, PutOptions, Transaction};
-use quorate_sigstore::rfc3339;
+use quorate_time::rfc3339;
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 

@@ -46,8 +46,7 @@ pub(super) enum Failure {
 
 impl Failure {
     fn unreachable(error: &(dyn std::error::Error + 'static)) -> Self {
-        let cause = std::iter::successors(Some(error), |error| (*error).source()).last();
-        Self::Unreachable(cause.unwrap_or(error).to_string())
+        Self::Unreachable(quorate_http::root_cause(error))
     }
 
     /// `next` is what to try if the server has refused.
@@ -143,12 +142,10 @@ fn client(server: &Server) -> Result<Client, Error> {
             "give https://HOST:PORT",
         ));
     }
-    // One provider for the whole process. If another part installed it first, it is the same.
-    rustls::crypto::ring::default_provider().install_default().ok();
     let not_pem = |path: &Path, what: &str| {
         Error::invalid_options(format!("{} is not {what}", path.display()), "give a PEM file")
     };
-    let mut builder = Client::builder()
+    let mut builder = quorate_http::client()
         .http2_prior_knowledge()
         .no_proxy()
         .redirect(reqwest::redirect::Policy::none())

@@ -2,13 +2,14 @@
 //! `verify-ca` checks the host name too. The driver supports neither, so they are applied here.
 
 use std::fmt::Display;
+use std::fs;
 use std::sync::Arc;
 use std::time::Duration;
 
 use percent_encoding::percent_decode_str;
+use quorate_http::tls;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature};
-use rustls::pki_types::pem::PemObject as _;
+use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
 use tokio_postgres::Config;
@@ -59,7 +60,7 @@ pub(super) fn parse(url: &str, password: Option<&str>) -> Result<(Config, MakeRu
         config.password(password);
     }
     let roots = verifies.then(|| trusted_roots(roots.as_deref())).transpose()?;
-    Ok((config, MakeRustlsConnect::new(client_config(roots)?)))
+    Ok((config, MakeRustlsConnect::new(client_config(roots))))
 }
 
 fn invalid(problem: impl Display) -> Error {
@@ -67,30 +68,22 @@ fn invalid(problem: impl Display) -> Error {
 }
 
 fn trusted_roots(file: Option<&str>) -> Result<RootCertStore, Error> {
-    let certificates = match file {
-        None | Some("system") => rustls_native_certs::load_native_certs().certs,
-        Some(file) => CertificateDer::pem_file_iter(file)
-            .and_then(Iterator::collect)
-            .map_err(|error| invalid(format!("sslrootcert {file}: {error}")))?,
+    let Some(file) = file.filter(|file| *file != "system") else {
+        let none = |_| invalid("no CA certificate was found; name a PEM file with sslrootcert");
+        return tls::system_roots().map_err(none);
     };
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(certificates);
-    if roots.is_empty() {
-        return Err(invalid("no CA certificate was found; name a PEM file with sslrootcert"));
-    }
-    Ok(roots)
+    let unusable = |problem: String| invalid(format!("sslrootcert {file}: {problem}"));
+    let pem = fs::read(file).map_err(|error| unusable(error.to_string()))?;
+    tls::roots(&pem).map_err(|error| unusable(error.to_string()))
 }
 
-fn client_config(roots: Option<RootCertStore>) -> Result<ClientConfig, Error> {
-    let provider = Arc::new(ring::default_provider());
-    let unverified = Arc::new(AnyCertificate(provider.signature_verification_algorithms));
-    let builder = ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
-        .map_err(invalid)?;
-    Ok(match roots {
+fn client_config(roots: Option<RootCertStore>) -> ClientConfig {
+    let builder = tls::config();
+    let unverified = Arc::new(AnyCertificate(builder.crypto_provider().signature_verification_algorithms));
+    match roots {
         Some(roots) => builder.with_root_certificates(roots).with_no_client_auth(),
         None => builder.dangerous().with_custom_certificate_verifier(unverified).with_no_client_auth(),
-    })
+    }
 }
 
 /// Encrypts without authenticating the server, as `prefer` and `require` are defined to. A default installation has a self-signed

@@ -2,12 +2,12 @@
 //!
 //! The record names the file's digest and length, and is written after the file, so a crash leaves no record without its SBOM.
 
+use quorate_keys::registry::SBOM;
+
 use super::handle::Notary;
 use super::stored_file::StoredFile;
 use crate::error::Error;
 use crate::record::Record;
-
-const PREFIX: &str = "sbom";
 
 /// What a record says of its SBOM.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -17,7 +17,7 @@ impl Attachment {
     pub(super) fn of(record: &Record) -> Option<Self> {
         let text = |name| record.metadata.get(name)?.as_str();
         let size = text("sbom.size")?.parse().ok().filter(|size| *size <= StoredFile::MAX_SIZE)?;
-        Some(Self(StoredFile { prefix: PREFIX, sha256: text("sbom.sha256")?.to_owned(), size }))
+        Some(Self(StoredFile { prefix: SBOM.directory(), sha256: text("sbom.sha256")?.to_owned(), size }))
     }
 
     pub(super) fn into_file(self) -> StoredFile {
@@ -30,7 +30,7 @@ impl Attachment {
     }
 
     pub(super) async fn store(notary: &Notary, bytes: &[u8]) -> Result<Self, Error> {
-        Ok(Self(StoredFile::store(&notary.ledger, notary.read_options, PREFIX, bytes).await?))
+        Ok(Self(StoredFile::store(&notary.ledger, notary.read_options, SBOM.directory(), bytes).await?))
     }
 
     pub(super) async fn fetch(&self, notary: &Notary) -> Result<Vec<u8>, Error> {

@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::TryStreamExt as _;
-use quorate_client::{Hash, LogIndex, LogRecord, ReadOptions, Transaction};
+use quorate_client::{Hash, LogIndex, LogRecord, PutOptions, ReadOptions, Transaction};
+use quorate_keys::{Key, registry};
 
 use super::change::Change;
 use super::handle::Notary;
@@ -18,7 +19,7 @@ use crate::record::{Record, Status};
 use crate::rule::Plan;
 
 /// Holds the size of the log that the last migration covered, so that a check can skip that part.
-const MIGRATED: &str = "notary/migrated";
+const MIGRATED: Key = registry::MIGRATED.root();
 /// A migration moves that mark only if the log has grown by this many leaves. Otherwise every repetition would write.
 const MARK_INTERVAL: u64 = 1_000;
 
@@ -56,7 +57,9 @@ impl Notary {
         }
         self.write(migration.artifacts.clone().into(), Change::Index.into()).await?;
         if mark.is_none_or(|mark| size.saturating_sub(mark) >= MARK_INTERVAL) {
-            self.ledger.commit(Transaction::new().put(MIGRATED, size.to_string())).await?;
+            self.ledger
+                .commit(Transaction::new().put_reserved(MIGRATED, size.to_string(), PutOptions::new()))
+                .await?;
         }
         Ok(migration)
     }

@@ -1,6 +1,7 @@
 //! The setting of a ledger that decides what it takes to lift an untrust.
 
-use quorate_client::{KeyState, Transaction};
+use quorate_client::{KeyState, PutOptions, Transaction};
+use quorate_keys::{Key, registry};
 
 use super::handle::Notary;
 use crate::error::Error;
@@ -18,7 +19,7 @@ pub enum RetrustPolicy {
 
 impl RetrustPolicy {
     /// The policy is `Explicit` while this key exists. A client that may not read can still test that with a precondition.
-    pub(super) const KEY: &'static str = "notary/explicit-retrust";
+    pub(super) const KEY: Key = registry::EXPLICIT_RETRUST.root();
 
     /// The stable name that is used in JSON output.
     pub const fn word(self) -> &'static str {
@@ -43,7 +44,9 @@ impl Notary {
         if self.retrust_policy().await? != policy {
             let transaction = match policy {
                 RetrustPolicy::Warn => Transaction::new().delete(RetrustPolicy::KEY),
-                RetrustPolicy::Explicit => Transaction::new().put(RetrustPolicy::KEY, "true"),
+                RetrustPolicy::Explicit => {
+                    Transaction::new().put_reserved(RetrustPolicy::KEY, "true", PutOptions::new())
+                }
             };
             self.ledger.commit(transaction).await?;
         }

@@ -25,6 +25,7 @@ impl StoredFile {
     pub const MAX_SIZE: usize = 256 << 20;
 
     /// Writes the parts that are not there yet.
+    #[expect(clippy::disallowed_methods, reason = "users of this library choose their own prefix")]
     pub async fn store(
         ledger: &Ledger,
         options: ReadOptions,

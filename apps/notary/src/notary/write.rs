@@ -193,7 +193,7 @@ impl Notary {
         let mut transaction = Transaction::new();
         for (slot, value) in &mut draft.writes {
             let options = PutOptions::new().content_type(Record::CONTENT_TYPE);
-            transaction = transaction.put_with(slot.to_string(), std::mem::take(value), options);
+            transaction = transaction.put_reserved(slot.key(), std::mem::take(value), options);
             if can_read {
                 let revision = lookup.keys.get(slot).map(|key| key.written.revision);
                 transaction =

@@ -3,6 +3,8 @@
 use std::fmt;
 
 use quorate_core::hash::{Hash, sha256};
+use quorate_keys::registry::{DIGEST_ALIAS, NAME_ALIAS, RECORD};
+use quorate_keys::{Family, Key};
 
 use crate::identity::Identity;
 
@@ -39,10 +41,20 @@ impl Slot {
 
     /// The prefix that all keys of this type share.
     pub const fn prefix(self) -> &'static str {
+        self.family().prefix()
+    }
+
+    /// The key itself.
+    pub fn key(self) -> Key {
+        let (Self::Record(hash) | Self::Digest(hash) | Self::Name(hash)) = self;
+        self.family().key(hash.to_string())
+    }
+
+    const fn family(self) -> Family {
         match self {
-            Self::Record(_) => "",
-            Self::Digest(_) => "notary/digest/",
-            Self::Name(_) => "notary/name/",
+            Self::Record(_) => RECORD,
+            Self::Digest(_) => DIGEST_ALIAS,
+            Self::Name(_) => NAME_ALIAS,
         }
     }
 }

@@ -6,6 +6,7 @@ use quorate_client::{Hash, LogIndex};
 use quorate_core::hash::node_hash;
 use quorate_core::tree::tile::HEIGHT;
 use quorate_core::tree::{Frontier, NodeReader, inclusion_path};
+use quorate_keys::Key;
 
 use super::layout;
 use crate::format::entry::Entry;
@@ -14,7 +15,7 @@ use crate::signer::credential::Credential;
 pub(crate) struct Batch {
     /// The tree after the batch.
     pub(crate) tree: Frontier,
-    pub(crate) writes: BTreeMap<String, Vec<u8>>,
+    pub(crate) writes: BTreeMap<Key, Vec<u8>>,
     /// The old frontier and every subtree that the batch completes, by height and index. Proofs of new entries need no others.
     nodes: BTreeMap<(u8, u64), Hash>,
 }
@@ -29,7 +30,7 @@ impl Batch {
         let nodes = peaks.zip(before.peaks().iter().copied()).collect();
         let mut batch = Self { tree: before.clone(), writes: BTreeMap::new(), nodes };
         entries.into_iter().for_each(|entry| batch.append(entry));
-        batch.writes.insert(layout::HEAD.to_owned(), layout::encode_head(&batch.tree));
+        batch.writes.insert(layout::HEAD, layout::encode_head(&batch.tree));
         batch
     }
 

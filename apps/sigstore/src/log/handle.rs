@@ -1,7 +1,10 @@
 //! Opens a log, and reads and changes its signers.
 
-use quorate_client::{Ledger, LogIndex, Micros, Precondition, ReadOptions, Revision, Transaction, Value};
+use quorate_client::{
+    Ledger, LogIndex, Micros, Precondition, PutOptions, ReadOptions, Revision, Transaction, Value,
+};
 use quorate_core::tree::Frontier;
+use quorate_keys::Key;
 
 use super::descriptor::Descriptor;
 use super::layout;
@@ -57,7 +60,9 @@ impl Log {
             match self
                 .ledger
                 .commit(
-                    Transaction::new().put(layout::SIGNERS, json::encode(&signers)).precondition(unchanged),
+                    Transaction::new()
+                        .put_reserved(layout::SIGNERS, json::encode(&signers), PutOptions::new())
+                        .precondition(unchanged),
                 )
                 .await
             {
@@ -68,8 +73,8 @@ impl Log {
         }
     }
 
-    pub(super) async fn require(&self, key: &str, options: ReadOptions) -> Result<Value, Error> {
-        self.ledger.get(key, options).await?.value.ok_or_else(|| Error::damaged_key(key))
+    pub(super) async fn require(&self, key: Key, options: ReadOptions) -> Result<Value, Error> {
+        self.ledger.get(&key, options).await?.value.ok_or_else(|| Error::damaged_key(key))
     }
 
     pub(super) async fn tree(&self) -> Result<Frontier, Error> {
@@ -78,7 +83,7 @@ impl Log {
 
     /// The tree that a transaction produced, and the ledger's time of that transaction.
     pub(super) async fn batch_at(&self, transaction: LogIndex) -> Result<(Frontier, Micros), Error> {
-        let (head, time) = write_at(&self.ledger, layout::HEAD, transaction).await?;
+        let (head, time) = write_at(&self.ledger, &layout::HEAD, transaction).await?;
         Ok((layout::decode_head(&head.value)?, time))
     }
 }
@@ -86,7 +91,7 @@ impl Log {
 /// The value that a transaction wrote to a key, with its time.
 pub(crate) async fn write_at(
     ledger: &Ledger,
-    key: &str,
+    key: &Key,
     transaction: LogIndex,
 ) -> Result<(Value, Micros), Error> {
     let page =
@@ -98,7 +103,7 @@ pub(crate) async fn write_at(
 }
 
 /// Requires that a key still holds the first value that was written to it.
-pub(super) fn written_once(key: &str, value: Option<Value>) -> Result<Value, Error> {
+pub(super) fn written_once(key: impl AsRef<[u8]>, value: Option<Value>) -> Result<Value, Error> {
     value.filter(|value| value.revision == Revision::FIRST).ok_or_else(|| Error::damaged_key(key))
 }
 

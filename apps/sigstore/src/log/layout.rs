@@ -3,42 +3,45 @@
 use quorate_client::{Hash, TreeSize};
 use quorate_core::hash::sha256;
 use quorate_core::tree::Frontier;
+use quorate_keys::Key;
+use quorate_keys::registry::{
+    SIGSTORE_BY_DIGEST, SIGSTORE_BY_SIGNER, SIGSTORE_ENTRY, SIGSTORE_HEAD, SIGSTORE_LOG, SIGSTORE_SIGNERS,
+    SIGSTORE_SUBTREE, SIGSTORE_TURN,
+};
 
 use crate::error::Error;
 use crate::format::entry::Entry;
 use crate::signer::credential::SignerId;
 
-pub(crate) const PREFIX: &str = "sigstore/";
-pub(crate) const DESCRIPTOR: &str = "sigstore/log";
-pub(crate) const SIGNERS: &str = "sigstore/signers";
-pub(crate) const HEAD: &str = "sigstore/head";
-pub(crate) const TURN: &str = "sigstore/turn";
-pub(crate) const ENTRIES: &str = "sigstore/entry/";
+pub(crate) const DESCRIPTOR: Key = SIGSTORE_LOG.root();
+pub(crate) const SIGNERS: Key = SIGSTORE_SIGNERS.root();
+pub(crate) const HEAD: Key = SIGSTORE_HEAD.root();
+pub(crate) const TURN: Key = SIGSTORE_TURN.root();
 
-pub(crate) fn entry(index: u64) -> String {
-    format!("{ENTRIES}{index:016x}")
+pub(crate) fn entry(index: u64) -> Key {
+    SIGSTORE_ENTRY.key(format!("{index:016x}"))
 }
 
 /// The root of a complete subtree of 256^`level` entries.
-pub(crate) fn subtree(level: u8, index: u64) -> String {
-    format!("sigstore/subtree/{level}/{index:016x}")
+pub(crate) fn subtree(level: u8, index: u64) -> Key {
+    SIGSTORE_SUBTREE.key(format!("{level}/{index:016x}"))
 }
 
-pub(crate) fn digest_prefix(digest: &[u8]) -> String {
-    format!("sigstore/digest/{}/", hex::encode(digest))
+pub(crate) fn digest_prefix(digest: &[u8]) -> Key {
+    SIGSTORE_BY_DIGEST.key(format!("{}/", hex::encode(digest)))
 }
 
 /// The key does not depend on the entry's index, so it also detects duplicates.
-pub(crate) fn by_digest(entry: &Entry) -> String {
-    format!("{}{}", digest_prefix(entry.digest()), entry.leaf_hash())
+pub(crate) fn by_digest(entry: &Entry) -> Key {
+    digest_prefix(entry.digest()).join(entry.leaf_hash().to_string())
 }
 
-pub(crate) fn signer_prefix(signer: &SignerId) -> String {
-    format!("sigstore/signer/{}/", sha256(&[signer.to_string().as_bytes()]))
+pub(crate) fn signer_prefix(signer: &SignerId) -> Key {
+    SIGSTORE_BY_SIGNER.key(format!("{}/", sha256(&[signer.to_string().as_bytes()])))
 }
 
-pub(crate) fn by_signer(signer: &SignerId, index: u64) -> String {
-    format!("{}{index:016x}", signer_prefix(signer))
+pub(crate) fn by_signer(signer: &SignerId, index: u64) -> Key {
+    signer_prefix(signer).join(format!("{index:016x}"))
 }
 
 /// Parses the value of an index key.

@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 
 use quorate_client::{Ledger, LogIndex, OpKind, ReadOptions, Revision, TransactionRecord};
 use quorate_core::tree::Frontier;
+use quorate_keys::Key;
+use quorate_keys::registry::{SIGSTORE_ENTRY, SIGSTORE_LOG};
 
 use super::batch::Batch;
 use super::descriptor::Descriptor;
@@ -40,11 +42,13 @@ impl Replay {
     /// Checks the next transaction, which must include its values. Every error is a finding.
     pub fn apply(&mut self, transaction: &TransactionRecord) -> Result<(), Error> {
         let mut writes = log_writes(transaction)?;
-        let signers = writes.remove(layout::SIGNERS).map(|value| decode_signers(&value)).transpose()?;
-        writes.remove(layout::DESCRIPTOR).map(|value| Descriptor::decode(&value)).transpose()?;
+        let signers = writes.remove(&layout::SIGNERS).map(|value| decode_signers(&value)).transpose()?;
+        writes.remove(&layout::DESCRIPTOR).map(|value| Descriptor::decode(&value)).transpose()?;
         if !writes.is_empty() {
             let mut entries = Vec::new();
-            for (key, body) in writes.iter().filter(|(key, _)| key.starts_with(layout::ENTRIES)) {
+            for (key, body) in
+                writes.iter().filter(|(key, _)| key.as_ref().starts_with(SIGSTORE_ENTRY.prefix().as_bytes()))
+            {
                 entries.push(
                     self.check_entry(body, transaction)
                         .map_err(|error| Error::Damaged(format!("{key}: {error}")))?,
@@ -87,13 +91,12 @@ impl Replay {
     }
 }
 
-fn log_writes(transaction: &TransactionRecord) -> Result<BTreeMap<String, Vec<u8>>, Error> {
+fn log_writes(transaction: &TransactionRecord) -> Result<BTreeMap<Key, Vec<u8>>, Error> {
     let mut writes = BTreeMap::new();
     for operation in &transaction.operations {
-        let key = String::from_utf8_lossy(&operation.key);
-        if !key.starts_with(layout::PREFIX) || key == layout::TURN {
+        let Some(key) = SIGSTORE_LOG.recognise(&operation.key).filter(|key| *key != layout::TURN) else {
             continue;
-        }
+        };
         let is_permanent = operation.kind == OpKind::Put && operation.expires_at.is_none();
         let may_write =
             operation.revision == Revision::FIRST || key == layout::HEAD || key == layout::SIGNERS;
@@ -101,7 +104,7 @@ fn log_writes(transaction: &TransactionRecord) -> Result<BTreeMap<String, Vec<u8
         let value = value.ok_or_else(|| {
             Error::Damaged(format!("{key} was overwritten, deleted, erased or set to expire"))
         })?;
-        writes.insert(key.into_owned(), value.value.to_vec());
+        writes.insert(key, value.value.to_vec());
     }
     Ok(writes)
 }

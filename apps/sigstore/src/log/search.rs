@@ -10,6 +10,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use quorate_client::{LogIndex, Micros, Query, ReadOptions};
 use quorate_notary::Artifact;
 use quorate_signature::HashAlgorithm;
+use quorate_time::rfc3339;
 use serde::{Serialize, Serializer};
 use serde_json::json;
 
@@ -21,7 +22,6 @@ use crate::rehash::rehash;
 use crate::signer::credential::{Credential, SignerId};
 use crate::signer::registry::Signers;
 use crate::signer::report::Signer;
-use crate::time::rfc3339;
 
 /// Entries per read. With the largest entries, a response has 8 MiB.
 const PAGE: usize = 128;
@@ -128,9 +128,9 @@ impl Log {
             .take(needed);
         let mut indexes = BTreeSet::new();
         while let Some(found) = scan.try_next().await? {
-            let key = String::from_utf8_lossy(&found.key);
+            let key = found.key;
             let index = layout::decode_index(&written_once(&key, found.value)?.value);
-            let fits = |index: &u64| !matches!(search, Search::Signer(signer) if layout::by_signer(signer, *index) != key);
+            let fits = |index: &u64| !matches!(search, Search::Signer(signer) if layout::by_signer(signer, *index).as_ref() != key);
             indexes.insert(index.filter(fits).ok_or_else(|| Error::damaged_key(&key))?);
         }
         let indexes: Vec<u64> = indexes.range(..before).rev().take(limit).copied().collect();
@@ -151,7 +151,7 @@ impl Log {
         indexes: &[u64],
         signers: &Signers,
     ) -> Result<Vec<LoggedEntry>, Error> {
-        let keys: Vec<String> = indexes.iter().copied().map(layout::entry).collect();
+        let keys: Vec<_> = indexes.iter().copied().map(layout::entry).collect();
         let reads = self.ledger.get_many(&keys, ReadOptions::new()).await?;
         let values = keys
             .iter()
@@ -165,7 +165,7 @@ impl Log {
             .try_collect()
             .await?;
         let entries = indexes.iter().zip(values).map(|(&index, value)| {
-            let entry = Entry::parse(&value.value).map_err(|_| Error::damaged_key(&layout::entry(index)))?;
+            let entry = Entry::parse(&value.value).map_err(|_| Error::damaged_key(layout::entry(index)))?;
             let time = times[&value.index];
             Ok(LoggedEntry {
                 index,

@@ -10,11 +10,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use quorate_client::{Hash, Precondition, ReadOptions, SignedNote, Transaction};
+use quorate_client::{Hash, Precondition, PutOptions, ReadOptions, SignedNote, Transaction};
 use quorate_core::entry::MAX_OPS;
 use quorate_core::note::NoteSignature;
 use quorate_core::tree::Frontier;
 use quorate_signature::SecretKey;
+use quorate_time::clock::now;
 use serde_json::json;
 use tokio::sync::{mpsc, oneshot};
 
@@ -26,7 +27,6 @@ use crate::error::Error;
 use crate::format::entry::{Entry, Submission, VERSION};
 use crate::format::envelope::MAX_SIGNATURES;
 use crate::format::json::Base64;
-use crate::time::now;
 
 /// The number of entries that always fits into a transaction: each writes two keys, and two more for each signature.
 const MAX_BATCH: usize = (MAX_OPS - 16) / (2 + 2 * MAX_SIGNATURES);
@@ -197,7 +197,7 @@ impl Worker {
     }
 
     async fn refuse_duplicates(&mut self) -> Result<(), Error> {
-        let keys: BTreeSet<String> =
+        let keys: BTreeSet<_> =
             self.pending.iter().map(|pending| layout::by_digest(pending.entry())).collect();
         let reads = self.log.log.ledger.get_many(&Vec::from_iter(&keys), ReadOptions::new()).await?;
         let reads: BTreeMap<_, _> = keys.into_iter().zip(reads).collect();
@@ -229,9 +229,9 @@ impl Worker {
             .into_iter()
             .chain(absent)
             .fold(Transaction::new(), Transaction::precondition);
-        let head_position = batch.writes.keys().take_while(|key| *key != layout::HEAD).count();
+        let head_position = batch.writes.keys().take_while(|key| **key != layout::HEAD).count();
         for (key, value) in std::mem::take(&mut batch.writes) {
-            transaction = transaction.put(key, value);
+            transaction = transaction.put_reserved(key, value, PutOptions::new());
         }
         let committed = self.log.log.ledger.commit(transaction).await?;
         // The revision is proven, whereas the evaluation of preconditions is not.

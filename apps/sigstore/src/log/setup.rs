@@ -5,7 +5,7 @@
 use std::path::PathBuf;
 
 use quorate_client::files::{create_directory, read_text, write_atomically, write_secret};
-use quorate_client::{Client, Ledger, Precondition, Transaction};
+use quorate_client::{Client, Ledger, Precondition, PutOptions, Transaction};
 use quorate_core::tree::Frontier;
 use quorate_signature::SecretKey;
 use serde_json::{Value, json};
@@ -104,7 +104,8 @@ impl Setup {
             (layout::HEAD, layout::encode_head(&Frontier::new())),
             (layout::SIGNERS, encode(&Signers::default())),
         ] {
-            transaction = transaction.put(key, value).precondition(Precondition::at_revision(key, 0));
+            let unwritten = Precondition::at_revision(key.clone(), 0);
+            transaction = transaction.put_reserved(key, value, PutOptions::new()).precondition(unwritten);
         }
         ledger.commit(transaction).await?;
         Ok(Log { ledger, descriptor })

@@ -27,7 +27,8 @@ impl Log {
         let mut tile = Vec::new();
         for key in (0..path.width()).map(key) {
             let value =
-                written_once(&key, found.next().filter(|it| it.key == key).and_then(|it| it.value))?.value;
+                written_once(&key, found.next().filter(|it| it.key == key.as_ref()).and_then(|it| it.value))?
+                    .value;
             match path.kind() {
                 TileKind::Entries => {
                     tile.extend(

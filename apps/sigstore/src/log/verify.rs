@@ -85,7 +85,7 @@ impl Log {
         let logged = self.entries(&[claimed.log_index], &self.signers().await?).await?.pop();
         let logged = logged.filter(|logged| logged.entry.body() == entry.body());
         Ok(VerifiedBundle {
-            entry: logged.ok_or_else(|| Error::damaged_key(&layout::entry(claimed.log_index)))?,
+            entry: logged.ok_or_else(|| Error::damaged_key(layout::entry(claimed.log_index)))?,
             signed,
         })
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_client::{Precondition, ReadOptions, Transaction};
+use quorate_client::{Precondition, PutOptions, ReadOptions, Transaction};
 use quorate_core::tree::Frontier;
 use tokio::time::{Instant, sleep};
 
@@ -40,8 +40,12 @@ impl View {
     }
 
     pub(super) async fn claim_turn(&mut self, log: &Log) -> Result<(), Error> {
-        self.turn_revision =
-            log.ledger.commit(Transaction::new().put(layout::TURN, "")).await?.revisions[0].get();
+        self.turn_revision = log
+            .ledger
+            .commit(Transaction::new().put_reserved(layout::TURN, "", PutOptions::new()))
+            .await?
+            .revisions[0]
+            .get();
         Ok(())
     }
 

@@ -7,13 +7,14 @@ use std::time::Duration;
 use quorate_client::Micros;
 use quorate_core::hash::sha256;
 use quorate_signature::PublicKey;
+use quorate_time::clock::now;
+use quorate_time::rfc3339;
 use serde::{Deserialize, Serialize};
 
 use super::certificate::read_authorities;
 use super::credential::{Credential, SignerId};
 use crate::error::Error;
 use crate::format::json::Base64;
-use crate::time::{now, rfc3339};
 
 /// How far a gateway's clock may differ from that of the certificate authority.
 const SUBMISSION_SKEW: Duration = Duration::from_secs(60);

@@ -5,12 +5,12 @@ use std::path::PathBuf;
 use quorate_admin::access::KeyState;
 use quorate_admin::access::trail::{self, Action, Recorded};
 use quorate_client::{Access, Hash};
+use quorate_time::clock;
 use serde::Serialize;
 use serde_json::Value;
 
 use super::keys::client_key_in;
 use crate::args::parse_key_id;
-use crate::clock;
 use crate::error::{CliError, Exit};
 use crate::output::{Table, text};
 use crate::session::Session;

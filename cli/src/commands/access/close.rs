@@ -2,8 +2,8 @@
 
 use quorate_admin::access::{Lockout, set_closed};
 use quorate_client::{Access, Micros, UnnamedCaller};
+use quorate_time::clock;
 
-use crate::clock;
 use crate::confirm::ask_yes;
 use crate::error::CliError;
 use crate::output::time;

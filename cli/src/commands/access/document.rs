@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use quorate_admin::access::{KeyState, grants_of, must_sign};
 use quorate_client::{Access, Credential, Micros};
 use quorate_core::access::{self, ANONYMOUS, OPERATOR};
+use quorate_time::clock;
 use serde::Serialize;
 
-use crate::clock;
 use crate::output::{Table, json, text, time};
 
 /// How many digits of a key's id people see.

@@ -9,11 +9,11 @@ use quorate_client::files::{check_place_of_secret, create_directory, write_atomi
 use quorate_client::{ApiKey, Credential, Grant, Micros};
 use quorate_context::identity;
 use quorate_core::access::ed25519_key;
+use quorate_time::clock;
 use serde::Serialize;
 
 use super::unlisted;
 use crate::args::{Global, parse_nonzero_duration};
-use crate::clock;
 use crate::error::{CliError, Exit};
 use crate::output::time;
 use crate::session::Session;

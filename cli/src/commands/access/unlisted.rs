@@ -2,8 +2,8 @@
 
 use quorate_admin::hardening::unlisted_keys;
 use quorate_core::hardening::{AdminPublicKey, is_administrative};
+use quorate_time::clock;
 
-use crate::clock;
 use crate::session::Session;
 
 /// Names the credentials of an administrative principal that cannot sign. The change is complete, so a failed read is not an error.

@@ -5,12 +5,12 @@ use std::path::{Path, PathBuf};
 use quorate_archive_s3::Location;
 use quorate_config::cluster::Cluster;
 use quorate_node::setup::{ContinueError, Lineage, restore};
+use quorate_time::clock;
 use serde::Serialize;
 
 use super::destination::discard_on_signal;
 use super::verify::leaves;
 use crate::args::{Global, IdentityArgs, NodesArgs};
-use crate::clock;
 use crate::commands::init::{RecoveryFiles, next_steps};
 use crate::error::{CliError, Exit};
 

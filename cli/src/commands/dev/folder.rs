@@ -14,11 +14,11 @@ use quorate_config::cluster::{Cluster, SettingsFile};
 use quorate_config::provision::{
     CLUSTER_FILE, CONFIG_FILE, NodePlan, OPERATOR, Plan, RECOVERY, provision, provision_hardened,
 };
+use quorate_time::clock;
 
 use super::gateway::SIGSTORE;
 use super::node::DevNode;
 use super::ports::{Claims, NodePorts};
-use crate::clock;
 use crate::error::CliError;
 
 /// Name of the clusters made here.

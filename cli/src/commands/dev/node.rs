@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
+use quorate_time::clock::Stopwatch;
 use tokio::process::{Child, ChildStdin, Command};
 
-use crate::clock::Stopwatch;
 use crate::error::CliError;
 
 /// How long a node may take to stop cleanly.

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use futures::future::{join_all, select_all};
 use quorate_net::http::probe;
+use quorate_time::clock::Stopwatch;
 
 use super::node::{DevNode, End, NodeProcess};
-use crate::clock::Stopwatch;
 use crate::error::CliError;
 
 /// How long a cluster may take until it serves. A node with much to replay says so in its log.

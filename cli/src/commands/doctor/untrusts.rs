@@ -5,8 +5,8 @@ use std::time::Duration;
 use quorate_client::Error as ClientError;
 use quorate_config::check::Finding;
 use quorate_notary::{Error, Migration, Notary};
+use quorate_time::clock::Stopwatch;
 
-use crate::clock::Stopwatch;
 use crate::output::text;
 use crate::session::Session;
 

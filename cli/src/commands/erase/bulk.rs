@@ -8,10 +8,10 @@ use std::path::{Path, PathBuf};
 use quorate_admin::retention::{self, Plan, Selection, Target};
 use quorate_client::Micros;
 use quorate_client::files::write_atomically;
+use quorate_time::clock;
 use serde::Serialize;
 
 use crate::args::{Global, KeyAs, parse_since};
-use crate::clock;
 use crate::confirm::ask_terminal;
 use crate::error::{CliError, Exit};
 use crate::output::json::Bytes;

@@ -7,11 +7,11 @@ use quorate_cluster::membership::Goal;
 use quorate_config::NodeConfig;
 use quorate_config::addresses::{self, NewAddress};
 use quorate_config::provision::CONFIG_FILE;
+use quorate_time::clock;
 use serde::Serialize;
 
 use super::change::{Change, wait_for};
 use crate::args::{Global, NodeSpec};
-use crate::clock;
 use crate::error::{CliError, Exit};
 use crate::session::Session;
 

@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use console::Term;
 use quorate_client::Status;
+use quorate_time::clock::{self, Stopwatch};
 use serde::Serialize;
 
 use super::{Judgement, Survey, all_notes, conclude, heading, judge, judgement, survey};
 use crate::args::{DurationError, Global, parse_duration};
-use crate::clock::{self, Stopwatch};
 use crate::error::{CliError, Exit};
 use crate::output::{Table, text, time};
 use crate::process::StopSignal;

@@ -9,8 +9,8 @@ use quorate_core::hash::{Hash, leaf_hash};
 use quorate_core::position::{LogIndex, Micros, TreeSize};
 use quorate_core::proof::inclusion;
 use quorate_proto::convert::LeafAt;
+use quorate_time::clock::Deadline;
 
-use crate::clock::Deadline;
 use crate::error::{Distrust, Error};
 use crate::ledger::Ledger;
 use crate::options::{CheckpointOptions, ReadOptions};

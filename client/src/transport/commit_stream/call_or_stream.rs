@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use prost::Message as _;
 use quorate_proto::v1::{self, ledger_client::LedgerClient};
+use quorate_time::clock::Deadline;
 use tonic::Code;
 use tonic::transport::Channel;
 
 use super::stream::{Answer, AnswerReader, AnswerReceiver, CommitStream, Ended, unknown};
-use crate::clock::Deadline;
 
 /// After a stream failed, commits are calls for this long...
 const PAUSE: Duration = Duration::from_secs(1);

@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use quorate_proto::v1::{self, ledger_client::LedgerClient};
+use quorate_time::clock::Deadline;
 use tokio::sync::mpsc;
 use tonic::transport::Channel;
 
 use super::CommitSender;
 use super::stream::{AnswerReceiver, CommitStream, MAX_COMMIT_BYTES, Requests, messages};
-use crate::clock::Deadline;
 
 /// A sender whose stream is never connected, so that the tests can read its messages.
 struct Fixture {

@@ -93,25 +93,32 @@ fn sources(folder: &Path, found: &mut Vec<PathBuf>) {
     }
 }
 
+/// The source files that can emit a node's metrics.
+fn node_sources() -> Vec<PathBuf> {
+    let mut files = Vec::new();
+    for directory in [".", "../foundation/net", "../foundation/runtime"] {
+        sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join(directory), &mut files);
+    }
+    files
+}
+
 #[test]
 fn every_metric_is_in_both_tables_and_there_is_none_that_is_not_measured() {
     let node = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let mut files = Vec::new();
-    sources(node, &mut files);
+    let files = node_sources();
     let text = |path: &Path| std::fs::read_to_string(path).unwrap();
     let emitted: BTreeSet<String> = files.iter().flat_map(|path| emitted_by(&text(path))).collect();
     assert!(emitted.len() > 20, "{emitted:?}");
 
     let table = METRICS.iter().map(|(name, ..)| (*name).to_owned()).collect::<BTreeSet<_>>();
-    assert_eq!(table, emitted, "node/runtime/src/metric_table.rs");
+    assert_eq!(table, emitted, "foundation/runtime/src/metric_table.rs");
     let manual = text(&node.join("../docs/operations/monitoring.md"));
     assert_eq!(names_of_metrics(&manual), emitted, "docs/operations/monitoring.md");
 }
 
 #[test]
 fn every_histogram_has_the_buckets_of_its_unit() {
-    let mut files = Vec::new();
-    sources(Path::new(env!("CARGO_MANIFEST_DIR")), &mut files);
+    let files = node_sources();
     let text = |path: &PathBuf| std::fs::read_to_string(path).unwrap();
     let names: BTreeSet<String> =
         files.iter().flat_map(|path| named_in(&text(path), &["histogram!("])).collect();

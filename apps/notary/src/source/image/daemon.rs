@@ -106,12 +106,10 @@ fn is_reference(text: &str) -> bool {
 }
 
 fn fetch(socket: &Path, image: &str) -> Result<Export, Failure> {
-    // Only the first call has an effect.
-    rustls::crypto::ring::default_provider().install_default().ok();
     let runtime = Builder::new_current_thread().enable_all().build()?;
     let (response, digests) = runtime.block_on(async {
         // There is no TLS, so the machine needs no certificates of authorities.
-        let client = Client::builder().unix_socket(socket).no_proxy().tls_certs_only([]);
+        let client = quorate_http::client().unix_socket(socket).no_proxy().tls_certs_only([]);
         let client = client.read_timeout(SILENCE).build()?;
         // By its ID, because the export of a name without a tag has the images of all tags.
         let found = tokio::time::timeout(LOOKUP, inspect(&client, image)).await;

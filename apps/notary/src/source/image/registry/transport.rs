@@ -5,7 +5,6 @@
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::error::Error;
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -84,8 +83,6 @@ pub(super) struct Transport {
 
 impl Transport {
     pub(super) fn new(registry: &Url, tls: Tls) -> Self {
-        // Only the first call has an effect.
-        rustls::crypto::ring::default_provider().install_default().ok();
         Self { tls, allows_http: is_loopback(registry), clients: BTreeMap::new() }
     }
 
@@ -143,8 +140,7 @@ impl Transport {
             Entry::Occupied(known) => return Ok(known.into_mut()),
             Entry::Vacant(vacant) => vacant,
         };
-        let mut builder = Client::builder()
-            .user_agent(concat!("quorate/", env!("CARGO_PKG_VERSION")))
+        let mut builder = quorate_http::client()
             .redirect(redirect::Policy::none())
             .connect_timeout(CONNECT_TIMEOUT)
             .read_timeout(TIMEOUT);
@@ -168,12 +164,7 @@ pub(super) fn is_loopback(url: &Url) -> bool {
 }
 
 fn root_cause(error: reqwest::Error) -> String {
-    let error = error.without_url();
-    let mut cause: &dyn Error = &error;
-    while let Some(deeper) = cause.source() {
-        cause = deeper;
-    }
-    cause.to_string()
+    quorate_http::root_cause(&error.without_url())
 }
 
 #[cfg(test)]

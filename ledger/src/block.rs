@@ -77,12 +77,12 @@ pub struct Request {
 /// - how a client asks for it: `Write` in `proto/proto/quorate/v1/ledger.proto`, `Write` in
 ///   `client/src/transaction.rs`, a command in `cli/src/commands/`;
 /// - how it gets here: `node/src/api/validation/commit.rs`, this type, `check_write` and `write_operation` in
-///   `node/ledger/src/judge.rs`;
-/// - whoever computes the ledger again: `node/ledger/src/replay.rs`, `apps/audit/src/rules.rs`, `archive/src/verify.rs`, and the
-///   independent model in `node/ledger/tests/ledger/support/model.rs`;
+///   `ledger/src/judge.rs`;
+/// - whoever computes the ledger again: `ledger/src/replay.rs`, `apps/audit/src/rules.rs`, `archive/src/verify.rs`, and the
+///   independent model in `ledger/tests/ledger/support/model.rs`;
 /// - what is stored of it: `node/store/src/state/batch.rs`, `node/store/src/state/scrub.rs`;
 /// - how a client verifies the answer: `core/src/answer/commit.rs`;
-/// - what an author signs: `node/ledger/src/signatures.rs`;
+/// - what an author signs: `ledger/src/signatures.rs`;
 /// - `docs/formats.md`.
 ///
 /// It is also a new [feature](crate::features), and so is a new field of any message here: older replicas would read it as
@@ -127,14 +127,14 @@ pub struct Precondition {
 /// What a precondition asks of its key.
 ///
 /// **A new condition** starts as a variant in `core/src/precondition.rs`. The compiler then finds its two encoders, its signed
-/// digest (`core/src/authorship.rs`) and its evaluation (`node/ledger/src/judge.rs`). It does not find these places:
+/// digest (`core/src/authorship.rs`) and its evaluation (`ledger/src/judge.rs`). It does not find these places:
 /// 1. `proto/proto/quorate/v1/ledger.proto`: `Precondition.condition`, which `node/src/api/validation/commit.rs` reads;
 /// 2. here, with a new tag, which `tags` of [`Precondition::condition`] must list too;
-/// 3. `check_precondition` in `node/ledger/src/judge.rs`, if some values are malformed; `judge::Newest` and `outcome::KeyState`, if
+/// 3. `check_precondition` in `ledger/src/judge.rs`, if some values are malformed; `judge::Newest` and `outcome::KeyState`, if
 ///    it needs more facts about a key;
 /// 4. `cli/src/args/write.rs`: the option `--if-…`;
 /// 5. `client/python/src/transaction.rs` and `client/python/python/quorate/_transaction.py`;
-/// 6. the random requests of `node/ledger/tests/ledger/histories.rs`, and the signed ones of `tests/tests/signing_keys.rs`;
+/// 6. the random requests of `ledger/tests/ledger/histories.rs`, and the signed ones of `tests/tests/signing_keys.rs`;
 /// 7. `docs/formats.md`: "Block", and the digest of a signed request;
 /// 8. [`Features::KNOWN`](crate::features::Features::KNOWN): a replica of an older release would skip the unknown tag, reject
 ///    the request as malformed, and diverge from the others.

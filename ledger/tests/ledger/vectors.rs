@@ -19,9 +19,9 @@ use serde_json::Value;
 use super::support::replica::{Replica, birth, block, genesis};
 
 const VECTORS: [&str; 3] = [
-    include_str!("../../../../core/tests/vectors/ledger-1.json"),
-    include_str!("../../../../core/tests/vectors/ledger-2.json"),
-    include_str!("../../../../core/tests/vectors/ledger-3.json"),
+    include_str!("../../../core/tests/vectors/ledger-1.json"),
+    include_str!("../../../core/tests/vectors/ledger-2.json"),
+    include_str!("../../../core/tests/vectors/ledger-3.json"),
 ];
 
 /// `default`, the ledger of the vectors.

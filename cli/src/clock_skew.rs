@@ -1,32 +1,14 @@
-//! The one place where this package looks at a clock.
-//!
-//! Nothing that is verified depends on it: it turns `--expires-in` into a time, says how long things took, and when this
-//! machine's clock is the reason that something fails.
-
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+//! Explains a failure whose cause is this machine's clock.
 
 use quorate_core::position::Micros;
-
-use crate::output::time;
+use quorate_time::{clock, rfc3339_secs};
 
 /// Clocks that differ by less are no reason for a failure.
 const SUSPICIOUS_S: u64 = 10;
 
-/// The wall clock, in microseconds since the Unix epoch; 0 before it.
-#[expect(clippy::disallowed_methods, reason = "the one clock of this package")]
-pub(crate) fn now() -> Micros {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    Micros::new(u64::try_from(since.as_micros()).unwrap_or(u64::MAX))
-}
-
-/// This much after now, by the wall clock; `None` if no clock will ever show that.
-pub(crate) fn from_now(duration: Duration) -> Option<Micros> {
-    now().checked_add(u64::try_from(duration.as_micros()).ok()?)
-}
-
 /// How far this machine's clock is from that of the cluster, which showed this time just now. `None` if they agree.
 pub(crate) fn difference(theirs: Micros) -> Option<String> {
-    compare(now().as_secs(), theirs.as_secs())
+    compare(clock::now().as_secs(), theirs.as_secs())
 }
 
 fn compare(ours: u64, theirs: u64) -> Option<String> {
@@ -38,27 +20,10 @@ fn compare(ours: u64, theirs: u64) -> Option<String> {
         _ => format!("{} days", off / 86_400),
     };
     let side = if ours < theirs { "behind" } else { "ahead of" };
-    let [ours, theirs] = [ours, theirs].map(time::rfc3339_secs);
+    let [ours, theirs] = [ours, theirs].map(rfc3339_secs);
     Some(format!(
         "the clock of this machine is {off} {side} that of the cluster: it shows {ours}, the cluster's {theirs}"
     ))
-}
-
-/// Measures how long something takes, unmoved by changes of the wall clock.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Stopwatch(Instant);
-
-impl Stopwatch {
-    /// Starts now.
-    #[expect(clippy::disallowed_methods, reason = "the one clock of this package")]
-    pub(crate) fn start() -> Self {
-        Self(Instant::now())
-    }
-
-    /// Time since the start.
-    pub(crate) fn elapsed(&self) -> Duration {
-        self.0.elapsed()
-    }
 }
 
 #[cfg(test)]

@@ -22,7 +22,7 @@ fn on_a_small_stack(test: impl FnOnce() + Send + 'static) {
 
 #[test]
 fn the_deep_tree_of_the_vectors_is_reproduced() {
-    let vector = include_str!("../../../../core/tests/vectors/ledger-3.json");
+    let vector = include_str!("../../../core/tests/vectors/ledger-3.json");
     let vector: Value = serde_json::from_str(vector).unwrap();
     let deep = &vector["deep"];
     let leaf = |length: usize| {

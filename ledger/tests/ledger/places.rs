@@ -11,10 +11,10 @@ fn named(source: &str) -> impl Iterator<Item = &str> {
 
 #[test]
 fn files_that_comments_name_exist() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let mut found = 0;
     for file in ["block.rs", "system.rs"] {
-        let source = fs::read_to_string(root.join("node/ledger/src").join(file)).unwrap();
+        let source = fs::read_to_string(root.join("ledger/src").join(file)).unwrap();
         for path in named(&source) {
             assert!(
                 root.join(path).is_file(),

@@ -5,23 +5,13 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use quorate_core::position::Micros;
 
 /// The time in the form that ledgers use: microseconds since the Unix epoch. Times before it become the epoch itself.
-///
-/// ```
-/// use std::time::{Duration, SystemTime};
-///
-/// use quorate_client::{PutOptions, to_micros};
-///
-/// let tomorrow = SystemTime::now() + Duration::from_secs(24 * 3600);
-/// let options = PutOptions::new().expires_at(to_micros(tomorrow));
-/// # assert!(options.expires_at.is_some());
-/// ```
 #[must_use]
 pub fn to_micros(time: SystemTime) -> Micros {
     let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
     Micros::new(u64::try_from(since.as_micros()).unwrap_or(u64::MAX))
 }
 
-/// The time of a ledger, such as [`Committed::time`](crate::Committed::time), in the form that the standard library uses.
+/// The time of a ledger in the form that the standard library uses.
 /// `None` if this system cannot represent it.
 #[must_use]
 pub fn to_system_time(time: Micros) -> Option<SystemTime> {

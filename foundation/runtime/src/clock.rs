@@ -1,4 +1,4 @@
-//! The one place where time enters a node.
+//! A node's clock, which a test can control.
 //!
 //! Contract: wall time is *data*. It is stamped into blocks and cosignatures, and may jump or run backwards,
 //! so its users must clamp it. Monotonic time is for measuring and for deadlines, and never runs backwards.
@@ -7,10 +7,11 @@
 
 use std::{
     sync::{Arc, Mutex, OnceLock},
-    time::{Duration, Instant, SystemTime},
+    time::Duration,
 };
 
 use quorate_core::position::Micros;
+use quorate_time::clock::{self, Stopwatch};
 
 use crate::sync::lock;
 
@@ -62,7 +63,7 @@ impl Clock {
     #[must_use]
     pub fn now(&self) -> Micros {
         match &self.source {
-            Source::System => system_now(),
+            Source::System => clock::now(),
             Source::Manual(reading) => lock(reading).now,
         }
     }
@@ -114,16 +115,9 @@ impl ManualClock {
     }
 }
 
-#[expect(clippy::disallowed_methods, reason = "the clock module: wall time enters here")]
-fn system_now() -> Micros {
-    let since_epoch = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or(Duration::ZERO);
-    Micros::new(u64::try_from(since_epoch.as_micros()).unwrap_or(u64::MAX))
-}
-
-#[expect(clippy::disallowed_methods, reason = "the clock module: monotonic time enters here")]
 fn system_monotonic() -> Duration {
-    static START: OnceLock<Instant> = OnceLock::new();
-    START.get_or_init(Instant::now).elapsed()
+    static START: OnceLock<Stopwatch> = OnceLock::new();
+    START.get_or_init(Stopwatch::start).elapsed()
 }
 
 #[cfg(test)]

@@ -1,0 +1,108 @@
+//! Every reserved family of keys. The formats are frozen, and `docs/operations/retention.md` lists them for users.
+
+use crate::family::Erasure::{Protected, Routine};
+use crate::family::Family;
+
+/// Defines each family together with its entry in [`ALL`], so that none can be left out.
+macro_rules! families {
+    ($($name:ident: $prefix:literal $suffix:literal, $owner:literal, $erasure:expr;)*) => {
+        $(
+            #[doc = concat!("`", $prefix, $suffix, "`")]
+            pub const $name: Family = Family { prefix: $prefix, suffix: $suffix, owner: $owner, erasure: $erasure };
+        )*
+
+        /// All families.
+        pub const ALL: &[Family] = &[$($name),*];
+    };
+}
+
+const ALIAS_LOST: &str = "the artifacts that depend on the alias entry become invalid";
+const DOCUMENT_LOST: &str = "checks that need the document fail";
+const LOG_DAMAGED: &str = "the Sigstore log is damaged";
+
+families! {
+    RECORD: "" "SHA256", "notary", Protected("an artifact whose latest record is erased counts as untrusted");
+    DIGEST_ALIAS: "notary/digest/" "SHA256", "notary", Protected(ALIAS_LOST);
+    NAME_ALIAS: "notary/name/" "HASH", "notary", Protected(ALIAS_LOST);
+    MIGRATED: "notary/migrated" "", "notary", Protected("the ledger counts as not migrated");
+    EXPLICIT_RETRUST: "notary/explicit-retrust" "", "notary", Protected("the setting stays in force");
+    SBOM: "sbom/" "SHA256/PART", "notary", Protected(DOCUMENT_LOST);
+    ATTESTATION: "attestation/" "SUBJECT/SHA256", "sigstore", Protected("gates no longer see the attestation or its components");
+    ATTESTATION_DOCUMENT: "attestation-document/" "SHA256/PART", "sigstore", Protected(DOCUMENT_LOST);
+    SIGSTORE_LOG: "sigstore/log" "", "sigstore", Protected(LOG_DAMAGED);
+    SIGSTORE_SIGNERS: "sigstore/signers" "", "sigstore", Protected(LOG_DAMAGED);
+    SIGSTORE_HEAD: "sigstore/head" "", "sigstore", Protected(LOG_DAMAGED);
+    SIGSTORE_TURN: "sigstore/turn" "", "sigstore", Protected("none, because the value is empty");
+    SIGSTORE_ENTRY: "sigstore/entry/" "INDEX", "sigstore", Protected(LOG_DAMAGED);
+    SIGSTORE_SUBTREE: "sigstore/subtree/" "LEVEL/INDEX", "sigstore", Protected(LOG_DAMAGED);
+    SIGSTORE_BY_DIGEST: "sigstore/digest/" "DIGEST/LEAF_HASH", "sigstore", Protected(LOG_DAMAGED);
+    SIGSTORE_BY_SIGNER: "sigstore/signer/" "HASH/INDEX", "sigstore", Protected(LOG_DAMAGED);
+    IMPORT: "_import/" "SOURCE", "import", Protected("the import loses its cursor, and cannot resume");
+    EVENT: "events/" "STREAM/ID", "events", Routine;
+    EVENT_POSITION: "events.positions/" "STREAM/FILE", "events", Protected("the append loses its position, and cannot resume");
+}
+
+/// Whether bulk erasure must leave out the values of this key, because an application depends on them.
+pub fn is_protected(key: &[u8]) -> bool {
+    ALL.iter().any(|family| family.erasure != Routine && family.reserves(key))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_keys_that_applications_depend_on_are_protected() {
+        let digest = "ab".repeat(32);
+        for key in [
+            "_import/orders",
+            "events.positions/default/a",
+            "notary/migrated",
+            "notary/from-a-later-release",
+            "sigstore/head",
+            &format!("attestation/{digest}/{digest}"),
+            &digest,
+        ] {
+            assert!(is_protected(key.as_bytes()), "{key}");
+        }
+        for key in ["_id", "_mine/a", "notary", "sboms/a", "events/default/1", &format!("person/{digest}")] {
+            assert!(!is_protected(key.as_bytes()), "{key}");
+        }
+    }
+
+    #[test]
+    fn families_do_not_overlap() {
+        for (position, a) in ALL.iter().enumerate() {
+            for b in &ALL[..position] {
+                if a.directory() == b.directory() {
+                    assert_eq!(
+                        (a.owner, a.erasure == Routine),
+                        (b.owner, b.erasure == Routine),
+                        "{a:?} {b:?}"
+                    );
+                    assert!(
+                        !a.prefix.starts_with(b.prefix) && !b.prefix.starts_with(a.prefix),
+                        "{a:?} {b:?}"
+                    );
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn the_manual_lists_every_family() {
+        let row = |family: &Family| {
+            let effect = match family.erasure {
+                Routine => "not protected",
+                Protected(effect) => effect,
+            };
+            format!("| `{}{}` | {} | {effect} |\n", family.prefix, family.suffix, family.owner)
+        };
+        let table: String = ALL.iter().map(row).collect();
+        let page = include_str!("../../../docs/operations/retention.md");
+        assert!(
+            page.contains(&format!("---|\n{table}\n")),
+            "docs/operations/retention.md needs this table:\n{table}"
+        );
+    }
+}
