@@ -108,7 +108,8 @@ impl Ledger {
         (bundle, covered)
     }
 
-    fn cover(&self, asked: &KeyRange, direction: Direction, limit: usize) -> KeyRange {
+    /// The part of a range that a page of at most `limit` keys covers.
+    pub fn cover(&self, asked: &KeyRange, direction: Direction, limit: usize) -> KeyRange {
         let mut keys: Vec<&Vec<u8>> = self.records.keys().filter(|key| asked.contains(key)).collect();
         if keys.len() <= limit {
             return asked.clone();

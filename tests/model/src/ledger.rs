@@ -93,11 +93,17 @@ impl Ledger {
     /// The same with another name.
     pub fn named(seed: u8, name: &str) -> Self {
         let keys = ClusterKeys::new(seed);
-        let log_key = keys.log_key(name);
-        let mut ledger = Self {
+        let mut ledger = Self::empty(keys.log_key(name), (1..=3).map(|node| keys.node_key(node)));
+        ledger.block(1_000 * SECOND, &[]);
+        ledger
+    }
+
+    /// A ledger without leaves, which signs with these keys.
+    pub fn empty(log_key: LogKey, nodes: impl IntoIterator<Item = CosignerKey>) -> Self {
+        Self {
             origin: log_key.verifier().name().to_owned(),
             log_key: Arc::new(log_key),
-            nodes: (1..=3).map(|node| Arc::new(keys.node_key(node))).collect(),
+            nodes: nodes.into_iter().map(Arc::new).collect(),
             author: "alice",
             tree: MemoryTree::new(),
             leaves: Vec::new(),
@@ -107,9 +113,7 @@ impl Ledger {
             times: Vec::new(),
             cosign_seconds: 0,
             requests: 0,
-        };
-        ledger.block(1_000 * SECOND, &[]);
-        ledger
+        }
     }
 
     /// A ledger with a story: every kind of write, on few keys, and two values erased.
@@ -230,13 +234,16 @@ impl Ledger {
             }
         };
         if operation.kind.is_write() {
-            self.state.insert(LogIndex::new(index), operation.encode()).unwrap();
-            let (operation, contents) = (operation.clone(), contents.clone());
-            let record = Record { index, operation, contents, erased_at: None };
-            self.records.entry(op.key().to_vec()).or_default().push(record);
+            self.record(index, operation.clone(), contents.clone());
         }
         stored.operations.push(operation);
         stored.contents.push(contents);
+    }
+
+    fn record(&mut self, index: u64, operation: Operation, contents: Option<Contents>) {
+        self.state.insert(LogIndex::new(index), operation.encode()).unwrap();
+        let writes = self.records.entry(operation.key.clone()).or_default();
+        writes.push(Record { index, operation, contents, erased_at: None });
     }
 
     /// Forgets the value of a revision. Gives the log index at which it was written; `None` if there is no value.
@@ -249,6 +256,25 @@ impl Ledger {
         let place = stored.operations.iter().position(|operation| operation.key == key).unwrap();
         stored.contents[place] = None;
         Some(record.index)
+    }
+
+    /// Appends a transaction that was executed elsewhere, and applies its operations.
+    pub fn import_transaction(&mut self, time: u64, leaf: Vec<u8>, stored: Stored) {
+        let index = self.size();
+        self.append(time, leaf);
+        self.transactions.insert(index, stored.clone());
+        for (operation, contents) in stored.operations.into_iter().zip(stored.contents) {
+            if operation.kind.is_write() {
+                self.record(index, operation, contents);
+            } else {
+                self.erase(&operation.key, operation.revision.get(), index);
+            }
+        }
+    }
+
+    /// Appends the commit leaf of a block that was executed elsewhere.
+    pub fn import_commit(&mut self, time: u64, leaf: Vec<u8>) {
+        self.append(time, leaf);
     }
 
     /// A block with one transaction of these encoded operations, whatever they say. The state stays as it is.

@@ -1,0 +1,9 @@
+//! Exercises each call of the in-memory cluster through the real client, which verifies the responses.
+#![expect(clippy::unwrap_used, reason = "the helpers of tests")]
+
+mod cluster;
+mod log;
+mod reads;
+mod support;
+mod time;
+mod writes;
