@@ -1,4 +1,5 @@
 //! Events from arguments, pipes and files are stored once and in order, through crashes, outages and rotations.
+//! The scenarios that need no process are in `apps/events/tests/rules`.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write as _;
@@ -106,8 +107,8 @@ fn a_pipe_keeps_its_order_through_an_outage() {
 fn arguments_and_files() {
     let cluster = Cluster::start(1);
     arguments_and_reading(&Scene::new(&cluster, "arguments"));
-    rotation_while_running(&Scene::new(&cluster, "running"));
-    rotation_while_stopped(&Scene::new(&cluster, "stopped"));
+    truncation_while_paused(&Scene::new(&cluster, "paused"));
+    gaps(&Scene::new(&cluster, "gaps"));
     crashes(&Scene::new(&cluster, "crashes"));
     a_writer_needs_no_other_role(&Scene::new(&cluster, "writer"));
 }
@@ -138,54 +139,26 @@ fn arguments_and_reading(scene: &Scene) {
     assert_eq!(followed.stdout, "b\nc\n\x1bd\ne\nf\n");
 }
 
-fn rotation_while_running(scene: &Scene) {
-    scene
-        .sh("echo earlier > app.log.9; touch -d yesterday app.log.9; seq 0 9 > app.log; printf 1 >> app.log");
+/// The file has grown past the old offset before the command can notice its truncation.
+fn truncation_while_paused(scene: &Scene) {
+    scene.sh("echo earlier > app.log.1; touch -d yesterday app.log.1; seq 0 29 > app.log");
     let mut append = scene.start("append --file app.log --follow");
-    scene.expect(10);
-    scene.sh("echo 0 >> app.log; mv app.log app.log.1; touch app.log; seq 11 19 >> app.log.1; seq 20 29 >> app.log");
     scene.expect(30);
-
-    // The file has grown past the old offset before the command can notice its truncation.
     process::send(append.0.id(), "STOP");
     scene.sh("seq 30 39 >> app.log; mv app.log.1 app.log.2; cp app.log app.log.1; seq 40 99 > app.log");
     process::send(append.0.id(), "CONT");
     scene.expect(100);
-
-    scene.sh("cp app.log new; echo 100 >> new; mv new app.log");
-    scene.expect(101);
-    scene.sh("echo 101 > app.log");
-    scene.expect(102);
-    assert!(scene.sh("cat errors").stdout.contains("no copy was found"));
     assert!(process::signal(&mut append.0, "TERM", LIMIT).success());
 }
 
-fn rotation_while_stopped(scene: &Scene) {
+fn gaps(scene: &Scene) {
     let append = "quorate append --file app.log";
-    // The first run only stores a position.
     scene.sh(&format!(
-        "touch app.log; {append}; seq 0 9 > app.log; mv app.log app.log.1; seq 10 19 > app.log; {append}"
+        "echo 0 > app.log; {append}; echo 1 >> app.log; mkdir old; mv app.log old/a; echo 2 > app.log"
     ));
-    scene.expect(20);
-    scene.sh(&format!(
-        "seq 20 29 >> app.log; mv app.log.1 app.log.4; cp app.log app.log.3; seq 30 69 > app.log
-         mv app.log app.log.2; seq 70 79 > app.log.1; seq 80 89 > app.log; gzip app.log.[23]; {append}; {append}"
-    ));
-    scene.expect(90);
-
-    scene.sh("echo 90 >> app.log; mkdir old; mv app.log old/a; echo 91 > app.log");
     scene.fails(append, "--allow-gap");
-    let key = scene.sh(&format!("{append} --rotated 'old/*' -o json")).document()["last_key"].clone();
-    scene.expect(92);
-    scene.sh("echo 92 > app.log");
-    scene.fails(append, "--allow-gap");
-
-    // An erased event is neither needed to continue, nor appended again.
-    scene.sh(&format!(
-        "printf '91\\n91\\n' > app.log; quorate erase {key} --revision 1 --i-understand {key}; {append}"
-    ));
-    scene.sh(&format!("printf '92\\n' > app.log; {append} --allow-gap"));
-    scene.expect(93);
+    scene.sh(&format!("{append} --rotated 'old/*'; echo 3 > app.log; {append} --allow-gap"));
+    scene.expect(4);
 }
 
 /// Two processes compete for the file, and each is killed soon after it has made progress.

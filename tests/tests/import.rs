@@ -1,6 +1,6 @@
 //! `quorate import`: what a source holds arrives once, however often the command is run or killed; a changed source is refused.
+//! The scenarios that need no process are in `apps/import/tests/rules`.
 
-mod erasure;
 mod qldb;
 mod support;
 
@@ -18,42 +18,30 @@ use quorate_tests::{
 };
 use serde_json::json;
 
-use self::support::{LIMIT, counts, history, refused, run, shell};
+use self::support::{LIMIT, counts, history, refused, run, shell, warned};
 
 #[test]
-fn a_later_export_of_a_table_adds_only_what_is_new() {
+fn a_table_is_previewed_imported_and_updated() {
     let cluster = Cluster::start(1);
     let shell = shell(&cluster);
     let import = |rows: &str, options: &str| {
         format!("(echo id,who; {rows}) | quorate import csv - --prefix a/ {options}")
     };
-    refused(&shell, &import("seq -f %g,ann 5000; echo 1,2,3", ""), 1, "line 5002");
     refused(
         &shell,
         &import("seq -f %g,ann 5000; printf 'big,%05000000d' 1", ""),
         1,
         "line 5002: the row is larger than the limit of 4,194,304",
     );
-    let dry = run(&shell, &import("seq -f %g,ann 100; echo 7,ann", "--dry-run --pad 4"));
+    let dry = warned(&shell, &import("seq -f %g,ann 100; echo 7,ann", "--dry-run --pad 4"), "skipping 1 row");
     assert_eq!((&dry["written"], &dry["left_out"]), (&json!("100"), &json!({"repeated": "1"})));
     assert_eq!(
         dry["preview"][4],
         json!({"key": {"utf8": "a/0005"}, "value": {"utf8": r#"{"id":"5","who":"ann"}"#}})
     );
-    assert_eq!(counts(&shell, &import("seq -f %g,ann 100", "")), [0, 100]);
-    // Newest first: a whole transaction of new rows comes before the known ones.
-    assert_eq!(counts(&shell, &import("seq -f %g,ann 4300 -1 51", "")), [50, 4_200]);
-    refused(&shell, &import("echo 60,bob", ""), 1, "another value under the key a/60");
-    assert_eq!(counts(&shell, &import("echo 60,bob; echo 61,ann", "--update")), [1, 1]);
-    assert_eq!(history(&shell, "a/60"), [r#"{"id":"60","who":"ann"}"#, r#"{"id":"60","who":"bob"}"#]);
-    run(&shell, "quorate delete a/61");
-    let report = run(&shell, &import("echo 61,ann", "--update"));
-    assert_eq!(
-        (&report["written"], &report["left_out"]),
-        (&json!("0"), &json!({"removed_from_ledger": "1"}))
-    );
     // Together these values are more than a node puts into one answer.
     assert_eq!(counts(&shell, &import("printf 'big%d,%04000000d\\n' $(seq 22)", "")), [0, 11]);
+    refused(&shell, &import("echo big1,bob", ""), 1, "another value under the key a/big1");
     assert_eq!(counts(&shell, &import("printf 'big%d,%d\\n' $(seq 22)", "--update")), [0, 11]);
 }
 
@@ -99,8 +87,6 @@ fn a_history_arrives_once_through_kills_and_rivals() {
         10,
         "not the one that was imported",
     );
-    refused(&shell, "quorate import jsonl early --history", 1, "already imported up to row 600");
-    refused(&shell, "quorate import jsonl later --history --prefix b/", 1, "was imported with --prefix");
     for id in 0..3 {
         assert_eq!(
             history(&shell, &id.to_string()),

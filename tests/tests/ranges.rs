@@ -1,9 +1,9 @@
-//! Reads by time, and time ranges that are exported from a cluster and verified without it. The unit tests of `quorate-range`
-//! plant a fault for every check of the verifier.
+//! Reads by time, and time ranges that are exported from a cluster and verified without it. `apps/range` tests the
+//! bounds of a range, its rows and every check of the verifier.
 
 use std::fs;
 
-use quorate_client::{Committed, Ledger, LogIndex, Micros, PutOptions, Revision, Transaction};
+use quorate_client::{Committed, Ledger, Micros, PutOptions, Transaction};
 use quorate_tests::{
     cluster::Cluster,
     drill::code_lines,
@@ -62,7 +62,6 @@ async fn a_ledger_is_read_by_time_and_its_ranges_verify_offline() {
     let second = write(&shell, &ledger, middle).await;
     let third = write(&shell, &ledger, Transaction::new().put("k", "three")).await;
     let writes = [first, second, third];
-    lookups_find_every_boundary(&ledger, &writes).await;
     commands_take_a_time(&shell, &writes);
     values_expire_between_commits(&shell, &ledger).await;
 
@@ -80,22 +79,9 @@ async fn a_ledger_is_read_by_time_and_its_ranges_verify_offline() {
     );
     done(run(&shell, "export --since 2999-01-01 --out future.jsonl"));
     assert_eq!(run_page(&shell, "docs/ranges.md"), 3);
-    an_erasure_during_the_export_is_proven(&cluster, &ledger).await;
 
     cluster.kill_all();
     files_verify_until_they_are_changed(&shell, &range, &writes);
-}
-
-async fn lookups_find_every_boundary(ledger: &Ledger, writes: &[Write]) {
-    for Write { committed: Committed { index, time, .. }, .. } in writes {
-        // Each block has one transaction, and then its commit leaf.
-        let (before, after) = (time.previous().unwrap(), time.next().unwrap());
-        assert_eq!(ledger.first_index_since(*time).await.unwrap(), *index);
-        assert_eq!(Some(ledger.first_index_since(after).await.unwrap()), index.checked_add(2));
-        assert_eq!(Some(ledger.index_at(before).await.unwrap()), index.previous());
-        assert_eq!(Some(ledger.index_at(*time).await.unwrap()), index.next());
-    }
-    assert_eq!(ledger.first_index_since(Micros::new(0)).await.unwrap(), LogIndex::new(0));
 }
 
 fn commands_take_a_time(shell: &Shell, writes: &[Write; 3]) {
@@ -129,38 +115,6 @@ async fn values_expire_between_commits(shell: &Shell, ledger: &Ledger) {
     assert_eq!(done(run(shell, "scan --prefix brief --keys-only --at 0s")).stdout, "");
 }
 
-/// The checkpoint of the range cannot cover such an erasure.
-async fn an_erasure_during_the_export_is_proven(cluster: &Cluster, ledger: &Ledger) {
-    let late = ledger.commit(Transaction::new().put("late", "v")).await.unwrap();
-    assert_eq!(late.revisions, [Revision::FIRST]);
-    let mut rows = EraseOnFirstWrite { cluster: Some(cluster), bytes: Vec::new() };
-    let (mut proof, times) = (Vec::new(), late.time..Micros::new(u64::MAX));
-    quorate_range::export(ledger, times, quorate_range::Format::Csv, (&mut rows, &mut proof), |_, _| {})
-        .await
-        .unwrap();
-    let summary = quorate_range::verify(&cluster.policy(), &*rows.bytes, &*proof).unwrap();
-    assert_eq!((summary.rows, summary.erased, summary.checkpoint.checkpoint().size), (1, 1, late.size));
-}
-
-/// An export writes its header after it has chosen its checkpoint, and before it reads any value.
-struct EraseOnFirstWrite<'a> {
-    cluster: Option<&'a Cluster>,
-    bytes: Vec<u8>,
-}
-
-impl std::io::Write for EraseOnFirstWrite<'_> {
-    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
-        if let Some(cluster) = self.cluster.take() {
-            operate(cluster, &["erase", "late", "--revision", "1", "--i-understand", "late"]);
-        }
-        self.bytes.write(bytes)
-    }
-
-    fn flush(&mut self) -> std::io::Result<()> {
-        Ok(())
-    }
-}
-
 fn files_verify_until_they_are_changed(shell: &Shell, range: &str, writes: &[Write; 3]) {
     let read = |name: &str| fs::read_to_string(shell.dir().join(name)).unwrap();
     let verify =
@@ -168,28 +122,10 @@ fn files_verify_until_they_are_changed(shell: &Shell, range: &str, writes: &[Wri
     for arguments in [&format!("range.csv {range}"), "range.jsonl", "all.csv", "future.jsonl"] {
         done(verify(arguments));
     }
-    let rows: Vec<Value> =
-        read("range.jsonl").lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-    assert_eq!([&rows[0]["time"], &rows[0]["value"]], [&writes[1].time, "two"]);
-    assert_eq!([&rows[1]["content_type"], &rows[1]["attributes"]], ["text/plain", r#"[["by","a,b"]]"#]);
-    assert_eq!([&rows[2]["key"], &rows[2]["value"], &rows[2]["value_encoding"]], ["/w==", "AIA=", "base64"]);
-    assert!(
-        rows[3]["value"].is_null() && rows[3]["erased_by"].is_string() && rows[5]["operation"] == "delete"
-    );
-
-    let csv = read("range.csv");
-    assert!(csv.contains(",'=formula,1,'=1+1,") && !csv.contains("to be erased"), "{csv}");
-    let lines: Vec<&str> = csv.split_inclusive('\n').collect();
-    let reordered = |order: &[usize]| order.iter().map(|at| lines[*at]).collect::<String>();
-    for (changed, row) in [
-        (csv.replace(",two,", ",2,"), "row 2: the value"),
-        (reordered(&[0, 1, 2, 3, 4, 5, 6, 6]), "row 8"),
-        (reordered(&[0, 1, 2, 3, 4, 5]), "row 7"),
-        (reordered(&[0, 2, 1, 3, 4, 5, 6]), "row 2"),
-    ] {
-        fs::write(shell.dir().join("changed.csv"), changed).unwrap();
-        fails(&verify("changed.csv --proof range.csv.proof"), 10, row);
-    }
+    let first: Value = serde_json::from_str(read("range.jsonl").lines().next().unwrap()).unwrap();
+    assert_eq!([&first["time"], &first["value"]], [&writes[1].time, "two"]);
+    fs::write(shell.dir().join("changed.csv"), read("range.csv").replace(",two,", ",2,")).unwrap();
+    fails(&verify("changed.csv --proof range.csv.proof"), 10, "row 2: the value");
     fails(&verify(&format!("range.csv --since {}", writes[0].time)), 10, "is genuine, but it begins at");
     fails(&verify("all.csv --until 2999-01-01"), 10, "is complete only until");
     fails(&verify("range.csv --ledger other"), 10, "a range of the ledger default");

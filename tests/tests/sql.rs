@@ -1,4 +1,5 @@
-//! SQL over a verified copy, as docs/sql.md describes it.
+//! SQL over a verified copy, as docs/sql.md describes it. `apps/mirror/tests/rules` tests the contents of an SQLite copy and its
+//! verification.
 
 mod postgres;
 mod sample;
@@ -14,7 +15,6 @@ use quorate_tests::{
 };
 use serde_json::{Value, json};
 
-use self::sample::{MODIFICATIONS, QUERIES, SECRET};
 use crate::artifacts::run;
 
 fn rows(shell: &Shell, query: &str) -> Value {
@@ -51,14 +51,7 @@ fn the_commands_of_the_page_work() {
         "subject":[{"name":"b","digest":{"sha256":"%s"}}],"predicate":%s}'
         echo b > b && quorate notarize b && printf "$format" $(sha256sum < b | cut -c-64) "$(cat app.cdx.json)" | quorate attest -"#;
     run(&shell, 0, statement);
-    for (package, found) in [
-        ("pkg:PyPI/Six@1.16.0", 2),
-        ("pkg:pypi/six", 2),
-        ("SIX@1.16.0", 2),
-        ("pkg:pypi/six@1.17", 0),
-        ("six@1", 0),
-        ("'%'", 0),
-    ] {
+    for (package, found) in [("pkg:PyPI/Six@1.16.0", 2), ("pkg:pypi/six@1.17", 0)] {
         let ran =
             run(&shell, if found == 0 { 4 } else { 0 }, &format!("quorate where-used {package} -o json"));
         assert_eq!(ran.document()["artifacts"].as_array().unwrap().len(), found, "{package}");
@@ -70,62 +63,30 @@ fn the_commands_of_the_page_work() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_copy_equals_the_ledger_and_every_modification_is_found() {
-    let cluster = Cluster::start(1);
-    let (shell, ledger) = (Shell::of(&cluster), sample::ledger(&cluster));
-    sample::write(&shell, &ledger, || drop(rows(&shell, "SELECT 1"))).await;
-    for (query, expected) in QUERIES {
-        assert_eq!(
-            rows(&shell, &format!("SELECT CAST(({query}) AS TEXT) AS result"))[0]["result"],
-            *expected,
-            "{query}"
-        );
-    }
-    for suffix in ["", "-wal"] {
-        let file = fs::read(cluster.path().join(format!("copy.db{suffix}"))).unwrap_or_default();
-        assert!(
-            !String::from_utf8_lossy(&file).contains(SECRET),
-            "an erased value remains in copy.db{suffix}"
-        );
-    }
-    for refused in
-        ["DELETE FROM operations", "SELECT 1; DROP TABLE log", "SELECT * FROM nothing", "SELECT ?", ""]
-    {
-        assert_eq!(shell.run(["sql", "--database", "copy.db", refused]).code, 2, "{refused}");
-    }
-
-    // A copy that is made after the erasures never receives the values, and must be the same.
-    let verify = |file: &str| shell.run(["sql", "--database", file, "--verify", "-o", "json"]);
-    assert_eq!(verify("late.db").document()["state_root"], verify("copy.db").document()["state_root"]);
-    let forged_index = "CREATE INDEX by_author ON operations (operation); PRAGMA writable_schema = ON; \
-        UPDATE sqlite_schema SET sql = 'CREATE INDEX by_author ON operations (author)' WHERE name = 'by_author'";
-    for (statement, finding) in MODIFICATIONS.iter().chain([&(forged_index, "by_author")]) {
-        let shell = shell.clone().with("STATEMENT", *statement);
-        run(&shell, 0, r#"cd && cp copy.db modified.db && sqlite3 modified.db "$STATEMENT""#);
-        let ran = verify("modified.db");
-        assert!(ran.code == 10 && ran.stderr.contains(finding), "{statement}: {} {}", ran.code, ran.stderr);
-    }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_copy_follows_only_its_own_ledger_even_into_a_restored_cluster() {
     let cluster = Cluster::start(1);
     let (shell, ledger) = (Shell::of(&cluster).operator(), sample::ledger(&cluster));
     for value in 0..5 {
         ledger.commit(Transaction::new().put("k", value.to_string())).await.unwrap();
-        assert_eq!(rows(&shell, "SELECT value FROM current_values"), json!([{ "value": value.to_string() }]));
     }
+    assert_eq!(rows(&shell, "SELECT value FROM current_values"), json!([{ "value": "4" }]));
     ledger.commit(Transaction::new().put("k", "later")).await.unwrap();
     let queries =
         "for i in 1 2 3; do quorate sql --format csv 'SELECT count(*) AS n FROM history' & done; wait";
     assert_eq!(run(&shell, 0, queries).stdout, "\"n\"\r\n6\r\n".repeat(3));
 
+    run(&shell, 2, "quorate sql 'DELETE FROM operations'");
+    assert!(run(&shell, 0, "quorate sql --verify -o json").document()["state_root"].is_string());
+    run(
+        &shell,
+        0,
+        r#"cd && cp copy.db modified.db && sqlite3 modified.db "UPDATE operations SET value = 'x'""#,
+    );
+    let ran = run(&shell, 10, "quorate sql --database ~/modified.db --verify");
+    assert!(ran.stderr.contains("a value was changed"), "{}", ran.stderr);
     run(&shell, 0, "quorate ledger create other");
-    for writes in ["1", "1 2 3 4 5 6"] {
-        run(&shell, 0, &format!("for i in {writes}; do quorate put -l other k $i; done"));
-        let ran = run(&shell, 10, "quorate sql -l other --database ~/copy.db 'SELECT 1'");
-        assert!(ran.stderr.contains("is not a prefix"), "{}", ran.stderr);
-    }
+    let ran = run(&shell, 10, "quorate sql -l other --database ~/copy.db 'SELECT 1'");
+    assert!(ran.stderr.contains("is not a prefix"), "{}", ran.stderr);
 
     run(&shell, 0, "quorate backup create --to ~/backup");
     let mut restored = Cluster::made_by(1, |out| {

@@ -12,7 +12,7 @@ use quorate_tests::{
     shell::Shell,
 };
 
-use super::sample::{self, MODIFICATIONS, QUERIES};
+use super::sample;
 
 struct Running(Child);
 
@@ -48,8 +48,8 @@ async fn a_mirror_survives_kills_and_every_modification_is_found() {
     let mut mirror = Running::start(&shell, &postgres);
     sample::write(&shell, &ledger, || wait_for(&postgres, "SELECT count(*) FROM artifacts", "1")).await;
     wait_for(&postgres, "SELECT count(erased_at) FROM events", "300");
-    for (query, expected) in QUERIES {
-        assert_eq!(postgres.try_query(query).as_deref(), Ok(*expected), "{query}");
+    for (query, expected) in sample::cases("queries.txt") {
+        assert_eq!(postgres.try_query(&query).as_deref(), Ok(&*expected), "{query}");
     }
 
     // The trigger holds the mirror after it has written the rows of a batch, and before it has written its position.
@@ -88,10 +88,10 @@ fn finds_modifications(shell: &Shell, postgres: &Postgres) {
         "ALTER TABLE operations ALTER json DROP EXPRESSION; UPDATE operations SET json = '1' WHERE log_index = 1",
         "operations.json",
     );
+    let all = sample::cases("modifications.txt");
     // The SQLite test runs all of them. These cover each table and each step of the verification.
-    for (statement, finding) in
-        [0, 3, 6, 9, 11, 14, 16, 18].map(|number| &MODIFICATIONS[number]).into_iter().chain([&json])
-    {
+    let chosen = [0, 3, 6, 9, 11, 14, 16, 18].map(|number| (&*all[number].0, &*all[number].1));
+    for (statement, finding) in chosen.into_iter().chain([json]) {
         postgres.try_query(statement).unwrap();
         let ran = mirror("--verify");
         assert!(ran.code == 10 && ran.stderr.contains(finding), "{statement}: {} {}", ran.code, ran.stderr);

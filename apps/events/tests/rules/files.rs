@@ -1,0 +1,163 @@
+//! Appending from a log file. A follower waits a second for late writes whenever it leaves a rotated file for the new one.
+
+use std::fs::{self, File};
+use std::io::Write as _;
+use std::path::PathBuf;
+use std::time::{Duration, UNIX_EPOCH};
+
+use flate2::{Compression, write::GzEncoder};
+use quorate_events::{Error, FileOptions, Summary, append_file};
+use tempfile::TempDir;
+
+use crate::support::{Stream, numbers};
+
+/// A directory with the log file `app.log`.
+struct Logs(TempDir);
+
+impl Logs {
+    fn new(text: &str) -> Self {
+        let logs = Self(TempDir::new().unwrap());
+        logs.write("app.log", text);
+        logs
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join(name)
+    }
+
+    fn options(&self) -> FileOptions {
+        FileOptions {
+            path: self.path("app.log"),
+            follow: false,
+            source: None,
+            rotated: None,
+            allow_gap: false,
+        }
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        fs::write(self.path(name), text).unwrap();
+    }
+
+    fn extend(&self, name: &str, text: &str) {
+        File::options().append(true).open(self.path(name)).unwrap().write_all(text.as_bytes()).unwrap();
+    }
+
+    fn rename(&self, from: &str, to: &str) {
+        fs::rename(self.path(from), self.path(to)).unwrap();
+    }
+
+    /// Keeps the modification time, as gzip does.
+    fn compress(&self, name: &str) {
+        let path = self.path(name);
+        let compressed = File::create(path.with_added_extension("gz")).unwrap();
+        let mut encoder = GzEncoder::new(compressed, Compression::fast());
+        encoder.write_all(&fs::read(&path).unwrap()).unwrap();
+        encoder.finish().unwrap().set_modified(fs::metadata(&path).unwrap().modified().unwrap()).unwrap();
+        fs::remove_file(path).unwrap();
+    }
+}
+
+async fn append(stream: &Stream, file: &FileOptions) -> Result<Summary, Error> {
+    let mut summary = Summary::default();
+    append_file(&stream.ledger, file, &stream.options, &mut summary).await?;
+    Ok(summary)
+}
+
+#[tokio::test]
+async fn a_follower_continues_through_renaming_replacement_and_truncation() {
+    let stream = Stream::new().await;
+    let logs = Logs::new(&format!("{}1", numbers(0..10)));
+    logs.write("app.log.9", "earlier\n");
+    File::open(logs.path("app.log.9")).unwrap().set_modified(UNIX_EPOCH + Duration::from_secs(1)).unwrap();
+    let producer = async {
+        stream.wait_for_numbers(10).await;
+        logs.extend("app.log", "0\n");
+        logs.rename("app.log", "app.log.1");
+        logs.write("app.log", "");
+        logs.extend("app.log.1", &numbers(11..20));
+        logs.extend("app.log", &numbers(20..30));
+        stream.wait_for_numbers(30).await;
+
+        logs.write("new", &numbers(20..31));
+        logs.rename("new", "app.log");
+        stream.wait_for_numbers(31).await;
+
+        logs.write("app.log", "31\n");
+        stream.wait_for_numbers(32).await;
+        stream.wait_for_warning("no copy was found").await;
+        stream.stop.send_replace(true);
+        Ok(())
+    };
+    let file = FileOptions { follow: true, ..logs.options() };
+    let (summary, ()) = tokio::try_join!(append(&stream, &file), producer).unwrap();
+    assert_eq!(summary.events, 32);
+}
+
+#[tokio::test]
+async fn a_restart_reads_the_files_that_were_rotated_meanwhile() {
+    let stream = Stream::new().await;
+    let logs = Logs::new("");
+    let file = logs.options();
+    // The first run only stores a position.
+    append(&stream, &file).await.unwrap();
+    logs.write("app.log", &numbers(0..10));
+    logs.rename("app.log", "app.log.1");
+    logs.write("app.log", &numbers(10..20));
+    append(&stream, &file).await.unwrap();
+    assert_eq!(stream.text().await, numbers(0..20));
+
+    logs.extend("app.log", &numbers(20..30));
+    logs.rename("app.log.1", "app.log.4");
+    fs::copy(logs.path("app.log"), logs.path("app.log.3")).unwrap();
+    logs.write("app.log", &numbers(30..70));
+    logs.rename("app.log", "app.log.2");
+    logs.write("app.log.1", &numbers(70..80));
+    logs.write("app.log", &numbers(80..90));
+    logs.compress("app.log.2");
+    logs.compress("app.log.3");
+    assert_eq!(append(&stream, &file).await.unwrap().events, 70);
+    assert_eq!(append(&stream, &file).await.unwrap().events, 0);
+    assert_eq!(stream.text().await, numbers(0..90));
+}
+
+#[tokio::test]
+async fn a_gap_is_an_error_unless_it_is_allowed() {
+    let stream = Stream::new().await;
+    let logs = Logs::new("0\n");
+    append(&stream, &logs.options()).await.unwrap();
+    // Only the content differs: the inode and the length are the same.
+    logs.write("app.log", "1\n");
+    let result = append(&stream, &logs.options()).await;
+    assert!(matches!(result, Err(Error::Gap { offset: 2, .. })), "{result:?}");
+    assert_eq!(stream.text().await, "0\n");
+
+    append(&stream, &FileOptions { allow_gap: true, ..logs.options() }).await.unwrap();
+    stream.wait_for_warning("continuing with the next file").await;
+    assert_eq!(stream.text().await, "0\n1\n");
+}
+
+#[tokio::test]
+async fn an_erased_event_is_neither_needed_to_continue_nor_appended_again() {
+    let stream = Stream::new().await;
+    let logs = Logs::new("kept\nsecret\n");
+    let (_, last) = append(&stream, &logs.options()).await.unwrap().keys.unwrap();
+    stream.erase(last).await;
+    logs.extend("app.log", "later\n");
+    append(&stream, &logs.options()).await.unwrap();
+    assert_eq!(stream.text().await, "kept\nlater\n");
+}
+
+#[tokio::test]
+async fn competing_writers_append_each_line_once() {
+    let stream = Stream::new().await;
+    let logs = Logs::new("");
+    let file = logs.options();
+    for end in [50, 100] {
+        logs.extend("app.log", &numbers(end - 50..end));
+        stream.cluster.lose_next_response();
+        let (one, other) = tokio::try_join!(append(&stream, &file), append(&stream, &file)).unwrap();
+        assert_eq!(stream.text().await, numbers(0..end));
+        assert_eq!(one.events + other.events, 50);
+    }
+}

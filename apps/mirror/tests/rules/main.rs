@@ -1,0 +1,7 @@
+//! An SQLite copy equals its ledger through updates, deletions and erasures, and verification finds every edit.
+#![expect(clippy::unwrap_used, reason = "the helpers of tests")]
+#![expect(clippy::disallowed_methods, reason = "tests write arbitrary keys")]
+
+mod queries;
+mod sample;
+mod verification;
