@@ -1,8 +1,8 @@
 //! The signature algorithms of Sigstore.
 //!
 //! A Rekor log receives a digest and never the message, so signatures are verified over digests, which `ring` cannot do. This is
-//! a separate crate so that debug builds can optimise the generic arithmetic that it instantiates. It is tested through
-//! `quorate-sigstore`, and with cosign's signatures in `tests/gateway`.
+//! a separate crate so that debug builds can optimise the generic arithmetic that it instantiates. Its own tests use OpenSSL's
+//! signatures, and those in `tests/gateway` use cosign's.
 
 #![deny(missing_docs)]
 
