@@ -1,0 +1,6 @@
+//! The decisions of a gate, tested against an in-memory cluster.
+#![expect(clippy::unwrap_used, reason = "the helpers of tests")]
+
+mod decisions;
+mod retention;
+mod support;

@@ -1,0 +1,138 @@
+//! A cluster, and short forms of what builds and administrators write to it.
+
+use std::fs;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use quorate_client::Client;
+use quorate_core::hash::sha256;
+use quorate_gate::{Decision, Gate, GatePolicy, Rule};
+use quorate_memory::MemoryCluster;
+use quorate_notary::{Artifact, Artifacts, Claim, NotarizeOptions, Notary};
+use quorate_sigstore::{Attestations, Document, Log, PublicKey, SecretKey, Sequencer, Setup, Submission};
+use rcgen::{KeyPair, PublicKeyData as _, SigningKey as _};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+pub(crate) const DEFAULTS: &str = "mode = 'enforce'";
+pub(crate) const COMPONENT: &str = "pkg:npm/left@1.0.0";
+
+pub(crate) struct Fixture {
+    pub(crate) cluster: MemoryCluster,
+    pub(crate) client: Client,
+    pub(crate) notary: Notary,
+    pub(crate) directory: TempDir,
+}
+
+/// A package if the name is a package URL, and otherwise the hash of the name.
+pub(crate) fn artifact(name: &str) -> Artifacts {
+    if name.starts_with("pkg:") {
+        vec![Artifact::identify(name).unwrap()].into()
+    } else {
+        vec![Artifact::from_hash(sha256(&[name.as_bytes()]))].into()
+    }
+}
+
+pub(crate) fn sbom() -> Value {
+    json!({"bomFormat": "CycloneDX", "components": [{"name": "left", "purl": COMPONENT}]})
+}
+
+pub(crate) async fn decide(gate: &Gate, name: &str) -> Decision {
+    let mut report = gate.check(&artifact(name)).await;
+    assert!(report.failure.is_none(), "{report:?}");
+    report.decisions.remove(0)
+}
+
+pub(crate) fn rules(decision: &Decision) -> Vec<Rule> {
+    decision.refusals.iter().map(|refusal| refusal.rule).collect()
+}
+
+pub(crate) async fn broken_rules(gate: &Gate, name: &str) -> Vec<Rule> {
+    rules(&decide(gate, name).await)
+}
+
+impl Fixture {
+    pub(crate) fn new() -> Self {
+        let cluster = MemoryCluster::new();
+        let client = cluster.client();
+        let notary = Notary::new(client.ledger("default"));
+        Self { cluster, client, notary, directory: tempfile::tempdir().unwrap() }
+    }
+
+    pub(crate) fn gate(&self, policy: &str) -> Gate {
+        Gate::new(&self.client, GatePolicy::parse(policy).unwrap(), "default", None)
+    }
+
+    pub(crate) async fn notarize_as(&self, principal: &str, name: &str) {
+        let notary = Notary::new(self.cluster.ledger_as(principal).await);
+        notary.notarize(&artifact(name), &NotarizeOptions::default()).await.unwrap();
+    }
+
+    pub(crate) async fn notarize(&self, name: &str) {
+        self.notary.notarize(&artifact(name), &NotarizeOptions::default()).await.unwrap();
+    }
+
+    pub(crate) async fn notarize_with_sbom(&self, name: &str) {
+        let path = self.directory.path().join("sbom.json");
+        fs::write(&path, sbom().to_string()).unwrap();
+        let options = NotarizeOptions { sbom: Some(path), ..NotarizeOptions::default() };
+        self.notary.notarize(&artifact(name), &options).await.unwrap();
+    }
+
+    pub(crate) async fn untrust(&self, name: &str) {
+        self.notary.untrust(&artifact(name), &Claim::default()).await.unwrap();
+    }
+
+    pub(crate) async fn unsupport(&self, name: &str) {
+        self.notary.unsupport(&artifact(name), &Claim::default()).await.unwrap();
+    }
+
+    /// Stores an unsigned attestation.
+    pub(crate) async fn attest(&self, name: &str, predicate_type: &str, predicate: Value) {
+        let statement = json!({
+            "_type": "https://in-toto.io/Statement/v1",
+            "subject": [{"digest": {"sha256": artifact(name).all()[0].key()}}],
+            "predicateType": predicate_type,
+            "predicate": predicate,
+        });
+        let document = Document::parse_all(statement.to_string().into()).unwrap().remove(0);
+        let store = Attestations::open(self.client.ledger("default"), None).await.unwrap();
+        store.store(&store.verify(document, &[]).await.unwrap()).await.unwrap();
+    }
+
+    /// Creates a Sigstore log in a ledger, and registers a signer as `release`.
+    pub(crate) async fn signer(&self, ledger: &str) -> Signer {
+        let directory = self.directory.path().join("log");
+        let setup = Setup { url: "https://log.example".to_owned(), directory, ..Setup::default() };
+        let log = setup.run(&self.client, ledger).await.unwrap();
+        let key = KeyPair::generate().unwrap();
+        let rule = quorate_sigstore::Rule::key(&PublicKey::from_der(&key.subject_public_key_info()).unwrap());
+        log.change_signers(|signers| signers.allow("release", &rule)).await.unwrap();
+        let log_key = SecretKey::from_pem(&fs::read(setup.directory.join(Setup::KEY)).unwrap()).unwrap();
+        Signer { key, sequencer: Sequencer::start(log, log_key).unwrap() }
+    }
+}
+
+pub(crate) struct Signer {
+    key: KeyPair,
+    sequencer: Sequencer,
+}
+
+impl Signer {
+    pub(crate) fn log(&self) -> &Log {
+        self.sequencer.log()
+    }
+
+    /// Logs a signature, as `cosign sign-blob` does.
+    pub(crate) async fn sign(&self, name: &str) {
+        let key = json!({"rawBytes": STANDARD.encode(self.key.subject_public_key_info())});
+        let request = json!({"hashedRekordRequestV002": {
+            "digest": sha256(&[name.as_bytes()]).to_base64(),
+            "signature": {
+                "content": STANDARD.encode(self.key.sign(name.as_bytes()).unwrap()),
+                "verifier": {"keyDetails": "PKIX_ECDSA_P256_SHA_256", "publicKey": key},
+            },
+        }});
+        self.sequencer.submit(Submission::parse(request.to_string().as_bytes()).unwrap()).await.unwrap();
+    }
+}

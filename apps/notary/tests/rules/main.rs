@@ -1,0 +1,10 @@
+//! The rules of the notary, tested against an in-memory cluster.
+#![cfg(all(feature = "client", feature = "sbom"))]
+#![expect(clippy::unwrap_used, reason = "the helpers of tests")]
+#![expect(clippy::disallowed_methods, reason = "tests write keys as other clients would")]
+
+mod components;
+mod directories;
+mod history;
+mod support;
+mod untrust;

@@ -1,0 +1,70 @@
+//! Storing and listing attestations.
+
+use quorate_client::{ReadOptions, Transaction};
+use quorate_sigstore::{Attestations, Document, Error};
+use serde_json::json;
+
+use crate::support::{Fixture, Key};
+
+fn statement(subjects: &[String]) -> String {
+    let subjects: Vec<_> = subjects.iter().map(|digest| json!({"digest": {"sha256": digest}})).collect();
+    let kind = "https://slsa.dev/provenance/v1";
+    json!({"_type": "https://in-toto.io/Statement/v1", "predicateType": kind, "subject": subjects})
+        .to_string()
+}
+
+fn document(text: impl ToString) -> Document {
+    Document::parse_all(text.to_string().into()).unwrap().remove(0)
+}
+
+#[tokio::test]
+async fn a_signed_attestation_needs_a_registered_or_given_key() {
+    let fixture = Fixture::new().await;
+    let store = Attestations::open(fixture.cluster.ledger().await, Some(fixture.log.clone())).await.unwrap();
+    let subjects = ["a".repeat(64)];
+    let stranger = Key::generate();
+    let registered = document(fixture.release.envelope(&statement(&subjects)));
+    let unregistered = document(stranger.envelope(&statement(&subjects)));
+    let unsigned = document(statement(&subjects));
+
+    let given = [stranger.public()];
+    for (document, keys) in [(&unregistered, &[][..]), (&registered, &given), (&unsigned, &given)] {
+        assert!(matches!(store.verify(document.clone(), keys).await, Err(Error::Unverified(_))));
+    }
+    for (document, keys) in [(registered, &[][..]), (unregistered, &given), (unsigned, &[])] {
+        store.store(&store.verify(document, keys).await.unwrap()).await.unwrap();
+    }
+    let mut standings = Vec::new();
+    for listed in store.list(&subjects).await.unwrap() {
+        standings.push(listed.verified.unwrap().signers.first().map(|signer| signer.standing.word()));
+    }
+    assert_eq!(standings, [Some("registered"), Some("unregistered"), None]);
+}
+
+#[tokio::test]
+async fn a_listing_trusts_no_key_that_a_writer_can_change() {
+    let ledger = quorate_memory::MemoryCluster::new().ledger().await;
+    let store = Attestations::open(ledger.clone(), None).await.unwrap();
+    let [a, b, other] = ["a", "b", "c"].map(|digit| digit.repeat(64));
+    let subjects = [a.clone(), b.clone()];
+    let attestation = store.verify(document(statement(&subjects)), &[]).await.unwrap();
+    let key = |subject: &str| format!("attestation/{subject}/{}", attestation.sha256);
+    let validity = async |subjects: &[String]| {
+        store.list(subjects).await.unwrap().iter().map(|listed| listed.verified.is_ok()).collect::<Vec<_>>()
+    };
+    store.store(&attestation).await.unwrap();
+    let reference = ledger.get(key(&a), ReadOptions::new()).await.unwrap();
+    store.store(&attestation).await.unwrap();
+    assert_eq!(ledger.get(key(&a), ReadOptions::new()).await.unwrap().size, reference.size);
+    assert_eq!(validity(&subjects).await, [true]);
+
+    let moved = Transaction::new().put(key(&other), reference.value.unwrap().value).delete(key(&a));
+    ledger.commit(moved).await.unwrap();
+    assert_eq!(validity(&[other]).await, [false]);
+    assert_eq!(validity(&[a]).await, [false]);
+    assert_eq!(validity(&subjects).await, [true]);
+
+    let part = format!("attestation-document/{}/0", attestation.sha256);
+    ledger.commit(Transaction::new().put(part, statement(&[b]))).await.unwrap();
+    assert_eq!(validity(&subjects).await, [false]);
+}
