@@ -99,8 +99,13 @@ async fn an_auditor_follows_a_cluster_and_goes_on_after_it_was_killed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_auditor_with_a_key_is_a_witness_that_a_policy_can_ask_for() {
+async fn an_auditor_with_a_key_is_a_witness() {
     let cluster = Cluster::start(3);
+    a_policy_can_require_its_cosignature(&cluster).await;
+    it_witnesses_logs_that_it_does_not_recompute(&cluster);
+}
+
+async fn a_policy_can_require_its_cosignature(cluster: &Cluster) {
     let directory = cluster.path().join("audit");
     let mut key =
         cluster.command("auditor", &["audit", "key", "--name", "auditor.example/one", "-o", "json"]);
@@ -109,7 +114,7 @@ async fn an_auditor_with_a_key_is_a_witness_that_a_policy_can_ask_for() {
     let vkey = document["vkey"].as_str().unwrap();
     let [port, ..] = free_ports::<1>();
     let listen = SocketAddr::from(([127, 0, 0, 1], port));
-    let mut auditor = start(&cluster, &directory, listen);
+    let mut auditor = start(cluster, &directory, listen);
     write(&cluster.client("writer"), 0, 20).await;
     wait_for(listen, 20);
     // Three replicas and the auditor, all four.
@@ -131,10 +136,8 @@ async fn an_auditor_with_a_key_is_a_witness_that_a_policy_can_ask_for() {
     assert_eq!(process::signal(&mut auditor, "TERM", LIMIT).code(), Some(0));
 }
 
-#[test]
-fn an_auditor_witnesses_logs_that_it_does_not_recompute() {
-    let cluster = Cluster::start(3);
-    let directory = cluster.path().join("audit");
+fn it_witnesses_logs_that_it_does_not_recompute(cluster: &Cluster) {
+    let directory = cluster.path().join("witness");
     let mut key = cluster.command("auditor", &["audit", "key", "--name", "witness.example/w"]);
     assert!(process::output(key.arg("--dir").arg(&directory), LIMIT).status.success());
     let [port, ..] = free_ports::<1>();

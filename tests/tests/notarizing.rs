@@ -1,4 +1,4 @@
-//! Folders, SBOMs, exit codes and lists, as docs/notarizing.md describes them.
+//! Folders, SBOMs, exit codes and lists, as docs/notarizing.md describes them. `apps/notary/tests/rules` tests the rules themselves.
 
 use std::fs;
 
@@ -49,60 +49,39 @@ fn the_rust_example_notarizes_and_authenticates_a_file() {
 }
 
 #[test]
-fn a_folder_is_its_paths_bytes_and_links() {
+fn each_result_has_its_exit_code() {
     let cluster = Cluster::start(1);
     let shell = Shell::of(&cluster);
-    run(&shell, 0, "mkdir -p d/a && printf 1 > d/a/b && printf 2 > d/a.sh && chmod +x d/a.sh && ln -s a d/l");
-    run(&shell, 0, "quorate notarize dir://d");
-    let by_the_manual = r"h() { printf $1 | sha256sum | cut -c-64; }
-        printf 'quorate folder v1\nx %s a.sh\0f %s a/b\0l %s l\0' $(h 2) $(h 1) $(h a) | sha256sum";
-    run(&shell, 0, &format!("{by_the_manual} | {CHECK} --hashes -"));
-    for (code, change) in [
-        (0, "mkdir empty && chmod 600 a/b && touch x.log"),
-        (21, "rm a/b"),
-        (21, "touch new"),
-        (21, "printf 3 > a/b"),
-        (21, "chmod -x a.sh"),
-        (21, "ln -sfn a.sh l"),
-        (2, "mkfifo pipe"),
-    ] {
-        run(
-            &shell,
-            code,
-            &format!("rm -rf e && cp -a d e && cd e && {change} && {CHECK} dir://./ --exclude '*.log'"),
-        );
-    }
+    results_for_directories(&shell);
+    results_for_components(&shell);
 }
 
-#[test]
-fn the_worst_component_decides() {
-    let cluster = Cluster::start(1);
-    let shell = Shell::of(&cluster);
-    let hash = run(&shell, 0, "echo app > app && echo lib > lib && sha256sum lib").stdout;
-    let components = json!([
-        {"name": "lib", "purl": "pkg:deb/debian/lib@1?arch=all", "hashes": [{"alg": "SHA-256", "content": hash[..64]}]},
-        {"name": "long", "version": "2", "description": "in two parts".repeat(50_000)},
-    ]);
-    let sbom = json!({"bomFormat": "CycloneDX", "components": components});
-    fs::write(shell.dir().with_file_name("bom"), sbom.to_string()).unwrap();
-    run(&shell, 2, "quorate notarize app --sbom lib");
-    for (change, allowed, code) in [
-        ("notarize app", "unknown", 21),
-        ("notarize app --sbom bom", "unknown", 0),
-        // A name does not vouch for bytes.
-        ("notarize pkg:generic/long@2 pkg:deb/debian/lib@1", "unsupported", 21),
-        ("unsupport pkg:deb/debian/lib@1", "unknown", 22),
-        ("notarize lib", "unsupported", 0),
-        ("unsupport app", "unsupported", 22),
-        ("untrust pkg:deb/debian/lib@1", "unknown,unsupported", 20),
-        ("put sbom/$(sha256sum bom | cut -c-64)/1 '\"}]}'", "unknown", 10),
-        ("notarize app sbom://bom --sbom bom", "unknown", 20),
-    ] {
-        run(&shell, code, &format!("quorate {change} && {CHECK} app --components --allow {allowed}"));
+fn results_for_directories(shell: &Shell) {
+    run(shell, 0, "mkdir -p d/a && printf 1 > d/a/b && printf 2 > d/a.sh && chmod +x d/a.sh && ln -s a d/l");
+    run(shell, 0, "quorate notarize dir://d d");
+    let by_the_manual = r"h() { printf $1 | sha256sum | cut -c-64; }
+        printf 'quorate folder v1\nx %s a.sh\0f %s a/b\0l %s l\0' $(h 2) $(h 1) $(h a) | sha256sum";
+    run(shell, 0, &format!("{by_the_manual} | {CHECK} --hashes -"));
+    run(shell, 0, &format!("cp -a d e && cd e && touch x.log && {CHECK} dir://./ --exclude '*.log'"));
+    for (code, change) in [(0, "true"), (21, "mkfifo d/pipe")] {
+        let document = run(shell, code, &format!("{change} && {CHECK} d -o json")).document();
+        assert_eq!((&document["trusted"], document["unchecked"].is_null()), (&json!(code == 0), code == 0));
     }
-    run(&shell, 21, &format!("{CHECK} bom --allow unknown"));
-    run(&shell, 21, &format!("quorate unsupport app && {CHECK} app bom"));
-    run(&shell, 20, &format!("quorate untrust lib && {CHECK} app lib bom"));
+    run(shell, 2, &format!("{CHECK} dir://d"));
+}
+
+fn results_for_components(shell: &Shell) {
+    run(shell, 0, "echo app > app && echo pkg:npm/lib@1 > bom");
+    run(shell, 2, "quorate notarize app --sbom app");
+    for (change, allowed, code) in [
+        ("notarize app --sbom bom", "unknown", 0),
+        ("unsupport pkg:npm/lib@1", "unknown", 22),
+        ("notarize app --sbom bom", "unsupported", 0),
+        ("untrust pkg:npm/lib@1", "unknown,unsupported", 20),
+        ("put sbom/$(sha256sum bom | cut -c-64)/0 changed", "unknown", 10),
+    ] {
+        run(shell, code, &format!("quorate {change} && {CHECK} app --components --allow {allowed}"));
+    }
 }
 
 #[test]

@@ -1,9 +1,9 @@
-//! Bulk erasure removes exactly the selected values, and nothing without confirmation.
+//! Bulk erasure removes exactly the selected values, and nothing without confirmation. `apps/admin/tests/rules` tests the
+//! plans themselves.
 
 use std::{collections::BTreeSet, fs};
 
 use futures::TryStreamExt as _;
-use quorate_admin::retention::{Selection, plan};
 use quorate_client::{Ledger, LogIndex, LogRecord, OpKind, Transaction};
 use quorate_tests::{
     cluster::{Cluster, binary},
@@ -11,7 +11,7 @@ use quorate_tests::{
 };
 
 use crate::{
-    access::{add, client, done},
+    access::{add, done},
     ranges::{fails, run, run_page, write},
 };
 
@@ -73,7 +73,10 @@ async fn values_are_erased_by_prefix_by_age_and_from_a_list() {
     let key = add(&shell, "eraser", "eraser", "default");
     assert_eq!(erased_by(&ledger, || an_eraser_needs_a_list(&shell, &cluster, &key)).await, "=a@1 b@1");
     done(run(&shell, "access grant eraser --role auditor --ledger default"));
-    an_interrupted_erasure_resumes(&ledger, &client(&cluster, &key).ledger("default")).await;
+    ledger.commit(puts(["later"])).await.unwrap();
+    let eraser = Shell::of(&cluster).with("QUORATE_API_KEY", &key);
+    let by_prefix = || drop(done(run(&eraser, "erase --prefix later --i-understand default --max 1")));
+    assert_eq!(erased_by(&ledger, by_prefix).await, "later@1");
 
     assert_eq!(by("--older-than 0s".to_owned()).await, "c@1 person/10@1 setting@2");
     assert!(values(&ledger).await.is_superset(&["_import/x@1".to_owned(), format!("{artifact}@1")].into()));
@@ -120,22 +123,4 @@ fn an_eraser_needs_a_list(operator: &Shell, cluster: &Cluster, key: &str) {
         "{}",
         piped.stderr
     );
-}
-
-async fn an_interrupted_erasure_resumes(writer: &Ledger, eraser: &Ledger) {
-    let many = (0..200).fold(Transaction::new(), |many, number| many.put(format!("many/{number}"), ""));
-    writer.commit(many).await.unwrap();
-    futures::future::try_join_all((0..20).map(|_| writer.commit(puts(["many/0"])))).await.unwrap();
-    let selection = Selection { prefix: "many/".into(), ..Selection::default() };
-    let (erased, whole) = (std::cell::Cell::new(0), plan(eraser, &selection).await.unwrap());
-    let count = |batch| erased.set(erased.get() + batch);
-    let once_begun = std::future::poll_fn(|_| match erased.get() {
-        0 => std::task::Poll::Pending,
-        _ => std::task::Poll::Ready(()),
-    });
-    whole.execute(eraser, once_begun, count).await.unwrap();
-    let rest = plan(eraser, &selection).await.unwrap();
-    assert!(!rest.targets.is_empty() && erased.get() + rest.targets.len() == 220, "{erased:?}");
-    rest.execute(eraser, std::future::pending(), count).await.unwrap();
-    assert!(!values(writer).await.iter().any(|value| value.starts_with("many/")));
 }

@@ -1,9 +1,8 @@
-//! An untrusted artifact never passes, as docs/verdicts.md describes.
+//! An untrusted artifact never passes, as docs/verdicts.md describes. `apps/notary/tests/rules` tests the rules themselves.
 
 use std::{fs, time::Duration};
 
-use quorate_core::hash::sha256;
-use quorate_notary::{Artifacts, Claim, NotarizeOptions, Notary, Notice, Requirements, Source, Verdict};
+use quorate_notary::{Artifacts, Notary, Requirements, Source};
 use quorate_tests::{cluster::Cluster, drill::code_lines, house, shell::Shell};
 use serde_json::json;
 
@@ -84,19 +83,11 @@ fn only_an_explicit_decision_lifts_an_untrust_silently() {
     assert!(warnings("notarize pkg:npm/left@1.0.0").contains("stays untrusted as pkg:npm/Left@1.0.0"));
 
     run(&shell, 0, "quorate notary settings --retrust explicit && quorate untrust a");
-    run(&shell, 0, "quorate delete $(sha256sum a | cut -c-64)");
-    run(&shell, 0, "echo pkg:npm/right@1.0.0 > sbom");
-    for refused in
-        ["notarize b a", "unsupport b a", "notarize b pkg:npm/left@1.0.0", "notarize a --sbom sbom"]
-    {
+    for refused in ["notarize b a", "unsupport b a"] {
         let ran = run(&shell, 4, &format!("quorate {refused}"));
         assert!(ran.stderr.contains("--retrust"), "{}", ran.stderr);
     }
-    run(&shell, 4, "quorate get sbom/$(sha256sum sbom | cut -c-64)/0");
-    run(&shell, 21, &format!("{CHECK} b"));
-    run(&shell, 20, &format!("{CHECK} a"));
-    assert_eq!(warnings("notarize a b pkg:npm/left@1.0.0 pkg:npm/Left@1.0.0 --retrust"), "null");
-    run(&shell, 0, &format!("{CHECK} a b pkg:npm/left@1.0.0"));
+    assert_eq!(warnings("notarize a --retrust"), "null");
 
     run(&shell, 0, "quorate notarize b --attr purl=pkg:npm/b@1 && quorate untrust b pkg:npm/b@1");
     assert!(warnings("notarize b --retrust").contains("b stays untrusted as pkg:npm/b@1"));
@@ -128,110 +119,22 @@ fn old_untrusts_are_migrated_when_the_doctor_says_so() {
         run(&shell, 0, &format!("quorate put {key} '{record}' -l old"));
     };
     run(&shell, 0, "quorate ledger create old");
-    let (url, configuration, manifest) = ("pkg:deb/debian/x@1:2-3", "a".repeat(64), "b".repeat(64));
-    let package = sha256(&[b"quorate package v1\n", url.as_bytes()]).to_string();
-    put(&package, url, "package", json!({}));
-    put(&configuration, "oci://app", "image", json!({"image.manifest": format!("sha256:{manifest}")}));
-    put(&"c".repeat(64), "file", "file", json!({}));
-    run(&shell, 0, &format!("quorate delete {package} -l old"));
+    let manifest = "b".repeat(64);
+    put(&"a".repeat(64), "oci://app", "image", json!({"image.manifest": format!("sha256:{manifest}")}));
 
-    let others = ["pkg:deb/debian/x@2-3?epoch=1".to_owned(), format!("hash:{manifest}")];
-    let check =
-        |code| others.iter().for_each(|name| drop(run(&shell, code, &format!("{CHECK} '{name}' -l old"))));
+    let check = |code| run(&shell, code, &format!("{CHECK} hash:{manifest} -l old"));
     let is_due = || shell.script("quorate doctor").stdout.contains("quorate notary migrate --ledger old");
     let migrate = |options: &str| {
         let document = run(&shell, 0, &format!("quorate notary migrate -l old -o json {options}")).document();
         document["artifacts"].as_array().unwrap().len()
     };
-    assert_eq!(migrate("--dry-run"), 2);
+    assert_eq!(migrate("--dry-run"), 1);
     check(21);
     assert!(is_due());
-    assert_eq!([migrate(""), migrate("")], [2, 0]);
+    assert_eq!([migrate(""), migrate("")], [1, 0]);
     check(20);
     assert!(!is_due());
     // A client that was not upgraded yet.
     put(&"d".repeat(64), "git:1", "git", json!({"git.commit": "1".repeat(40)}));
     assert!(is_due());
-}
-
-#[test]
-fn a_directory_fails_if_an_entry_was_not_checked() {
-    let cluster = Cluster::start(1);
-    let shell = Shell::of(&cluster);
-    run(
-        &shell,
-        0,
-        "mkdir -p d/lib && echo 1 > d/app && echo 2 > d/lib/z.1 && ln -s z.1 d/lib/z && ln -s lib d/lib64",
-    );
-    run(&shell, 0, "echo 3 > other && quorate notarize d");
-    for (code, change) in [
-        (0, "true"),
-        (21, "ln -sf ../other app"),
-        (21, "rm app && mkfifo app"),
-        (21, "ln -sfn .. lib64"),
-        (21, "cp ../other x.log && ln -sf x.log app"),
-    ] {
-        let script =
-            format!("rm -rf e && cp -a d e && (cd e && {change}) && {CHECK} e --exclude '*.log' -o json");
-        let document = run(&shell, code, &script).document();
-        assert_eq!(
-            (&document["trusted"], document["unchecked"].is_null()),
-            (&json!(code == 0), code == 0),
-            "{change}"
-        );
-    }
-}
-
-/// Hundreds of components take the path that scans the alias entries, and then the one that reads each.
-#[tokio::test]
-async fn a_large_sbom_fails_for_exactly_the_untrusted_components() {
-    let cluster = Cluster::start(1);
-    let ledger = cluster.client("rust-trust").ledger("default");
-    let notary = Notary::new(ledger.clone());
-    let packages = async |name: &str, count| {
-        let sources: Vec<_> =
-            (0..count).map(|n| Source::parse(format!("pkg:npm/{name}{n}@1.0.0")).unwrap()).collect();
-        Artifacts::hash(sources).await.unwrap()
-    };
-    for count in [3, 60] {
-        let untrusted = packages("Left", count).await;
-        notary.untrust(&untrusted, &Claim::default()).await.unwrap();
-        let entry = quorate_notary::rule::Slot::aliases_of(&untrusted.all()[count - 1].identity());
-        ledger.commit(quorate_client::Transaction::new().delete(entry.to_string())).await.unwrap();
-        let result =
-            notary.authenticate(&packages("left", 300).await, &Requirements::default()).await.unwrap();
-        for (n, finding) in result.findings.iter().enumerate() {
-            assert_eq!(
-                finding.assessment.verdict,
-                if n < count { Verdict::Untrusted } else { Verdict::Unknown },
-                "{n}"
-            );
-        }
-    }
-}
-
-#[tokio::test]
-async fn concurrent_writers_lose_no_alias_and_overwrite_no_untrust_silently() {
-    let cluster = Cluster::start(1);
-    let notary = Notary::new(cluster.client("rust-trust").ledger("default"));
-    let package = async |url: String| Artifacts::hash([Source::parse(url).unwrap()]).await.unwrap();
-    // All versions of a package share one alias entry.
-    let writers = (0..8).map(async |version| {
-        let (artifacts, claim) = (package(format!("pkg:npm/Left@{version}.0.0")).await, Claim::default());
-        notary.untrust(&artifacts, &claim).await.unwrap();
-    });
-    futures::future::join_all(writers).await;
-    for version in 0..8 {
-        let artifacts = package(format!("pkg:npm/left@{version}.0.0")).await;
-        let result = notary.authenticate(&artifacts, &Requirements::default()).await.unwrap();
-        assert_eq!(result.findings[0].assessment.verdict, Verdict::Untrusted, "{version}");
-
-        let artifacts = package(format!("pkg:npm/raced@{version}.0.0")).await;
-        let (claim, options) = (Claim::default(), NotarizeOptions::default());
-        let (untrusted, notarized) =
-            tokio::join!(notary.untrust(&artifacts, &claim), notary.notarize(&artifacts, &options));
-        let (untrusted, notarized) = (untrusted.unwrap(), notarized.unwrap());
-        let is_later = notarized.position(&artifacts.all()[0]) > untrusted.position(&artifacts.all()[0]);
-        assert_eq!(matches!(notarized.artifacts.notices(), [Notice::UntrustLifted { .. }]), is_later);
-    }
 }
