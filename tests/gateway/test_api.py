@@ -30,42 +30,12 @@ def api(work):
     return Caller(work, work.gateway("--api"))
 
 
-def test_keys_transactions_and_receipts(work, api):
-    first = api("PUT", "keys/a/b%20+%FF", {"value": {"base64": "/w=="}, "content_type": "image/png"})
-    item = api("GET", "keys/a%2Fb%20%2B%FF")
-    assert (item["key"], item["value"], item["content_type"]) == (
-        {"base64": b64(b"a/b +\xff")},
-        {"base64": "/w=="},
-        "image/png",
-    )
-
-    writes = [{"put": {"key": "new", "value": "é"}}, {"delete": item["key"]}]
-    body = {"writes": writes, "preconditions": [{"revision_equals": {"key": item["key"], "revision": "1"}}]}
-    index = api("POST", "transactions", body)["index"]
-    assert api("POST", "transactions", body, 409)["reason"] == "precondition_failed"
-    api("POST", "transactions", {"writes": writes[:1], "precondition": []}, 400)
-    assert api("GET", "keys/a/b%20+%FF", status=404)["reason"] == "deleted"
-    assert api("GET", "keys/a/b%20+%FF", at=first["index"])["value"] == item["value"]
-    assert api("GET", "keys/a/b%20+%FF", at=first["time"])["value"] == item["value"]
-    assert api("GET", f"transactions/{first['time']}")["index"] == first["index"]
-    assert api("GET", "keys/new", status=404, at="2001-01-01T00:00:00Z")["reason"] == "before_first_commit"
-    assert [it["state"] for it in api.pages("history/a/b%20+%FF", limit=1)] == ["deleted", "written"]
+def test_a_write_has_its_caller_as_author_and_a_receipt(work, api):
+    index = api("PUT", "keys/a/b%20+%FF", {"value": "é"})["index"]
     transaction = api("GET", f"transactions/{index}")
     assert (transaction["author"], transaction["writes"][0]["value"]) == (api.name, {"utf8": "é"})
     work.write("receipt", api("GET", f"receipts/{index}"))
     work.sh("quorate policy export >policy; quorate verify --receipt receipt --policy policy")
-
-
-def test_scans_are_paged_as_of_one_index(api):
-    keys = ["k" * 1024, "k" * 1023 + "l", *(f"k{number}" for number in range(5))]
-    api("POST", "transactions", {"writes": [{"put": {"key": key, "value": ""}} for key in [*keys, "j", "l"]]})
-    api("DELETE", f"keys/{keys.pop()}")
-    for reverse in [False, True]:
-        pages = api.pages("keys", prefix="k", limit=1, reverse=str(reverse).lower())
-        found = [next(pages)]
-        api("PUT", "keys/k2-later", {"value": ""})
-        assert [it["key"]["utf8"] for it in [*found, *pages]] == sorted(keys, reverse=reverse)
-        api("DELETE", "keys/k2-later")
 
 
 def test_the_largest_value(api):
@@ -77,36 +47,10 @@ def test_the_largest_value(api):
     assert "4194304" in api("PUT", "keys/a", {"value": "x" * ((4 << 20) + 1)}, 400)["detail"]
 
 
-def test_a_retry_at_another_gateway_writes_once(work, api):
-    once, twice = {"Idempotency-Key": "one"}, {"Idempotency-Key": "two"}
-    artifacts = {"artifacts": [{"id": "pkg:pypi/demo@1"}, {"id": f"sha256:{sha256(b'')}"}]}
-    first, recorded = (
-        api("PUT", "keys/k", {"value": "v"}, headers=once),
-        api("POST", "notarize", artifacts, headers=twice),
-    )
-    api.base = api.base.replace(api.gateway.url, work.gateway("--api").url)
-    again = api("PUT", "keys/k", {"value": "v"}, headers=once)
-    assert (again["index"], again["revisions"], again["replayed"]) == (first["index"], ["1"], True)
-    assert api("PUT", "keys/k", {"value": "w"}, 409, once)["reason"] == "idempotency_key_reused"
-    assert api("POST", "notarize", artifacts, headers=twice)["artifacts"] == recorded["artifacts"]
-
-
-def test_verdicts(work, api):
+def test_the_command_line_accepts_what_a_caller_notarized(work, api):
     work.write("app", b"app")
-    app = {"artifacts": [{"id": f"sha256:{sha256(b'app').upper()}", "name": "app"}]}
-    assert api("POST", "authenticate", app)["verdict"] == "unknown"
-    api("POST", "notarize", app | {"metadata": {"purl": "pkg:pypi/app@1"}})
+    api("POST", "notarize", {"artifacts": [{"id": f"sha256:{sha256(b'app').upper()}", "name": "app"}]})
     work.sh(f"quorate authenticate app --author {api.name}")
-    assert [api("POST", "authenticate", app | {"author": name})["passed"] for name in [api.name, ""]] == [True, False]
-    api("POST", "untrust", {"artifacts": [{"id": "pkg:pypi/App@1.0"}]})
-    assert api("POST", "authenticate", app)["verdict"] == "untrusted"
-    assert "still untrusted" in api("POST", "notarize", app)["warnings"][0]
-    for operation in ["notarize", "untrust"]:
-        api("POST", operation, {"artifacts": app["artifacts"] * 500, "signer": "x" * 1000}, 413)
-    most = {"artifacts": [{"id": f"sha256:{number:064x}"} for number in range(500)], "signer": "x" * 800}
-    assert len({it["index"] for it in api("POST", "notarize", most)["artifacts"]}) == 1
-    for name in [str(work.dir / "app"), "dir://.", "sbom://app"]:
-        api("POST", "authenticate", {"artifacts": [{"id": name}]}, 400)
 
 
 def test_a_verdict_needs_a_checkpoint_within_max_age(work, api):

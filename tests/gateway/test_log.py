@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
 from harness import eventually, free_port, http, require
-from signing import Key, b64, sha256, statement
+from signing import b64, sha256
 
 
 def test_two_gateways_build_one_tree_without_duplicates(work, log):
@@ -37,36 +37,9 @@ def test_two_gateways_build_one_tree_without_duplicates(work, log):
     work.sh(fsck, 1)
 
 
-def test_bad_submissions_leave_no_entry(work, log):
-    key, stranger = log.allow("release"), Key(work, "stranger")
-
-    def changed(**fields):
-        return {"hashedRekordRequestV002": key.request(b"app")["hashedRekordRequestV002"] | fields}
-
-    def signed(**verifier):
-        return changed(signature={"content": key.sign(b"app"), "verifier": key.verifier | verifier})
-
-    def dsse(*signers):
-        signatures = [it.envelope(statement(b"app"))["signatures"][0] for it in signers]
-        envelope = key.envelope(statement(b"app")) | {"signatures": signatures}
-        return {"dsseRequestV002": {"envelope": envelope, "verifiers": [key.verifier, stranger.verifier]}}
-
-    for request, status, words in [
-        (stranger.request(b"app"), 403, sha256(stranger.der)),
-        (dsse(key, stranger), 403, "not registered"),
-        (dsse(), 400, "1 to 10 signatures"),
-        (dsse(Key(work, "third")), 400, "does not match"),
-        (changed(digest=b64(b"x" * 32)), 400, "does not match"),
-        (changed(digest=b64(bytes.fromhex(sha256(b"app") + "00"))), 400, "32 bytes"),
-        (signed(keyDetails="PKIX_ECDSA_P384_SHA_384"), 400, "keyDetails"),
-        (signed(x509Certificate={"rawBytes": ""}), 400, "either"),
-        ({"kind": "hashedrekord"}, 400, "hashedRekordRequestV002"),
-    ]:
-        response = log.submit(request)
-        assert response.status_code == status and words in response.json()["detail"], response.text
-    assert log.checkpoint().split()[1] == "0"
-
-    assert log.submit(dsse(key)).status_code == 201
+def test_a_gateway_whose_key_is_revoked_blames_itself(work, log):
+    key = log.allow("release")
+    assert log.submit(key.request(b"first")).status_code == 201
     work.sh(f"quorate access revoke {log.principal} --all")
     assert log.submit(key.request(b"app")).json()["reason"] == "log_unusable"
 

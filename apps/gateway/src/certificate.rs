@@ -1,30 +1,29 @@
 //! The gateway's server certificate, which is replaced when its files change.
 
+use std::path::PathBuf;
+
 use quorate_net::tls::{Credentials, ServerTls, TlsError};
+use quorate_service::Reloading;
 
 use crate::config::TlsFiles;
+use crate::telemetry::Telemetry;
 
 pub(crate) struct Certificate {
-    files: TlsFiles,
-    /// The contents of the certificate file that is in use.
-    loaded: Option<Vec<u8>>,
+    /// Shared with the listener.
     pub(crate) tls: ServerTls,
+    files: Reloading<ServerTls>,
 }
 
 impl Certificate {
     pub(crate) fn load(files: TlsFiles) -> Result<Self, TlsError> {
-        let loaded = std::fs::read(&files.certificate).ok();
-        let tls = ServerTls::for_http1(&Credentials::load(&files.certificate, &files.key)?)?;
-        Ok(Self { files, loaded, tls })
+        let load = |[chain, key]: &[PathBuf; 2]| ServerTls::for_http1(&Credentials::load(chain, key)?);
+        let paths = [files.certificate, files.key];
+        let tls = load(&paths)?;
+        Ok(Self { files: Reloading::new(tls.clone(), paths, load), tls })
     }
 
-    /// After an error, such as a key that has not been replaced yet, the old certificate stays in use.
-    pub(crate) fn reload(&mut self) -> Result<(), TlsError> {
-        if std::fs::read(&self.files.certificate).ok() != self.loaded {
-            let renewed = Self::load(self.files.clone())?;
-            self.tls.replace_with(&renewed.tls);
-            self.loaded = renewed.loaded;
-        }
-        Ok(())
+    pub(crate) fn reload(&self, telemetry: &Telemetry) {
+        let warn = |why: &str| telemetry.warn(&format!("the previous TLS certificate stays in use: {why}"));
+        self.tls.replace_with(&self.files.reload(warn));
     }
 }

@@ -17,12 +17,13 @@ mod certificate;
 mod config;
 pub mod console;
 mod error;
-mod message;
+mod limits;
 mod problem;
 mod rekor;
 mod router;
 mod server;
 mod telemetry;
+mod web;
 
 pub use config::{AdmissionConfig, Config, Limits, LogConfig, TlsFiles};
 pub use error::GatewayError;

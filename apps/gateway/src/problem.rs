@@ -1,7 +1,10 @@
 //! Errors as problem details (RFC 9457). The member `reason` is stable, and uses the words of the command line.
 
-use hyper::StatusCode;
-use hyper::header::{self, HeaderName, HeaderValue};
+use axum::Extension;
+use axum::http::StatusCode;
+use axum::http::header::{self, HeaderMap, HeaderName, HeaderValue};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{MethodRouter, any};
 use quorate_client::{Error as ClientError, Outcome};
 use quorate_core::display::shorten;
 use quorate_events::otlp::{self, Encoding};
@@ -9,7 +12,7 @@ use quorate_notary::Error as NotaryError;
 use quorate_sigstore::Error as SigstoreError;
 use serde_json::json;
 
-use crate::message::{Response, response};
+use crate::web::response;
 
 const UNVERIFIED: &str = "unverified";
 /// Parsers quote their input, which can be as long as the request.
@@ -58,13 +61,14 @@ impl Problem {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, "overloaded", detail)
     }
 
-    pub(crate) fn wrong_method(allowed: &'static str) -> Self {
-        Self::new(
-            StatusCode::METHOD_NOT_ALLOWED,
-            "method_not_allowed",
-            format!("this path accepts {allowed}"),
-        )
-        .with(header::ALLOW, HeaderValue::from_static(allowed))
+    pub(crate) fn failed(detail: impl ToString) -> Self {
+        Self::new(StatusCode::INTERNAL_SERVER_ERROR, "failed", detail)
+    }
+
+    /// A route that responds with this problem to every method that is not added to it.
+    pub(crate) fn always<S: Clone + Send + Sync + 'static>(&self) -> MethodRouter<S> {
+        let problem = self.clone();
+        any(|| async { problem })
     }
 
     fn with(mut self, name: HeaderName, value: HeaderValue) -> Self {
@@ -84,18 +88,26 @@ impl Problem {
     /// OTLP has its own form for errors, in the encoding of the request.
     pub(crate) fn into_otlp_response(self, encoding: Encoding) -> Response {
         let body = otlp::failure(encoding, format!("{}: {}", self.reason, self.detail));
-        let mut response = response(self.status, encoding.media_type(), body);
-        response.headers_mut().extend(self.headers);
-        response
+        (self.status, HeaderMap::from_iter(self.headers), response(encoding.media_type(), body))
+            .into_response()
     }
+}
 
-    pub(crate) fn into_response(self) -> Response {
-        let Self { status, reason, detail, headers } = self;
+/// The response carries the problem as an extension, so that the router can report it.
+impl IntoResponse for Problem {
+    fn into_response(self) -> Response {
+        let Self { status, reason, detail, headers } = self.clone();
         let body = json!({"title": status.canonical_reason(), "status": status.as_u16(), "reason": reason, "detail": detail});
-        let mut response = response(status, "application/problem+json", format!("{body}\n"));
-        response.headers_mut().extend(headers);
-        response
+        let body = response("application/problem+json", format!("{body}\n"));
+        (status, HeaderMap::from_iter(headers), Extension(self), body).into_response()
     }
+}
+
+/// A route that responds with status 405 to every method that is not added to it.
+pub(crate) fn allow<S: Clone + Send + Sync + 'static>(methods: &'static str) -> MethodRouter<S> {
+    Problem::new(StatusCode::METHOD_NOT_ALLOWED, "method_not_allowed", format!("this path accepts {methods}"))
+        .with(header::ALLOW, HeaderValue::from_static(methods))
+        .always()
 }
 
 impl From<ClientError> for Problem {
@@ -146,7 +158,7 @@ impl From<&NotaryError> for Problem {
             NotaryError::Authorship(_) | NotaryError::Receipt { .. } | NotaryError::SbomChanged(_) => {
                 Self::new(StatusCode::BAD_GATEWAY, UNVERIFIED, error)
             }
-            _ => Self::new(StatusCode::INTERNAL_SERVER_ERROR, "failed", error),
+            _ => Self::failed(error),
         }
     }
 }
@@ -156,7 +168,7 @@ impl From<&SigstoreError> for Problem {
         match error {
             SigstoreError::Client(error) => error.clone().into(),
             SigstoreError::Notary(error) => error.into(),
-            SigstoreError::File(_) => Self::new(StatusCode::INTERNAL_SERVER_ERROR, "failed", error),
+            SigstoreError::File(_) => Self::failed(error),
             SigstoreError::Invalid { .. } | SigstoreError::Unverified(_) | SigstoreError::NotLogged(_) => {
                 Self::invalid(error)
             }

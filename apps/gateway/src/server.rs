@@ -3,18 +3,20 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hyper::StatusCode;
+use axum::http::StatusCode;
 use quorate_client::ClientBuilder;
-use quorate_net::http::{Deadlines, serve_with};
+use quorate_net::http::Deadlines;
 use quorate_net::tls::{self, Listener, Security};
+use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
 use crate::certificate::Certificate;
 use crate::config::Config;
 use crate::error::GatewayError;
 use crate::problem::Problem;
-use crate::router::Router;
-use crate::telemetry::Telemetry;
+use crate::rekor::Rekor;
+use crate::router::{Services, router};
+use crate::web;
 
 /// Half of them are served at a time.
 const CONNECTIONS: usize = 8_192;
@@ -29,7 +31,7 @@ pub struct Gateway {
     config: Config,
     listener: Listener,
     certificate: Option<Certificate>,
-    router: Arc<Router>,
+    services: Arc<Services>,
 }
 
 impl Gateway {
@@ -43,8 +45,8 @@ impl Gateway {
         warn: impl Fn(&str) + Send + Sync + 'static,
     ) -> Result<Self, GatewayError> {
         let certificate = config.tls.clone().map(Certificate::load).transpose()?;
-        let router = Arc::new(Router::new(client, &config, Telemetry::new(Box::new(warn))?)?);
-        if let Some(rekor) = router.required_log()
+        let services = Arc::new(Services::new(client, &config, Box::new(warn))?);
+        if let Some(rekor) = required_log(&services)
             && let Ok(Err(error)) = timeout(CHECK_TIMEOUT, rekor.sequencer()).await
             && !matches!(error, quorate_sigstore::Error::Client(quorate_client::Error::Unavailable { .. }))
         {
@@ -54,108 +56,89 @@ impl Gateway {
             certificate.as_ref().map_or(Security::Plaintext, |it| Security::Server(it.tls.clone()));
         let limits = tls::Limits { connections: CONNECTIONS, ..tls::Limits::default() };
         let listener = tls::listen("gateway", &config.listen.to_string(), security, limits).await?;
-        Ok(Self { config, listener, certificate, router })
+        Ok(Self { config, listener, certificate, services })
     }
 
     /// The URL of the bound port.
     pub fn url(&self) -> String {
-        format!(
-            "{}://{}",
-            if self.certificate.is_some() { "https" } else { "http" },
-            self.listener.local_addr()
-        )
+        let scheme = if self.certificate.is_some() { "https" } else { "http" };
+        format!("{scheme}://{}", self.listener.local_addr())
     }
 
     /// Serves until `stop` completes, and then finishes the requests that are in progress.
     pub async fn serve(self, stop: impl Future<Output = ()>) {
-        let Self { config, listener, certificate, router } = self;
+        let Self { config, listener, certificate, services } = self;
         // A task of its own, so that a large recheck does not delay new connections.
-        let monitor = tokio::spawn(monitor_pods(Arc::clone(&router)));
+        let monitor = services.admission.clone().map(|admission| tokio::spawn(admission.monitor()));
         let stopping = async {
             tokio::select! {
                 () = stop => {}
-                () = watch_cluster(&router) => {}
-                () = maintain(&router, certificate) => {}
+                () = watch_cluster(&services) => {}
+                () = maintain(&services, certificate) => {}
             }
-            router.unready.send_replace(Some("the gateway is stopping".to_owned()));
+            services.unready.send_replace(Some("the gateway is stopping".to_owned()));
             sleep(config.limits.shutdown_delay).await;
         };
         // The router's own timeout must come first, because it explains itself.
         let answer = config.limits.request_timeout.saturating_add(Duration::from_secs(1));
         let deadlines = Deadlines { head: IDLE_TIMEOUT, answer, grace: answer, ..Deadlines::default() };
-        let shared = Arc::clone(&router);
-        serve_with(
-            listener.incoming(),
-            move |request| Arc::clone(&shared).respond(request),
-            deadlines,
-            stopping,
-        )
-        .await;
-        monitor.abort();
-        release_callers(&router, Duration::ZERO).await;
+        web::serve(listener, router(Arc::clone(&services), &config), deadlines, stopping).await;
+        monitor.inspect(JoinHandle::abort);
+        release_callers(&services, Duration::ZERO).await;
     }
 }
 
-async fn monitor_pods(router: Arc<Router>) {
-    if let Some(admission) = &router.admission {
-        admission.monitor(&router.telemetry).await;
-    }
+fn required_log(services: &Services) -> Option<&Rekor> {
+    services.rekor.as_deref().filter(|rekor| rekor.config.required)
 }
 
-async fn watch_cluster(router: &Router) {
+async fn watch_cluster(services: &Services) {
     loop {
-        let problem =
-            timeout(CHECK_TIMEOUT, check_cluster(router)).await.unwrap_or_else(|_| Err(unreachable())).err();
+        let checked = timeout(CHECK_TIMEOUT, check_cluster(services)).await;
+        let problem = checked.map_or_else(|_| Some(unreachable()), Result::err);
         if problem.as_ref().is_some_and(Problem::is_unverified) {
-            router.telemetry.verification_failure();
+            services.telemetry.verification_failure();
         }
-        router.telemetry.ready(problem.is_none());
+        services.telemetry.ready(problem.is_none());
         let reason = problem.map(|problem| problem.detail);
-        if router.unready.send_replace(reason.clone()) != reason
+        if services.unready.send_replace(reason.clone()) != reason
             && let Some(reason) = reason
         {
-            router.telemetry.warn(&format!("not ready: {reason}"));
+            services.telemetry.warn(&format!("not ready: {reason}"));
         }
         sleep(CHECK_INTERVAL).await;
     }
 }
 
-async fn check_cluster(router: &Router) -> Result<(), Problem> {
-    if let Some(rekor) = router.required_log() {
-        router.telemetry.log_size(rekor.sequencer().await?.checkpoint().await?.checkpoint().size.get());
+async fn check_cluster(services: &Services) -> Result<(), Problem> {
+    if let Some(rekor) = required_log(services) {
+        services.telemetry.log_size(rekor.sequencer().await?.checkpoint().await?.checkpoint().size.get());
         return Ok(());
     }
-    Ok(router.anonymous.ping().await?)
+    Ok(services.anonymous.ping().await?)
 }
 
 fn unreachable() -> Problem {
-    Problem::new(
-        StatusCode::SERVICE_UNAVAILABLE,
-        "unavailable",
-        "the cluster does not respond; `quorate status` shows its state",
-    )
+    let detail = "the cluster does not respond; `quorate status` shows its state";
+    Problem::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", detail)
 }
 
-async fn maintain(router: &Router, mut certificate: Option<Certificate>) {
-    let mut reported = None;
+async fn maintain(services: &Services, certificate: Option<Certificate>) {
     loop {
         sleep(CHECK_INTERVAL).await;
-        router.upkeep();
-        release_callers(router, crate::api::IDLE_CALLER).await;
-        let error = certificate.as_mut().and_then(|it| it.reload().err()).map(|error| error.to_string());
-        if error != reported
-            && let Some(error) = &error
-        {
-            router.telemetry.warn(&format!("the previous TLS certificate stays in use: {error}"));
+        services.limiter.rates.retain_recent();
+        services.telemetry.upkeep();
+        release_callers(services, crate::api::IDLE_CALLER).await;
+        if let Some(certificate) = &certificate {
+            certificate.reload(&services.telemetry);
         }
-        reported = error;
     }
 }
 
-async fn release_callers(router: &Router, idle: Duration) {
-    if let Some(api) = &router.api
-        && let Err(error) = api.callers.release(idle).await
+async fn release_callers(services: &Services, idle: Duration) {
+    if let Some(callers) = &services.callers
+        && let Err(error) = callers.release(idle).await
     {
-        router.report(&error.into());
+        services.telemetry.report(&error.into());
     }
 }

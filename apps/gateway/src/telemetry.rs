@@ -5,9 +5,11 @@ use std::num::NonZeroU32;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
+use axum::http::StatusCode;
 use governor::{DefaultDirectRateLimiter, Quota, RateLimiter};
-use hyper::StatusCode;
 use metrics_exporter_prometheus::{BuildError, PrometheusBuilder, PrometheusRecorder};
+
+use crate::problem::Problem;
 
 const REQUESTS: &str = "quorate_gateway_requests_total";
 const DURATION: &str = "quorate_gateway_request_seconds";
@@ -76,6 +78,16 @@ impl Telemetry {
     pub(crate) fn warn_sparingly(&self, message: &str) {
         if self.warnings.check().is_ok() {
             self.warn(message);
+        }
+    }
+
+    /// Only server errors are logged. The others can quote the request, in which a caller may have misplaced a key.
+    pub(crate) fn report(&self, problem: &Problem) {
+        if problem.is_unverified() {
+            self.verification_failure();
+        }
+        if problem.is_server_error() {
+            self.warn_sparingly(&problem.detail);
         }
     }
 

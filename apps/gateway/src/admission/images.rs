@@ -27,6 +27,7 @@ type LayerCheck = Shared<BoxFuture<'static, Result<(), Arc<Error>>>>;
 
 pub(super) struct ImageGate {
     pub(super) gate: Gate,
+    telemetry: Arc<Telemetry>,
     images: Mutex<BTreeMap<Hash, Arc<Image>>>,
     calls: Arc<Semaphore>,
     downloads: Arc<Semaphore>,
@@ -47,9 +48,9 @@ pub(super) struct Found {
 }
 
 impl ImageGate {
-    pub(super) fn new(gate: Gate) -> Self {
+    pub(super) fn new(gate: Gate, telemetry: Arc<Telemetry>) -> Self {
         let [calls, downloads] = [REGISTRY_CALLS, LAYER_DOWNLOADS].map(|it| Arc::new(Semaphore::new(it)));
-        Self { gate, images: Mutex::default(), calls, downloads }
+        Self { gate, telemetry, images: Mutex::default(), calls, downloads }
     }
 
     /// The digest that a reference names now.
@@ -95,16 +96,16 @@ impl ImageGate {
     }
 
     /// Applies the gate, and reports a failure to the administrator.
-    pub(super) async fn evaluate(&self, artifacts: Vec<Artifact>, telemetry: &Telemetry) -> Report {
+    pub(super) async fn evaluate(&self, artifacts: Vec<Artifact>) -> Report {
         let report = self.gate.check(&artifacts.into()).await;
         if let Some(failure) = &report.failure {
             if failure.rule() == Rule::Unverified {
-                telemetry.verification_failure();
+                self.telemetry.verification_failure();
             }
-            telemetry.warn_sparingly(&format!("images cannot be checked: {failure}"));
+            self.telemetry.warn_sparingly(&format!("images cannot be checked: {failure}"));
         }
         if let Some(error) = &report.unsaved {
-            telemetry.warn_sparingly(&format!("results cannot be saved for an outage: {error}"));
+            self.telemetry.warn_sparingly(&format!("results cannot be saved for an outage: {error}"));
         }
         report
     }
@@ -114,7 +115,6 @@ impl ImageGate {
         &self,
         references: &[&str],
         secrets: &PullSecrets<'_>,
-        telemetry: &Telemetry,
         deadline: Instant,
     ) -> Vec<Decision> {
         let reads: Vec<_> =
@@ -133,7 +133,7 @@ impl ImageGate {
             return unread;
         }
         let artifacts = found.iter().flat_map(|it| it.artifacts.clone()).collect();
-        let mut decisions = self.evaluate(artifacts, telemetry).await.decisions;
+        let mut decisions = self.evaluate(artifacts).await.decisions;
         let (mut rest, mut checks) = (decisions.as_mut_slice(), Vec::new());
         for image in &found {
             let own = rest.split_off_mut(..image.artifacts.len()).expect("a decision for each artifact");

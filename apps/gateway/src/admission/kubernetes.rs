@@ -1,24 +1,29 @@
 //! Calls the Kubernetes API with the credentials of a service account (`docs/decisions/0038-gates.md`).
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_client::files::read_text;
+use quorate_service::Reloading;
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{Certificate, Client, RequestBuilder, Response, StatusCode, Url, redirect};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
+
+use crate::telemetry::Telemetry;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A call to the API server failed, or its credentials are unusable.
 #[derive(Debug, thiserror::Error)]
 #[error("Kubernetes API: {0}")]
-pub(crate) struct ApiError(pub(super) String);
+pub(super) struct ApiError(pub(super) String);
 
-#[derive(Debug, Clone)]
 pub(super) struct Api {
-    client: Client,
+    /// Replaced when `ca.crt` changes.
+    client: Reloading<Client>,
+    pub(super) telemetry: Arc<Telemetry>,
     url: Url,
     token: PathBuf,
     /// The namespace that the gateway runs in.
@@ -50,26 +55,21 @@ pub(super) struct Labels {
 
 impl ApiError {
     pub(super) fn of(error: impl std::error::Error) -> Self {
-        let causes = std::iter::successors(Some(&error as &dyn std::error::Error), |it| it.source());
-        Self(causes.map(ToString::to_string).collect::<Vec<_>>().join(": "))
+        Self(quorate_http::causes(&error))
     }
 }
 
 impl Api {
     /// `credentials` has the files `token`, `ca.crt` and `namespace`.
-    pub(super) fn new(url: &str, credentials: &Path) -> Result<Self, ApiError> {
-        let read = |name| read_text(&credentials.join(name)).map_err(ApiError::of);
-        let authorities = Certificate::from_pem_bundle(read("ca.crt")?.as_bytes()).map_err(ApiError::of)?;
+    pub(super) fn new(url: &str, credentials: &Path, telemetry: Arc<Telemetry>) -> Result<Self, ApiError> {
+        let authorities = [credentials.join("ca.crt")];
         let url = Url::parse(url).ok().filter(|url| url.scheme() == "https");
-        // Only the first call has an effect.
-        rustls::crypto::ring::default_provider().install_default().ok();
-        // With HTTP/2, a watch and all other calls would share one connection, and stall together when it is lost.
-        let client = Client::builder().tls_certs_only(authorities).http1_only().no_proxy();
         Ok(Self {
-            client: client.redirect(redirect::Policy::none()).build().map_err(ApiError::of)?,
+            client: Reloading::new(client_trusting(&authorities)?, authorities, client_trusting),
+            telemetry,
             url: url.ok_or_else(|| ApiError("its address must be an https URL".to_owned()))?,
             token: credentials.join("token"),
-            namespace: read("namespace")?.trim().to_owned(),
+            namespace: read_text(&credentials.join("namespace")).map_err(ApiError::of)?.trim().to_owned(),
         })
     }
 
@@ -87,16 +87,22 @@ impl Api {
     ) -> Result<Response, ApiError> {
         let mut url = self.url(path);
         url.query_pairs_mut().extend_pairs(query);
-        self.send(self.client.get(url).timeout(timeout)).await?.error_for_status().map_err(ApiError::of)
+        self.send(self.client().get(url).timeout(timeout)).await?.error_for_status().map_err(ApiError::of)
     }
 
     /// Creates an object, unless one with its name exists.
     pub(super) async fn create(&self, path: &[&str], object: &serde_json::Value) -> Result<(), ApiError> {
-        let request = self.client.post(self.url(path)).header(CONTENT_TYPE, "application/json");
+        let request = self.client().post(self.url(path)).header(CONTENT_TYPE, "application/json");
         match self.send(request.body(object.to_string()).timeout(TIMEOUT)).await? {
             response if response.status() == StatusCode::CONFLICT => Ok(()),
             response => response.error_for_status().map(drop).map_err(ApiError::of),
         }
+    }
+
+    fn client(&self) -> Arc<Client> {
+        self.client.current(|problem| {
+            self.telemetry.warn(&format!("the previous CA certificates stay in use: {problem}"))
+        })
     }
 
     /// Each segment is escaped, because names come from requests.
@@ -113,6 +119,16 @@ impl Api {
         let token = read_text(&self.token).map_err(ApiError::of)?;
         request.bearer_auth(token.trim()).send().await.map_err(ApiError::of)
     }
+}
+
+fn client_trusting([authorities]: &[PathBuf; 1]) -> Result<Client, ApiError> {
+    let pem = read_text(authorities).map_err(ApiError::of)?;
+    let parsed = quorate_http::tls::certificates(pem.as_bytes())
+        .map_err(|error| ApiError(format!("ca.crt: {error}")))?;
+    let roots: Result<Vec<_>, _> = parsed.iter().map(|der| Certificate::from_der(der)).collect();
+    // With HTTP/2, a watch and all other calls would share one connection, and stall together when it is lost.
+    let client = quorate_http::client().tls_certs_only(roots.map_err(ApiError::of)?).http1_only().no_proxy();
+    client.redirect(redirect::Policy::none()).build().map_err(ApiError::of)
 }
 
 /// The error does not quote the body, which can be a Secret.

@@ -4,17 +4,17 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use quorate_service::Backoff;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use super::kubernetes::{Api, ApiError, Metadata, parse};
-use crate::telemetry::Telemetry;
 
 const LIST_TIMEOUT: Duration = Duration::from_secs(60);
 /// The server ends a watch after 60 seconds, so one that lasts much longer has lost its connection.
 const WATCH_SECONDS: &str = "60";
 const WATCH_TIMEOUT: Duration = Duration::from_secs(75);
-const RETRY_DELAY: Duration = Duration::from_secs(1);
+const RETRIES: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(8));
 
 #[derive(Debug, Clone, Deserialize)]
 pub(super) struct Object<T> {
@@ -63,13 +63,16 @@ impl<T: DeserializeOwned> Mirror<T> {
     }
 
     /// Never returns.
-    pub(super) async fn follow(&self, api: &Api, telemetry: &Telemetry) {
+    pub(super) async fn follow(&self, api: &Api) {
+        let mut retries = RETRIES;
         loop {
             if let Err(error) = self.list_and_watch(api).await {
-                telemetry.warn_sparingly(&format!("cannot follow the {}: {error}", self.resource));
+                api.telemetry.warn_sparingly(&format!("cannot follow the {}: {error}", self.resource));
             }
-            self.state().is_current = false;
-            tokio::time::sleep(RETRY_DELAY).await;
+            if std::mem::take(&mut self.state().is_current) {
+                retries.reset();
+            }
+            tokio::time::sleep(retries.next_delay()).await;
         }
     }
 

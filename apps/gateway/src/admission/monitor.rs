@@ -23,7 +23,6 @@ use super::kubernetes::{Api, ApiError};
 use super::mirror::{Mirror, Object};
 use super::secrets::PullSecrets;
 use super::workload::{ImageUse, PodSpec, list};
-use crate::telemetry::Telemetry;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// How long a resolved tag or a registry's failure stands.
@@ -76,23 +75,19 @@ struct Content {
 }
 
 pub(super) struct Monitor {
+    pub(super) gates: BTreeMap<String, ImageGate>,
+    pub(super) api: Api,
     pods: Mirror<Pod>,
     namespaces: Mirror<Namespace>,
     contents: watch::Sender<BTreeMap<ImageKey, Content>>,
     pub(super) findings: watch::Sender<Findings>,
 }
 
-/// What the monitor's tasks work with.
-#[derive(Clone, Copy)]
-pub(super) struct Services<'a> {
-    pub(super) gates: &'a BTreeMap<String, ImageGate>,
-    pub(super) api: &'a Api,
-    pub(super) telemetry: &'a Telemetry,
-}
-
 impl Monitor {
-    pub(super) fn new() -> Self {
+    pub(super) fn new(gates: BTreeMap<String, ImageGate>, api: Api) -> Self {
         Self {
+            gates,
+            api,
             pods: Mirror::new("pods", ("fieldSelector", "status.phase!=Succeeded,status.phase!=Failed")),
             namespaces: Mirror::new("namespaces", ("labelSelector", "quorate.dev/gate")),
             contents: watch::Sender::default(),
@@ -101,13 +96,13 @@ impl Monitor {
     }
 
     /// Never returns.
-    pub(super) async fn run(&self, with: Services<'_>) {
+    pub(super) async fn run(&self) {
         tokio::join!(
-            self.pods.follow(with.api, with.telemetry),
-            self.namespaces.follow(with.api, with.telemetry),
-            self.read_images(with),
-            self.recheck(with),
-            self.create_events(with),
+            self.pods.follow(&self.api),
+            self.namespaces.follow(&self.api),
+            self.read_images(),
+            self.recheck(),
+            self.create_events(),
         );
     }
 
@@ -134,7 +129,7 @@ impl Monitor {
         count
     }
 
-    async fn read_images(&self, with: Services<'_>) {
+    async fn read_images(&self) {
         let (mut reading, mut reads) = (BTreeSet::new(), FuturesUnordered::new());
         let mut ticks = tokio::time::interval(INTERVAL);
         loop {
@@ -151,8 +146,8 @@ impl Monitor {
                 let is_due =
                     self.contents.borrow().get(&key).is_none_or(|it| it.read_at.elapsed() > REREAD_AFTER);
                 if is_due && reading.insert(key.clone()) {
-                    let secrets = PullSecrets::new(with.api, with.telemetry, &key.namespace, &pod.body.spec);
-                    reads.push(Content::read(with.gates.get(&key.gate), key.clone(), secrets));
+                    let secrets = PullSecrets::new(&self.api, &key.namespace, &pod.body.spec);
+                    reads.push(Content::read(self.gates.get(&key.gate), key.clone(), secrets));
                 }
                 used.insert(key);
             });
@@ -160,12 +155,12 @@ impl Monitor {
         }
     }
 
-    async fn recheck(&self, with: Services<'_>) {
+    async fn recheck(&self) {
         let mut refusals = BTreeMap::new();
         loop {
             let mut is_complete = self.pods.state().is_current && self.namespaces.state().is_current;
-            for (name, gate) in with.gates {
-                is_complete &= self.evaluate(name, gate, with.telemetry, &mut refusals).await;
+            for (name, gate) in &self.gates {
+                is_complete &= self.evaluate(name, gate, &mut refusals).await;
             }
             let mut containers = Vec::new();
             let pods = self.each_image(|key, pod, container| {
@@ -183,7 +178,7 @@ impl Monitor {
             containers.sort_by(|one, other| (&one.namespace, &one.pod).cmp(&(&other.namespace, &other.pod)));
             let checked_at = is_complete.then(clock::system_time).or(self.findings.borrow().checked_at);
             let flagged = containers.iter().map(|it| (it.namespace.as_str(), it.verdict(), it.uid.as_str()));
-            with.telemetry.recheck(flagged.collect(), self.break_glass_events().len(), checked_at);
+            self.api.telemetry.recheck(flagged.collect(), self.break_glass_events().len(), checked_at);
             self.findings.send_replace(Findings { checked_at, pods, containers });
             sleep(INTERVAL).await;
         }
@@ -194,7 +189,6 @@ impl Monitor {
         &self,
         name: &str,
         gate: &ImageGate,
-        telemetry: &Telemetry,
         refusals: &mut BTreeMap<ImageKey, Vec<Refusal>>,
     ) -> bool {
         let (mut images, mut artifacts) = (Vec::new(), Vec::new());
@@ -202,7 +196,7 @@ impl Monitor {
             images.push((key.clone(), content.artifacts.len(), content.unread.is_some()));
             artifacts.extend_from_slice(&content.artifacts);
         }
-        let report = gate.evaluate(artifacts, telemetry).await;
+        let report = gate.evaluate(artifacts).await;
         if report.failure.is_some() {
             return false;
         }
@@ -217,7 +211,7 @@ impl Monitor {
         true
     }
 
-    async fn create_events(&self, with: Services<'_>) {
+    async fn create_events(&self) {
         let mut created = BTreeSet::new();
         loop {
             sleep(INTERVAL / 4).await;
@@ -226,13 +220,13 @@ impl Monitor {
             let current: BTreeSet<_> = events.iter().map(|event| event.name.clone()).collect();
             created.retain(|name| current.contains(name));
             events.retain(|event| !created.contains(&event.name));
-            let calls: Vec<_> = events.into_iter().map(|event| create(with.api, event)).collect();
+            let calls: Vec<_> = events.into_iter().map(|event| create(&self.api, event)).collect();
             let mut calls = futures::stream::iter(calls).buffer_unordered(EVENTS_IN_FLIGHT);
             while let Some(result) = calls.next().await {
                 match result {
                     Ok(name) => drop(created.insert(name)),
                     Err(error) => {
-                        with.telemetry.warn_sparingly(&format!("cannot create an Event: {error}"));
+                        self.api.telemetry.warn_sparingly(&format!("cannot create an Event: {error}"));
                         sleep(INTERVAL).await;
                     }
                 }

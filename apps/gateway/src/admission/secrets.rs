@@ -11,11 +11,9 @@ use tokio::sync::OnceCell;
 
 use super::kubernetes::Api;
 use super::workload::{Named, PodSpec};
-use crate::telemetry::Telemetry;
 
 pub(super) struct PullSecrets<'a> {
     api: &'a Api,
-    telemetry: &'a Telemetry,
     namespace: String,
     names: Vec<Named>,
     service_account: String,
@@ -37,11 +35,10 @@ struct Secret {
 }
 
 impl<'a> PullSecrets<'a> {
-    pub(super) fn new(api: &'a Api, telemetry: &'a Telemetry, namespace: &str, spec: &PodSpec) -> Self {
+    pub(super) fn new(api: &'a Api, namespace: &str, spec: &PodSpec) -> Self {
         let account = Some(spec.service_account_name.as_str()).filter(|name| !name.is_empty());
         Self {
             api,
-            telemetry,
             namespace: namespace.to_owned(),
             names: spec.image_pull_secrets.clone(),
             service_account: account.unwrap_or("default").to_owned(),
@@ -65,7 +62,9 @@ impl<'a> PullSecrets<'a> {
         for Named { name } in names.iter().filter(|it| !it.name.is_empty()) {
             match self.api.get::<Secret>(&["namespaces", &self.namespace, "secrets", name]).await {
                 Ok(secret) => secrets.extend(secret.parse()),
-                Err(error) => self.telemetry.warn_sparingly(&format!("a pull secret is not used: {error}")),
+                Err(error) => {
+                    self.api.telemetry.warn_sparingly(&format!("a pull secret is not used: {error}"))
+                }
             }
         }
         secrets.into()

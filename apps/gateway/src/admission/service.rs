@@ -1,83 +1,100 @@
 //! Routes the requests of admission control.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
-use hyper::{Method, StatusCode};
+use axum::extract::State;
+use axum::handler::Handler as _;
+use axum::http::Uri;
+use axum::response::Response;
+use axum::routing::any;
+use axum::{Extension, Router};
+use bytes::Bytes;
 use quorate_client::Client;
 use quorate_gate::Gate;
 use tokio::time::Instant;
 
 use super::images::ImageGate;
-use super::kubernetes::{Api, ApiError};
-use super::monitor::{Monitor, Services};
+use super::kubernetes::Api;
+use super::monitor::Monitor;
 use super::webhook::{Call, Step};
 use crate::config::AdmissionConfig;
-use crate::message::{Request, Response, TEXT, json, response};
+use crate::error::GatewayError;
 use crate::problem::Problem;
 use crate::telemetry::Telemetry;
+use crate::web::{Document, TEXT, response};
 
 /// The API server's default, which it states in the query.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) struct Admission {
-    gates: BTreeMap<String, ImageGate>,
-    api: Api,
     /// These namespaces are admitted whatever the webhooks select, so that a gate cannot stop what it needs to recover.
     exempt: BTreeSet<String>,
     monitor: Monitor,
 }
 
 impl Admission {
-    pub(crate) const PREFIX: &str = "/admission/";
-
-    pub(crate) fn new(client: &Client, config: AdmissionConfig) -> Result<Self, ApiError> {
+    pub(crate) fn new(
+        client: &Client,
+        config: AdmissionConfig,
+        telemetry: &Arc<Telemetry>,
+    ) -> Result<Arc<Self>, GatewayError> {
         let AdmissionConfig { gates, default_ledger, results, api_server, credentials, exempt } = config;
-        let api = Api::new(&api_server, &credentials)?;
-        let gate = |policy| ImageGate::new(Gate::new(client, policy, &default_ledger, results.as_deref()));
-        Ok(Self {
-            gates: gates.into_iter().map(|(name, policy)| (name, gate(policy))).collect(),
-            exempt: exempt.into_iter().chain(["kube-system".to_owned(), api.namespace.clone()]).collect(),
-            api,
-            monitor: Monitor::new(),
-        })
+        let api = Api::new(&api_server, &credentials, Arc::clone(telemetry));
+        let api = api.map_err(|error| GatewayError::Kubernetes(error.to_string()))?;
+        let gates = gates.into_iter().map(|(name, policy)| {
+            let gate = Gate::new(client, policy, &default_ledger, results.as_deref());
+            (name, ImageGate::new(gate, Arc::clone(telemetry)))
+        });
+        let exempt = exempt.into_iter().chain(["kube-system".to_owned(), api.namespace.clone()]).collect();
+        Ok(Arc::new(Self { exempt, monitor: Monitor::new(gates.collect(), api) }))
     }
 
     /// Rechecks the running Pods. Never returns.
-    pub(crate) async fn monitor(&self, telemetry: &Telemetry) {
-        self.monitor.run(Services { gates: &self.gates, api: &self.api, telemetry }).await;
+    pub(crate) async fn monitor(self: Arc<Self>) {
+        self.monitor.run().await;
     }
 
-    pub(crate) async fn respond(
-        &self,
-        request: &Request,
-        telemetry: &Telemetry,
-    ) -> Result<Response, Problem> {
-        let path: Vec<_> = request.uri().path()[Self::PREFIX.len()..].split('/').collect();
-        let (gate_name, step) = match (request.method(), path.as_slice()) {
-            (&Method::GET, ["pods"]) => {
-                return Ok(response(StatusCode::OK, TEXT, self.monitor.findings.borrow().to_text()));
-            }
-            (&Method::GET, ["pods.json"]) => {
-                return Ok(json(StatusCode::OK, &self.monitor.findings.borrow().to_json()));
-            }
-            (&Method::POST, [gate, "pin"]) => (*gate, Step::Pin),
-            (&Method::POST, [gate, "check"]) => (*gate, Step::Check),
-            (&Method::POST, [gate, "break-glass"]) => (*gate, Step::BreakGlass),
-            _ => return Err(Problem::not_found("expected GET /admission/pods, or a webhook's POST")),
-        };
-        let images = self.gates.get(gate_name).ok_or_else(|| Problem::not_found("there is no such gate"))?;
-        // The rest of the time is for the cluster, so that the user gets a refusal with its reason and not a timeout.
-        let deadline = Instant::now() + timeout_of(request) / 2;
-        let call =
-            Call { step, gate_name, images, api: &self.api, telemetry, exempt: &self.exempt, deadline };
-        Ok(json(StatusCode::OK, &call.respond(request.body()).await?))
+    pub(crate) fn routes(self: Arc<Self>) -> Router {
+        let unknown = || async { Problem::not_found("expected GET /admission/pods, or a webhook's POST") };
+        let webhook = |step: Step| any(unknown).post(review.layer(Extension(step)));
+        Router::new()
+            .route("/admission/pods", any(unknown).head(unknown).get(pods))
+            .route("/admission/pods.json", any(unknown).head(unknown).get(pods_json))
+            .route("/admission/{gate}/pin", webhook(Step::Pin))
+            .route("/admission/{gate}/check", webhook(Step::Check))
+            .route("/admission/{gate}/break-glass", webhook(Step::BreakGlass))
+            .fallback(unknown)
+            .with_state(self)
     }
 }
 
-fn timeout_of(request: &Request) -> Duration {
-    let stated = request.uri().query().and_then(|query| query.strip_prefix("timeout="));
+async fn pods(State(admission): State<Arc<Admission>>) -> Response {
+    response(TEXT, admission.monitor.findings.borrow().to_text())
+}
+
+async fn pods_json(State(admission): State<Arc<Admission>>) -> Document {
+    Document(admission.monitor.findings.borrow().to_json())
+}
+
+async fn review(
+    State(admission): State<Arc<Admission>>,
+    Extension(step): Extension<Step>,
+    uri: Uri,
+    body: Bytes,
+) -> Result<Document, Problem> {
+    let Admission { exempt, monitor: Monitor { gates, api, .. } } = &*admission;
+    let gate_name = uri.path().split('/').nth(2).unwrap_or_default();
+    let images = gates.get(gate_name).ok_or_else(|| Problem::not_found("there is no such gate"))?;
+    // The rest of the time is for the cluster, so that the user gets a refusal with its reason and not a timeout.
+    let deadline = Instant::now() + timeout_of(&uri) / 2;
+    Call { step, gate_name, images, api, exempt, deadline }.respond(&body).await.map(Document)
+}
+
+fn timeout_of(uri: &Uri) -> Duration {
+    let stated = uri.query().and_then(|query| query.strip_prefix("timeout="));
     let stated = stated.and_then(|text| quorate_context::parse_duration(text).ok());
     stated.unwrap_or(DEFAULT_TIMEOUT).min(MAX_TIMEOUT)
 }

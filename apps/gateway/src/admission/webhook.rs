@@ -17,7 +17,6 @@ use super::kubernetes::Api;
 use super::secrets::PullSecrets;
 use super::workload::{ImageUse, PodSpec, spec_pointer};
 use crate::problem::Problem;
-use crate::telemetry::Telemetry;
 
 /// A response names at most this many refusals, each in at most this many characters.
 const MAX_REFUSALS: usize = 5;
@@ -59,7 +58,6 @@ pub(super) struct Call<'a> {
     pub(super) gate_name: &'a str,
     pub(super) images: &'a ImageGate,
     pub(super) api: &'a Api,
-    pub(super) telemetry: &'a Telemetry,
     pub(super) exempt: &'a BTreeSet<String>,
     /// When to stop waiting for a registry.
     pub(super) deadline: Instant,
@@ -74,7 +72,7 @@ impl Call<'_> {
             [&request.object, &request.old_object].map(|it| PodSpec::of(&request.kind.kind, it));
         let (spec, old) = (spec.map_err(malformed)?, old.map_err(malformed)?);
         let uses = spec.images_since(&old);
-        let secrets = PullSecrets::new(self.api, self.telemetry, &request.namespace, &spec);
+        let secrets = PullSecrets::new(self.api, &request.namespace, &spec);
         let mut response = match self.step {
             _ if uses.is_empty() || self.exempt.contains(&request.namespace) => json!({"allowed": true}),
             Step::Pin => self.pin(&request, &uses, &secrets).await,
@@ -114,7 +112,7 @@ impl Call<'_> {
 
     async fn check(&self, request: &Request, uses: &[ImageUse<'_>], secrets: &PullSecrets<'_>) -> Value {
         let references = Vec::from_iter(uses.iter().map(|it| it.reference).collect::<BTreeSet<_>>());
-        let decisions = self.images.admit(&references, secrets, self.telemetry, self.deadline).await;
+        let decisions = self.images.admit(&references, secrets, self.deadline).await;
         let is_reused = decisions.iter().any(|it| it.is_reused);
         let mut refusals: Vec<_> = decisions.into_iter().flat_map(|it| it.refusals).collect();
         let enforcement = self.enforcement();
@@ -133,14 +131,14 @@ impl Call<'_> {
             Enforcement::BreakGlass => "break_glass",
             Enforcement::Enforce | Enforcement::Report => "reported",
         };
-        self.telemetry.admission(self.gate_name, result);
+        self.api.telemetry.admission(self.gate_name, result);
         let lines = summary(if stopping.is_empty() { &reported } else { &stopping });
         let mut response = json!({"allowed": stopping.is_empty(), "auditAnnotations": {"result": result}});
         if !stopping.is_empty() {
             response["status"] = json!({"code": 403, "reason": "Forbidden", "message": lines.join("\n")});
         } else if !reported.is_empty() {
             let note = if enforcement == Enforcement::Report { "report only" } else { "break-glass" };
-            self.telemetry.warn(&line(&format!("{note}: {}: {}", request.describe(), lines.join("; "))));
+            self.api.telemetry.warn(&line(&format!("{note}: {}: {}", request.describe(), lines.join("; "))));
             response["auditAnnotations"]["refusals"] = lines.join("; ").into();
             response["warnings"] = lines.iter().map(|it| format!("{note}: {it}")).collect();
         }

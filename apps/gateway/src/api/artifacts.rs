@@ -14,6 +14,7 @@ use serde_json::{Value as Json, json};
 use super::input::{Call, Object};
 use super::output::checkpoint;
 use crate::problem::Problem;
+use crate::web::Document;
 
 /// As many as the notary writes in one transaction, which an idempotency key then covers.
 const MAX_RECORDED: usize = 500;
@@ -99,7 +100,7 @@ fn records(
     Ok(records)
 }
 
-pub(super) async fn notarize(call: &Call<'_>) -> Result<Json, Problem> {
+pub(super) async fn notarize(call: Call) -> Result<Document, Problem> {
     let RecordBody { artifacts, signer, metadata, retrust } = call.body_within(MAX_RECORD_BYTES)?;
     let records =
         records(artifacts, Status::Trusted, &Claim { signer, attributes: Vec::from_iter(metadata) })?;
@@ -107,7 +108,7 @@ pub(super) async fn notarize(call: &Call<'_>) -> Result<Json, Problem> {
     Ok(recorded(&notary.notarize_encoded(records, retrust == Some(true), call.idempotency_key()?).await?))
 }
 
-pub(super) async fn untrust(call: &Call<'_>) -> Result<Json, Problem> {
+pub(super) async fn untrust(call: Call) -> Result<Document, Problem> {
     let RecordBody { artifacts, signer, metadata, retrust: None } = call.body_within(MAX_RECORD_BYTES)?
     else {
         return Err(Problem::invalid("body: retrust applies only to notarize"));
@@ -118,7 +119,7 @@ pub(super) async fn untrust(call: &Call<'_>) -> Result<Json, Problem> {
     Ok(recorded(&Notary::new(call.ledger.clone()).untrust(&artifacts.into(), &claim).await?))
 }
 
-fn recorded(recorded: &Recorded) -> Json {
+fn recorded(recorded: &Recorded) -> Document {
     let artifacts = recorded.artifacts.all().iter().map(|artifact| {
         let index = recorded.position(artifact).map(|(index, _)| index.to_string());
         json!({"name": artifact.name, "sha256": artifact.key(), "status": recorded.status.word(), "index": index})
@@ -139,10 +140,14 @@ fn recorded(recorded: &Recorded) -> Json {
         // The others are about files, SBOMs and repositories.
         _ => None,
     });
-    json!({"artifacts": artifacts.collect::<Json>(), "warnings": warnings.collect::<Json>(), "checkpoint": checkpoint(recorded.checkpoint.as_deref())})
+    Document(json!({
+        "artifacts": artifacts.collect::<Json>(),
+        "warnings": warnings.collect::<Json>(),
+        "checkpoint": checkpoint(recorded.checkpoint.as_deref()),
+    }))
 }
 
-pub(super) async fn authenticate(call: &Call<'_>) -> Result<Json, Problem> {
+pub(super) async fn authenticate(call: Call) -> Result<Document, Problem> {
     let body: AuthenticateBody = call.body_within(MAX_AUTHENTICATE_BYTES)?;
     let signed_by = body.signed_by.iter().map(|id| sha256(id)).collect::<Option<_>>();
     let requirements = Requirements {
@@ -166,16 +171,16 @@ pub(super) async fn authenticate(call: &Call<'_>) -> Result<Json, Problem> {
             "component_of": component_of,
         })
     });
-    Ok(json!({
+    Ok(Document(json!({
         "passed": result.passed(),
         "verdict": result.outcome(),
         "artifacts": findings.collect::<Json>(),
         "checkpoint": checkpoint(result.checkpoint.as_deref()),
-    }))
+    })))
 }
 
-pub(super) async fn signatures(call: &Call<'_>, query: &[u8]) -> Result<Json, Problem> {
-    let search = match str::from_utf8(query).unwrap_or_default().split_once(':') {
+pub(super) async fn signatures(call: Call) -> Result<Document, Problem> {
+    let search = match str::from_utf8(&call.target).unwrap_or_default().split_once(':') {
         Some(("digest", hex)) => Search::digest(hex),
         Some(("key", id)) => sha256(id).map(SignerId::key).map(Search::Signer),
         Some(("identity", name)) => Some(Search::Signer(SignerId::identity(name))),
@@ -185,7 +190,6 @@ pub(super) async fn signatures(call: &Call<'_>, query: &[u8]) -> Result<Json, Pr
         search.ok_or_else(|| Problem::invalid("query: expected digest:HEX, key:ID or identity:NAME"))?;
     let (before, limit) = (call.index("cursor")?.unwrap_or(u64::MAX), usize::from(call.limit()?));
     let entries = Log::open(call.ledger.clone()).await?.search_page(&search, before, limit).await?;
-    Ok(
-        json!({"next_cursor": entries.get(limit - 1).map(|oldest| oldest.index.to_string()), "entries": entries}),
-    )
+    let next = entries.get(limit - 1).map(|oldest| oldest.index.to_string());
+    Ok(Document(json!({"next_cursor": next, "entries": entries})))
 }

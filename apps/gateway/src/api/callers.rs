@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use hyper::header::AUTHORIZATION;
-use hyper::{HeaderMap, StatusCode};
+use axum::http::header::AUTHORIZATION;
+use axum::http::{HeaderMap, StatusCode};
 use quorate_client::{ApiKey, Client, ClientBuilder, Error, Hash};
 use quorate_core::hash::sha256;
 use tokio::time::Instant;
@@ -33,7 +33,7 @@ pub(crate) struct Callers {
 }
 
 impl Callers {
-    pub(super) fn new(anonymous: ClientBuilder, hosts: Vec<String>) -> Self {
+    pub(crate) fn new(anonymous: ClientBuilder, hosts: Vec<String>) -> Self {
         Self {
             anonymous: anonymous.idempotency_window(IDEMPOTENCY_WINDOW),
             guard: Guard { hosts, origins: Vec::new() },

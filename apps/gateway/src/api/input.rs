@@ -1,47 +1,71 @@
 //! Parses the parameters and bodies of requests. Unknown names are errors, because ignoring a misspelt condition would drop it.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
+use axum::Extension;
+use axum::body::to_bytes;
+use axum::extract::{FromRequest, Request};
+use axum::http::{HeaderMap, StatusCode, header::CONTENT_TYPE};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use hyper::StatusCode;
-use hyper::header::CONTENT_TYPE;
+use bytes::Bytes;
 use percent_encoding::percent_decode_str;
 use quorate_client::{Ledger, LogIndex, ReadOptions};
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{DeserializeOwned, Error as _, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
-use crate::message::{JSON, Request};
+use super::callers::Callers;
 use crate::problem::Problem;
+use crate::web::JSON;
 
 const DEFAULT_LIMIT: u16 = 100;
 const MAX_LIMIT: u16 = 1_000;
 
-/// A request, with the ledger as its caller sees it.
-pub(super) struct Call<'a> {
+/// A request below `/v1/ledgers/LEDGER/`, with the ledger as its caller sees it.
+pub(super) struct Call {
     pub(super) ledger: Ledger,
-    request: &'a Request,
-    parameters: BTreeMap<&'a str, Vec<u8>>,
+    /// The rest of the path after the collection, such as a key with its slashes.
+    pub(super) target: Vec<u8>,
+    parameters: BTreeMap<String, Vec<u8>>,
+    headers: HeaderMap,
+    body: Bytes,
 }
 
-impl<'a> Call<'a> {
-    pub(super) fn new(ledger: Ledger, request: &'a Request, known: &[&str]) -> Result<Self, Problem> {
+type Names = &'static [&'static str];
+
+/// A layer that names the query parameters of an operation. Without it, the operation accepts none.
+pub(super) fn parameters(names: Names) -> Extension<Names> {
+    Extension(names)
+}
+
+/// Keys and prefixes can be any bytes, whereas axum's `Path` and `Query` accept only UTF-8.
+impl FromRequest<Arc<Callers>> for Call {
+    type Rejection = Problem;
+
+    async fn from_request(request: Request, callers: &Arc<Callers>) -> Result<Self, Problem> {
+        let (head, body) = request.into_parts();
+        let segment =
+            |position| percent_decode_str(head.uri.path().splitn(6, '/').nth(position).unwrap_or_default());
+        let ledger = callers.client(&head.headers)?.ledger(&*segment(3).decode_utf8_lossy());
+        let known = head.extensions.get::<Names>().copied().unwrap_or_default();
         let mut parameters = BTreeMap::new();
-        for pair in request.uri().query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty()) {
+        for pair in head.uri.query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty()) {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-            // Form decoders produce text, but a key prefix can be any bytes.
-            if !known.contains(&name)
-                || parameters.insert(name, percent_decode_str(&value.replace('+', " ")).collect()).is_some()
-            {
+            let value = percent_decode_str(&value.replace('+', " ")).collect();
+            if !known.contains(&name) || parameters.insert(name.to_owned(), value).is_some() {
                 return Err(Problem::invalid(format!(
                     "the parameter {name:?} is unknown or repeated; this operation takes {known:?}"
                 )));
             }
         }
-        Ok(Self { ledger, request, parameters })
+        let body = to_bytes(body, usize::MAX).await.map_err(Problem::failed)?;
+        Ok(Self { ledger, target: segment(5).collect(), parameters, headers: head.headers, body })
     }
+}
 
+impl Call {
     pub(super) fn bytes(&self, name: &str) -> Option<&[u8]> {
         self.parameters.get(name).map(Vec::as_slice)
     }
@@ -71,7 +95,7 @@ impl<'a> Call<'a> {
     }
 
     pub(super) fn idempotency_key(&self) -> Result<Option<&[u8]>, Problem> {
-        match self.request.headers().get("idempotency-key").map(|value| value.as_bytes()) {
+        match self.headers.get("idempotency-key").map(|value| value.as_bytes()) {
             Some(key) if !(1..=64).contains(&key.len()) || !key.iter().all(u8::is_ascii_graphic) => {
                 Err(Problem::invalid(
                     "Idempotency-Key: expected 1 to 64 visible ASCII characters, such as a UUID",
@@ -83,7 +107,7 @@ impl<'a> Call<'a> {
 
     /// For bodies that grow severalfold when they are parsed, before the cluster has authorised the caller.
     pub(super) fn body_within<T: DeserializeOwned>(&self, limit: usize) -> Result<T, Problem> {
-        if self.request.body().len() > limit {
+        if self.body.len() > limit {
             return Err(Problem::too_large(format!(
                 "the body of this operation may have at most {limit} bytes"
             )));
@@ -93,13 +117,13 @@ impl<'a> Call<'a> {
 
     pub(super) fn body<T: DeserializeOwned>(&self) -> Result<T, Problem> {
         let media_type =
-            self.request.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok()?.split(';').next());
+            self.headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()?.split(';').next());
         if !media_type.is_some_and(|it| it.trim().eq_ignore_ascii_case(JSON)) {
             let detail = "send the body with `Content-Type: application/json`, as `curl --json` does";
             return Err(Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "invalid_argument", detail));
         }
         // .NET's writers begin UTF-8 with a byte order mark.
-        let body = self.request.body();
+        let body = &self.body;
         let parsed = serde_json::from_slice(body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body));
         parsed.map(|Object(body)| body).map_err(|error| Problem::invalid(format!("body: {error}")))
     }

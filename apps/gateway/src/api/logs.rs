@@ -5,9 +5,11 @@
 
 use std::sync::Arc;
 
+use axum::extract::State;
+use axum::http::header::{CONTENT_ENCODING, CONTENT_TYPE};
+use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::response::Response;
 use bytes::Bytes;
-use hyper::header::{CONTENT_ENCODING, CONTENT_TYPE};
-use hyper::{HeaderMap, Method, StatusCode};
 use quorate_client::{EventStream, Ledger, PutOptions, Transaction};
 use quorate_core::entry::MAX_OPS;
 use quorate_events::MAX_EVENT_BYTES;
@@ -16,8 +18,8 @@ use tokio::sync::Semaphore;
 
 use super::callers::Callers;
 use crate::budget::Budget;
-use crate::message::{JSON, Request, Response, response};
 use crate::problem::Problem;
+use crate::web::{JSON, response};
 
 /// The memory for events that are not committed yet.
 const BUFFERED_BYTES: usize = 256 << 20;
@@ -25,16 +27,37 @@ const BUFFERED_BYTES: usize = 256 << 20;
 const CONVERSIONS: usize = 4;
 
 pub(crate) struct Logs {
+    callers: Arc<Callers>,
     body_bytes: usize,
     conversions: Arc<Semaphore>,
     events: Budget,
 }
 
-impl Logs {
-    pub(crate) const PATH: &str = "/v1/logs";
+pub(super) async fn export(
+    State(logs): State<Arc<Logs>>,
+    uri: Uri,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<Response, Problem> {
+    if uri.query().is_some_and(|query| !query.is_empty()) {
+        return Err(Problem::invalid(
+            "this path takes no parameters; use the headers Quorate-Ledger and Quorate-Stream",
+        ));
+    }
+    let ledger = logs.callers.client(&headers)?.ledger(name(&headers, "quorate-ledger")?);
+    let stream = EventStream::new(name(&headers, "quorate-stream")?)?;
+    let encoding = Logs::encoding(&headers)
+        .ok_or_else(|| unsupported("Content-Type: expected application/x-protobuf or application/json"))?;
+    let Converted { json, lengths, rejected } = logs.convert(&headers, body.clone(), encoding).await?;
+    let busy = || Problem::overloaded("too many records are waiting for the cluster; try again later");
+    commit(&ledger, &stream, logs.events.hold(json).ok_or_else(busy)?, lengths).await?;
+    Ok(response(encoding.media_type(), otlp::success(encoding, rejected)))
+}
 
-    pub(super) fn new(body_bytes: usize) -> Self {
+impl Logs {
+    pub(super) fn new(callers: Arc<Callers>, body_bytes: usize) -> Self {
         Self {
+            callers,
             body_bytes,
             conversions: Arc::new(Semaphore::new(CONVERSIONS)),
             events: Budget::new(BUFFERED_BYTES),
@@ -48,43 +71,24 @@ impl Logs {
             .find(|it| it.media_type().eq_ignore_ascii_case(media_type))
     }
 
-    pub(super) async fn respond(&self, request: &Request, callers: &Callers) -> Result<Response, Problem> {
-        if request.method() != Method::POST {
-            return Err(Problem::wrong_method("POST"));
-        }
-        if request.uri().query().is_some_and(|query| !query.is_empty()) {
-            return Err(Problem::invalid(
-                "this path takes no parameters; use the headers Quorate-Ledger and Quorate-Stream",
-            ));
-        }
-        let headers = request.headers();
-        let ledger = callers.client(headers)?.ledger(name(headers, "quorate-ledger")?);
-        let stream = EventStream::new(name(headers, "quorate-stream")?)?;
-        let encoding = Self::encoding(headers).ok_or_else(|| {
-            unsupported("Content-Type: expected application/x-protobuf or application/json")
-        })?;
-        let Converted { json, lengths, rejected } = self.convert(request, encoding).await?;
-        let busy = || Problem::overloaded("too many records are waiting for the cluster; try again later");
-        commit(&ledger, &stream, self.events.hold(json).ok_or_else(busy)?, lengths).await?;
-        Ok(response(StatusCode::OK, encoding.media_type(), otlp::success(encoding, rejected)))
-    }
-
-    async fn convert(&self, request: &Request, encoding: Encoding) -> Result<Converted, Problem> {
-        let compression =
-            request.headers().get(CONTENT_ENCODING).map(|it| it.as_bytes().to_ascii_lowercase());
+    async fn convert(
+        &self,
+        headers: &HeaderMap,
+        body: Bytes,
+        encoding: Encoding,
+    ) -> Result<Converted, Problem> {
+        let compression = headers.get(CONTENT_ENCODING).map(|it| it.as_bytes().to_ascii_lowercase());
         let inflate_to = match compression.as_deref() {
             None | Some(b"" | b"identity") => None,
             Some(b"gzip") => Some(self.body_bytes),
             Some(_) => return Err(unsupported("Content-Encoding: expected gzip or none")),
         };
         let permit = Arc::clone(&self.conversions).acquire_owned().await.map_err(Problem::overloaded)?;
-        let body = request.body().clone();
         let conversion = tokio::task::spawn_blocking(move || {
             let _permit = permit;
             otlp::convert(&body, encoding, inflate_to)
         });
-        let failed = |error| Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "failed", error);
-        conversion.await.map_err(failed)?.map_err(|error| match error {
+        conversion.await.map_err(Problem::failed)?.map_err(|error| match error {
             RequestError::Malformed(..) => Problem::invalid(error),
             RequestError::TooLarge(..) => Problem::too_large(error),
         })

@@ -9,6 +9,6 @@ mod reads;
 mod routes;
 mod writes;
 
-pub(crate) use callers::IDLE_CALLER;
+pub(crate) use callers::{Callers, IDLE_CALLER};
 pub(crate) use logs::Logs;
-pub(crate) use routes::Api;
+pub(crate) use routes::routes;

@@ -1,8 +1,8 @@
 //! Reads keys, histories and transactions. A cursor holds the whole position, so any gateway can serve the next page.
 
+use axum::http::StatusCode;
+use axum::response::Response;
 use chrono::DateTime;
-use hyper::StatusCode;
-use percent_encoding::percent_decode_str;
 use quorate_client::{Entry, KeyState, LogIndex, Micros, OpKind, Query, Read};
 use quorate_core::answer::KeyRange;
 use quorate_time::clock;
@@ -12,6 +12,7 @@ use serde_json::{Value as Json, json};
 use super::input::{Call, as_of, decimal};
 use super::output::{checkpoint, item};
 use crate::problem::Problem;
+use crate::web::{Document, TEXT, response};
 
 const POSITION: &str = "a log index, or a time such as 2026-12-01T09:30:00Z";
 
@@ -35,10 +36,7 @@ impl Position {
 
 /// The log index as of which to read: that of the cursor, or else that of the parameter `at`. If `at` is a time, also the time by
 /// which values have expired.
-async fn read_position(
-    call: &Call<'_>,
-    cursor: Option<u64>,
-) -> Result<(Option<u64>, Option<Micros>), Problem> {
+async fn read_position(call: &Call, cursor: Option<u64>) -> Result<(Option<u64>, Option<Micros>), Problem> {
     match call.parameter("at", POSITION, Position::parse)? {
         None => Ok((cursor, None)),
         Some(Position::Index(index)) => Ok((cursor.or(Some(index)), None)),
@@ -53,16 +51,17 @@ async fn read_position(
 }
 
 /// The transaction that a path names: by its log index, or as the last one at or before a time.
-pub(super) async fn transaction_index(call: &Call<'_>, segment: &str) -> Result<LogIndex, Problem> {
-    match Position::parse(&percent_decode_str(segment).decode_utf8_lossy()) {
+async fn transaction_index(call: &Call) -> Result<LogIndex, Problem> {
+    match Position::parse(&String::from_utf8_lossy(&call.target)) {
         Some(Position::Index(index)) => Ok(LogIndex::new(index)),
         Some(Position::Time(time)) => Ok(call.ledger.transaction_index_at(time).await?),
         None => Err(Problem::invalid(format!("index: expected {POSITION}"))),
     }
 }
 
-pub(super) async fn get(call: &Call<'_>, key: &[u8]) -> Result<Json, Problem> {
-    let (at, expiry_time) = read_position(call, None).await?;
+pub(super) async fn get(call: Call) -> Result<Document, Problem> {
+    let key = call.target.as_slice();
+    let (at, expiry_time) = read_position(&call, None).await?;
     let read = expiry_time.into_iter().fold(call.ledger.get(key, as_of(at)).await?, Read::at_time);
     let Some(value) = &read.value else {
         let reason = match read.state {
@@ -79,17 +78,17 @@ pub(super) async fn get(call: &Call<'_>, key: &[u8]) -> Result<Json, Problem> {
     };
     let mut body = item(key, OpKind::Put, value.index, value.revision, Some(value));
     body["checkpoint"] = checkpoint(read.checkpoint.as_deref());
-    Ok(body)
+    Ok(Document(body))
 }
 
-pub(super) async fn scan(call: &Call<'_>) -> Result<Json, Problem> {
+pub(super) async fn scan(call: Call) -> Result<Document, Problem> {
     let limit = call.limit()?;
     let reverse = call.parameter("reverse", "true or false", |text| text.parse().ok())?.unwrap_or(false);
     let cursor = call.parameter("cursor", "the next_cursor of the previous page", |text| {
         let (index, key) = text.split_once('.')?;
         Some((decimal(index)?, hex::decode(key).ok().filter(|key| !key.is_empty())?))
     })?;
-    let (at, expiry_time) = read_position(call, cursor.as_ref().map(|(index, _)| *index)).await?;
+    let (at, expiry_time) = read_position(&call, cursor.as_ref().map(|(index, _)| *index)).await?;
     let prefix = call.bytes("prefix").unwrap_or_default();
     let (first, end) = (prefix.to_vec(), KeyRange::prefix(prefix).end().map(<[u8]>::to_vec));
     let query = match cursor {
@@ -126,15 +125,16 @@ pub(super) async fn scan(call: &Call<'_>) -> Result<Json, Problem> {
             .filter(|it| it.expires_at.zip(expiry_time).is_none_or(|(expiry, time)| expiry > time));
         written.map(|it| item(&entry.key, OpKind::Put, it.index, it.revision, entry.value.as_ref()))
     });
-    Ok(json!({
+    Ok(Document(json!({
         "items": items.collect::<Json>(),
         "next_cursor": at.zip(next).map(|(at, next)| format!("{at}.{}", hex::encode(next))),
         "checkpoint": checkpoint(certified.as_deref()),
-    }))
+    })))
 }
 
-pub(super) async fn history(call: &Call<'_>, key: &[u8]) -> Result<Json, Problem> {
-    let (at, _) = read_position(call, call.index("cursor")?).await?;
+pub(super) async fn history(call: Call) -> Result<Document, Problem> {
+    let key = call.target.as_slice();
+    let (at, _) = read_position(&call, call.index("cursor")?).await?;
     let mut history = call.ledger.history(key).options(as_of(at)).page_size(call.limit()?.into());
     let (writes, certified) = history.next_page().await?.map(|page| (page.entries, page.checkpoint)).unzip();
     let writes = writes.unwrap_or_default();
@@ -145,22 +145,27 @@ pub(super) async fn history(call: &Call<'_>, key: &[u8]) -> Result<Json, Problem
     });
     let next =
         writes.last().filter(|oldest| oldest.revision.get() > 1).and_then(|oldest| oldest.index.previous());
-    Ok(json!({
+    Ok(Document(json!({
         "items": items.collect::<Json>(),
         "next_cursor": next.map(|index| index.to_string()),
         "checkpoint": checkpoint(certified.as_deref()),
-    }))
+    })))
 }
 
-pub(super) async fn transaction(call: &Call<'_>, segment: &str) -> Result<Json, Problem> {
-    let index = transaction_index(call, segment).await?;
+pub(super) async fn receipt(call: Call) -> Result<Response, Problem> {
+    let receipt = call.ledger.receipt_for(transaction_index(&call).await?).await?;
+    Ok(response(TEXT, receipt.to_string()))
+}
+
+pub(super) async fn transaction(call: Call) -> Result<Document, Problem> {
+    let index = transaction_index(&call).await?;
     let transaction = call.ledger.transaction(index).await?;
     let writes =
         transaction.operations.iter().map(|it| item(&it.key, it.kind, index, it.revision, it.value.as_ref()));
-    Ok(json!({
+    Ok(Document(json!({
         "index": index.to_string(),
         "time": rfc3339(transaction.time),
         "author": transaction.author,
         "writes": writes.collect::<Json>(),
-    }))
+    })))
 }

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use axum::http::StatusCode;
 use chrono::DateTime;
-use hyper::StatusCode;
 use quorate_client::{LogIndex, Micros, Precondition, PutOptions, Transaction};
 use quorate_time::rfc3339;
 use serde::Deserialize;
@@ -12,6 +12,7 @@ use serde_json::{Value as Json, json};
 use super::input::{Call, Data, Decimal, Object};
 use super::output::checkpoint;
 use crate::problem::Problem;
+use crate::web::Document;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -58,6 +59,7 @@ enum Condition {
 }
 
 impl Put {
+    #[expect(clippy::disallowed_methods, reason = "the caller chooses the key")]
     fn add_to(self, transaction: Transaction, key: Vec<u8>) -> Result<Transaction, Problem> {
         let expires_at = self.expires_at.as_deref().map(DateTime::parse_from_rfc3339).transpose();
         let expires_at = expires_at
@@ -85,19 +87,19 @@ impl From<Condition> for Precondition {
     }
 }
 
-pub(super) async fn put(call: &Call<'_>, key: Vec<u8>) -> Result<Json, Problem> {
+pub(super) async fn put(call: Call) -> Result<Document, Problem> {
     let put: Put = call.body()?;
     if put.key.is_some() {
         return Err(Problem::invalid("body: the key belongs in the path"));
     }
-    commit(call, put.add_to(Transaction::new(), key)?).await
+    commit(&call, put.add_to(Transaction::new(), call.target.clone())?).await
 }
 
-pub(super) async fn delete(call: &Call<'_>, key: Vec<u8>) -> Result<Json, Problem> {
-    commit(call, Transaction::new().delete(key)).await
+pub(super) async fn delete(call: Call) -> Result<Document, Problem> {
+    commit(&call, Transaction::new().delete(call.target.clone())).await
 }
 
-pub(super) async fn transaction(call: &Call<'_>) -> Result<Json, Problem> {
+pub(super) async fn transaction(call: Call) -> Result<Document, Problem> {
     let TransactionBody { writes, preconditions } = call.body()?;
     let mut transaction =
         preconditions.into_iter().map(Precondition::from).fold(Transaction::new(), Transaction::precondition);
@@ -121,19 +123,19 @@ pub(super) async fn transaction(call: &Call<'_>) -> Result<Json, Problem> {
             None => transaction.delete(key),
         };
     }
-    commit(call, transaction).await
+    commit(&call, transaction).await
 }
 
-async fn commit(call: &Call<'_>, transaction: Transaction) -> Result<Json, Problem> {
+async fn commit(call: &Call, transaction: Transaction) -> Result<Document, Problem> {
     let committed = call
         .ledger
         .commit(call.idempotency_key()?.into_iter().fold(transaction, Transaction::idempotency_key))
         .await?;
-    Ok(json!({
+    Ok(Document(json!({
         "index": committed.index.to_string(),
         "time": rfc3339(committed.time),
         "revisions": committed.revisions.iter().map(ToString::to_string).collect::<Json>(),
         "replayed": committed.known,
         "checkpoint": checkpoint(committed.checkpoint.as_deref()),
-    }))
+    })))
 }

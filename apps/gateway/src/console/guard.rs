@@ -2,8 +2,8 @@
 
 use std::net::IpAddr;
 
-use hyper::header::{HOST, HeaderMap, HeaderValue, ORIGIN};
-use hyper::http::uri::Authority;
+use axum::http::header::{HOST, HeaderMap, HeaderValue, ORIGIN};
+use axum::http::uri::Authority;
 
 use super::host::Refusal;
 

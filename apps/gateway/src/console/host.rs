@@ -1,14 +1,18 @@
-//! What differs between the console of a node and that of a user, and what both have in common: routes and refusals.
+//! What differs between the console of a node and that of a user, and what both have in common: refusals.
 
-use hyper::{HeaderMap, Method, StatusCode};
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::{IntoResponse, Response};
 use quorate_client::{Error, Relay};
 
-use super::page::File;
+use crate::web::{TEXT, response};
+
+/// The route of all files of the page.
+pub(crate) const FILE_ROUTE: &str = "/console/<file>";
 
 /// Whoever serves the page.
 pub(crate) trait Host: Send + Sync + 'static {
-    /// Asked before any work is done for a request.
-    fn permit(&self, route: &Route<'_>, headers: &HeaderMap) -> Result<(), Refusal>;
+    /// Asked before any work is done for a request. `route` is the form of its path, such as `/console/relay/<call>`.
+    fn permit(&self, route: &str, headers: &HeaderMap) -> Result<(), Refusal>;
 
     fn relay(&self) -> Relay;
 
@@ -19,42 +23,10 @@ pub(crate) trait Host: Send + Sync + 'static {
     fn sign_in(&self, secret: &str) -> impl Future<Output = Result<(), Refusal>> + Send;
 }
 
-pub(crate) enum Route<'a> {
-    File(&'static File),
-    Config,
-    Replicas,
-    Call(&'a str),
-    Session,
-}
-
-impl<'a> Route<'a> {
-    pub(crate) fn parse(method: &Method, path: &'a str) -> Option<Self> {
-        match (method.as_str(), path.strip_prefix("/console/")?) {
-            ("GET" | "HEAD", "config.json") => Some(Self::Config),
-            ("GET" | "HEAD", "relay") => Some(Self::Replicas),
-            ("GET" | "HEAD", name) => File::named(name).map(Self::File),
-            ("POST", "session") => Some(Self::Session),
-            ("POST", path) => path.strip_prefix("relay/").map(Self::Call),
-            _ => None,
-        }
-    }
-
-    /// The form of its path, by which permissions name it.
-    pub(crate) const fn form(&self) -> &'static str {
-        match self {
-            Self::File(_) => "/console/<file>",
-            Self::Config => "/console/config.json",
-            Self::Replicas => "/console/relay",
-            Self::Call(_) => "/console/relay/<call>",
-            Self::Session => "/console/session",
-        }
-    }
-}
-
 /// Why a request is not answered, in words for the page's reader.
 pub(crate) struct Refusal {
-    pub(crate) status: StatusCode,
-    pub(crate) message: String,
+    status: StatusCode,
+    message: String,
 }
 
 impl Refusal {
@@ -68,6 +40,12 @@ impl Refusal {
 
     pub(crate) fn forbidden(message: &str) -> Self {
         Self::new(StatusCode::FORBIDDEN, message)
+    }
+}
+
+impl IntoResponse for Refusal {
+    fn into_response(self) -> Response {
+        (self.status, response(TEXT, self.message + "\n")).into_response()
     }
 }
 

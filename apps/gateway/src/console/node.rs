@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use axum::http::HeaderMap;
 use bytes::Bytes;
-use hyper::HeaderMap;
 use prost::Message as _;
 use quorate_client::{Client, Policy, Relay};
 use quorate_cluster::node_client::{builder_of_node, log_key_of_node};
@@ -19,7 +19,7 @@ use serde_json::json;
 
 use super::error::ConsoleError;
 use super::guard::Guard;
-use super::host::{Host, Refusal, Route};
+use super::host::{Host, Refusal};
 use super::server;
 
 /// How long a replica may take.
@@ -87,8 +87,8 @@ impl Node {
 }
 
 impl Host for Node {
-    fn permit(&self, route: &Route<'_>, _: &HeaderMap) -> Result<(), Refusal> {
-        (self.is_public)(route.form()).then_some(()).ok_or_else(|| Refusal::forbidden(NO_KEYS))
+    fn permit(&self, route: &str, _: &HeaderMap) -> Result<(), Refusal> {
+        (self.is_public)(route).then_some(()).ok_or_else(|| Refusal::forbidden(NO_KEYS))
     }
 
     fn relay(&self) -> Relay {

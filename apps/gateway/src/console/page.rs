@@ -20,13 +20,13 @@ const WASM: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/quorate.wasm"));
 pub const IS_BUILT: bool = !HTML.is_empty();
 
 pub(crate) struct File {
-    name: &'static str,
+    pub(crate) name: &'static str,
     pub(crate) media_type: &'static str,
     pub(crate) bytes: &'static [u8],
     gzip: OnceLock<Option<Vec<u8>>>,
 }
 
-static FILES: [File; 4] = [
+pub(crate) static FILES: [File; 4] = [
     File::new("", "text/html; charset=utf-8", HTML.as_bytes()),
     File::new("console.css", "text/css; charset=utf-8", STYLE.as_bytes()),
     File::new("console.js", "text/javascript; charset=utf-8", SCRIPT.as_bytes()),
@@ -36,10 +36,6 @@ static FILES: [File; 4] = [
 impl File {
     const fn new(name: &'static str, media_type: &'static str, bytes: &'static [u8]) -> Self {
         Self { name, media_type, bytes, gzip: OnceLock::new() }
-    }
-
-    pub(crate) fn named(name: &str) -> Option<&'static Self> {
-        FILES.iter().find(|file| file.name == name)
     }
 
     pub(crate) fn gzip(&self) -> Option<&[u8]> {

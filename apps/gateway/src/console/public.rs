@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use hyper::HeaderMap;
+use axum::http::HeaderMap;
 use quorate_client::{Client, Policy, Relay};
 use serde_json::json;
 
-use super::host::{Host, Refusal, Route};
+use super::host::{Host, Refusal};
 
 pub(crate) struct Public {
     relay: Relay,
@@ -21,7 +21,7 @@ impl Public {
 }
 
 impl Host for Public {
-    fn permit(&self, _: &Route<'_>, _: &HeaderMap) -> Result<(), Refusal> {
+    fn permit(&self, _: &str, _: &HeaderMap) -> Result<(), Refusal> {
         Ok(())
     }
 

@@ -3,8 +3,8 @@
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
-use hyper::header::AUTHORIZATION;
-use hyper::{HeaderMap, StatusCode};
+use axum::http::header::AUTHORIZATION;
+use axum::http::{HeaderMap, StatusCode};
 use prost::Message as _;
 use quorate_client::{ApiKey, Client, ClientBuilder, Hash, Policy, ReadOptions, Relay};
 use quorate_core::access::{ANONYMOUS, CredentialRecord, credential_key};
@@ -15,7 +15,7 @@ use tokio::sync::watch;
 
 use super::error::ConsoleError;
 use super::guard::Guard;
-use super::host::{Host, Refusal, Route};
+use super::host::{FILE_ROUTE, Host, Refusal};
 use super::server;
 
 struct User {
@@ -78,9 +78,9 @@ impl User {
 }
 
 impl Host for User {
-    fn permit(&self, route: &Route<'_>, headers: &HeaderMap) -> Result<(), Refusal> {
+    fn permit(&self, route: &str, headers: &HeaderMap) -> Result<(), Refusal> {
         let shown = headers.get(AUTHORIZATION).map(|value| sha256(&[value.as_bytes()]));
-        if matches!(route, Route::File(_)) || shown == Some(self.authorization) {
+        if route == FILE_ROUTE || shown == Some(self.authorization) {
             return Ok(());
         }
         let why = "the secret is missing or out of date: open the whole address that `quorate console` or `quorate dev` printed";

@@ -1,0 +1,199 @@
+//! The decisions of admission control, with a mock registry and a mock Kubernetes API.
+
+use std::fs;
+
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use quorate_gate::GatePolicy;
+use quorate_gateway::{AdmissionConfig, Config};
+use quorate_memory::MemoryCluster;
+use quorate_net::tls::{Credentials, Security, ServerTls};
+use quorate_notary::{Artifacts, Claim, Layers, NotarizeOptions, Notary, RegistryImage};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::harness::{Server, config, eventually};
+use crate::mock::Mock;
+
+struct Fixture {
+    gateway: Server,
+    notary: Notary,
+    registry: Mock,
+    kubernetes: Mock,
+    account: TempDir,
+    /// The certificate of the Kubernetes API. The service account has another one at first.
+    certificate: String,
+}
+
+impl Fixture {
+    async fn start() -> Self {
+        let [own, other] =
+            [(); 2].map(|()| rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap());
+        let credentials = Credentials::from_pem(&own.cert.pem(), &own.signing_key.serialize_pem()).unwrap();
+        let kubernetes = Mock::start(Security::Server(ServerTls::for_http1(&credentials).unwrap())).await;
+        let account = tempfile::tempdir().unwrap();
+        for (name, text) in [("token", "token"), ("namespace", "own"), ("ca.crt", &other.cert.pem())] {
+            fs::write(account.path().join(name), text).unwrap();
+        }
+        let gate =
+            |name: &str, mode| (name.to_owned(), GatePolicy::parse(&format!("mode = \"{mode}\"")).unwrap());
+        let admission = Some(AdmissionConfig {
+            gates: [gate("strict", "enforce"), gate("trial", "report"), gate("pods", "enforce")].into(),
+            default_ledger: "default".to_owned(),
+            results: None,
+            api_server: format!("https://{}", kubernetes.address),
+            credentials: account.path().into(),
+            exempt: vec!["ledger".to_owned()],
+        });
+        let cluster = MemoryCluster::new();
+        Self {
+            gateway: Server::start(cluster.builder(), Config { admission, ..config() }).await,
+            notary: Notary::new(cluster.ledger().await),
+            registry: Mock::start(Security::Plaintext).await,
+            kubernetes,
+            account,
+            certificate: own.cert.pem(),
+        }
+    }
+
+    /// Pushes an image, records this status for it, and returns its reference by digest.
+    async fn image(&self, status: &str) -> String {
+        let (tag, digest) = self.registry.push(status, status, status);
+        let platforms = RegistryImage::parse(&tag).unwrap().read(&[], Layers::Verify).await.unwrap();
+        let artifacts = Artifacts::from(platforms);
+        match status {
+            "trusted" => drop(self.notary.notarize(&artifacts, &NotarizeOptions::default()).await.unwrap()),
+            "untrusted" => drop(self.notary.untrust(&artifacts, &Claim::default()).await.unwrap()),
+            _ => {}
+        }
+        format!("{tag}@{digest}")
+    }
+
+    async fn review(&self, webhook: &str, request: &Value) -> Value {
+        let line = format!("POST /admission/{webhook}?timeout=30s");
+        let review = self.gateway.post(&line, &json!({"request": request})).await.json(200);
+        assert_eq!(review["response"]["uid"], request["uid"]);
+        review["response"].clone()
+    }
+
+    async fn assert_refused(&self, request: &Value, words: &str) {
+        let response = self.review("strict/check", request).await;
+        assert_eq!(response["allowed"], false);
+        assert!(response["status"]["message"].as_str().unwrap().contains(words), "{response}");
+    }
+}
+
+fn pod(image: &str) -> Value {
+    let object =
+        json!({"metadata": {"name": "app"}, "spec": {"containers": [{"name": "app", "image": image}]}});
+    json!({"uid": "7", "kind": {"kind": "Pod"}, "namespace": "team", "object": object})
+}
+
+#[tokio::test]
+async fn the_decision_depends_on_the_status_the_mode_and_the_webhook() {
+    let fixture = Fixture::start().await;
+    for (status, results) in [
+        ("trusted", ["allowed", "allowed", "allowed"]),
+        ("unknown", ["refused", "break_glass", "reported"]),
+        ("untrusted", ["refused", "refused", "reported"]),
+    ] {
+        let request = pod(&fixture.image(status).await);
+        for (webhook, result) in
+            ["strict/check", "strict/break-glass", "trial/check"].into_iter().zip(results)
+        {
+            let response = fixture.review(webhook, &request).await;
+            assert_eq!(response["auditAnnotations"]["result"], result, "{status} at {webhook}: {response}");
+            assert_eq!(response["allowed"], result != "refused");
+            assert_eq!(response["warnings"].is_array(), matches!(result, "break_glass" | "reported"));
+        }
+    }
+    assert!(
+        fixture.gateway.metrics().await.contains(r#"admissions_total{gate="strict",result="refused"} 3"#)
+    );
+    assert!(fixture.gateway.warnings.lock().unwrap().contains("break-glass: Pod team/app"));
+}
+
+#[tokio::test]
+async fn a_pod_must_name_its_image_by_digest() {
+    let fixture = Fixture::start().await;
+    let pinned = fixture.image("trusted").await;
+    let request = pod(pinned.split_once('@').unwrap().0);
+    fixture.assert_refused(&request, "was not pinned").await;
+    let response = fixture.review("strict/pin", &request).await;
+    let patch: Value =
+        serde_json::from_slice(&BASE64_STANDARD.decode(response["patch"].as_str().unwrap()).unwrap())
+            .unwrap();
+    assert_eq!(patch, json!([{"op": "replace", "path": "/spec/containers/0/image", "value": pinned}]));
+    assert_eq!(fixture.review("trial/pin", &request).await, json!({"allowed": true, "uid": "7"}));
+}
+
+#[tokio::test]
+async fn every_new_image_is_checked_outside_exempt_namespaces() {
+    let fixture = Fixture::start().await;
+    let trusted = fixture.image("trusted").await;
+    let unknown = fixture.image("unknown").await;
+    for list in ["initContainers", "ephemeralContainers", "volumes"] {
+        let mut request = pod(&trusted);
+        let image = if list == "volumes" { json!({"reference": unknown}) } else { json!(unknown) };
+        request["object"]["spec"][list] = json!([{"name": "other", "image": image}]);
+        fixture.assert_refused(&request, "\"unknown\"").await;
+        request["oldObject"] = request["object"].clone();
+        assert_eq!(fixture.review("strict/check", &request).await["allowed"], true);
+    }
+    for namespace in ["kube-system", "own", "ledger"] {
+        let mut request = pod(&unknown);
+        request["namespace"] = namespace.into();
+        assert_eq!(fixture.review("strict/check", &request).await["allowed"], true);
+    }
+    let (tag, digest) = fixture.registry.push("forged", "trusted", "other content");
+    fixture.assert_refused(&pod(&format!("{tag}@{digest}")), "damaged or was changed").await;
+    fixture.assert_refused(&pod(&format!("{}/absent:1", fixture.registry.address)), "has no image").await;
+}
+
+#[tokio::test]
+async fn only_the_webhooks_and_listings_are_served() {
+    let fixture = Fixture::start().await;
+    let gateway = &fixture.gateway;
+    for line in [
+        "GET /admission/strict/check",
+        "POST /admission/pods",
+        "POST /admission/strict/other",
+        "GET /admission/",
+    ] {
+        let reply = gateway.call(line).await;
+        reply.assert_problem(404, "not_found", "expected GET /admission/pods");
+        assert_eq!(reply.header("allow"), None);
+    }
+    assert_eq!(gateway.call("HEAD /admission/pods").await.status, 404);
+    for gate in ["other", "%73trict", "%FF", ""] {
+        gateway.call(&format!("POST /admission/{gate}/check")).await.assert_problem(
+            404,
+            "not_found",
+            "no such gate",
+        );
+    }
+    gateway.call("POST /admission/pods/check").await.assert_problem(
+        400,
+        "invalid_argument",
+        "AdmissionReview",
+    );
+}
+
+#[tokio::test]
+async fn running_pods_are_rechecked_once_the_ca_is_replaced() {
+    let fixture = Fixture::start().await;
+    let gateway = &fixture.gateway;
+    let mut running = pod(&fixture.image("untrusted").await)["object"].clone();
+    running["metadata"]["namespace"] = "team".into();
+    let namespace = json!({"metadata": {"name": "team", "labels": {"quorate.dev/gate": "strict"}}});
+    fixture.kubernetes.set("/api/v1/pods", json!({"metadata": {}, "items": [running]}));
+    fixture.kubernetes.set("/api/v1/namespaces", json!({"metadata": {}, "items": [namespace]}));
+    eventually(async || gateway.warnings.lock().unwrap().contains("certificate")).await;
+    assert_eq!(gateway.call("GET /admission/pods.json").await.json(200)["checked_at"], Value::Null);
+
+    fs::write(fixture.account.path().join("ca.crt"), &fixture.certificate).unwrap();
+    eventually(async || {
+        gateway.call("GET /admission/pods").await.text().starts_with("untrusted team/app app: ")
+    })
+    .await;
+    assert!(gateway.metrics().await.contains(r#"flagged_pods{pod_namespace="team",verdict="untrusted"} 1"#));
+}

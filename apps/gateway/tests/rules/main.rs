@@ -1,0 +1,12 @@
+//! Tests of a real gateway in front of an in-memory cluster. `tests/gateway` has those that need real nodes or other tools.
+#![expect(clippy::unwrap_used, reason = "a panic fails the test")]
+
+mod admission;
+mod api;
+mod console;
+mod harness;
+mod limits;
+mod mock;
+mod otlp;
+mod rekor;
+mod routing;
