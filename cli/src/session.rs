@@ -202,7 +202,9 @@ pub(crate) fn client_builder(global: &Global, settings: &Context) -> Result<Clie
         ));
     }
     global.check_trust_variables()?;
-    let mut builder = settings.anonymous_builder()?.timeout(global.timeout);
+    let output = global.output();
+    let mut builder =
+        settings.anonymous_builder()?.timeout(global.timeout).on_warning(move |message| output.warn(message));
     if let Some(limit) = global.max_age {
         builder = builder.max_age(limit);
     }
@@ -211,7 +213,7 @@ pub(crate) fn client_builder(global: &Global, settings: &Context) -> Result<Clie
         builder = builder.evidence_dir(directory.path());
     }
     Ok(identify(builder, settings, |key, error| {
-        global.output().hint(&format!("{} is not used: {error}", key.display()));
+        output.hint(&format!("{} is not used: {error}", key.display()));
     })?)
 }
 

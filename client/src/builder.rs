@@ -6,24 +6,43 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_core::access::credential_id;
 use quorate_core::policy::Policy;
+use quorate_service::Reloading;
 use quorate_verifier::{ClusterPolicyError, cluster_of, one_policy};
+use rustls::RootCertStore;
 use tokio::io::{AsyncRead, AsyncWrite};
 use zeroize::Zeroizing;
 
-use crate::admin_signer::AdminSigner;
 use crate::api_key::ApiKey;
 use crate::archive::{ArchiveSource, Archives};
 use crate::client::Client;
+use crate::credentials::{self, Credentials, Identity, LoadError, Warnings};
 use crate::error::{ConfigError, Error};
 use crate::evidence_dir::EvidenceDir;
 use crate::membership::MembershipTracker;
 use crate::options::{Agreement, Consistency, Settings};
+use crate::policy_files::{Offer, PolicyFiles};
 use crate::routing::Replicas;
 use crate::session::Shared;
-use crate::transport::{Connector, Dialling, EndpointAddress, Identity, TlsFiles, client_tls};
+use crate::transport::{Connector, Dialling, EndpointAddress};
 use crate::trust::{MemoryTrust, TrustStore};
+
+/// A credential, if one was set. An error is kept for [`ClientBuilder::build`]. Clones of a builder share the reloading.
+type Source<T> = Option<Result<Arc<Reloading<T>>, Error>>;
+
+fn fixed<T>(value: Result<T, Error>) -> Source<T> {
+    Some(value.map(|value| Arc::new(Reloading::fixed(value))))
+}
+
+fn reload_from<T: 'static, const N: usize>(
+    source: &mut Source<T>,
+    paths: [PathBuf; N],
+    load: fn(&[PathBuf; N]) -> Result<T, LoadError>,
+) {
+    if let Some(Ok(source)) = source {
+        *source = Arc::new(Reloading::new(source.value(), paths, load));
+    }
+}
 
 /// Builds a [`Client`]. Made by [`Client::builder`].
 ///
@@ -34,7 +53,10 @@ pub struct ClientBuilder {
     endpoints: Vec<String>,
     policies: Vec<Policy>,
     trust: Option<Arc<dyn TrustStore>>,
-    tls: TlsFiles,
+    policy_files: Option<Arc<Reloading<Offer>>>,
+    roots: Source<RootCertStore>,
+    identity: Source<Identity>,
+    warnings: Warnings,
     connector: Option<Connector>,
     archives: Option<Arc<dyn ArchiveSource>>,
     plaintext: bool,
@@ -83,6 +105,18 @@ impl ClientBuilder {
     /// have the same cosigners and quorum.
     pub fn policies(mut self, policies: impl IntoIterator<Item = Policy>) -> Self {
         self.policies = policies.into_iter().collect();
+        self.policy_files = None;
+        self
+    }
+
+    /// Replaces the [policies](Self::policies) when these files change. Call it after [`Self::policies`].
+    ///
+    /// The new policy must be for the same cluster, and name the current replicas or a set that a proven membership change
+    /// leads to. Otherwise the old one stays in use. Trusted checkpoints and convictions are kept.
+    pub fn reload_policies_from(mut self, paths: impl IntoIterator<Item = impl Into<PathBuf>>) -> Self {
+        let paths: Vec<PathBuf> = paths.into_iter().map(Into::into).collect();
+        let files = Reloading::new(Offer::default(), paths, |paths: &Vec<PathBuf>| Offer::read(paths));
+        self.policy_files = Some(Arc::new(files));
         self
     }
 
@@ -95,37 +129,57 @@ impl ClientBuilder {
 
     /// Sets the certificates of the authorities that issued the replicas' certificates: the contents of a PEM file.
     pub fn ca_pem(mut self, pem: impl Into<Vec<u8>>) -> Self {
-        self.tls.ca = Some(pem.into());
+        self.roots = fixed(credentials::roots(&pem.into()));
+        self
+    }
+
+    /// Replaces the [CA certificates](Self::ca_pem) when this file changes. Call it after [`Self::ca_pem`].
+    ///
+    /// A client that is in use checks its files once a second, and opens new connections after a change. While a file is unusable,
+    /// it keeps the previous contents and [warns](Self::on_warning). A pipe is never read again.
+    pub fn reload_ca_from(mut self, path: impl Into<PathBuf>) -> Self {
+        reload_from(&mut self.roots, [path.into()], credentials::read_roots);
         self
     }
 
     /// Sets this client's certificate chain and private key: the contents of two PEM files. Takes the place of an
     /// [API key](Self::api_key).
     pub fn identity_pem(mut self, chain: impl Into<Vec<u8>>, key: impl Into<Vec<u8>>) -> Self {
-        self.tls.identity =
-            Some(Identity::Pem { chain: chain.into(), key: Zeroizing::new(key.into()), files: None });
+        self.identity = fixed(Identity::from_pem(&chain.into(), &Zeroizing::new(key.into())));
         self
     }
 
-    /// Reads the [certificate and key](Self::identity_pem) from these files again for every new connection, so that a
-    /// long-running client picks up short-lived certificates when they are renewed. Call it after [`Self::identity_pem`].
+    /// Replaces the [certificate and key](Self::identity_pem) when these files change, [like the CA](Self::reload_ca_from). Call it
+    /// after [`Self::identity_pem`]. A write that is in progress keeps the certificate with which it began.
     pub fn reload_identity_from(mut self, chain: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Self {
-        if let Some(Identity::Pem { files, .. }) = &mut self.tls.identity {
-            *files = Some([chain.into(), key.into()]);
-        }
+        reload_from(&mut self.identity, [chain.into(), key.into()], Identity::read_pem);
         self
     }
 
     /// Sets the key by which the cluster knows this client. It needs TLS. Takes the place of a
     /// [certificate](Self::identity_pem). With a [signing key](ApiKey::signing_as), every transaction is signed.
     pub fn api_key(mut self, key: ApiKey) -> Self {
-        self.tls.identity = Some(Identity::ApiKey(key));
+        self.identity = fixed(Identity::from_api_key(&key));
+        self
+    }
+
+    /// Replaces the [API key](Self::api_key) when this file changes, [like the CA](Self::reload_ca_from). Call it after
+    /// [`Self::api_key`]. A write that is in progress keeps the key with which it began.
+    pub fn reload_api_key_from(mut self, path: impl Into<PathBuf>) -> Self {
+        reload_from(&mut self.identity, [path.into()], Identity::read_api_key);
+        self
+    }
+
+    /// Sets a function that is told once when a [reloaded file](Self::reload_ca_from) is unusable, and when the policy is
+    /// replaced. It must not block or call the client. Default: nothing is reported.
+    pub fn on_warning(mut self, warn: impl Fn(&str) + Send + Sync + 'static) -> Self {
+        self.warnings = Warnings(Some(Arc::new(warn)));
         self
     }
 
     /// Forgets the API key or certificate that was set: the client gets what is public.
     pub fn anonymous(mut self) -> Self {
-        self.tls.identity = None;
+        self.identity = None;
         self
     }
 
@@ -263,20 +317,22 @@ impl ClientBuilder {
         let addresses = self.endpoints.iter().map(parse).collect::<Result<Vec<_>, _>>()?;
         let trust = self.trust.unwrap_or_else(|| Arc::new(MemoryTrust::new()));
         let learnt = trust.load_routes(cluster.as_ref());
-        let signing = match &self.tls.identity {
-            Some(Identity::ApiKey(key)) => key.author(),
-            Some(Identity::Pem { .. }) | None => None,
+        let roots = self.roots.transpose()?;
+        let identity = match self.identity {
+            Some(identity) if roots.is_some() => identity?,
+            Some(Ok(identity)) => Arc::new(Reloading::fixed(identity.value().without_tls())),
+            Some(Err(_)) | None => Credentials::default().identity,
         };
-        let dialling = Dialling { tls: client_tls(&self.tls)?, connector: self.connector };
-        let admin_signer = AdminSigner::new(dialling.tls.as_deref());
-        let own_key = admin_signer.public_key().map(|key| credential_id(&key));
+        let credentials = Credentials { roots, identity, warnings: self.warnings.clone() };
+        let own_key = credentials.identity().key_id();
+        let dialling = Dialling { credentials, connector: self.connector };
         Ok(Client::new(Shared {
-            admin_signer,
             has_unproven_listing: false.into(),
             is_hardened: false.into(),
             replicas: Replicas::new(addresses, dialling, learnt.as_deref())?,
             membership: MembershipTracker::new(
                 Arc::new(policy),
+                PolicyFiles::new(self.policy_files, self.warnings),
                 &cluster,
                 Arc::clone(&trust),
                 self.settings.timeout,
@@ -286,7 +342,7 @@ impl ClientBuilder {
             archives: Archives::new(self.archives),
             cluster,
             trust,
-            settings: Settings { signing, ..self.settings },
+            settings: self.settings,
         }))
     }
 }

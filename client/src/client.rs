@@ -96,8 +96,8 @@ impl Client {
         if let Some(state) = ledgers.get(name).filter(|state| state.membership >= membership.number) {
             return Arc::clone(state);
         }
-        let seen = ledgers.get(name).map(|earlier| Arc::clone(&earlier.seen)).unwrap_or_default();
-        let state = Arc::new(LedgerState::new(name, policy, membership, Arc::clone(&self.shared), seen));
+        let earlier = ledgers.get(name).map(Arc::as_ref);
+        let state = Arc::new(LedgerState::new(name, policy, membership, Arc::clone(&self.shared), earlier));
         state.cross_check_on_schedule();
         ledgers.insert(name.clone(), Arc::clone(&state));
         state

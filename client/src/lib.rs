@@ -63,6 +63,7 @@
 //! | remember what was trusted | [`FileTrust`], [`ReadOnlyTrust`], [`MemoryTrust`], or a [`TrustStore`] of your own |
 //! | compare the replicas | [`Ledger::compare_replicas`], [`ClientBuilder::agreement`] |
 //! | say who is calling | [`ClientBuilder::api_key`], [`ApiKey`], [`ClientBuilder::identity_pem`] |
+//! | follow files that change | [`ClientBuilder::reload_ca_from`], and the other `reload_` methods |
 //! | log in with a token of an identity provider | [`Client::login`] |
 //! | decide who may do what | [`Client::list_access`], [`Client::change_access`] |
 //! | operate the cluster | [`Client::health`], [`Client::status`], [`Client::admin`] |
@@ -82,19 +83,20 @@
 // From the bottom up: `transport` is the network, `trust` the memory, `quorate_verifier` the proofs; none of them knows
 // the others. `routing` finds a replica that answers and `membership` follows them as they are replaced. A `session`
 // puts these together for one call, and `calls` has the calls themselves.
-mod admin_signer;
 mod api_key;
 mod archive;
 mod builder;
 mod calls;
 mod client;
 mod convictions;
+mod credentials;
 mod error;
 mod evidence_dir;
 pub mod files;
 mod ledger;
 mod membership;
 mod options;
+mod policy_files;
 mod random;
 mod routing;
 mod session;

@@ -10,6 +10,9 @@
 //!
 //! A replica that withholds changes only keeps a client where it is: notes signed by the new set
 //! do not satisfy the old policy.
+//!
+//! A reloaded policy cannot take a client back to an earlier set: the changes are verified again from it, and must lead at least as
+//! far as the client has come.
 
 use std::collections::BTreeSet;
 use std::future::ready;
@@ -29,6 +32,7 @@ use quorate_verifier as verify;
 
 use crate::convictions::Convictions;
 use crate::error::{Distrust, Error, TrustError};
+use crate::policy_files::{Offer, PolicyFiles, check_logs, have_same_replicas};
 use crate::routing::Replicas;
 use crate::trust::{LockWait, TrustStore};
 
@@ -59,6 +63,7 @@ pub(crate) struct Membership {
 pub(crate) struct MembershipTracker {
     current: RwLock<Arc<Membership>>,
     pub(crate) convictions: Arc<Convictions>,
+    pub(crate) policy_files: PolicyFiles,
     /// Locked while the cluster is asked.
     epochs: tokio::sync::Mutex<KnownEpochs>,
     /// Nobody needs to ask before this time.
@@ -82,8 +87,12 @@ struct StoredEpochs {
     exempt_until: Option<u64>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct KnownEpochs {
+    /// The policy from which the chain begins.
+    given: Arc<Policy>,
+    /// The id of the client's key, whose approvals count.
+    own_key: Option<Hash>,
     accepts_weaker_sets: bool,
     /// See [`StoredEpochs::exempt_until`].
     exempt_until: u64,
@@ -107,6 +116,7 @@ struct KnownEpochs {
 impl MembershipTracker {
     pub(crate) fn new(
         policy: Arc<Policy>,
+        policy_files: PolicyFiles,
         cluster: &ClusterOrigin,
         store: Arc<dyn TrustStore>,
         lock_timeout: Duration,
@@ -114,26 +124,11 @@ impl MembershipTracker {
         accepts_weaker_sets: bool,
     ) -> Self {
         let system = cluster.ledger(&LedgerName::system()).to_string();
-        let knows_system = policy.log(&system).is_some();
-        let mut chain = EpochChain::begin(Policy::clone(&policy), cluster.clone()).ok();
-        if let Some((chain, own_key)) = chain.as_mut().zip(own_key) {
-            chain.trust_administrator(own_key);
-        }
-        let epochs = KnownEpochs {
-            accepts_weaker_sets,
-            exempt_until: 0,
-            chain: chain.filter(|_| knows_system),
-            proofs: Vec::new(),
-            addresses: BTreeSet::new(),
-            evidence: Vec::new(),
-            is_loaded: false,
-            has_news: false,
-            unanswered: None,
-            polled: None,
-        };
+        let epochs = KnownEpochs::new(Arc::clone(&policy), cluster, own_key, accepts_weaker_sets);
         Self {
             convictions: Convictions::new(&policy, cluster, Arc::clone(&store)),
             current: RwLock::new(Arc::new(Membership { policy, earlier_keys: Vec::new(), number: 0 })),
+            policy_files,
             epochs: tokio::sync::Mutex::new(epochs),
             next_check: Mutex::new(None),
             cluster: cluster.clone(),
@@ -171,21 +166,58 @@ impl MembershipTracker {
         if self.is_up_to_date() {
             return Ok(());
         }
+        self.load_once(&mut epochs, replicas).await?;
+        let offer = self.policy_files.current();
+        self.examine(&offer, &mut epochs, replicas).await;
+        // Other calls must keep waiting for this check.
+        self.recheck();
+        self.policy_files.set_examined(offer);
         if epochs.chain.is_none() {
             *self.next_check() = Some(Deadline::after(Duration::MAX));
             return Ok(());
         }
-        if !epochs.is_loaded {
-            self.load(&mut epochs)?;
-            if epochs.chain.as_ref().is_some_and(|chain| *chain.policy() != *self.current().policy) {
-                replicas.check_cluster(&self.cluster).await;
-            }
-            self.use_newest(&epochs, replicas);
-        }
-
+        // A new policy may be the first that can follow changes.
+        self.load_once(&mut epochs, replicas).await?;
         let interval = if self.fetch(&mut epochs, replicas).await? { CHECK_INTERVAL } else { RETRY_INTERVAL };
         *self.next_check() = Some(Deadline::after(interval));
         Ok(())
+    }
+
+    async fn load_once(&self, epochs: &mut KnownEpochs, replicas: &Replicas) -> Result<(), TrustError> {
+        if epochs.chain.is_some() && !epochs.is_loaded {
+            self.load(epochs)?;
+            if epochs.chain.as_ref().is_some_and(|chain| *chain.policy() != *self.current().policy) {
+                replicas.check_cluster(&self.cluster).await;
+            }
+            self.use_newest(epochs, replicas);
+        }
+        Ok(())
+    }
+
+    /// Switches to the policy in the files if it is new and can be verified. Every check examines a refused one again, because the
+    /// proof of its replicas may become available later.
+    async fn examine(&self, offer: &Offer, epochs: &mut KnownEpochs, replicas: &Replicas) {
+        let Some(policy) = offer.policy.as_ref().filter(|it| it.to_bytes() != epochs.given.to_bytes()) else {
+            return;
+        };
+        if let Err(problem) = check_logs(&epochs.given, policy, &self.cluster) {
+            return self.policy_files.report_refused(offer, &problem);
+        }
+        // The new policy may be the approval that a weaker set lacks, so the changes up to it need only their signatures.
+        let mut ahead = KnownEpochs { accepts_weaker_sets: true, ..epochs.clone() };
+        let is_unanswered = ahead.chain.is_some() && matches!(ahead.ask(replicas).await, Ok(false));
+        match epochs.replayed(Arc::new(policy.clone()), &ahead.proofs, &self.cluster) {
+            Some(new) => {
+                *epochs = new;
+                self.use_newest(epochs, replicas);
+                self.policy_files.report_accepted(offer, policy);
+            }
+            None if is_unanswered => {}
+            None => {
+                let problem = "no proven membership changes connect the replicas in the new one with the current replicas";
+                self.policy_files.report_refused(offer, problem);
+            }
+        }
     }
 
     /// Asks for changes on behalf of a slow call. Unlike after [`Self::recheck`], other calls do not wait for the result.
@@ -204,6 +236,7 @@ impl MembershipTracker {
 
     /// Fetches, stores and applies the changes. Returns whether a replica responded.
     async fn fetch(&self, epochs: &mut KnownEpochs, replicas: &Replicas) -> Result<bool, Error> {
+        epochs.set_own_key(replicas.identity().key_id(), &self.cluster);
         let answered = epochs.ask(replicas).await;
         if epochs.has_news {
             self.save(epochs).await?;
@@ -224,26 +257,27 @@ impl MembershipTracker {
 
     /// Uses the policy for the newest known set from now on.
     fn use_newest(&self, epochs: &KnownEpochs, replicas: &Replicas) {
-        let Some(chain) = &epochs.chain else { return };
+        let policy = epochs.chain.as_ref().map_or(&*epochs.given, EpochChain::policy);
         let before = self.current();
-        let is_same = before.policy.as_ref() == chain.policy();
+        let is_same = before.policy.as_ref() == policy;
         if is_same && !epochs.has_moved() {
             return;
         }
-        let keys = before.policy.keys().iter().chain(chain.earlier_keys());
+        let keys = before.policy.keys().iter().chain(epochs.chain.iter().flat_map(EpochChain::earlier_keys));
         let mut earlier_keys: Vec<VerifierKey> = Vec::new();
         for key in keys.chain(&before.earlier_keys) {
             let is_known = |known: &VerifierKey| known.same_key(key);
-            if !chain.policy().keys().iter().any(is_known) && !earlier_keys.iter().any(is_known) {
+            if !policy.keys().iter().any(is_known) && !earlier_keys.iter().any(is_known) {
                 earlier_keys.push(key.clone());
             }
         }
         if !is_same {
-            let policy = Arc::new(chain.policy().clone());
+            let policy = Arc::new(policy.clone());
             let number = before.number.saturating_add(1);
             *self.current.write().unwrap_or_else(PoisonError::into_inner) =
                 Arc::new(Membership { policy, earlier_keys, number });
         }
+        let Some(chain) = epochs.chain.as_ref().filter(|chain| chain.epoch().is_some()) else { return };
         // In this order: a new member may have the address of one that left.
         replicas.keep_only(&chain.members().iter().map(|member| member.node()).collect::<Vec<_>>());
         epochs.leave_former(replicas);
@@ -286,7 +320,7 @@ impl MembershipTracker {
     }
 
     fn is_up_to_date(&self) -> bool {
-        self.next_check().is_some_and(|time| time.remaining().is_some())
+        !self.policy_files.have_changed() && self.next_check().is_some_and(|time| time.remaining().is_some())
     }
 
     fn next_check(&self) -> MutexGuard<'_, Option<Deadline>> {
@@ -295,6 +329,68 @@ impl MembershipTracker {
 }
 
 impl KnownEpochs {
+    fn new(
+        given: Arc<Policy>,
+        cluster: &ClusterOrigin,
+        own_key: Option<Hash>,
+        accepts_weaker_sets: bool,
+    ) -> Self {
+        let knows_system = given.log(cluster.ledger(&LedgerName::system()).as_str()).is_some();
+        let mut chain = EpochChain::begin(Policy::clone(&given), cluster.clone()).ok();
+        if let Some((chain, own_key)) = chain.as_mut().zip(own_key) {
+            chain.trust_administrator(own_key);
+        }
+        Self {
+            given,
+            own_key,
+            accepts_weaker_sets,
+            exempt_until: 0,
+            chain: chain.filter(|_| knows_system),
+            proofs: Vec::new(),
+            addresses: BTreeSet::new(),
+            evidence: Vec::new(),
+            is_loaded: false,
+            has_news: false,
+            unanswered: None,
+            polled: None,
+        }
+    }
+
+    /// Verifies proofs again, from another policy. Returns `None` unless they lead at least as far as this chain.
+    fn replayed(
+        &self,
+        policy: Arc<Policy>,
+        proofs: &[v1::EpochProof],
+        cluster: &ClusterOrigin,
+    ) -> Option<Self> {
+        let mut new = Self::new(policy, cluster, self.own_key, self.accepts_weaker_sets);
+        for proof in proofs {
+            if new.follow(proof.clone(), proof.epoch <= self.exempt_until).is_err() {
+                break;
+            }
+        }
+        let has_begun = !new.proofs.is_empty();
+        if new.next() < self.next() || !(has_begun || have_same_replicas(&new.given, &self.given, cluster)) {
+            return None;
+        }
+        // Processes that share the trust store may have an earlier policy, and need the earlier proofs.
+        new.proofs = proofs.iter().filter(|proof| proof.epoch < new.next()).cloned().collect();
+        new.addresses.extend(self.addresses.iter().cloned());
+        Some(Self { exempt_until: self.exempt_until, is_loaded: self.is_loaded, has_news: has_begun, ..new })
+    }
+
+    /// Counts the approvals of a new key. Those of the previous key stop counting, unless the chain depends on one.
+    fn set_own_key(&mut self, own_key: Option<Hash>, cluster: &ClusterOrigin) {
+        if std::mem::replace(&mut self.own_key, own_key) == own_key {
+            return;
+        }
+        if let Some(new) = self.replayed(Arc::clone(&self.given), &self.proofs, cluster) {
+            *self = new;
+        } else if let Some((chain, own_key)) = self.chain.as_mut().zip(own_key) {
+            chain.trust_administrator(own_key);
+        }
+    }
+
     /// Asks for changes and verifies them, page by page. Returns whether anybody answered.
     async fn ask(&mut self, replicas: &Replicas) -> Result<bool, Error> {
         let mut from = self.next();

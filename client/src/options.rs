@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use quorate_core::authorship::AuthorKey;
 use quorate_core::position::{LogIndex, TreeSize};
 use quorate_proto::v1;
 
@@ -198,8 +197,6 @@ pub(crate) struct Settings {
     /// The age limit for verdicts, if the user has set one.
     pub(crate) max_age: Option<Duration>,
     pub(crate) author: Option<String>,
-    /// In whose name transactions are signed, and with which key.
-    pub(crate) signing: Option<(String, AuthorKey)>,
     pub(crate) agreement: Option<Agreement>,
     pub(crate) evidence: Option<EvidenceDir>,
     pub(crate) known_only: bool,
@@ -216,7 +213,6 @@ impl Default for Settings {
             freshness: None,
             max_age: None,
             author: None,
-            signing: None,
             agreement: None,
             evidence: None,
             known_only: false,

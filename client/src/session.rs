@@ -19,11 +19,12 @@ use quorate_time::clock::{self, Deadline};
 use quorate_verifier::{AnswerCheckpoint, AsOfIndex, NoteCache};
 use tokio::sync::Mutex;
 
-use crate::admin_signer::AdminSigner;
 use crate::archive::{Archives, FromArchive};
+use crate::credentials::Identity;
 use crate::error::{Distrust, Error, OrUntrusted as _, Outcome};
 use crate::membership::{Membership, MembershipTracker, SLOW_CALL};
 use crate::options::{Consistency, ReadLimits, ReadOptions, Settings};
+use crate::policy_files::have_same_replicas;
 use crate::routing::{Answered, Replicas};
 use crate::shared_gets::SharedGets;
 use crate::transport::{Replica, Route, Rpc};
@@ -44,7 +45,6 @@ pub(crate) struct Shared {
     pub(crate) trust: Arc<dyn TrustStore>,
     pub(crate) archives: Archives,
     pub(crate) settings: Settings,
-    pub(crate) admin_signer: AdminSigner,
     /// Whether the latest listing of access was only a node's claim. A change that may be derived from it is not signed.
     pub(crate) has_unproven_listing: AtomicBool,
     /// Whether a proof has shown that the cluster is hardened, which is permanent.
@@ -100,21 +100,29 @@ impl LedgerState {
         policy: Arc<Policy>,
         membership: &Membership,
         shared: Arc<Shared>,
-        seen: Arc<AtomicU64>,
+        earlier: Option<&Self>,
     ) -> Self {
         let origin = shared.cluster.ledger(name);
         let keys = policy.keys().iter().chain(&membership.earlier_keys).cloned().collect();
         let allows_first_contact = !shared.settings.known_only;
+        let trust =
+            TrustState::new(origin.to_string(), keys, Arc::clone(&shared.trust), allows_first_contact);
+        // A new policy file for the same replicas does not undo a fork that they signed.
+        let of_same_replicas =
+            earlier.filter(|earlier| have_same_replicas(&earlier.policy, &policy, &shared.cluster));
+        if let Some(failure) = of_same_replicas.and_then(|earlier| earlier.trust.failure()) {
+            trust.stop_trusting(failure);
+        }
         Self {
             demands: Demands::of(&policy, &shared.cluster),
             notes: NoteCache::new(Arc::clone(&policy)),
-            trust: TrustState::new(origin.to_string(), keys, Arc::clone(&shared.trust), allows_first_contact),
+            trust,
             shared,
             origin,
             policy,
             membership: membership.number,
             cross_check: Mutex::default(),
-            seen,
+            seen: earlier.map(|earlier| Arc::clone(&earlier.seen)).unwrap_or_default(),
             gets: SharedGets::default(),
             is_archived: AtomicBool::new(false),
         }
@@ -125,7 +133,15 @@ impl LedgerState {
         let trusted = self.trust.load_newest().await?;
         let deadline = Deadline::after(timeout.unwrap_or(self.shared.settings.timeout));
         let seen = TreeSize::new(self.seen.load(Ordering::Acquire));
-        Ok(Session { state: Arc::clone(self), trusted, seen, deadline, limits: ReadLimits::default() })
+        let identity = self.shared.replicas.identity();
+        Ok(Session {
+            state: Arc::clone(self),
+            identity,
+            trusted,
+            seen,
+            deadline,
+            limits: ReadLimits::default(),
+        })
     }
 
     /// How many keys of replicas the policy has.
@@ -250,6 +266,8 @@ impl Prover for LedgerState {
 #[derive(Debug, Clone)]
 pub(crate) struct Session {
     pub(crate) state: Arc<LedgerState>,
+    /// Signs and sends the writes of this call, even if the client gets another identity meanwhile.
+    pub(crate) identity: Arc<Identity>,
     pub(crate) deadline: Deadline,
     pub(crate) limits: ReadLimits,
     pub(crate) trusted: Option<Arc<OpenedNote>>,
@@ -320,7 +338,7 @@ impl Session {
         let replicas = &self.state.shared.replicas;
         let (smaller, was_in_flight) = tokio::select! {
             biased;
-            answered = replicas.call_and_wait(request, self.deadline, wait) => {
+            answered = replicas.call_as(&self.identity, request, self.deadline, wait) => {
                 let is_too_many = answered.as_ref().is_err_and(Error::asks_for_too_many_cosigners);
                 match is_too_many.then(|| self.for_majority(request)).flatten() {
                     Some(smaller) => (smaller, false),
@@ -329,7 +347,7 @@ impl Session {
             }
             Some(smaller) = self.once_quorum_shrinks(request) => (smaller, true),
         };
-        replicas.call_and_wait(&smaller, self.deadline, wait).await.map_err(|error| match error {
+        replicas.call_as(&self.identity, &smaller, self.deadline, wait).await.map_err(|error| match error {
             Error::Unavailable { attempts, last, .. } if was_in_flight && R::ROUTE == Route::Leader => {
                 Error::Unavailable { outcome: Outcome::Unknown, attempts, last }
             }

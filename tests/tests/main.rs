@@ -1,8 +1,7 @@
 //! The tests of whole clusters and of the repository. They are one program, because each program would link all of Quorate.
 //!
-//! `cargo test --workspace --test cluster membership::` runs the tests of one module. Tests of one module run in parallel,
-//! modules one after the other (`tests/src/turn.rs`). So a test that loads the machine, or measures waiting times, has its own
-//! module.
+//! `tools/dev-cargo test --workspace --test cluster membership::` runs the tests of one module. Tests run in parallel, except
+//! for the modules that `tests/src/turn.rs` lists.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 // What clients may rely on.
@@ -70,6 +69,7 @@ mod notarizing;
 mod operator;
 mod quotas;
 mod recover;
+mod reloading;
 mod replaced_founders;
 mod shrinking;
 mod supervisor;

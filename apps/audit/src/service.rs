@@ -38,7 +38,7 @@ use crate::witness_server::{self, Witnesses};
 
 /// Submissions of a ledger that wait for its audit, at most.
 const SUBMISSIONS: usize = 64;
-const DROP_INTERVAL: Duration = Duration::from_secs(1);
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 const GATEWAY_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The configuration of a [`Service`].
@@ -78,6 +78,8 @@ pub enum Event<'a> {
     Opened { ledger: &'a LedgerName, next: LogIndex },
     /// A ledger was dropped. Its entries from `recomputed` on are not audited, unless the client reads archives.
     Dropped { ledger: &'a LedgerName, size: u64, recomputed: u64 },
+    /// The audit of a ledger makes no progress, and keeps trying.
+    Stalled { ledger: &'a LedgerName, problem: &'a str },
     /// A gateway will be asked for its checkpoint again later.
     GatewayUnchecked(&'a GatewayError),
     /// A restart will repeat some checks of values or signatures.
@@ -239,8 +241,7 @@ impl LedgerAudit {
         };
         let failed = |error| ServiceError::Ledger { name: name.clone(), source: Box::new(error) };
         let ledger_checks = async {
-            let followed =
-                reporting_drop(follow(&ledger, auditor, options, &progress), &name, &progress, report);
+            let followed = reporting(follow(&ledger, auditor, options, &progress), &name, &progress, report);
             tokio::try_join!(followed, values, signatures).map_err(failed)
         };
         let sigstore_checks = async {
@@ -272,17 +273,22 @@ impl LedgerAudit {
     }
 }
 
-/// Runs an audit, and reports once that its ledger was dropped.
-async fn reporting_drop<T>(
+/// Runs an audit, and reports once that it has stalled or that its ledger was dropped.
+async fn reporting<T>(
     audit: impl Future<Output = T>,
     ledger: &LedgerName,
     progress: &Progress,
     report: &impl Fn(Event<'_>),
 ) -> T {
     let mut audit = std::pin::pin!(audit);
+    let mut was_stalled = false;
     loop {
-        let ended = tokio::time::timeout(DROP_INTERVAL, &mut audit).await;
-        let Snapshot { dropped_at, size: recomputed, .. } = progress.snapshot();
+        let ended = tokio::time::timeout(REPORT_INTERVAL, &mut audit).await;
+        let Snapshot { dropped_at, size: recomputed, problem, .. } = progress.snapshot();
+        if let Some(problem) = problem.as_deref().filter(|_| !was_stalled) {
+            report(Event::Stalled { ledger, problem });
+        }
+        was_stalled = problem.is_some();
         if let Some(size) = dropped_at {
             report(Event::Dropped { ledger, size, recomputed });
         }

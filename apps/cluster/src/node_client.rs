@@ -70,12 +70,14 @@ pub fn builder_of_node(
         .policy(cluster.policy(ledger, log_key)?);
     Ok(match tls {
         Some(tls) => {
-            let read = fs::read(&tls.authority);
-            let builder =
-                builder.ca_pem(restore(&read.map_err(FileError::io("read certificate", &tls.authority))?));
+            let authority =
+                fs::read(&tls.authority).map_err(FileError::io("read certificate", &tls.authority))?;
+            let builder = builder.ca_pem(authority).reload_ca_from(&tls.authority);
             // Without it, a closed cluster says nothing; what is wrong with the files is told by others.
             match own_certificate(tls) {
-                Some((certificate, key)) => builder.identity_pem(certificate, key),
+                Some((certificate, key)) => builder
+                    .identity_pem(certificate, key)
+                    .reload_identity_from(&tls.peer_certificate, &tls.peer_key),
                 None => builder,
             }
         }

@@ -191,6 +191,7 @@ fn show(output: Output, event: Event<'_>) {
         Event::Dropped { ledger, size, recomputed } => output.warn(&format!(
             "{ledger}: dropped at size {size}, but recomputed only up to size {recomputed}; --read-archives audits the rest"
         )),
+        Event::Stalled { ledger, problem } => output.warn(&format!("{ledger}: {problem}; retrying")),
         Event::GatewayUnchecked(error) => output.warn(&error.to_string()),
         Event::ProgressNotSaved(error) => output.warn(&format!("cannot save the audit's progress: {error}")),
         Event::SignaturesUnchecked { ledger, error } => {

@@ -132,6 +132,7 @@ async fn follow(
     interval: Duration,
 ) -> Result<Exit, CliError> {
     let (mut open, mut held_erased) = (Some(mirror), false);
+    let mut last_failure = String::new();
     loop {
         let was_connected = open.is_some();
         tokio::time::sleep(if was_connected { interval } else { RECONNECT_PAUSE }).await;
@@ -151,10 +152,15 @@ async fn follow(
                 (open, held_erased) = (Some(mirror), updated.holds_erased);
             }
             Err(error) if !error.is_outage() => return Err(error.into()),
-            Err(error) if was_connected => {
-                session.output.warn(&format!("{}; retrying", CliError::from(error).full_message()));
+            Err(error) => {
+                // The database may fail for another reason when it is back, such as a new CA. The cluster's errors always differ.
+                let is_database = !matches!(error, Error::Client(_));
+                let message = CliError::from(error).full_message();
+                if was_connected || (is_database && message != last_failure) {
+                    session.output.warn(&format!("{message}; retrying"));
+                }
+                last_failure = message;
             }
-            Err(_) => {}
         }
     }
 }

@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 
 use quorate_client::files::FileError;
 use quorate_client::{Client, ClientBuilder, EvidenceDir};
-use quorate_core::text::restore;
 
 use crate::context::Context;
 use crate::directories::{default_trust_dir, trust_dir_of_account};
@@ -21,6 +20,8 @@ impl Context {
     }
 
     /// A builder with all settings of this context. If they name no identity, `QUORATE_API_KEY` is used.
+    ///
+    /// The client reloads the CA certificate, the identity and the policy when their files change.
     ///
     /// Options that are not part of a context, such as [`ClientBuilder::timeout`] and [`ClientBuilder::known_only`], are
     /// not read from the environment. Set them on the builder. The trust store must be writable, because there is no way to
@@ -38,10 +39,13 @@ impl Context {
         if self.cacert.is_none() && self.endpoints.iter().any(encrypted) {
             return Err(ContextError::NoCaCertificate);
         }
-        let mut builder = Client::builder().endpoints(self.endpoints.iter().cloned()).policy(policy);
+        let mut builder = Client::builder()
+            .endpoints(self.endpoints.iter().cloned())
+            .policy(policy)
+            .reload_policies_from(&self.policy);
         if let Some(path) = &self.cacert {
             let pem = fs::read(path).map_err(FileError::io("read certificate", path))?;
-            builder = builder.ca_pem(restore(&pem));
+            builder = builder.ca_pem(pem).reload_ca_from(path);
         }
         Ok(if self.plaintext { builder.plaintext() } else { builder })
     }

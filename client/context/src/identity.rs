@@ -10,7 +10,6 @@ use std::{fs, io};
 
 use quorate_client::files::{FileError, create_directory, read_text, write_secret};
 use quorate_client::{ApiKey, ClientBuilder};
-use quorate_core::text::restore;
 use zeroize::Zeroizing;
 
 use crate::context::{Context, Contexts};
@@ -26,7 +25,7 @@ pub(crate) const KEPT: &str = "api-key";
 /// The extension of the file beside such a key that says how its login is renewed.
 pub(crate) const LOGIN_STATE: &str = "login";
 
-/// Sets the identity that the settings name, if any.
+/// Sets the identity that the settings name, if any. The client reloads it when its files change.
 ///
 /// If permission to read the key beside the policy is denied, the client stays anonymous and `skipped` is called.
 pub fn identify(
@@ -34,20 +33,16 @@ pub fn identify(
     settings: &Context,
     skipped: impl FnOnce(&Path, &io::Error),
 ) -> Result<ClientBuilder, ContextError> {
-    let read =
-        |path| fs::read(path).map(|file| restore(&file)).map_err(FileError::io("read certificate", path));
+    let read = |path| fs::read(path).map_err(FileError::io("read certificate", path));
     if let Some(key) = key_in_use(settings)? {
-        return Ok(builder.api_key(key));
+        return Ok(match settings.api_key_file.as_deref().filter(|path| *path != Path::new("-")) {
+            Some(path) => builder.api_key(key).reload_api_key_from(path),
+            None => builder.api_key(key),
+        });
     }
     match (&settings.cert, &settings.cert_key) {
         (Some(cert), Some(key)) => {
-            let builder = builder.identity_pem(read(cert)?, read(key)?);
-            // A pipe can be read only once.
-            return Ok(if cert.is_file() && key.is_file() {
-                builder.reload_identity_from(cert, key)
-            } else {
-                builder
-            });
+            return Ok(builder.identity_pem(read(cert)?, read(key)?).reload_identity_from(cert, key));
         }
         (None, None) => {}
         _ => return Err(ContextError::IncompleteCertificate),
@@ -61,7 +56,7 @@ pub fn identify(
         }
         found => {
             let found = found.map_err(FileError::io("read", &key))?;
-            Ok(builder.identity_pem(read(&cert)?, restore(&found)))
+            Ok(builder.identity_pem(read(&cert)?, found).reload_identity_from(&cert, &key))
         }
     }
 }

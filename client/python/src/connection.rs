@@ -25,6 +25,7 @@ pub(crate) struct Settings {
     cacert: Option<Vec<u8>>,
     identity: Option<(Vec<u8>, Vec<u8>)>,
     api_key: Option<Vec<u8>>,
+    files: Files,
     /// `None` if there is no home directory.
     trust_dir: Option<PathBuf>,
     /// Whether `trust_dir` is the default one, which need not be writable.
@@ -39,9 +40,37 @@ pub(crate) struct Settings {
     known_only: bool,
 }
 
+/// The absolute paths from which those contents were read.
+#[derive(Clone, FromPyObject)]
+#[pyo3(from_item_all)]
+struct Files {
+    policies: Vec<PathBuf>,
+    cacert: Option<PathBuf>,
+    identity: Option<(PathBuf, PathBuf)>,
+    api_key: Option<PathBuf>,
+}
+
+impl Files {
+    /// Each process reloads on its own, because a fork could copy a lock that another thread holds.
+    fn reload(&self, builder: ClientBuilder) -> ClientBuilder {
+        let mut builder = builder.reload_policies_from(&self.policies);
+        if let Some(path) = &self.cacert {
+            builder = builder.reload_ca_from(path);
+        }
+        if let Some((chain, key)) = &self.identity {
+            builder = builder.reload_identity_from(chain, key);
+        }
+        if let Some(path) = &self.api_key {
+            builder = builder.reload_api_key_from(path);
+        }
+        builder
+    }
+}
+
 /// A client, which each process makes for itself.
 pub(crate) struct Connection {
     builder: ClientBuilder,
+    files: Files,
     /// What to tell the user if the trust store is read-only.
     pub(crate) warning: Option<String>,
     made: PerProcess<Arc<Made>>,
@@ -60,9 +89,11 @@ impl Connection {
     /// What is wrong with the settings is said here, and not by the first call.
     pub(crate) fn new(py: Python<'_>, settings: Settings) -> PyResult<Self> {
         let (trust, known_only) = trust(&settings).map_err(|error| config_error(py, error))?;
+        let files = settings.files.clone();
         let builder = builder(py, settings)?.trust(trust.store);
         let connection = Self {
             builder: if known_only { builder.known_only() } else { builder },
+            files,
             warning: trust.warning,
             made: PerProcess::new(),
             is_closed: AtomicBool::new(false),
@@ -89,7 +120,7 @@ impl Connection {
         self.check_open(py)?;
         let _entered = runtime()?.enter();
         let make = || {
-            let client = self.builder.clone().build();
+            let client = self.files.reload(self.builder.clone()).build();
             client.map(|client| Arc::new(Made { client, ledgers: Mutex::default() }))
         };
         self.made.get(make).map_err(|error| to_python(py, &error))
@@ -149,10 +180,10 @@ fn builder(py: Python<'_>, settings: Settings) -> PyResult<ClientBuilder> {
         builder = builder.max_age(limit);
     }
     if let Some(pem) = settings.cacert {
-        builder = builder.ca_pem(restore(&pem));
+        builder = builder.ca_pem(pem);
     }
     if let Some((chain, key)) = settings.identity {
-        builder = builder.identity_pem(restore(&chain), restore(&key));
+        builder = builder.identity_pem(chain, key);
     }
     if let Some(key) = settings.api_key {
         let key: ApiKey = String::from_utf8_lossy(&restore(&key))

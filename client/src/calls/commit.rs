@@ -49,7 +49,8 @@ impl Ledger {
     ///
     /// # Errors
     /// [`Error::Unavailable`] says whether the transaction may have been executed. It is safe to repeat if you have set
-    /// its [idempotency key](Transaction::idempotency_key). After [`Error::Rejected`], [`Error::Frozen`] and
+    /// its [idempotency key](Transaction::idempotency_key), as long as the client's identity belongs to the same principal.
+    /// After [`Error::Rejected`], [`Error::Frozen`] and
     /// [`Error::IdempotencyKeyReused`], nothing was written. [`Error::Untrusted`] if the answer failed verification.
     pub async fn commit(&self, transaction: Transaction) -> Result<Committed, Error> {
         let mut transaction = transaction;
@@ -119,7 +120,8 @@ impl Ledger {
         let settings = &session.state.shared.settings;
         // A request that is known may first have been sent without a key, but never by another principal.
         let was_sent_without_key = response.known && verify::claims_no_author(&proof);
-        let signed_as = settings.signing.as_ref().filter(|_| !was_sent_without_key).map(|(name, _)| name);
+        let signed_as =
+            session.identity.author.as_ref().filter(|_| !was_sent_without_key).map(|(name, _)| name);
         let author = settings.author.as_ref().or(signed_as).map(String::as_str);
         let rebuilt = match verify::rebuild(&sent.request(author, response.known, &[]), &proof) {
             Err(Distrust::Answer(AnswerError::KeyReused { index })) => {
@@ -162,7 +164,7 @@ impl Ledger {
 impl Sent<'_> {
     /// Empty without a signing key.
     fn signature(&self, session: &Session) -> Result<Bytes, Error> {
-        let Some((author, key)) = &session.state.shared.settings.signing else { return Ok(Bytes::new()) };
+        let Some((author, key)) = &session.identity.author else { return Ok(Bytes::new()) };
         let request_id = request_id(author, &self.idempotency_key);
         let statement = Statement {
             origin: session.state.origin.clone(),
@@ -185,8 +187,8 @@ impl Sent<'_> {
             request_digest(&hash_preconditions(&self.transaction.preconditions), &self.idempotency_key);
         let writes: Vec<_> = self.transaction.writes.iter().map(Write::signed).collect();
         let subject = writes_subject(&request, self.not_after, &writes);
-        let signer = &session.state.shared.admin_signer;
-        let signature = signer.sign(&session.state.origin, clock::now(), &subject).map_err(|_| refusal)?;
+        let signature =
+            session.identity.sign(&session.state.origin, clock::now(), &subject).map_err(|_| refusal)?;
         session.call(&Signed { request: self.to_wire(session, Bytes::new()), signature }).await
     }
 

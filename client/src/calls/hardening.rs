@@ -16,7 +16,7 @@ impl Client {
     /// The public key of this client's certificate or API key, as the DER of a `SubjectPublicKeyInfo`.
     #[must_use]
     pub fn public_key(&self) -> Option<Vec<u8>> {
-        self.shared.admin_signer.public_key()
+        self.shared.replicas.identity().public_key()
     }
 
     /// Hardens the cluster, or replaces its administrator keys, recovery key and signed ledgers with those of `wanted`, whose other

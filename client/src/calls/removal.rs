@@ -54,7 +54,7 @@ impl Admin {
     fn removal(&self, node: NodeId, epoch: u64) -> Result<v1::RemoveRequest, Error> {
         let mut request =
             v1::RemoveRequest { node_id: node.get(), expected_epoch: epoch, approval: Bytes::new() };
-        let signer = &self.0.shared.admin_signer;
+        let signer = self.0.shared.replicas.identity();
         // A caller without TLS, or with an RSA key, cannot sign.
         if signer.public_key().is_some_and(|key| AdminPublicKey::parse(&key).is_ok()) {
             let origin = self.0.cluster().ledger(&LedgerName::system());

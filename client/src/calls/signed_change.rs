@@ -3,6 +3,8 @@
 //! The client never signs what a node proposes. It builds the records itself from proven state, signs them with their revisions,
 //! and reports success only when it has proof that they were written.
 
+use std::time::Duration;
+
 use quorate_core::access::{credential_id, credential_key, principal_key};
 use quorate_core::hardening::{
     ADMIN_SIGNATURE_KEY, HARDENING_KEY, RecordWrite, SystemRecords, records_subject,
@@ -63,11 +65,13 @@ impl Client {
             let now = clock::now();
             let (request, writes) = build(&state, now)?;
             let sequence = state.records.revision(ADMIN_SIGNATURE_KEY).saturating_add(1);
-            let signature =
-                self.shared.admin_signer.sign(&origin, now, &records_subject(sequence, &writes))?;
+            let identity = self.shared.replicas.identity();
+            let signature = identity.sign(&origin, now, &records_subject(sequence, &writes))?;
             let changes_caller = changes_owner(&signature.public_key, &state.records, &writes);
+            let signed = Signed { request, signature };
             let response =
-                match self.shared.replicas.call(&Signed { request, signature }, self.deadline()).await {
+                match self.shared.replicas.call_as(&identity, &signed, self.deadline(), Duration::ZERO).await
+                {
                     Err(error) if error.is_rejection("admin_signature_stale") => None,
                     answered => Some(answered?.response),
                 };

@@ -24,13 +24,15 @@ use quorate_core::policy::CertifiedCheckpoint;
 use quorate_core::position::{LogIndex, TreeSize};
 use quorate_proto::convert::{EntryParts, path_from_wire};
 use quorate_proto::v1;
+use quorate_service::Backoff;
 use quorate_time::clock::Deadline;
 use quorate_verifier::{LeafCheck, ProvenLeaf};
 
+use crate::credentials::Snapshot;
 use crate::error::{Distrust, Error, OrUntrusted as _, Outcome};
 use crate::ledger::Ledger;
 use crate::options::ReadOptions;
-use crate::session::{Session, check_fresh};
+use crate::session::{Session, Shared, check_fresh};
 use crate::transport::{Failure, FeedStream, Replica};
 use crate::values::{Delivery, LogLeaf, LogRecord, Segment, TransactionRecord};
 
@@ -43,10 +45,8 @@ const FIRST_QUIET: Duration = Duration::from_secs(1);
 const ARRIVAL: Duration = Duration::from_millis(500);
 /// The subscription ends if no replica has anything new for this long.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// The pause before another replica is tried. It doubles until something new arrives...
-const FIRST_PAUSE_MS: u64 = 20;
-/// ...up to this.
-const MAX_PAUSE_MS: u64 = 1_000;
+/// The pauses before another replica is tried. They grow until something new arrives.
+const PAUSES: Backoff = Backoff::new(Duration::from_millis(40), Duration::from_secs(1));
 
 type SegmentWithMeta = (Segment, Vec<Option<Meta>>);
 
@@ -211,10 +211,22 @@ struct Source {
     session: Session,
     /// The last checkpoint from this replica.
     checkpoint: Option<Arc<CertifiedCheckpoint>>,
-    /// Whether replicas were replaced since the stream was opened: it asks for the signatures that counted then.
-    is_outdated: bool,
+    /// The number of the membership for whose signatures the stream asks.
+    membership: u64,
+    /// The credentials with which it was opened.
+    credentials: Snapshot,
     /// The replica is left unless it has a newer checkpoint than any replica before, or newer signatures, by this time.
     stalled: Deadline,
+}
+
+impl Source {
+    /// Whether the stream must be opened again, because the replicas, the policy or the credentials have changed.
+    fn is_outdated(&self) -> bool {
+        let Shared { membership, replicas, .. } = &*self.session.state.shared;
+        membership.current().number != self.membership
+            || membership.policy_files.have_changed()
+            || !replicas.dialling.credentials.current().is_same(&self.credentials)
+    }
 }
 
 /// Reads a subscription, from one replica after the other.
@@ -227,6 +239,7 @@ struct FeedReader {
     newest: (TreeSize, Option<u64>),
     /// How often a stream broke since something new arrived.
     breaks: u32,
+    pauses: Backoff,
     /// The subscription ends unless something new arrives by this time.
     give_up: Deadline,
 }
@@ -234,7 +247,15 @@ struct FeedReader {
 impl FeedReader {
     fn new(asked: Subscription) -> Self {
         let give_up = Deadline::after(asked.patience);
-        Self { asked, check: None, source: None, newest: (TreeSize::ZERO, None), breaks: 0, give_up }
+        Self {
+            asked,
+            check: None,
+            source: None,
+            newest: (TreeSize::ZERO, None),
+            breaks: 0,
+            pauses: PAUSES,
+            give_up,
+        }
     }
 
     /// The log index of the next leaf to read.
@@ -245,7 +266,7 @@ impl FeedReader {
     /// Reads and proves the next message.
     async fn next(&mut self) -> Result<Proven, Error> {
         loop {
-            let mut source = match self.source.take() {
+            let mut source = match self.source.take().filter(|source| !source.is_outdated()) {
                 Some(source) => source,
                 None => self.connect().await?,
             };
@@ -254,7 +275,7 @@ impl FeedReader {
                     let proven = self.take(&mut source, message).await?;
                     match self.check_progress(&mut source, &proven.checkpoint) {
                         Ok(()) => {
-                            self.source = Some(source).filter(|source| !source.is_outdated);
+                            self.source = Some(source);
                             return Ok(proven);
                         }
                         // What it sent is proven all the same.
@@ -275,8 +296,7 @@ impl FeedReader {
     async fn connect(&mut self) -> Result<Source, Error> {
         loop {
             if self.breaks > 0 {
-                let pause = FIRST_PAUSE_MS << self.breaks.min(10);
-                tokio::time::sleep(Duration::from_millis(pause.min(MAX_PAUSE_MS))).await;
+                tokio::time::sleep(self.pauses.next_delay()).await;
             }
             match self.try_connect().await {
                 Err(Error::Unavailable { .. }) if self.give_up.remaining().is_some() => {
@@ -302,13 +322,15 @@ impl FeedReader {
             min_witnesses,
             ..v1::SubscribeRequest::default()
         };
+        let credentials = session.state.shared.replicas.dialling.credentials.current();
         let answered = session.call(&request).await?;
         Ok(Source {
             stream: answered.response,
             replica: answered.replica,
+            membership: session.state.membership,
+            credentials,
             session,
             checkpoint: None,
-            is_outdated: false,
             stalled: self.asked.stall(),
         })
     }
@@ -329,15 +351,13 @@ impl FeedReader {
 
     /// Accepts the checkpoint of a message, and proves its leaves.
     async fn take(&mut self, source: &mut Source, message: v1::SubscribeResponse) -> Result<Proven, Error> {
-        let Source { replica, session, is_outdated, .. } = source;
-        let membership = session.state.membership;
+        let Source { replica, session, .. } = source;
         let accepted = match message.checkpoint {
             Some(checkpoint) => {
                 Some(self.asked.ledger.accept(session, replica, Some(checkpoint), None).await?)
             }
             None => None,
         };
-        *is_outdated = session.state.membership != membership;
         let shown = accepted.as_ref().map(|accepted| Arc::clone(&accepted.checkpoint.certified));
         let checkpoint = shown.or_else(|| source.checkpoint.clone());
         let checkpoint =
@@ -399,6 +419,7 @@ impl FeedReader {
             source.stalled = self.asked.stall();
             self.give_up = Deadline::after(self.asked.patience);
             self.breaks = 0;
+            self.pauses.reset();
         }
         match source.stalled.remaining() {
             Some(_) => Ok(()),

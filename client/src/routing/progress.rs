@@ -4,19 +4,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::position::NodeId;
+use quorate_service::Backoff;
 
 use crate::error::{Error, Outcome};
 use crate::random;
 use crate::transport::{Failure, Replica, Route};
 
-/// The pause after all replicas were tried. It doubles every time...
-const FIRST_PAUSE_MS: u64 = 20;
-/// ...up to this.
-const MAX_PAUSE_MS: u64 = 500;
-/// The pause after a leader said that it is overloaded. It doubles every time...
-const FIRST_BUSY_PAUSE_MS: u64 = 50;
-/// ...up to this.
-const MAX_BUSY_PAUSE_MS: u64 = 1_000;
+/// The pauses after all replicas were tried.
+const ROUND_PAUSES: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(500));
+/// The pauses after a leader said that it is overloaded.
+const BUSY_PAUSES: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(1));
 /// With less time than this, an attempt may fail for that alone.
 const HURRIED: Duration = Duration::from_millis(250);
 /// The reason if a write was held back until its deadline.
@@ -56,8 +53,8 @@ pub(super) struct Progress {
     /// Positions that failed since the last pause. A hint that leads back to one of them is out of date.
     tried: Vec<usize>,
     rounds: u32,
-    /// How often the leader said that it is overloaded.
-    busy: u32,
+    round_pauses: Backoff,
+    busy_pauses: Backoff,
     /// How many replicas in a row are broken.
     broken: usize,
     outcome: Outcome,
@@ -77,7 +74,8 @@ impl Progress {
             asked: Vec::new(),
             tried: Vec::new(),
             rounds: 0,
-            busy: 0,
+            round_pauses: ROUND_PAUSES,
+            busy_pauses: BUSY_PAUSES,
             broken: 0,
             outcome: Outcome::NotDone,
             last: String::new(),
@@ -204,7 +202,7 @@ impl Progress {
             return Next::now(new);
         }
         self.tried.clear();
-        let pause = pause(FIRST_PAUSE_MS, self.rounds, MAX_PAUSE_MS);
+        let pause = with_jitter(self.round_pauses.next_delay());
         self.rounds = self.rounds.saturating_add(1);
         Next { position: self.first_new(others).unwrap_or(position), pause }
     }
@@ -212,9 +210,7 @@ impl Progress {
     /// The same leader again: nobody else takes writes.
     pub(super) fn after_busy_leader(&mut self, position: usize, message: String) -> Next {
         self.last = message;
-        let pause = pause(FIRST_BUSY_PAUSE_MS, self.busy, MAX_BUSY_PAUSE_MS);
-        self.busy = self.busy.saturating_add(1);
-        Next { position, pause }
+        Next { position, pause: with_jitter(self.busy_pauses.next_delay()) }
     }
 
     pub(super) fn give_up(self, route: Route) -> Error {
@@ -231,11 +227,10 @@ impl Progress {
     }
 }
 
-/// Doubles with every round up to the longest. Half of it is random, so that callers that failed together do not come
-/// back together.
-fn pause(first: u64, rounds: u32, longest: u64) -> Duration {
-    let full = first.saturating_mul(1_u64 << rounds.min(10)).min(longest);
-    Duration::from_millis((full / 2).saturating_add(random::below(full / 2)))
+/// Makes half of a pause random, so that callers that failed together do not come back together.
+fn with_jitter(pause: Duration) -> Duration {
+    let half = u64::try_from(pause.as_millis() / 2).unwrap_or_default();
+    Duration::from_millis(half.saturating_add(random::below(half)))
 }
 
 #[cfg(test)]
@@ -244,10 +239,11 @@ mod tests {
 
     #[test]
     fn pauses_grow_and_end_at_half_a_second() {
+        let mut progress = Progress::new();
         for rounds in 0..40 {
-            let full = (FIRST_PAUSE_MS << rounds.min(10)).min(MAX_PAUSE_MS);
-            let pause = pause(FIRST_PAUSE_MS, rounds, MAX_PAUSE_MS).as_millis();
-            assert!(pause >= u128::from(full / 2) && pause <= u128::from(full), "{rounds}: {pause}");
+            let full = (20_u128 << rounds).min(500);
+            let pause = progress.next(0, None, Vec::new()).pause.as_millis();
+            assert!((full / 2..=full).contains(&pause), "{rounds}: {pause}");
         }
     }
 

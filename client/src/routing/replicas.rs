@@ -12,6 +12,7 @@ use tokio::sync::{OnceCell, watch};
 use super::learnt::Learnt;
 use super::patience::{Patience, SecondReads};
 use super::write_limit::WriteLimit;
+use crate::credentials::Identity;
 use crate::error::ConfigError;
 use crate::transport::{Dialling, EndpointAddress, Replica, Route};
 
@@ -32,7 +33,7 @@ pub(crate) struct Replicas {
     known: RwLock<Vec<Arc<Replica>>>,
     /// How many the user named.
     pub(super) named: usize,
-    pub(super) dialling: Dialling,
+    pub(crate) dialling: Dialling,
     /// Calls that wait for a replica are told when this changes.
     pub(super) places: watch::Sender<Places>,
     pub(super) read_patience: Patience,
@@ -107,6 +108,11 @@ impl Replicas {
         *replicas.learnt.lock().unwrap_or_else(PoisonError::into_inner) =
             learnt.unwrap_or_else(|| replicas.lessons(endpoints));
         Ok(replicas)
+    }
+
+    /// The client's current identity.
+    pub(crate) fn identity(&self) -> Arc<Identity> {
+        self.dialling.credentials.identity()
     }
 
     fn begin_with(&self, learnt: &Learnt) {

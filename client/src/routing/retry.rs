@@ -29,6 +29,7 @@ use quorate_time::clock::{Deadline, Stopwatch};
 
 use super::Replicas;
 use super::progress::{Next, Progress};
+use crate::credentials::Identity;
 use crate::error::Error;
 use crate::transport::{Failure, Replica, Route, Rpc};
 
@@ -77,12 +78,16 @@ impl Replicas {
         request: &R,
         deadline: Deadline,
     ) -> Result<Answered<R::Response>, Error> {
-        self.call_and_wait(request, deadline, Duration::ZERO).await
+        self.call_as(&self.identity(), request, deadline, Duration::ZERO).await
     }
 
     /// The same for a request that asks the replica to wait for something, such as a checkpoint, for up to `wait`.
-    pub(crate) async fn call_and_wait<R: Rpc>(
+    ///
+    /// Every attempt at a write is made as `writer`, because an idempotency key holds for one principal only. Reads always use the
+    /// current identity.
+    pub(crate) async fn call_as<R: Rpc>(
         &self,
+        writer: &Arc<Identity>,
         request: &R,
         deadline: Deadline,
         wait: Duration,
@@ -96,7 +101,7 @@ impl Replicas {
         while deadline.remaining().is_some() {
             let Some((position, replica)) = self.usable_at(next.position) else { break };
             progress.begin(position, &replica);
-            attempts.push(Box::pin(self.attempt(request, limits, position, next.pause)));
+            attempts.push(Box::pin(self.attempt(writer, request, limits, position, next.pause)));
             let ended = tokio::select! {
                 biased;
                 ended = first_of(&mut attempts) => ended,
@@ -143,6 +148,7 @@ impl Replicas {
     /// Sends the request once, after a pause. A write waits for a permit first.
     async fn attempt<R: Rpc>(
         &self,
+        writer: &Arc<Identity>,
         request: &R,
         Limits { deadline, wait, last_moment, is_large }: Limits,
         position: usize,
@@ -162,7 +168,8 @@ impl Replicas {
         }
         let sent = Stopwatch::start();
         let timeout = if is_large { left } else { attempt_time(left, wait, self.len()) };
-        let answer = request.clone().send(&replica, timeout).await;
+        let identity = (R::ROUTE == Route::Leader).then_some(writer);
+        let answer = request.clone().send_as(identity, &replica, timeout).await;
         let took = sent.elapsed();
         if permit.is_some() {
             match &answer {
@@ -276,7 +283,7 @@ mod tests {
 
     use super::*;
     use crate::error::Outcome;
-    use crate::transport::{Dialling, EndpointAddress};
+    use crate::transport::{Dialling, EndpointAddress, Link};
 
     /// A write that is refused shortly before its deadline, and not answered if it is sent again.
     #[derive(Clone, Default)]
@@ -287,7 +294,7 @@ mod tests {
 
         const ROUTE: Route = Route::Leader;
 
-        async fn send(self, _: &Replica, timeout: Duration) -> Result<(), Failure> {
+        async fn send_on(self, _: &Arc<Link>, timeout: Duration) -> Result<(), Failure> {
             let is_first = !self.0.swap(true, Ordering::Relaxed);
             // Blocks, so that the client asks nobody who leads meanwhile.
             std::thread::sleep(timeout.saturating_sub(LAST_MOMENT * 4 / 5));
@@ -299,8 +306,7 @@ mod tests {
     async fn a_refused_write_is_not_sent_again_at_the_last_moment() {
         let addresses =
             ["http://127.0.0.1:1", "http://127.0.0.1:2"].map(|at| EndpointAddress::parse(at, true).unwrap());
-        let replicas =
-            Replicas::new(addresses.into(), Dialling { tls: None, connector: None }, None).unwrap();
+        let replicas = Replicas::new(addresses.into(), Dialling::default(), None).unwrap();
         let error = replicas.call(&RefusedLate::default(), Deadline::after(MIN_ATTEMPT)).await.unwrap_err();
         assert!(
             matches!(error, Error::Unavailable { outcome: Outcome::NotDone, attempts: 1.., .. }),
@@ -317,7 +323,7 @@ mod tests {
 
         const ROUTE: Route = Route::Leader;
 
-        async fn send(self, _: &Replica, timeout: Duration) -> Result<Duration, Failure> {
+        async fn send_on(self, _: &Arc<Link>, timeout: Duration) -> Result<Duration, Failure> {
             Ok(timeout)
         }
 
@@ -331,7 +337,7 @@ mod tests {
         let listeners = [(); 2].map(|()| std::net::TcpListener::bind("127.0.0.1:0").unwrap());
         let addresses = listeners.iter().map(|listener| listener.local_addr().unwrap().to_string());
         let addresses = addresses.map(|at| EndpointAddress::parse(&at, true).unwrap()).collect();
-        let replicas = Replicas::new(addresses, Dialling { tls: None, connector: None }, None).unwrap();
+        let replicas = Replicas::new(addresses, Dialling::default(), None).unwrap();
         let sent = replicas.call(&LargeWrite, Deadline::after(Duration::from_secs(60))).await.unwrap();
         assert!(sent.response > Duration::from_secs(30), "{:?}", sent.response);
     }

@@ -24,6 +24,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tonic::transport::{Channel, Endpoint, Uri};
 
+use crate::credentials::Credentials;
 use crate::error::ConfigError;
 
 /// How long opening a connection may take, TLS handshake included.
@@ -97,7 +98,8 @@ impl EndpointAddress {
     /// another authority.
     pub(crate) fn channel(
         &self,
-        dialling: Dialling,
+        tls: Option<Arc<ClientConfig>>,
+        connector: Option<Connector>,
         is_of_other_authority: Arc<AtomicBool>,
     ) -> Result<Channel, ConfigError> {
         let endpoint = Endpoint::from(self.uri()?)
@@ -110,7 +112,7 @@ impl EndpointAddress {
             .buffer_size(QUEUE)
             .user_agent(USER_AGENT)
             .expect("the name of a package and a version are a valid header");
-        let dial = Arc::new(self.dialler(dialling)?);
+        let dial = Arc::new(self.dialler(tls, connector)?);
         Ok(endpoint.connect_with_connector_lazy(tower::service_fn(move |_: Uri| {
             let dial = Arc::clone(&dial);
             let is_of_other_authority = Arc::clone(&is_of_other_authority);
@@ -130,7 +132,11 @@ impl EndpointAddress {
         })
     }
 
-    fn dialler(&self, Dialling { tls, connector }: Dialling) -> Result<Dialler, ConfigError> {
+    fn dialler(
+        &self,
+        tls: Option<Arc<ClientConfig>>,
+        connector: Option<Connector>,
+    ) -> Result<Dialler, ConfigError> {
         let tls = match (self.encrypted, tls) {
             (false, _) => None,
             (true, None) => {
@@ -149,9 +155,9 @@ impl EndpointAddress {
 }
 
 /// How the connections of a client are opened.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Dialling {
-    pub(crate) tls: Option<Arc<ClientConfig>>,
+    pub(crate) credentials: Credentials,
     pub(crate) connector: Option<Connector>,
 }
 

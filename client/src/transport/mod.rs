@@ -8,14 +8,15 @@
 mod commit_stream;
 mod connect;
 mod failure;
+mod link;
 mod replica;
 mod rpc;
 mod signed;
-mod tls;
 
 pub(crate) use connect::{Connector, Dialling, EndpointAddress};
 pub(crate) use failure::Failure;
+#[cfg(test)]
+pub(crate) use link::Link;
 pub(crate) use replica::Replica;
 pub(crate) use rpc::{EntryStream, FeedStream, HealthCheck, Route, Rpc, StreamableCommit};
 pub(crate) use signed::{SIGNATURE_REQUIRED, Signed};
-pub(crate) use tls::{Identity, TlsFiles, client_tls};

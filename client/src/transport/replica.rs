@@ -1,22 +1,16 @@
 //! One replica: its address, its connection, and which node it says it is.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use quorate_core::position::NodeId;
-use quorate_proto::v1::{admin_client::AdminClient, ledger_client::LedgerClient};
-use tonic::transport::Channel;
 
-use super::commit_stream::CommitSender;
+use super::link::Link;
 use super::{Dialling, EndpointAddress};
+use crate::credentials::Identity;
 use crate::error::ConfigError;
 
-/// Largest answer that is read, bytes: a page of large values.
-const MAX_ANSWER: usize = 256 << 20;
-/// Largest request that is sent, bytes; the server has its own, lower limit.
-const MAX_REQUEST: usize = 256 << 20;
-
-/// A replica that calls are sent to. All calls share one channel.
+/// A replica that calls are sent to.
 #[derive(Debug)]
 pub(crate) struct Replica {
     address: EndpointAddress,
@@ -26,38 +20,31 @@ pub(crate) struct Replica {
     /// Whether it last showed a certificate of another authority.
     is_of_other_authority: Arc<AtomicBool>,
     answers: AtomicUsize,
-    pub(super) channel: Channel,
-    client: LedgerClient<Channel>,
-    admin: AdminClient<Channel>,
-    commits: CommitSender,
+    dialling: Dialling,
+    /// The link for the current credentials.
+    link: Mutex<Arc<Link>>,
 }
 
 impl Replica {
     /// A replica at this address; nothing is dialled yet.
     pub(crate) fn new(address: EndpointAddress, dialling: Dialling) -> Result<Self, ConfigError> {
         let is_of_other_authority = Arc::default();
-        let channel = address.channel(dialling, Arc::clone(&is_of_other_authority))?;
-        let admin = AdminClient::new(channel.clone());
-        let client = LedgerClient::new(channel.clone())
-            .max_decoding_message_size(MAX_ANSWER)
-            .max_encoding_message_size(MAX_REQUEST);
+        let link = Link::new(&address, &dialling, dialling.credentials.current(), &is_of_other_authority)?;
         Ok(Self {
-            commits: CommitSender::new(client.clone(), Arc::clone(address.text())),
             address,
             node: OnceLock::new(),
             has_left: AtomicBool::new(false),
             is_of_other_authority,
             answers: AtomicUsize::new(0),
-            channel,
-            client,
-            admin,
+            dialling,
+            link: Mutex::new(link),
         })
     }
 
     /// Stands for something else that answers requests, so that errors can name it. Nothing is ever sent to it.
     pub(crate) fn stand_in(name: String) -> Result<Self, ConfigError> {
         let unused = EndpointAddress::parse("http://unused.invalid:1", true)?;
-        let replica = Self::new(unused.clone(), Dialling { tls: None, connector: None })?;
+        let replica = Self::new(unused.clone(), Dialling::default())?;
         Ok(Self { address: unused.shown_as(name), ..replica })
     }
 
@@ -104,18 +91,17 @@ impl Replica {
         self.answers.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Sends calls about ledgers.
-    pub(super) fn client(&self) -> LedgerClient<Channel> {
-        self.client.clone()
-    }
-
-    /// Sends calls of operators.
-    pub(super) fn admin(&self) -> AdminClient<Channel> {
-        self.admin.clone()
-    }
-
-    /// Sends commits that may share a stream.
-    pub(super) const fn commits(&self) -> &CommitSender {
-        &self.commits
+    /// The link for the current credentials. If an operation began with an earlier identity, it gets a link of its own.
+    pub(super) fn link(&self, identity: Option<&Arc<Identity>>) -> Result<Arc<Link>, ConfigError> {
+        let open = |snapshot| Link::new(&self.address, &self.dialling, snapshot, &self.is_of_other_authority);
+        let current = self.dialling.credentials.current();
+        if let Some(earlier) = identity.filter(|identity| !Arc::ptr_eq(identity, &current.identity)) {
+            return open(current.with_identity(earlier));
+        }
+        let mut link = self.link.lock().unwrap_or_else(PoisonError::into_inner);
+        if !link.snapshot.is_same(&current) {
+            *link = open(current)?;
+        }
+        Ok(Arc::clone(&link))
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::stream::BoxStream;
-use futures::{FutureExt as _, StreamExt as _};
+use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _};
 use quorate_proto::codec::SizedCodec;
 use quorate_proto::v1;
 use quorate_time::clock::Deadline;
@@ -15,6 +15,8 @@ use tonic::{Request, Status};
 
 use super::Replica;
 use super::failure::{Failure, failure};
+use super::link::Link;
+use crate::credentials::Identity;
 
 /// Which replica a request goes to first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,12 +33,35 @@ pub(crate) trait Rpc: Clone + Send + Sync {
 
     const ROUTE: Route;
 
-    /// Sends it to a replica, and waits no longer than `timeout`.
+    /// Sends it on a link, and waits no longer than `timeout`.
+    fn send_on(
+        self,
+        link: &Arc<Link>,
+        timeout: Duration,
+    ) -> impl Future<Output = Result<Self::Response, Failure>> + Send;
+
+    /// Sends it to a replica with this identity, or with the current one.
+    fn send_as(
+        self,
+        identity: Option<&Arc<Identity>>,
+        replica: &Replica,
+        timeout: Duration,
+    ) -> impl Future<Output = Result<Self::Response, Failure>> + Send {
+        async move {
+            let link = replica.link(identity).map_err(|error| Failure::Final(error.into()))?;
+            let result = self.send_on(&link, timeout).await;
+            result.map_err(|failure| link.allow_for_rotation(failure, Self::ROUTE == Route::Leader))
+        }
+    }
+
+    /// Sends it to a replica with the current identity.
     fn send(
         self,
         replica: &Replica,
         timeout: Duration,
-    ) -> impl Future<Output = Result<Self::Response, Failure>> + Send;
+    ) -> impl Future<Output = Result<Self::Response, Failure>> + Send {
+        self.send_as(None, replica, timeout)
+    }
 
     /// Sends a request that only this replica can answer, and that nothing else repeats.
     ///
@@ -94,14 +119,14 @@ macro_rules! unary {
             const ROUTE: Route = Route::$route;
 
             /// Not an `async fn`, which every crate that awaits it would compile again, with gRPC and the decoder of the answer.
-            fn send(self, replica: &Replica, timeout: Duration) -> impl Future<Output = Result<v1::$response, Failure>> {
+            fn send_on(self, link: &Arc<Link>, timeout: Duration) -> impl Future<Output = Result<v1::$response, Failure>> {
                 let call = async move {
-                    let mut client = replica.$service();
+                    let mut client = link.$service.clone();
                     let mut request = Request::new(self);
                     request.set_timeout(timeout);
                     // Passed by value, it would be in this future twice.
                     let answer = pin!(client.$method(request));
-                    within(replica, timeout, answer).await
+                    within(link, timeout, answer).await
                 };
                 call.boxed()
             }
@@ -170,13 +195,13 @@ impl Rpc for StreamableCommit {
 
     const ROUTE: Route = Route::Leader;
 
-    async fn send(self, replica: &Replica, timeout: Duration) -> Result<v1::CommitResponse, Failure> {
+    async fn send_on(self, link: &Arc<Link>, timeout: Duration) -> Result<v1::CommitResponse, Failure> {
         let deadline = Deadline::after(timeout);
-        let in_flight = replica.commits().begin();
+        let in_flight = link.commits.begin();
         match in_flight.send_on_stream(&self.0, timeout).await {
             Some(answer) => answer,
             None => {
-                Arc::unwrap_or_clone(self.0).send(replica, deadline.remaining().unwrap_or_default()).await
+                Arc::unwrap_or_clone(self.0).send_on(link, deadline.remaining().unwrap_or_default()).await
             }
         }
     }
@@ -207,11 +232,12 @@ macro_rules! streams {
             const ROUTE: Route = Route::Any;
 
             /// The timeout is for the beginning of the stream.
-            async fn send(self, replica: &Replica, timeout: Duration) -> Result<$stream, Failure> {
-                let mut client = replica.client();
-                let stream = within(replica, timeout, client.$method(Request::new(self))).await?;
-                let endpoint = replica.endpoint().clone();
-                Ok(stream.map(move |message| message.map_err(|status| failure(&endpoint, &status))).boxed())
+            async fn send_on(self, link: &Arc<Link>, timeout: Duration) -> Result<$stream, Failure> {
+                let mut client = link.client.clone();
+                let stream = within(link, timeout, client.$method(Request::new(self))).await?;
+                let link = Arc::clone(link);
+                let ended = move |status| link.allow_for_rotation(failure(&link.endpoint, &status), false);
+                Ok(stream.map_err(ended).boxed())
             }
 
             $(fn min_cosigners(&mut self) -> Option<&mut u32> {
@@ -235,10 +261,10 @@ impl Rpc for HealthCheck {
 
     const ROUTE: Route = Route::Any;
 
-    fn send(self, replica: &Replica, timeout: Duration) -> impl Future<Output = Result<(), Failure>> {
+    fn send_on(self, link: &Arc<Link>, timeout: Duration) -> impl Future<Output = Result<(), Failure>> {
         const SERVING: i32 = 1;
         let check = async {
-            let mut grpc = tonic::client::Grpc::new(replica.channel.clone());
+            let mut grpc = tonic::client::Grpc::new(link.channel.clone());
             grpc.ready().await.map_err(|error| Status::from_error(error.into()))?;
             // The request is empty and the response has one integer, so neither needs a generated type.
             let path = PathAndQuery::from_static("/grpc.health.v1.Health/Check");
@@ -249,21 +275,21 @@ impl Rpc for HealthCheck {
                 Err(Status::unavailable("it is not ready"))
             }
         };
-        within(replica, timeout, check).boxed()
+        within(link, timeout, check).boxed()
     }
 }
 
 /// Waits for an answer, but not longer. The server's own notice of the same deadline may come first.
 pub(super) async fn within<T>(
-    replica: &Replica,
+    link: &Link,
     timeout: Duration,
     answer: impl Future<Output = Result<tonic::Response<T>, Status>> + Send,
 ) -> Result<T, Failure> {
     match tokio::time::timeout(timeout, answer).await {
         Ok(Ok(response)) => Ok(response.into_inner()),
-        Ok(Err(status)) => Err(failure(replica.endpoint(), &status)),
+        Ok(Err(status)) => Err(failure(&link.endpoint, &status)),
         Err(_) => Err(Failure::TryAgain {
-            message: format!("{}: no answer within {} ms", replica.endpoint(), timeout.as_millis()),
+            message: format!("{}: no answer within {} ms", link.endpoint, timeout.as_millis()),
             no_effect: false,
         }),
     }

@@ -2,6 +2,7 @@
 
 use std::future::Future;
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt as _;
@@ -11,8 +12,8 @@ use quorate_proto::{ADMIN_SIGNATURE_METADATA, v1};
 use tonic::Request;
 use tonic::metadata::MetadataValue;
 
-use super::Replica;
 use super::failure::Failure;
+use super::link::Link;
 use super::rpc::{Route, Rpc, within};
 
 /// The reason with which a hardened cluster rejects an unsigned call.
@@ -30,15 +31,15 @@ macro_rules! signed {
             type Response = <v1::$request as Rpc>::Response;
             const ROUTE: Route = Route::Leader;
 
-            fn send(self, replica: &Replica, timeout: Duration) -> impl Future<Output = Result<Self::Response, Failure>> {
+            fn send_on(self, link: &Arc<Link>, timeout: Duration) -> impl Future<Output = Result<Self::Response, Failure>> {
                 let call = async move {
-                    let mut client = replica.$service();
+                    let mut client = link.$service.clone();
                     let mut request = Request::new(self.request);
                     request.set_timeout(timeout);
                     let signature = MetadataValue::from_bytes(&self.signature.encode_to_vec());
                     request.metadata_mut().insert_bin(ADMIN_SIGNATURE_METADATA, signature);
                     let response = pin!(client.$method(request));
-                    within(replica, timeout, response).await
+                    within(link, timeout, response).await
                 };
                 call.boxed()
             }

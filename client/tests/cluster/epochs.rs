@@ -16,7 +16,7 @@ use crate::support::model::{self, node_key};
 use crate::support::{Cluster, Mode, Node};
 
 /// A cluster with three more nodes that can join: indices 3 to 5 are nodes 4 to 6.
-async fn cluster() -> Cluster {
+pub(crate) async fn cluster() -> Cluster {
     let mut cluster = Cluster::start().await;
     for id in 4..=6 {
         let node = Node::start(id, Arc::clone(&cluster.model), Mode::Follower(4)).await;
@@ -53,7 +53,7 @@ fn change(cluster: &Cluster, set: &CosignerSet, signers: &[u8]) -> v1::EpochProo
 }
 
 /// From nodes 1, 2, 3 in three steps to nodes 4, 5, 6.
-fn moved(cluster: &Cluster) -> Vec<v1::EpochProof> {
+pub(crate) fn moved(cluster: &Cluster) -> Vec<v1::EpochProof> {
     vec![
         change(cluster, &set(cluster, 1, &[1, 2, 3]), &[1, 2]),
         change(cluster, &set(cluster, 2, &[2, 3, 4]), &[2, 3, 4]),
@@ -63,7 +63,7 @@ fn moved(cluster: &Cluster) -> Vec<v1::EpochProof> {
 }
 
 /// From nodes 1, 2, 3 to node 1 alone, without approvals.
-fn shrunk(cluster: &Cluster) -> Vec<v1::EpochProof> {
+pub(crate) fn shrunk(cluster: &Cluster) -> Vec<v1::EpochProof> {
     vec![
         change(cluster, &set(cluster, 1, &[1, 2, 3]), &[1, 2]),
         change(cluster, &set(cluster, 2, &[1, 2]), &[1, 2]),
@@ -72,7 +72,7 @@ fn shrunk(cluster: &Cluster) -> Vec<v1::EpochProof> {
 }
 
 /// All nodes report these changes, and serve notes that these nodes signed.
-fn show(cluster: &Cluster, epochs: &[v1::EpochProof], signers: &[u8]) {
+pub(crate) fn show(cluster: &Cluster, epochs: &[v1::EpochProof], signers: &[u8]) {
     for node in &cluster.nodes {
         let mut state = node.state();
         state.epochs = epochs.to_vec();
@@ -92,12 +92,12 @@ fn builder(nodes: &[Node], trust: &std::path::Path) -> ClientBuilder {
         .timeout(std::time::Duration::from_secs(3))
 }
 
-async fn value(client: &Client) -> Result<String, Error> {
+pub(crate) async fn value(client: &Client) -> Result<String, Error> {
     let read = client.ledger("default").get("a", ReadOptions::new()).await?;
     Ok(String::from_utf8(read.value.unwrap().value.to_vec()).unwrap())
 }
 
-fn refused(error: Error) -> EpochError {
+pub(crate) fn refused(error: Error) -> EpochError {
     let Error::Untrusted { what, .. } = error else { panic!("{error}") };
     let Distrust::Epoch(error) = *what else { panic!("{what}") };
     error

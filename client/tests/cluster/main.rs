@@ -12,6 +12,8 @@ mod honest;
 mod lies;
 mod login;
 mod own_writes;
+mod reload_credentials;
+mod reload_policy;
 mod shared_gets;
 mod silence;
 mod subscribe;

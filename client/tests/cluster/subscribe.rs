@@ -20,7 +20,7 @@ fn subscribe(client: &Client, from: u64) -> Subscription {
 }
 
 /// The next transaction: its index, and the values it wrote.
-async fn next(deliveries: &mut Deliveries) -> (u64, Vec<String>) {
+pub(crate) async fn next(deliveries: &mut Deliveries) -> (u64, Vec<String>) {
     let wait = async {
         loop {
             match deliveries.next().await.unwrap().unwrap() {

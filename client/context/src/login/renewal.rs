@@ -7,6 +7,7 @@ use std::time::Duration;
 use quorate_client::files::FileError;
 use quorate_client::{Client, Micros};
 use quorate_core::login::{Token, audience_for};
+use quorate_service::Backoff;
 
 use super::error::LoginError;
 use super::state::State;
@@ -72,13 +73,17 @@ impl Renewal {
 
     /// Renews the login for as long as the future is polled. [`Renewal::expired`] reports a failure.
     pub async fn keep_alive(self, client: Client) {
-        let mut pause = FIRST_PAUSE;
+        let mut backoff = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE);
+        let mut pause = backoff.next_delay();
         loop {
             tokio::time::sleep(pause).await;
             pause = match self.renew_if_due(&client).await {
-                Ok(due) => Duration::from_micros(due.get().saturating_sub((self.clock)().get()))
-                    .clamp(FIRST_PAUSE, LOOK_EVERY),
-                Err(_) => pause.saturating_mul(2).min(LONGEST_PAUSE),
+                Ok(due) => {
+                    backoff.reset();
+                    Duration::from_micros(due.get().saturating_sub((self.clock)().get()))
+                        .clamp(FIRST_PAUSE, LOOK_EVERY)
+                }
+                Err(_) => backoff.next_delay(),
             };
         }
     }

@@ -66,13 +66,19 @@ def resolve(
     named_store = _path(trust_dir or given("TRUST_DIR")) or saved["trust_dir"]
     store = named_store or _user_file("XDG_STATE_HOME", ".local/state", "trust")
     authority = authority or saved["cacert"] or _beside(policies[0], "authority.crt")
-    key, identity = _identity(api_key, cert, cert_key, given, saved)
+    key, key_file, pair = _identity(api_key, cert, cert_key, given, saved)
     return {
         "endpoints": nodes,
         "policies": [_read(path) for path in policies],
         "cacert": None if authority is None else _read(authority),
-        "identity": identity,
-        "api_key": key,
+        "identity": None if pair is None else (_read(pair[0]), _read(pair[1])),
+        "api_key": key if key_file is None else _read(key_file),
+        "files": {
+            "policies": [path.absolute() for path in policies],
+            "cacert": None if authority is None else authority.absolute(),
+            "identity": None if pair is None else (pair[0].absolute(), pair[1].absolute()),
+            "api_key": None if key_file is None else key_file.absolute(),
+        },
         "trust_dir": store,
         "trust_dir_is_default": named_store is None,
         "evidence_dir": _path(evidence_dir or given("EVIDENCE_DIR")) or (store and store.parent / "evidence"),
@@ -94,8 +100,8 @@ def _identity(
     cert_key: PathLike | None,
     given: Callable[[str], str | None],
     saved: Saved,
-) -> tuple[bytes | None, tuple[bytes, bytes] | None]:
-    """Find the API key, or the certificate and its private key. Variables have the order of the command line."""
+) -> tuple[bytes | None, Path | None, tuple[Path, Path] | None]:
+    """Find the API key, its file, or the certificate and its key. Variables have the order of the command line."""
     for key, key_file, certificate, private in (
         (api_key, None, cert, cert_key),
         (None, None, given("CERT"), given("CERT_KEY")),
@@ -104,14 +110,14 @@ def _identity(
         (None, saved["api_key_file"], saved["cert"], saved["cert_key"]),
     ):
         if key:
-            return key.encode(), None
+            return key.encode(), None, None
         if key_file:
-            return _read(key_file), None
+            return None, Path(key_file), None
         if certificate and private:
-            return None, (_read(certificate), _read(private))
+            return None, None, (Path(certificate), Path(private))
         if certificate or private:
             raise ConfigError("cert and cert_key go together, and one of them is missing")
-    return None, None
+    return None, None, None
 
 
 def policy_bytes(policy: PathLike | Iterable[PathLike]) -> list[bytes]:

@@ -14,12 +14,19 @@ CommittedAnswer = tuple[int, int, int, list[int], bool, str | None]
 OperationAnswer = tuple[Literal["put", "delete", "erase"], bytes, int, bytes | None, int | None, _Described]
 TransactionAnswer = tuple[int, int, str | None, list[OperationAnswer]]
 
+class Files(TypedDict):
+    policies: list[Path]
+    cacert: Path | None
+    identity: tuple[Path, Path] | None
+    api_key: Path | None
+
 class Settings(TypedDict):
     endpoints: list[str]
     policies: list[bytes]
     cacert: bytes | None
     identity: tuple[bytes, bytes] | None
     api_key: bytes | None
+    files: Files
     trust_dir: Path | None
     trust_dir_is_default: bool
     evidence_dir: Path | None

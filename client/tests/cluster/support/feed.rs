@@ -37,6 +37,9 @@ pub(crate) fn feed(
         if matches!(mode, Mode::Unavailable { .. }) {
             return Some((Err(Status::unavailable("stopping")), (node, request, told)));
         }
+        if mode == Mode::Denying {
+            return Some((Err(node.admit(false).err()?), (node, request, told)));
+        }
         let size = node.ledger(&request.ledger, |ledger| ledger.size()).ok()?;
         if told.begun && told.sent == size {
             tokio::time::sleep(LOOK_EVERY).await;

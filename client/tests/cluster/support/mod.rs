@@ -5,10 +5,12 @@
 
 mod answers;
 mod feed;
+pub(crate) mod files;
 pub(crate) mod model;
 pub(crate) mod server;
 mod service;
 mod streamed;
+pub(crate) mod tls;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -28,6 +28,8 @@ pub(crate) enum Mode {
     Isolated,
     /// Answers RESOURCE_EXHAUSTED.
     Busy,
+    /// Answers UNAUTHENTICATED.
+    Denying,
     /// Answers INTERNAL.
     Broken,
     /// Does what is asked, and never answers.
@@ -233,6 +235,9 @@ impl Node {
             Mode::Busy => {
                 let detail = detail("queue_full", 0, true);
                 Err(convert::status(Code::ResourceExhausted, "the queue is full", &detail))
+            }
+            Mode::Denying => {
+                Err(convert::status(Code::Unauthenticated, "revoked", &detail("unauthenticated", 0, true)))
             }
             Mode::Broken => Err(Status::internal("broken")),
             Mode::Leader | Mode::Follower(_) | Mode::Hanging | Mode::Slow(_) | Mode::CutOff => Ok(()),
