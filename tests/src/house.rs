@@ -1,4 +1,4 @@
-//! The rules of this repository: which package may use which, how large a file may be, which licences are allowed.
+//! The rules of this repository: which code may use which library, how large a file may be, which licences are allowed.
 //!
 //! Each rule is a function that takes the text of a file and gives what is wrong with it. So the tests can show it a planted
 //! violation, which it has to find.
@@ -17,6 +17,7 @@ struct Fence {
 /// Libraries that are used in a few places only (ARCHITECTURE.md, "Direction").
 const FENCES: &[Fence] = &[
     Fence { library: "rocksdb", allowed: &["node/store/"] },
+    Fence { library: "axum", allowed: &["apps/gateway/"] },
     Fence { library: "openraft", allowed: &["node/src/consensus/"] },
     Fence {
         library: "tonic",
@@ -30,128 +31,13 @@ const FENCES: &[Fence] = &[
             "node/tests/",
             "tests/examples/",
             "tests/liar/",
+            "tests/memory/",
         ],
     },
 ];
 
-/// The packages of this repository that each of its packages may depend on.
-const DEPENDENCIES: &[(&str, &[&str])] = &[
-    ("core/Cargo.toml", &[]),
-    ("proto/Cargo.toml", &["quorate-core"]),
-    ("archive/Cargo.toml", &["quorate-core", "quorate-proto"]),
-    ("archive/s3/Cargo.toml", &["quorate-core", "quorate-proto", "quorate-archive"]),
-    ("archive/verify-export/Cargo.toml", &["quorate-core"]),
-    ("apps/notary/Cargo.toml", &["quorate-core", "quorate-client"]),
-    ("apps/bench/Cargo.toml", &["quorate-core", "quorate-client"]),
-    ("apps/import/Cargo.toml", &["quorate-core", "quorate-archive", "quorate-archive-s3", "quorate-client"]),
-    ("tests/model/Cargo.toml", &["quorate-core"]),
-    ("foundation/runtime/Cargo.toml", &["quorate-core"]),
-    ("foundation/net/Cargo.toml", &["quorate-core", "quorate-runtime"]),
-    ("foundation/config/Cargo.toml", &["quorate-core", "quorate-ledger", "quorate-net"]),
-    ("node/store/Cargo.toml", &["quorate-core", "quorate-proto", "quorate-ledger", "quorate-runtime"]),
-    (
-        "apps/cluster/Cargo.toml",
-        &["quorate-core", "quorate-client", "quorate-config", "quorate-net", "quorate-runtime"],
-    ),
-    (
-        "apps/gateway/Cargo.toml",
-        &[
-            "quorate-events",
-            "quorate-gate",
-            "quorate-notary",
-            "quorate-sigstore",
-            "quorate-core",
-            "quorate-proto",
-            "quorate-client",
-            "quorate-cluster",
-            "quorate-config",
-            "quorate-context",
-            "quorate-net",
-        ],
-    ),
-    (
-        "apps/gate/Cargo.toml",
-        &["quorate-core", "quorate-client", "quorate-context", "quorate-notary", "quorate-sigstore"],
-    ),
-    ("apps/events/Cargo.toml", &["quorate-core", "quorate-client"]),
-    (
-        "apps/mirror/Cargo.toml",
-        &["quorate-core", "quorate-proto", "quorate-verifier", "quorate-client", "quorate-notary"],
-    ),
-    ("apps/range/Cargo.toml", &["quorate-core", "quorate-verifier", "quorate-client"]),
-    ("apps/signer/Cargo.toml", &["quorate-net"]),
-    ("ledger/Cargo.toml", &["quorate-core"]),
-    (
-        "node/Cargo.toml",
-        &[
-            "quorate-config",
-            "quorate-net",
-            "quorate-runtime",
-            "quorate-core",
-            "quorate-proto",
-            "quorate-archive",
-            "quorate-ledger",
-            "quorate-store",
-        ],
-    ),
-    ("client/verifier/Cargo.toml", &["quorate-core", "quorate-proto"]),
-    ("client/Cargo.toml", &["quorate-core", "quorate-proto", "quorate-verifier"]),
-    ("client/web/wasm/Cargo.toml", &["quorate-core", "quorate-proto", "quorate-verifier", "quorate-notary"]),
-    ("client/python/Cargo.toml", &["quorate-client", "quorate-context", "quorate-notary"]),
-    (
-        "cli/Cargo.toml",
-        &[
-            "quorate-allocator",
-            "quorate-core",
-            "quorate-proto",
-            "quorate-archive",
-            "quorate-archive-s3",
-            "quorate-client",
-            "quorate-cluster",
-            "quorate-config",
-            "quorate-gate",
-            "quorate-gateway",
-            "quorate-sigstore",
-            "quorate-net",
-            "quorate-pkcs11",
-            "quorate-runtime",
-            "quorate-node",
-            "quorate-audit",
-            "quorate-admin",
-            "quorate-context",
-            "quorate-bench",
-            "quorate-events",
-            "quorate-mirror",
-            "quorate-range",
-            "quorate-import",
-            "quorate-notary",
-        ],
-    ),
-    ("deploy/operator/Cargo.toml", &["quorate-client", "quorate-cluster"]),
-    ("client/context/Cargo.toml", &["quorate-core", "quorate-client"]),
-    (
-        "apps/admin/Cargo.toml",
-        &[
-            "quorate-core",
-            "quorate-archive",
-            "quorate-archive-s3",
-            "quorate-client",
-            "quorate-context",
-            "quorate-notary",
-            "quorate-range",
-        ],
-    ),
-    (
-        "apps/audit/Cargo.toml",
-        &["quorate-core", "quorate-ledger", "quorate-client", "quorate-net", "quorate-sigstore"],
-    ),
-    ("apps/sigstore/Cargo.toml", &["quorate-core", "quorate-client", "quorate-notary", "quorate-signature"]),
-    ("apps/sigstore/signature/Cargo.toml", &["quorate-core"]),
-    ("jepsen/Cargo.toml", &["quorate-core", "quorate-client", "quorate-tests"]),
-];
-
 /// Packages without runtime, input, output, clock and randomness.
-const PURE: &[&str] = &["core/", "ledger/", "client/verifier/"];
+const PURE: &[&str] = &["core/", "ledger/", "client/verifier/", "foundation/keys/"];
 
 /// Licences that a dependency may have, or offer as a choice.
 pub const LICENCES: &[&str] = &[
@@ -240,24 +126,6 @@ pub fn path_attribute_problems(path: &str, text: &str, manifests: &[String]) -> 
         .filter(|target| resolve(target).and_then(|file| crate_of(&file)) != crate_of(Path::new(path)))
         .map(|target| format!("{path} includes {target} from outside its crate; depend on a crate instead"))
         .collect()
-}
-
-/// What is wrong with the dependencies that a manifest names.
-pub fn manifest_problems(path: &str, text: &str) -> Vec<String> {
-    let Some((_, allowed)) = DEPENDENCIES.iter().find(|(manifest, _)| *manifest == path) else {
-        return Vec::new();
-    };
-    let mut problems: Vec<String> = text
-        .lines()
-        .take_while(|line| *line != "[dev-dependencies]" && !line.starts_with("[profile"))
-        .filter_map(|line| line.split(['.', ' ', '=']).next())
-        .filter(|name| name.starts_with("quorate-") && !allowed.contains(name))
-        .map(|name| format!("{path} depends on {name}, which ARCHITECTURE.md does not allow"))
-        .collect();
-    if !text.contains("[lints]\nworkspace = true") {
-        problems.push(format!("{path} does not take the workspace's lints"));
-    }
-    problems
 }
 
 /// The files in `directory`, which ends with a slash, that are not modules of the test program there.

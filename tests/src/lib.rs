@@ -30,6 +30,7 @@ pub mod hostile;
 pub mod house;
 pub mod http;
 pub mod import_cycles;
+pub mod layers;
 pub mod life;
 pub mod members;
 pub mod oracle;

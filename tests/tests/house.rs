@@ -3,11 +3,9 @@
 use std::process::Command;
 
 use quorate_tests::{
-    house::{
-        files, licence_allowed, manifest_problems, path_attribute_problems, platform, root, source_problems,
-        undeclared,
-    },
+    house::{files, licence_allowed, path_attribute_problems, platform, root, source_problems, undeclared},
     import_cycles::import_cycles,
+    layers,
 };
 
 fn read(path: &str) -> String {
@@ -94,12 +92,55 @@ fn a_planted_path_attribute_is_found() {
     }
 }
 
+fn manifests() -> Vec<(String, String)> {
+    files(&["Cargo.toml"]).into_iter().map(|path| (path.clone(), read(&path))).collect()
+}
+
 #[test]
 fn packages_depend_in_one_direction() {
-    let manifests = files(&["Cargo.toml"]);
-    let problems: Vec<String> =
-        manifests.iter().flat_map(|path| manifest_problems(path, &read(path))).collect();
+    let problems = layers::violations(&manifests());
     assert!(problems.is_empty(), "{}", problems.join("\n"));
+}
+
+#[test]
+fn a_planted_dependency_against_the_layers_is_found() {
+    for (user, used) in [
+        ("client", "quorate-node"),
+        ("node", "quorate-client"),
+        ("cli", "quorate-store"),
+        ("apps/audit", "quorate-node"),
+        ("apps/notary", "quorate-gateway"),
+        ("apps/gate", "quorate-memory"),
+        ("foundation/net", "quorate-client"),
+        ("client/verifier", "quorate-time"),
+    ] {
+        let mut manifests = manifests();
+        let (_, text) = manifests.iter_mut().find(|(path, _)| *path == format!("{user}/Cargo.toml")).unwrap();
+        text.push_str(&format!("[target.'cfg(unix)'.dependencies]\n{used}.workspace = true\n"));
+        assert_eq!(layers::violations(&manifests).len(), 1, "{user} uses {used}");
+    }
+    let stray = ("utils/Cargo.toml".to_owned(), "[package]\nname = \"quorate-utils\"\n".to_owned());
+    assert_eq!(layers::violations(&[stray]).len(), 1);
+}
+
+#[test]
+fn every_package_takes_the_lints_of_its_workspace() {
+    let packages = manifests().into_iter().filter(|(_, text)| text.contains("[package]"));
+    let others: Vec<String> = packages
+        .filter(|(_, text)| !text.contains("[lints]\nworkspace = true"))
+        .map(|(path, _)| path)
+        .collect();
+    // These need unsafe code, or stand for a user's program.
+    let expected = ["jepsen/simulation/system-calls", "node/allocator", "tests/compat/sdk"];
+    assert_eq!(others, expected.map(|directory| format!("{directory}/Cargo.toml")));
+}
+
+#[test]
+fn the_applications_have_all_the_clippy_settings_of_the_workspace() {
+    let applications = read("apps/clippy.toml");
+    for line in read("clippy.toml").lines() {
+        assert!(applications.contains(line), "apps/clippy.toml lacks {line}");
+    }
 }
 
 #[test]
@@ -117,9 +158,6 @@ fn a_planted_violation_of_each_rule_is_found() {
         let problems = source_problems(path, text);
         assert!(problems.iter().any(|p| p.contains(word)), "{path}: {word} not found in {problems:?}");
     }
-    let planted = "[lints]\nworkspace = true\n[dependencies]\nquorate-node.workspace = true\n";
-    assert!(!manifest_problems("client/Cargo.toml", planted).is_empty());
-    assert!(!manifest_problems("core/Cargo.toml", "[dependencies]\n").is_empty());
     assert!(!licence_allowed("GPL-3.0-only"));
     assert!(!licence_allowed("MIT AND AGPL-3.0"));
 }
