@@ -1,5 +1,5 @@
 # `make demo` shows the product and `make test` tests it. Both install what they need on a bare Debian 12 with Rust.
-# CONTRIBUTING.md describes the three tiers of tests.
+# CONTRIBUTING.md describes the tiers of tests.
 SHELL := /bin/bash
 MAKEFLAGS += --no-print-directory
 CARGO_TARGET_DIR ?= $(CURDIR)/target
@@ -8,7 +8,7 @@ DEBUG := $(CARGO_TARGET_DIR)/debug
 RELEASE := $(CARGO_TARGET_DIR)/release
 QUORATE := $(RELEASE)/quorate
 # Always the whole workspace: cargo selects features by the packages it is given, and other features compile dependencies again.
-TEST := cargo test --locked --workspace
+TEST := tools/dev-cargo test --locked --workspace
 
 .PHONY: help help-all
 help:
@@ -16,7 +16,8 @@ help:
 	@echo 'make gate-demo    Untrust one library, and watch apt, dnf and Kubernetes refuse it'
 	@echo 'make build        Build the optimised binary'
 	@echo 'make check        Check formatting, and run the lints and unit tests'
-	@echo 'make test         Run those checks and the end-to-end tests'
+	@echo 'make test         Run those checks, and test the cluster and the applications end to end'
+	@echo 'make test-interop Test the other languages, the browser and outside tools'
 	@echo 'make test-long    Run the long tests, which take hours and need root'
 	@echo 'make lies         Inject Byzantine faults, and print how each is detected'
 	@echo 'make compare      Benchmark a cluster against etcd'
@@ -44,7 +45,8 @@ help-all:
 	@echo '  make gate-packages   Build the packages quorate-apt and quorate-dnf (docs/packages.md)'
 	@echo 'Testing (CONTRIBUTING.md):'
 	@echo '  make check           Check formatting, and run the lints and unit tests'
-	@echo '  make test            Run those checks and the end-to-end tests'
+	@echo '  make test            Run those checks, and test the cluster and the applications end to end'
+	@echo '  make test-interop    Test the other languages, the browser, outside tools and deployment files'
 	@echo '  make test-long       Run for hours (needs root): $(LONG_TESTS)'
 	@echo '  make compat          Open the data, and use the interfaces, of earlier releases (tests/compat)'
 	@echo '  make upgrade-test    Build the previous release from git, and upgrade a cluster from it under load'
@@ -62,6 +64,7 @@ help-all:
 	@echo '  make network-matrix  Test idle clusters and the largest transaction at 2 to 250 ms and 10 to 100 Mbit/s (needs root)'
 	@echo '  make simulation      Simulate 100 hours of faults from 2,000 seeds (SEEDS=100 for fewer)'
 	@echo '  make planted-bugs    Plant bugs in a copy of the source, and print which test finds each (needs root)'
+	@echo '  make planted-app-bugs Plant a bug in each application, and print which of its own tests finds it'
 	@echo '  make fuzz            Fuzz each decoder and verifier with ten million inputs, or for half an hour if it is slow'
 	@echo '  make kubernetes      Test the Kubernetes operator against a real control plane (needs root and micromamba)'
 	@echo '  make completeness    Verify scans and histories of a million keys'
@@ -80,9 +83,10 @@ help-all:
 
 # Building
 
-.PHONY: setup setup-tests page build build-all build-tools build-examples demo gate-demo monitoring clean
+.PHONY: setup setup-tests page build build-all build-console build-tools build-examples demo gate-demo monitoring clean
 setup:
 	@tools/setup
+	@tools/prebuilt-rocksdb --install >/dev/null
 
 setup-tests: setup
 	@tools/setup --tests
@@ -95,8 +99,12 @@ build: page
 	cargo build --locked --release
 
 # Everything that `make test` runs. Benchmarks are only linted.
-build-all: page
-	cargo build --locked --workspace --bins --tests --examples
+build-all: setup
+	tools/dev-cargo build --locked --workspace --bins --tests --examples
+
+# Adds the console's page to the debug binary.
+build-console: page
+	$(MAKE) build-all
 
 # Optimised drivers of the long tests.
 build-tools: build
@@ -107,12 +115,14 @@ build-examples: build
 
 # A debug build, which is ready sooner. The example selects the features of the tests, so that `make test` reuses this build.
 demo: setup
-	cargo build --locked --workspace --bin quorate --bin quorate-liar --example notarize
+	@echo 'Building debug binaries of quorate and of a node that lies. On two cores, the first build takes 6 to 12 minutes.'
+	@[ -n "$$(tools/prebuilt-rocksdb)" ] || echo 'RocksDB is compiled too, which adds 4 to 8 minutes. With micromamba, it is downloaded instead.'
+	tools/dev-cargo build --locked --workspace --bin quorate --bin quorate-liar --example notarize
 	tools/demo $(DEBUG)/quorate $(DEBUG)/quorate-liar
 	@echo "These are the times of a debug build. 'make build' builds the optimised binary."
 
 gate-demo: setup-tests
-	cargo build --locked --workspace --bin quorate --example notarize
+	tools/dev-cargo build --locked --workspace --bin quorate --example notarize
 	QUORATE_NO_SKIP=1 tests/gateway/run $(DEBUG)/quorate --capture=no test_scenario.py
 
 monitoring: build-all
@@ -130,7 +140,7 @@ site:
 reference: build-all
 	tools/reference/run $(DEBUG)/quorate
 
-screenshots: build-all
+screenshots: build-console
 	client/web/screenshots $(DEBUG)/quorate
 
 # Packaging
@@ -164,20 +174,24 @@ gate-packages: setup-tests
 
 # make check
 
-.PHONY: check fmt lint unit
+.PHONY: check fmt lint unit rules
 check: setup fmt
-	$(TEST) --lib --bins --no-run --quiet
-	@$(MAKE) -j unit background-lint
+	$(TEST) --lib --bins --test rules --no-run --quiet
+	@$(MAKE) -j unit rules background-lint
 
 fmt:
 	cargo fmt --all --check
 
 lint: setup
-	cargo clippy --locked --workspace --all-targets --features otel,fuzzing -- -D warnings
+	tools/dev-cargo clippy --locked --workspace --all-targets --features otel,fuzzing -- -D warnings
 
 # Many of them wait for timers or the disk, so two run on each CPU.
 unit: setup
 	$(TEST) --lib --bins --no-fail-fast --quiet -- --test-threads $$((2 * $$(nproc)))
+
+# The applications' rules, against a ledger in memory.
+rules: setup
+	$(TEST) --test rules --no-fail-fast --quiet
 
 # Runs a target at the lowest priority, and prints its output only if it fails. The pause lets the tests take cargo's lock first.
 background-%:
@@ -185,31 +199,70 @@ background-%:
 
 # make test
 
-.PHONY: test test-stages compat end-to-end integration deploy-test web python cpu-bound lint-client doc-test audit python-build operator simulation-short
-.PHONY: gateway go go-lint version-check site-check reference-check
+.PHONY: test test-stages end-to-end cpu-bound integration gateway-basic lint-client doc-test simulation-short version-check
 test:
 	@tools/list-skipped $(MAKE) test-stages
 
-# Tests of clusters sometimes leave the CPUs idle, so the checks that do not depend on timing run at the same time. The suites
-# that run one test at a time come last, two at once. By then python-build has finished writing to its virtual environment.
+# Tests of clusters sometimes leave the CPUs idle, so the checks that do not depend on timing run at the same time.
 test-stages: setup-tests fmt build-all
 	@$(MAKE) -j end-to-end background-cpu-bound
-	@$(MAKE) -j2 --output-sync=target --assume-old=build-all web gateway python go
-	@$(MAKE) --assume-old=build-all compat
 
 end-to-end:
-	@$(MAKE) -j1 --assume-old=build-all unit integration deploy-test
+	@$(MAKE) -j1 --assume-old=build-all unit integration gateway-basic
 
-cpu-bound: python-build lint lint-client go-lint doc-test audit operator simulation-short version-check site-check reference-check
+cpu-bound: lint lint-client doc-test simulation-short version-check
+
+# The modules of the cluster tests that test other languages and tools rather than Quorate's features.
+INTEROP_MODULES := compare:: conformance:: programs::
+INTEGRATION = $(TEST) --no-fail-fast --test '*' -- --test-threads $$(($$(nproc) + 1))
 
 integration: setup-tests build-all
-	$(TEST) --no-fail-fast --test '*'
+	$(INTEGRATION) $(addprefix --skip ,$(INTEROP_MODULES))
+
+gateway-basic: build-all
+	tests/gateway/run $(DEBUG)/quorate --basic
+
+# With the options of `lint`, so that no dependency is checked again.
+lint-client: setup
+	tools/dev-cargo clippy --locked --workspace --all-targets --no-default-features --features quorate-node/otel,fuzzing -- -D warnings
+
+doc-test: build-all
+	$(TEST) --doc
+
+# Only short runs are compared: long ones might diverge (docs/reliability.md).
+simulation-short: build-all
+	$(DEBUG)/examples/simulate --runs 2 --seconds 150
+	$(DEBUG)/examples/simulate --runs 2 --seconds 30 --twice
+
+version-check:
+	tools/set-version --check
+
+# make test-interop
+
+.PHONY: test-interop interop-stages interop-end-to-end interop-cpu-bound interop-modules deploy-test web gateway python go compat
+.PHONY: go-lint python-build audit site-check reference-check operator
+test-interop:
+	@tools/list-skipped $(MAKE) interop-stages
+
+# The suites that run one test at a time come last, two at once. By then python-build has finished writing to its virtual environment.
+interop-stages: setup-tests build-console
+	@$(MAKE) -j interop-end-to-end background-interop-cpu-bound
+	@$(MAKE) -j2 --output-sync=target --assume-old=build-all --assume-old=build-console web gateway python go
+	@$(MAKE) --assume-old=build-all compat
+
+interop-end-to-end:
+	@$(MAKE) -j1 --assume-old=build-all interop-modules deploy-test
+
+interop-cpu-bound: python-build go-lint audit operator site-check reference-check
+
+interop-modules: setup-tests build-all
+	$(INTEGRATION) $(INTEROP_MODULES)
 
 deploy-test: build-all
 	tools/deploy-test $(DEBUG)/quorate
 
 # The page and the npm package, in Chromium.
-web: setup-tests build-all
+web: setup-tests build-console
 	client/web/check $(DEBUG)/quorate
 
 gateway: setup-tests build-all
@@ -233,18 +286,8 @@ go-lint:
 python-build:
 	client/python/check --build
 
-# With the options of `lint`, so that no dependency is checked again.
-lint-client: setup
-	cargo clippy --locked --workspace --all-targets --no-default-features --features quorate-node/otel,fuzzing -- -D warnings
-
-doc-test: build-all
-	$(TEST) --doc
-
 audit:
 	tools/audit
-
-version-check:
-	tools/set-version --check
 
 site-check:
 	tools/build-site --self-test
@@ -255,16 +298,11 @@ reference-check: build-all
 operator:
 	deploy/operator/check
 
-# Only short runs are compared: long ones might diverge (docs/reliability.md).
-simulation-short: build-all
-	$(DEBUG)/examples/simulate --runs 2 --seconds 150
-	$(DEBUG)/examples/simulate --runs 2 --seconds 30 --twice
-
 # make test-long
 
 LONG_TESTS := doc lint-features release-test compat-long upgrade-test fuzz-short wheel-test package-test archive-test compose-test traces-test import kubernetes completeness life rotation hostile \
 	gateway-long network-matrix simulation jepsen
-.PHONY: test-long $(LONG_TESTS) fuzz planted-bugs lies conviction-bench drills
+.PHONY: test-long $(LONG_TESTS) fuzz planted-bugs planted-app-bugs lies conviction-bench drills
 KEYS ?= 1000000
 ROTATIONS ?= 12
 ENTRIES ?= 100000
@@ -283,7 +321,7 @@ test-long:
 # The example and the features select the dependencies that `lint` has checked.
 doc: setup
 	RUSTDOCFLAGS='-D warnings -A rustdoc::private_intra_doc_links' \
-		cargo doc --locked --workspace --lib --bins --example notarize --features otel,fuzzing --no-deps --document-private-items
+		tools/dev-cargo doc --locked --workspace --lib --bins --example notarize --features otel,fuzzing --no-deps --document-private-items
 
 # In the workspace, other crates enable features that could hide a missing one.
 lint-features:
@@ -325,7 +363,7 @@ compose-test: build
 	tools/deploy-test $(QUORATE) compose_readme
 
 traces-test: setup
-	cargo build --locked --features otel
+	tools/dev-cargo build --locked --features otel
 	tools/deploy-test $(DEBUG)/quorate traces
 
 # Builds immudb the first time, which takes minutes. From then on `make test` imports a small one too.
@@ -367,6 +405,10 @@ jepsen: build-tools
 planted-bugs: build-tools
 	jepsen/planted-bugs --judge $(RELEASE)/quorate-jepsen --folder $(CARGO_TARGET_DIR)/planted-bugs
 	jepsen/planted-bugs --simulation --folder $(CARGO_TARGET_DIR)/planted-bugs
+
+planted-app-bugs: setup-tests
+	CARGO_TARGET_DIR=$(CARGO_TARGET_DIR)/planted-bugs/target tools/prebuilt-rocksdb --install >/dev/null
+	jepsen/planted-bugs --applications --folder $(CARGO_TARGET_DIR)/planted-bugs
 
 # Tests print these tables; `make test` runs them too. One at a time, so that their lines do not mix.
 lies: build-all

@@ -1,54 +1,52 @@
-//! Decides which tests run at the same time: tests of one module run in parallel, modules run one after the other.
+//! Decides which tests run at the same time. Tests mostly wait for their clusters, so they overlap, except for those in [`ALONE`].
 //!
-//! So a test that loads the machine, or measures waiting times, runs alone if it has a module of its own. A test takes its turn
-//! when it asks for the program that it tests, which it cannot forget. This relies on the test runner, which gives each test a
-//! thread with the name of the test. Other threads, and tests that are in no module, never wait.
+//! A test takes its turn when it asks for the binary that it tests, which it cannot forget. This relies on the test runner, which
+//! gives each test a thread with the name of the test.
 
 use std::{
-    sync::{Condvar, Mutex, MutexGuard, PoisonError},
+    sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard},
     thread,
 };
 
-/// The module whose tests run, and how many of them are running.
-static RUNNING: Mutex<(String, usize)> = Mutex::new((String::new(), 0));
-static ENDED: Condvar = Condvar::new();
+/// The modules whose tests saturate the machine, or depend on how quickly a node responds. Each of their tests runs alone.
+const ALONE: &[&str] = &[
+    "bench",
+    "deferred_signatures",
+    "failover",
+    "frozen_node",
+    "hostile",
+    "overload",
+    "sick_nodes",
+    "warm_start",
+];
+
+static MACHINE: RwLock<()> = RwLock::new(());
 
 thread_local!(static TURN: Turn = Turn::begin());
 
-/// Waits until no test of another module is running. None starts until this test has ended.
+/// Waits until this test may run. Its turn lasts until it ends.
 pub fn wait() {
     TURN.with(|_| ());
 }
 
-/// Is dropped when the thread of the test ends.
-struct Turn {
-    is_test: bool,
+#[expect(dead_code, reason = "a guard only has to live as long as the test's thread")]
+enum Turn {
+    Shared(RwLockReadGuard<'static, ()>),
+    Exclusive(RwLockWriteGuard<'static, ()>),
+    /// A thread that a test has started runs within that test's turn.
+    Inherited,
 }
 
 impl Turn {
     fn begin() -> Self {
-        let thread = thread::current();
-        let Some((module, _)) = thread.name().and_then(|name| name.split_once("::")) else {
-            return Self { is_test: false };
-        };
-        let is_other = |running: &mut (String, usize)| running.1 > 0 && running.0 != module;
-        let mut running = ENDED.wait_while(running(), is_other).unwrap_or_else(PoisonError::into_inner);
-        *running = (module.to_owned(), running.1 + 1);
-        Self { is_test: true }
-    }
-}
-
-impl Drop for Turn {
-    fn drop(&mut self) {
-        if self.is_test {
-            running().1 -= 1;
-            ENDED.notify_all();
+        match thread::current().name().and_then(|name| name.split_once("::")) {
+            None => Self::Inherited,
+            Some((module, _)) if ALONE.contains(&module) => {
+                Self::Exclusive(MACHINE.write().unwrap_or_else(PoisonError::into_inner))
+            }
+            Some(_) => Self::Shared(MACHINE.read().unwrap_or_else(PoisonError::into_inner)),
         }
     }
-}
-
-fn running() -> MutexGuard<'static, (String, usize)> {
-    RUNNING.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
@@ -72,9 +70,9 @@ mod tests {
     }
 
     #[test]
-    fn tests_of_one_module_run_side_by_side_and_others_wait() {
+    fn ordinary_tests_overlap_and_a_sensitive_one_waits_for_them() {
         let (begun, end) = (Arc::new(Barrier::new(3)), Arc::new(Barrier::new(3)));
-        let pair = ["one::a", "one::b"].map(|name| {
+        let pair = ["one::a", "two::b"].map(|name| {
             let (begun, end) = (Arc::clone(&begun), Arc::clone(&end));
             test(name, move || {
                 begun.wait();
@@ -85,11 +83,18 @@ mod tests {
         begun.wait();
         let has_run = Arc::new(AtomicBool::new(false));
         let of_other = Arc::clone(&has_run);
-        let other = test("other::a", move || of_other.store(true, Ordering::SeqCst));
+        let other = test("overload::a", move || of_other.store(true, Ordering::SeqCst));
         test("outside_of_modules", || ()).join().unwrap();
         thread::sleep(Duration::from_millis(50));
-        assert!(!has_run.load(Ordering::SeqCst), "a test of another module did not wait");
+        assert!(!has_run.load(Ordering::SeqCst), "a test that must run alone did not wait");
         end.wait();
         pair.into_iter().chain([other]).for_each(|test| test.join().unwrap());
+    }
+
+    #[test]
+    fn the_modules_that_run_alone_exist() {
+        for module in ALONE {
+            assert!(include_str!("../tests/main.rs").contains(&format!("mod {module};")), "{module}");
+        }
     }
 }

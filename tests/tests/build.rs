@@ -1,4 +1,5 @@
-//! The build: `tools/rocksdb-cxx` loses no file and reuses no stale object, and the program contains its allocator settings.
+//! The build: `tools/rocksdb-cxx` loses no file and reuses no stale object, only debug builds use a matching prebuilt RocksDB, and
+//! the program contains its allocator settings.
 
 use std::{fmt::Write as _, fs, path::Path, process::Command};
 
@@ -82,6 +83,43 @@ fn an_object_is_reused_until_a_flag_or_a_header_changes() {
     assert_ne!(unit("debug.o", &["-fno-rtti"]), b"cached");
     fs::write(package.join("value.h"), "int value = 2;\n").unwrap();
     assert_ne!(unit("debug.o", &[]), b"cached");
+}
+
+/// Runs `tools/dev-cargo` on a system that has this version of RocksDB. Returns the library directory that cargo was given.
+fn library_for(installed: &str, arguments: &[&str]) -> Option<String> {
+    let directory = tempfile::tempdir().unwrap();
+    let pkg_config = format!("[ $1 = --modversion ] && echo {installed} || echo /system/lib");
+    for (name, script) in [("pkg-config", pkg_config.as_str()), ("cargo", "printf %s \"$ROCKSDB_LIB_DIR\"")] {
+        // Written by another process: one that a parallel test forks could inherit the open file, which makes it busy.
+        let write = format!("printf '#!/bin/sh\\n%s\\n' \"$0\" >{name} && chmod +x {name}");
+        assert!(
+            Command::new("sh")
+                .args(["-c", &write, script])
+                .current_dir(&directory)
+                .status()
+                .unwrap()
+                .success()
+        );
+    }
+    let output = Command::new(root().join("tools/dev-cargo"))
+        .args(arguments)
+        .env("PATH", format!("{}:/usr/bin:/bin", directory.path().display()))
+        .env("CARGO_TARGET_DIR", directory.path())
+        .env_remove("ROCKSDB_LIB_DIR")
+        .env_remove("QUORATE_PREBUILT_ROCKSDB")
+        .output()
+        .unwrap();
+    output.status.success().then(|| String::from_utf8(output.stdout).unwrap())
+}
+
+#[test]
+fn only_a_debug_build_links_a_prebuilt_rocksdb_and_only_the_same_version() {
+    let lock = fs::read_to_string(root().join("Cargo.lock")).unwrap();
+    let (_, package) = lock.split_once("name = \"librocksdb-sys\"").unwrap();
+    let version = package.split(['+', '"']).nth(2).unwrap();
+    assert_eq!(library_for(version, &["build"]).unwrap(), "/system/lib");
+    assert_eq!(library_for("7.8.3", &["build"]).unwrap(), "");
+    assert_eq!(library_for(version, &["build", "--release"]), None);
 }
 
 #[test]

@@ -46,10 +46,14 @@ build() {
 }
 
 container_base() {
-  local tar container
+  local tar container library
   tar="$(base_system)" || return 1
   container="$(build from scratch)"
   build add "$container" "$tar" / >/dev/null
+  # A debug binary may link a prebuilt RocksDB. It finds those libraries at the paths that they have here.
+  for library in $(ldd "$quorate" | grep -oP '/\S+/rocksdb-[0-9.]+/\S+'); do
+    build add "$container" "$(realpath "$library")" "$library" >/dev/null
+  done
   build commit --rm "$container" localhost/quorate-base >"$work/base.log" 2>&1
 }
 
