@@ -120,14 +120,17 @@ async fn error_after_a_fork(
     let files = Files::new();
     cluster.put("a", "1");
     let fork = Arc::new(Mutex::new(cluster.model.lock().unwrap().clone()));
-    let client = configure(builder(&cluster, &files, model::policy(2))).build().unwrap();
+    // Without this, a read would already fail when it looks up the log's key.
+    let log = ClusterKeys::new(9).log_key("default");
+    let with_log = |policy: Policy| Policy::parse(format!("log {}\n{policy}", log.verifier())).unwrap();
+    let client = configure(builder(&cluster, &files, with_log(model::policy(2)))).build().unwrap();
     cluster.put("a", "2");
     value(&client).await.unwrap();
     Cluster { model: Arc::clone(&fork), nodes: Vec::new() }.put("a", "another 2");
     cluster.nodes[2].state().model = fork;
     until("the fork is found", async || is_found(&client).await).await;
     cluster.nodes[2].state().model = Arc::clone(&cluster.model);
-    offer(&client, &files, &edited(), RELOADED).await;
+    offer(&client, &files, &with_log(edited()), RELOADED).await;
     value(&client).await.unwrap_err()
 }
 
