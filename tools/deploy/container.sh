@@ -54,6 +54,8 @@ container_base() {
   for library in $(ldd "$quorate" | grep -oP '/\S+/rocksdb-[0-9.]+/\S+'); do
     build add "$container" "$(realpath "$library")" "$library" >/dev/null
   done
+  # The target directory may be below root's home directory.
+  build run --isolation chroot "$container" -- chmod o+x /root
   build commit --rm "$container" localhost/quorate-base >"$work/base.log" 2>&1
 }
 
