@@ -55,7 +55,7 @@ container_base() {
     build add "$container" "$(realpath "$library")" "$library" >/dev/null
   done
   # The target directory may be below root's home directory.
-  build run --isolation chroot "$container" -- chmod o+x /root
+  build run --isolation chroot "$container" -- chmod go+x /root
   build commit --rm "$container" localhost/quorate-base >"$work/base.log" 2>&1
 }
 
