@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorate_core::name::LedgerName;
-use quorate_net::http::{self, Deadlines, HttpSource, ProbeAnswer, SourceError, TileIndex, TileWidth};
+use quorate_core::tree::tile::TileKind;
+use quorate_net::http::{self, Deadlines, HttpSource, ProbeAnswer, SourceError};
 use quorate_net::tls::{self, Limits, ListenError, Security};
 
 use crate::Progress;
@@ -29,10 +30,6 @@ pub async fn serve(
 }
 
 impl HttpSource for Audits {
-    fn live(&self) -> ProbeAnswer {
-        ProbeAnswer::Good
-    }
-
     fn ready(&self) -> ProbeAnswer {
         let unready =
             self.0.iter().filter_map(|(name, progress)| Some(format!("{name}: {}", progress.unready()?)));
@@ -68,17 +65,9 @@ impl HttpSource for Audits {
             .ok_or_else(|| SourceError::Unavailable("no checkpoint was cosigned yet".to_owned()))
     }
 
-    async fn tile(&self, _: &LedgerName, _: u8, _: TileIndex, _: TileWidth) -> Result<Bytes, SourceError> {
-        Err(not_here())
+    async fn tile(&self, _: &LedgerName, _: TileKind, _: u64, _: u16) -> Result<Bytes, SourceError> {
+        Err(SourceError::NotFound("an auditor serves no tiles; the nodes do".to_owned()))
     }
-
-    async fn entries(&self, _: &LedgerName, _: TileIndex, _: TileWidth) -> Result<Bytes, SourceError> {
-        Err(not_here())
-    }
-}
-
-fn not_here() -> SourceError {
-    SourceError::NotFound("an auditor serves no tiles; the nodes do".to_owned())
 }
 
 /// Name, Prometheus type and meaning of each metric of an auditor.

@@ -1,11 +1,9 @@
 //! Fuzzing of the paths of the HTTP port: each has one spelling.
 
+use quorate_core::tree::tile::TileKind;
 use quorate_runtime::fuzz::Decoder;
 
-use super::{
-    path::{Route, parse},
-    source::{TileIndex, TileWidth},
-};
+use super::path::{Route, parse};
 
 pub fn decoder() -> Decoder {
     let seeds =
@@ -18,20 +16,22 @@ fn accepts(input: &[u8]) -> bool {
     let spelling = match &route {
         Route::Live | Route::Ready | Route::Metrics => route.subject().0.to_owned(),
         Route::Checkpoint(ledger) => format!("/{ledger}/checkpoint"),
-        Route::Tile(ledger, level, index, width) => {
+        Route::Tile(ledger, TileKind::Hashes { level }, index, width) => {
             format!("/{ledger}/tile/{level}/{}", tile(*index, *width))
         }
-        Route::Entries(ledger, index, width) => format!("/{ledger}/tile/entries/{}", tile(*index, *width)),
+        Route::Tile(ledger, TileKind::Entries, index, width) => {
+            format!("/{ledger}/tile/entries/{}", tile(*index, *width))
+        }
     };
     assert_eq!(spelling.as_bytes(), input);
     true
 }
 
-fn tile(index: TileIndex, width: TileWidth) -> String {
-    assert!(index.get().checked_mul(256).is_some() && (1..=256).contains(&width.get()));
-    let (mut text, mut rest) = (format!("{:03}", index.get() % 1000), index.get() / 1000);
+fn tile(index: u64, width: u16) -> String {
+    assert!(index.checked_mul(256).is_some() && (1..=256).contains(&width));
+    let (mut text, mut rest) = (format!("{:03}", index % 1000), index / 1000);
     while rest > 0 {
         (text, rest) = (format!("x{:03}/{text}", rest % 1000), rest / 1000);
     }
-    if width == TileWidth::FULL { text } else { format!("{text}.p/{}", width.get()) }
+    if width == 256 { text } else { format!("{text}.p/{width}") }
 }

@@ -31,4 +31,4 @@ mod tests;
 
 pub use probe::{ProbeResponse, probe};
 pub use server::{Deadlines, serve, serve_with};
-pub use source::{HttpSource, ProbeAnswer, SourceError, TileIndex, TileWidth};
+pub use source::{HttpSource, ProbeAnswer, SourceError};

@@ -4,9 +4,10 @@
 //! an `x` in front (1234067 is `x001/x234/067`); partial tiles append `.p/<width>`. Anything else, superfluous zeros
 //! included, is not found.
 
-use quorate_core::name::LedgerName;
-
-use super::source::{TileIndex, TileWidth};
+use quorate_core::{
+    name::LedgerName,
+    tree::tile::{TileKind, TilePath},
+};
 
 /// The highest level of a tile that the format can name.
 const MAX_LEVEL: u8 = 63;
@@ -19,8 +20,8 @@ pub(super) enum Route {
     Ready,
     Metrics,
     Checkpoint(LedgerName),
-    Tile(LedgerName, u8, TileIndex, TileWidth),
-    Entries(LedgerName, TileIndex, TileWidth),
+    /// With its number and its width.
+    Tile(LedgerName, TileKind, u64, u16),
 }
 
 impl Route {
@@ -31,8 +32,8 @@ impl Route {
             Self::Ready => ("/readyz", None),
             Self::Metrics => ("/metrics", None),
             Self::Checkpoint(ledger) => ("/<ledger>/checkpoint", Some(ledger)),
-            Self::Tile(ledger, ..) => ("/<ledger>/tile/<L>/<N>", Some(ledger)),
-            Self::Entries(ledger, ..) => ("/<ledger>/tile/entries/<N>", Some(ledger)),
+            Self::Tile(ledger, TileKind::Hashes { .. }, ..) => ("/<ledger>/tile/<L>/<N>", Some(ledger)),
+            Self::Tile(ledger, TileKind::Entries, ..) => ("/<ledger>/tile/entries/<N>", Some(ledger)),
         }
     }
 }
@@ -52,38 +53,13 @@ pub(super) fn parse(path: &str) -> Option<Route> {
         return Some(Route::Checkpoint(ledger));
     }
     let (kind, number) = rest.strip_prefix("tile/")?.split_once('/')?;
-    let (index, width) = tile(number)?;
-    match kind {
-        "entries" => Some(Route::Entries(ledger, index, width)),
-        level => Some(Route::Tile(ledger, decimal(level).filter(|level| *level <= MAX_LEVEL)?, index, width)),
-    }
-}
-
-/// Reads `<N>` or `<N>.p/<W>`.
-fn tile(text: &str) -> Option<(TileIndex, TileWidth)> {
-    let (number, width) = match text.split_once(".p/") {
-        Some((number, width)) => (number, TileWidth(decimal::<u8>(width).filter(|width| *width > 0)?.into())),
-        None => (text, TileWidth::FULL),
+    let kind = match kind {
+        "entries" => TileKind::Entries,
+        level => TileKind::Hashes { level: decimal(level).filter(|level| *level <= MAX_LEVEL)? },
     };
-    let (leading, last) = match number.rsplit_once('/') {
-        Some((leading, last)) => (Some(leading), last),
-        None => (None, number),
-    };
-    let mut index = 0_u64;
-    for (place, group) in leading.into_iter().flat_map(|leading| leading.split('/')).enumerate() {
-        let group = three_digits(group.strip_prefix('x')?)?;
-        if place == 0 && group == 0 {
-            return None;
-        }
-        index = index.checked_mul(1000)?.checked_add(group)?;
-    }
-    index = index.checked_mul(1000)?.checked_add(three_digits(last)?)?;
-    (index < TILES).then_some((TileIndex(index), width))
-}
-
-fn three_digits(group: &str) -> Option<u64> {
-    let is_number = group.len() == 3 && group.bytes().all(|byte| byte.is_ascii_digit());
-    is_number.then(|| group.parse().ok())?
+    // All kinds are numbered alike. The level is left out, because `TilePath` accepts only those that a tree can reach.
+    let tile: TilePath = format!("tile/entries/{number}").parse().ok()?;
+    (tile.index() < TILES).then_some(Route::Tile(ledger, kind, tile.index(), tile.width()))
 }
 
 /// A decimal number without sign or leading zeros.
@@ -106,11 +82,11 @@ mod tests {
         assert_eq!(parse("/metrics"), Some(Route::Metrics));
         assert_eq!(parse("/invoices/checkpoint"), Some(Route::Checkpoint(ledger())));
         let tile =
-            |level, index, width| Some(Route::Tile(ledger(), level, TileIndex(index), TileWidth(width)));
+            |level, index, width| Some(Route::Tile(ledger(), TileKind::Hashes { level }, index, width));
         assert_eq!(parse("/invoices/tile/0/000"), tile(0, 0, 256));
         assert_eq!(parse("/invoices/tile/63/x001/x234/067"), tile(63, 1_234_067, 256));
         assert_eq!(parse("/invoices/tile/2/x001/000.p/255"), tile(2, 1_000, 255));
-        let entries = |index, width| Some(Route::Entries(ledger(), TileIndex(index), TileWidth(width)));
+        let entries = |index, width| Some(Route::Tile(ledger(), TileKind::Entries, index, width));
         assert_eq!(parse("/invoices/tile/entries/007"), entries(7, 256));
         assert_eq!(parse("/invoices/tile/entries/007.p/1"), entries(7, 1));
         assert!(parse("/_system/checkpoint").is_some());

@@ -42,11 +42,8 @@ pub(super) async fn respond<S: HttpSource, B>(source: &S, request: &Request<B>) 
         Route::Ready => health(source.ready()),
         Route::Metrics => response(StatusCode::OK, METRICS, NO_STORE, source.metrics().into()),
         Route::Checkpoint(ledger) => answer_source(source.checkpoint(&ledger).await, TEXT, NO_STORE),
-        Route::Tile(ledger, level, index, width) => {
-            answer_source(source.tile(&ledger, level, index, width).await, BINARY, IMMUTABLE)
-        }
-        Route::Entries(ledger, index, width) => {
-            answer_source(source.entries(&ledger, index, width).await, BINARY, IMMUTABLE)
+        Route::Tile(ledger, kind, index, width) => {
+            answer_source(source.tile(&ledger, kind, index, width).await, BINARY, IMMUTABLE)
         }
     }
 }

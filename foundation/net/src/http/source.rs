@@ -3,7 +3,7 @@
 use std::future::Future;
 
 use bytes::Bytes;
-use quorate_core::name::LedgerName;
+use quorate_core::{name::LedgerName, tree::tile::TileKind};
 
 /// The answer to a health check. The text is for people, and must hold no secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -12,32 +12,6 @@ pub enum ProbeAnswer {
     /// Good, except for something that the node does not do at the moment.
     Limited(String),
     Bad(String),
-}
-
-/// Position of a tile within its level, or of a bundle of entries: tile n holds the hashes (or entries) 256 n to
-/// 256 n + 255. At most 2⁵⁶ − 1, since positions are 64-bit.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct TileIndex(pub(super) u64);
-
-impl TileIndex {
-    #[must_use]
-    pub const fn get(self) -> u64 {
-        self.0
-    }
-}
-
-/// How many hashes or entries of a tile are requested: 256, or fewer at the right edge of the tree.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct TileWidth(pub(super) u16);
-
-impl TileWidth {
-    pub const FULL: Self = Self(256);
-
-    /// From 1 to 256.
-    #[must_use]
-    pub const fn get(self) -> u16 {
-        self.0
-    }
 }
 
 /// Each answer must come from one consistent view of the store.
@@ -51,8 +25,10 @@ pub trait HttpSource: Send + Sync + 'static {
         Ok(())
     }
 
-    /// `/livez`: does the process work at all?
-    fn live(&self) -> ProbeAnswer;
+    /// `/livez`: does the process work at all? One that a fault has stopped stays up to report it: a restart would not help.
+    fn live(&self) -> ProbeAnswer {
+        ProbeAnswer::Good
+    }
 
     /// `/readyz`: may requests be sent here?
     fn ready(&self) -> ProbeAnswer;
@@ -63,22 +39,14 @@ pub trait HttpSource: Send + Sync + 'static {
     /// The newest certified checkpoint of a ledger, as a signed note.
     fn checkpoint(&self, ledger: &LedgerName) -> impl Future<Output = Result<Bytes, SourceError>> + Send;
 
-    /// The first `width` hashes (32 bytes each) of tile `index` at `level` (0 to 63; level 0 are leaf hashes,
-    /// each level above covers 256 times as many leaves).
+    /// The first `width` (1 to 256) hashes or entries of tile `index`, which is below 2⁵⁶. The level of `kind` can be up to 63,
+    /// which is higher than any tree.
     fn tile(
         &self,
         ledger: &LedgerName,
-        level: u8,
-        index: TileIndex,
-        width: TileWidth,
-    ) -> impl Future<Output = Result<Bytes, SourceError>> + Send;
-
-    /// The first `width` leaves of bundle `index`, each as a big-endian 16-bit length and its bytes.
-    fn entries(
-        &self,
-        ledger: &LedgerName,
-        index: TileIndex,
-        width: TileWidth,
+        kind: TileKind,
+        index: u64,
+        width: u16,
     ) -> impl Future<Output = Result<Bytes, SourceError>> + Send;
 }
 

@@ -9,14 +9,14 @@ use std::{
 };
 
 use bytes::Bytes;
-use quorate_core::name::LedgerName;
+use quorate_core::{name::LedgerName, tree::tile::TileKind};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
     sync::oneshot,
 };
 
-use super::{Deadlines, HttpSource, ProbeAnswer, SourceError, TileIndex, TileWidth, serve};
+use super::{Deadlines, HttpSource, ProbeAnswer, SourceError, serve};
 use crate::tls::{Limits, Security, listen};
 
 const SHORT: Duration = Duration::from_millis(100);
@@ -28,10 +28,6 @@ struct Fake {
 }
 
 impl HttpSource for Fake {
-    fn live(&self) -> ProbeAnswer {
-        ProbeAnswer::Good
-    }
-
     fn ready(&self) -> ProbeAnswer {
         match self.diverged.load(Ordering::Relaxed) {
             true => ProbeAnswer::Bad("diverged at size 7".to_owned()),
@@ -55,20 +51,14 @@ impl HttpSource for Fake {
     async fn tile(
         &self,
         ledger: &LedgerName,
-        level: u8,
-        index: TileIndex,
-        width: TileWidth,
+        kind: TileKind,
+        index: u64,
+        width: u16,
     ) -> Result<Bytes, SourceError> {
-        Ok(format!("{ledger} {level} {} {}", index.get(), width.get()).into())
-    }
-
-    async fn entries(
-        &self,
-        _: &LedgerName,
-        index: TileIndex,
-        width: TileWidth,
-    ) -> Result<Bytes, SourceError> {
-        Ok(format!("entries {} {}", index.get(), width.get()).into())
+        Ok(match kind {
+            TileKind::Hashes { level } => format!("{ledger} {level} {index} {width}").into(),
+            TileKind::Entries => format!("entries {index} {width}").into(),
+        })
     }
 }
 

@@ -16,7 +16,7 @@ use crate::{
         interface::{Api, blocking},
         log::proofs::root_of,
     },
-    http::{HttpSource, ProbeAnswer, SourceError, TileIndex, TileWidth},
+    http::{HttpSource, ProbeAnswer, SourceError},
     signer::Requirement,
     store::state::LedgerView,
 };
@@ -38,11 +38,6 @@ impl HttpSource for Api {
                 )
             },
         )))
-    }
-
-    fn live(&self) -> ProbeAnswer {
-        // A node stopped by a fault stays up to report it: a restart would not help.
-        ProbeAnswer::Good
     }
 
     fn ready(&self) -> ProbeAnswer {
@@ -79,36 +74,17 @@ impl HttpSource for Api {
     async fn tile(
         &self,
         ledger: &LedgerName,
-        level: u8,
-        index: TileIndex,
-        width: TileWidth,
+        kind: TileKind,
+        index: u64,
+        width: u16,
     ) -> Result<Bytes, SourceError> {
-        self.tile_at(ledger, TileKind::Hashes { level }, index, width).await
-    }
-
-    async fn entries(
-        &self,
-        ledger: &LedgerName,
-        index: TileIndex,
-        width: TileWidth,
-    ) -> Result<Bytes, SourceError> {
-        self.tile_at(ledger, TileKind::Entries, index, width).await
+        let path = TilePath::new(kind, index, width);
+        let path = path.map_err(|error| SourceError::NotFound(error.to_string()))?;
+        self.tile_of(ledger, &path).await
     }
 }
 
 impl Api {
-    async fn tile_at(
-        &self,
-        ledger: &LedgerName,
-        kind: TileKind,
-        index: TileIndex,
-        width: TileWidth,
-    ) -> Result<Bytes, SourceError> {
-        let path = TilePath::new(kind, index.get(), width.get());
-        let path = path.map_err(|error| SourceError::NotFound(error.to_string()))?;
-        self.tile_of(ledger, &path).await
-    }
-
     /// A tile of a ledger, if the log has grown that far.
     pub(in crate::api) async fn tile_of(
         &self,

@@ -8,7 +8,7 @@
 use std::{future::Future, path::PathBuf, sync::Arc};
 
 use bytes::Bytes;
-use quorate_core::{frozen::KNOWS_FREEZES, name::LedgerName, position::NodeId};
+use quorate_core::{frozen::KNOWS_FREEZES, name::LedgerName, position::NodeId, tree::tile::TileKind};
 use quorate_proto::v1::{
     self,
     ledger_server::{Ledger, LedgerServer},
@@ -31,7 +31,7 @@ use crate::{
         cluster::{Cluster, Member},
     },
     evidence::EvidenceFiles,
-    http::{HttpSource, ProbeAnswer, SourceError, TileIndex, TileWidth},
+    http::{HttpSource, ProbeAnswer, SourceError},
     peer::SPOKEN,
     tls::Incoming,
 };
@@ -229,10 +229,6 @@ fn founders(cluster: &Cluster) -> Vec<v1::Member> {
 }
 
 impl HttpSource for Stopped {
-    fn live(&self) -> ProbeAnswer {
-        ProbeAnswer::Good
-    }
-
     fn ready(&self) -> ProbeAnswer {
         let refused = self.refused.in_words().map(|words| format!("; {words}")).unwrap_or_default();
         ProbeAnswer::Bad(format!("{}{refused}", self.why.text()))
@@ -246,11 +242,7 @@ impl HttpSource for Stopped {
         Err(self.withheld())
     }
 
-    async fn tile(&self, _: &LedgerName, _: u8, _: TileIndex, _: TileWidth) -> Result<Bytes, SourceError> {
-        Err(self.withheld())
-    }
-
-    async fn entries(&self, _: &LedgerName, _: TileIndex, _: TileWidth) -> Result<Bytes, SourceError> {
+    async fn tile(&self, _: &LedgerName, _: TileKind, _: u64, _: u16) -> Result<Bytes, SourceError> {
         Err(self.withheld())
     }
 }
