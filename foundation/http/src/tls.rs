@@ -31,6 +31,35 @@ pub fn config() -> ConfigBuilder<ClientConfig, WantsVerifier> {
         .expect("the provider supports the default protocol versions")
 }
 
+/// Implements the methods of a custom certificate verifier that check the signature of the handshake, in the same way as the
+/// verifiers of rustls. The argument is the field that holds the provider's `WebPkiSupportedAlgorithms`.
+#[macro_export]
+macro_rules! verify_handshake_signatures {
+    ($algorithms:ident) => {
+        fn verify_tls12_signature(
+            &self,
+            message: &[u8],
+            certificate: &rustls::pki_types::CertificateDer<'_>,
+            signature: &rustls::DigitallySignedStruct,
+        ) -> Result<rustls::client::danger::HandshakeSignatureValid, rustls::Error> {
+            rustls::crypto::verify_tls12_signature(message, certificate, signature, &self.$algorithms)
+        }
+
+        fn verify_tls13_signature(
+            &self,
+            message: &[u8],
+            certificate: &rustls::pki_types::CertificateDer<'_>,
+            signature: &rustls::DigitallySignedStruct,
+        ) -> Result<rustls::client::danger::HandshakeSignatureValid, rustls::Error> {
+            rustls::crypto::verify_tls13_signature(message, certificate, signature, &self.$algorithms)
+        }
+
+        fn supported_verify_schemes(&self) -> Vec<rustls::SignatureScheme> {
+            self.$algorithms.supported_schemes()
+        }
+    };
+}
+
 /// Parses the certificates in a PEM file, in any encoding in which an editor may have saved it.
 pub fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, CertificateError> {
     let certificates = CertificateDer::pem_slice_iter(&restore(pem)).collect::<Result<Vec<_>, _>>()?;

@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use percent_encoding::percent_decode_str;
-use quorate_http::tls;
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
+use quorate_http::{tls, verify_handshake_signatures};
+use rustls::client::danger::{ServerCertVerified, ServerCertVerifier};
+use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
+use rustls::{ClientConfig, RootCertStore};
 use tokio_postgres::Config;
 use tokio_postgres::config::SslMode;
 use tokio_postgres_rustls::MakeRustlsConnect;
@@ -79,7 +79,8 @@ fn trusted_roots(file: Option<&str>) -> Result<RootCertStore, Error> {
 
 fn client_config(roots: Option<RootCertStore>) -> ClientConfig {
     let builder = tls::config();
-    let unverified = Arc::new(AnyCertificate(builder.crypto_provider().signature_verification_algorithms));
+    let algorithms = builder.crypto_provider().signature_verification_algorithms;
+    let unverified = Arc::new(AnyCertificate { algorithms });
     match roots {
         Some(roots) => builder.with_root_certificates(roots).with_no_client_auth(),
         None => builder.dangerous().with_custom_certificate_verifier(unverified).with_no_client_auth(),
@@ -89,7 +90,9 @@ fn client_config(roots: Option<RootCertStore>) -> ClientConfig {
 /// Encrypts without authenticating the server, as `prefer` and `require` are defined to. A default installation has a self-signed
 /// certificate.
 #[derive(Debug)]
-struct AnyCertificate(WebPkiSupportedAlgorithms);
+struct AnyCertificate {
+    algorithms: WebPkiSupportedAlgorithms,
+}
 
 impl ServerCertVerifier for AnyCertificate {
     fn verify_server_cert(
@@ -103,25 +106,5 @@ impl ServerCertVerifier for AnyCertificate {
         Ok(ServerCertVerified::assertion())
     }
 
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls12_signature(message, certificate, signature, &self.0)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls13_signature(message, certificate, signature, &self.0)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.0.supported_schemes()
-    }
+    verify_handshake_signatures!(algorithms);
 }

@@ -10,10 +10,10 @@
 use std::sync::Arc;
 
 use quorate_core::{access::credential_id, hash::Hash, name::ClusterId, position::NodeId};
+use quorate_http::verify_handshake_signatures;
 use rustls::{
-    DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme,
-    client::danger::HandshakeSignatureValid,
-    crypto::CryptoProvider,
+    DistinguishedName, Error, RootCertStore,
+    crypto::{CryptoProvider, WebPkiSupportedAlgorithms},
     pki_types::{CertificateDer, UnixTime},
     server::{
         VerifierBuilderError, WebPkiClientVerifier,
@@ -53,7 +53,10 @@ impl ClientIdentity {
 
 /// Accepts clients: see the module documentation.
 #[derive(Debug)]
-pub(super) struct AnyClient(Arc<dyn ClientCertVerifier>);
+pub(super) struct AnyClient {
+    chain: Arc<dyn ClientCertVerifier>,
+    algorithms: WebPkiSupportedAlgorithms,
+}
 
 impl AnyClient {
     /// `roots`: the cluster's own authority.
@@ -61,8 +64,9 @@ impl AnyClient {
         roots: Arc<RootCertStore>,
         provider: Arc<CryptoProvider>,
     ) -> Result<Self, VerifierBuilderError> {
+        let algorithms = provider.signature_verification_algorithms;
         let chain = WebPkiClientVerifier::builder_with_provider(roots, provider).allow_unauthenticated();
-        chain.build().map(Self)
+        Ok(Self { chain: chain.build()?, algorithms })
     }
 }
 
@@ -83,30 +87,10 @@ impl ClientCertVerifier for AnyClient {
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         if has_our_name(end_entity) {
-            return self.0.verify_client_cert(end_entity, intermediates, now);
+            return self.chain.verify_client_cert(end_entity, intermediates, now);
         }
         Ok(ClientCertVerified::assertion())
     }
 
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.0.verify_tls12_signature(message, cert, dss)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.0.verify_tls13_signature(message, cert, dss)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.0.supported_verify_schemes()
-    }
+    verify_handshake_signatures!(algorithms);
 }

@@ -8,6 +8,7 @@ use std::{
 };
 
 use quorate_core::{name::ClusterId, position::Micros};
+use quorate_http::tls::certificates;
 use rustls::{
     RootCertStore, ServerConfig,
     client::{WebPkiServerVerifier, danger::ServerCertVerifier},
@@ -141,8 +142,7 @@ impl Roots {
     /// # Errors
     /// [`TlsError::File`], [`TlsError::Pem`].
     pub fn load(path: &Path) -> Result<Self, TlsError> {
-        Self::parse(&files::read_public(path)?)
-            .map_err(|reason| TlsError::pem(path, "an authority's certificate", reason))
+        Self::parse(path, &files::read_public(path)?)
     }
 
     /// The same from PEM text.
@@ -150,35 +150,16 @@ impl Roots {
     /// # Errors
     /// [`TlsError::Pem`].
     pub fn from_pem(pem: &str) -> Result<Self, TlsError> {
-        Self::parse(pem.as_bytes())
-            .map_err(|reason| TlsError::pem(Path::new("(memory)"), "an authority's certificate", reason))
+        Self::parse(Path::new("(memory)"), pem.as_bytes())
     }
 
-    fn parse(pem: &[u8]) -> Result<Self, PemError> {
+    fn parse(path: &Path, pem: &[u8]) -> Result<Self, TlsError> {
+        const EXPECTED: &str = "an authority's certificate";
         let mut store = RootCertStore::empty();
-        for certificate in certificates(pem)? {
-            store.add(certificate)?;
+        for certificate in certificates(pem).map_err(|reason| TlsError::pem(path, EXPECTED, reason))? {
+            store.add(certificate).map_err(|reason| TlsError::pem(path, EXPECTED, reason))?;
         }
         Ok(Self(Arc::new(store)))
-    }
-}
-
-#[derive(Debug, thiserror::Error)]
-enum PemError {
-    #[error(transparent)]
-    Syntax(#[from] rustls_pki_types::pem::Error),
-    #[error(transparent)]
-    Certificate(#[from] rustls::Error),
-    #[error("it contains no certificate")]
-    Empty,
-}
-
-/// All certificates of a PEM text; at least one.
-fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, PemError> {
-    let chain = CertificateDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>()?;
-    match chain.is_empty() {
-        true => Err(PemError::Empty),
-        false => Ok(chain),
     }
 }
 

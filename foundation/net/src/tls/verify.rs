@@ -7,11 +7,11 @@
 use std::{io, sync::Arc};
 
 use quorate_core::position::NodeId;
+use quorate_http::verify_handshake_signatures;
 use rustls::{
-    CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError, RootCertStore,
-    SignatureScheme,
+    CertificateError, DistinguishedName, Error, OtherError, RootCertStore,
     client::{
-        danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
+        danger::{ServerCertVerified, ServerCertVerifier},
         verify_server_cert_signed_by_trust_anchor,
     },
     crypto::WebPkiSupportedAlgorithms,
@@ -46,6 +46,7 @@ pub(super) fn reason(error: io::Error) -> io::Error {
 pub(super) struct IncomingPeer {
     own: PeerIdentity,
     chain: Arc<dyn ClientCertVerifier>,
+    algorithms: WebPkiSupportedAlgorithms,
 }
 
 impl IncomingPeer {
@@ -53,7 +54,7 @@ impl IncomingPeer {
         let chain = WebPkiClientVerifier::builder_with_provider(roots, config::provider())
             .build()
             .map_err(|error| TlsError::Verifier { reason: error.to_string() })?;
-        Ok(Self { own, chain })
+        Ok(Self { own, chain, algorithms: config::provider().signature_verification_algorithms })
     }
 }
 
@@ -79,27 +80,7 @@ impl ClientCertVerifier for IncomingPeer {
         Ok(verified)
     }
 
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.chain.verify_tls12_signature(message, cert, dss)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.chain.verify_tls13_signature(message, cert, dss)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.chain.supported_verify_schemes()
-    }
+    verify_handshake_signatures!(algorithms);
 }
 
 /// On the dialling side: verifies the node that answers.
@@ -145,25 +126,5 @@ impl ServerCertVerifier for DialledPeer {
         Ok(ServerCertVerified::assertion())
     }
 
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        rustls::crypto::verify_tls12_signature(message, cert, dss, &self.algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        rustls::crypto::verify_tls13_signature(message, cert, dss, &self.algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
-    }
+    verify_handshake_signatures!(algorithms);
 }
