@@ -48,29 +48,28 @@ pub struct ConnectionInfo {
 
 /// An open connection, encrypted or not. It counts towards the listener's limit until it is dropped.
 pub struct Connection {
-    io: Io,
+    io: Box<dyn Io>,
     info: ConnectionInfo,
     slot: Option<OwnedSemaphorePermit>,
     share: Option<Box<dyn Any + Send + Sync>>,
 }
 
-enum Io {
-    Plain(TcpStream),
-    Simulated(Box<dyn Link>),
-    Tls(Box<TlsStream<TcpStream>>),
-}
+/// A TCP stream, a TLS stream or a simulated link.
+trait Io: AsyncRead + AsyncWrite + Send + Sync + Unpin + 'static {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Sync + Unpin + 'static> Io for T {}
 
 impl Connection {
     pub(super) fn plain(stream: TcpStream, local: SocketAddr, remote: SocketAddr) -> Self {
-        Self::unencrypted(Io::Plain(stream), local, remote)
+        Self::new(stream, local, remote)
     }
 
     pub(super) fn simulated(link: Box<dyn Link>) -> Self {
         let (local, remote) = link.ends();
-        Self::unencrypted(Io::Simulated(link), local, remote)
+        Self::new(link, local, remote)
     }
 
-    fn unencrypted(io: Io, local: SocketAddr, remote: SocketAddr) -> Self {
+    fn new(io: impl Io, local: SocketAddr, remote: SocketAddr) -> Self {
         let info = ConnectionInfo {
             local,
             remote,
@@ -80,7 +79,7 @@ impl Connection {
             credential: None,
             chain: None,
         };
-        Self { io, info, slot: None, share: None }
+        Self { io: Box::new(io), info, slot: None, share: None }
     }
 
     pub(super) fn tls(
@@ -89,16 +88,10 @@ impl Connection {
         remote: SocketAddr,
         peer: Option<NodeId>,
     ) -> Self {
-        let info = ConnectionInfo {
-            local,
-            remote,
-            encrypted: true,
-            peer,
-            operator: false,
-            credential: None,
-            chain: None,
-        };
-        Self { io: Io::Tls(Box::new(stream)), info, slot: None, share: None }
+        let mut connection = Self::new(stream, local, remote);
+        connection.info.encrypted = true;
+        connection.info.peer = peer;
+        connection
     }
 
     /// Notes who the client proved to be.
@@ -160,37 +153,21 @@ impl AsyncRead for Connection {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        match &mut self.io {
-            Io::Plain(stream) => Pin::new(stream).poll_read(cx, buf),
-            Io::Simulated(stream) => Pin::new(stream).poll_read(cx, buf),
-            Io::Tls(stream) => Pin::new(stream.as_mut()).poll_read(cx, buf),
-        }
+        Pin::new(&mut self.io).poll_read(cx, buf)
     }
 }
 
 impl AsyncWrite for Connection {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        match &mut self.io {
-            Io::Plain(stream) => Pin::new(stream).poll_write(cx, buf),
-            Io::Simulated(stream) => Pin::new(stream).poll_write(cx, buf),
-            Io::Tls(stream) => Pin::new(stream.as_mut()).poll_write(cx, buf),
-        }
+        Pin::new(&mut self.io).poll_write(cx, buf)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        match &mut self.io {
-            Io::Plain(stream) => Pin::new(stream).poll_flush(cx),
-            Io::Simulated(stream) => Pin::new(stream).poll_flush(cx),
-            Io::Tls(stream) => Pin::new(stream.as_mut()).poll_flush(cx),
-        }
+        Pin::new(&mut self.io).poll_flush(cx)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        match &mut self.io {
-            Io::Plain(stream) => Pin::new(stream).poll_shutdown(cx),
-            Io::Simulated(stream) => Pin::new(stream).poll_shutdown(cx),
-            Io::Tls(stream) => Pin::new(stream.as_mut()).poll_shutdown(cx),
-        }
+        Pin::new(&mut self.io).poll_shutdown(cx)
     }
 
     fn poll_write_vectored(
@@ -198,18 +175,10 @@ impl AsyncWrite for Connection {
         cx: &mut Context<'_>,
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        match &mut self.io {
-            Io::Plain(stream) => Pin::new(stream).poll_write_vectored(cx, bufs),
-            Io::Simulated(stream) => Pin::new(stream).poll_write_vectored(cx, bufs),
-            Io::Tls(stream) => Pin::new(stream.as_mut()).poll_write_vectored(cx, bufs),
-        }
+        Pin::new(&mut self.io).poll_write_vectored(cx, bufs)
     }
 
     fn is_write_vectored(&self) -> bool {
-        match &self.io {
-            Io::Plain(stream) => stream.is_write_vectored(),
-            Io::Simulated(stream) => stream.is_write_vectored(),
-            Io::Tls(stream) => stream.is_write_vectored(),
-        }
+        self.io.is_write_vectored()
     }
 }
