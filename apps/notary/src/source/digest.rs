@@ -1,7 +1,7 @@
 //! Hashes files. They are read once, in pieces, several files at a time.
 
 use std::fs::File;
-use std::io::Read as _;
+use std::io::{self, BufReader, Read};
 use std::path::{Path, PathBuf};
 
 use futures::{StreamExt as _, TryStreamExt as _};
@@ -68,18 +68,35 @@ pub(super) fn file(path: PathBuf) -> Result<Artifact, Error> {
 
 /// SHA-256 and length of a file.
 pub(crate) fn sha256_of_file(path: &Path) -> Result<(Hash, u64), Error> {
-    let mut file = File::open(path).map_err(FileError::io("open", path))?;
-    let mut piece = vec![0; PIECE];
-    let (mut hasher, mut size) = (Sha256::new(), 0_u64);
-    loop {
-        let read = match file.read(&mut piece) {
-            Ok(0) => return Ok((Hash::new(hasher.finalize().into()), size)),
-            Ok(read) => read,
-            Err(error) if error.kind() == std::io::ErrorKind::Interrupted => continue,
-            Err(error) => return Err(FileError::io("read", path)(error).into()),
-        };
-        hasher.update(&piece[..read]);
-        size += u64::try_from(read).unwrap_or(0);
+    let file = File::open(path).map_err(FileError::io("open", path))?;
+    Ok(Hashing::new(file).finish().map_err(FileError::io("read", path))?)
+}
+
+/// Hashes what is read through it.
+pub(super) struct Hashing<R> {
+    from: R,
+    hasher: Sha256,
+    len: u64,
+}
+
+impl<R: Read> Hashing<R> {
+    pub(super) fn new(from: R) -> Self {
+        Self { from, hasher: Sha256::new(), len: 0 }
+    }
+
+    /// Reads the rest.
+    pub(super) fn finish(mut self) -> io::Result<(Hash, u64)> {
+        io::copy(&mut BufReader::with_capacity(PIECE, &mut self), &mut io::sink())?;
+        Ok((Hash::new(self.hasher.finalize().into()), self.len))
+    }
+}
+
+impl<R: Read> Read for Hashing<R> {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        let read = self.from.read(into)?;
+        self.hasher.update(&into[..read]);
+        self.len += read as u64;
+        Ok(read)
     }
 }
 

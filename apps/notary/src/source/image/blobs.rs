@@ -5,15 +5,15 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::{self, BufReader, Read};
+use std::io::{self, Read};
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
 use quorate_core::hash::{Hash, sha256};
-use sha2::{Digest as _, Sha256};
 use tar::EntryType;
 
-use super::compression::{BUFFER, is_compressed, unpack};
+use super::compression::{is_compressed, unpack};
+use crate::source::digest::Hashing;
 
 /// The longest manifest or configuration, bytes. Registries take manifests of 4 MiB.
 const MAX_JSON: u64 = 16 << 20;
@@ -191,32 +191,4 @@ fn inside(path: &Path) -> io::Result<PathBuf> {
         }
     }
     Ok(plain)
-}
-
-/// Hashes what is read through it.
-struct Hashing<R> {
-    from: R,
-    hasher: Sha256,
-    len: u64,
-}
-
-impl<R: Read> Hashing<R> {
-    fn new(from: R) -> Self {
-        Self { from, hasher: Sha256::new(), len: 0 }
-    }
-
-    /// Reads the rest.
-    fn finish(mut self) -> io::Result<(Hash, u64)> {
-        io::copy(&mut BufReader::with_capacity(BUFFER, &mut self), &mut io::sink())?;
-        Ok((Hash::new(self.hasher.finalize().into()), self.len))
-    }
-}
-
-impl<R: Read> Read for Hashing<R> {
-    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        let read = self.from.read(into)?;
-        self.hasher.update(&into[..read]);
-        self.len += read as u64;
-        Ok(read)
-    }
 }

@@ -10,7 +10,7 @@ use lzma_rust2::XzReader;
 
 use super::zstd::Frames;
 
-pub(super) const BUFFER: usize = 256 << 10;
+const BUFFER: usize = 256 << 10;
 /// The memory limit of the xz decoder. `xz -9` needs 65 MiB.
 const MAX_XZ_KIB: u32 = 256 << 10;
 

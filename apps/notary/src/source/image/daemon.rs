@@ -75,17 +75,8 @@ impl Daemon {
             .socket(&host.to_string_lossy(), user_dir.map(PathBuf::from))
             .ok_or_else(|| ImageError::UnsupportedHost { program, variable, image: image.to_owned() })?;
         fetch(&socket, image).map_err(|error| {
-            let mut cause: &dyn Error = &*error;
-            while let Some(deeper) = cause.source() {
-                cause = deeper;
-            }
-            ImageError::Export {
-                program,
-                variable,
-                image: image.to_owned(),
-                socket,
-                cause: cause.to_string(),
-            }
+            let cause = quorate_http::root_cause(&*error);
+            ImageError::Export { program, variable, image: image.to_owned(), socket, cause }
         })
     }
 

@@ -58,19 +58,12 @@ impl Reply {
     }
 
     /// The whole body, if it has at most `limit` bytes.
-    pub(super) async fn body(mut self, limit: usize) -> Result<Vec<u8>, String> {
-        let read = async {
-            let mut body = Vec::new();
-            while let Some(chunk) = self.chunk().await? {
-                if body.len() + chunk.len() > limit {
-                    return Err(format!("{}: a response is larger than {} MiB", self.origin, limit >> 20));
-                }
-                body.extend_from_slice(&chunk);
-            }
-            Ok(body)
-        };
-        let body = tokio::time::timeout(TIMEOUT, read).await;
-        body.map_err(|_| format!("{}: a response timed out", self.origin))?
+    pub(super) async fn body(self, limit: usize) -> Result<Vec<u8>, String> {
+        let Self { origin, response, .. } = self;
+        let body = tokio::time::timeout(TIMEOUT, quorate_http::read_body(response, limit)).await;
+        let body = body.map_err(|_| format!("{origin}: a response timed out"))?;
+        let body = body.map_err(|error| format!("{origin}: {}", root_cause(error)))?;
+        body.ok_or_else(|| format!("{origin}: a response is larger than {} MiB", limit >> 20))
     }
 }
 
