@@ -10,6 +10,7 @@ use std::{
     time::Duration,
 };
 
+use quorate_http::root_cause;
 use tokio::time::Instant;
 
 use crate::sync::lock;
@@ -28,6 +29,7 @@ pub(super) struct Backoff(Arc<Mutex<Option<FailedAttempt>>>);
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{root_cause}")]
 pub(super) struct DialError {
+    /// The outer errors only repeat which peer was dialled.
     root_cause: String,
 }
 
@@ -64,11 +66,6 @@ impl Backoff {
             last.delay = last.delay.min(DELAY_WHEN_ALIVE);
         }
     }
-}
-
-/// The outer errors only repeat which peer was dialled.
-pub(super) fn root_cause(error: &dyn Error) -> String {
-    error.source().map_or_else(|| error.to_string(), root_cause)
 }
 
 #[cfg(test)]

@@ -22,7 +22,7 @@ use tonic::{
 };
 
 use super::{
-    backoff::{Backoff, root_cause},
+    backoff::Backoff,
     send_window::{MAX_WINDOW, SendWindow},
     versions::VersionCheck,
 };
@@ -171,7 +171,7 @@ impl Service<http::Request<Body>> for PeerChannel {
 
 /// A failed call, with the deepest reason known.
 pub(super) fn peer_error(node: NodeId, status: &Status) -> PeerError {
-    let why = status.source().map_or_else(|| status.message().to_owned(), root_cause);
+    let why = status.source().map_or_else(|| status.message().to_owned(), quorate_http::root_cause);
     match status.code() {
         Code::Unavailable => PeerError::Unreachable { node: node.get(), why },
         code => {
