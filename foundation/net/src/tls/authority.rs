@@ -250,9 +250,3 @@ pub enum AuthorityError {
     #[error("cannot make the certificate: {0}")]
     Certificate(#[from] rcgen::Error),
 }
-
-impl From<rcgen::InvalidAsn1String> for AuthorityError {
-    fn from(error: rcgen::InvalidAsn1String) -> Self {
-        Self::Certificate(rcgen::Error::InvalidAsn1String(error))
-    }
-}

@@ -68,11 +68,6 @@ impl PeerTls {
         Ok(())
     }
 
-    #[must_use]
-    pub const fn own(&self) -> PeerIdentity {
-        self.own
-    }
-
     /// Connects to the node `expected` at `address` ("host:port") within `timeout`, and makes sure it is that
     /// node. With TLS 1.3 the other side's verdict on *our* certificate arrives with the first read.
     ///
