@@ -35,7 +35,8 @@ impl Ledger {
         // While replicas are replaced, a note may satisfy the policy for the old ones alone, or for the new ones alone.
         for pause in MEMBERSHIP_CHECKS {
             let mut errors = compared.replicas.iter().filter_map(|replica| replica.checkpoint.as_ref().err());
-            if !errors.any(|error| error.is_unmet_policy() && error.evidence().is_none()) {
+            // Evidence convicts its signers, whose other notes then fail the policy too. Another comparison would lose it.
+            if compared.evidence.is_some() || !errors.any(Error::is_unmet_policy) {
                 break;
             }
             tokio::time::sleep(pause).await;
