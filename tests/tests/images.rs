@@ -35,8 +35,13 @@ fn an_image_is_known_by_its_id_and_its_layers_are_checked() {
         .with("P", dir.path())
         .with("DOCKER_HOST", &socket)
         .with("CONTAINER_HOST", &socket);
+    // Without subordinate ids, rootless Podman can unpack only files that root owns.
     // -b1: Podman 4.3 cannot write zstd:chunked of a layer with padding at its end.
-    run(&shell, 0, "for n in good evil; do (echo $n; seq 50000) > file && tar -b1 -cf $n.tar file; done");
+    run(
+        &shell,
+        0,
+        "for n in good evil; do (echo $n; seq 50000) > file && tar --owner 0 --group 0 -b1 -cf $n.tar file; done",
+    );
     let made = shell.script(&format!("{PODMAN} import -q --arch amd64 good.tar app"));
     if made.code != 0 {
         return skip(&format!("podman does not run here: {}", made.stderr), &["QUORATE_NEED_PODMAN"]);
@@ -91,7 +96,7 @@ fn untrusting_any_digest_of_an_image_fails_it_in_a_registry_and_in_a_layout() {
         let build = format!(
             "set -e; {PODMAN} manifest create localhost/{name}
             for arch in amd64 arm64; do
-                echo {name} $arch > file && tar -cf layer.tar file
+                echo {name} $arch > file && tar --owner 0 --group 0 -cf layer.tar file
                 {PODMAN} import -q --arch $arch layer.tar localhost/{name}:$arch > config.digest
                 {PODMAN} push -q --digestfile manifest.digest localhost/{name}:$arch oci:parts:$arch
                 {PODMAN} manifest add localhost/{name} oci:$PWD/parts:$arch
