@@ -50,12 +50,11 @@ container_base() {
   tar="$(base_system)" || return 1
   container="$(build from scratch)"
   build add "$container" "$tar" / >/dev/null
-  # A debug binary may link a prebuilt RocksDB. It finds those libraries at the paths that they have here.
+  # A debug binary may name a prebuilt RocksDB by a path that the image's user cannot reach. A preloaded copy takes its place.
   for library in $(ldd "$quorate" | grep -oP '/\S+/rocksdb-[0-9.]+/\S+'); do
-    build add "$container" "$(realpath "$library")" "$library" >/dev/null
+    build add "$container" "$(realpath "$library")" "/opt/rocksdb/${library##*/}" >/dev/null
+    if [[ $library = */librocksdb.* ]]; then echo "/opt/rocksdb/${library##*/}" >"$(build mount "$container")/etc/ld.so.preload"; fi
   done
-  # The target directory may be below root's home directory.
-  build run --isolation chroot "$container" -- chmod go+x /root
   build commit --rm "$container" localhost/quorate-base >"$work/base.log" 2>&1
 }
 
