@@ -52,6 +52,12 @@ impl Block {
         &self.leaf_hashes
     }
 
+    /// Log index of its first leaf.
+    #[must_use]
+    pub const fn first(&self) -> LogIndex {
+        self.commit.first_index
+    }
+
     #[must_use]
     pub fn into_parts(self) -> (Vec<Transaction>, CommitLeaf) {
         (self.transactions, self.commit)

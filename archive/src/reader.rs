@@ -103,6 +103,12 @@ impl Archive {
         self.identities.is_some()
     }
 
+    /// Where it is, for messages.
+    #[must_use]
+    pub fn place(&self) -> PathBuf {
+        self.storage.path("")
+    }
+
     /// The name of one of its files, for messages.
     pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.storage.path(name)

@@ -43,7 +43,7 @@ pub use checkpoint::{CheckpointParts, LeafAt};
 pub use decoded::decode_entry;
 pub use entry::EntryParts;
 pub use error::{WireError, WireProblem};
-pub use fixed::{path_from_wire, path_to_wire, salt_from_wire};
+pub use fixed::{hash_from_wire, path_from_wire, path_to_wire, salt_from_wire};
 pub use item::ItemParts;
 #[cfg(feature = "grpc")]
 pub use status::{Reader, detail, encoded_for, status};
