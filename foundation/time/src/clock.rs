@@ -1,4 +1,4 @@
-//! The only place where Quorate reads a clock; Clippy rejects `now()` anywhere else.
+//! Reads the clocks of the standard library, which Clippy rejects elsewhere. Asynchronous code also uses Tokio's monotonic clock.
 //!
 //! The wall clock can jump in either direction, so durations and deadlines use the monotonic clock. Verification reads neither:
 //! it takes times as arguments.
