@@ -299,6 +299,10 @@ pub enum ConfigError {
 const DENIED: &str = "denied";
 
 const DROPPED: &str = "ledger_dropped";
+const SEALED: &str = "sealed";
+const AMENDMENT_REQUIRED: &str = "amendment_required";
+/// The reason with which a hardened cluster rejects an unsigned call.
+const SIGNATURE_REQUIRED: &str = "admin_signature_required";
 
 impl Error {
     /// Whether the call failed because its ledger was dropped. The message says where the archive is, and
@@ -306,6 +310,26 @@ impl Error {
     #[must_use]
     pub fn is_dropped(&self) -> bool {
         matches!(self, Self::Rejected(why) if why.reason == DROPPED)
+    }
+
+    /// Whether a write was denied because it needs the right to replace or unseal, which the role `builder` lacks.
+    #[must_use]
+    pub fn is_sealed(&self) -> bool {
+        self.denial() == Some(SEALED)
+    }
+
+    /// Whether a builder's transaction was rejected only because a put to an existing key is not marked as an
+    /// [amendment](crate::PutOptions::amendment).
+    #[must_use]
+    pub fn needs_amendment(&self) -> bool {
+        self.is_rejection(AMENDMENT_REQUIRED)
+    }
+
+    /// Whether a hardened cluster requires a signature that this client's identity cannot provide. The client signs automatically
+    /// if it has a suitable key, so this is the result for a login or an anonymous client, for example.
+    #[must_use]
+    pub fn needs_signature(&self) -> bool {
+        self.is_rejection(SIGNATURE_REQUIRED)
     }
 
     pub(crate) fn dropped(ledger: &DroppedLedger) -> Self {

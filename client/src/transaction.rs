@@ -10,10 +10,15 @@ use quorate_core::authorship::WriteDigest;
 use quorate_core::entry::{MAX_IDEMPOTENCY_KEY, MAX_KEY_LEN, MAX_OPS, Salt};
 use quorate_core::position::{Micros, Revision};
 use quorate_core::precondition::Precondition;
+use quorate_core::seal::{AMENDMENT, seal_key};
 use quorate_proto::v1;
 
 use crate::error::Error;
 use crate::random;
+
+/// The name of the entry in [`PutOptions::attributes`] that stands for the mark of an amendment, and is not sent as an attribute. A
+/// new field would break the callers that construct the options with a struct expression.
+const AMENDMENT_ATTRIBUTE: &str = "\0amendment";
 
 /// Writes to keys of one ledger that are executed together or not at all. Committed by
 /// [`Ledger::commit`](crate::Ledger::commit).
@@ -83,6 +88,17 @@ impl Transaction {
     pub fn delete(mut self, key: impl Into<Bytes>) -> Self {
         self.writes.push(Write::Delete { key: key.into() });
         self
+    }
+
+    /// [Seals](quorate_core::seal) a key, by writing an empty value under its seal key. The role `builder` can then no longer
+    /// change it, and a hardened cluster requires a signature to replace or delete it.
+    pub fn seal(self, key: impl AsRef<[u8]>) -> Self {
+        self.put(seal_key(key.as_ref()), Bytes::new())
+    }
+
+    /// Deletes the seal of a key. As with any delete, the transaction is rejected if the seal does not exist.
+    pub fn unseal(self, key: impl AsRef<[u8]>) -> Self {
+        self.delete(seal_key(key.as_ref()))
     }
 
     /// Writes a value under a key that one of Quorate's own applications has reserved.
@@ -252,15 +268,30 @@ impl PutOptions {
         self
     }
 
+    /// Marks the put as an [amendment](quorate_core::seal): readers must not let it cancel what earlier writes of the key stated.
+    /// This is the only way in which the role `builder` can write a key again.
+    pub fn amendment(self) -> Self {
+        if self.is_amendment() { self } else { self.attribute(AMENDMENT_ATTRIBUTE, "") }
+    }
+
+    fn is_amendment(&self) -> bool {
+        self.attributes.iter().any(|(name, _)| name == AMENDMENT_ATTRIBUTE)
+    }
+
     /// The encoded attributes, which are part of the value's digest. Empty without any.
     pub(crate) fn encoded(&self) -> Vec<u8> {
         let attribute =
             |(name, value): &(String, String)| v1::Attribute { name: name.clone(), value: value.clone() };
+        let named = self.attributes.iter().filter(|(name, _)| name != AMENDMENT_ATTRIBUTE);
         let message = v1::ValueAttributes {
             content_type: self.content_type.clone().unwrap_or_default(),
-            attributes: self.attributes.iter().map(attribute).collect(),
+            attributes: named.map(attribute).collect(),
         };
-        message.encode_to_vec()
+        let mut encoded = message.encode_to_vec();
+        if self.is_amendment() {
+            encoded.extend_from_slice(&AMENDMENT);
+        }
+        encoded
     }
 }
 

@@ -51,7 +51,7 @@ pub enum Right {
     Log,
     /// Everything in a ledger, values included.
     Read,
-    /// To put and delete.
+    /// To create keys, and to amend those that are not [sealed](crate::seal).
     Write,
     /// To destroy values.
     Erase,
@@ -59,6 +59,8 @@ pub enum Right {
     Operate,
     /// To change who may do what.
     Administer,
+    /// To make any put or delete, including those of seals and privileged keys. Every role that has it also has `Write`.
+    Replace,
 }
 
 /// What a principal is to a ledger, or to the cluster.
@@ -83,11 +85,13 @@ pub enum Role {
     Operator = 7,
     /// Does everything, and decides who else may do what.
     Administrator = 8,
+    /// Reads, creates keys, and amends those that are not [sealed](crate::seal). Cannot replace or delete values.
+    Builder = 9,
 }
 
 impl Role {
     /// Every role with its name.
-    pub const ALL: [(Self, &str); 8] = [
+    pub const ALL: [(Self, &str); 9] = [
         (Self::Verifier, "verifier"),
         (Self::Auditor, "auditor"),
         (Self::Reader, "reader"),
@@ -96,6 +100,7 @@ impl Role {
         (Self::Eraser, "eraser"),
         (Self::Operator, "operator"),
         (Self::Administrator, "administrator"),
+        (Self::Builder, "builder"),
     ];
 
     /// The role with this name.
@@ -124,8 +129,11 @@ impl Role {
             Self::Verifier => matches!(right, Right::Prove),
             Self::Auditor => matches!(right, Right::Prove | Right::Log),
             Self::Reader => matches!(right, Right::Prove | Right::Log | Right::Read),
-            Self::Writer => matches!(right, Right::Prove | Right::Write),
-            Self::Notary => matches!(right, Right::Prove | Right::Log | Right::Read | Right::Write),
+            Self::Writer => matches!(right, Right::Prove | Right::Write | Right::Replace),
+            Self::Builder => matches!(right, Right::Prove | Right::Log | Right::Read | Right::Write),
+            Self::Notary => {
+                matches!(right, Right::Prove | Right::Log | Right::Read | Right::Write | Right::Replace)
+            }
             Self::Eraser => matches!(right, Right::Prove | Right::Erase),
             Self::Operator => matches!(right, Right::Prove | Right::Operate),
             Self::Administrator => true,

@@ -17,6 +17,7 @@
 //! | hash, build and verify the state's tree | [`state_tree`] |
 //! | read what a ledger stores | [`entry`], [`block`], [`access`], [`login`], [`frozen`], [`dropped`], [`lineage`], [`nodes`], [`possession`] |
 //! | sign and verify administrative changes | [`hardening`] |
+//! | decide which writes need the right to replace, or a signature | [`seal`] |
 //! | make a transaction conditional | [`precondition`] |
 //! | name and number things | [`name`], [`position`] |
 //! | read a file that people have saved | [`text`] |
@@ -54,6 +55,7 @@ pub mod possession;
 pub mod precondition;
 pub mod proof;
 pub mod receipt;
+pub mod seal;
 pub mod state_tree;
 pub mod text;
 pub mod tree;

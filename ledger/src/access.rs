@@ -14,7 +14,7 @@ use prost::Message;
 use quorate_core::{
     access::{
         ACCESS_KEY, AccessRecord, CLUSTER, CREDENTIAL_PREFIX, CredentialRecord, Grant, LEDGER_PREFIX,
-        OPERATOR, PRINCIPAL_PREFIX, PrincipalRecord, REVOCATION_PREFIX, RevocationRecord, Right,
+        OPERATOR, PRINCIPAL_PREFIX, PrincipalRecord, REVOCATION_PREFIX, RevocationRecord, Right, Role,
     },
     authorship::{SignatureError, SignedMeta},
     hardening::{HardeningError, HardeningRecord},
@@ -22,6 +22,7 @@ use quorate_core::{
     login::{ISSUER_PREFIX, IssuerRecord, LOGIN_PREFIX, LoginRecord, MAX_TOKEN_LIFE, PROVIDERS_KEY, TokenId},
     name::{ClusterId, ClusterOrigin, LedgerName},
     position::Micros,
+    seal::{self, SealError},
 };
 
 use crate::{
@@ -87,6 +88,9 @@ pub enum Denial {
     /// The principal has no grant that covers it.
     #[error("{principal} may not {what}")]
     NotGranted { principal: String, what: String },
+    /// The principal may write, but not replace.
+    #[error("{principal} may not make this write: {why}")]
+    Seal { principal: String, why: SealError },
     #[error(
         "{principal} has a signing key, and writes only what is signed with one: use that key, or revoke it (`quorate access \
          list` shows it)"
@@ -312,14 +316,26 @@ impl Access {
         is_cluster(principal) || self.grants(principal).iter().any(|grant| grant.allows(right, ledger))
     }
 
+    /// Whether a principal has the right to replace the value of a key.
+    pub(crate) fn may_replace(&self, principal: &str, ledger: &LedgerName, key: &[u8]) -> bool {
+        is_cluster(principal) || seal::may_replace(self.grants(principal), ledger, key)
+    }
+
     /// What a principal is granted.
     #[must_use]
     pub fn grants(&self, principal: &str) -> &[Grant] {
         self.principals.get(principal).map_or(&[], |record| &record.grants)
     }
 
-    /// Judges a request by its author, its credential and what it writes.
-    pub(crate) fn judge(&self, request: &Request, ledger: &LedgerName, time: Micros) -> Result<(), Denial> {
+    /// Judges a request by its author, its credential and what it writes. `knows_seals` is false while a replica of an earlier release
+    /// may apply the block, because for that replica a key prefix does not cover the seals of its keys.
+    pub(crate) fn judge(
+        &self,
+        request: &Request,
+        ledger: &LedgerName,
+        time: Micros,
+        knows_seals: bool,
+    ) -> Result<(), Denial> {
         let author = request.author.as_str();
         self.check_credential(request, time)?;
         if is_cluster(author) {
@@ -333,7 +349,11 @@ impl Access {
         }
         let grants = self.grants(author);
         let may = |right, key: &[u8]| {
-            grants.iter().any(|grant| grant.allows(right, ledger) && key.starts_with(&grant.key_prefix))
+            let covers = |prefix: &[u8]| match right {
+                Right::Write if knows_seals => seal::prefix_covers(prefix, key),
+                _ => key.starts_with(prefix),
+            };
+            grants.iter().any(|grant| grant.allows(right, ledger) && covers(&grant.key_prefix))
         };
         let denied = |what: String| Err(Denial::NotGranted { principal: author.to_owned(), what });
         for write in &request.writes {
@@ -416,10 +436,11 @@ impl Access {
         Ok(())
     }
 
-    /// Whether a principal may create a ledger: who may write to all of it.
+    /// Whether a principal may create a ledger, which requires the right to replace any of its keys. A builder may not, because a
+    /// name can never be used again.
     #[must_use]
     pub fn may_create(&self, principal: &str, ledger: &LedgerName) -> bool {
-        let whole = |grant: &Grant| grant.key_prefix.is_empty() && grant.allows(Right::Write, ledger);
+        let whole = |grant: &Grant| grant.key_prefix.is_empty() && grant.allows(Right::Replace, ledger);
         is_cluster(principal) || self.grants(principal).iter().any(whole)
     }
 }
@@ -463,6 +484,16 @@ pub(crate) fn needs_single_sign_on(request: &Request) -> bool {
         write.key == PROVIDERS_KEY || write.key.starts_with(REVOCATION_PREFIX)
     };
     request.ledger == LedgerName::SYSTEM && request.writes.iter().any(is_new)
+}
+
+/// Whether a request grants the role `builder`, which earlier releases reject.
+pub(crate) fn grants_builder(request: &Request) -> bool {
+    let grants = |write: &Write| {
+        let document = write.put.as_ref().filter(|_| write.key.starts_with(PRINCIPAL_PREFIX));
+        let record = document.and_then(|put| PrincipalRecord::decode(put.value.clone()).ok());
+        record.is_some_and(|record| record.grants.iter().any(|grant| grant.role() == Role::Builder))
+    };
+    request.ledger == LedgerName::SYSTEM && request.writes.iter().any(grants)
 }
 
 fn shown(key: &[u8]) -> String {

@@ -22,15 +22,17 @@ use quorate_core::{
 };
 
 use crate::{
-    access::Denial,
+    access::{Access, Denial},
     block::{Block, Request},
     effects::{Effects, LedgerEffects},
     error::{ApplyError, GenesisError},
-    features, hardening,
+    features,
+    hardening::{self, Signed},
     judge::{self, Facts, Rules, malformed},
     open_ledger::{Earlier, OpenLedger},
     outcome::{BlockOutcome, Committed, NewCheckpoint, Rejection, RequestOutcome},
     registry::{CosignerSet, Registry},
+    seals::SealCheck,
     state_tree::{StateTree, StateTrees},
     system::{self, NamedLedgers, NotCommitted, SystemChange, SystemRules},
     view::{ClusterState, LeafSource, LedgerHead, LedgerId, Settings, View},
@@ -180,14 +182,16 @@ where
             Earlier::Forgotten => true,
             Earlier::Never => false,
         };
+        let mut signed = Signed::No;
         if self.before.features >= features::ACCESS || self.is_hardened() {
             if let Some(Earlier::Known(index)) = self.ids[position].without_name.map(|id| ledger.earlier(&id))
             {
                 return Ok(Judged::Done(RequestOutcome::Known { index }));
             }
-            if let Err(denial) = self.check_author(request, ledger) {
-                return Ok(Judged::rejected(denial.into()));
-            }
+            signed = match self.check_author(request, ledger) {
+                Ok(signed) => signed,
+                Err(denial) => return Ok(Judged::rejected(denial.into())),
+            };
         }
         if self.after.continues.is_some() && id != LedgerId::SYSTEM {
             return Ok(Judged::rejected(Rejection::NotContinued));
@@ -196,21 +200,17 @@ where
             let (ledger, reason) = (ledger.clone(), reason.clone());
             return Ok(Judged::rejected(Rejection::Frozen { ledger, reason }));
         }
-        let settings = match self.after.continues {
-            None => self.before.settings,
-            // The settings are still those of the previous cluster: they do not bound what founds this one.
-            Some(_) => {
-                Settings { max_not_after_us: MAX_NOT_AFTER.get(), max_value_len: system::MAX_VALUE_LEN }
-            }
-        };
-        let rules = Rules { time: ledger.time(), settings };
+        let rules = Rules { time: ledger.time(), settings: self.settings() };
         if let Err(rejection) = judge::check_form(request, ledger.repeats(position), &rules) {
             return Ok(Judged::rejected(rejection));
         }
         let facts = ledger.facts(self.state_trees, position, request)?;
+        let seals = SealCheck::new(self.access(), ledger.name(), request, &facts, signed);
+        let sealed = ledger.sealed(self.state_trees, seals.keys())?;
         let named = if id == LedgerId::SYSTEM { self.named(request)? } else { BTreeMap::new() };
         let judged =
             judge::judge(request, &facts, &rules).map_err(NotCommitted::from).and_then(|operations| {
+                seals.check(&sealed).map_err(Rejection::from)?;
                 let changes = match id {
                     LedgerId::SYSTEM => self.system_changes(request, &facts, ledger, &named)?,
                     _ => Vec::new(),
@@ -229,6 +229,20 @@ where
         Ok(Judged::Committed { ledger: id, index })
     }
 
+    fn settings(&self) -> Settings {
+        match self.after.continues {
+            None => self.before.settings,
+            // The settings are still those of the previous cluster: they do not bound what founds this one.
+            Some(_) => {
+                Settings { max_not_after_us: MAX_NOT_AFTER.get(), max_value_len: system::MAX_VALUE_LEN }
+            }
+        }
+    }
+
+    fn access(&self) -> &Access {
+        if self.is_hardened() { &self.after.access } else { &self.before.access }
+    }
+
     fn is_hardened(&self) -> bool {
         self.after.access.hardening().is_some()
     }
@@ -237,19 +251,16 @@ where
         self.before.origin.as_ref().expect("a cluster with a ledger is founded")
     }
 
-    fn check_author(&self, request: &Request, ledger: &OpenLedger<'a, V>) -> Result<(), Denial> {
-        let access = if self.is_hardened() { &self.after.access } else { &self.before.access };
-        access.judge(request, ledger.name(), ledger.time())?;
+    fn check_author(&self, request: &Request, ledger: &OpenLedger<'a, V>) -> Result<Signed, Denial> {
+        let access = self.access();
+        let knows_seals = self.before.features >= features::HARDENING || self.is_hardened();
+        access.judge(request, ledger.name(), ledger.time(), knows_seals)?;
         access.judge_signature(request, self.origin(), ledger.name())?;
-        if self.is_hardened() && ledger.id() != LedgerId::SYSTEM {
-            hardening::authorise_writes(
-                &self.after.system_view(self.origin()),
-                request,
-                ledger.name(),
-                ledger.time(),
-            )?;
+        if !self.is_hardened() || ledger.id() == LedgerId::SYSTEM {
+            return Ok(Signed::No);
         }
-        Ok(())
+        let view = self.after.system_view(self.origin());
+        hardening::authorise_writes(&view, request, ledger.name(), ledger.time())
     }
 
     /// Checks the authority for a request to `_system` and its records, and returns what they change.

@@ -38,8 +38,8 @@ pub const SIGNED_REMOVAL: u32 = 4;
 /// and the revocation of operator certificates.
 pub const SINGLE_SIGN_ON: u32 = 5;
 
-/// Number of the feature `hardening`. In a hardened cluster, recording a later feature requires an administrator's signature,
-/// because the record stops every node that does not know the feature.
+/// Number of the feature that brings hardening, the role `builder` and [seals](quorate_core::seal). In a hardened cluster, recording
+/// a later feature requires an administrator's signature, because the record stops every node that does not know the feature.
 pub const HARDENING: u32 = 7;
 
 /// The features that a release knows. Each has a number, the same in every release: its place in the list, from 1.
@@ -55,7 +55,7 @@ impl Features {
         Feature { name: "signed removal", is_in: |_| false },
         Feature { name: "single sign-on", is_in: access::needs_single_sign_on },
         Feature { name: "dropped ledgers", is_in: drops_a_ledger },
-        Feature { name: "hardening", is_in: needs_hardening },
+        Feature { name: "hardening and the role builder", is_in: needs_hardening },
     ]);
 
     /// The features of another release, to see how that one and this one get along.
@@ -84,8 +84,9 @@ fn drops_a_ledger(request: &Request) -> bool {
 }
 
 fn needs_hardening(request: &Request) -> bool {
-    request.ledger == LedgerName::SYSTEM
-        && request.writes.iter().any(|write| write.key == HARDENING_KEY || write.key == ADMIN_SIGNATURE_KEY)
+    let hardens = request.ledger == LedgerName::SYSTEM
+        && request.writes.iter().any(|write| write.key == HARDENING_KEY || write.key == ADMIN_SIGNATURE_KEY);
+    hardens || access::grants_builder(request)
 }
 
 /// Key of the [`FeaturesRecord`].

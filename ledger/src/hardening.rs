@@ -18,6 +18,17 @@ use quorate_core::{
 
 use crate::{access::Denial, block::Request, judge::Facts, removal, signatures};
 
+/// Whether the author of a request is proven by a signature, and not only claimed by the leader.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Signed {
+    No,
+    /// By a listed or registered key of the author.
+    Yes,
+    /// By this key, which is a login, for example. The request must be rejected, but [the rules of seals](crate::seals) can give a
+    /// more helpful reason.
+    ByUnregistered(Hash),
+}
+
 /// Checks the authority for a request to `_system` that would get this log index. Returns whether an administrator signed it.
 pub(crate) fn authorise_records(
     view: &SystemView<'_>,
@@ -46,29 +57,35 @@ pub(crate) fn authorise_writes(
     request: &Request,
     ledger: &LedgerName,
     time: Micros,
-) -> Result<(), Denial> {
+) -> Result<Signed, Denial> {
     let admin_key = verify_admin_signature(view, request, ledger)?;
     let has_request_signature = SignedMeta::read(&request.meta)?.signature.is_some();
     let signing_key = Hash::try_from(&*request.credential).ok().filter(|_| has_request_signature);
     if request.writes.iter().any(|write| write.erase.is_some()) {
         let key = admin_key.or(signing_key).ok_or_else(unsigned_erasure)?;
         check_administrator(view, request, &key, time)?;
-        return Ok(check_erasures(view, request, ledger)?);
+        check_erasures(view, request, ledger)?;
+        return Ok(Signed::Yes);
     }
     if ledger.is_system() {
-        return Ok(check_audit_record(request)?);
+        check_audit_record(request)?;
+        return Ok(Signed::No);
     }
     let is_signed_ledger = view.hardening.is_some_and(|hardening| hardening.requires_signatures(ledger));
     let unsigned = || HardeningError::SignedLedger { ledger: ledger.to_string() };
     let checked = match (admin_key, signing_key) {
-        (Some(key), _) => match check_administrator(view, request, &key, time) {
+        (Some(key), _) if is_signed_ledger => match check_administrator(view, request, &key, time) {
             // Clients try the key that they have. This one needs a signing key, not administrative power.
-            Err(HardeningError::NotListed { .. }) if is_signed_ledger => Err(unsigned()),
-            checked => checked,
+            Err(HardeningError::NotListed { .. }) => Err(unsigned()),
+            checked => checked.map(|()| Signed::Yes),
         },
-        (None, Some(_)) => Ok(()),
+        (Some(key), _) => match view.signer(&key, time) {
+            Err(HardeningError::NotListed { key }) => Ok(Signed::ByUnregistered(key)),
+            principal => check_author(request, principal?).map(|()| Signed::Yes),
+        },
+        (None, Some(_)) => Ok(Signed::Yes),
         (None, None) if is_signed_ledger => Err(unsigned()),
-        (None, None) => check_unsigned_author(view, request),
+        (None, None) => check_unsigned_author(view, request).map(|()| Signed::No),
     };
     Ok(checked?)
 }
@@ -117,7 +134,10 @@ fn check_administrator(
     key: &Hash,
     time: Micros,
 ) -> Result<(), HardeningError> {
-    let principal = view.administrator(key, time)?;
+    check_author(request, view.administrator(key, time)?)
+}
+
+fn check_author(request: &Request, principal: &str) -> Result<(), HardeningError> {
     // Requests are deduplicated by author, so a leader could otherwise repeat this one under another name.
     if principal != request.author {
         return Err(HardeningError::OtherAuthor {

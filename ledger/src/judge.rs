@@ -1,6 +1,7 @@
 //! Judges a request: whether it may be committed, and with which operations. Pure, over facts that were read before.
 //!
 //! The order of the checks is part of the replicated outcome: time, form, preconditions in their order, writes in theirs.
+//! The rules of [seals](crate::seals) follow.
 
 use std::collections::BTreeSet;
 

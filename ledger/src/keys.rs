@@ -106,6 +106,11 @@ impl<'b> Keys<'b> {
         self.keys.iter_mut()
     }
 
+    /// The number of a key, if a request of the block names it.
+    pub(crate) fn number_of(&self, key: &[u8]) -> Option<usize> {
+        self.keys.binary_search_by(|named| named.bytes[..].cmp(key)).ok()
+    }
+
     /// The numbers of the keys that the request at this position of the block names.
     pub(crate) fn of_request(&self, position: usize) -> &[usize] {
         let at = self.find(position);

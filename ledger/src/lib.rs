@@ -30,6 +30,7 @@ pub mod outcome;
 pub mod registry;
 mod removal;
 pub mod replay;
+mod seals;
 pub mod signatures;
 pub mod state_tree;
 pub mod system;

@@ -1,12 +1,16 @@
 //! A ledger while a block is applied to it: its state before the block, and what the block has done so far.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use quorate_core::{
-    entry::{CommitLeaf, MAX_KEY_LEN, Operation},
+    entry::{CommitLeaf, MAX_KEY_LEN, OpKind, Operation},
     hash::Hash,
     name::LedgerName,
     position::{Epoch, LogIndex, Micros, Revision},
+    seal::{SEAL_PREFIX, seal_key},
 };
 
 use crate::{
@@ -152,6 +156,39 @@ where
                 .collect::<Result<_, _>>()?,
             writes: request.writes.iter().zip(writes).map(facts).collect::<Result<_, _>>()?,
         })
+    }
+
+    /// Those of these keys that have a seal, after what the block has written so far.
+    pub(crate) fn sealed<'k>(
+        &self,
+        state_trees: &StateTrees,
+        keys: impl Iterator<Item = &'k [u8]>,
+    ) -> Result<BTreeSet<&'k [u8]>, ApplyError<<V as View>::Error>> {
+        let mut sealed = BTreeSet::new();
+        // The keys whose seals no request of the block names, so that the block cannot have changed them.
+        let mut unnamed = Vec::new();
+        for key in keys.filter(|key| SEAL_PREFIX.len() + key.len() <= MAX_KEY_LEN) {
+            let Some(seal) = self.keys.number_of(&seal_key(key)) else {
+                unnamed.push(key);
+                continue;
+            };
+            if self.newest(state_trees, seal)?.is_some_and(|newest| newest.kind == OpKind::Put) {
+                sealed.insert(key);
+            }
+        }
+        if unnamed.is_empty() {
+            return Ok(sealed);
+        }
+        unnamed.sort_unstable();
+        let seals: Vec<Vec<u8>> = unnamed.iter().map(|key| seal_key(key)).collect();
+        let seals: Vec<&[u8]> = seals.iter().map(Vec::as_slice).collect();
+        let state_tree = state_trees.get(self.before.id).expect("the tree of an open ledger was there");
+        state_tree.lookup_all(&self.leaves, &seals, |at, found| {
+            if found.is_some_and(|(_, operation)| operation.kind == OpKind::Put) {
+                sealed.insert(unnamed[at]);
+            }
+        })?;
+        Ok(sealed)
     }
 
     fn newest(

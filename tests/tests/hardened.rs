@@ -6,4 +6,5 @@ mod enable;
 mod followers;
 mod keys;
 mod members;
+mod seals;
 mod support;

@@ -10,6 +10,7 @@ use crate::args::Global;
 use crate::error::{CliError, Exit};
 use crate::session::online;
 
+mod builders;
 mod changes;
 mod close;
 mod document;
@@ -32,7 +33,7 @@ These commands require administrator access. Pass an operator certificate with -
 (`quorate init` writes one to operator/), or use the API key of a principal with the administrator
 role.
 
-  quorate access add ci --role notary --ledger builds --expires 90d --out ci.key
+  quorate access add ci --role builder --ledger builds --expires 90d --out ci.key
   quorate access grant ci --role reader --ledger 'release-*'
   quorate access grant anonymous --role reader --ledger packages          # all clients
   quorate access revoke ci --all
@@ -42,7 +43,8 @@ Roles on ledgers (--ledger NAME, 'team-*' or '*'):
   auditor        reads the log without its values
   reader         reads everything in the ledger
   writer         writes, and reads its own transactions; --prefix restricts the keys it can write
-  notary         reads and writes, as required by notarize and authenticate
+  builder        reads and adds, as notarize requires, but cannot replace or delete values
+  notary         reads and writes, as required to untrust an artifact or to trust it again
   eraser         destroys values
 Cluster-wide roles:
   operator       manages members, leadership and ledger freezes, but cannot read contents
@@ -138,6 +140,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         };
         if let Command::List = args.command {
             grants::warn_of_public(session, grants_of(&access, ANONYMOUS));
+            builders::warn_of_unrestricted_builders(session, &access, ANONYMOUS);
         }
         session.output.result("access", &Document::of(&access), table)
     })

@@ -19,7 +19,7 @@ use crate::options::CheckpointOptions;
 use crate::routing::Answered;
 use crate::session::{Accepted, Session};
 use crate::transaction::{Transaction, Wait, Write, encoded_attributes, sent_operations};
-use crate::transport::{SIGNATURE_REQUIRED, Signed, StreamableCommit};
+use crate::transport::{Signed, StreamableCommit};
 use crate::values::{Committed, TransactionId};
 
 /// The cluster recognises a repeated request for at least this long, unless the caller sets another time: enough for a
@@ -73,7 +73,7 @@ impl Ledger {
         };
         let answered = match answered {
             // Boxed, so that the future of an ordinary write stays small.
-            Err(refusal) if refusal.is_rejection(SIGNATURE_REQUIRED) => {
+            Err(refusal) if refusal.needs_signature() => {
                 Box::pin(sent.repeat_signed(&session, refusal)).await?
             }
             answered => answered?,
@@ -177,7 +177,8 @@ impl Sent<'_> {
         Ok(Bytes::copy_from_slice(&key.sign(&statement)))
     }
 
-    /// Repeats an erasure, or a write to a signed ledger, with an administrator's signature. The idempotency key stays the same.
+    /// Repeats an erasure, a write to a signed ledger or a change of a sealed key, signed with the key of the connection. The
+    /// cluster decides whether that key has the authority. The idempotency key stays the same.
     async fn repeat_signed(
         &self,
         session: &Session,

@@ -17,7 +17,7 @@ use quorate_proto::v1;
 use super::admin_records;
 use crate::client::Client;
 use crate::error::{Error, Outcome};
-use crate::transport::{Rpc, SIGNATURE_REQUIRED};
+use crate::transport::Rpc;
 
 pub use quorate_proto::v1::{
     FreezeResponse as Frozen, InvitationInfo, InviteResponse as Invited, ListMembersResponse as Members,
@@ -62,7 +62,7 @@ impl Admin {
         // Once a leader has seen the secret, the invitation must never be signed.
         if !self.0.must_sign().await {
             return match self.ask(v1::InviteRequest { secret: secret.to_vec().into(), valid_ms }).await {
-                Err(refusal) if refusal.is_rejection(SIGNATURE_REQUIRED) => {
+                Err(refusal) if refusal.needs_signature() => {
                     self.0.hardening().await?;
                     let last = "the cluster did not prove in time that it is hardened: invite again, with a new secret".to_owned();
                     Err(Error::Unavailable { outcome: Outcome::NotDone, attempts: 1, last })

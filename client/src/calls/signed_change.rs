@@ -16,7 +16,7 @@ use quorate_time::clock;
 use super::system_records::ProvenState;
 use crate::client::Client;
 use crate::error::{Error, Outcome};
-use crate::transport::{Rpc, SIGNATURE_REQUIRED, Signed};
+use crate::transport::{Rpc, Signed};
 
 /// How often a change is signed again because another change came first.
 const ATTEMPTS: u32 = 10;
@@ -28,7 +28,7 @@ impl Client {
             return Ok(None);
         }
         match self.shared.replicas.call(request, self.deadline()).await {
-            Err(error) if error.is_rejection(SIGNATURE_REQUIRED) => Ok(None),
+            Err(error) if error.needs_signature() => Ok(None),
             answered => Ok(Some(answered?.response)),
         }
     }

@@ -19,4 +19,4 @@ pub(crate) use failure::Failure;
 pub(crate) use link::Link;
 pub(crate) use replica::Replica;
 pub(crate) use rpc::{EntryStream, FeedStream, HealthCheck, Route, Rpc, StreamableCommit};
-pub(crate) use signed::{SIGNATURE_REQUIRED, Signed};
+pub(crate) use signed::Signed;

@@ -16,9 +16,6 @@ use super::failure::Failure;
 use super::link::Link;
 use super::rpc::{Route, Rpc, within};
 
-/// The reason with which a hardened cluster rejects an unsigned call.
-pub(crate) const SIGNATURE_REQUIRED: &str = "admin_signature_required";
-
 #[derive(Debug, Clone)]
 pub(crate) struct Signed<R> {
     pub(crate) request: R,

@@ -17,6 +17,18 @@ pub enum HardeningError {
          hardening show` lists"
     )]
     SignedLedger { ledger: String },
+    #[error(
+        "key \"{key}\" is sealed or privileged, and this cluster is hardened, so the write must be signed: use an API key or a \
+         registered Ed25519 or ECDSA P-256 certificate, not a login. If you already do, upgrade the client or use a signing key \
+         (`quorate access key NAME --sign`)"
+    )]
+    UnsignedReplacement { key: String },
+    #[error(
+        "key \"{key}\" is sealed or privileged, and this cluster is hardened, so the write must be signed with a registered key. A \
+         login or an unregistered certificate is not enough: use an API key (`quorate access key NAME`), or a key that `quorate \
+         hardening show` lists"
+    )]
+    UnregisteredSigner { key: String },
     #[error("the administrator's signature does not verify")]
     InvalidSignature,
     #[error("the administrator's signature is for another cluster or ledger")]

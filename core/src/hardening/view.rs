@@ -64,6 +64,23 @@ impl<'a> SystemView<'a> {
         record.is_some_and(|record| record.revoked) || self.revocations.contains(key)
     }
 
+    /// The principal for which a key can sign changes of [sealed keys](crate::seal) at `time`. The key must be an administrator key
+    /// or a registered credential, because the leader can forge a login.
+    ///
+    /// # Errors
+    /// [`HardeningError::NotListed`] if the key is neither, or [`HardeningError::InvalidKey`].
+    pub fn signer(&self, key: &Hash, time: Micros) -> Result<&'a str, HardeningError> {
+        let credential = match self.administrator(key, time) {
+            Err(error @ HardeningError::NotListed { .. }) => self.credentials.get(key).ok_or(error)?,
+            listed => return listed,
+        };
+        let has_expired = credential.expires_at != 0 && credential.expires_at <= time.get();
+        if has_expired || self.is_revoked(key) {
+            return Err(HardeningError::InvalidKey { key: *key, principal: credential.principal.clone() });
+        }
+        Ok(&credential.principal)
+    }
+
     /// The principal for which a key can sign administrative changes at `time`.
     ///
     /// # Errors

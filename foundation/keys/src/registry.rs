@@ -26,8 +26,12 @@ families! {
     NAME_ALIAS: "notary/name/" "HASH", "notary", Protected(ALIAS_LOST);
     MIGRATED: "notary/migrated" "", "notary", Protected("the ledger counts as not migrated");
     EXPLICIT_RETRUST: "notary/explicit-retrust" "", "notary", Protected("the setting stays in force");
+    SEAL: "_seal/" "KEY", "nodes", Protected("none, because the key stays sealed");
+    RETRACTIONS: "_privileged/notary/retractions" "", "notary", Protected("every trusted artifact becomes invalid until that transaction is retracted");
+    RETRACTION_REASON: "_privileged/notary/reason" "", "notary", Protected("the reason is lost, and the retraction stays in force");
+    MIGRATED_AND_SEALED: "_privileged/notary/migrated" "", "notary", Protected("the ledger counts as not migrated");
     SBOM: "sbom/" "SHA256/PART", "notary", Protected(DOCUMENT_LOST);
-    ATTESTATION: "attestation/" "SUBJECT/SHA256", "sigstore", Protected("gates no longer see the attestation or its components");
+    ATTESTATION: "attestation/" "SUBJECT/SHA256", "sigstore", Protected("gates refuse the artifact until the attestation is stored again or retracted");
     ATTESTATION_DOCUMENT: "attestation-document/" "SHA256/PART", "sigstore", Protected(DOCUMENT_LOST);
     SIGSTORE_LOG: "sigstore/log" "", "sigstore", Protected(LOG_DAMAGED);
     SIGSTORE_SIGNERS: "sigstore/signers" "", "sigstore", Protected(LOG_DAMAGED);

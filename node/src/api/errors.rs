@@ -11,6 +11,7 @@ use quorate_core::hardening::HardeningError;
 use quorate_core::{
     dropped::DroppedLedger,
     position::{LogIndex, Revision},
+    seal::SealError,
 };
 use quorate_ledger::{
     access::Denial,
@@ -140,6 +141,8 @@ reasons! {
     AccessChanged: "access_changed", FailedPrecondition, None;
     Unauthenticated: "unauthenticated", Unauthenticated, None;
     NotPermitted: "not_permitted", PermissionDenied, None;
+    Sealed: "sealed", PermissionDenied, None;
+    AmendmentRequired: "amendment_required", FailedPrecondition, None;
     AdminSignatureRequired: "admin_signature_required", FailedPrecondition, None;
     AdminSignatureStale: "admin_signature_stale", FailedPrecondition, None;
     SignatureMissing: "signature_missing", PermissionDenied, None;
@@ -307,6 +310,11 @@ impl From<Rejection> for Problem {
             Rejection::Denied(Denial::Signature(_) | Denial::NotSigningKey { .. }) => {
                 Reason::SignatureInvalid.of("signature", text)
             }
+            // Not a denial: a build that has an earlier client gets this in normal operation.
+            Rejection::Denied(Denial::Seal { why: SealError::AmendmentRequired { .. }, .. }) => {
+                Reason::AmendmentRequired.refuse(text)
+            }
+            Rejection::Denied(Denial::Seal { .. }) => Reason::Sealed.refuse(text),
             Rejection::Denied(Denial::Hardening(error)) => return error.into(),
             Rejection::Denied(_) => Reason::NotPermitted.refuse(text),
             Rejection::TooManyLedgers => Reason::BlockFull.refuse(text),
@@ -317,9 +325,10 @@ impl From<Rejection> for Problem {
 impl From<HardeningError> for Problem {
     fn from(error: HardeningError) -> Self {
         let reason = match error {
-            HardeningError::SignatureRequired { .. } | HardeningError::SignedLedger { .. } => {
-                Reason::AdminSignatureRequired
-            }
+            HardeningError::SignatureRequired { .. }
+            | HardeningError::SignedLedger { .. }
+            | HardeningError::UnsignedReplacement { .. }
+            | HardeningError::UnregisteredSigner { .. } => Reason::AdminSignatureRequired,
             HardeningError::OtherChange => Reason::AdminSignatureStale,
             HardeningError::InvalidSignature | HardeningError::OtherOrigin | HardeningError::Expired => {
                 Reason::SignatureInvalid

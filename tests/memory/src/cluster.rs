@@ -6,11 +6,12 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use quorate_client::{Client, ClientBuilder, Ledger};
-use quorate_core::access::ANONYMOUS;
+use quorate_core::access::{ANONYMOUS, Role};
 use quorate_core::name::LedgerName;
 use quorate_core::policy::Policy;
 use quorate_ledger::outcome::RequestOutcome;
 
+use crate::access;
 use crate::ledger::NODES;
 use crate::server::serve;
 use crate::service::Connection;
@@ -105,6 +106,31 @@ impl MemoryCluster {
         let request = self.state().system_request();
         let outcome = self.state().create_ledger(&name, request);
         assert!(matches!(outcome, RequestOutcome::Committed(_)), "cannot create {name}: {outcome:?}");
+    }
+
+    /// Grants a role on all user ledgers, or in the whole cluster if it is a cluster role. Unlike on a node, a principal does not
+    /// also get the roles of `anonymous`.
+    ///
+    /// # Panics
+    /// If the grant is invalid, or the cluster is hardened.
+    pub fn grant(&self, principal: &str, role: Role) {
+        access::grant(&mut self.state(), principal, role);
+    }
+
+    /// Enables access control for writes. Reads stay open, and the principal `operator` has every right.
+    ///
+    /// # Panics
+    /// If the cluster is hardened.
+    pub fn close(&self) {
+        access::close(&mut self.state());
+    }
+
+    /// Hardens the cluster, without a record in `_system`. Call this after [`Self::grant`] and [`Self::close`].
+    ///
+    /// From then on, the writes of each principal that has a role are signed with a listed signing key. Those of `operator` stay
+    /// unsigned, so `ledger_as("operator")` can do exactly what a dishonest leader can.
+    pub fn harden(&self) {
+        access::harden(&mut self.state());
     }
 
     /// Moves the time of later blocks forward.

@@ -2,6 +2,9 @@
 
 use std::fmt::Display;
 
+use quorate_core::hardening::HardeningError;
+use quorate_core::seal::SealError;
+use quorate_ledger::access::Denial;
 use quorate_ledger::outcome::{KeyState, Rejection};
 use quorate_proto::convert;
 use quorate_proto::v1::ErrorDetail;
@@ -44,9 +47,26 @@ pub(crate) fn rejected(rejection: &Rejection) -> Status {
             let detail = of_key(&format!("writes[{position}].erase"), state);
             (Code::FailedPrecondition, "erase_of_unknown", detail)
         }
+        Rejection::Denied(denial) => {
+            let (code, reason) = denied(denial);
+            (code, reason, ErrorDetail::default())
+        }
         other => return unimplemented(&format!("the rejection \"{other}\"")),
     };
     status(code, reason, rejection.to_string(), detail)
+}
+
+fn denied(denial: &Denial) -> (Code, &'static str) {
+    match denial {
+        Denial::Seal { why: SealError::AmendmentRequired { .. }, .. } => {
+            (Code::FailedPrecondition, "amendment_required")
+        }
+        Denial::Seal { .. } => (Code::PermissionDenied, "sealed"),
+        Denial::Hardening(
+            HardeningError::SignatureRequired { .. } | HardeningError::UnsignedReplacement { .. },
+        ) => (Code::FailedPrecondition, "admin_signature_required"),
+        _ => (Code::PermissionDenied, "not_permitted"),
+    }
 }
 
 fn status(code: Code, reason: &str, message: impl Into<String>, detail: ErrorDetail) -> Status {

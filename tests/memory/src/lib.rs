@@ -4,10 +4,11 @@
 //! real transition function applies. `quorate-model` builds the proofs, and its roots are compared with those of the transition
 //! function after every block. Checkpoints are signed by the log and three nodes.
 //!
-//! The cluster has no access control, signed transactions, logins, witnesses, quotas or Admin service. Such calls fail as
-//! unimplemented. Pages are limited by their number of keys, and not by their size.
+//! Roles and hardening apply only to writes. The cluster has no client keys, logins, witnesses, quotas or Admin service. Such calls
+//! fail as unimplemented. Pages are limited by their number of keys, and not by their size.
 #![expect(clippy::unwrap_used, reason = "only tests use this crate")]
 
+mod access;
 mod clock;
 mod cluster;
 mod errors;

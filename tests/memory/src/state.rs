@@ -11,6 +11,7 @@ use quorate_core::policy::Policy;
 use quorate_fixtures::ledger::nodes::founders;
 use quorate_fixtures::ledger::replica::{CLUSTER_ID, CLUSTER_NAME, Replica, block, genesis, origin, record};
 use quorate_fixtures::ledger::requests::put;
+use quorate_ledger::access::Access;
 use quorate_ledger::block::{Block, Condition, Precondition, Request};
 use quorate_ledger::outcome::RequestOutcome;
 use quorate_ledger::registry::COSIGNERS_KEY;
@@ -79,6 +80,14 @@ impl State {
             let problem = format!("there is no ledger {name}: create it first");
             refusal(Code::NotFound, "unknown_ledger", "ledger", problem)
         })
+    }
+
+    pub(crate) fn access(&self) -> &Access {
+        &self.replica.store.cluster.access
+    }
+
+    pub(crate) fn access_mut(&mut self) -> &mut Access {
+        &mut self.replica.store.cluster.access
     }
 
     /// The logs of `_system` and `default`, and a majority of the nodes.

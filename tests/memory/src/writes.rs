@@ -7,6 +7,7 @@ use quorate_model::Shown;
 use quorate_proto::v1::{self, precondition, write};
 use tonic::{Code, Status};
 
+use crate::access;
 use crate::errors::{refusal, rejected, unimplemented};
 use crate::state::{self, State};
 use crate::status::ledger_info;
@@ -19,14 +20,15 @@ pub(crate) fn commit(
     if !asked.signature.is_empty() {
         return Err(unimplemented("signed transactions"));
     }
-    writable(&asked.ledger)?;
+    let name = writable(&asked.ledger)?;
     state.ledger(&asked.ledger)?.resolve_size(asked.trusted_size, "trusted_size")?;
     let is_certified = asked.wait() != v1::Wait::Committed;
-    let request = block::Request {
+    let mut request = block::Request {
         writes: asked.writes.into_iter().map(to_write).collect(),
         preconditions: asked.preconditions.into_iter().map(to_precondition).collect(),
         ..state::request(&asked.ledger, author, asked.idempotency_key, asked.not_after)
     };
+    access::sign(state.access(), &name, &mut request);
     let (index, known) = index_of(state.submit(request))?;
     if std::mem::take(&mut state.loses_next_response) {
         // Without details, like the status of a broken connection, so the client cannot tell what happened.

@@ -4,6 +4,7 @@
 //! it is decided again ([`change`]). So a change whose answer was lost is found done, and not done twice.
 //! Functions that make a change return the resulting [`Access`](quorate_client::Access).
 
+mod builders;
 mod certificate;
 mod credentials;
 mod error;
@@ -14,6 +15,7 @@ mod mode;
 mod retry;
 pub mod trail;
 
+pub use builders::overriding_grant;
 pub use certificate::{CertificateError, ClientKey, ca_certificates, subject_of};
 pub use credentials::credential;
 pub use error::AccessError;

@@ -2,4 +2,5 @@
 #![expect(clippy::unwrap_used, reason = "the helpers of tests")]
 #![expect(clippy::disallowed_methods, reason = "tests write keys as other clients would")]
 
+mod builders;
 mod retention;

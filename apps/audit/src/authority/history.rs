@@ -11,6 +11,7 @@ use quorate_core::lineage::{LINEAGE_PREFIX, Lineage};
 use quorate_core::name::{ClusterOrigin, LedgerName};
 use quorate_core::position::LogIndex;
 
+use super::holders::RegisteredKeys;
 use super::powers::{Powers, Violation};
 use crate::signing_keys::{AuthoredTransaction, LEEWAY};
 
@@ -30,6 +31,7 @@ struct ClusterHistory {
     inherited_sizes: BTreeMap<String, u64>,
     /// Each state with the time at which it began, which is 0 for the first. `None` until the cluster is hardened.
     states: Vec<(u64, Option<Powers>)>,
+    registered: RegisteredKeys,
 }
 
 impl AuthorityHistory {
@@ -62,10 +64,10 @@ impl AuthorityHistory {
         writes.into_iter().try_for_each(|write| self.records.put(write))?;
         if may_change_powers && let Some(cluster) = self.clusters.last_mut() {
             let powers = Powers::of(&self.records.view());
-            match cluster.states.last() {
-                None => cluster.states.push((0, powers)),
-                Some((_, before)) if *before == powers => {}
-                Some(_) => cluster.states.push((transaction.time.get(), powers)),
+            let from = if cluster.states.is_empty() { 0 } else { transaction.time.get() };
+            cluster.registered.update(&self.records.view(), from);
+            if cluster.states.last().is_none_or(|(_, before)| *before != powers) {
+                cluster.states.push((from, powers));
             }
         }
         Ok(())
@@ -104,7 +106,11 @@ impl AuthorityHistory {
         let lineage: Lineage = lineage.map(decode).transpose()?.unwrap_or_default();
         let inherited_sizes = lineage.ledgers.into_iter().map(|ledger| (ledger.name, ledger.size)).collect();
         self.records = self.records.continued_by(origin)?;
-        self.clusters.push(ClusterHistory { inherited_sizes, states: Vec::new() });
+        self.clusters.push(ClusterHistory {
+            inherited_sizes,
+            states: Vec::new(),
+            registered: RegisteredKeys::default(),
+        });
         Ok(true)
     }
 
@@ -118,12 +124,14 @@ impl AuthorityHistory {
         let is_writer = |cluster: &&ClusterHistory| {
             cluster.inherited_sizes.get(ledger.as_str()).is_none_or(|size| *size <= index.get())
         };
-        let states = self.clusters.iter().rfind(is_writer).map_or(&[][..], |cluster| &cluster.states);
+        let Some(ClusterHistory { states, registered, .. }) = self.clusters.iter().rfind(is_writer) else {
+            return Ok(false);
+        };
         let time = transaction.leaf.time.get();
         let mut violation = None;
         for (from, powers) in states.iter().rev().skip_while(|(from, _)| *from > time.saturating_add(LEEWAY))
         {
-            match powers.as_ref().map_or(Ok(false), |powers| powers.check(ledger, transaction)) {
+            match powers.as_ref().map_or(Ok(false), |powers| powers.check(ledger, transaction, registered)) {
                 Ok(is_signed) => return Ok(is_signed),
                 Err(found) => violation = violation.or(Some(found)),
             }

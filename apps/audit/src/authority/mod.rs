@@ -4,6 +4,7 @@
 //! `_system`, so they pass if any state near their time allows them. Nothing that precedes the hardening is a violation.
 
 mod history;
+mod holders;
 mod powers;
 #[cfg(test)]
 mod tests;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use prost::Message as _;
-use quorate_core::access::{CLUSTER, Grant, OPERATOR, Right};
+use quorate_core::access::{CLUSTER, OPERATOR, Right};
 use quorate_core::authorship::{SignatureError, WriteDigest};
 use quorate_core::entry::{OpKind, Operation};
 use quorate_core::hardening::{
@@ -12,7 +12,9 @@ use quorate_core::hardening::{
 use quorate_core::hash::Hash;
 use quorate_core::name::{ClusterOrigin, LedgerName};
 use quorate_core::position::Micros;
+use quorate_core::seal::Change;
 
+use super::holders::{Holder, RegisteredKeys};
 use crate::signing_keys::AuthoredTransaction;
 
 /// Why a transaction should not have been committed.
@@ -22,6 +24,10 @@ pub(crate) enum Violation {
     Rule(#[from] HardeningError),
     #[error(transparent)]
     Signature(#[from] SignatureError),
+    #[error("the hardened cluster committed it without a signature, which {0} requires")]
+    Unsigned(String),
+    #[error("it is signed with key {0}, which was not a valid registered key at that time")]
+    Unregistered(Hash),
     #[error("the system record {0} is withheld, deleted or malformed")]
     Record(String),
     #[error("it claims to begin a restored cluster, but {0} has not ended")]
@@ -33,15 +39,7 @@ pub(crate) enum Violation {
 pub(super) struct Powers {
     origin: ClusterOrigin,
     hardening: HardeningRecord,
-    administrators: BTreeMap<Hash, Administrator>,
-}
-
-#[derive(Debug, PartialEq)]
-struct Administrator {
-    principal: String,
-    grants: Vec<Grant>,
-    /// 0 if the key never expires.
-    expires_at: u64,
+    administrators: BTreeMap<Hash, Holder>,
 }
 
 impl Powers {
@@ -51,10 +49,7 @@ impl Powers {
         let administrator = |key: Hash| {
             // Expiry is checked later, at the time of each transaction.
             let principal = view.administrator(&key, Micros::default()).ok()?;
-            let credential = view.credentials.get(&key).filter(|_| principal != OPERATOR);
-            let expires_at = credential.map_or(0, |credential| credential.expires_at);
-            let grants = view.grants(principal).to_vec();
-            Some((key, Administrator { principal: principal.to_owned(), grants, expires_at }))
+            Some((key, Holder::new(view, &key, principal)))
         };
         let keys = hardening.keys.iter().map(AdminKey::id).chain([hardening.recovery_key_id()]);
         let administrators = keys.filter_map(administrator).collect();
@@ -66,18 +61,53 @@ impl Powers {
         &self,
         ledger: &LedgerName,
         transaction: &AuthoredTransaction<'_>,
+        registered: &RegisteredKeys,
     ) -> Result<bool, Violation> {
         let admin_key = self.verify_signature(ledger, transaction)?;
         if transaction.operations.iter().any(|operation| operation.kind == OpKind::Erase) {
             self.check_erasure(ledger, transaction, admin_key)?;
         } else if ledger.is_system() {
             check_audit_record(transaction)?;
-        } else if let Some(key) = admin_key {
-            self.administrator(key, transaction)?;
-        } else if self.hardening.requires_signatures(ledger) && transaction.meta.signature.is_none() {
-            return Err(HardeningError::SignedLedger { ledger: ledger.to_string() }.into());
+        } else if self.hardening.requires_signatures(ledger) {
+            if let Some(key) = admin_key {
+                self.administrator(key, transaction)?;
+            } else if transaction.meta.signature.is_none() {
+                return Err(HardeningError::SignedLedger { ledger: ledger.to_string() }.into());
+            }
+        }
+        if !ledger.is_system() {
+            self.check_signer(ledger, transaction, admin_key, registered)?;
         }
         Ok(admin_key.is_some())
+    }
+
+    /// Checks that a signature is the author's, and that the writes that need one have it and the right to replace.
+    fn check_signer(
+        &self,
+        ledger: &LedgerName,
+        transaction: &AuthoredTransaction<'_>,
+        admin_key: Option<Hash>,
+        registered: &RegisteredKeys,
+    ) -> Result<(), Violation> {
+        let protected = protected_keys(transaction);
+        let key = match (admin_key, protected.first()) {
+            (Some(key), _) => key,
+            (None, None) => return Ok(()),
+            (None, Some(first)) => {
+                let action = format!("changing key \"{}\"", first.escape_ascii());
+                transaction.signer(ledger)?.ok_or(Violation::Unsigned(action))?.key_id()
+            }
+        };
+        let holders = registered.holders(&key, transaction.leaf.time.get());
+        let mut violation = Violation::Unregistered(key);
+        for holder in self.administrators.get(&key).into_iter().chain(holders) {
+            let checked = holder.check_author(key, transaction);
+            match checked.and_then(|()| holder.check_replaces(ledger, &protected)) {
+                Ok(()) => return Ok(()),
+                Err(error) => violation = error.into(),
+            }
+        }
+        Err(violation)
     }
 
     fn verify_signature(
@@ -98,18 +128,9 @@ impl Powers {
         &self,
         key: Hash,
         transaction: &AuthoredTransaction<'_>,
-    ) -> Result<&Administrator, HardeningError> {
+    ) -> Result<&Holder, HardeningError> {
         let administrator = self.administrators.get(&key).ok_or(HardeningError::NotListed { key })?;
-        let principal = administrator.principal.clone();
-        if administrator.expires_at != 0 && transaction.leaf.time.get() >= administrator.expires_at {
-            return Err(HardeningError::InvalidKey { key, principal });
-        }
-        if principal != transaction.meta.author {
-            return Err(HardeningError::OtherAuthor {
-                author: transaction.meta.author.escape_debug().to_string(),
-                principal,
-            });
-        }
+        administrator.check_author(key, transaction)?;
         Ok(administrator)
     }
 
@@ -122,7 +143,7 @@ impl Powers {
         let signing_key = transaction.signer(ledger)?.map(|signer| signer.key_id());
         let unsigned = || HardeningError::SignatureRequired { action: "an erasure".to_owned() };
         let key = admin_key.or(signing_key).ok_or_else(unsigned)?;
-        let Administrator { principal, grants, .. } = self.administrator(key, transaction)?;
+        let Holder { principal, grants, .. } = self.administrator(key, transaction)?;
         let is_granted = |erasure: &Operation| {
             grants
                 .iter()
@@ -135,6 +156,20 @@ impl Powers {
         Err(HardeningError::NotGranted { principal: principal.clone(), action: "this erasure".to_owned() }
             .into())
     }
+}
+
+/// The keys whose writes need a signature whatever the state is. The log does not show attributes, so an auditor cannot tell whether
+/// a put to a sealed key is an amendment.
+fn protected_keys<'a>(transaction: &'a AuthoredTransaction<'_>) -> Vec<&'a [u8]> {
+    let needs_signature = |operation: &&Operation| {
+        let change = match operation.kind {
+            OpKind::Put if operation.expires_at.is_none() => Change::Replace,
+            OpKind::Put | OpKind::Delete => Change::Remove,
+            OpKind::Erase => return false,
+        };
+        change.needs_signature(&operation.key, false)
+    };
+    transaction.operations.iter().filter(needs_signature).map(|operation| &operation.key[..]).collect()
 }
 
 /// Nodes add records to the audit trail, but cannot delete them or make them expire.

@@ -32,6 +32,7 @@ const HOUR: u64 = 3_600_000_000;
 const RECOVERY: u8 = 10;
 const ERASER: u8 = 11;
 const STRANGER: u8 = 12;
+const NOTARY: u8 = 13;
 
 type Record = (Vec<u8>, Vec<u8>);
 
@@ -75,18 +76,22 @@ fn hardening(cluster: u8, hardened_at: u64) -> Record {
 }
 
 fn eraser(revoked: bool) -> Vec<Record> {
-    let principal =
-        PrincipalRecord { name: "dpo".to_owned(), grants: vec![Grant::new(Role::Eraser, "people")] };
+    principal("dpo", Role::Eraser, ERASER, revoked)
+}
+
+/// A principal with a role on the ledger `people`, and its key.
+fn principal(name: &str, role: Role, seed: u8, revoked: bool) -> Vec<Record> {
+    let principal = PrincipalRecord { name: name.to_owned(), grants: vec![Grant::new(role, "people")] };
     let credential = CredentialRecord {
         cluster_id: vec![1; 16].into(),
-        principal: "dpo".to_owned(),
-        public_key: public_key(ERASER).into(),
+        principal: name.to_owned(),
+        public_key: public_key(seed).into(),
         expires_at: 50 * HOUR,
         revoked,
         ..CredentialRecord::default()
     };
     vec![
-        (principal_key("dpo"), principal.encode_to_vec()),
+        (principal_key(name), principal.encode_to_vec()),
         (credential_key(&credential.id()), credential.encode_to_vec()),
     ]
 }
@@ -179,7 +184,11 @@ impl Log {
         };
         let ledger = LedgerName::new(write.ledger).unwrap();
         let time = Micros::new(write.time);
-        let subject = writes_subject(&Hash::ZERO, time, &[WriteDigest::of(&operation(ERASURE.key))]);
+        let subject = writes_subject(
+            &Hash::ZERO,
+            time,
+            &[WriteDigest::of(&operation(write.signed_key.unwrap_or(write.key)))],
+        );
         let signature =
             write.signer.map(|seed| sign(seed, &origin(self.cluster).ledger(&ledger), time, &subject));
         let transaction = AuthoredTransaction {
@@ -199,7 +208,7 @@ impl Log {
     }
 }
 
-/// A transaction of another ledger. Its signature is always for the key of [`ERASURE`].
+/// A transaction of another ledger.
 #[derive(Clone, Copy)]
 struct Write {
     ledger: &'static str,
@@ -209,6 +218,8 @@ struct Write {
     key: &'static str,
     author: &'static str,
     signer: Option<u8>,
+    /// The key that the signature is for, if it is not the one that is written.
+    signed_key: Option<&'static str>,
 }
 
 const ERASURE: Write = Write {
@@ -219,6 +230,7 @@ const ERASURE: Write = Write {
     key: "a",
     author: OPERATOR,
     signer: Some(1),
+    signed_key: None,
 };
 
 #[track_caller]
@@ -257,7 +269,7 @@ fn an_erasure_needs_a_key_that_had_the_role_at_that_time() {
     assert!(!log.check(Write { time: 20 * HOUR + 1, ..unsigned }).unwrap());
     finds(log.check(unsigned), "an erasure requires");
     finds(log.check(Write { signer: Some(STRANGER), ..ERASURE }), "not an administrator key");
-    finds(log.check(Write { key: "b", ..ERASURE }), "signed a different change");
+    finds(log.check(Write { signed_key: Some("b"), ..ERASURE }), "signed a different change");
     finds(log.check(Write { author: OPERATOR, ..by_eraser }), "attributed to");
     finds(log.check(Write { ledger: "other", ..by_eraser }), "no role");
     finds(log.check(Write { time: 50 * HOUR, ..by_eraser }), "has expired");
@@ -279,6 +291,34 @@ fn signed_ledgers_and_the_audit_trail_refuse_other_writes() {
     let record = Write { ledger: "_audit", author: CLUSTER, signer: None, ..put };
     assert!(!log.check(record).unwrap());
     finds(log.check(Write { kind: OpKind::Delete, ..record }), "audit trail");
+}
+
+#[test]
+fn a_lift_needs_a_key_that_was_registered_and_had_the_right_to_replace() {
+    let mut log = Log::hardened(1);
+    log.commit(principal("security", Role::Notary, NOTARY, false), Some(1)).unwrap();
+    let signed = Write { time: 35 * HOUR, author: "security", signer: Some(NOTARY), ..ERASURE };
+    let unseal = Write { kind: OpKind::Delete, key: "_seal/a", ..signed };
+    let retract = Write { kind: OpKind::Put, key: "_privileged/a", ..signed };
+    for write in [unseal, retract] {
+        assert!(log.check(write).unwrap());
+        assert!(log.check(Write { author: OPERATOR, signer: Some(1), ..write }).unwrap());
+        assert!(!log.check(Write { time: 15 * HOUR, signer: None, ..write }).unwrap());
+        finds(log.check(Write { signer: None, ..write }), "without a signature");
+        finds(log.check(Write { signer: Some(STRANGER), ..write }), "not a valid registered key");
+        finds(log.check(Write { time: 25 * HOUR, ..write }), "not a valid registered key");
+        finds(log.check(Write { time: 50 * HOUR, ..write }), "has expired");
+        finds(log.check(Write { author: "dpo", ..write }), "attributed to");
+        finds(log.check(Write { author: "dpo", signer: Some(ERASER), ..write }), "no role");
+        finds(log.check(Write { ledger: "other", ..write }), "no role");
+        finds(log.check(Write { ledger: "signed", ..write }), "not an administrator key");
+    }
+    assert!(!log.check(Write { kind: OpKind::Put, signer: None, ..unseal }).unwrap());
+    finds(log.check(signed), "not an administrator key");
+
+    log.commit(principal("security", Role::Notary, NOTARY, true), Some(1)).unwrap();
+    assert!(log.check(Write { time: 40 * HOUR + 1, ..unseal }).unwrap());
+    finds(log.check(Write { time: 41 * HOUR, ..unseal }), "not a valid registered key");
 }
 
 #[test]

@@ -7,6 +7,7 @@ use quorate_admin::access::{self as admin, Revocation};
 use quorate_client::{Access, Bytes, Grant, Hash};
 use quorate_core::access::{self, ANONYMOUS, OPERATOR, Role};
 
+use super::builders::warn_of_unrestricted_builders;
 use super::keys::client_key_in;
 use super::unlisted;
 use crate::args::Global;
@@ -106,6 +107,7 @@ pub(super) async fn grant(session: &Session, name: &str, grant: &Grant) -> Resul
         session.output.hint(&format!("{name} has no key yet: `quorate access key {name}` creates one"));
     }
     unlisted::warn(session, name).await;
+    warn_of_unrestricted_builders(session, &access, name);
     if name == ANONYMOUS {
         warn_of_public(session, std::slice::from_ref(grant));
         if grant.role == Role::Reader.name() && admin::public_risk(grant).is_none() {

@@ -12,6 +12,7 @@ use quorate_core::access::ed25519_key;
 use quorate_time::clock;
 use serde::Serialize;
 
+use super::builders::warn_of_unrestricted_builders;
 use super::unlisted;
 use crate::args::{Global, parse_nonzero_duration};
 use crate::error::{CliError, Exit};
@@ -87,6 +88,7 @@ pub(super) async fn add(
     }
     let exit = tell(session, args, &credential, secret.as_ref())?;
     unlisted::warn(session, name).await;
+    warn_of_unrestricted_builders(session, &after, name);
     Ok(exit)
 }
 

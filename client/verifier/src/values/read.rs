@@ -104,6 +104,12 @@ impl Value {
         }
     }
 
+    /// Whether the put was marked as an [amendment](quorate_core::seal). A key's first write can have the mark too.
+    #[must_use]
+    pub fn is_amendment(&self) -> bool {
+        quorate_core::seal::is_amendment(&self.attributes)
+    }
+
     /// Decodes the attributes. `None` if they are empty, or not a `ValueAttributes` message.
     #[must_use]
     pub fn described(&self) -> Option<ValueAttributes> {

@@ -84,6 +84,7 @@ spec:
                                 - auditor
                                 - reader
                                 - writer
+                                - builder
                                 - notary
                                 - eraser
                                 - operator

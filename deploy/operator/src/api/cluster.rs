@@ -297,7 +297,7 @@ pub(crate) struct Principal {
 ]))]
 pub(crate) struct Grant {
     /// `quorate access --help` explains the roles.
-    #[schemars(extend("enum" = ["verifier", "auditor", "reader", "writer", "notary", "eraser", "operator", "administrator"]))]
+    #[schemars(extend("enum" = ["verifier", "auditor", "reader", "writer", "builder", "notary", "eraser", "operator", "administrator"]))]
     pub(crate) role: String,
     /// The name of a ledger, the beginning of names and *, or * for all.
     #[schemars(length(min = 1), pattern(r"^[a-z0-9._-]{0,64}\*?$"))]

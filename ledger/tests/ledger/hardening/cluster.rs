@@ -38,7 +38,7 @@ pub(super) const INVALID_KEY: &str = "is revoked, has expired, or is not registe
 
 /// The seed of a key, and its principal.
 #[derive(Clone, Copy)]
-pub(super) struct Key(u8, pub(super) &'static str);
+pub(super) struct Key(pub(super) u8, pub(super) &'static str);
 
 pub(super) const OPERATOR: Key = Key(1, "operator");
 pub(super) const RECOVERY: Key = Key(2, "operator");

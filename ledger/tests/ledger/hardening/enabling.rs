@@ -27,7 +27,7 @@ fn hardening_is_signed_by_a_listed_key_for_the_reviewed_state() {
     let mut cluster = Cluster::running();
     let hardening = cluster.hardening();
     let needed = Features::KNOWN.needed_by(&cluster.system_request(write(&hardening)));
-    assert_eq!(needed, Some((features::HARDENING, "hardening")));
+    assert_eq!(needed, Some((features::HARDENING, "hardening and the role builder")));
     cluster.rejects_records(write(&hardening), UNSIGNED);
     cluster.rejects_signed(PLANTED, write(&hardening), NOT_LISTED);
     cluster.rejects_signed(

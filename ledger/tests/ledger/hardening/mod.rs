@@ -5,4 +5,5 @@ mod cluster;
 mod enabling;
 mod members;
 mod records;
+mod seals;
 mod writes;

@@ -30,14 +30,14 @@ fn append_meta(request: Request, fields: &impl prost::Message) -> Request {
     Request { meta: [&*request.meta, &fields.encode_to_vec()].concat().into(), ..request }
 }
 
-fn admin_signed(cluster: &Cluster, key: Key, ledger: &str, write: Write) -> Request {
+pub(super) fn admin_signed(cluster: &Cluster, key: Key, ledger: &str, write: Write) -> Request {
     let request = cluster.request(ledger, key.1, vec![write]);
     let origin = origin_of(&request);
     let (meta, subject) = admin_meta(&request, &origin, AdminSignature::default()).unwrap();
     append_meta(request, &AdminMeta { signature: Some(key.sign(&origin, START, &subject)), ..meta })
 }
 
-fn build_signed(cluster: &Cluster, write: Write) -> Request {
+pub(super) fn build_signed(cluster: &Cluster, write: Write) -> Request {
     let request = cluster.request("releases", BUILD.1, vec![write]);
     let statement = signatures::statement(&request, origin_of(&request)).unwrap();
     let meta = statement.meta(&ed25519_key(&BUILD.public()).unwrap(), &BUILD.author_key().sign(&statement));

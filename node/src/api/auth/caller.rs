@@ -16,7 +16,7 @@ use quorate_core::{
 use quorate_ledger::access::Access;
 use tonic::Status;
 
-use super::needs::{Need, Subject};
+use super::needs::{Coverage, Need, Subject};
 use crate::{api::errors::Reason, store::state::ReadView, tls::ConnectionInfo};
 
 /// Who makes a call.
@@ -83,10 +83,15 @@ impl Caller {
             let mut permitted =
                 self.principals().filter(|name| self.has_as(name, need, access, ledger)).peekable();
             let Some(first) = permitted.next() else { return false };
-            // A grant can be limited to a key prefix, so the first principal may not cover a write that another does.
-            let covers = |name: &&str| subject.is_covered_by(access.grants(name), ledger);
+            // A grant can be limited to a key prefix or to adding, so the first principal may not cover a write that another
+            // does. A write keeps the caller's name unless it certainly needs the roles of `anonymous`.
+            let rank = |name: &&str| match subject.coverage(access.grants(name), ledger) {
+                Coverage::Full if *name != ANONYMOUS => 0,
+                Coverage::Full | Coverage::IfItAdds => 1,
+                Coverage::None => 2,
+            };
             let name = match permitted.peek() {
-                Some(_) => iter::once(first).chain(permitted).find(covers).unwrap_or(first),
+                Some(_) => iter::once(first).chain(permitted).min_by_key(rank).unwrap_or(first),
                 None => first,
             };
             // Reads of public ledgers still count towards the caller's own limits.

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use quorate_core::{
     access::{Grant, Right},
     name::LedgerName,
+    seal,
 };
 use quorate_proto::v1::{self, write::Write};
 
@@ -123,10 +124,19 @@ pub(in crate::api) trait Subject {
         None
     }
 
-    /// Whether these grants cover every key that it writes.
-    fn is_covered_by(&self, _grants: &[Grant], _ledger: &LedgerName) -> bool {
-        true
+    /// How far these grants cover its writes.
+    fn coverage(&self, _grants: &[Grant], _ledger: &LedgerName) -> Coverage {
+        Coverage::Full
     }
+}
+
+/// Whether grants allow a write, as far as that is known before its key is read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::api) enum Coverage {
+    None,
+    /// Only if it creates its key, or amends one that is not sealed.
+    IfItAdds,
+    Full,
 }
 
 /// The subject of a call that names its ledgers later.
@@ -157,15 +167,26 @@ impl Subject for v1::CommitRequest {
         self.writes.iter().any(|write| matches!(write.write, Some(Write::Erase(_)))).then_some(Right::Erase)
     }
 
-    fn is_covered_by(&self, grants: &[Grant], ledger: &LedgerName) -> bool {
-        self.writes.iter().filter_map(|write| write.write.as_ref()).all(|write| {
-            let (right, key) = match write {
-                Write::Put(put) => (Right::Write, &put.key),
-                Write::Delete(delete) => (Right::Write, &delete.key),
-                Write::Erase(erase) => (Right::Erase, &erase.key),
-            };
-            grants.iter().any(|grant| grant.allows(right, ledger) && key.starts_with(&grant.key_prefix))
-        })
+    fn coverage(&self, grants: &[Grant], ledger: &LedgerName) -> Coverage {
+        let writes = self.writes.iter().filter_map(|write| write.write.as_ref());
+        writes.map(|write| coverage(write, grants, ledger)).min().unwrap_or(Coverage::Full)
+    }
+}
+
+fn coverage(write: &Write, grants: &[Grant], ledger: &LedgerName) -> Coverage {
+    let may = |right, key: &[u8]| {
+        grants.iter().any(|grant| grant.allows(right, ledger) && key.starts_with(&grant.key_prefix))
+    };
+    match write {
+        Write::Erase(erase) if may(Right::Erase, &erase.key) => Coverage::Full,
+        Write::Delete(delete) if seal::may_replace(grants, ledger, &delete.key) => Coverage::Full,
+        Write::Put(put) if seal::may_replace(grants, ledger, &put.key) => Coverage::Full,
+        Write::Put(put)
+            if may(Right::Write, &put.key) && put.expires_at == 0 && !seal::is_reserved(&put.key) =>
+        {
+            Coverage::IfItAdds
+        }
+        _ => Coverage::None,
     }
 }
 
