@@ -20,6 +20,7 @@ use crate::batch::Job;
 use crate::error::Error;
 use crate::event::Event;
 use crate::report::Tally;
+use crate::source::put_options;
 
 /// A transaction is committed once it has this many writes, or values with this many bytes.
 const WRITES: usize = 1_000;
@@ -99,7 +100,11 @@ pub(crate) async fn restore(job: &Job<'_>, cursor: &Key, tally: &mut Tally) -> R
         {
             bytes += last.value.len();
             transaction = transaction
-                .put_with(value.value.clone(), last.value.clone(), options_of(&last))
+                .put_with(
+                    value.value.clone(),
+                    last.value.clone(),
+                    put_options(&value.value, options_of(&last)),
+                )
                 .precondition(Precondition::RevisionEquals(value.value, Some(deletion.revision)));
         }
         if transaction.len() >= WRITES || bytes >= BYTES {

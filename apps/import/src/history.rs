@@ -15,7 +15,7 @@ use crate::error::Error;
 use crate::event::Event;
 use crate::pipeline::{Pipeline, SMALL_BYTES, Step, Stop, WINDOW};
 use crate::report::Tally;
-use crate::source::{Entry, Identity};
+use crate::source::{Entry, Identity, put_options};
 use crate::{dropped, redacted};
 
 /// The last transactions of a killed run may be committed after the next run has begun. That is no reason to give up.
@@ -154,7 +154,8 @@ fn writes(
                 if let Some(has_put) = deletable.get_mut(key) {
                     *has_put = true;
                 }
-                transaction = transaction.put_with(key.clone(), value.clone(), options.clone());
+                transaction =
+                    transaction.put_with(key.clone(), value.clone(), put_options(key, options.clone()));
             }
             Entry::Delete { key, options } => {
                 if deletable.insert(key.clone(), false) == Some(true) {

@@ -12,7 +12,7 @@ use crate::batch::{Batch, Job, is_conflict};
 use crate::error::Error;
 use crate::event::Event;
 use crate::report::Tally;
-use crate::source::Entry;
+use crate::source::{Entry, put_options};
 
 /// How often a batch is tried while others write its keys.
 const ATTEMPTS: usize = 5;
@@ -96,7 +96,7 @@ async fn missing(
             }
         };
         transaction = transaction
-            .put_with(key.clone(), value.clone(), options.clone())
+            .put_with(key.clone(), value.clone(), put_options(key, options.clone()))
             .precondition(Precondition::RevisionEquals(key.clone(), revision));
     }
     Ok((transaction, removed))

@@ -5,12 +5,14 @@
 use bytes::Bytes;
 use quorate_client::{Hash, PutOptions};
 use quorate_core::entry::MAX_KEY_LEN;
+use quorate_core::seal::{self, PRIVILEGED_PREFIX, SEAL_PREFIX};
+use quorate_keys::registry;
 
 use crate::amendments::Amendments;
 use crate::error::Error;
 
 /// The keys under which imports keep their own records.
-pub(crate) const RESERVED: &str = quorate_keys::registry::IMPORT.prefix();
+pub(crate) const RESERVED: &str = registry::IMPORT.prefix();
 
 /// Takes the units of a source, in order. An error ends the reading.
 pub(crate) type Sink<'a> = &'a mut dyn FnMut(Unit) -> Result<(), Error>;
@@ -125,6 +127,10 @@ pub(crate) enum InvalidKey {
     Length(usize),
     #[error("the key begins with {RESERVED}, where imports keep their own records")]
     Reserved,
+    #[error(
+        "the key begins with {SEAL_PREFIX} or {PRIVILEGED_PREFIX}, which are reserved for seals and retractions"
+    )]
+    Privileged,
 }
 
 /// The key in the ledger, or why there can be none.
@@ -136,5 +142,14 @@ pub(crate) fn ledger_key(prefix: &str, key: &[u8]) -> Result<Bytes, InvalidKey> 
     if key.starts_with(RESERVED.as_bytes()) {
         return Err(InvalidKey::Reserved);
     }
+    if seal::is_reserved(&key) {
+        return Err(InvalidKey::Privileged);
+    }
     Ok(key.into())
+}
+
+/// Marks a put as an amendment if one of Quorate's applications depends on its key. Otherwise, a source that has the key of an
+/// artifact's record could lift an untrust with the importer's right to replace.
+pub(crate) fn put_options(key: &[u8], options: PutOptions) -> PutOptions {
+    if registry::is_protected(key) { options.amendment() } else { options }
 }

@@ -1,6 +1,6 @@
 //! Tables in which each row has a key of its own.
 
-use quorate_client::{Revision, Transaction};
+use quorate_client::{ReadOptions, Revision, Transaction};
 use quorate_import::ErrorKind::Rejected;
 use quorate_import::table::WriteMode;
 
@@ -41,6 +41,23 @@ async fn a_changed_row_is_written_only_by_an_update() {
     assert_eq!(importer.counts("60,bob 61,ann").await, [1, 1]);
     assert_eq!(importer.counts("60,bob 61,ann").await, [2, 0]);
     assert_eq!(importer.history("a/60").await, [stored("60", "ann"), stored("60", "bob")]);
+}
+
+#[tokio::test]
+async fn an_import_cannot_lift_an_untrust() {
+    let record = "ab".repeat(32);
+    for mode in [WriteMode::Update, WriteMode::History] {
+        let importer = Importer::new(mode);
+        importer.ledger.commit(Transaction::new().put(record.clone(), "untrusted")).await.unwrap();
+        for key in [format!("_seal/{record}"), "_privileged/notary/retractions".to_owned()] {
+            assert_refused(importer.run(&format!("{key},x")).await, Rejected, "reserved for seals");
+        }
+        importer.run(&format!("{record},trusted other,x")).await.unwrap();
+        for (key, is_amendment) in [(record.as_str(), true), ("other", false)] {
+            let value = importer.ledger.get(key, ReadOptions::new()).await.unwrap().value.unwrap();
+            assert_eq!(value.is_amendment(), is_amendment, "{key}");
+        }
+    }
 }
 
 #[tokio::test]
