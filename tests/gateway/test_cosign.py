@@ -58,6 +58,30 @@ def test_images(work, log, cosign):
     log.authenticate(f"hash:{image[-64:]}", "image.json", 20)
 
 
+def test_a_rotated_key_belongs_to_the_same_party(work, log, cosign):
+    work.sh(f"echo app >app; {cosign.program} generate-key-pair --output-key-prefix next")
+    cosign.sign("sign-blob app --bundle old.json")
+    assert "sigstore rotate release" in work.sh(f"{log.command} allow release --key next.pub", 2)
+    listed = work.json(f"{log.command} rotate release --key next.pub")["registered"]
+    assert [it["name"] for it in listed] == ["release", "release"]
+    cosign.sign("sign-blob app --bundle new.json", "--key next.key")
+    retired = work.sh(f"{log.command} untrust --key cosign.pub --since 0s")
+    assert f"release can still sign with {listed[1]['signer']}" in retired
+    assert "untrusted" in cosign.sign("sign-blob app --bundle late.json", code=1).stderr
+    for bundle in ["old.json", "new.json"]:
+        log.authenticate("app", f"{bundle} --bundle-signer release")
+
+    security = log.allow("security")
+    policy = f'log = "{log.ledger}"\n[approvals]\ncount = 2\nsigstore = ["release", "security"]\n'
+    work.write("gate.toml", policy.encode())
+    gate = "quorate authenticate app --gate gate.toml"
+    assert "1 of 2" in work.sh(gate, 4)
+    log.submit(security.request(work.read("app"))).raise_for_status()
+    work.sh(gate)
+    log.audit()
+    assert [it["name"] for it in work.json(f"{log.command} remove release")["registered"]] == ["security"]
+
+
 def test_every_key_type(work, log, cosign):
     work.sh("echo app >app; echo other >other")
     keys = {

@@ -137,6 +137,18 @@ def test_tampering_with_the_ledger_is_detected(work, log):
     assert "behind its entries" in log.submit(key.request(b"fork")).json()["detail"]
 
 
+def test_a_migration_seals_the_signers(work, log):
+    migrate = f"quorate notary migrate --ledger {log.ledger}"
+    assert "nothing to migrate" in work.sh(migrate)
+    work.sh(f"quorate delete -l {log.ledger} _seal/sigstore/signers")
+    assert "would seal" in work.sh(f"{migrate} --dry-run")
+    assert [work.json(migrate)["sealed_signers"] for _ in range(2)] == [True, False]
+    log.audit()
+
+    work.sh("quorate put sigstore/log junk")
+    assert "no signers were sealed" in work.sh("quorate notary migrate")
+
+
 def test_a_log_keeps_its_key_and_host_name(work, log):
     assert "cannot change" in work.sh(f"{log.command} create --url https://other.example --out log", 2)
     create = f"quorate sigstore --log {log.ledger}-2 create --url {log.url}"

@@ -45,7 +45,8 @@ pub struct Attestation {
     pub signers: Vec<Signer>,
     /// Its index in the Sigstore log, if it is a bundle of that log.
     pub log_entry: Option<u64>,
-    /// The ledger's time of that entry, which a signer cannot backdate.
+    /// If it has such an entry, the earliest ledger time at which one of its signatures was logged, in any encoding. A signer cannot
+    /// backdate this time, and submitting a signature again does not advance it.
     pub logged_at: Option<Micros>,
 }
 
@@ -104,15 +105,16 @@ impl Attestations {
         stored_at: Micros,
     ) -> Result<Attestation, Error> {
         let sha256 = sha256(&[&document.bytes]);
-        if let (Some(log), Some(bundle)) = (&self.log, &document.bundle) {
+        if let (Some(log), Some(bundle), Some(envelope)) = (&self.log, &document.bundle, &document.envelope) {
             match log.verify_bundle(bundle).await.map(|verified| verified.entry) {
                 Ok(entry) => {
+                    let logged_at = log.first_submission(&entry, envelope).await?;
                     return Ok(Attestation {
                         sha256,
                         document,
                         signers: entry.signers,
                         log_entry: Some(entry.index),
-                        logged_at: Some(entry.time),
+                        logged_at: Some(logged_at),
                     });
                 }
                 Err(Error::NotLogged(_)) => {}
@@ -160,11 +162,12 @@ impl Attestations {
             for (key, read) in keys.iter().zip(self.ledger.get_many(keys, ReadOptions::new()).await?) {
                 let reference = reference(read.value.as_ref());
                 if read.value.is_none_or(|stored| stored.value != reference || stored.expires_at.is_some()) {
-                    transaction = transaction.put_reserved(
-                        key.clone(),
-                        reference,
-                        PutOptions::new().content_type("application/json"),
-                    );
+                    let mut options = PutOptions::new().content_type("application/json");
+                    if read.written.is_some() {
+                        // The role builder may write a key again only as an amendment, even after a delete.
+                        options = options.amendment();
+                    }
+                    transaction = transaction.put_reserved(key.clone(), reference, options);
                 }
             }
             if !transaction.is_empty() {

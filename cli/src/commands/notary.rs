@@ -2,6 +2,7 @@
 
 use clap::Subcommand;
 use quorate_notary::RetrustPolicy;
+use quorate_sigstore::{Error as SigstoreError, Log};
 use serde::Serialize;
 
 use super::notarize::LISTED;
@@ -38,7 +39,10 @@ Reads the ledger's log and adds the missing alias entries. The migration does no
 and is safe to interrupt and repeat. Run it after an upgrade, and again after the last client has
 been upgraded. `quorate doctor` reports when a migration is needed.
 
-  quorate notary migrate --ledger builds")]
+If the ledger holds a Sigstore log, the migration also seals the log's signers.
+
+  quorate notary migrate --ledger builds
+  quorate notary migrate --ledger sigstore")]
     Migrate {
         /// List the artifacts that need migration, without writing anything
         #[arg(long)]
@@ -67,6 +71,7 @@ struct Migration {
     ledger: String,
     dry_run: bool,
     artifacts: Vec<Migrated>,
+    sealed_signers: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -98,15 +103,37 @@ async fn migrate(session: &Session, dry_run: bool) -> Result<Exit, CliError> {
     let artifacts = session.notary().migrate(dry_run).await?.artifacts.into_iter();
     let artifacts =
         artifacts.map(|artifact| Migrated { sha256: artifact.key(), name: artifact.name }).collect();
-    let document = Migration { ledger: session.ledger_name.clone(), dry_run, artifacts };
+    let sealed_signers = seal_signers(session, dry_run).await?;
+    let document = Migration { ledger: session.ledger_name.clone(), dry_run, artifacts, sealed_signers };
     session.output.result("migration", &document, |Migration { artifacts, .. }| {
         let listed = artifacts.iter().filter(|_| dry_run || artifacts.len() <= LISTED);
         let names: String = listed.map(|artifact| format!("{}\n", text::line(&artifact.name))).collect();
         let count = text::count(artifacts.len(), "withdrawn artifact");
+        let sealed = match (sealed_signers, dry_run) {
+            (false, _) => "",
+            (true, true) => "would seal the signers of the Sigstore log\n",
+            (true, false) => "sealed the signers of the Sigstore log\n",
+        };
         match (artifacts.len(), dry_run) {
+            (0, _) if sealed_signers => sealed.to_owned(),
             (0, _) => "nothing to migrate\n".to_owned(),
-            (_, true) => format!("{names}would migrate {count}\n"),
-            (_, false) => format!("{names}migrated {count}\n"),
+            (_, true) => format!("{names}would migrate {count}\n{sealed}"),
+            (_, false) => format!("{names}migrated {count}\n{sealed}"),
         }
     })
+}
+
+/// Returns whether the ledger holds a Sigstore log whose signers were not sealed.
+async fn seal_signers(session: &Session, dry_run: bool) -> Result<bool, CliError> {
+    match Log::open(session.ledger.clone()).await {
+        Ok(log) if dry_run => Ok(!log.is_sealed().await?),
+        Ok(log) => Ok(log.seal().await?),
+        Err(SigstoreError::NoLog(_)) => Ok(false),
+        // Any writer can put junk under the key of a log, which must not fail the migration of the artifacts.
+        Err(error @ (SigstoreError::Damaged(_) | SigstoreError::Invalid { .. })) => {
+            session.output.warn(&format!("no signers were sealed: {error}"));
+            Ok(false)
+        }
+        Err(error) => Err(error.into()),
+    }
 }

@@ -30,9 +30,10 @@ pub(crate) struct Args {
 enum Command {
     Create(create::Args),
     Allow(signers::AllowArgs),
+    Rotate(signers::RotateArgs),
     /// List the registered and the untrusted signers
     Signers,
-    /// Remove a registration; the signatures that it admitted no longer authenticate anything
+    /// Remove a signer with all its keys; its signatures no longer authenticate anything
     Remove {
         /// The name that was given to `allow`
         name: String,
@@ -51,6 +52,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         match &args.command {
             Command::Create(create) => create::run(session, args.log.ledger(), create).await,
             Command::Allow(args) => signers::allow(&log.await?, args, output).await,
+            Command::Rotate(args) => signers::rotate(&log.await?, args, output).await,
             Command::Signers => signers::show(&log.await?.signers().await?, output),
             Command::Remove { name } => {
                 signers::show(&log.await?.change_signers(|it| it.remove(name)).await?, output)

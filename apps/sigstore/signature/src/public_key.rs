@@ -97,6 +97,24 @@ impl PublicKey {
         }
     }
 
+    /// Identifies a signature by this key. All encodings that can be derived from it without the private key have the same ID.
+    pub fn signature_id(&self, signature: &[u8]) -> Hash {
+        // If (r, s) is a valid ECDSA signature, so is (r, -s). Verification accepts only one encoding for the other algorithms.
+        let normalised = match &self.key {
+            Key::P256(_) => {
+                p256::ecdsa::Signature::from_der(signature).ok().map(|it| it.normalize_s().to_vec())
+            }
+            Key::P384(_) => {
+                p384::ecdsa::Signature::from_der(signature).ok().map(|it| it.normalize_s().to_vec())
+            }
+            Key::P521(_) => {
+                p521::ecdsa::Signature::from_der(signature).ok().map(|it| it.normalize_s().to_vec())
+            }
+            Key::Rsa(_) | Key::Ed25519(_) => None,
+        };
+        sha256(&[self.id().as_bytes(), normalised.as_deref().unwrap_or(signature)])
+    }
+
     /// Verifies a signature over a message. A DSSE envelope names no algorithm, so each usual one for this key is accepted.
     pub fn verifies_message(&self, message: &[u8], signature: &[u8]) -> bool {
         let with = |hash: HashAlgorithm| self.verifies_digest(&hash.digest(message), signature);

@@ -211,6 +211,31 @@ impl Entry {
         &self.credentials
     }
 
+    pub(crate) const fn is_envelope(&self) -> bool {
+        matches!(self.spec, Spec::Dsse { .. })
+    }
+
+    /// The [ID](PublicKey::signature_id) of each signature, in the order of the credentials.
+    pub(crate) fn signature_ids(&self) -> Vec<Hash> {
+        let signatures = self.spec.parts().2.iter().zip(&self.credentials);
+        signatures
+            .map(|(signature, credential)| credential.key().signature_id(&signature.content.0))
+            .collect()
+    }
+
+    /// Every [digest](Self::digest) under which the signatures of this entry can be logged, given the envelope that they sign.
+    pub(crate) fn digests_of(&self, envelope: &Envelope) -> Vec<Vec<u8>> {
+        let signatures = self.spec.parts().2.iter().zip(&self.credentials);
+        let algorithms: BTreeSet<HashAlgorithm> = signatures
+            .filter_map(|(signature, credential)| credential.key().hash_for(&signature.verifier.key_details))
+            .collect();
+        let message = envelope.signed_message();
+        let mut digests: Vec<_> =
+            algorithms.into_iter().map(|algorithm| algorithm.digest(&message)).collect();
+        digests.push(HashAlgorithm::Sha256.digest(&envelope.payload.0));
+        digests
+    }
+
     pub(crate) fn has_certificate(&self, der: &[u8]) -> bool {
         self.spec
             .parts()

@@ -1,16 +1,15 @@
-//! Opens a log, and reads and changes its signers.
+//! Opens a log, and reads the keys of its tree.
+//!
+//! A gateway never marks a write as an amendment, whereas a builder can rewrite the head in no other way. Such a value is damage,
+//! and so is every entry of the transaction that wrote it.
 
-use quorate_client::{
-    Ledger, LogIndex, Micros, Precondition, PutOptions, ReadOptions, Revision, Transaction, Value,
-};
+use quorate_client::{Ledger, LogIndex, Micros, ReadOptions, Revision, Value};
 use quorate_core::tree::Frontier;
 use quorate_keys::Key;
 
 use super::descriptor::Descriptor;
 use super::layout;
-use crate::error::{Error, is_conflict};
-use crate::format::json;
-use crate::signer::registry::Signers;
+use crate::error::Error;
 
 /// A transparency log in a ledger. Reading it needs the role `reader`, and changing it the role `notary`.
 #[derive(Debug, Clone)]
@@ -41,50 +40,14 @@ impl Log {
         &self.descriptor
     }
 
-    /// The current rules and untrusts. Verdicts depend on them, so the read has an [age limit](Ledger::for_verdicts).
-    pub async fn signers(&self) -> Result<Signers, Error> {
-        let log = Self { ledger: self.ledger.for_verdicts(), descriptor: self.descriptor.clone() };
-        decode_signers(&log.require(layout::SIGNERS, ReadOptions::new()).await?.value)
-    }
-
-    /// Changes the signers atomically, and returns the result. No gateway appends an entry under the old rules afterwards.
-    pub async fn change_signers(
-        &self,
-        change: impl Fn(&mut Signers) -> Result<(), Error>,
-    ) -> Result<Signers, Error> {
-        loop {
-            let stored = self.require(layout::SIGNERS, ReadOptions::new()).await?;
-            let mut signers = decode_signers(&stored.value)?;
-            change(&mut signers)?;
-            let unchanged = Precondition::at_revision(layout::SIGNERS, stored.revision.get());
-            match self
-                .ledger
-                .commit(
-                    Transaction::new()
-                        .put_reserved(layout::SIGNERS, json::encode(&signers), PutOptions::new())
-                        .precondition(unchanged),
-                )
-                .await
-            {
-                Ok(_) => return Ok(signers),
-                Err(error) if is_conflict(&error) => {}
-                Err(error) => return Err(error.into()),
-            }
-        }
-    }
-
-    pub(super) async fn require(&self, key: Key, options: ReadOptions) -> Result<Value, Error> {
-        self.ledger.get(&key, options).await?.value.ok_or_else(|| Error::damaged_key(key))
-    }
-
     pub(super) async fn tree(&self) -> Result<Frontier, Error> {
-        layout::decode_head(&self.require(layout::HEAD, ReadOptions::new()).await?.value)
+        tree_in(self.ledger.get(layout::HEAD, ReadOptions::new()).await?.value.as_ref())
     }
 
     /// The tree that a transaction produced, and the ledger's time of that transaction.
     pub(super) async fn batch_at(&self, transaction: LogIndex) -> Result<(Frontier, Micros), Error> {
         let (head, time) = write_at(&self.ledger, &layout::HEAD, transaction).await?;
-        Ok((layout::decode_head(&head.value)?, time))
+        Ok((tree_in(Some(&head))?, time))
     }
 }
 
@@ -104,9 +67,13 @@ pub(crate) async fn write_at(
 
 /// Requires that a key still holds the first value that was written to it.
 pub(super) fn written_once(key: impl AsRef<[u8]>, value: Option<Value>) -> Result<Value, Error> {
-    value.filter(|value| value.revision == Revision::FIRST).ok_or_else(|| Error::damaged_key(key))
+    value
+        .filter(|value| value.revision == Revision::FIRST && !value.is_amendment())
+        .ok_or_else(|| Error::damaged_key(key))
 }
 
-pub(super) fn decode_signers(value: &[u8]) -> Result<Signers, Error> {
-    serde_json::from_slice(value).map_err(|_| Error::damaged_key(layout::SIGNERS))
+/// Decodes a value of the head, which must exist.
+pub(super) fn tree_in(head: Option<&Value>) -> Result<Frontier, Error> {
+    let head = head.filter(|head| !head.is_amendment()).ok_or_else(|| Error::damaged_key(layout::HEAD))?;
+    layout::decode_head(&head.value)
 }

@@ -2,18 +2,20 @@
 //!
 //! Each batch must write exactly the tree and the index keys that follow from its entries. Each entry must have a valid signature,
 //! as far as it shows one, by a signer that was registered at the time. Only the head and the signers may ever be rewritten.
+//! An amendment of the signers is ignored, as it is by every reader. Any other amendment is a finding.
 
 use std::collections::BTreeMap;
 
-use quorate_client::{Ledger, LogIndex, OpKind, ReadOptions, Revision, TransactionRecord};
+use quorate_client::{Ledger, LogIndex, OpKind, ReadOptions, Revision, TransactionRecord, Value};
 use quorate_core::tree::Frontier;
 use quorate_keys::Key;
 use quorate_keys::registry::{SIGSTORE_ENTRY, SIGSTORE_LOG};
 
 use super::batch::Batch;
 use super::descriptor::Descriptor;
-use super::handle::decode_signers;
+use super::handle::tree_in;
 use super::layout;
+use super::signers::{StoredSigners, decode_signers};
 use crate::error::Error;
 use crate::format::entry::Entry;
 use crate::signer::registry::Signers;
@@ -31,10 +33,11 @@ impl Replay {
         let mut replay = Self::default();
         let Some(last) = next.previous() else { return Ok(replay) };
         if let Some(head) = ledger.get(layout::HEAD, ReadOptions::new().at(last)).await?.value {
-            replay.tree = layout::decode_head(&head.value)?;
+            replay.tree = tree_in(Some(&head))?;
         }
-        if let Some(signers) = ledger.get(layout::SIGNERS, ReadOptions::new().at(last)).await?.value {
-            replay.signers = decode_signers(&signers.value)?;
+        let signers = ledger.get(layout::SIGNERS, ReadOptions::new().at(last)).await?;
+        if let Some(stored) = StoredSigners::resolve(ledger, &signers).await? {
+            replay.signers = stored.signers;
         }
         Ok(replay)
     }
@@ -97,12 +100,16 @@ fn log_writes(transaction: &TransactionRecord) -> Result<BTreeMap<Key, Vec<u8>>,
         let Some(key) = SIGSTORE_LOG.recognise(&operation.key).filter(|key| *key != layout::TURN) else {
             continue;
         };
+        let is_amendment = operation.value.as_ref().is_some_and(Value::is_amendment);
+        if is_amendment && key == layout::SIGNERS {
+            continue;
+        }
         let is_permanent = operation.kind == OpKind::Put && operation.expires_at.is_none();
         let may_write =
             operation.revision == Revision::FIRST || key == layout::HEAD || key == layout::SIGNERS;
-        let value = operation.value.as_ref().filter(|_| is_permanent && may_write);
+        let value = operation.value.as_ref().filter(|_| is_permanent && may_write && !is_amendment);
         let value = value.ok_or_else(|| {
-            Error::Damaged(format!("{key} was overwritten, deleted, erased or set to expire"))
+            Error::Damaged(format!("{key} was overwritten, amended, deleted, erased or set to expire"))
         })?;
         writes.insert(key, value.value.to_vec());
     }

@@ -24,7 +24,7 @@ use crate::signer::registry::Signers;
 use crate::signer::report::Signer;
 
 /// Entries per read. With the largest entries, a response has 8 MiB.
-const PAGE: usize = 128;
+pub(super) const PAGE: usize = 128;
 const READS_IN_FLIGHT: usize = 32;
 
 /// What to search for.
@@ -106,6 +106,26 @@ impl Log {
         before: u64,
         limit: usize,
     ) -> Result<Vec<LoggedEntry>, Error> {
+        let indexes = self.indexes(search, before, limit).await?;
+        let (signers, mut entries) = (self.signers().await?, Vec::new());
+        for page in indexes.chunks(PAGE) {
+            entries.extend(self.entries(page, &signers).await?);
+        }
+        match entries.iter().find(|found| !search.matches(&found.entry)) {
+            Some(other) => {
+                Err(Error::Damaged(format!("the index lists entry {}, which does not match", other.index)))
+            }
+            None => Ok(entries),
+        }
+    }
+
+    /// The newest `limit` indexes below `before` that the search index lists.
+    pub(super) async fn indexes(
+        &self,
+        search: &Search,
+        before: u64,
+        limit: usize,
+    ) -> Result<Vec<u64>, Error> {
         let (query, needed) = match search {
             // These keys are not in the order of the log, so all are needed.
             Search::Digest(digest) => (Query::Prefix(layout::digest_prefix(digest).into()), usize::MAX),
@@ -133,17 +153,7 @@ impl Log {
             let fits = |index: &u64| !matches!(search, Search::Signer(signer) if layout::by_signer(signer, *index).as_ref() != key);
             indexes.insert(index.filter(fits).ok_or_else(|| Error::damaged_key(&key))?);
         }
-        let indexes: Vec<u64> = indexes.range(..before).rev().take(limit).copied().collect();
-        let (signers, mut entries) = (self.signers().await?, Vec::new());
-        for page in indexes.chunks(PAGE) {
-            entries.extend(self.entries(page, &signers).await?);
-        }
-        match entries.iter().find(|found| !search.matches(&found.entry)) {
-            Some(other) => {
-                Err(Error::Damaged(format!("the index lists entry {}, which does not match", other.index)))
-            }
-            None => Ok(entries),
-        }
+        Ok(indexes.range(..before).rev().take(limit).copied().collect())
     }
 
     pub(super) async fn entries(

@@ -107,7 +107,7 @@ impl Setup {
             let unwritten = Precondition::at_revision(key.clone(), 0);
             transaction = transaction.put_reserved(key, value, PutOptions::new()).precondition(unwritten);
         }
-        ledger.commit(transaction).await?;
+        ledger.commit(transaction.seal(layout::SIGNERS)).await?;
         Ok(Log { ledger, descriptor })
     }
 

@@ -6,8 +6,9 @@ use quorate_client::{Precondition, PutOptions, ReadOptions, Transaction};
 use quorate_core::tree::Frontier;
 use tokio::time::{Instant, sleep};
 
-use super::handle::{Log, decode_signers};
+use super::handle::{Log, tree_in};
 use super::layout;
+use super::signers::StoredSigners;
 use crate::error::Error;
 use crate::signer::registry::Signers;
 
@@ -58,7 +59,6 @@ impl View {
                 .get_many(&[layout::HEAD, layout::SIGNERS, layout::TURN], ReadOptions::new())
                 .await?;
             let head = reads[0].value.as_ref().ok_or_else(|| Error::damaged_key(layout::HEAD))?;
-            let signers = reads[1].value.as_ref().ok_or_else(|| Error::damaged_key(layout::SIGNERS))?;
             let turn = reads[2].written;
             let is_claimed =
                 turn.is_some_and(|turn| turn.revision.get() != self.turn_revision && turn.index > head.index);
@@ -66,11 +66,12 @@ impl View {
                 sleep(TURN_POLL).await;
                 continue;
             }
+            let stored = StoredSigners::require(&log.ledger, &reads[1]).await?;
             *self = Self {
-                tree: layout::decode_head(&head.value)?,
-                signers: decode_signers(&signers.value)?,
+                tree: tree_in(Some(head))?,
+                signers: stored.signers,
                 head_revision: head.revision.get(),
-                signers_revision: signers.revision.get(),
+                signers_revision: stored.revision,
                 turn_revision: turn.map_or(0, |turn| turn.revision.get()),
             };
             return Ok(());

@@ -1,4 +1,7 @@
 //! The signers of a log. A signer that matches no rule is refused, and an untrust overrides every rule.
+//!
+//! A signer has one name and any number of rules. Its first rule is stored under `NAME`, and later ones under `NAME#2`, `NAME#3`
+//! and so on. No name can contain `#`, and earlier releases, which reject unknown fields, read such a label as another name.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -20,6 +23,8 @@ use crate::format::json::Base64;
 const SUBMISSION_SKEW: Duration = Duration::from_secs(60);
 /// The same for the ledger's time of an entry. It is wider, so that an entry that was just admitted also verifies.
 const VERIFICATION_SKEW: Duration = Duration::from_secs(300);
+/// Separates the name from the number in the label of a rule.
+const SEPARATOR: char = '#';
 
 /// The rules and untrusts of a log. Unknown fields are an error, because they could be restrictions.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,7 +49,7 @@ enum Kind {
 /// The status of a signature's signer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Standing {
-    /// The rules with these names admit it.
+    /// The signers with these names have a rule that admits it.
     Registered(Vec<String>),
     /// No rule admits it. If a pattern matches, this says what is wrong with the certificate.
     Unregistered(Option<String>),
@@ -103,9 +108,19 @@ pub fn matches_wildcard(pattern: &str, text: &str) -> bool {
 }
 
 impl Signers {
-    /// The rules by name.
+    /// The rules by label: `NAME` for the first rule of a signer, and `NAME#2` and so on for those that [`Self::rotate`] added.
     pub const fn rules(&self) -> &BTreeMap<String, Rule> {
         &self.rules
+    }
+
+    /// Every rule with the name of its signer. The rules of one signer are adjacent.
+    pub fn registrations(&self) -> impl Iterator<Item = (&str, &Rule)> {
+        self.rules.iter().map(|(label, rule)| (name_in(label), rule))
+    }
+
+    /// The rules of the signer with this name; empty if it is not registered.
+    pub fn rules_of(&self, name: &str) -> Vec<&Rule> {
+        self.registrations().filter(|(own, _)| *own == name).map(|(_, rule)| rule).collect()
     }
 
     /// The untrusted signers, each with the time from which its entries are untrusted.
@@ -113,19 +128,35 @@ impl Signers {
         self.untrusted.iter().map(|(signer, since)| (signer, Micros::new(*since)))
     }
 
-    /// Adds a rule. It never replaces a different rule, and never lifts an untrust.
+    /// Registers a signer with its first rule. It never replaces a different rule, and never lifts an untrust.
     pub fn allow(&mut self, name: &str, rule: &Rule) -> Result<(), Error> {
         if !(1..=64).contains(&name.len())
             || !name.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c))
         {
             return Err(Error::invalid("signer name", "expected 1 to 64 letters, digits, '.', '_' or '-'"));
         }
-        if self.rules.get(name).is_some_and(|existing| existing != rule) {
-            return Err(Error::invalid(
-                "signer name",
-                format!("{name} is in use; choose another name, or remove it first"),
-            ));
+        let existing = self.rules_of(name);
+        if !existing.is_empty() && !existing.contains(&rule) {
+            let problem = format!(
+                "{name} is in use; `quorate sigstore rotate {name}` gives that signer another key or identity, \
+                 and a different signer needs a different name"
+            );
+            return Err(Error::invalid("signer name", problem));
         }
+        self.add(name, rule)
+    }
+
+    /// Gives a registered signer a further rule under the same name. Its earlier rules stay, and no untrust is lifted.
+    pub fn rotate(&mut self, name: &str, rule: &Rule) -> Result<(), Error> {
+        if self.rules_of(name).is_empty() {
+            let problem =
+                format!("{name} is not registered; `quorate sigstore allow` registers a new signer");
+            return Err(Error::invalid("signer name", problem));
+        }
+        self.add(name, rule)
+    }
+
+    fn add(&mut self, name: &str, rule: &Rule) -> Result<(), Error> {
         let signer = match &rule.0 {
             Kind::Key(der) => SignerId::key(sha256(&[&der.0])),
             Kind::Identity { pattern, .. } => SignerId::identity(pattern),
@@ -136,16 +167,26 @@ impl Signers {
                 format!("{signer} is untrusted; `quorate sigstore retrust` lifts that"),
             ));
         }
-        self.rules.insert(name.to_owned(), rule.clone());
+        if self.rules_of(name).contains(&rule) {
+            return Ok(());
+        }
+        let mut label = name.to_owned();
+        let mut number = 1;
+        while self.rules.contains_key(&label) {
+            number += 1;
+            label = format!("{name}{SEPARATOR}{number}");
+        }
+        self.rules.insert(label, rule.clone());
         Ok(())
     }
 
-    /// Removes a rule, so that the signatures that it admitted no longer authenticate anything.
+    /// Removes all rules of a signer, so that the signatures that they admitted no longer authenticate anything.
     pub fn remove(&mut self, name: &str) -> Result<(), Error> {
-        self.rules
-            .remove(name)
-            .map(drop)
-            .ok_or_else(|| Error::invalid("signer name", format!("{name} is not registered")))
+        if self.rules_of(name).is_empty() {
+            return Err(Error::invalid("signer name", format!("{name} is not registered")));
+        }
+        self.rules.retain(|label, _| name_in(label) != name);
+        Ok(())
     }
 
     /// Untrusts the entries of a signer from a time on. Repeating this can only move that time back.
@@ -192,14 +233,20 @@ impl Signers {
 
     fn registration(&self, credential: &Credential, time: Micros, skew: Duration) -> Standing {
         let (mut names, mut problem) = (Vec::new(), None);
-        for (name, rule) in &self.rules {
+        for (name, rule) in self.registrations() {
             match rule.admits(credential, time, skew) {
-                Ok(admits) => names.extend(admits.then(|| name.clone())),
+                Ok(admits) => names.extend(admits.then(|| name.to_owned())),
                 Err(error) => problem = Some(format!("its certificate is not valid for {name}: {error}")),
             }
         }
+        // Several patterns of one signer can match the same certificate.
+        names.dedup();
         if names.is_empty() { Standing::Unregistered(problem) } else { Standing::Registered(names) }
     }
+}
+
+fn name_in(label: &str) -> &str {
+    label.split_once(SEPARATOR).map_or(label, |(name, _)| name)
 }
 
 impl Standing {

@@ -2,16 +2,8 @@
 
 use quorate_client::{ReadOptions, Transaction};
 use quorate_sigstore::{Attestations, Document, Error};
-use serde_json::json;
 
-use crate::support::{Fixture, Key};
-
-fn statement(subjects: &[String]) -> String {
-    let subjects: Vec<_> = subjects.iter().map(|digest| json!({"digest": {"sha256": digest}})).collect();
-    let kind = "https://slsa.dev/provenance/v1";
-    json!({"_type": "https://in-toto.io/Statement/v1", "predicateType": kind, "subject": subjects})
-        .to_string()
-}
+use crate::support::{Fixture, Key, statement};
 
 fn document(text: impl ToString) -> Document {
     Document::parse_all(text.to_string().into()).unwrap().remove(0)
@@ -39,6 +31,25 @@ async fn a_signed_attestation_needs_a_registered_or_given_key() {
         standings.push(listed.verified.unwrap().signers.first().map(|signer| signer.standing.word()));
     }
     assert_eq!(standings, [Some("registered"), Some("unregistered"), None]);
+}
+
+#[tokio::test]
+async fn a_reference_is_written_again_only_as_an_amendment() {
+    let ledger = quorate_memory::MemoryCluster::new().ledger().await;
+    let store = Attestations::open(ledger.clone(), None).await.unwrap();
+    let subjects = ["a".repeat(64)];
+    let attestation = store.verify(document(statement(&subjects)), &[]).await.unwrap();
+    let key = format!("attestation/{}/{}", subjects[0], attestation.sha256);
+    let stores_an_amendment = async || {
+        store.store(&attestation).await.unwrap();
+        assert!(store.list(&subjects).await.unwrap()[0].verified.is_ok());
+        ledger.get(&key, ReadOptions::new()).await.unwrap().value.unwrap().is_amendment()
+    };
+    assert!(!stores_an_amendment().await);
+    for loss in [Transaction::new().put(key.clone(), "junk"), Transaction::new().delete(key.clone())] {
+        ledger.commit(loss).await.unwrap();
+        assert!(stores_an_amendment().await);
+    }
 }
 
 #[tokio::test]

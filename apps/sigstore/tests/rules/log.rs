@@ -2,31 +2,19 @@
 
 use std::time::Duration;
 
-use futures::TryStreamExt as _;
 use futures::future::join_all;
-use quorate_client::{Hash, Ledger, LogIndex, LogRecord, Micros, ReadOptions, Transaction};
+use quorate_client::{Hash, LogIndex, Micros, ReadOptions, Transaction};
 use quorate_core::hash::{leaf_hash, sha256};
 use quorate_core::note::{NoteSignature, SignedNote};
 use quorate_core::tree::Frontier;
 use quorate_notary::{Artifact, Artifacts, Claim, Notary, Requirements, Verdict};
-use quorate_sigstore::{Error, Replay, Rule, Search, Sequencer, Submission, authenticate};
+use quorate_sigstore::{Error, Rule, Search, Sequencer, Submission, authenticate};
 
-use crate::support::{ALL_TIMES, Fixture, Key, by_digest, parse_bundle};
+use crate::support::{ALL_TIMES, Fixture, Key, by_digest, parse_bundle, replay};
 
 /// Returns the index of the new entry.
 async fn append(sequencer: &Sequencer, submission: Submission) -> u64 {
     sequencer.submit(submission).await.unwrap().to_json()["logIndex"].as_str().unwrap().parse().unwrap()
-}
-
-async fn replay(ledger: &Ledger, from: LogIndex) -> Result<(), Error> {
-    let mut replay = Replay::resume(ledger, from).await?;
-    let mut records = ledger.transactions(from, None, true);
-    while let Some(record) = records.try_next().await? {
-        if let LogRecord::Transaction(transaction) = record {
-            replay.apply(&transaction)?;
-        }
-    }
-    Ok(())
 }
 
 #[tokio::test]

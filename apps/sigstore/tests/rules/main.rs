@@ -4,4 +4,6 @@
 
 mod attestations;
 mod log;
+mod repeats;
+mod signers;
 mod support;

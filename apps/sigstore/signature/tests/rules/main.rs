@@ -71,6 +71,34 @@ fn weak_keys_are_refused_and_a_key_has_one_id() {
 }
 
 #[test]
+fn an_ecdsa_signature_and_its_negation_have_one_id() {
+    macro_rules! check {
+        ($curve:ident, $name:literal, $other:literal) => {
+            let key = key(stringify!($curve));
+            let signature = vector($name);
+            let parsed = $curve::ecdsa::Signature::from_der(&signature).unwrap();
+            let negated = $curve::ecdsa::Signature::from_scalars(parsed.r(), -parsed.s()).unwrap().to_der();
+            assert!(key.verifies_message(MESSAGE, negated.as_bytes()));
+            assert_eq!(key.signature_id(negated.as_bytes()), key.signature_id(&signature));
+            assert_ne!(key.signature_id(&vector($other)), key.signature_id(&signature));
+        };
+    }
+    check!(p256, "p256/sha256", "p256/sha512");
+    check!(p384, "p384/sha384", "p384/sha256");
+    check!(p521, "p521/sha512", "p521/sha256");
+}
+
+#[test]
+fn a_padded_signature_is_invalid() {
+    for name in ["p256/sha256", "rsa2048/sha256", "ed25519/pure"] {
+        let key = key(name.split_once('/').unwrap().0);
+        for padded in [[vec![0], vector(name)].concat(), [vector(name), vec![0]].concat()] {
+            assert!(!key.verifies_message(MESSAGE, &padded), "{name}");
+        }
+    }
+}
+
+#[test]
 fn an_ed25519_signature_of_a_digest_is_ed25519ph() {
     let secret = SigningKey::from_bytes(&[7; 32]);
     let public = PublicKey::from_der(&ed25519_der(secret.verifying_key().to_bytes())).unwrap();

@@ -1,0 +1,112 @@
+//! Reads, changes and seals the key that holds a log's signers.
+//!
+//! Replacing a sealed key needs an entitled principal and, in a hardened cluster, its signature. Amending the key can need neither,
+//! so every reader uses the newest value that is not an amendment, and every change starts from that value.
+
+use futures::TryStreamExt as _;
+use quorate_client::{Ledger, Precondition, PutOptions, Read, ReadOptions, Transaction, Value};
+use quorate_core::seal::seal_key;
+
+use super::handle::Log;
+use super::layout;
+use crate::error::{Error, is_conflict};
+use crate::format::json;
+use crate::signer::registry::Signers;
+
+/// The signers that are in force.
+pub(super) struct StoredSigners {
+    pub(super) signers: Signers,
+    /// The revision of the key's newest write, which may be an amendment.
+    pub(super) revision: u64,
+}
+
+impl Log {
+    /// The current rules and untrusts. Verdicts depend on them, so the read has an [age limit](Ledger::for_verdicts).
+    pub async fn signers(&self) -> Result<Signers, Error> {
+        Ok(StoredSigners::read(&self.ledger.for_verdicts()).await?.signers)
+    }
+
+    /// Changes and seals the signers atomically, and returns the result. No gateway appends an entry under the old rules afterwards.
+    pub async fn change_signers(
+        &self,
+        change: impl Fn(&mut Signers) -> Result<(), Error>,
+    ) -> Result<Signers, Error> {
+        loop {
+            let StoredSigners { mut signers, revision } = StoredSigners::read(&self.ledger).await?;
+            change(&mut signers)?;
+            let transaction = Transaction::new()
+                .put_reserved(layout::SIGNERS, json::encode(&signers), PutOptions::new())
+                .seal(layout::SIGNERS)
+                .precondition(Precondition::at_revision(layout::SIGNERS, revision));
+            match self.ledger.commit(transaction).await {
+                Ok(_) => return Ok(signers),
+                Err(error) if is_conflict(&error) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+    }
+
+    /// Whether the signers are sealed. Those of a log that only earlier releases have written are not.
+    pub async fn is_sealed(&self) -> Result<bool, Error> {
+        let seal = self.ledger.get(seal_key(layout::SIGNERS.as_ref()), ReadOptions::new()).await?;
+        Ok(seal.value.is_some())
+    }
+
+    /// Seals the signers unless they are sealed, and returns whether it wrote anything.
+    pub async fn seal(&self) -> Result<bool, Error> {
+        if self.is_sealed().await? {
+            return Ok(false);
+        }
+        let current = self.ledger.get(layout::SIGNERS, ReadOptions::new()).await?;
+        if current.value.is_some_and(|value| value.is_amendment()) {
+            // Earlier releases obey an amendment, so it must not remain the current value.
+            self.change_signers(|_| Ok(())).await?;
+        } else {
+            // Unlike a change, a seal alone needs no signature.
+            self.ledger.commit(Transaction::new().seal(layout::SIGNERS)).await?;
+        }
+        Ok(true)
+    }
+}
+
+impl StoredSigners {
+    async fn read(ledger: &Ledger) -> Result<Self, Error> {
+        Self::require(ledger, &ledger.get(layout::SIGNERS, ReadOptions::new()).await?).await
+    }
+
+    /// Like [`Self::resolve`], for a log that is known to exist.
+    pub(super) async fn require(ledger: &Ledger, read: &Read<Option<Value>>) -> Result<Self, Error> {
+        Self::resolve(ledger, read).await?.ok_or_else(damaged)
+    }
+
+    /// The signers as of a read of their key, or `None` if the key had no writes other than amendments.
+    pub(super) async fn resolve(ledger: &Ledger, read: &Read<Option<Value>>) -> Result<Option<Self>, Error> {
+        let Some(written) = read.written else { return Ok(None) };
+        let revision = written.revision.get();
+        if let Some(value) = read.value.as_ref().filter(|value| !value.is_amendment()) {
+            return Ok(Some(Self { signers: decode_signers(&value.value)?, revision }));
+        }
+        let mut history =
+            ledger.history(layout::SIGNERS).options(ReadOptions::new().at(written.index)).stream();
+        while let Some(write) = history.try_next().await? {
+            // Skipping a deleted, erased or expiring value could lift an untrust that it held.
+            let value = write.value.ok_or_else(damaged)?;
+            if value.is_amendment() {
+                continue;
+            }
+            if write.expires_at.is_some() {
+                return Err(damaged());
+            }
+            return Ok(Some(Self { signers: decode_signers(&value.value)?, revision }));
+        }
+        Ok(None)
+    }
+}
+
+pub(super) fn decode_signers(value: &[u8]) -> Result<Signers, Error> {
+    serde_json::from_slice(value).map_err(|_| damaged())
+}
+
+fn damaged() -> Error {
+    Error::damaged_key(layout::SIGNERS)
+}
