@@ -4,21 +4,12 @@
 //! Approvals that share a name or a key count once, so one party cannot meet the count by writing twice, by being listed under
 //! two of its names, or by rotating its key.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use futures::{StreamExt as _, TryStreamExt as _};
-use quorate_client::{Ledger, LogIndex, Micros, Signer as KeySigner, VerifiedReceipt};
-use quorate_core::hash::sha256;
-use quorate_notary::authorship::{signer_of, value_in};
-use quorate_notary::{Artifact, Background, Notary, TrustedRecord};
-use quorate_sigstore::{Attestation, Log, Signer};
+use quorate_notary::{Artifact, Review, TrustedRecord};
 
-use crate::error::Error;
 use crate::policy::ApprovalRule;
-
-/// The statement that `cosign sign` signs for an image. Other attestations describe an artifact without approving it.
-const COSIGN_SIGNATURE: &str = "https://sigstore.dev/cosign/sign/v1";
-const TRANSACTIONS_IN_FLIGHT: usize = 8;
+use crate::support::{Signature, Support, Writer};
 
 /// One record or signature that counts.
 #[derive(Debug, Clone)]
@@ -29,77 +20,6 @@ pub(crate) struct Approval {
     pub(crate) covers_manifest: bool,
 }
 
-/// A signature of an artifact in the Sigstore log.
-pub(crate) struct Signature {
-    signer: Signer,
-    logged_at: Micros,
-    covers_manifest: bool,
-}
-
-/// Who wrote each transaction, as far as a rule needs to know.
-#[derive(Default)]
-pub(crate) struct Writers(BTreeMap<LogIndex, Writer>);
-
-#[derive(Default)]
-struct Writer {
-    author: Option<String>,
-    signed: Option<(KeySigner, VerifiedReceipt)>,
-}
-
-impl Writers {
-    pub(crate) async fn read(
-        ledger: &Ledger,
-        rule: &ApprovalRule,
-        backgrounds: &[Background],
-    ) -> Result<Self, Error> {
-        let indexes: BTreeSet<_> = backgrounds.iter().flat_map(|it| &it.records).map(|it| it.index).collect();
-        let reads: Vec<_> = indexes.into_iter().map(|index| Writer::read(ledger, rule, index)).collect();
-        futures::stream::iter(reads).buffer_unordered(TRANSACTIONS_IN_FLIGHT).try_collect().await.map(Self)
-    }
-}
-
-impl Writer {
-    async fn read(ledger: &Ledger, rule: &ApprovalRule, index: LogIndex) -> Result<(LogIndex, Self), Error> {
-        let mut writer = Self::default();
-        if !rule.authors.is_empty() {
-            writer.author = ledger.transaction(index).await?.author;
-        }
-        if !rule.keys.is_empty() {
-            let (_, receipt) = Notary::new(ledger.clone()).receipt(index).await?;
-            let signer = signer_of(&receipt).map_err(quorate_notary::Error::from)?;
-            writer.signed = signer.map(|signer| (signer, receipt));
-        }
-        Ok((index, writer))
-    }
-}
-
-/// The logged signatures of the artifact's digests, and those among its stored attestations.
-pub(crate) async fn signatures(
-    log: &Log,
-    artifact: &Artifact,
-    attestations: &[Attestation],
-) -> Result<Vec<Signature>, Error> {
-    let mut found = Vec::new();
-    let mut add = |signers: &[Signer], logged_at, covers_manifest| {
-        found.extend(signers.iter().cloned().map(|signer| Signature { signer, logged_at, covers_manifest }));
-    };
-    for logged in log.search_artifact(artifact, Micros::new(0)..Micros::new(u64::MAX)).await? {
-        let covers_manifest = artifact.manifests.iter().any(|it| it.as_bytes() == logged.entry.digest());
-        add(&logged.signers, logged.time, covers_manifest);
-    }
-    for attestation in attestations {
-        let statement = attestation.document.statement();
-        if let Some(logged_at) =
-            attestation.logged_at.filter(|_| statement.predicate_type == COSIGN_SIGNATURE)
-        {
-            let covers_manifest =
-                artifact.manifests.iter().any(|it| statement.subjects.contains(&it.to_string()));
-            add(&attestation.signers, logged_at, covers_manifest);
-        }
-    }
-    Ok(found)
-}
-
 /// Whether the record was written for this manifest of an image, whose layers were verified then.
 pub(crate) fn names_manifest(record: &TrustedRecord, artifact: &Artifact) -> bool {
     const MANIFEST: &str = "image.manifest";
@@ -108,29 +28,21 @@ pub(crate) fn names_manifest(record: &TrustedRecord, artifact: &Artifact) -> boo
 }
 
 impl ApprovalRule {
-    pub(crate) fn approvals(
-        &self,
-        artifact: &Artifact,
-        background: &Background,
-        writers: &Writers,
-        signatures: &[Signature],
-    ) -> Vec<Approval> {
+    pub(crate) fn approvals(&self, review: &Review, support: &Support) -> Vec<Approval> {
+        let Review { artifact, background, .. } = review;
         let records = background.records.iter();
-        let by_records = records.filter_map(|it| self.by_record(artifact, it, writers.0.get(&it.index)?));
-        let recent =
-            signatures.iter().filter(|it| background.reset_at.is_none_or(|reset| it.logged_at > reset));
+        let by_records =
+            records.filter_map(|it| self.by_record(artifact, it, support.writers.get(&it.index)?));
+        let is_recent = |it: &&Signature| background.reset_at.is_none_or(|reset| it.logged_at > reset);
+        let recent = support.signatures.iter().filter(is_recent);
         by_records.chain(recent.filter_map(|signature| self.by_signature(signature))).collect()
     }
 
     fn by_record(&self, artifact: &Artifact, record: &TrustedRecord, writer: &Writer) -> Option<Approval> {
-        // That this transaction wrote the record is otherwise only the word of the nodes.
-        let signer = writer.signed.as_ref().and_then(|(signer, receipt)| {
-            let signed = value_in(receipt, artifact.key().as_bytes())?;
-            (sha256(&[signed]) == record.value_sha256).then_some(signer)
-        });
         let is_listed = writer.author.as_ref().is_some_and(|author| self.authors.contains(author))
-            || signer.is_some_and(|signer| self.keys.contains(&signer.key_id()));
-        let of_key = signer.into_iter().flat_map(|it| [it.author().to_owned(), it.key_id().to_string()]);
+            || writer.signing_key.as_ref().is_some_and(|(_, id)| self.keys.contains(id));
+        let of_key =
+            writer.signing_key.iter().flat_map(|(principal, id)| [principal.clone(), id.to_string()]);
         is_listed.then(|| Approval {
             party: writer.author.iter().cloned().chain(of_key).collect(),
             covers_manifest: names_manifest(record, artifact),
@@ -143,8 +55,8 @@ impl ApprovalRule {
         if party.is_empty() {
             return None;
         }
-        party.insert(signer.credential.key().id().to_string());
-        party.extend(signer.credential.identity().map(str::to_lowercase));
+        party.insert(signer.key_id.to_string());
+        party.extend(signer.identity.as_deref().map(str::to_lowercase));
         Some(Approval { party, covers_manifest: *covers_manifest })
     }
 

@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use quorate_client::Hash;
 use quorate_core::display::line;
+use quorate_core::hash::Hash;
 use quorate_notary::{Artifact, Outcome};
 use serde::{Serialize, Serializer};
 
@@ -56,7 +56,7 @@ pub enum Rule {
     Approvals,
     /// A required attestation is missing.
     Attestations,
-    /// A component is withdrawn, or the SBOM is missing or unreadable.
+    /// A component is withdrawn, or an SBOM or attestation is missing or unreadable.
     Components,
     /// A component has no record.
     UnknownComponents,
@@ -77,7 +77,7 @@ pub enum Rule {
 pub enum Enforcement {
     /// Stops the artifact.
     Enforce,
-    /// Stops it only if it, or one of its components, is proven to be untrusted.
+    /// Stops it only if it, or one of its components, is proven to be untrusted, or if one of its documents was destroyed.
     BreakGlass,
     /// Only reports the refusal.
     Report,

@@ -1,135 +1,162 @@
-//! Applies the rules of a policy to what the ledger holds now.
+//! The one evaluation: a pure function from a policy and proven facts to a decision.
 
-use futures::{StreamExt as _, TryStreamExt as _};
-use quorate_client::Ledger;
-use quorate_notary::{Artifact, Assessment, Background, Identity, Kind, Notary, Outcome, Review};
-use quorate_sigstore::{Attestation, Attestations, Log, Standing};
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
-use crate::approvals::{self, Signature, Writers, count_parties, names_manifest};
-use crate::components::{self, Sbom};
+use quorate_notary::rule::{Contents, Document, Origin, Profile, is_of_type};
+use quorate_notary::{Assessment, Kind, Outcome, Review};
+
+use crate::approvals::{count_parties, names_manifest};
 use crate::decision::{Decision, Refusal, Rule};
-use crate::error::Error;
-use crate::policy::{Action, ApprovalRule, AttestationRule, Components, GatePolicy, is_of_type};
+use crate::policy::{Action, ApprovalRule, AttestationRule, Components, GatePolicy};
+use crate::support::{Attested, Support};
 
-const ARTIFACTS_IN_FLIGHT: usize = 32;
-
-pub(crate) struct Evaluation<'a> {
-    pub(crate) policy: &'a GatePolicy,
-    pub(crate) ledger: &'a Ledger,
-    /// The ledger of the Sigstore log, if the policy needs it.
-    pub(crate) log: Option<&'a Ledger>,
+/// Decides on one artifact. `support` can only help it to pass, so the default is safe if the policy asks for no approvals
+/// or attestations, and refuses otherwise.
+pub fn evaluate(policy: &GatePolicy, profile: &Profile, support: &Support) -> Decision {
+    decide(policy, &profile.review, Some(profile), support)
 }
 
-/// What has been signed about one artifact.
-#[derive(Default)]
-struct Signed {
-    attestations: Vec<Attestation>,
-    signatures: Vec<Signature>,
+/// Without a profile, the policy must ignore components, or the artifact must not [need one](needs_profile).
+pub(crate) fn decide(
+    policy: &GatePolicy,
+    review: &Review,
+    profile: Option<&Profile>,
+    support: &Support,
+) -> Decision {
+    let mut decision = Decision::new(&review.artifact);
+    decision.refusals = adverse_facts(policy, review, profile);
+    if needs_profile(review) {
+        let is_sbom = |document: &Document| !matches!(document.contents, Contents::Other(_));
+        let has_sbom = profile.is_some_and(|profile| profile.documents.iter().any(is_sbom));
+        Requirements { policy, review, support }.apply(has_sbom, &mut decision);
+    }
+    decision.refusals.sort_by_key(|refusal| (Reverse(refusal.outcome), refusal.rule));
+    decision
 }
 
-impl Evaluation<'_> {
-    /// Adds to the decision of each artifact. A refusal is added as soon as it is proven, so that it survives a later error.
-    pub(crate) async fn run(&self, artifacts: &[Artifact], decisions: &mut [Decision]) -> Result<(), Error> {
-        let notary = Notary::new(self.ledger.clone());
-        let (mut reviews, mut pending) = (Vec::new(), Vec::new());
-        for (review, decision) in notary.review(artifacts).await?.into_iter().zip(decisions) {
-            if review.artifact.kind == Kind::Component {
-                decision.refusals.extend(components::refusal(self.policy, &decision.name, &review));
+/// Nothing more can change the decision on a component or an untrusted artifact. Break-glass overrides other refusals, so for
+/// those the components must still be checked.
+pub(crate) fn needs_profile(review: &Review) -> bool {
+    review.artifact.kind != Kind::Component && !review.is_untrusted()
+}
+
+/// The refusals that no approval can outweigh. They stand even if the rest of the facts cannot be read.
+pub(crate) fn adverse_facts(policy: &GatePolicy, review: &Review, profile: Option<&Profile>) -> Vec<Refusal> {
+    let name = &review.artifact.name;
+    let explain = format!("`quorate explain hash:{}` shows why", review.artifact.sha256);
+    if review.artifact.kind == Kind::Component {
+        return Vec::from_iter(component_refusal(policy, name, review, None));
+    }
+    let withdrawn = |Assessment { verdict, reason, .. }: &Assessment| {
+        let rule = match verdict.outcome() {
+            Outcome::Untrusted => Rule::Untrusted,
+            Outcome::Unsupported => Rule::Unsupported,
+            Outcome::Unknown | Outcome::Passed => Rule::Unknown,
+        };
+        let reason = format!("it is {} ({reason})", verdict.word());
+        Refusal::new(rule, name, reason, format!("use another version; {explain}"))
+    };
+    let mut refusals = Vec::from_iter(withdrawal(policy, review).map(withdrawn));
+    if let Some(profile) =
+        profile.filter(|_| needs_profile(review) && policy.components != Components::Ignore)
+    {
+        refusals.extend(document_refusals(policy, profile, &explain));
+    }
+    refusals
+}
+
+/// The most severe assessment that the policy refuses, other than the mere absence of a record.
+fn withdrawal<'a>(policy: &GatePolicy, review: &'a Review) -> Option<&'a Assessment> {
+    let own = Some(&review.own).filter(|own| own.verdict.is_withdrawn());
+    let is_refused = |it: &&Assessment| {
+        it.verdict.outcome() != Outcome::Unsupported || policy.unsupported == Action::Refuse
+    };
+    review.withdrawal.iter().chain(own).filter(is_refused).max_by_key(|it| it.verdict.outcome())
+}
+
+/// Every SBOM counts, whoever stored it, because a component can only add a refusal.
+fn document_refusals(policy: &GatePolicy, profile: &Profile, explain: &str) -> Vec<Refusal> {
+    let artifact = &profile.review.artifact;
+    let name = &artifact.name;
+    // By reason, so that a component that two SBOMs list is reported once.
+    let mut refusals = BTreeMap::new();
+    let mut add = |refusal: Refusal| refusals.insert(refusal.reason.clone(), refusal);
+    for document in &profile.documents {
+        let (problem, outcome) = match &document.contents {
+            Contents::Sbom(sbom) => {
+                for review in &sbom.reviews {
+                    component_refusal(policy, name, review, Some(explain)).map(&mut add);
+                }
                 continue;
             }
-            let withdrawal = components::withdrawal(self.policy, &review);
-            decision.refusals.extend(withdrawal.map(|it| withdrawn(&decision.name, it)));
-            // Break-glass overrides the other refusals, so for those the components must still be checked.
-            if withdrawal.is_none_or(|it| it.verdict.outcome() != Outcome::Untrusted) {
-                reviews.push(review);
-                pending.push(decision);
-            }
-        }
-        let (backgrounds, signed) =
-            futures::try_join!(async { Ok(notary.backgrounds(&reviews).await?) }, self.signed(&reviews))?;
-        let writers = match &self.policy.approvals {
-            Some(rule) => Writers::read(self.ledger, rule, &backgrounds).await?,
-            None => Writers::default(),
+            Contents::Other(_) => continue,
+            Contents::Unparsable(problem) => (problem, Outcome::Unknown),
+            // Otherwise, destroying an SBOM would let break-glass pass its untrusted component.
+            Contents::Lost(problem) => (problem, Outcome::Untrusted),
         };
-        let mut with_sboms = Vec::new();
-        for (((review, background), signed), decision) in
-            reviews.iter().zip(&backgrounds).zip(&signed).zip(&mut pending)
-        {
-            let sboms = Sbom::all(background.sbom.as_ref(), &signed.attestations);
-            let case = Case { policy: self.policy, review, background, signed };
-            case.decide(&writers, !sboms.is_empty(), decision);
-            with_sboms.push((review.artifact.name.as_str(), sboms));
-        }
-        if self.policy.components != Components::Ignore {
-            let refusals = components::check(self.ledger, self.policy, &with_sboms).await?;
-            pending.into_iter().zip(refusals).for_each(|(decision, more)| decision.refusals.extend(more));
-        }
-        Ok(())
+        let can_be_restored = outcome == Outcome::Untrusted && document.origin != Origin::Erased;
+        let restore = if can_be_restored { "store it again, or " } else { "" };
+        let next = format!("{restore}retract it with `{}`", document.retract_command(artifact.sha256));
+        let reason = format!("{} {problem}", document.name());
+        add(Refusal { outcome, ..Refusal::new(Rule::Components, name, reason, next) });
     }
-
-    async fn signed(&self, reviews: &[Review]) -> Result<Vec<Signed>, Error> {
-        if !self.policy.needs_attestations() || reviews.is_empty() {
-            return Ok(reviews.iter().map(|_| Signed::default()).collect());
-        }
-        let log = match self.log {
-            Some(ledger) => Some(Log::open(ledger.clone()).await?),
-            None => None,
-        };
-        let store = Attestations::open(self.ledger.clone(), log.clone()).await?;
-        let log = log.as_ref().filter(|_| self.policy.needs_signatures());
-        let reads: Vec<_> = reviews.iter().map(|it| Signed::read(&store, log, &it.artifact)).collect();
-        futures::stream::iter(reads).buffered(ARTIFACTS_IN_FLIGHT).try_collect().await
+    if let Some(problem) = &profile.unhashed {
+        add(Refusal::new(Rule::Unreadable, name, problem, "check it again"));
     }
+    refusals.into_values().collect()
 }
 
-impl Signed {
-    async fn read(store: &Attestations, log: Option<&Log>, artifact: &Artifact) -> Result<Self, Error> {
-        let listed = store.list(&artifact.subject_digests()).await?;
-        let attestations: Vec<_> = listed.into_iter().filter_map(|it| it.verified.ok()).collect();
-        let signatures = match log {
-            Some(log) => approvals::signatures(log, artifact, &attestations).await?,
-            None => Vec::new(),
-        };
-        Ok(Self { attestations, signatures })
+/// Why one component makes the policy refuse the artifact `name`.
+fn component_refusal(
+    policy: &GatePolicy,
+    name: &str,
+    review: &Review,
+    explain: Option<&str>,
+) -> Option<Refusal> {
+    let Review { artifact: component, own, .. } = review;
+    if let Some(Assessment { verdict, reason, key, .. }) = withdrawal(policy, review) {
+        let reason = format!("{} is {} ({reason})", review.role(), verdict.word());
+        let explain =
+            explain.map_or_else(|| format!("`quorate explain hash:{key}` shows why"), str::to_owned);
+        let refusal =
+            Refusal::new(Rule::Components, name, reason, format!("use a build without it; {explain}"));
+        return Some(Refusal { outcome: verdict.outcome(), ..refusal });
     }
+    let is_unknown = own.verdict.outcome() == Outcome::Unknown && !component.is_sbom_subject();
+    (is_unknown && policy.unknown_components == Action::Refuse).then(|| {
+        let reason = format!("its component {} is unknown ({})", component.name, own.reason);
+        Refusal::new(Rule::UnknownComponents, name, reason, "record it with `quorate notarize sbom://FILE`")
+    })
 }
 
-fn withdrawn(name: &str, Assessment { verdict, reason, key, .. }: &Assessment) -> Refusal {
-    let rule = match verdict.outcome() {
-        Outcome::Untrusted => Rule::Untrusted,
-        Outcome::Unsupported => Rule::Unsupported,
-        Outcome::Unknown | Outcome::Passed => Rule::Unknown,
-    };
-    let next = format!("use another version; `quorate inspect {}` shows why", Identity::Digest(*key));
-    Refusal::new(rule, name, format!("it is {} ({reason})", verdict.word()), next)
-}
-
-/// Everything that was read about one artifact.
-struct Case<'a> {
+/// What the policy demands in favour of one artifact.
+struct Requirements<'a> {
     policy: &'a GatePolicy,
     review: &'a Review,
-    background: &'a Background,
-    signed: &'a Signed,
+    support: &'a Support,
 }
 
-impl Case<'_> {
-    fn decide(&self, writers: &Writers, has_sbom: bool, decision: &mut Decision) {
-        let Review { artifact, own, .. } = self.review;
+impl Requirements<'_> {
+    fn apply(&self, has_sbom: bool, decision: &mut Decision) {
+        let Review { artifact, own, background, .. } = self.review;
         let name = &artifact.name;
-        decision.is_unknown = own.verdict.outcome() == Outcome::Unknown && self.signed.signatures.is_empty();
-        if decision.is_unknown {
-            if self.policy.unknown == Action::Refuse {
-                let or_sign = if self.policy.needs_signatures() { ", or sign it with cosign" } else { "" };
-                let next = format!("record it with `quorate notarize`{or_sign}");
-                decision.refusals.push(Refusal::new(Rule::Unknown, name, &own.reason, next));
-            }
+        decision.is_unknown = own.verdict.outcome() == Outcome::Unknown && self.support.signatures.is_empty();
+        if decision.is_unknown && self.policy.unknown == Action::Refuse {
+            let or_sign = if self.policy.needs_signatures() { ", or sign it with cosign" } else { "" };
+            let next = format!("record it with `quorate notarize`{or_sign}");
+            decision.refusals.push(Refusal::new(Rule::Unknown, name, &own.reason, next));
+            return;
+        }
+        // Removing its record does not exempt an artifact from the requirements.
+        if decision.is_unknown && own.written.is_none() {
             return;
         }
         match &self.policy.approvals {
-            Some(rule) => self.require_approvals(rule, writers, decision),
+            Some(rule) => self.require_approvals(rule, decision),
             None => {
-                let records = &self.background.records;
-                decision.is_manifest_approved = records.iter().any(|it| names_manifest(it, artifact));
+                decision.is_manifest_approved =
+                    background.records.iter().any(|it| names_manifest(it, artifact))
             }
         }
         decision.refusals.extend(self.policy.attestations.iter().filter_map(|rule| self.missing(rule)));
@@ -139,30 +166,30 @@ impl Case<'_> {
         }
     }
 
-    fn require_approvals(&self, rule: &ApprovalRule, writers: &Writers, decision: &mut Decision) {
-        let artifact = &self.review.artifact;
-        let approvals = rule.approvals(artifact, self.background, writers, &self.signed.signatures);
+    fn require_approvals(&self, rule: &ApprovalRule, decision: &mut Decision) {
+        let approvals = rule.approvals(self.review, self.support);
         decision.is_manifest_approved =
             count_parties(approvals.iter().filter(|it| it.covers_manifest)) >= rule.count;
         let found = count_parties(&approvals);
         if found < rule.count {
-            let since = if self.background.reset_at.is_some() { " since it was last withdrawn" } else { "" };
+            let was_reset = self.review.background.reset_at.is_some();
+            let since = if was_reset { " since it was last withdrawn" } else { "" };
             let reason = format!("it has {found} of {} required approvals{since}", rule.count);
             let next = format!("have it notarized or signed by: {}", rule.parties());
-            decision.refusals.push(Refusal::new(Rule::Approvals, &artifact.name, reason, next));
+            decision.refusals.push(Refusal::new(Rule::Approvals, &decision.name, reason, next));
         }
     }
 
     fn missing(&self, AttestationRule { predicate_type, signers }: &AttestationRule) -> Option<Refusal> {
-        let counts = |Attestation { document, signers: found, .. }: &Attestation| {
+        let counts = |attested: &Attested| {
             let is_signed = |names: &Vec<String>| {
-                found.iter().any(|signer| names.iter().any(|name| signer.is_registered_as(name)))
+                attested.signers.iter().any(|signer| names.iter().any(|name| signer.is_registered_as(name)))
             };
-            is_of_type(&document.statement().predicate_type, predicate_type)
+            is_of_type(&attested.predicate_type, predicate_type)
                 && signers.as_ref().is_none_or(is_signed)
-                && !found.iter().any(|signer| matches!(signer.standing, Standing::Untrusted(_)))
+                && !attested.signers.iter().any(|signer| signer.is_untrusted)
         };
-        (!self.signed.attestations.iter().any(counts)).then(|| {
+        (!self.support.attestations.iter().any(counts)).then(|| {
             let by = signers.as_ref().map(|it| format!(" signed by {}", it.join(" or "))).unwrap_or_default();
             let reason = format!("it has no attestation of type {predicate_type}{by}");
             Refusal::new(

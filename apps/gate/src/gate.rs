@@ -1,6 +1,5 @@
 //! Evaluates a policy against the newest proven state of a ledger, and decides what happens when that is impossible.
 
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
@@ -17,8 +16,8 @@ use tokio::time::Instant;
 
 use crate::decision::{Decision, Refusal, Rule};
 use crate::error::Error;
-use crate::evaluation::Evaluation;
 use crate::failover::on_any_node;
+use crate::gathering::Gathering;
 use crate::head::Head;
 use crate::policy::GatePolicy;
 use crate::results::Results;
@@ -149,10 +148,9 @@ impl Gate {
         }
         let new: Vec<_> = missing.iter().map(|position| artifacts[*position].clone()).collect();
         let mut decided: Vec<_> = new.iter().map(Decision::new).collect();
-        let evaluation = Evaluation { policy: &self.policy, ledger: &self.ledger, log: self.log.as_ref() };
-        let result = self.run(&evaluation, &new, &mut decided).await;
-        for (position, mut decision) in missing.iter().zip(decided) {
-            decision.refusals.sort_by_key(|refusal| (Reverse(refusal.outcome), refusal.rule));
+        let gathering = Gathering { policy: &self.policy, ledger: &self.ledger, log: self.log.as_ref() };
+        let result = self.run(&gathering, &new, &mut decided).await;
+        for (position, decision) in missing.iter().zip(decided) {
             decisions[*position] = decision;
         }
         result?;
@@ -166,14 +164,14 @@ impl Gate {
     /// Runs an evaluation, on other nodes if necessary. A proven refusal stands even if a later attempt fails sooner.
     async fn run(
         &self,
-        evaluation: &Evaluation<'_>,
+        gathering: &Gathering<'_>,
         artifacts: &[Artifact],
         decisions: &mut [Decision],
     ) -> Result<(), Error> {
         let decisions = Mutex::new(decisions);
         on_any_node(&self.client, || async {
             let mut attempt: Vec<_> = artifacts.iter().map(Decision::new).collect();
-            let result = evaluation.run(artifacts, &mut attempt).await;
+            let result = gathering.run(artifacts, &mut attempt).await;
             let mut decisions = decisions.lock().unwrap_or_else(PoisonError::into_inner);
             for (decision, attempted) in decisions.iter_mut().zip(attempt) {
                 if result.is_ok() || decision.refusals.is_empty() {
@@ -214,8 +212,8 @@ impl Gate {
             let newest =
                 try_join_all([&ledger].into_iter().chain(&log).map(|it| it.newest_of_all(None))).await?;
             if newest.iter().any(Option::is_some) {
-                let evaluation = Evaluation { policy: &self.policy, ledger: &ledger, log: log.as_ref() };
-                self.run(&evaluation, &artifacts, &mut decided).await.ok();
+                let gathering = Gathering { policy: &self.policy, ledger: &ledger, log: log.as_ref() };
+                self.run(&gathering, &artifacts, &mut decided).await.ok();
             }
             Ok::<(), Error>(())
         };

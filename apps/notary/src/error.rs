@@ -66,6 +66,25 @@ pub enum Error {
         "this ledger lifts an untrust only on explicit request, and the caller may not read it to check for one"
     )]
     CannotCheckUntrusts,
+    /// The nodes do not let the caller lift a refusal.
+    #[error(
+        "{name}{} untrusted or unsupported, and the caller's role cannot lift that",
+        if *others == 0 { " is".to_owned() } else { format!(" and {others} more are") }
+    )]
+    LiftDenied {
+        /// The name of the first such artifact.
+        name: String,
+        /// The number of further ones.
+        others: usize,
+    },
+    /// A retraction names a document that the artifact does not have.
+    #[error("{name} has no SBOM or attestation {sha256}, or it is retracted already")]
+    NoSuchDocument {
+        /// The name of the artifact.
+        name: String,
+        /// The digest that was given.
+        sha256: String,
+    },
     /// The stored SBOM no longer has this digest.
     #[error("the SBOM under sbom/{0}/ is not the one that was attached: a part was changed or deleted")]
     SbomChanged(String),

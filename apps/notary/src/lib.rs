@@ -42,6 +42,7 @@ pub mod rule;
 mod sbom;
 #[cfg(feature = "client")]
 mod source;
+mod stored_file;
 mod verdict;
 pub mod wrapper;
 
@@ -49,20 +50,22 @@ pub use artifact::{Artifact, Kind};
 pub use identity::Identity;
 pub use package::Package;
 pub use record::{Record, Size, Status};
+pub use rule::{Assessment, Background, Review, TrustedRecord};
 #[cfg(feature = "sbom")]
 pub use sbom::{Sbom, SbomError};
 #[cfg(feature = "repositories")]
 pub use source::RepositoryPlace;
 #[cfg(feature = "images")]
 pub use source::{ImagePlace, Layers, PullSecret, RegistryImage};
+pub use stored_file::StoredFile;
 pub use verdict::{Outcome, Verdict};
 #[cfg(feature = "client")]
 pub use {
     error::{Error, GitError, ImageError, SourceError},
     notary::{
-        Assessment, Authentication, Background, Claim, Endorsement, Filter, Finding, Inspection,
-        ListedRecord, Migration, NotarizeOptions, Notary, Recorded, Records, Requirements, RetrustPolicy,
-        Review, StoredFile, TrustedRecord, receipt_file,
+        Authentication, Claim, Endorsement, Filter, Finding, Inspection, ListedRecord, Lookup, Migration,
+        NotarizeOptions, Notary, Recorded, Records, Requirements, Retractable, Retracted, RetractedCounts,
+        RetractionPlan, RetrustPolicy, receipt_file,
     },
     observer::{Notice, Observer, Skipped, Stage},
     source::{Artifacts, ParsedSbom, Source, Unchecked, parse_sbom},

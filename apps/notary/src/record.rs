@@ -17,12 +17,14 @@ use std::fmt;
 
 use quorate_core::hash::Hash;
 use quorate_core::receipt::{self, NamedBy};
+use quorate_keys::registry::SBOM;
 use serde::{Deserialize, Serialize};
 
 use crate::artifact::{Artifact, Kind, PURL};
 use crate::identity::Identity;
 use crate::package::Package;
 use crate::python_json;
+use crate::stored_file::StoredFile;
 
 /// The status that a record assigns to its artifact.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -95,6 +97,8 @@ impl Record {
     pub const CONTENT_TYPE: &'static str = "application/json";
     /// Metadata: the name of the artifact that the status was given to, where that is not the record's name.
     const STATUS_NAME: &'static str = "status.name";
+    /// Metadata: why the status was given. Unlike other metadata, the next status does not inherit it.
+    pub const REASON: &'static str = "status.reason";
     /// Metadata: see [`Record::wrapper_key`].
     pub(crate) const WRAPPER_KEY: &'static str = "git.record";
 
@@ -117,6 +121,7 @@ impl Record {
     /// The same record with another status and signer, and more attributes: what `untrust` appends.
     pub fn with_status(mut self, status: Status, signer: &str, attributes: &[(String, String)]) -> Self {
         self.status = status;
+        self.metadata.remove(Self::REASON);
         signer.clone_into(&mut self.signer);
         let given = attributes.iter().map(|(name, value)| (name.clone(), value.as_str().into()));
         self.metadata.extend(given);
@@ -135,6 +140,27 @@ impl Record {
     /// The name of the artifact that the status was given to.
     pub fn status_name(&self) -> &str {
         self.metadata.get(Self::STATUS_NAME).and_then(serde_json::Value::as_str).unwrap_or(&self.name)
+    }
+
+    /// Why the writer gave this status, if it said so.
+    pub fn reason(&self) -> Option<&str> {
+        self.metadata.get(Self::REASON)?.as_str()
+    }
+
+    /// The SBOMs that the record names: `sbom.sha256` and `sbom.size`, then `sbom.2.sha256` and so on.
+    pub fn sboms(&self) -> Vec<StoredFile> {
+        let named = |number: usize| {
+            let text = |field| self.metadata.get(&Self::sbom_attribute(number, field))?.as_str();
+            let sha256 = Hash::from_hex(text("sha256")?).ok()?.to_string();
+            let size = text("size")?.parse().ok().filter(|size| *size <= StoredFile::MAX_SIZE)?;
+            Some(StoredFile { prefix: SBOM.directory(), sha256, size })
+        };
+        (1..).map_while(named).collect()
+    }
+
+    /// The name of the metadata that holds a field of an SBOM. Numbers start at 1.
+    pub(crate) fn sbom_attribute(number: usize, field: &str) -> String {
+        if number == 1 { format!("sbom.{field}") } else { format!("sbom.{number}.{field}") }
     }
 
     /// The signer that the writer claims, unless it is empty.

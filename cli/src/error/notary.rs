@@ -32,6 +32,14 @@ impl From<Error> for CliError {
                 error,
                 "`quorate inspect ARTIFACT` shows who untrusted it; `quorate notarize ARTIFACT --retrust` trusts it again",
             ),
+            Error::LiftDenied { .. } => Self::message(
+                Exit::NotFound,
+                error,
+                "`quorate explain ARTIFACT` shows why; a notary or an administrator can lift it with `quorate notarize --retrust`",
+            ),
+            Error::NoSuchDocument { .. } => {
+                Self::message(Exit::NotFound, error, "`quorate explain ARTIFACT` lists its documents")
+            }
             Error::CannotCheckUntrusts => {
                 Self::message(Exit::Error, error, "use a key with the role notary (`quorate access grant`)")
             }

@@ -8,16 +8,14 @@ use quorate_client::files::create_directory;
 use quorate_client::{CertifiedCheckpoint, Hash, LogIndex};
 use quorate_core::hash::sha256;
 
-use super::assessment::Assessment;
 use super::handle::Notary;
-use super::lookup::Lookup;
 use super::receipts::save_receipts;
 use crate::artifact::{Artifact, Kind};
 use crate::authorship::{not_signed_by, signer_of, value_in};
 use crate::error::Error;
-use crate::identity::Identity;
-use crate::rule::{Slot, Withdrawal};
-use crate::source::{Artifacts, Unchecked, blocking, parse_sbom};
+use crate::observer::Notice;
+use crate::rule::{Assessment, Concern, Contents, Origin, Profile, Review};
+use crate::source::{Artifacts, Unchecked, blocking};
 use crate::verdict::{Outcome, Verdict};
 
 /// What [`Notary::authenticate`] requires of the latest record. By default, any trusted record passes.
@@ -29,7 +27,7 @@ pub struct Requirements {
     pub author: Option<String>,
     /// The ids of signing keys, one of which must have signed the record. If empty, no signature is required.
     pub signed_by: Vec<Hash>,
-    /// Requires an attached SBOM, and authenticates its components too.
+    /// Requires an SBOM, and authenticates the components of all attached and attested SBOMs too.
     pub components: bool,
     /// Lets components pass whose outcome would be [`Outcome::Unknown`].
     pub allow_unknown_components: bool,
@@ -53,7 +51,7 @@ type Endorse<'a> = &'a (dyn Fn(&Artifact) -> Endorsement + Sync);
 #[must_use = "an untrusted artifact is not an error: check `passed`"]
 #[non_exhaustive]
 pub struct Authentication {
-    /// The requested artifacts in order, followed by the components of attached SBOMs and by withdrawn subjects of SBOMs.
+    /// The requested artifacts in order, followed by withdrawn subjects of SBOMs and by the components of their SBOMs.
     pub findings: Vec<Finding>,
     /// The directory entries whose contents were not hashed. Each counts as [`Outcome::Unknown`].
     pub unchecked: Vec<Unchecked>,
@@ -67,12 +65,14 @@ pub struct Authentication {
 pub struct Finding {
     /// The artifact. If a commit has only a record of `immudb_wrapper`, the digest is that record's key.
     pub artifact: Artifact,
-    /// The name of the artifact whose attached SBOM lists this one.
+    /// The name of the artifact whose SBOM lists this one.
     pub component_of: Option<String>,
     /// The verdict and its basis.
     pub assessment: Assessment,
     /// The outcome of the verdict, after the allowances for components.
     pub outcome: Outcome,
+    /// Its untrusted components and unreadable documents. They do not affect the outcome, unless components are required.
+    pub concerns: Vec<Concern>,
 }
 
 impl Authentication {
@@ -134,11 +134,19 @@ impl Notary {
         requirements: &Requirements,
         endorse: Option<Endorse<'_>>,
     ) -> Result<Authentication, Error> {
+        let mut lookup = self.lookup();
+        let reviews = lookup.review(artifacts.all()).await?;
+        let profiles = lookup.examine(&reviews).await?;
         let notary = self.for_verdicts();
-        let mut check = Check::start(&notary, requirements, artifacts.all()).await?;
-        check.add_withdrawn(&artifacts.subjects).await?;
+        let mut check = Check { notary: &notary, requirements, rows: Vec::new() };
+        for profile in &profiles {
+            check.add(&profile.review, None, profile.concerns());
+        }
+        for subject in lookup.review(artifacts.subjects()).await? {
+            check.add(&subject, None, Vec::new());
+        }
         if requirements.components {
-            check.add_components().await?;
+            check.add_components(&profiles)?;
         }
         if let Some(author) = &requirements.author {
             check.require_author(author).await?;
@@ -157,33 +165,10 @@ impl Notary {
             }
         }
         Ok(Authentication {
-            findings: check.rows.into_iter().map(|row| row.finding(requirements, &check.lookup)).collect(),
+            findings: check.rows.into_iter().map(|row| row.finding(requirements)).collect(),
             unchecked: artifacts.unchecked().to_vec(),
-            checkpoint: check.lookup.checkpoint,
+            checkpoint: lookup.checkpoint,
         })
-    }
-
-    /// One row for each artifact, without any requirements.
-    pub(super) async fn rows(&self, artifacts: &[Artifact]) -> Result<(Vec<Row>, Lookup), Error> {
-        let requirements = Requirements::default();
-        let notary = self.for_verdicts();
-        let Check { rows, lookup, .. } = Check::start(&notary, &requirements, artifacts).await?;
-        Ok((rows, lookup))
-    }
-
-    /// Finds the most severe withdrawal under the other identities of an artifact. Its own record is left to the caller.
-    pub async fn withdrawal(&self, artifact: &Artifact) -> Result<Option<Assessment>, Error> {
-        self.for_verdicts().find_withdrawal(&mut Lookup::default(), artifact).await
-    }
-
-    async fn find_withdrawal(
-        &self,
-        lookup: &mut Lookup,
-        artifact: &Artifact,
-    ) -> Result<Option<Assessment>, Error> {
-        let judgement = self.judge(lookup, std::slice::from_ref(artifact), &()).await?.pop();
-        let withdrawal = judgement.and_then(|judgement| judgement.withdrawal);
-        Ok(withdrawal.map(|it| Assessment::withdrawn(artifact, &it, lookup.keys.get(&it.slot))))
     }
 
     /// Saves a receipt of each write on which a finding is based; see [`receipt_file`](crate::receipt_file).
@@ -212,109 +197,92 @@ impl Notary {
 struct Check<'a> {
     notary: &'a Notary,
     requirements: &'a Requirements,
-    lookup: Lookup,
     rows: Vec<Row>,
 }
 
 /// A finding in progress.
-pub(super) struct Row {
-    pub(super) artifact: Artifact,
+struct Row {
+    artifact: Artifact,
     component_of: Option<String>,
     /// The requirements apply to this alone, so they cannot hide a withdrawal.
-    pub(super) own: Assessment,
-    pub(super) withdrawal: Option<Withdrawal>,
+    own: Assessment,
+    withdrawal: Option<Assessment>,
+    concerns: Vec<Concern>,
 }
 
 impl Row {
-    fn finding(self, requirements: &Requirements, lookup: &Lookup) -> Finding {
-        let Self { artifact, component_of, own, withdrawal } = self;
+    fn require_sboms(&mut self, has_sbom: bool) {
+        let unreadable = self.concerns.iter().find(|concern| concern.component.is_none());
+        if let Some(concern) = unreadable.filter(|_| self.own.verdict.outcome() != Outcome::Untrusted) {
+            self.own.verdict = Verdict::Invalid;
+            self.own.reason.clone_from(&concern.description);
+        } else if !has_sbom && self.artifact.kind != Kind::Component && self.own.verdict == Verdict::Trusted {
+            self.own.verdict = Verdict::NoSbom;
+            self.own.reason = "no SBOM is attached to it".to_owned();
+        }
+    }
+
+    fn finding(self, requirements: &Requirements) -> Finding {
+        let Self { artifact, component_of, own, withdrawal, concerns } = self;
         let severity = |verdict| requirements.severity(artifact.kind, verdict);
-        let assessment = match withdrawal.filter(|it| severity(it.verdict) > severity(own.verdict)) {
-            Some(withdrawal) => {
-                Assessment::withdrawn(&artifact, &withdrawal, lookup.keys.get(&withdrawal.slot))
-            }
-            None => own,
-        };
+        let assessment = withdrawal.filter(|it| severity(it.verdict) > severity(own.verdict)).unwrap_or(own);
         let (outcome, _) = severity(assessment.verdict);
-        Finding { artifact, component_of, assessment, outcome }
+        Finding { artifact, component_of, assessment, outcome, concerns }
     }
 }
 
-impl<'a> Check<'a> {
-    async fn start(
-        notary: &'a Notary,
-        requirements: &'a Requirements,
-        artifacts: &[Artifact],
-    ) -> Result<Self, Error> {
-        let mut check = Self { notary, requirements, lookup: Lookup::default(), rows: Vec::new() };
-        check.add(artifacts, None).await?;
-        check.use_wrapper_records().await?;
-        Ok(check)
-    }
-
-    async fn add(&mut self, artifacts: &[Artifact], component_of: Option<&str>) -> Result<(), Error> {
-        let judgements = self.notary.judge(&mut self.lookup, artifacts, &*self.notary.observer).await?;
-        for (artifact, judgement) in artifacts.iter().zip(judgements) {
-            let key = self.lookup.keys.get(&Slot::Record(artifact.sha256));
-            let mut own = Assessment::own(artifact, judgement.own, key);
-            if let Some(signer) = &self.requirements.signer {
-                own.require_signer(signer);
-            }
-            let (artifact, component_of) = (artifact.clone(), component_of.map(str::to_owned));
-            self.rows.push(Row { artifact, component_of, own, withdrawal: judgement.withdrawal });
+impl Check<'_> {
+    fn add(&mut self, review: &Review, component_of: Option<&str>, concerns: Vec<Concern>) {
+        let Review { mut artifact, mut own, mut withdrawal, .. } = review.clone();
+        let mut component_of = component_of.map(str::to_owned);
+        // The subject of an SBOM needs no record, and is listed only if it is withdrawn.
+        if artifact.is_sbom_subject() {
+            let Some(assessment) = withdrawal.take() else { return };
+            artifact.sha256 = assessment.key;
+            own = assessment;
+            component_of = None;
         }
-        Ok(())
-    }
-
-    /// Adds only those that are withdrawn under one of their aliases.
-    async fn add_withdrawn(&mut self, artifacts: &[Artifact]) -> Result<(), Error> {
-        for artifact in artifacts {
-            if let Some(own) = self.notary.find_withdrawal(&mut self.lookup, artifact).await? {
-                let artifact = Artifact { sha256: own.key, ..artifact.clone() };
-                self.rows.push(Row { artifact, component_of: None, own, withdrawal: None });
-            }
+        if let Some(signer) = &self.requirements.signer {
+            own.require_signer(signer);
         }
-        Ok(())
+        self.rows.push(Row { artifact, component_of, own, withdrawal, concerns });
     }
 
-    /// A commit without a record of its own may have one of `immudb_wrapper`, under a key that is also computed from its bytes.
-    async fn use_wrapper_records(&mut self) -> Result<(), Error> {
-        for position in 0..self.rows.len() {
-            let Row { artifact: commit, own, .. } = &self.rows[position];
-            if commit.kind == Kind::Git
-                && own.written.is_none()
-                && let Some(sha256) = commit.aliases.iter().find_map(Identity::key)
-                && self.lookup.keys.contains_key(&Slot::Record(sha256))
-            {
-                let mut artifact = Artifact { sha256, ..commit.clone() };
-                artifact.aliases.push(Identity::Digest(commit.sha256));
-                self.add(&[artifact], None).await?;
-                self.rows.swap_remove(position);
-            }
+    /// An SBOM that several artifacts share is listed once, under the first. The profiles are those of the first rows.
+    fn add_components(&mut self, profiles: &[Profile]) -> Result<(), Error> {
+        if !cfg!(feature = "sbom") {
+            return Err(Error::FeatureDisabled("sbom"));
         }
-        Ok(())
-    }
-
-    /// An SBOM that several artifacts share is listed once, under the first.
-    async fn add_components(&mut self) -> Result<(), Error> {
-        let (mut sboms, mut seen) = (Vec::new(), BTreeSet::new());
-        for Row { artifact, own, .. } in
-            self.rows.iter_mut().filter(|row| row.artifact.kind != Kind::Component)
-        {
-            match &own.sbom {
-                Some(sbom) if seen.insert(sbom.clone()) => sboms.push((sbom.clone(), artifact.name.clone())),
-                None if own.verdict == Verdict::Trusted => {
-                    own.verdict = Verdict::NoSbom;
-                    own.reason = "no SBOM is attached to its latest record".to_owned();
+        let mut listed_sboms = BTreeSet::new();
+        for (position, profile) in profiles.iter().enumerate() {
+            let name = &profile.review.artifact.name;
+            let mut listed_components = BTreeSet::new();
+            let mut has_sbom = false;
+            for document in &profile.documents {
+                let sbom = match (&document.contents, &document.origin) {
+                    (Contents::Sbom(sbom), _) => sbom,
+                    (Contents::Lost(_), Origin::Attached(sha256)) => {
+                        return Err(Error::SbomChanged(sha256.clone()));
+                    }
+                    // The concerns have those that cannot be read.
+                    (Contents::Other(_) | Contents::Unparsable(_) | Contents::Lost(_), _) => continue,
+                };
+                has_sbom = true;
+                if !listed_sboms.insert(&document.origin) {
+                    continue;
                 }
-                _ => {}
+                for component in sbom.unnamed.iter().cloned() {
+                    let sbom = format!("what is attached to {name}");
+                    self.notary.observer.notice(&Notice::UnnamedComponent { sbom, component });
+                }
+                for review in &sbom.reviews {
+                    let Artifact { sha256, name: own_name, aliases, .. } = &review.artifact;
+                    if listed_components.insert((sha256, own_name, aliases)) {
+                        self.add(review, Some(name), Vec::new());
+                    }
+                }
             }
-        }
-        for (sbom, name) in sboms {
-            let parsed = parse_sbom(format!("what is attached to {name}"), &sbom.fetch(self.notary).await?)?;
-            parsed.notices.iter().for_each(|notice| self.notary.observer.notice(notice));
-            self.add(&parsed.components, Some(&name)).await?;
-            self.add_withdrawn(parsed.subject.as_slice()).await?;
+            self.rows[position].require_sboms(has_sbom);
         }
         Ok(())
     }

@@ -1,20 +1,19 @@
 //! Decides what one transaction writes for a list of artifacts, and what the user must be told about it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_client::Hash;
 
-use super::lookup::Key;
 use crate::artifact::{Artifact, Kind};
 use crate::error::Error;
 use crate::observer::Notice;
 use crate::record::{Record, Status};
-use crate::rule::{Judgement, Plan, Slot, View};
-use crate::verdict::Outcome;
+use crate::rule::{Judgement, Plan, Slot, StatedFact, View};
+use crate::verdict::{Outcome, Verdict};
 
 /// A transaction takes no further artifact once it has this many bytes of values...
 const MAX_BYTES: usize = 1 << 20;
-/// ...or this many writes.
+/// ...or this many writes, not counting seals.
 const MAX_WRITES: usize = 1_000;
 
 /// Computes a value for the key of an artifact, given the current record if there is one.
@@ -24,7 +23,7 @@ pub(super) type Encode<'a> = &'a (dyn Fn(&Artifact, Option<Record>) -> Vec<u8> +
 pub(super) enum Change<'a> {
     /// Writes a record with this status. With `retrust`, the user has decided to lift an untrust.
     Record { status: Status, encode: Encode<'a>, retrust: bool },
-    /// Only adds the existing record to the alias entries that lack it.
+    /// Only seals an existing withdrawal, and adds it to the alias entries that lack it.
     Index,
 }
 
@@ -34,6 +33,11 @@ pub(super) struct Draft {
     /// How many of the artifacts it covers, from the first.
     pub(super) artifacts: usize,
     pub(super) writes: BTreeMap<Slot, Vec<u8>>,
+    /// The writes that lift something, with the name of the artifact. They cannot be amendments.
+    pub(super) lifts: BTreeMap<Slot, String>,
+    /// Whether each of these records must be sealed afterwards.
+    pub(super) seals: BTreeMap<Hash, bool>,
+    pub(super) retracted: Vec<StatedFact>,
     /// The components that get no record.
     pub(super) kept: Vec<Hash>,
     pub(super) notices: Vec<Notice>,
@@ -54,6 +58,11 @@ impl Change<'_> {
 
     pub(super) const fn retrusts(&self) -> bool {
         matches!(self, Self::Record { retrust: true, .. })
+    }
+
+    /// Whether this is what builds do all the time: it records trust, and the user has not asked for a lift.
+    pub(super) fn is_routine(&self) -> bool {
+        self.status() == Status::Trusted && !self.retrusts()
     }
 
     /// Fails if the change would lift an untrust, or record as trusted what is untrusted under another identity.
@@ -78,9 +87,11 @@ impl Change<'_> {
         }
     }
 
-    /// Plans the writes for as many artifacts as fit into a transaction. `keys` has the keys of the view that were ever written.
-    pub(super) fn draft(&self, view: View, keys: &BTreeMap<Slot, Key>, artifacts: &[Artifact]) -> Draft {
-        let (mut plan, mut draft, mut recorded) = (Plan::new(view), Draft::default(), Vec::new());
+    /// Plans the writes for as many artifacts as fit into a transaction.
+    pub(super) fn draft(&self, view: View, artifacts: &[Artifact]) -> Draft {
+        let mut plan = Plan::new(view);
+        let mut draft = Draft::default();
+        let mut recorded = Vec::new();
         for artifact in artifacts {
             if plan.writes().len() >= MAX_WRITES || plan.bytes() >= MAX_BYTES {
                 break;
@@ -88,23 +99,18 @@ impl Change<'_> {
             draft.artifacts += 1;
             let Self::Record { status, encode, retrust } = *self else {
                 plan.index(artifact);
+                draft.seals.extend(plan.status(artifact).is_withdrawn().then_some((artifact.sha256, true)));
                 continue;
             };
-            let (before, key) = (plan.predict(artifact), keys.get(&Slot::Record(artifact.sha256)));
-            if status == Status::Trusted && draft.keeps(artifact, &before, key.is_some()) {
+            let before = plan.predict(artifact);
+            if status == Status::Trusted && draft.keeps(artifact, &before, plan.was_recorded(artifact)) {
                 plan.link(artifact);
                 continue;
             }
-            if self.can_lift_untrust() && !retrust && before.own.outcome() == Outcome::Untrusted {
-                draft.notices.push(Notice::UntrustLifted {
-                    name: artifact.name.clone(),
-                    was: before.own,
-                    now: status,
-                });
-            }
-            let current =
-                key.and_then(|key| Record::read(artifact.key().as_bytes(), &key.value.as_ref()?.value));
-            plan.put(artifact, encode(artifact, current), retrust);
+            draft.note_lift(artifact, plan.status(artifact), status, retrust);
+            let resets: BTreeSet<Slot> = plan.resets().clone();
+            plan.put(artifact, encode(artifact, plan.record(artifact).cloned()), retrust);
+            draft.lifts.extend(plan.resets().difference(&resets).map(|slot| (*slot, artifact.name.clone())));
             recorded.push((artifact, before.withdrawal));
         }
         // Only now, because a later artifact of the list may have lifted the withdrawal.
@@ -113,16 +119,33 @@ impl Change<'_> {
             draft.notices.extend(match (before, plan.predict(artifact).withdrawal) {
                 (_, Some(withdrawal)) => Some(Notice::StillWithdrawn { name: name(), withdrawal }),
                 (Some(withdrawal), None) if !plan.writes().contains_key(&withdrawal.slot) => {
+                    draft.lifts.insert(Slot::Record(artifact.sha256), name());
                     Some(Notice::AliasDropped { name: name(), withdrawal })
                 }
                 (_, None) => None,
             });
         }
-        Draft { writes: plan.into_writes(), ..draft }
+        Draft { retracted: plan.dropped_aliases().to_vec(), writes: plan.into_writes(), ..draft }
     }
 }
 
 impl Draft {
+    /// Notes what it takes to change the status of an artifact's own record from `was` to `status`.
+    fn note_lift(&mut self, artifact: &Artifact, was: Verdict, status: Status, retrust: bool) {
+        let now = Verdict::from(status);
+        let lifts = was.is_withdrawn() && now.outcome() < was.outcome();
+        if lifts {
+            self.lifts.insert(Slot::Record(artifact.sha256), artifact.name.clone());
+        }
+        if lifts && !retrust && was.outcome() == Outcome::Untrusted {
+            self.notices.push(Notice::UntrustLifted { name: artifact.name.clone(), was, now: status });
+        }
+        // A lift by a client of an earlier release leaves its seal behind, which `retrust` removes.
+        if now.is_withdrawn() || lifts || retrust {
+            self.seals.insert(artifact.sha256, now.is_withdrawn());
+        }
+    }
+
     /// A build that notarizes its whole SBOM must not undo an untrust, nor replace what the maker of a component recorded.
     fn keeps(&mut self, artifact: &Artifact, judgement: &Judgement, was_written: bool) -> bool {
         let outcome = judgement.verdict().outcome();
@@ -153,7 +176,7 @@ mod tests {
                 (0..count).map(|n| Artifact::from_hash(sha256(&[&n.to_be_bytes()]))).collect();
             let change =
                 Change::Record { status: Status::Untrusted, encode: &|_, _| vec![0; bytes], retrust: false };
-            change.draft(View::default(), &BTreeMap::new(), &artifacts).artifacts
+            change.draft(View::default(), &artifacts).artifacts
         };
         assert_eq!([covered(1_001, 10), covered(3, 10)], [MAX_WRITES, 3]);
         assert_eq!([covered(3, MAX_BYTES + 1), covered(3, MAX_BYTES / 2)], [1, 2]);

@@ -5,16 +5,13 @@ use std::path::Path;
 
 use quorate_client::{Hash, HistoryEntry, Read, Value};
 
-use super::attachment::Attachment;
 use super::authenticate::{Finding, Requirements};
 use super::handle::{Notary, record_in};
+use super::histories::PAGE;
 use crate::artifact::Artifact;
 use crate::error::Error;
 use crate::record::Record;
 use crate::source::{Artifacts, Source, blocking};
-
-/// The largest page of history that a node sends.
-const HISTORY_PAGE: u32 = 1_000;
 
 /// The result of [`Notary::inspect`].
 #[derive(Debug, Clone)]
@@ -75,8 +72,7 @@ impl Notary {
         inspection: &Inspection,
     ) -> Result<Vec<(HistoryEntry, Option<Record>)>, Error> {
         let key = &inspection.key;
-        let writes =
-            self.ledger.history(key).options(self.read_options).page_size(HISTORY_PAGE).all().await?;
+        let writes = self.ledger.history(key).options(self.read_options).page_size(PAGE).all().await?;
         let with_record = |write: HistoryEntry| {
             let record = write.value.as_ref().and_then(|value| Record::read(key, &value.value));
             (write, record)
@@ -84,12 +80,13 @@ impl Notary {
         Ok(writes.into_iter().map(with_record).collect())
     }
 
-    /// The SBOM that is attached to the inspected record, if there is one. Its digest is verified.
+    /// The first SBOM that is attached to the inspected record, if there is one. Its digest is verified.
     pub async fn attached_sbom(&self, inspection: &Inspection) -> Result<Option<Vec<u8>>, Error> {
-        match inspection.record().as_ref().and_then(Attachment::of) {
-            Some(attachment) => attachment.fetch(self).await.map(Some),
-            None => Ok(None),
-        }
+        let Some(file) = inspection.record().and_then(|record| record.sboms().into_iter().next()) else {
+            return Ok(None);
+        };
+        let bytes = file.fetch(&self.ledger, self.read_options).await?;
+        bytes.map(Some).ok_or(Error::SbomChanged(file.sha256))
     }
 
     async fn inspect_key(&self, key: Vec<u8>) -> Result<Inspection, Error> {

@@ -16,7 +16,6 @@ use super::lookup::Lookup;
 use crate::artifact::Artifact;
 use crate::error::Error;
 use crate::record::{Record, Status};
-use crate::rule::Slot;
 use crate::verdict::Verdict;
 
 /// The log can only be read forwards, so it is read in windows. They grow up to this many leaves...
@@ -154,12 +153,10 @@ impl Records {
 async fn add_present(notary: &Notary, rows: &mut [ListedRecord]) -> Result<(), Error> {
     let keyed = rows.iter_mut().filter_map(|row| Some((Hash::from_hex(&row.record.hash).ok()?, row)));
     let (artifacts, rows): (Vec<_>, Vec<_>) = keyed.map(|(key, row)| (Artifact::from_hash(key), row)).unzip();
-    let mut lookup = Lookup::default();
-    let judgements = notary.judge(&mut lookup, &artifacts, &()).await?;
-    for ((row, artifact), judgement) in rows.into_iter().zip(artifacts).zip(judgements) {
-        let value = lookup.keys.get(&Slot::Record(artifact.sha256)).and_then(|key| key.value.as_ref());
-        row.current = judgement.verdict();
-        row.latest = value.is_some_and(|value| value.revision == row.revision);
+    let reviews = Lookup::new(notary).quiet().review(&artifacts).await?;
+    for (row, review) in rows.into_iter().zip(reviews) {
+        row.current = review.decisive().verdict;
+        row.latest = review.own.value_sha256.is_some() && review.own.decided_at == Some(row.index);
     }
     Ok(())
 }

@@ -1,168 +1,230 @@
-//! Reads everything that the [rule](crate::rule) needs for a set of artifacts.
+//! Makes the reads that the [rule](crate::rule) asks for.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures::{StreamExt as _, TryStreamExt as _};
-use quorate_client::{CertifiedCheckpoint, Entry, KeyState, OpKind, Query, Value, Written};
+use quorate_client::{Bytes, CertifiedCheckpoint, Hash, Query, Revision, Value};
+use quorate_keys::registry::ATTESTATION;
 
-use super::handle::{BATCH, IN_FLIGHT, Notary};
-use crate::artifact::Artifact;
+use super::handle::Notary;
+use super::histories::{CALLS_IN_FLIGHT, Current, PAGE, newest};
+use crate::artifact::{Artifact, Kind};
 use crate::error::Error;
-use crate::observer::{Observer, Progress, Stage};
-use crate::rule::{Judgement, Slot, Stored, View};
+use crate::identity::Identity;
+use crate::observer::Observer;
+use crate::rule::{Facts, Judgement, Needs, ParsedFile, Profile, Review, Slot};
+use crate::source::{OTHER_DIGEST_LENGTHS, blocking, other_digests};
+use crate::stored_file::StoredFile;
+use crate::verdict::Verdict;
 
-/// A scan for alias entries is abandoned once it has returned one entry for this many wanted keys.
-const KEYS_PER_SCANNED_ENTRY: usize = 8;
-/// Histories that are read concurrently. Each needs a call of its own.
-pub(super) const HISTORIES_IN_FLIGHT: usize = 32;
+const FILES_IN_FLIGHT: usize = 8;
+/// Listing one key of the index of attestations takes about as long as hashing this many bytes with the other algorithms.
+const BYTES_PER_LISTED_KEY: u64 = 8 << 10;
+/// The index is listed as a whole if it has fewer keys than this for each digest that would otherwise need a scan.
+const KEYS_PER_SCAN: usize = 4;
+const MIN_LISTED_KEYS: usize = 16;
 
-/// The keys that have been read so far.
-#[derive(Debug, Default)]
-pub(super) struct Lookup {
-    pub(super) view: View,
-    /// The keys that have ever been written.
-    pub(super) keys: BTreeMap<Slot, Key>,
+/// A series of reads from one ledger. No key is read twice, so use a new one for each decision.
+#[derive(Debug)]
+pub struct Lookup {
+    notary: Notary,
+    pub(super) facts: Facts,
+    /// The revision of each key that was read, unless it was never written.
+    pub(super) revisions: BTreeMap<String, Revision>,
     /// The newest checkpoint of any read; `None` if reads were not verified.
     pub(super) checkpoint: Option<Arc<CertifiedCheckpoint>>,
-}
-
-/// The current state of a key that has been written.
-#[derive(Debug, Clone)]
-pub(super) struct Key {
-    pub(super) state: KeyState,
-    pub(super) value: Option<Value>,
-    pub(super) written: Written,
-}
-
-impl Lookup {
-    fn add(&mut self, slot: Slot, state: KeyState, value: Option<Value>, written: Option<Written>) {
-        let stored = match (&value, written) {
-            (_, None) => Stored::Never,
-            (Some(value), _) => Stored::Present(&value.value),
-            // For a deleted or expired key, this stands only until its history has been read.
-            (None, _) => Stored::Erased,
-        };
-        self.view.insert(slot, stored);
-        self.keys.extend(written.map(|written| (slot, Key { state, value, written })));
-    }
-
-    fn add_checkpoint(&mut self, checkpoint: Option<Arc<CertifiedCheckpoint>>) {
-        let both = self.checkpoint.take().into_iter().chain(checkpoint);
-        self.checkpoint = both.max_by_key(|checkpoint| checkpoint.checkpoint().size);
-    }
+    /// The records whose current value is trusted and is not an amendment.
+    pub(super) replaced: BTreeSet<String>,
+    /// Whether the history of a trusted record is left unread. A write that lifts nothing does not depend on it.
+    is_shallow: bool,
+    is_quiet: bool,
+    /// The whole index of attestations by subject, if it is small enough.
+    index: Option<BTreeMap<String, Vec<Bytes>>>,
+    other_digests: BTreeMap<Hash, Vec<String>>,
 }
 
 impl Notary {
-    /// Applies the rule to each artifact, and reads what `lookup` lacks for that. The judgements are in the artifacts' order.
-    pub(super) async fn judge(
-        &self,
-        lookup: &mut Lookup,
-        artifacts: &[Artifact],
-        observer: &dyn Observer,
-    ) -> Result<Vec<Judgement>, Error> {
-        let mut judgements = vec![None; artifacts.len()];
-        loop {
-            let mut missing = BTreeSet::new();
-            for (artifact, judgement) in artifacts.iter().zip(&mut judgements).filter(|(_, it)| it.is_none())
-            {
-                *judgement = lookup.view.judge(artifact).map_err(|slots| missing.extend(slots)).ok();
-            }
-            if missing.is_empty() {
-                return Ok(judgements.into_iter().flatten().collect());
-            }
-            self.read(lookup, &Vec::from_iter(missing), observer).await?;
+    /// Starts the reads for a verdict. They have an [age limit](quorate_client::Ledger::for_verdicts).
+    pub fn lookup(&self) -> Lookup {
+        Lookup::new(&self.for_verdicts())
+    }
+}
+
+impl Lookup {
+    /// Reads without an age limit.
+    pub(super) fn new(notary: &Notary) -> Self {
+        Self {
+            notary: notary.clone(),
+            facts: Facts::default(),
+            revisions: BTreeMap::new(),
+            checkpoint: None,
+            replaced: BTreeSet::new(),
+            is_shallow: false,
+            is_quiet: false,
+            index: None,
+            other_digests: BTreeMap::new(),
         }
     }
 
-    /// Adds these keys, which must be sorted, to the lookup.
-    async fn read(&self, lookup: &mut Lookup, slots: &[Slot], observer: &dyn Observer) -> Result<(), Error> {
-        let mut unread = Vec::new();
-        for group in slots.chunk_by(|one, other| one.prefix() == other.prefix()) {
-            if !self.scan_aliases(lookup, group).await? {
-                unread.extend_from_slice(group);
+    /// Reports no progress.
+    pub(super) fn quiet(self) -> Self {
+        Self { is_quiet: true, ..self }
+    }
+
+    pub(super) fn shallow_if(self, is_shallow: bool) -> Self {
+        Self { is_shallow, ..self }
+    }
+
+    pub(super) async fn judge(&mut self, artifacts: &[Artifact]) -> Result<Vec<Judgement>, Error> {
+        self.complete(|facts| facts.judge(artifacts)).await
+    }
+
+    /// Reads what the records say about each artifact. The reviews are in the artifacts' order.
+    pub async fn review(&mut self, artifacts: &[Artifact]) -> Result<Vec<Review>, Error> {
+        let mut reviews = self.complete(|facts| facts.review(artifacts)).await?;
+        // A commit without a record of its own may have one of `immudb_wrapper`, under a key that is also computed from its bytes.
+        for review in &mut reviews {
+            let commit = &review.artifact;
+            if commit.kind == Kind::Git
+                && review.own.written.is_none()
+                && let Some(sha256) = commit.aliases.iter().find_map(Identity::key)
+                && self.revisions.contains_key(&sha256.to_string())
+            {
+                let mut artifact = Artifact { sha256, ..commit.clone() };
+                artifact.aliases.push(Identity::Digest(commit.sha256));
+                *review =
+                    self.complete(|facts| facts.review(std::slice::from_ref(&artifact))).await?.remove(0);
             }
         }
-        let progress = Progress::start(observer, Stage::Reading, unread.len());
-        let batches: Vec<_> = unread.chunks(BATCH).map(|batch| self.get(batch)).collect();
-        let mut batches = futures::stream::iter(batches).buffered(IN_FLIGHT);
-        while let Some((batch, reads)) = batches.try_next().await? {
-            for (slot, read) in batch.iter().zip(reads) {
-                lookup.add(*slot, read.state, read.value, read.written);
-                lookup.add_checkpoint(read.checkpoint);
-            }
-            progress.advance(batch.len());
+        Ok(reviews)
+    }
+
+    /// Reads all facts about the artifacts of these reviews, including their SBOMs and attestations.
+    pub async fn examine(&mut self, reviews: &[Review]) -> Result<Vec<Profile>, Error> {
+        let artifacts: Vec<_> = reviews.iter().map(|review| review.artifact.clone()).collect();
+        self.prepare(reviews).await?;
+        self.complete(|facts| facts.examine(&artifacts)).await
+    }
+
+    /// For each artifact, the digests in hex by which an attestation can vouch for it. Unlike stored aliases, which are claims,
+    /// they are computed from its bytes.
+    pub async fn content_digests(&mut self, reviews: &[Review]) -> Result<Vec<Vec<String>>, Error> {
+        self.prepare(reviews).await?;
+        let digests = |Review { artifact, .. }: &Review| {
+            let others = self.other_digests.get(&artifact.sha256).into_iter().flatten();
+            // Two files can be made to have the same SHA-1.
+            let strong = others.filter(|hex| hex.len() > 64).cloned();
+            artifact.subject_digests().into_iter().chain(strong).collect()
+        };
+        Ok(reviews.iter().map(digests).collect())
+    }
+
+    /// Hashes files again with the algorithms that an attestation may have used. Listing the index first often shows that none did.
+    async fn prepare(&mut self, reviews: &[Review]) -> Result<(), Error> {
+        let artifacts = reviews.iter().map(|review| &review.artifact);
+        let is_new = |it: &&Artifact| it.kind == Kind::File && !self.other_digests.contains_key(&it.sha256);
+        let files: Vec<Artifact> = artifacts.clone().filter(is_new).cloned().collect();
+        let scans: usize =
+            artifacts.filter(|it| it.kind != Kind::Component).map(|it| 1 + it.aliases.len()).sum();
+        if self.index.is_none() && (!files.is_empty() || scans >= MIN_LISTED_KEYS) {
+            let bytes: u64 = files.iter().map(|file| file.size).sum();
+            let hashing = usize::try_from(bytes / BYTES_PER_LISTED_KEY).unwrap_or(usize::MAX / 2);
+            self.list_index(MIN_LISTED_KEYS + scans * KEYS_PER_SCAN + hashing).await?;
         }
-        let keys = slots.iter().filter_map(|slot| Some((*slot, lookup.keys.get(slot)?)));
-        let removed = keys.filter(|(_, key)| matches!(key.state, KeyState::Deleted | KeyState::Expired));
-        let histories: Vec<_> = removed.map(|(slot, key)| self.last_value(slot, key.written)).collect();
-        let mut histories = futures::stream::iter(histories).buffer_unordered(HISTORIES_IN_FLIGHT);
-        while let Some((slot, last)) = histories.try_next().await? {
-            match last {
-                LastValue::None => lookup.view.insert(slot, Stored::Never),
-                LastValue::Kept(value) => lookup.view.insert(slot, Stored::Removed(&value.value)),
-                LastValue::Erased => lookup.view.insert(slot, Stored::Erased),
-            }
+        let mut lengths = OTHER_DIGEST_LENGTHS.to_vec();
+        if let Some(index) = &self.index {
+            lengths.retain(|length| index.keys().any(|subject| subject.len() == *length));
+        }
+        let hash =
+            move || Ok(files.iter().map(|file| (file.sha256, other_digests(file, &lengths))).collect());
+        let hashed: Vec<_> = blocking("hashing", hash).await?;
+        for (sha256, digests) in hashed {
+            self.other_digests.insert(sha256, digests.as_ref().cloned().unwrap_or_default());
+            self.facts.add_other_digests(sha256, digests.map_err(|error| error.to_string()));
         }
         Ok(())
     }
 
-    async fn get<'a>(&self, slots: &'a [Slot]) -> Result<(&'a [Slot], Reads), Error> {
-        let keys: Vec<String> = slots.iter().map(Slot::to_string).collect();
-        let reads = self.ledger.get_many(&keys, self.read_options).await?;
-        if reads.len() != keys.len() {
-            let message = format!("asked for {} keys, and got {} results", keys.len(), reads.len());
-            return Err(Error::Internal(message));
+    async fn list_index(&mut self, limit: usize) -> Result<(), Error> {
+        let Some(all) = self.notary.scan_if_few(ATTESTATION.prefix(), limit, false).await? else {
+            return Ok(());
+        };
+        let mut index = BTreeMap::<_, Vec<_>>::new();
+        for (key, entry) in all.entries {
+            let subject = key.split('/').nth(1).unwrap_or_default();
+            index.entry(subject.to_owned()).or_default().push(entry.key);
         }
-        Ok((slots, reads))
+        self.index = Some(index);
+        Ok(())
     }
 
-    /// Most identities have no alias entry. If the ledger has far fewer entries than are wanted, one complete scan costs less
-    /// than a proof of absence for each. Returns whether that was the case.
-    async fn scan_aliases(&self, lookup: &mut Lookup, slots: &[Slot]) -> Result<bool, Error> {
-        let prefix = slots.first().map_or("", |slot| slot.prefix());
-        if prefix.is_empty() || slots.len() < BATCH / 2 {
-            return Ok(false);
-        }
-        let budget = slots.len() / KEYS_PER_SCANNED_ENTRY;
-        let page_size = u32::try_from(budget).unwrap_or(u32::MAX).min(1_000);
-        let query = Query::Prefix(prefix.into());
-        let mut scan = self.ledger.scan(query, self.read_options).with_absent().page_size(page_size);
-        let mut entries = BTreeMap::new();
-        while let Some(page) = scan.next_page().await? {
-            entries.extend(page.entries.into_iter().map(|entry| (entry.key.clone(), entry)));
-            // An unverified scan omits deleted keys.
-            if page.checkpoint.is_none() || entries.len() >= budget {
-                return Ok(false);
-            }
-            lookup.add_checkpoint(page.checkpoint);
-        }
-        for slot in slots {
-            match entries.remove(slot.to_string().as_bytes()) {
-                Some(Entry { state, value, written, .. }) => lookup.add(*slot, state, value, written),
-                None => lookup.view.insert(*slot, Stored::Never),
+    async fn complete<T>(&mut self, conclude: impl Fn(&Facts) -> Result<T, Needs>) -> Result<T, Error> {
+        loop {
+            match conclude(&self.facts) {
+                Ok(result) => return Ok(result),
+                Err(needs) => self.read(needs).await?,
             }
         }
-        Ok(true)
     }
 
-    /// Finds the last value that a key had up to the write that was read.
-    async fn last_value(&self, slot: Slot, read: Written) -> Result<(Slot, LastValue), Error> {
-        let mut history =
-            self.ledger.history(slot.to_string()).options(self.read_options).page_size(4).stream();
-        while let Some(write) = history.try_next().await? {
-            if write.kind == OpKind::Put && write.revision <= read.revision {
-                return Ok((slot, write.value.map_or(LastValue::Erased, LastValue::Kept)));
-            }
+    async fn read(&mut self, Needs { keys, subjects, files }: Needs) -> Result<(), Error> {
+        let keys = Vec::from_iter(keys);
+        let read_keys = async {
+            let observer: &dyn Observer = if self.is_quiet { &() } else { &*self.notary.observer };
+            let current = self.notary.read_current(&keys, observer).await?;
+            let suffices = |key: &str, value: &Value| self.is_shallow && is_trusted_record(key, value);
+            let histories = self.notary.read_histories(&current, suffices).await?;
+            Ok::<_, Error>((current, histories))
+        };
+        let listings: Vec<_> = subjects.into_iter().map(|subject| self.attestations(subject)).collect();
+        let listings =
+            futures::stream::iter(listings).buffer_unordered(CALLS_IN_FLIGHT).try_collect::<Vec<_>>();
+        let files: Vec<_> = files.into_iter().map(|file| self.file(file)).collect();
+        let files = futures::stream::iter(files).buffer_unordered(FILES_IN_FLIGHT).try_collect::<Vec<_>>();
+        let ((current, mut histories), listings, files) = futures::try_join!(read_keys, listings, files)?;
+        self.add_current(current);
+        for key in &keys {
+            self.facts.add_history(key, histories.remove(key).unwrap_or_default());
         }
-        Ok((slot, LastValue::None))
+        for (subject, keys) in listings {
+            self.facts.add_attestations(&subject, keys);
+        }
+        files.into_iter().for_each(|file| self.facts.add_file(file));
+        Ok(())
+    }
+
+    fn add_current(&mut self, Current { entries, checkpoint }: Current) {
+        self.checkpoint = newest(self.checkpoint.take(), checkpoint);
+        for (key, entry) in entries {
+            let is_replaced = |value: &Value| !value.is_amendment() && is_trusted_record(&key, value);
+            if self.is_shallow && entry.value.as_ref().is_some_and(is_replaced) {
+                self.replaced.insert(key.clone());
+            }
+            self.revisions.extend(entry.written.map(|written| (key, written.revision)));
+        }
+    }
+
+    async fn attestations(&self, subject: String) -> Result<(String, Vec<Bytes>), Error> {
+        let keys = match &self.index {
+            Some(index) => index.get(&subject).cloned().unwrap_or_default(),
+            None => {
+                let query = Query::Prefix(Facts::attestation_prefix(&subject).into());
+                let scan = self.notary.ledger.scan(query, self.notary.read_options);
+                let entries = scan.with_absent().keys_only().page_size(PAGE).all().await?;
+                entries.into_iter().map(|entry| entry.key).collect()
+            }
+        };
+        Ok((subject, keys))
+    }
+
+    async fn file(&self, file: StoredFile) -> Result<ParsedFile, Error> {
+        let bytes = file.fetch(&self.notary.ledger, self.notary.read_options).await?;
+        blocking("parsing an SBOM", move || Ok(ParsedFile::new(file, &bytes.unwrap_or_default()))).await
     }
 }
 
-type Reads = Vec<quorate_client::Read<Option<Value>>>;
-
-enum LastValue {
-    None,
-    Kept(Value),
-    Erased,
+fn is_trusted_record(key: &str, value: &Value) -> bool {
+    matches!(Slot::parse(key), Some(Slot::Record(_)))
+        && Verdict::of(key.as_bytes(), Some(&value.value)) == Verdict::Trusted
 }

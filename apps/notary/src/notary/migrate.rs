@@ -1,13 +1,13 @@
-//! Adds the alias entries for withdrawals that earlier releases wrote.
+//! Seals the withdrawals that earlier releases wrote, and adds their alias entries.
 //!
-//! Until then, such a record counts only under the identity that it was written for. The migration reads the log, which also
-//! has the records that were deleted since. It changes no record, so it can be interrupted and repeated.
+//! Until then, such a record may count only under the identity that it was written for, and nodes do not protect it. The migration
+//! reads the log, which also has the records that were deleted since. It changes no record, so it can be interrupted and repeated.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::TryStreamExt as _;
-use quorate_client::{Hash, LogIndex, LogRecord, PutOptions, ReadOptions, Transaction};
+use quorate_client::{Hash, LogIndex, LogRecord, OpKind, PutOptions, ReadOptions, Transaction};
 use quorate_keys::{Key, registry};
 
 use super::change::Change;
@@ -16,10 +16,11 @@ use super::lookup::Lookup;
 use crate::artifact::{Artifact, Kind};
 use crate::error::Error;
 use crate::record::{Record, Status};
-use crate::rule::Plan;
+use crate::rule::{Plan, Slot};
+use crate::verdict::Verdict;
 
 /// Holds the size of the log that the last migration covered, so that a check can skip that part.
-const MIGRATED: Key = registry::MIGRATED.root();
+const MIGRATED: Key = registry::MIGRATED_AND_SEALED.root();
 /// A migration moves that mark only if the log has grown by this many leaves. Otherwise every repetition would write.
 const MARK_INTERVAL: u64 = 1_000;
 
@@ -27,7 +28,7 @@ const MARK_INTERVAL: u64 = 1_000;
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Migration {
-    /// The withdrawn artifacts whose alias entries were missing.
+    /// The withdrawn artifacts whose seal or alias entries were missing.
     pub artifacts: Vec<Artifact>,
     /// Whether the search reached the end of the log.
     pub complete: bool,
@@ -40,12 +41,13 @@ pub struct Migration {
 /// The withdrawals in the part of the log that has been read.
 #[derive(Default)]
 struct Withdrawals {
-    records: BTreeMap<Hash, Record>,
+    /// `None` stands for a value that was erased.
+    records: BTreeMap<Hash, Option<Record>>,
     has_records: bool,
 }
 
 impl Notary {
-    /// Reads the whole log, and writes the alias entries that are missing. With `dry_run`, it only reports them.
+    /// Reads the whole log, and writes the seals and alias entries that are missing. With `dry_run`, it only reports them.
     pub async fn migrate(&self, dry_run: bool) -> Result<Migration, Error> {
         let mark = self.migration_mark().await?;
         let size = self.ledger.current_checkpoint(ReadOptions::new()).await?.checkpoint().size.get();
@@ -89,19 +91,24 @@ impl Notary {
         let mut log = self.ledger.transactions(LogIndex::new(from), to.map(LogIndex::new), true);
         while let Some(leaf) = log.try_next().await? {
             let LogRecord::Transaction(transaction) = leaf else { continue };
-            for operation in transaction.operations.iter().filter(|operation| operation.key.len() == 64) {
-                let record =
-                    operation.value.as_ref().and_then(|value| Record::read(&operation.key, &value.value));
-                let Some((record, key)) =
-                    record.and_then(|it| Hash::from_hex(&it.hash).ok().map(|key| (it, key)))
+            for operation in transaction.operations.iter() {
+                let Some(Slot::Record(key)) = str::from_utf8(&operation.key).ok().and_then(Slot::parse)
                 else {
                     continue;
                 };
-                found.has_records = true;
-                match record.status {
-                    Status::Trusted => found.records.remove(&key),
-                    Status::Untrusted | Status::Unsupported => found.records.insert(key, record),
+                let Some(value) = &operation.value else {
+                    if operation.kind == OpKind::Erase {
+                        found.records.entry(key).or_default();
+                    }
+                    continue;
                 };
+                let Some(record) = Record::read(&operation.key, &value.value) else { continue };
+                found.has_records = true;
+                if record.status != Status::Trusted {
+                    found.records.insert(key, Some(record));
+                } else if !value.is_amendment() {
+                    found.records.remove(&key);
+                }
             }
         }
         Ok(())
@@ -113,16 +120,24 @@ impl Notary {
         complete: bool,
         mark: Option<u64>,
     ) -> Result<Migration, Error> {
-        let artifact = |(key, record): (Hash, Record)| Artifact {
-            aliases: record.identities(),
-            ..Artifact::new(record.status_name().to_owned(), Kind::Hash, key)
+        let artifact = |(key, record): (Hash, Option<Record>)| match record {
+            Some(record) => Artifact {
+                aliases: record.identities(),
+                ..Artifact::new(record.status_name().to_owned(), Kind::Hash, key)
+            },
+            None => Artifact::from_hash(key),
         };
-        let mut artifacts: Vec<_> = found.records.into_iter().map(artifact).collect();
-        artifacts.retain(|artifact| !artifact.aliases.is_empty());
-        let mut lookup = Lookup::default();
-        self.judge(&mut lookup, &artifacts, &*self.observer).await?;
-        let mut plan = Plan::new(lookup.view);
-        artifacts.retain(|artifact| plan.index(artifact));
+        // In a ledger without records, a key that looks like that of an erased one is the user's own.
+        let records = found.records.into_iter().filter(|_| found.has_records || mark.is_some());
+        let mut artifacts: Vec<_> = records.map(artifact).collect();
+        let mut lookup = Lookup::new(self);
+        lookup.judge(&artifacts).await?;
+        let sealed = self.sealed(artifacts.iter().map(Artifact::key)).await?;
+        let mut plan = Plan::new(lookup.facts.into_view());
+        artifacts.retain(|artifact| {
+            let is_withdrawn = matches!(plan.status(artifact), Verdict::Untrusted | Verdict::Unsupported);
+            is_withdrawn && (plan.index(artifact) || !sealed.contains(&artifact.key()))
+        });
         Ok(Migration { artifacts, complete, has_records: found.has_records, ran_before: mark.is_some() })
     }
 }

@@ -1,32 +1,32 @@
 //! The operations of a [`Notary`] on a ledger.
 
-mod assessment;
-mod attachment;
+mod attempt;
 mod authenticate;
 mod change;
+mod files;
 mod handle;
+mod histories;
 mod inspect;
 mod list;
 mod lookup;
 mod migrate;
 mod notarize;
 mod receipts;
+mod retract;
 mod retrust;
 mod review;
-mod stored_file;
 mod write;
 
-pub use assessment::Assessment;
 pub use authenticate::{Authentication, Endorsement, Finding, Requirements};
 pub use handle::Notary;
 pub use inspect::Inspection;
 pub use list::{Filter, ListedRecord, Records};
+pub use lookup::Lookup;
 pub use migrate::Migration;
 pub use notarize::{Claim, NotarizeOptions};
 pub use receipts::receipt_file;
+pub use retract::{Retractable, Retracted, RetractedCounts, RetractionPlan};
 pub use retrust::RetrustPolicy;
-pub use review::{Background, Review, TrustedRecord};
-pub use stored_file::StoredFile;
 pub use write::Recorded;
 
 #[cfg(test)]
@@ -49,6 +49,9 @@ mod tests {
             notary.attached_sbom(&inspection).await?;
             notary.list(Filter::default()).await?.next_page().await?;
             notary.migrate(false).await?;
+            notary
+                .retract(&notary.plan_retraction(&Retractable::Transaction(Default::default())).await?, "")
+                .await?;
             Ok(())
         });
     }

@@ -1,11 +1,11 @@
 //! Records artifacts as trusted, untrusted or unsupported.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use quorate_client::files::read_list;
+use quorate_keys::registry::SBOM;
 
-use super::attachment::Attachment;
 use super::change::Change;
 use super::handle::Notary;
 use super::write::{Operation, Recorded};
@@ -15,6 +15,7 @@ use crate::identity::Identity;
 use crate::observer::Notice;
 use crate::record::{Record, Status};
 use crate::source::{Artifacts, ParsedSbom, blocking, parse_sbom};
+use crate::stored_file::StoredFile;
 
 /// What the writer states in a record. The ledger proves that it was stated, not that it is true.
 #[derive(Debug, Clone, Default)]
@@ -31,6 +32,7 @@ pub struct NotarizeOptions {
     /// The signer and metadata of each record.
     pub claim: Claim,
     /// An SBOM to store in the ledger and attach to every artifact that is not a component; `-` is standard input.
+    /// It adds to the SBOMs that were attached earlier.
     pub sbom: Option<PathBuf>,
     /// A directory in which to save a receipt for each artifact; see [`receipt_file`](crate::receipt_file).
     pub receipt_dir: Option<PathBuf>,
@@ -49,10 +51,21 @@ impl Notary {
         artifacts: &Artifacts,
         options: &NotarizeOptions,
     ) -> Result<Recorded, Error> {
+        self.notarize_with_sboms(artifacts, options, &[]).await
+    }
+
+    /// Like [`Notary::notarize`], and attaches these SBOMs besides [`NotarizeOptions::sbom`].
+    pub async fn notarize_with_sboms(
+        &self,
+        artifacts: &Artifacts,
+        options: &NotarizeOptions,
+        sboms: &[PathBuf],
+    ) -> Result<Recorded, Error> {
         let Claim { signer, attributes } = &options.claim;
+        let sboms: Vec<_> = options.sbom.iter().chain(sboms).collect();
         let mut artifacts = artifacts.clone();
         let mut with_sbom = attributes.clone();
-        if let Some(path) = &options.sbom {
+        if !sboms.is_empty() {
             // A refusal must leave no SBOM behind.
             let change = Change::Record {
                 status: Status::Trusted,
@@ -60,7 +73,7 @@ impl Notary {
                 retrust: options.retrust,
             };
             self.admit(artifacts.distinct(), &change).await?;
-            with_sbom.extend(self.attach(path, &mut artifacts).await?);
+            with_sbom.extend(self.attach(&sboms, &mut artifacts).await?);
         }
         let encode = |artifact: &Artifact, _| {
             let attributes = if artifact.kind == Kind::Component { attributes } else { &with_sbom };
@@ -122,21 +135,38 @@ impl Notary {
         self.write(artifacts, Change::Record { status, encode: &encode, retrust: false }.into()).await
     }
 
-    /// Writes an SBOM to the ledger, and gives the metadata by which a record names it.
-    async fn attach(&self, path: &Path, artifacts: &mut Artifacts) -> Result<Vec<(String, String)>, Error> {
+    /// Writes SBOMs to the ledger, and returns the metadata by which a record names them. The record is written afterwards, so a
+    /// crash leaves no record without its SBOMs.
+    async fn attach(
+        &self,
+        paths: &[&PathBuf],
+        artifacts: &mut Artifacts,
+    ) -> Result<Vec<(String, String)>, Error> {
         if artifacts.distinct().iter().all(|artifact| artifact.kind == Kind::Component) {
             return Err(Error::SbomWithoutSubject);
         }
-        let file = path.to_owned();
-        let bytes = blocking("reading the SBOM", move || Ok(read_list(&file)?)).await?;
-        let ParsedSbom { format, components, notices, .. } = parse_sbom(path.display(), &bytes)?;
-        notices.into_iter().for_each(|notice| artifacts.notify(&*self.observer, notice));
-        if components.is_empty() {
-            artifacts.notify(&*self.observer, Notice::EmptySbom(path.to_owned()));
+        let mut sboms = Vec::new();
+        for &path in paths {
+            let file = path.clone();
+            let bytes = blocking("reading the SBOM", move || Ok(read_list(&file)?)).await?;
+            let ParsedSbom { format, components, notices, .. } = parse_sbom(path.display(), &bytes)?;
+            notices.into_iter().for_each(|notice| artifacts.notify(&*self.observer, notice));
+            if components.is_empty() {
+                artifacts.notify(&*self.observer, Notice::EmptySbom(path.clone()));
+            }
+            sboms.push((bytes, format, components.len()));
         }
-        let mut attributes = Attachment::store(self, &bytes).await?.attributes().to_vec();
-        attributes.push(("sbom.format".to_owned(), format.to_owned()));
-        attributes.push(("sbom.components".to_owned(), components.len().to_string()));
+        let mut attributes = Vec::new();
+        for (number, (bytes, format, components)) in (1..).zip(sboms) {
+            let file = StoredFile::store(&self.ledger, self.read_options, SBOM.directory(), &bytes).await?;
+            let fields = [
+                ("sha256", file.sha256),
+                ("size", file.size.to_string()),
+                ("format", format.to_owned()),
+                ("components", components.to_string()),
+            ];
+            attributes.extend(fields.map(|(field, value)| (Record::sbom_attribute(number, field), value)));
+        }
         Ok(attributes)
     }
 }

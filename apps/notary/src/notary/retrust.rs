@@ -8,7 +8,7 @@ use crate::error::Error;
 
 /// What happens when an untrusted artifact is notarized without [`retrust`](crate::NotarizeOptions::retrust).
 ///
-/// Clients enforce it. It prevents accidents, such as a build that runs again; it does not restrict a principal who may write.
+/// Clients enforce it. It prevents accidents, such as a build that runs again; it does not restrict a principal who may lift.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RetrustPolicy {
     /// The artifact is recorded as trusted, with a warning. This is the default.
@@ -41,13 +41,21 @@ impl Notary {
 
     /// Sets the retrust policy of the ledger. Nothing is written if it already has this policy.
     pub async fn set_retrust_policy(&self, policy: RetrustPolicy) -> Result<(), Error> {
-        if self.retrust_policy().await? != policy {
-            let transaction = match policy {
-                RetrustPolicy::Warn => Transaction::new().delete(RetrustPolicy::KEY),
-                RetrustPolicy::Explicit => {
-                    Transaction::new().put_reserved(RetrustPolicy::KEY, "true", PutOptions::new())
-                }
-            };
+        // The setting is sealed, so that relaxing it takes the same authority as a lift.
+        let is_sealed = !self.sealed([RetrustPolicy::KEY.to_string()].into_iter()).await?.is_empty();
+        let mut transaction = match (self.retrust_policy().await?, policy) {
+            (RetrustPolicy::Explicit, RetrustPolicy::Warn) => Transaction::new().delete(RetrustPolicy::KEY),
+            (RetrustPolicy::Warn, RetrustPolicy::Explicit) => {
+                Transaction::new().put_reserved(RetrustPolicy::KEY, "true", PutOptions::new())
+            }
+            _ => Transaction::new(),
+        };
+        transaction = match (policy, is_sealed) {
+            (RetrustPolicy::Explicit, false) => transaction.seal(RetrustPolicy::KEY),
+            (RetrustPolicy::Warn, true) => transaction.unseal(RetrustPolicy::KEY),
+            _ => transaction,
+        };
+        if !transaction.is_empty() {
             self.ledger.commit(transaction).await?;
         }
         Ok(())

@@ -11,10 +11,10 @@ use std::sync::Arc;
 use futures::StreamExt as _;
 use quorate_client::files::create_directory;
 use quorate_client::{
-    Bytes, CertifiedCheckpoint, Committed, Error as ClientError, Hash, LogIndex, Micros, Precondition,
-    PutOptions, Revision, Transaction, TreeSize,
+    CertifiedCheckpoint, Committed, Error as ClientError, Hash, LogIndex, Micros, Revision, TreeSize,
 };
 
+use super::attempt::{Done, Mode};
 use super::change::{Change, Draft};
 use super::handle::{BATCH, IN_FLIGHT, Notary};
 use super::lookup::Lookup;
@@ -23,7 +23,7 @@ use super::retrust::RetrustPolicy;
 use crate::artifact::{Artifact, Kind};
 use crate::error::Error;
 use crate::observer::{Notice, Progress, Stage};
-use crate::record::{Record, Status};
+use crate::record::Status;
 use crate::rule::Slot;
 use crate::source::{Artifacts, blocking};
 
@@ -61,9 +61,6 @@ impl<'a> From<Change<'a>> for Operation<'a> {
         Self { change, receipt_dir: None, idempotency_key: None }
     }
 }
-
-/// A draft, and its transaction unless it had nothing to write.
-type Done = (Draft, Option<Committed>);
 
 impl Notary {
     /// Applies a change to all artifacts. Stops at the first error, which then says how many are certainly written.
@@ -124,7 +121,8 @@ impl Notary {
             Ok(RetrustPolicy::Warn) => Ok(true),
             Ok(RetrustPolicy::Explicit) => {
                 if !change.retrusts() {
-                    let judgements = self.judge(&mut Lookup::default(), artifacts, &*self.observer).await?;
+                    let judgements =
+                        Lookup::new(self).shallow_if(change.is_routine()).judge(artifacts).await?;
                     change.refuse_untrusted(artifacts, &judgements)?;
                 }
                 Ok(true)
@@ -146,13 +144,23 @@ impl Notary {
         operation: &Operation<'_>,
         can_read: bool,
     ) -> (Vec<Done>, Result<(), Error>) {
-        let (mut done, mut conflicts) = (Vec::new(), 0);
+        let mut done = Vec::new();
+        let mut conflicts = 0;
+        let mut only_amends = false;
         while !artifacts.is_empty() {
+            // An untrust only amends, so it cannot undo a concurrent write, and no other writer may hold it up.
+            let is_unconditional = conflicts == MAX_CONFLICTS && !operation.change.can_lift_untrust();
             let idempotency_key = operation.idempotency_key.filter(|_| done.is_empty());
-            match self.attempt(artifacts, &operation.change, can_read, idempotency_key).await {
+            let mode = Mode { can_read, only_amends, is_unconditional, idempotency_key };
+            match self.attempt(artifacts, &operation.change, mode).await {
                 Ok((draft, committed)) => {
                     artifacts = &artifacts[draft.artifacts..];
                     done.push((draft, committed));
+                }
+                Err(Error::Client(error))
+                    if !only_amends && (error.needs_amendment() || error.needs_signature()) =>
+                {
+                    only_amends = true;
                 }
                 Err(Error::Client(ClientError::Rejected(rejection))) if rejection.precondition.is_some() => {
                     conflicts += 1;
@@ -167,46 +175,6 @@ impl Notary {
             }
         }
         (done, Ok(()))
-    }
-
-    /// Reads the keys of the artifacts, and commits one transaction for as many of them as fit.
-    async fn attempt(
-        &self,
-        artifacts: &[Artifact],
-        change: &Change<'_>,
-        can_read: bool,
-        idempotency_key: Option<&[u8]>,
-    ) -> Result<Done, Error> {
-        let mut lookup = Lookup::default();
-        let judgements = if can_read { self.judge(&mut lookup, artifacts, &()).await? } else { Vec::new() };
-        let mut draft = change.draft(lookup.view, &lookup.keys, artifacts);
-        if draft.writes.is_empty() {
-            return Ok((draft, None));
-        }
-        // The untrust may be newer than the check in `admit`.
-        if !change.retrusts()
-            && let Err(refusal) = change.refuse_untrusted(artifacts, &judgements)
-            && self.retrust_policy().await? == RetrustPolicy::Explicit
-        {
-            return Err(refusal);
-        }
-        let mut transaction = Transaction::new();
-        for (slot, value) in &mut draft.writes {
-            let options = PutOptions::new().content_type(Record::CONTENT_TYPE);
-            transaction = transaction.put_reserved(slot.key(), std::mem::take(value), options);
-            if can_read {
-                let revision = lookup.keys.get(slot).map(|key| key.written.revision);
-                transaction =
-                    transaction.precondition(Precondition::RevisionEquals(slot.to_string().into(), revision));
-            }
-        }
-        if !can_read {
-            transaction = transaction.precondition(Precondition::Absent(RetrustPolicy::KEY.into()));
-        }
-        if let Some(key) = idempotency_key {
-            transaction = transaction.idempotency_key(Bytes::copy_from_slice(key));
-        }
-        Ok((draft, Some(self.ledger.commit(transaction).await?)))
     }
 }
 

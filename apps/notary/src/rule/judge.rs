@@ -7,11 +7,13 @@ use std::collections::BTreeSet;
 
 use quorate_core::hash::Hash;
 
-use super::aliases::Aliases;
+use super::aliases::{Aliases, deduplicate};
+use super::record_state::RecordState;
 use super::slot::Slot;
-use super::view::{RecordState, View};
+use super::view::View;
 use crate::artifact::{Artifact, Kind};
 use crate::identity::Identity;
+use crate::record::Record;
 use crate::verdict::{Outcome, Verdict};
 
 /// What a ledger says about an artifact.
@@ -70,6 +72,7 @@ impl View {
             }
         }
         identities.into_iter().for_each(|identity| search.check(identity));
+        search.subjects = subjects;
         search
     }
 
@@ -85,8 +88,9 @@ impl View {
 pub(super) struct Search<'a> {
     view: &'a View,
     own_key: Hash,
-    missing: Vec<Slot>,
-    records: BTreeSet<Hash>,
+    pub(super) missing: Vec<Slot>,
+    pub(super) records: BTreeSet<Hash>,
+    subjects: Vec<Identity>,
     /// The alias entries that are unreadable.
     pub(super) damaged: Vec<Slot>,
     pub(super) judgement: Judgement,
@@ -95,15 +99,43 @@ pub(super) struct Search<'a> {
 impl<'a> Search<'a> {
     fn new(view: &'a View, own_key: Hash) -> Self {
         let judgement = Judgement { own: Verdict::Unknown, withdrawal: None };
-        Self { view, own_key, missing: Vec::new(), records: [own_key].into(), damaged: Vec::new(), judgement }
+        Self {
+            view,
+            own_key,
+            missing: Vec::new(),
+            records: [own_key].into(),
+            subjects: Vec::new(),
+            damaged: Vec::new(),
+            judgement,
+        }
+    }
+
+    /// The identities of the artifact itself, as opposed to other spellings and other images of its index.
+    pub(super) fn identities(&mut self, artifact: &Artifact) -> Vec<Identity> {
+        let subjects = self.subjects.clone();
+        let mut identities = [subjects.as_slice(), &artifact.aliases].concat();
+        identities.extend(artifact.content_digests().map(Identity::Digest));
+        for subject in &subjects {
+            identities.extend(self.stored_aliases(subject).cloned());
+        }
+        let implied: Vec<_> = identities.iter().flat_map(Identity::implied).collect();
+        identities.extend(implied);
+        deduplicate(&mut identities);
+        identities
     }
 
     fn own_record(&mut self) {
         let Some(own) = self.record(self.own_key) else { return };
-        self.judgement.own = own.verdict;
+        self.judgement.own = own.verdict();
+        if own.status().is_withdrawn() && own.verdict() == Verdict::Unknown {
+            self.withdraw(&Identity::Digest(self.own_key), Slot::Record(self.own_key), own.status());
+        }
         // The Python package writes two records for a commit. Removing the one that it reads ends the trust in both.
-        if let Some(key) = own.wrapper_key.filter(|_| own.verdict == Verdict::Trusted)
-            && self.record(key).is_some_and(|linked| linked.written && linked.verdict == Verdict::Unknown)
+        if let Some(key) =
+            own.record().and_then(Record::wrapper_key).filter(|_| own.verdict() == Verdict::Trusted)
+            && self
+                .record(key)
+                .is_some_and(|linked| linked.written.is_some() && linked.verdict() == Verdict::Unknown)
         {
             self.withdraw(&Identity::Digest(key), Slot::Record(key), Verdict::Unknown);
         }
@@ -153,8 +185,8 @@ impl<'a> Search<'a> {
     fn check_record(&mut self, identity: &Identity) {
         let Some(key) = identity.key().filter(|key| *key != self.own_key) else { return };
         self.records.insert(key);
-        if let Some(record) = self.record(key).filter(|record| record.verdict.is_withdrawn()) {
-            self.withdraw(identity, Slot::Record(key), record.verdict);
+        if let Some(record) = self.record(key).filter(|record| record.status().is_withdrawn()) {
+            self.withdraw(identity, Slot::Record(key), record.status());
         }
     }
 
@@ -175,15 +207,15 @@ impl<'a> Search<'a> {
 
     fn aliases(&mut self, identity: &Identity) -> Option<&'a Aliases> {
         let slot = Slot::aliases_of(identity);
-        match self.view.aliases.get(&slot) {
-            Some(Some(entry)) => return Some(entry),
-            // The entry may have pointed to an untrust.
-            Some(None) => {
-                self.damaged.push(slot);
-                self.withdraw(identity, slot, Verdict::Invalid);
-            }
-            None => self.missing.push(slot),
+        let Some(entry) = self.view.aliases.get(&slot) else {
+            self.missing.push(slot);
+            return None;
+        };
+        // The entry may have pointed to an untrust.
+        if entry.is_damaged {
+            self.damaged.push(slot);
+            self.withdraw(identity, slot, Verdict::Invalid);
         }
-        None
+        Some(&entry.aliases)
     }
 }

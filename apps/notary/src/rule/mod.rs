@@ -1,18 +1,39 @@
-//! The rule behind every verdict: an artifact fails if any of its identities is untrusted. `docs/verdicts.md` describes the model.
+//! The rule behind every verdict: reasons to refuse an artifact accumulate, under all of its identities, until a decision removes
+//! them. `docs/verdicts.md` describes the model.
 //!
-//! This module performs no I/O, so the command line, Rust, Python and the web page share it. The caller fills a [`View`] with
-//! verified reads: [`View::judge`] returns either a [`Judgement`] or the [`Slot`]s that it still needs. A [`Plan`] computes
-//! the writes that keep the rule true when a record changes.
+//! This module performs no I/O, so the command line, gates, Python and the web page share it. The caller fills [`Facts`] with
+//! verified reads: [`Facts::examine`] returns either a [`Profile`] for each artifact or the [`Needs`] that remain. A [`Plan`]
+//! computes the writes that keep the rule true when a record changes.
 
 mod aliases;
+mod assessment;
+mod facts;
+mod history;
 mod judge;
+mod parsed_file;
 mod plan;
+mod profile;
+mod record_state;
+#[cfg(feature = "client")]
+mod repair;
+mod retraction;
+mod review;
 mod slot;
 #[cfg(test)]
 mod tests;
 mod view;
 
+pub use assessment::Assessment;
+pub use facts::{Facts, Needs};
+pub use history::{Content, Write};
 pub use judge::{Judgement, Withdrawal};
+pub use parsed_file::{ParsedFile, is_of_type};
 pub use plan::Plan;
+pub use profile::{Components, Concern, Contents, Document, Origin, Profile};
+pub use record_state::TrustedRecord;
+#[cfg(feature = "client")]
+pub(crate) use repair::{Repair, Restore};
+pub use retraction::{Fact, Retraction, Retractions, StatedFact};
+pub use review::{Background, Review};
 pub use slot::Slot;
 pub use view::{Stored, View};

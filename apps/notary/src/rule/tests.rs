@@ -292,8 +292,7 @@ fn stored_aliases_are_bounded_and_keep_those_that_are_withdrawn() {
     for builds in indexes.chunks(100) {
         ledger.write(&with_aliases(Kind::Image, "app", &Vec::from_iter(builds)), Status::Trusted, false);
     }
-    let known_as =
-        ledger.read(&hash("app")).0.aliases[&Slot::Digest(digest("app"))].clone().unwrap().known_as;
+    let known_as = ledger.read(&hash("app")).0.aliases[&Slot::Digest(digest("app"))].aliases.known_as.clone();
     assert_eq!(known_as.len(), MAX_STORED_ALIASES);
     assert_eq!(known_as[..2], [indexes[0].identity(), indexes[10].identity()]);
     assert_eq!(ledger.verdict(&hash("app")), Verdict::Untrusted);

@@ -1,16 +1,18 @@
-//! The part of a ledger that has been read.
+//! The records and alias entries that have been read.
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use quorate_core::hash::Hash;
+use quorate_core::position::{LogIndex, Revision};
 
-use super::aliases::Aliases;
+use super::aliases::AliasState;
+use super::history::{Content, Write};
+use super::record_state::RecordState;
+use super::retraction::Retractions;
 use super::slot::Slot;
-use crate::identity::Identity;
-use crate::record::Record;
-use crate::verdict::Verdict;
 
-/// The state of a key. The caller must have verified it.
+/// The current state of a key. The caller must have verified it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stored<'a> {
     /// The key has never had a value.
@@ -27,57 +29,44 @@ pub enum Stored<'a> {
 #[derive(Debug, Default)]
 pub struct View {
     pub(super) records: BTreeMap<Hash, RecordState>,
-    /// `None` stands for an entry that was erased or overwritten with something else.
-    pub(super) aliases: BTreeMap<Slot, Option<Aliases>>,
-}
-
-/// What the rule needs to know about the key of a record.
-#[derive(Debug)]
-pub(super) struct RecordState {
-    /// The verdict for this key alone.
-    pub(super) verdict: Verdict,
-    pub(super) written: bool,
-    /// The identities that the last record states.
-    pub(super) links: Vec<Identity>,
-    /// The key of the commit's record in the format of `immudb_wrapper`.
-    pub(super) wrapper_key: Option<Hash>,
+    pub(super) aliases: BTreeMap<Slot, AliasState>,
+    /// For each key with an erased value that may have stated a fact, the transaction that wrote it.
+    pub(super) lost: BTreeMap<Slot, LogIndex>,
 }
 
 impl View {
-    /// Adds the state of a key, or replaces it.
+    /// Adds the current state of a key, or replaces it. Earlier values and retractions are then ignored, so use
+    /// [`Facts`](super::Facts) for a verdict.
     pub fn insert(&mut self, slot: Slot, stored: Stored<'_>) {
-        if let Slot::Record(key) = slot {
-            self.records.insert(key, RecordState::new(key, stored));
-            return;
-        }
-        let aliases = match stored {
-            Stored::Never => Some(Aliases::default()),
-            Stored::Present(value) | Stored::Removed(value) => Aliases::read(value),
-            Stored::Erased => None,
+        let index = LogIndex::default();
+        let put = |value, has_lapsed| Content::Put {
+            value: Bytes::copy_from_slice(value),
+            is_amendment: false,
+            has_lapsed,
         };
-        self.aliases.insert(slot, aliases);
+        let content = match stored {
+            Stored::Never => None,
+            Stored::Present(value) => Some(put(value, false)),
+            Stored::Removed(value) => Some(put(value, true)),
+            Stored::Erased => Some(Content::Erased { at: index }),
+        };
+        let write = content.map(|content| Write { index, revision: Revision::FIRST, time: None, content });
+        self.insert_history(slot, write.as_slice(), &Retractions::default());
     }
-}
 
-impl RecordState {
-    fn new(key: Hash, stored: Stored<'_>) -> Self {
-        let read = |value| Verdict::with_record(key.to_string().as_bytes(), Some(value));
-        let (verdict, record) = match stored {
-            Stored::Never => (Verdict::Unknown, None),
-            Stored::Present(value) => read(value),
-            // Removing a record ends trust, but never an untrust.
-            Stored::Removed(value) => match read(value) {
-                (Verdict::Trusted | Verdict::Unsupported, record) => (Verdict::Unknown, record),
-                untrusted => untrusted,
-            },
-            // Nothing shows whether the erased record was an untrust.
-            Stored::Erased => (Verdict::Untrusted, None),
-        };
-        Self {
-            verdict,
-            written: stored != Stored::Never,
-            links: record.as_ref().map(Record::identities).unwrap_or_default(),
-            wrapper_key: record.as_ref().and_then(Record::wrapper_key),
+    pub(super) fn insert_history(&mut self, slot: Slot, history: &[Write], retractions: &Retractions) {
+        // Most keys were never written, and formatting theirs would dominate the time.
+        let key = if history.is_empty() { String::new() } else { slot.to_string() };
+        if let Some(index) = retractions.lost_write(&key, &retractions.remaining(history)) {
+            self.lost.insert(slot, index);
+        }
+        match slot {
+            Slot::Record(digest) => {
+                self.records.insert(digest, RecordState::new(digest, history, retractions));
+            }
+            Slot::Digest(_) | Slot::Name(_) => {
+                self.aliases.insert(slot, AliasState::new(&key, history, retractions));
+            }
         }
     }
 }

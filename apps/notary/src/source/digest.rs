@@ -7,13 +7,16 @@ use std::path::{Path, PathBuf};
 use futures::{StreamExt as _, TryStreamExt as _};
 use quorate_client::files::FileError;
 use quorate_core::hash::Hash;
-use sha2::{Digest as _, Sha256};
+use sha1::Sha1;
+use sha2::{Digest as _, Sha256, Sha384, Sha512};
 
 use crate::artifact::{Artifact, Kind};
 use crate::error::Error;
 
 /// How much of a file is in memory at a time, bytes.
 const PIECE: usize = 256 * 1024;
+/// The lengths in hex digits of SHA-1, SHA-384 and SHA-512, by which an attestation can name a file too.
+pub(crate) const OTHER_DIGEST_LENGTHS: [usize; 3] = [40, 96, 128];
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Found {
@@ -70,6 +73,34 @@ pub(super) fn file(path: PathBuf) -> Result<Artifact, Error> {
 pub(crate) fn sha256_of_file(path: &Path) -> Result<(Hash, u64), Error> {
     let file = File::open(path).map_err(FileError::io("open", path))?;
     Ok(Hashing::new(file).finish().map_err(FileError::io("read", path))?)
+}
+
+/// The digests of a file with these [lengths](OTHER_DIGEST_LENGTHS), in hex.
+pub(crate) fn other_digests(file: &Artifact, lengths: &[usize]) -> Result<Vec<String>, FileError> {
+    if lengths.is_empty() {
+        return Ok(Vec::new());
+    }
+    let read = || {
+        let mut sha1 = lengths.contains(&40).then(Sha1::default);
+        let mut sha384 = lengths.contains(&96).then(Sha384::new);
+        let mut sha512 = lengths.contains(&128).then(Sha512::new);
+        let mut reader = Hashing::new(File::open(&file.name)?);
+        let mut piece = vec![0; PIECE];
+        while let length @ 1.. = reader.read(&mut piece)? {
+            sha1.iter_mut().for_each(|hasher| sha1::Digest::update(hasher, &piece[..length]));
+            sha384.iter_mut().for_each(|hasher| hasher.update(&piece[..length]));
+            sha512.iter_mut().for_each(|hasher| hasher.update(&piece[..length]));
+        }
+        // Otherwise the attestations of one content would be combined with the records of another.
+        if reader.finish()?.0 != file.sha256 {
+            return Err(io::Error::other("it changed while it was being checked"));
+        }
+        let sha1 = sha1.map(|hasher| hex::encode(sha1::Digest::finalize(hasher)));
+        let sha384 = sha384.map(|hasher| hex::encode(hasher.finalize()));
+        let sha512 = sha512.map(|hasher| hex::encode(hasher.finalize()));
+        Ok([sha1, sha384, sha512].into_iter().flatten().collect())
+    };
+    read().map_err(FileError::io("read", &file.name))
 }
 
 /// Hashes what is read through it.

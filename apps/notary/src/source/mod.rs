@@ -15,7 +15,7 @@ mod unchecked;
 
 pub use artifacts::Artifacts;
 pub use collect::{ParsedSbom, parse_sbom};
-pub(crate) use digest::blocking;
+pub(crate) use digest::{OTHER_DIGEST_LENGTHS, blocking, other_digests};
 #[cfg(feature = "images")]
 pub use image::{ImagePlace, Layers, PullSecret, RegistryImage};
 pub use parse::Source;

@@ -71,8 +71,8 @@ async fn a_migration_extends_old_untrusts_to_their_other_identities() {
 
     let others = format!("pkg:deb/debian/x@2-3?epoch=1 hash:{manifest}");
     let migrate = async |dry_run| fixture.notary.migrate(dry_run).await.unwrap().artifacts.len();
-    assert_eq!(migrate(true).await, 2);
+    assert_eq!(migrate(true).await, 3);
     assert_eq!(fixture.verdicts(&others).await, [Verdict::Unknown; 2]);
-    assert_eq!([migrate(false).await, migrate(false).await], [2, 0]);
+    assert_eq!([migrate(false).await, migrate(false).await], [3, 0]);
     assert_eq!(fixture.verdicts(&others).await, [Verdict::Untrusted; 2]);
 }

@@ -1,14 +1,15 @@
 //! Explains a verdict with the record on which it is based.
 
-use quorate_client::{Hash, KeyState, LogIndex, Revision};
-use quorate_core::hash::sha256;
+use quorate_core::hash::{Hash, sha256};
+use quorate_core::position::{LogIndex, Revision};
 
-use super::attachment::Attachment;
-use super::lookup::Key;
+use super::judge::Withdrawal;
+use super::record_state::{RecordState, Removal};
+use super::slot::Slot;
+use super::view::View;
 use crate::artifact::Artifact;
 use crate::identity::Identity;
 use crate::record::Record;
-use crate::rule::{Slot, Withdrawal};
 use crate::verdict::Verdict;
 
 /// A verdict and the record on which it is based.
@@ -26,17 +27,22 @@ pub struct Assessment {
     pub withdrawn_as: Option<Identity>,
     /// The key of the record that decided the verdict.
     pub key: Hash,
-    /// The latest write of that key, if there is one.
+    /// The latest write of that key that counts, if there is one.
     pub written: Option<(LogIndex, Revision)>,
+    /// The transaction that set the status, even if its record was removed since.
+    pub decided_at: Option<LogIndex>,
+    /// The reason that its author gave.
+    pub stated_reason: Option<String>,
     /// The SHA-256 of the value that was assessed.
-    pub(super) value_sha256: Option<Hash>,
-    pub(super) sbom: Option<Attachment>,
+    pub(crate) value_sha256: Option<Hash>,
+    /// A retraction that cannot be read, if that is the cause of the verdict.
+    unreadable_retraction: Option<LogIndex>,
 }
 
-impl Assessment {
+impl View {
     /// Explains the verdict for the artifact's own key.
-    pub(super) fn own(artifact: &Artifact, verdict: Verdict, key: Option<&Key>) -> Self {
-        let mut assessment = Self::new(artifact.sha256, verdict, key);
+    pub(super) fn assess_own(&self, artifact: &Artifact, verdict: Verdict) -> Assessment {
+        let mut assessment = Assessment::new(artifact.sha256, verdict, self.records.get(&artifact.sha256));
         if let Some(name) = assessment.recorded_as.as_ref().filter(|name| **name != artifact.name) {
             let before = if assessment.reason.is_empty() { "recorded" } else { "," };
             assessment.reason.push_str(&format!("{before} as {name}"));
@@ -44,29 +50,39 @@ impl Assessment {
         assessment
     }
 
-    /// Explains a withdrawal under another identity of the artifact. `key` is the state of its slot.
-    pub(super) fn withdrawn(artifact: &Artifact, withdrawal: &Withdrawal, key: Option<&Key>) -> Self {
+    /// Explains a withdrawal under another identity of the artifact.
+    pub(super) fn assess_withdrawal(&self, artifact: &Artifact, withdrawal: &Withdrawal) -> Assessment {
         let Withdrawal { identity, slot, verdict } = withdrawal;
         let assessment = match slot {
-            Slot::Record(digest) => Self::new(*digest, *verdict, key),
-            Slot::Digest(_) | Slot::Name(_) => Self {
+            Slot::Record(digest) => Assessment::new(*digest, *verdict, self.records.get(digest)),
+            Slot::Digest(_) | Slot::Name(_) => Assessment {
                 reason: format!("the alias entry {slot} was erased or overwritten"),
-                ..Self::new(artifact.sha256, *verdict, None)
+                ..Assessment::new(artifact.sha256, *verdict, None)
             },
         };
         let reason = format!("as {identity}: {}", assessment.reason);
-        Self { reason, withdrawn_as: Some(identity.clone()), ..assessment }
+        Assessment { reason, withdrawn_as: Some(identity.clone()), ..assessment }
     }
+}
 
-    fn new(digest: Hash, verdict: Verdict, key: Option<&Key>) -> Self {
-        let value = key.and_then(|key| key.value.as_ref());
-        let record = value.and_then(|value| Record::read(digest.to_string().as_bytes(), &value.value));
-        let signer = record.as_ref().and_then(Record::claimed_signer);
-        let reason = match (verdict, value.map(|value| value.index)) {
-            (_, None) => absence(verdict, key.map_or(KeyState::NeverWritten, |key| key.state)),
-            (Verdict::Trusted, _) => String::new(),
-            (Verdict::Invalid, Some(index)) => format!("the value at index {index} is not a record of it"),
-            (_, Some(index)) => {
+impl Assessment {
+    fn new(key: Hash, verdict: Verdict, state: Option<&RecordState>) -> Self {
+        let decided = state.and_then(|state| state.decided.as_ref());
+        let removal = state.and_then(|state| state.removal);
+        let current = decided.filter(|_| removal.is_none());
+        let record = current.and_then(|decided| decided.record.as_ref());
+        let signer = record.and_then(Record::claimed_signer);
+        let unreadable_retraction = state
+            .filter(|state| verdict == Verdict::Invalid && state.status() == Verdict::Trusted)
+            .and_then(|state| state.unreadable_retraction);
+        let reason = match (verdict, current.map(|decided| decided.index), unreadable_retraction) {
+            (_, _, Some(index)) => format!(
+                "the retraction at index {index} cannot be read, and may cover its record; see `quorate retract --help`"
+            ),
+            (_, None, _) => absence(verdict, removal),
+            (Verdict::Trusted, ..) => String::new(),
+            (Verdict::Invalid, Some(index), _) => format!("the value at index {index} is not a record of it"),
+            (_, Some(index), _) => {
                 let by = signer.map(|signer| format!(" by {signer} (claimed)")).unwrap_or_default();
                 format!("recorded at index {index}{by}")
             }
@@ -75,16 +91,27 @@ impl Assessment {
             verdict,
             reason,
             claimed_signer: signer.map(str::to_owned),
-            recorded_as: record.as_ref().map(|record| record.status_name().to_owned()),
+            recorded_as: record.map(|record| record.status_name().to_owned()),
             withdrawn_as: None,
-            key: digest,
-            written: key.map(|key| (key.written.index, key.written.revision)),
-            value_sha256: value.map(|value| sha256(&[&value.value])),
-            sbom: record.as_ref().and_then(Attachment::of),
+            key,
+            written: state.and_then(|state| state.written),
+            decided_at: decided.map(|decided| decided.index),
+            stated_reason: state.and_then(|state| state.record()?.reason()).map(str::to_owned),
+            value_sha256: current.and_then(|decided| decided.value.as_ref()).map(|value| sha256(&[value])),
+            unreadable_retraction,
         }
     }
 
-    pub(super) fn require_signer(&mut self, required: &str) {
+    /// The command that lifts this verdict, if it is a withdrawal.
+    pub fn lift_command(&self) -> Option<String> {
+        if let Some(index) = self.unreadable_retraction {
+            return Some(format!("quorate retract --transaction {index}"));
+        }
+        self.verdict.is_withdrawn().then(|| format!("quorate notarize hash:{} --retrust", self.key))
+    }
+
+    /// Requires that the record claims this signer.
+    pub fn require_signer(&mut self, required: &str) {
         let claimed = self.claimed_signer.as_deref();
         let verdict = self.verdict.require_signer(claimed, required);
         if verdict != self.verdict {
@@ -93,7 +120,8 @@ impl Assessment {
         }
     }
 
-    pub(super) fn require_author(&mut self, author: Option<&str>, required: &str) {
+    /// Requires that the author of the record is this principal.
+    pub fn require_author(&mut self, author: Option<&str>, required: &str) {
         let verdict = self.verdict.require_author(author, &[required]);
         if verdict != self.verdict {
             self.verdict = verdict;
@@ -102,13 +130,17 @@ impl Assessment {
     }
 }
 
-fn absence(verdict: Verdict, state: KeyState) -> String {
-    let lasting = if verdict.is_withdrawn() { ", which does not lift an untrust" } else { "" };
-    match state {
-        KeyState::NeverWritten | KeyState::Present => "no record of it".to_owned(),
-        KeyState::Deleted => format!("its record is deleted{lasting}"),
-        KeyState::Expired => format!("its record has expired{lasting}"),
-        KeyState::Erased { at } => {
+fn absence(verdict: Verdict, removal: Option<Removal>) -> String {
+    let lasting = match verdict {
+        Verdict::Unsupported => ", which does not lift its status",
+        _ if verdict.is_withdrawn() => ", which does not lift an untrust",
+        _ => "",
+    };
+    match removal {
+        None => "no record of it".to_owned(),
+        Some(Removal::Deleted) => format!("its record is deleted{lasting}"),
+        Some(Removal::Expired) => format!("its record has expired{lasting}"),
+        Some(Removal::Erased { at }) => {
             format!("its record was erased by transaction {at}, and may have been an untrust")
         }
     }
@@ -116,30 +148,20 @@ fn absence(verdict: Verdict, state: KeyState) -> String {
 
 #[cfg(test)]
 mod tests {
-    use quorate_client::{Value, Written};
-
     use super::*;
     use crate::artifact::Kind;
     use crate::record::Status;
+    use crate::rule::view::Stored;
 
     fn artifact() -> Artifact {
         Artifact::new("a".into(), Kind::File, Hash::new([0xab; 32]))
     }
 
     fn assess(artifact: &Artifact, status: Status, signer: &str) -> Assessment {
-        let (index, revision) = (LogIndex::new(7), Revision::new(2));
-        let value = Record::new(&self::artifact(), status, signer, &[]).to_bytes().into();
-        let value = Value { value, attributes: Vec::new().into(), index, revision, expires_at: None };
-        let written = Written {
-            index,
-            revision,
-            prev_index: None,
-            expires_at: None,
-            value_len: 0,
-            value_digest: Hash::ZERO,
-        };
-        let key = Key { state: KeyState::Present, value: Some(value), written };
-        Assessment::own(artifact, status.into(), Some(&key))
+        let value = Record::new(&self::artifact(), status, signer, &[]).to_bytes();
+        let mut view = View::default();
+        view.insert(Slot::Record(artifact.sha256), Stored::Present(&value));
+        view.assess_own(artifact, status.into())
     }
 
     #[test]
@@ -172,14 +194,14 @@ mod tests {
     #[test]
     fn the_reason_names_the_place_and_that_the_signer_is_claimed() {
         let assessment = assess(&artifact(), Status::Untrusted, "me");
-        assert_eq!(assessment.reason, "recorded at index 7 by me (claimed)");
+        assert_eq!(assessment.reason, "recorded at index 0 by me (claimed)");
     }
 
     #[test]
     fn an_answer_about_the_same_bytes_names_the_file_that_was_recorded() {
         let other = Artifact { name: "new/a".into(), ..artifact() };
         let assessment = assess(&other, Status::Untrusted, "me");
-        assert_eq!(assessment.reason, "recorded at index 7 by me (claimed), as a");
+        assert_eq!(assessment.reason, "recorded at index 0 by me (claimed), as a");
         let assessment = assess(&other, Status::Trusted, "me");
         assert_eq!((assessment.verdict.word(), assessment.reason.as_str()), ("trusted", "recorded as a"));
         assert_eq!(assessment.recorded_as.as_deref(), Some("a"));

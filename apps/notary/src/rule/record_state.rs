@@ -1,0 +1,165 @@
+//! What the history of one record's key amounts to.
+
+use bytes::Bytes;
+use quorate_core::hash::{Hash, sha256};
+use quorate_core::position::{LogIndex, Micros, Revision};
+
+use super::aliases::deduplicate;
+use super::history::{Content, Write};
+use super::retraction::{Fact, Retractions};
+use crate::identity::Identity;
+use crate::record::Record;
+use crate::stored_file::StoredFile;
+use crate::verdict::{Outcome, Verdict};
+
+/// One write of a trusted record.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct TrustedRecord {
+    /// The transaction that wrote it.
+    pub index: LogIndex,
+    /// The SHA-256 of the value.
+    pub value_sha256: Hash,
+    /// The record.
+    pub record: Record,
+}
+
+/// A transaction and its time, if that is known.
+pub(super) type Moment = (LogIndex, Option<Micros>);
+
+#[derive(Debug, Default)]
+pub(super) struct RecordState {
+    /// The write that set the status; `None` if there is none.
+    pub(super) decided: Option<Decided>,
+    /// Why that write is no longer the value of the key.
+    pub(super) removal: Option<Removal>,
+    /// The last write that counts.
+    pub(super) written: Option<(LogIndex, Revision)>,
+    /// The identities that any record has stated.
+    pub(super) links: Vec<Identity>,
+    /// The SBOMs that any record has named, oldest first.
+    pub(super) sboms: Vec<(StoredFile, LogIndex)>,
+    /// The trusted records since the last untrust or deletion, oldest first.
+    pub(super) approvals: Vec<TrustedRecord>,
+    pub(super) untrusted_at: Option<Moment>,
+    pub(super) deleted_at: Option<Moment>,
+    /// A retraction that cannot be read.
+    pub(super) unreadable_retraction: Option<LogIndex>,
+}
+
+#[derive(Debug)]
+pub(super) struct Decided {
+    pub(super) index: LogIndex,
+    pub(super) status: Verdict,
+    /// `None` if it is erased.
+    pub(super) value: Option<Bytes>,
+    pub(super) record: Option<Record>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Removal {
+    Deleted,
+    Expired,
+    Erased { at: LogIndex },
+}
+
+impl RecordState {
+    pub(super) fn new(key: Hash, history: &[Write], retractions: &Retractions) -> Self {
+        let mut state = Self { unreadable_retraction: retractions.unreadable, ..Self::default() };
+        if history.is_empty() {
+            return state;
+        }
+        let key = key.to_string();
+        for write in retractions.remaining(history) {
+            match &write.content {
+                Content::Put { value, is_amendment, has_lapsed } => {
+                    let (status, record) = Verdict::with_record(key.as_bytes(), Some(value));
+                    if let Some(record) = &record {
+                        state.add_facts(&key, record, write.index, retractions);
+                    }
+                    if !(*is_amendment && state.is_lifted_by(status)) {
+                        let decided =
+                            Decided { index: write.index, status, value: Some(value.clone()), record };
+                        state.decide(write, decided, has_lapsed.then_some(Removal::Expired));
+                    }
+                }
+                // Nothing shows whether an erased record was an untrust.
+                Content::Erased { at } => {
+                    let decided =
+                        Decided { index: write.index, status: Verdict::Untrusted, value: None, record: None };
+                    state.decide(write, decided, Some(Removal::Erased { at: *at }));
+                }
+                Content::Delete => state.delete(write),
+            }
+        }
+        deduplicate(&mut state.links);
+        state
+    }
+
+    /// The status that was decided last. Removing a record does not change it.
+    pub(super) fn status(&self) -> Verdict {
+        self.decided.as_ref().map_or(Verdict::Unknown, |decided| decided.status)
+    }
+
+    /// The verdict for this key alone.
+    pub(super) fn verdict(&self) -> Verdict {
+        match self.status() {
+            // Removing a record ends trust, and makes the artifact unknown unless it is untrusted.
+            Verdict::Trusted | Verdict::Unsupported if self.removal.is_some() => Verdict::Unknown,
+            Verdict::Trusted if self.unreadable_retraction.is_some() => Verdict::Invalid,
+            status => status,
+        }
+    }
+
+    /// The record that set the status, even if it was removed since.
+    pub(super) fn record(&self) -> Option<&Record> {
+        self.decided.as_ref()?.record.as_ref()
+    }
+
+    /// Whether a record with this status would be less severe than a withdrawal that stands.
+    pub(super) fn is_lifted_by(&self, status: Verdict) -> bool {
+        self.status().is_withdrawn() && status.outcome() < self.status().outcome()
+    }
+
+    fn add_facts(&mut self, key: &str, record: &Record, index: LogIndex, retractions: &Retractions) {
+        let mut links = record.identities();
+        links.retain(|alias| !retractions.covers_fact(key, || Fact::Alias(alias.clone()), index));
+        self.links.extend(links);
+        // A withdrawal copies the metadata of the record that it replaces. That does not attach a retracted SBOM again.
+        let is_withdrawal = Verdict::from(record.status).is_withdrawn();
+        let copied = self.record().filter(|_| is_withdrawal).map(Record::sboms).unwrap_or_default();
+        for file in record.sboms() {
+            if !copied.contains(&file)
+                && !retractions.covers_fact(key, || Fact::Document(file.sha256.clone()), index)
+            {
+                self.sboms.push((file, index));
+            }
+        }
+    }
+
+    fn decide(&mut self, write: &Write, decided: Decided, removal: Option<Removal>) {
+        if decided.status.outcome() == Outcome::Untrusted {
+            self.untrusted_at = Some((write.index, write.time));
+            self.approvals.clear();
+        }
+        if let (Verdict::Trusted, None, Some(value), Some(record)) =
+            (decided.status, removal, &decided.value, &decided.record)
+        {
+            let value_sha256 = sha256(&[value]);
+            self.approvals.push(TrustedRecord { index: write.index, value_sha256, record: record.clone() });
+        }
+        self.decided = Some(decided);
+        self.removal = removal;
+        self.written = Some((write.index, write.revision));
+    }
+
+    /// A deletion that follows only retracted writes removes nothing.
+    fn delete(&mut self, write: &Write) {
+        if self.decided.is_some() {
+            self.removal = Some(Removal::Deleted);
+            self.written = Some((write.index, write.revision));
+            self.deleted_at = Some((write.index, write.time));
+            self.approvals.clear();
+        }
+    }
+}
