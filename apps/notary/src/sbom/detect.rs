@@ -3,14 +3,13 @@
 //! Contract: the only thing that is skipped is an attestation or a signature that is not an SBOM and does not claim to be one.
 //! Anything else that cannot be read is an error. Signatures are not verified.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD_NO_PAD;
 use serde_json::value::RawValue;
 
+use super::attested::decode_payload;
 use super::error::SbomError;
 use super::lenient::Members;
 use super::listing::Listing;
-use super::{json, scanners, tag_value, xml, yaml};
+use super::{json, scanners, spdx3, tag_value, xml, yaml};
 
 /// The most levels of wrapping. The output of `gh attestation verify` has six.
 const MAX_DEPTH: usize = 16;
@@ -69,13 +68,29 @@ fn read_value(value: &RawValue, depth: usize) -> Found {
     let text = value.get();
     match text.as_bytes() {
         [b'{', ..] => read_object(text, depth + 1),
-        [b'[', ..] => all(serde_json::from_str::<Vec<&RawValue>>(text)?
-            .into_iter()
-            .map(|item| read_value(item, depth + 1))),
+        [b'[', ..] => {
+            let items: Vec<&RawValue> = serde_json::from_str(text)?;
+            // Expanded JSON-LD is a list of nodes, which can refer to each other.
+            if items.iter().all(|it| is_node(it))
+                && (text.contains("spdxId") || text.contains("spdx.org/rdf/3"))
+            {
+                return Ok(vec![spdx3::read(text)?]);
+            }
+            all(items.into_iter().map(|item| read_value(item, depth + 1)))
+        }
         // cosign embeds a document that is not JSON as a string.
         [b'"', ..] => read_text(&serde_json::from_str::<String>(text)?, depth + 1),
         _ => Err(SbomError::UnknownJson),
     }
+}
+
+/// Whether a value is a node of JSON-LD, and not a document of its own.
+fn is_node(value: &RawValue) -> bool {
+    serde_json::from_str::<Members<&RawValue>>(value.get()).is_ok_and(|members| {
+        let has = |key| members.has(key);
+        ["spdxId", "@id", "@type"].into_iter().any(has)
+            && !["@context", "@graph", "bomFormat", "spdxVersion"].into_iter().any(has)
+    })
 }
 
 fn read_object(text: &str, depth: usize) -> Found {
@@ -84,7 +99,7 @@ fn read_object(text: &str, depth: usize) -> Found {
     let listing = if has("bomFormat") || has("spdxVersion") || has("@graph") {
         json::read(text)?
     } else if has("spdxId") || members.mentions("@context", &["spdx"]) {
-        json::read_element(text)?
+        spdx3::read(text)?
     } else if has("artifacts") && has("artifactRelationships") {
         scanners::syft(text)?
     } else if has("SchemaVersion") && has("ArtifactType") {
@@ -133,11 +148,9 @@ fn is_platform(key: &str) -> bool {
         .is_some_and(|(os, _)| !os.is_empty() && os.bytes().all(|letter| letter.is_ascii_lowercase()))
 }
 
-/// DSSE allows both alphabets of base64.
 fn read_payload(payload: &RawValue, depth: usize) -> Found {
-    let mut encoded = serde_json::from_str::<String>(payload.get())?.replace('-', "+").replace('_', "/");
-    encoded.retain(|digit| digit != '=' && !digit.is_ascii_whitespace());
-    let bytes = STANDARD_NO_PAD.decode(encoded).map_err(|error| SbomError::Payload(error.to_string()))?;
+    let encoded = serde_json::from_str::<String>(payload.get())?;
+    let bytes = decode_payload(&encoded).map_err(|error| SbomError::Payload(error.to_string()))?;
     read_text(&quorate_core::text::read(&bytes)?, depth)
 }
 

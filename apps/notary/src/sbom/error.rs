@@ -81,4 +81,7 @@ pub enum SbomError {
         /// The digest in the document.
         hex: String,
     },
+    /// The JSON-LD of an SPDX 3 document does not identify its components unambiguously.
+    #[error("{0}")]
+    Graph(String),
 }

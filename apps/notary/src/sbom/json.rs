@@ -1,10 +1,11 @@
-//! The SBOMs that are JSON: CycloneDX, SPDX 2 and SPDX 3. Only the fields that name components are read.
+//! The SBOMs that are JSON: CycloneDX and SPDX 2. Only the fields that name components are read. SPDX 3 has its own reader.
 //!
 //! A field that determines a key must have the type that its format prescribes. A field that only gives aliases may have any.
 
 use std::collections::BTreeSet;
 
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::Value;
 use serde_json::value::RawValue;
 
@@ -12,6 +13,7 @@ use super::component::{Component, ExternalReference, is_container};
 use super::error::SbomError;
 use super::lenient::{List, Many, each};
 use super::listing::{Listing, described_in};
+use super::spdx3;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -27,7 +29,7 @@ struct Document {
     relationships: List<Relationship>,
 
     #[serde(rename = "@graph")]
-    graph: Option<Many<Element>>,
+    graph: Option<IgnoredAny>,
 }
 
 #[derive(Deserialize)]
@@ -39,32 +41,26 @@ struct Metadata {
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Element {
-    #[serde(rename = "type", alias = "@type")]
+    #[serde(rename = "type")]
     kind: Option<String>,
     #[serde(alias = "SPDXID")]
     spdx_id: Option<String>,
     group: Option<String>,
     name: Option<String>,
     file_name: Option<String>,
-    #[serde(alias = "versionInfo", alias = "software_packageVersion")]
+    #[serde(alias = "versionInfo")]
     version: Option<String>,
-    #[serde(alias = "software_packageUrl")]
     purl: Option<String>,
-    #[serde(alias = "externalIdentifier")]
     external_refs: List<Reference>,
-    #[serde(alias = "checksums", alias = "verifiedUsing")]
+    #[serde(alias = "checksums")]
     hashes: List<Checksum>,
     components: List<Element>,
 
-    #[serde(rename = "bom-ref", alias = "@id")]
+    #[serde(rename = "bom-ref")]
     other_id: Option<Value>,
-    #[serde(alias = "software_primaryPurpose")]
     primary_package_purpose: Option<Value>,
-    #[serde(alias = "software_downloadLocation")]
     download_location: Option<Value>,
     package_url: Option<Value>,
-    #[serde(alias = "software_contentIdentifier")]
-    content_identifier: Boxed<ContentIdentifier>,
     omnibor_id: Boxed<Value>,
     swhid: Boxed<Value>,
     external_references: Boxed<Link>,
@@ -73,21 +69,6 @@ struct Element {
     properties: Option<Box<RawValue>>,
     annotations: Option<Box<RawValue>>,
     attribution_texts: Option<Box<RawValue>>,
-
-    // The properties of SPDX 3 whose values are elements, each given by its id or inline.
-    root_element: Boxed<Element>,
-    element: Boxed<Element>,
-    from: Boxed<Element>,
-    to: Boxed<Element>,
-    subject: Boxed<Element>,
-    import: Boxed<Element>,
-    defining_artifact: Boxed<Element>,
-    #[serde(rename = "software_snippetFromFile")]
-    snippet_from_file: Boxed<Element>,
-    #[serde(rename = "security_assessedElement")]
-    assessed_element: Boxed<Element>,
-    #[serde(rename = "@graph")]
-    graph: Boxed<Element>,
 }
 
 /// Most of these fields are absent from most elements, which the box keeps small.
@@ -101,18 +82,10 @@ struct Reference {
 
 #[derive(Deserialize)]
 struct Checksum {
-    #[serde(rename = "type")]
-    kind: Option<String>,
     #[serde(alias = "alg")]
     algorithm: String,
-    #[serde(alias = "checksumValue", alias = "hashValue")]
+    #[serde(alias = "checksumValue")]
     content: String,
-}
-
-#[derive(Deserialize)]
-struct ContentIdentifier {
-    #[serde(rename = "software_contentIdentifierValue", alias = "contentIdentifierValue")]
-    value: Option<Value>,
 }
 
 #[derive(Deserialize)]
@@ -166,51 +139,24 @@ pub(super) fn read(text: &str) -> Result<Listing, SbomError> {
         let components = flatten(each(of_subject).chain(each(document.components)))?;
         return Ok(Listing { format: "CycloneDX", components, subjects: flatten(subject.into_iter())? });
     }
-    let mut described: BTreeSet<String> = each(document.document_describes).collect();
+    let graph = document.graph.map(|_| spdx3::read(text)).transpose()?;
     if document.spdx_version.is_none() {
-        return spdx_3(document.graph.ok_or(SbomError::UnknownJson)?.objects, described);
+        return graph.ok_or(SbomError::UnknownJson);
     }
+    let mut described: BTreeSet<String> = each(document.document_describes).collect();
     described.extend(
         each(document.relationships).filter_map(|it| {
             described_in(&it.spdx_element_id, &it.relationship_type, &it.related_spdx_element)
         }),
     );
-    Ok(Listing::spdx(flatten(each(document.packages).chain(each(document.files)))?, &described))
-}
-
-/// Reads an SPDX 3 document that is a single element, with the others inside it.
-pub(super) fn read_element(text: &str) -> Result<Listing, SbomError> {
-    spdx_3(vec![serde_json::from_str(text)?], BTreeSet::new())
-}
-
-fn spdx_3(mut pending: Vec<Element>, mut described: BTreeSet<String>) -> Result<Listing, SbomError> {
-    pending.reverse();
-    let mut components = Vec::new();
-    while let Some(mut element) = pending.pop() {
-        if let Some(roots) = &mut element.root_element {
-            described.extend(roots.strings.drain(..));
-            described.extend(roots.objects.iter().filter_map(|root| root.spdx_id.clone()));
-        }
-        let inline = [
-            &mut element.root_element,
-            &mut element.element,
-            &mut element.from,
-            &mut element.to,
-            &mut element.subject,
-            &mut element.import,
-            &mut element.defining_artifact,
-            &mut element.snippet_from_file,
-            &mut element.assessed_element,
-            &mut element.graph,
-        ];
-        for inline in inline.into_iter().rev().filter_map(Option::take) {
-            pending.extend(inline.objects.into_iter().rev());
-        }
-        if element.kind.as_ref().is_some_and(|kind| kind.ends_with("Package") || kind.ends_with("File")) {
-            components.extend(flatten([element].into_iter())?);
-        }
+    let mut listing =
+        Listing::spdx(flatten(each(document.packages).chain(each(document.files)))?, &described);
+    // A document of SPDX 3 can still have the version field of SPDX 2.
+    if let Some(graph) = graph {
+        listing.components.extend(graph.components);
+        listing.subjects.extend(graph.subjects);
     }
-    Ok(Listing::spdx(components, &described))
+    Ok(listing)
 }
 
 /// The elements and those within them, in the order of the document. The JSON parser limits the depth.
@@ -231,14 +177,8 @@ fn component(element: Element) -> Result<Component, SbomError> {
     let purl = element.purl.or_else(|| references.iter().find(|it| it.starts_with("pkg:")).cloned());
     references.extend(string(element.package_url));
     references.extend([element.omnibor_id, element.swhid].into_iter().flatten().flat_map(|it| it.strings));
-    if let Some(identifiers) = element.content_identifier {
-        let values = identifiers.objects.into_iter().filter_map(|it| string(it.value));
-        references.extend(identifiers.strings.into_iter().chain(values));
-    }
     let conclusions = objects(element.evidence).flat_map(|it| objects(it.identity));
     references.extend(conclusions.filter_map(|it| string(it.concluded_value)));
-    // A verification code of SPDX 3 looks like a hash, but is not that of the package's bytes.
-    let hashes = each(element.hashes).filter(|hash| hash.kind.as_ref().is_none_or(|kind| kind == "Hash"));
     let mut component = Component {
         id: element.spdx_id.unwrap_or_default(),
         other_id: string(element.other_id).unwrap_or_default(),
@@ -246,7 +186,7 @@ fn component(element: Element) -> Result<Component, SbomError> {
         name: element.file_name.or(element.name).unwrap_or_default(),
         version: element.version.unwrap_or_default(),
         purl: purl.unwrap_or_default(),
-        hashes: hashes.map(|hash| (hash.algorithm, hash.content)).collect(),
+        hashes: each(element.hashes).map(|hash| (hash.algorithm, hash.content)).collect(),
         references,
         downloads: string(element.download_location).into_iter().collect(),
         is_container: string(element.primary_package_purpose)

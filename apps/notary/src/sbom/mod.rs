@@ -6,19 +6,24 @@
 //! describes is not a component of itself.
 
 mod aliases;
+mod attested;
 mod component;
 mod detect;
 mod document;
 mod error;
+mod graph;
 mod json;
 mod lenient;
 mod listing;
 mod scanners;
+mod spdx3;
 mod tag_value;
+mod terms;
 #[cfg(test)]
 mod tests;
 mod xml;
 mod yaml;
 
+pub(crate) use attested::predicate_type;
 pub use document::Sbom;
 pub use error::SbomError;

@@ -343,3 +343,87 @@ fn a_component_without_a_name_is_identified_by_what_it_has() {
         assert_eq!(names(text), ["pkg:generic/unnamed@x"]);
     }
 }
+
+const PACKAGE: &str =
+    r#"{"type": "software_Package", "spdxId": "urn:a", "software_packageUrl": "pkg:npm/a@1"}"#;
+
+fn graph(nodes: &str) -> String {
+    format!(r#"{{"@context": "https://spdx.org/rdf/3.0.1/spdx-context.jsonld", "@graph": [{nodes}]}}"#)
+}
+
+#[test]
+fn an_spdx_3_element_is_found_in_any_property() {
+    for holder in [
+        r#"{"type": "security_VexAffectedVulnAssessmentRelationship", "security_assessedElement": HERE}"#,
+        r#"{"type": "Person", "name": "no", "extension": [{"acme_parts": {"@list": [[HERE]]}}]}"#,
+        r#"{"type": "CreationInfo", "createdUsing": {"@set": HERE}}"#,
+        r#"{"@included": [HERE], "@reverse": {"element": {"type": "Bom"}}}"#,
+        r#"{"type": "Bom", "element": HERE, "element": "urn:b"}"#,
+        r#"HERE, {"type": "Bom", "element": [HERE, {"@id": "urn:a"}]}"#,
+    ] {
+        assert_eq!(names(&graph(&holder.replace("HERE", PACKAGE))), ["pkg:npm/a@1"], "{holder}");
+    }
+    for document in [
+        r#"{"spdxVersion": "SPDX-3.0", "@graph": HERE}"#,
+        r#"{"@graph": [], "@included": HERE}"#,
+        r#"[{"@id": "_:c", "type": "CreationInfo"}, HERE]"#,
+    ] {
+        assert_eq!(names(&document.replace("HERE", PACKAGE)), ["pkg:npm/a@1"], "{document}");
+    }
+    // Tools reuse ids by mistake.
+    let both = graph(&format!("{PACKAGE}, {}", PACKAGE.replace("npm/a", "npm/b")));
+    assert_eq!(names(&both), ["pkg:npm/a@1", "pkg:npm/b@1"]);
+}
+
+#[test]
+fn every_json_ld_form_of_a_package_gives_the_same_identities() {
+    let hash = r#""type": "Hash", "algorithm": "sha256", "hashValue": "<1>""#;
+    let gitoid = r#""type": "software_ContentIdentifier", "software_contentIdentifierValue": "gitoid:blob:sha256:<2>""#;
+    let purl = r#""software_packageUrl": "pkg:npm/a@1""#;
+    for text in [
+        graph(&format!(
+            r#"{{"type": "software_Package", {purl}, "verifiedUsing": [{{{gitoid}}}, {{"type": "acme_Signature"}},
+                {{"@type": "PackageVerificationCode", "algorithm": "sha256", "hashValue": "<9>"}}, {{{hash}}}]}}"#
+        )),
+        graph(&format!(
+            r#"{{"type": ["ai_AIPackage"], "verifiedUsing": "_:h", "externalIdentifier": {{"@id": "_:e"}},
+                "software_contentIdentifier": ["_:g"]}},
+            {{"@id": "_:h", {hash}}}, {{"@id": "_:g", {gitoid}}}, {{"@id": "_:e", "identifier": "pkg:npm/a@1"}}"#
+        )),
+        graph(&format!(
+            r#"{{"spdxId": "urn:a", "verifiedUsing": {{{hash}}}}}, {{"type": "software_Package", "spdxId": "urn:a"}},
+            {{"type": "Bom", "element": {{"@id": "urn:a", "@nest": {{{purl}, "verifiedUsing": {{{gitoid}}}}}}}}}"#
+        )),
+        format!(
+            r#"{{"@graph": {{"type": "acme_Library", "url": "pkg:npm/a@1", "core:verifiedUsing": [{{{hash}}}, {{{gitoid}}}]}},
+            "@context": [{{"url": {{"@id": "spdx:Software/packageUrl"}}, "core": "https://spdx.org/rdf/3.0.1/terms/Core/"}}]}}"#
+        ),
+        r#"[{"@id": "urn:a", "@type": ["~Software/Package"], "~Software/packageUrl": [{"@value": "pkg:npm/a@1"}],
+            "~Software/contentIdentifier": [{"~Software/contentIdentifierValue": [{"@value": "gitoid:blob:sha256:<2>"}]}],
+            "~Core/verifiedUsing": [{"@id": "_:h"}]},
+            {"@id": "_:h", "@type": ["~Core/Hash"], "~Core/algorithm": [{"@id": "~Core/HashAlgorithm/sha256"}],
+            "~Core/hashValue": [{"@value": "<1>"}]}]"#
+            .replace('~', "https://spdx.org/rdf/3.0.1/terms/"),
+    ] {
+        assert_eq!(aliases(&text), ["<2> pkg:npm/a@1"], "{text}");
+        assert_eq!(parse(&text).components[0].key(), "1".repeat(64), "{text}");
+    }
+}
+
+#[test]
+fn an_spdx_3_component_that_cannot_be_identified_is_refused() {
+    let package = |fields: &str| format!(r#"{{"type": "software_Package", "spdxId": "urn:a", {fields}}}"#);
+    let shared = format!(r#"{{"@id": "_:e", "identifier": "{}"}}"#, "a".repeat(10_000));
+    for (nodes, problem) in [
+        (package(r#""verifiedUsing": ["_:absent"]"#), "urn:a: a value of verifiedUsing"),
+        (package(r#""verifiedUsing": {"type": "Hash", "algorithm": "sha256"}"#), "no hashValue"),
+        (package(r#""software_packageVersion": 1.10"#), "is not a string"),
+        (package(r#""name": "a", "name": "b""#), "several values"),
+        (r#"{"type": "Hash", "@reverse": {"verifiedUsing": "urn:a"}}"#.to_owned(), "@reverse"),
+        ("[".repeat(200) + PACKAGE + &"]".repeat(200), "levels deep"),
+        (shared + &r#", {"type": "software_File", "externalIdentifier": "_:e"}"#.repeat(100), "too many"),
+    ] {
+        let error = Sbom::parse(graph(&nodes).as_bytes()).unwrap_err().to_string();
+        assert!(error.contains(problem), "{error}");
+    }
+}
