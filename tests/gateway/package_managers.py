@@ -103,6 +103,15 @@ class Apt(PackageManager):
         self.work.sh(f"{self.program} update")
         return f"apt://{uri.removeprefix('file:')}/dists/stable", uri
 
+    def use_source(self, uri, deb822=False):
+        """Makes this URI the only source. The repository must have been published."""
+        etc = self.root / "etc/apt"
+        (etc / "sources.list.d").mkdir(exist_ok=True)
+        stanza = f"Types: deb\nURIs: {uri}\nSuites: stable\nComponents: main\nArchitectures: all\nTrusted: yes\n"
+        (etc / "sources.list").write_text("" if deb822 else f"deb [trusted=yes arch=all] {uri} stable main\n")
+        (etc / "sources.list.d/only.sources").write_text(stanza if deb822 else "")
+        self.work.sh(f"{self.program} clean; {self.program} update --error-on=any")
+
 
 class Dnf(PackageManager):
     kind, failure, purl = "dnf", 1, "pkg:rpm/almalinux/{}@1.0-1?epoch=0"

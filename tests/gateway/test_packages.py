@@ -1,6 +1,9 @@
 """The gates of real apt and dnf."""
 
+import gzip
+import itertools
 import json
+import shutil
 
 import pytest
 
@@ -45,6 +48,68 @@ def test_each_repository_has_its_policy(work, kind):
 
     (manager.gate / "usr/libexec/quorate-gate/quorate").unlink()
     manager.install("app", refused=True)
+
+
+def test_a_rule_matches_the_uri_as_the_sources_have_it(work):
+    apt, port = Apt(work), free_port()
+    apt.build("app")
+    apt.publish()
+    architecture = work.sh("dpkg --print-architecture").strip()
+    for name in ["a b", "a+b", architecture]:
+        (apt.dir / name).symlink_to("ours")
+    server = f"127.0.0.1:{port}"
+    work.start(f"python3 -m http.server {port} --bind 127.0.0.1 --directory {apt.dir}")
+    eventually(lambda: http("GET", f"http://{server}").ok)
+    (apt.dir / "local.list").write_text(f"# mirrors\nfile://{apt.dir}/ours/\tpriority:1\n")
+    (apt.dir / "remote.list").write_text(f"http://{server}/ours\n")
+
+    uris = [
+        f"http://user:secret@{server}/ours",
+        f"http://us%40er:secret%40%3A%252F*@{server}/a%2Bb/",
+        f"http://user@[127.0.0.1]:0{port}/a%2Bb//",
+        f"http://{server}/$(ARCH)",
+        f"file://{apt.dir}/a%20b/",
+        f"copy://{apt.dir}/ours",
+        f"mirror+file://{apt.dir}/local.list",
+        f"mirror+copy:{apt.dir}/local.list",
+        f"mirror+file:{apt.dir}/remote.list",
+        f"mirror+http://user:secret@{server}/remote.list",
+        f"mirror://{server}/remote.list/",
+    ]
+    for uri, deb822 in itertools.product(uris, [False, True]):
+        apt.use_source(uri, deb822)
+        apt.configure((uri, ""), ("*", None))
+        output = apt.install("app", refused=True)
+        assert 'fails the rule "unknown"' in output, uri
+        # apt itself prints the password of a mirror list.
+        assert all(line.startswith("Get:") for line in output.splitlines() if "secret" in line), uri
+        # The rule is the only one that applies.
+        apt.configure((uri, None), ("*", ""))
+        apt.install("app")
+        apt.remove("app")
+
+    (apt.gate / "etc/quorate-gate/repositories.toml").write_text('[[repository]]\nmatch = "http://user:secret@host')
+    output = apt.install("app", refused=True)
+    assert "line 2" in output
+    assert "secret" not in output
+
+
+def test_a_package_of_uncertain_origin_needs_every_policy_that_could_apply(work):
+    apt = Apt(work)
+    apt.build("app")
+    apt.publish()
+    (apt.dir / "mirrors.gz").write_bytes(gzip.compress(f"file:{apt.dir}/ours\n".encode()))
+    uri = f"mirror+file:{apt.dir}/mirrors.gz"
+    apt.use_source(uri)
+    for of_mirror, of_local in [("", None), (None, "")]:
+        apt.configure((uri, of_mirror), ("local", of_local))
+        assert 'fails the rule "unknown"' in apt.install("app", refused=True)
+    apt.configure((uri, None), ("local", None), ("*", ""))
+    apt.install("app")
+
+    # No repository offers this file any more, although it is in apt's cache.
+    cached = shutil.copy(apt.build("old", "unpublished"), apt.root / "var/cache/apt/archives")
+    assert 'fails the rule "unknown"' in apt.install(cached, refused=True)
 
 
 def test_a_broken_dnf_plugin_stops_installations_but_not_removals(work):

@@ -43,9 +43,9 @@ struct Options {
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let (Command::Apt(options) | Command::Packages(options)) = &args.command;
     let input = read_list(Path::new("-"))?;
-    let repositories = Repositories::read(&options.repositories)?;
+    let mut repositories = Repositories::read(&options.repositories)?;
     let files = match args.command {
-        Command::Apt(_) => apt_files(&input, &repositories).map_err(CliError::other)?,
+        Command::Apt(_) => apt_files(&input, &mut repositories).map_err(CliError::other)?,
         Command::Packages(_) => serde_json::from_slice(&input).map_err(|error| {
             CliError::usage(format!("stdin: {error}"), "`quorate gate packages --help` describes the input")
         })?,
@@ -74,7 +74,10 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     }
 }
 
-fn apt_files(input: &[u8], repositories: &Repositories) -> Result<Vec<PackageFile>, apt::AptError> {
+fn apt_files(input: &[u8], repositories: &mut Repositories) -> Result<Vec<PackageFile>, apt::AptError> {
     let transaction = apt::Transaction::parse(&String::from_utf8_lossy(input))?;
+    if let Some(architecture) = transaction.architecture() {
+        repositories.set_architecture(architecture);
+    }
     if repositories.is_uniform() { Ok(transaction.into_files()) } else { transaction.into_located_files() }
 }

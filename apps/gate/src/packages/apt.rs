@@ -3,12 +3,24 @@
 //! The protocol does not say where a file came from, so `apt-cache` is asked which repositories offer its version.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use percent_encoding::percent_decode_str;
 
-use super::file::PackageFile;
+use super::file::{LOCAL, PackageFile, UNKNOWN};
+use super::uri::redact;
+
+/// apt describes an index by its URI and this text. The default has the suite, which like the URI can contain spaces.
+const DESCRIBE_BY_URI: [&str; 4] = [
+    "-o",
+    "Acquire::IndexTargets::deb::Packages::Description=Packages",
+    "-o",
+    "Acquire::IndexTargets::deb::Packages::flatDescription=Packages",
+];
+
+/// The methods that always put a package into apt's cache. Others can pass dpkg a file from anywhere.
+const DOWNLOADING: [&str; 8] = ["http", "https", "tor+http", "tor+https", "ftp", "ssh", "rsh", "copy"];
 
 /// Why a transaction cannot be checked.
 #[derive(Debug, thiserror::Error)]
@@ -33,13 +45,15 @@ pub struct Transaction {
 impl Transaction {
     /// Parses the hook's standard input. A line that is not understood is an error, because it could name a file.
     pub fn parse(input: &str) -> Result<Self, AptError> {
-        let malformed = |line: &str| AptError::Protocol(quorate_core::display::shorten(line, 200));
+        let malformed = |line: &str| AptError::Protocol(quorate_core::display::shorten(&redact(line), 200));
         let (head, actions) = input
             .split_once("\n\n")
             .filter(|(head, _)| head.lines().next() == Some("VERSION 3"))
             .ok_or_else(|| malformed(input))?;
-        let is_needed =
-            |line: &&str| ["Dir", "RootDir", "APT::Architecture"].iter().any(|it| line.starts_with(it));
+        let needed = ["Dir", "RootDir", "APT::Architecture", "DPkg::Chroot-Directory"];
+        let is_needed = |line: &&str| {
+            needed.iter().any(|it| line.get(..it.len()).is_some_and(|start| start.eq_ignore_ascii_case(it)))
+        };
         let options =
             head.lines().filter(is_needed).map(|it| percent_decode_str(it).decode_utf8_lossy().into());
         let mut files = Vec::new();
@@ -72,6 +86,16 @@ impl Transaction {
         Ok(Self { options: options.collect(), files })
     }
 
+    /// The native architecture of the system, which apt substitutes for `$(ARCH)`.
+    pub fn architecture(&self) -> Option<&str> {
+        self.option("APT::Architecture")
+    }
+
+    fn option(&self, name: &str) -> Option<&str> {
+        let mut options = self.options.iter().filter_map(|it| it.split_once('='));
+        options.find(|(key, _)| key.eq_ignore_ascii_case(name)).map(|(_, value)| value)
+    }
+
     /// The files, without their repositories.
     pub fn into_files(self) -> Vec<PackageFile> {
         self.files.into_iter().map(|(_, file)| file).collect()
@@ -83,11 +107,19 @@ impl Transaction {
             return Ok(Vec::new());
         }
         let archives = self.run("apt-config", ["shell", "A", "Dir::Cache::archives/d"])?;
-        let archives = archives.trim_end().trim_start_matches("A='").trim_end_matches('\'').to_owned();
+        let archives =
+            archives.trim_end().trim_start_matches("A='").trim_end_matches('\'').replace(r"'\''", "'");
         let packages = self.files.iter().map(|(argument, _)| argument.as_str());
-        let table = self.run("apt-cache", ["madison", "--"].into_iter().chain(packages))?;
+        let table =
+            self.run("apt-cache", DESCRIBE_BY_URI.into_iter().chain(["madison", "--"]).chain(packages))?;
+        // The paths are then relative to that directory, so they do not show where a file came from.
+        let is_chrooted = self.option("DPkg::Chroot-Directory").is_some_and(|it| it != "/");
         let mut files = self.into_files();
-        locate(&mut files, &table, archives.as_ref());
+        if is_chrooted {
+            files.iter_mut().for_each(|file| file.repositories = unknown_origin());
+        } else {
+            locate(&mut files, &table, archives.as_ref());
+        }
         Ok(files)
     }
 
@@ -101,31 +133,68 @@ impl Transaction {
         command.args(options).args(arguments).env("LC_ALL", "C").stdin(Stdio::null());
         let output = command.output().map_err(|error| AptError::Cache(format!("{program}: {error}")))?;
         if !output.status.success() {
-            return Err(AptError::Cache(String::from_utf8_lossy(&output.stderr).trim().to_owned()));
+            return Err(AptError::Cache(redact(String::from_utf8_lossy(&output.stderr).trim())));
         }
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }
 }
 
-/// `table` has lines such as `xz | 5.4-1 | https://deb.example/debian stable/main amd64 Packages`.
+/// `table` has lines such as `xz | 5.4-1 | https://deb.example/debian Packages`.
 fn locate(files: &mut [PackageFile], table: &str, archives: &Path) {
     let mut offers = BTreeMap::<_, Vec<_>>::new();
-    for line in table.lines().filter(|line| line.ends_with(" Packages")) {
-        if let [package, version, source] = line.splitn(3, " | ").map(str::trim).collect::<Vec<_>>()[..] {
+    for line in table.lines().filter_map(|line| line.strip_suffix(" Packages")) {
+        if let [package, version, uri] = line.splitn(3, " | ").collect::<Vec<_>>()[..] {
             let name = package.split(':').next().unwrap_or(package);
-            offers.entry((name, version)).or_default().extend(source.split(' ').next());
+            offers.entry((name.trim(), version.trim())).or_default().push(uri);
         }
     }
     for file in files {
-        // A file that the user named can claim the name and version of any package, but it is not where apt keeps that one.
-        let is_from = |uri: &&&str| match uri.strip_prefix("file:") {
-            Some(directory) => file.path.starts_with(&*percent_decode_str(directory).decode_utf8_lossy()),
-            None => false,
+        let offered = offers.get(&(file.name.as_str(), file.version.as_str())).map_or(&[][..], Vec::as_slice);
+        file.repositories = if file.path.parent() != Some(archives) {
+            origins_outside_cache(&file.path, offered)
+        } else if offered.is_empty() {
+            unknown_origin()
+        } else {
+            offered.iter().map(|uri| (*uri).to_owned()).collect()
         };
-        let offered = offers.get(&(file.name.as_str(), file.version.as_str())).into_iter().flatten();
-        let is_downloaded = file.path.parent() == Some(archives);
-        file.repositories =
-            offered.filter(|uri| is_downloaded || is_from(uri)).map(|it| (*it).to_owned()).collect();
+    }
+}
+
+fn unknown_origin() -> Vec<String> {
+    vec![UNKNOWN.to_owned(), LOCAL.to_owned()]
+}
+
+/// A file that the user named can claim the name and version of any package, but it is not where apt keeps that one.
+fn origins_outside_cache(path: &Path, offered: &[&str]) -> Vec<String> {
+    let mut origins = Vec::new();
+    let mut is_certain = false;
+    for uri in offered {
+        let method = uri.split(':').next().unwrap_or_default();
+        let is_inside = directories(uri).iter().any(|directory| path.starts_with(directory));
+        is_certain |= is_inside;
+        if is_inside || (method != "file" && !DOWNLOADING.contains(&method)) {
+            origins.push((*uri).to_owned());
+        }
+    }
+    if !is_certain && !origins.is_empty() {
+        origins.push(LOCAL.to_owned());
+    }
+    origins
+}
+
+/// The local directories that are known to hold a repository: its own, or those in its list of mirrors.
+fn directories(uri: &str) -> Vec<PathBuf> {
+    let decode = |path: &str| PathBuf::from(&*percent_decode_str(path).decode_utf8_lossy());
+    match uri.split_once(':') {
+        // apt reports the root directory without its slash.
+        Some(("file", directory)) => vec![Path::new("/").join(decode(directory))],
+        Some(("mirror+file" | "mirror+copy", list)) => {
+            // If the list is compressed or unreadable, the origin of the file stays uncertain.
+            let list = std::fs::read_to_string(decode(list)).unwrap_or_default();
+            let mirrors = list.lines().filter_map(|line| line.split('\t').next()?.strip_prefix("file:"));
+            mirrors.map(decode).filter(|it| it.is_absolute()).collect()
+        }
+        _ => Vec::new(),
     }
 }
 
@@ -160,9 +229,9 @@ mod tests {
 
     #[test]
     fn a_local_file_does_not_belong_to_the_repository_whose_version_it_claims() {
-        let table = " a:i386 | 1:2-3 | https://r.example/d s/main i386 Packages\n\
-            a:i386 | 1:2-3 | file:/srv/r ./ Packages\n a | 1:2-3 | https://s.example s/main Sources\n\
-            a:i386 | 9 | https://t.example s/main i386 Packages\n";
+        let table = " a:i386 | 1:2-3 | https://r.example/d Packages\n\
+            a:i386 | 1:2-3 | file:/srv/r Packages\n a | 1:2-3 | https://s.example s/main Sources\n\
+            a:i386 | 9 | https://t.example Packages\n";
         let repositories = |path: &str| {
             let mut files = Transaction::parse(&INPUT.replace("/cache/a 1.deb", path)).unwrap().into_files();
             locate(&mut files, table, "/cache/".as_ref());
@@ -171,5 +240,19 @@ mod tests {
         assert_eq!(repositories("/cache/a.deb"), "https://r.example/d file:/srv/r");
         assert_eq!(repositories("/srv/r/./a.deb"), "file:/srv/r");
         assert_eq!(repositories("/home/a.deb"), "");
+    }
+
+    #[test]
+    fn a_file_of_uncertain_origin_has_every_possible_repository() {
+        let repositories = |table: &str, archives: &str| {
+            let mut files = Transaction::parse(INPUT).unwrap().into_files();
+            locate(&mut files, table, archives.as_ref());
+            files.remove(0).repositories
+        };
+        assert_eq!(repositories("", "/cache"), ["*", "local"]);
+        assert_eq!(
+            repositories("a | 1:2-3 | cdrom://Disc 1 Packages", "/other"),
+            ["cdrom://Disc 1", "local"]
+        );
     }
 }

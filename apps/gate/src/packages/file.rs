@@ -5,6 +5,11 @@ use std::path::PathBuf;
 use quorate_notary::{Artifacts, Error, Identity, Package, Source, SourceError};
 use serde::Deserialize;
 
+/// Stands for the repository of a file that was named directly.
+pub(super) const LOCAL: &str = "local";
+/// Stands for a repository that could be any.
+pub(super) const UNKNOWN: &str = "*";
+
 /// A package file, as its package manager describes it.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -18,7 +23,8 @@ pub struct PackageFile {
     pub name: String,
     /// Its version, with the epoch and the release.
     pub version: String,
-    /// The repositories that offer it. It is empty for a file that was named directly.
+    /// The repositories that offer it. It is empty for a file that was named directly. If the origin is uncertain, it lists all
+    /// that are possible, where `local` is such a file and `*` is any repository.
     pub repositories: Vec<String>,
 }
 

@@ -3,6 +3,7 @@
 pub mod apt;
 mod file;
 mod repositories;
+mod uri;
 
 pub use file::{PackageFile, hash};
 pub use repositories::Repositories;

@@ -6,12 +6,11 @@ use std::path::{Path, PathBuf};
 use quorate_sigstore::matches_wildcard;
 use serde::Deserialize;
 
-use super::file::PackageFile;
+use super::file::{LOCAL, PackageFile, UNKNOWN};
+use super::uri::{Uri, redact};
 use crate::decision::{Refusal, Rule};
 use crate::error::ConfigError;
 
-/// Stands for the repository of a file that was named directly.
-const LOCAL: &str = "local";
 /// In place of a policy file: the repository is not checked.
 const NONE: &str = "none";
 
@@ -37,8 +36,15 @@ impl Repositories {
     /// Reads the file. The policies that it names are relative to its directory.
     pub fn read(path: &Path) -> Result<Self, ConfigError> {
         let parsed =
-            ConfigError::read(path, |text| toml::from_str::<Self>(text).map_err(|it| it.to_string()));
+            ConfigError::read(path, |text| toml::from_str::<Self>(text).map_err(|it| describe(&it, text)));
         Ok(Self { path: path.to_owned(), ..parsed? })
+    }
+
+    /// Replaces `$(ARCH)` in the rules, as apt does in its sources.
+    pub fn set_architecture(&mut self, architecture: &str) {
+        for rule in &mut self.rules {
+            rule.pattern = rule.pattern.replace("$(ARCH)", architecture);
+        }
     }
 
     /// Whether the first rule matches everything, so that the repository of a package need not be looked up.
@@ -51,17 +57,57 @@ impl Repositories {
         let local = file.repositories.is_empty().then_some(LOCAL);
         let mut policies = BTreeSet::new();
         for repository in file.repositories.iter().map(String::as_str).chain(local) {
-            let Some(rule) = self.rules.iter().find(|rule| matches(&rule.pattern, repository)) else {
-                let reason = format!("no rule matches its repository, {repository}");
+            let Some(rules) = self.rules_for(repository) else {
+                let reason = format!("no rule matches its repository, {}", redact(repository));
                 let next = format!("add a rule to {}", self.path.display());
                 return Err(Refusal::new(Rule::Failed, &file.path.to_string_lossy(), reason, next));
             };
-            if rule.gate != NONE {
+            for rule in rules.into_iter().filter(|rule| rule.gate != NONE) {
                 policies.insert(self.path.parent().unwrap_or(Path::new("")).join(&rule.gate));
             }
         }
         Ok(policies)
     }
+
+    /// The first rule that matches, and the others that could be meant. Returns `None` if no rule matches with certainty.
+    fn rules_for(&self, repository: &str) -> Option<Vec<&Assignment>> {
+        if repository == UNKNOWN {
+            return Some(self.rules.iter().collect());
+        }
+        let uri = Uri::parse(&repository.replace('*', "%2A"));
+        let mut found = Vec::new();
+        let mut sites = BTreeSet::new();
+        for rule in &self.rules {
+            let pattern = Uri::parse(&rule.pattern);
+            let is_literal = matches(&rule.pattern, repository);
+            let both = pattern.as_ref().zip(uri.as_ref());
+            if !is_literal
+                && !both.is_some_and(|(pattern, uri)| matches(&pattern.normalised, &uri.normalised))
+            {
+                continue;
+            }
+            match pattern.and_then(|it| it.site) {
+                // apt does not report credentials, so a rule cannot take precedence over one that has others.
+                Some(site) => found.extend(sites.insert(site).then_some(rule)),
+                None if !sites.is_empty() => {}
+                None => {
+                    found.push(rule);
+                    // Otherwise the search continues, or `https://user:password@*` would capture every repository.
+                    if is_literal {
+                        return Some(found);
+                    }
+                }
+            }
+        }
+        (!sites.is_empty()).then_some(found)
+    }
+}
+
+/// The parser's own message quotes the line, which can contain a password.
+fn describe(error: &toml::de::Error, text: &str) -> String {
+    let start = error.span().map_or(0, |span| span.start);
+    let line = 1 + text.bytes().take(start).filter(|byte| *byte == b'\n').count();
+    format!("line {line}: {}", redact(error.message()))
 }
 
 /// `*` matches any text. A final slash is ignored on both sides, and `file:///` equals `file:/`, as it does for apt.
@@ -96,5 +142,32 @@ mod tests {
         );
         assert_eq!(policies(&[]).unwrap(), "/etc/local.toml");
         assert!(policies(&["https://c", "http://d"]).unwrap_err().reason.contains("http://d"));
+        assert!(policies(&["http://u:secret@d"]).unwrap_err().reason.ends_with(", http://d"));
+    }
+
+    #[test]
+    fn every_rule_that_could_be_meant_applies() {
+        for (patterns, repository, expected) in [
+            (&["https://u:p@h/a", "https://u:p@h/*", "*"][..], "https://h/a", Some("0")),
+            (
+                &["https://u:p@h/a", "https://*", "https://v:q@h/a", "https://v:q@i/a"],
+                "https://h/a",
+                Some("0 2"),
+            ),
+            (&["https://h/*", "https://u:p@h/a"], "https://h/a", Some("0 1")),
+            (&["http://h:80/*", "http://h/a"], "http://h/a", Some("0 1")),
+            (&["https://u:p@*", "*", "https://h"], "https://h", Some("0 1")),
+            (&["https://u:p@*"], "https://h", None),
+            (&["https://h/a", "http://h:8080", "tor+http://h"], "http://h", None),
+            (&["https://h/A", "https://h/%2A"], "https://h/a", None),
+            (&["https://h", "local", "*"], "*", Some("0 1 2")),
+        ] {
+            let rules = patterns.iter().enumerate();
+            let rules = rules.map(|(at, it)| Assignment { pattern: (*it).to_owned(), gate: at.to_string() });
+            let rules = Repositories { rules: rules.collect(), path: PathBuf::new() };
+            let found = rules.rules_for(repository);
+            let gates = found.map(|all| all.iter().map(|it| it.gate.as_str()).collect::<Vec<_>>().join(" "));
+            assert_eq!(gates.as_deref(), expected, "{patterns:?}");
+        }
     }
 }
