@@ -13,6 +13,7 @@ use quorate_notary::{Artifact, Error, ImageError, Layers, RegistryImage};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 
+use super::digests::{DigestGate, digest_in};
 use super::secrets::PullSecrets;
 use crate::telemetry::Telemetry;
 
@@ -27,6 +28,7 @@ type LayerCheck = Shared<BoxFuture<'static, Result<(), Arc<Error>>>>;
 
 pub(super) struct ImageGate {
     pub(super) gate: Gate,
+    digests: DigestGate,
     telemetry: Arc<Telemetry>,
     images: Mutex<BTreeMap<Hash, Arc<Image>>>,
     calls: Arc<Semaphore>,
@@ -48,9 +50,9 @@ pub(super) struct Found {
 }
 
 impl ImageGate {
-    pub(super) fn new(gate: Gate, telemetry: Arc<Telemetry>) -> Self {
+    pub(super) fn new(gate: Gate, digests: DigestGate, telemetry: Arc<Telemetry>) -> Self {
         let [calls, downloads] = [REGISTRY_CALLS, LAYER_DOWNLOADS].map(|it| Arc::new(Semaphore::new(it)));
-        Self { gate, telemetry, images: Mutex::default(), calls, downloads }
+        Self { gate, digests, telemetry, images: Mutex::default(), calls, downloads }
     }
 
     /// The digest that a reference names now.
@@ -66,10 +68,17 @@ impl ImageGate {
         limited(Arc::clone(&self.calls), async move { source.resolve(&secrets).await }).await
     }
 
-    /// Reads the manifests and configurations of a reference, but not its layers.
-    pub(super) async fn read(&self, reference: &str, secrets: &PullSecrets<'_>) -> Result<Found, Error> {
+    /// Reads the manifests and configurations of a reference, but not its layers. `resolved` is set as soon as the digest is
+    /// known, so that the caller has it even if the rest fails or is cancelled.
+    pub(super) async fn read(
+        &self,
+        reference: &str,
+        secrets: &PullSecrets<'_>,
+        resolved: &mut Option<Hash>,
+    ) -> Result<Found, Error> {
         let source = RegistryImage::parse(reference)?;
         let digest = self.resolve(&source, secrets).await?;
+        *resolved = Some(digest);
         let (source, known) = (source.at(digest), lock(&self.images).get(&digest).cloned());
         let image = match known {
             Some(image) => image,
@@ -97,7 +106,18 @@ impl ImageGate {
 
     /// Applies the gate, and reports a failure to the administrator.
     pub(super) async fn evaluate(&self, artifacts: Vec<Artifact>) -> Report {
-        let report = self.gate.check(&artifacts.into()).await;
+        self.observe(self.gate.check(&artifacts.into()).await)
+    }
+
+    /// Finds the withdrawals of images of which only a digest is known. Returns `None` if there are no images.
+    pub(super) async fn evaluate_digests(&self, images: &[(&str, Hash)]) -> Option<Report> {
+        if images.is_empty() {
+            return None;
+        }
+        Some(self.observe(self.digests.check(images).await))
+    }
+
+    fn observe(&self, report: Report) -> Report {
         if let Some(failure) = &report.failure {
             if failure.rule() == Rule::Unverified {
                 self.telemetry.verification_failure();
@@ -117,30 +137,45 @@ impl ImageGate {
         secrets: &PullSecrets<'_>,
         deadline: Instant,
     ) -> Vec<Decision> {
-        let reads: Vec<_> =
-            references.iter().map(|it| timeout_at(deadline, self.read(it, secrets))).collect();
-        let (mut found, mut unread) = (Vec::new(), Vec::new());
-        for (reference, read) in references.iter().zip(join_all(reads).await) {
-            match read {
-                Ok(Ok(image)) => found.push(image),
-                Ok(Err(error)) => unread.push(Decision::refused(unreadable(reference, &error))),
-                Err(_) => {
-                    unread.push(Decision::refused(too_slow(reference, "its registry does not respond")))
-                }
-            }
+        let mut digests: Vec<_> = references.iter().map(|it| digest_in(it)).collect();
+        let mut reads = Vec::new();
+        for (reference, digest) in references.iter().zip(&mut digests) {
+            reads.push(timeout_at(deadline, self.read(reference, secrets, digest)));
         }
+        let reads = join_all(reads).await;
+        let (mut found, mut unread, mut by_digest) = (Vec::new(), Vec::new(), Vec::new());
+        for ((reference, read), digest) in references.iter().zip(reads).zip(digests) {
+            let refusal = match read {
+                Ok(Ok(image)) => {
+                    found.push(image);
+                    continue;
+                }
+                Ok(Err(error)) => unreadable(reference, &error),
+                Err(_) => too_slow(reference, "its registry does not respond"),
+            };
+            unread.push(Decision::refused(refusal));
+            // A node may have the image already, and break-glass overrides the refusal above.
+            by_digest.extend(digest.map(|digest| (*reference, digest)));
+        }
+        let (mut decisions, withdrawals) =
+            tokio::join!(self.decide(&found, secrets, deadline), self.evaluate_digests(&by_digest));
+        decisions.extend(withdrawals.into_iter().flat_map(|it| it.decisions));
+        decisions.extend(unread);
+        decisions
+    }
+
+    async fn decide(&self, found: &[Found], secrets: &PullSecrets<'_>, deadline: Instant) -> Vec<Decision> {
         if found.is_empty() {
-            return unread;
+            return Vec::new();
         }
         let artifacts = found.iter().flat_map(|it| it.artifacts.clone()).collect();
         let mut decisions = self.evaluate(artifacts).await.decisions;
         let (mut rest, mut checks) = (decisions.as_mut_slice(), Vec::new());
-        for image in &found {
+        for image in found {
             let own = rest.split_off_mut(..image.artifacts.len()).expect("a decision for each artifact");
             checks.push(self.require_layers(image, own, secrets, deadline));
         }
         join_all(checks).await;
-        decisions.extend(unread);
         decisions
     }
 

@@ -9,6 +9,7 @@
 //!
 //! Only the validating webhook decides, because it sees the object after every other webhook has changed it.
 
+mod digests;
 mod findings;
 mod images;
 mod kubernetes;

@@ -10,13 +10,14 @@ use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use quorate_client::Hash;
 use quorate_gate::{Refusal, Rule};
-use quorate_notary::{Artifact, Kind, Outcome, RegistryImage};
+use quorate_notary::{Artifact, Kind};
 use quorate_time::clock;
 use serde::Deserialize;
 use serde_json::json;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
+use super::digests::digest_in;
 use super::findings::{Event, Finding, Findings};
 use super::images::{ImageGate, unreadable};
 use super::kubernetes::{Api, ApiError};
@@ -64,13 +65,19 @@ struct ImageKey {
     gate: String,
     namespace: String,
     reference: String,
+    /// The digest in the Pod's status, which can differ from that in a pinned reference.
+    reported: Option<Hash>,
 }
 
 /// What is known of an image.
 struct Content {
     read_at: Instant,
     artifacts: Vec<Artifact>,
-    /// Why its registry did not provide it. Then only its digest can be checked.
+    /// What is checked in place of the artifacts until the registry provides them.
+    digests: BTreeSet<Hash>,
+    /// The digest that the reference had when it was last resolved.
+    resolved: Option<Hash>,
+    /// Why its registry did not provide it.
     unread: Option<Refusal>,
 }
 
@@ -118,12 +125,17 @@ impl Monitor {
             let Some(gate) = gates.get(namespace) else { continue };
             count += 1;
             for image in pod.body.spec.images() {
-                let reference = pod.body.running_image(&image).to_owned();
-                visit(
-                    ImageKey { gate: (*gate).clone(), namespace: namespace.clone(), reference },
-                    pod,
-                    image.name,
-                );
+                let reported = pod.body.reported_image(&image);
+                // A tag may have moved since the container started, so the digest that the kubelet reports takes its place.
+                let reference =
+                    reported.filter(|_| !image.reference.contains('@')).unwrap_or(image.reference);
+                let key = ImageKey {
+                    gate: (*gate).clone(),
+                    namespace: namespace.clone(),
+                    reference: reference.to_owned(),
+                    reported: reported.and_then(digest_in),
+                };
+                visit(key, pod, image.name);
             }
         }
         count
@@ -147,7 +159,15 @@ impl Monitor {
                     self.contents.borrow().get(&key).is_none_or(|it| it.read_at.elapsed() > REREAD_AFTER);
                 if is_due && reading.insert(key.clone()) {
                     let secrets = PullSecrets::new(&self.api, &key.namespace, &pod.body.spec);
-                    reads.push(Content::read(self.gates.get(&key.gate), key.clone(), secrets));
+                    let mut resolved = None;
+                    self.contents.send_modify(|contents| {
+                        // The digest is checked at once, because a registry can take minutes to fail.
+                        resolved = contents
+                            .entry(key.clone())
+                            .or_insert_with(|| Content::unread(&key, None, None))
+                            .resolved;
+                    });
+                    reads.push(Content::read(self.gates.get(&key.gate), key.clone(), secrets, resolved));
                 }
                 used.insert(key);
             });
@@ -167,7 +187,7 @@ impl Monitor {
                 let unread = self.contents.borrow().get(&key).and_then(|it| it.unread.clone());
                 let refusals: Vec<_> =
                     refusals.get(&key).into_iter().flatten().cloned().chain(unread).collect();
-                let ImageKey { gate, namespace, reference: image } = key;
+                let ImageKey { gate, namespace, reference: image, .. } = key;
                 let (uid, pod, container) =
                     (pod.metadata.uid.clone(), pod.metadata.name.clone(), container.to_owned());
                 if !refusals.is_empty() {
@@ -193,18 +213,22 @@ impl Monitor {
     ) -> bool {
         let (mut images, mut artifacts) = (Vec::new(), Vec::new());
         for (key, content) in self.contents.borrow().iter().filter(|(key, _)| key.gate == name) {
-            images.push((key.clone(), content.artifacts.len(), content.unread.is_some()));
+            images.push((key.clone(), content.artifacts.len(), content.digests.clone()));
             artifacts.extend_from_slice(&content.artifacts);
         }
-        let report = gate.evaluate(artifacts).await;
-        if report.failure.is_some() {
+        let mut by_digest = Vec::new();
+        for (key, _, digests) in &images {
+            by_digest.extend(digests.iter().map(|digest| (key.reference.as_str(), *digest)));
+        }
+        let (report, withdrawals) = tokio::join!(gate.evaluate(artifacts), gate.evaluate_digests(&by_digest));
+        if report.failure.is_some() || withdrawals.as_ref().is_some_and(|it| it.failure.is_some()) {
             return false;
         }
         let mut decisions = report.decisions.into_iter();
-        for (key, platforms, is_unread) in images {
-            let mut found: Vec<_> = decisions.by_ref().take(platforms).flat_map(|it| it.refusals).collect();
-            // A manifest digest has no record of its own, so only an untrust says anything about the image.
-            found.retain(|it| !is_unread || it.outcome == Outcome::Untrusted);
+        let mut withdrawals = withdrawals.map(|it| it.decisions).unwrap_or_default().into_iter();
+        for (key, platforms, digests) in images {
+            let own = decisions.by_ref().take(platforms).chain(withdrawals.by_ref().take(digests.len()));
+            let mut found: Vec<_> = own.flat_map(|it| it.refusals).collect();
             found.sort_by_key(|it| std::cmp::Reverse(it.outcome));
             refusals.insert(key, found);
         }
@@ -251,8 +275,8 @@ async fn create(api: &Api, event: Event) -> Result<String, ApiError> {
 }
 
 impl Pod {
-    /// A tag may have moved since the container started, so the digest that the kubelet reports takes its place.
-    fn running_image<'a>(&'a self, image: &ImageUse<'a>) -> &'a str {
+    /// The reference by digest, or the image ID, that the kubelet reports for a container.
+    fn reported_image(&self, image: &ImageUse<'_>) -> Option<&str> {
         let statuses = match image.list {
             "containers" => self.status.container_statuses.as_slice(),
             "initContainers" => &self.status.init_container_statuses,
@@ -261,33 +285,44 @@ impl Pod {
         };
         let reported = statuses.iter().find(|it| it.name == image.name).map(|it| it.image_id.as_str());
         let reported = reported.map(|id| id.split_once("://").map_or(id, |(_, rest)| rest));
-        reported
-            .filter(|id| id.contains("sha256:") && !image.reference.contains('@'))
-            .unwrap_or(image.reference)
+        reported.filter(|id| id.contains("sha256:"))
     }
 }
 
 impl Content {
-    async fn read(gate: Option<&ImageGate>, key: ImageKey, secrets: PullSecrets<'_>) -> (ImageKey, Self) {
+    /// `resolved` is the result of the previous read, which stands for a tag that cannot be resolved now.
+    async fn read(
+        gate: Option<&ImageGate>,
+        key: ImageKey,
+        secrets: PullSecrets<'_>,
+        mut resolved: Option<Hash>,
+    ) -> (ImageKey, Self) {
         let reference = &key.reference;
-        let by_digest = |digest| Artifact::new(reference.clone(), Kind::Image, digest);
         // The runtime reports only the image ID for an image that did not come from a registry.
         let image_id = reference.strip_prefix("sha256:").and_then(|hex| Hash::from_hex(hex).ok());
-        let (artifacts, unread) = match (gate, image_id) {
+        let artifacts = match (gate, image_id) {
             (None, _) => {
                 let reason = format!("its namespace selects the gate {:?}, which does not exist", key.gate);
                 let next = "correct the label quorate.dev/gate";
-                (Vec::new(), Some(Refusal::new(Rule::Failed, reference, reason, next)))
+                Err(Refusal::new(Rule::Failed, reference, reason, next))
             }
-            (Some(_), Some(id)) => (vec![by_digest(id)], None),
-            (Some(gate), None) => match gate.read(reference, &secrets).await {
-                Ok(found) => (found.artifacts, None),
-                Err(error) => {
-                    let digest = RegistryImage::parse(reference).ok().and_then(|it| it.digest());
-                    (digest.map(by_digest).into_iter().collect(), Some(unreadable(reference, &error)))
-                }
+            (Some(_), Some(id)) => Ok(vec![Artifact::new(reference.clone(), Kind::Image, id)]),
+            (Some(gate), None) => match gate.read(reference, &secrets, &mut resolved).await {
+                Ok(found) => Ok(found.artifacts),
+                Err(error) => Err(unreadable(reference, &error)),
             },
         };
-        (key, Self { read_at: Instant::now(), artifacts, unread })
+        let content = match artifacts {
+            Ok(artifacts) => {
+                Self { read_at: Instant::now(), artifacts, digests: BTreeSet::new(), resolved, unread: None }
+            }
+            Err(refusal) => Self::unread(&key, resolved, Some(refusal)),
+        };
+        (key, content)
+    }
+
+    fn unread(key: &ImageKey, resolved: Option<Hash>, unread: Option<Refusal>) -> Self {
+        let digests = [digest_in(&key.reference), key.reported, resolved].into_iter().flatten().collect();
+        Self { read_at: Instant::now(), artifacts: Vec::new(), digests, resolved, unread }
     }
 }

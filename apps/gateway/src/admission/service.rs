@@ -15,6 +15,7 @@ use quorate_client::Client;
 use quorate_gate::Gate;
 use tokio::time::Instant;
 
+use super::digests::DigestGate;
 use super::images::ImageGate;
 use super::kubernetes::Api;
 use super::monitor::Monitor;
@@ -45,8 +46,9 @@ impl Admission {
         let api = Api::new(&api_server, &credentials, Arc::clone(telemetry));
         let api = api.map_err(|error| GatewayError::Kubernetes(error.to_string()))?;
         let gates = gates.into_iter().map(|(name, policy)| {
+            let digests = DigestGate::new(client, policy.clone(), &default_ledger);
             let gate = Gate::new(client, policy, &default_ledger, results.as_deref());
-            (name, ImageGate::new(gate, Arc::clone(telemetry)))
+            (name, ImageGate::new(gate, digests, Arc::clone(telemetry)))
         });
         let exempt = exempt.into_iter().chain(["kube-system".to_owned(), api.namespace.clone()]).collect();
         Ok(Arc::new(Self { exempt, monitor: Monitor::new(gates.collect(), api) }))

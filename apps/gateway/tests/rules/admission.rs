@@ -3,13 +3,15 @@
 use std::fs;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
+use quorate_client::Hash;
 use quorate_gate::GatePolicy;
 use quorate_gateway::{AdmissionConfig, Config};
 use quorate_memory::MemoryCluster;
 use quorate_net::tls::{Credentials, Security, ServerTls};
-use quorate_notary::{Artifacts, Claim, Layers, NotarizeOptions, Notary, RegistryImage};
+use quorate_notary::{Artifact, Artifacts, Claim, Layers, NotarizeOptions, Notary, RegistryImage};
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use tokio::net::TcpListener;
 
 use crate::harness::{Server, config, eventually};
 use crate::mock::Mock;
@@ -20,6 +22,7 @@ struct Fixture {
     registry: Mock,
     kubernetes: Mock,
     account: TempDir,
+    results: TempDir,
     /// The certificate of the Kubernetes API. The service account has another one at first.
     certificate: String,
 }
@@ -34,12 +37,13 @@ impl Fixture {
         for (name, text) in [("token", "token"), ("namespace", "own"), ("ca.crt", &other.cert.pem())] {
             fs::write(account.path().join(name), text).unwrap();
         }
+        let results = tempfile::tempdir().unwrap();
         let gate =
             |name: &str, mode| (name.to_owned(), GatePolicy::parse(&format!("mode = \"{mode}\"")).unwrap());
         let admission = Some(AdmissionConfig {
             gates: [gate("strict", "enforce"), gate("trial", "report"), gate("pods", "enforce")].into(),
             default_ledger: "default".to_owned(),
-            results: None,
+            results: Some(results.path().into()),
             api_server: format!("https://{}", kubernetes.address),
             credentials: account.path().into(),
             exempt: vec!["ledger".to_owned()],
@@ -51,6 +55,7 @@ impl Fixture {
             registry: Mock::start(Security::Plaintext).await,
             kubernetes,
             account,
+            results,
             certificate: own.cert.pem(),
         }
     }
@@ -69,7 +74,11 @@ impl Fixture {
     }
 
     async fn review(&self, webhook: &str, request: &Value) -> Value {
-        let line = format!("POST /admission/{webhook}?timeout=30s");
+        self.review_within("30s", webhook, request).await
+    }
+
+    async fn review_within(&self, timeout: &str, webhook: &str, request: &Value) -> Value {
+        let line = format!("POST /admission/{webhook}?timeout={timeout}");
         let review = self.gateway.post(&line, &json!({"request": request})).await.json(200);
         assert_eq!(review["response"]["uid"], request["uid"]);
         review["response"].clone()
@@ -110,6 +119,81 @@ async fn the_decision_depends_on_the_status_the_mode_and_the_webhook() {
         fixture.gateway.metrics().await.contains(r#"admissions_total{gate="strict",result="refused"} 3"#)
     );
     assert!(fixture.gateway.warnings.lock().unwrap().contains("break-glass: Pod team/app"));
+}
+
+/// The digest of `reference` in another repository.
+fn moved(reference: &str, registry: impl std::fmt::Display) -> String {
+    format!("{registry}/moved@{}", reference.split_once('@').unwrap().1)
+}
+
+#[tokio::test]
+async fn break_glass_refuses_an_untrusted_digest_that_its_registry_does_not_provide() {
+    let fixture = Fixture::start().await;
+    let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let untrusted = fixture.image("untrusted").await;
+    let unknown = fixture.image("unknown").await;
+    for registry in [fixture.registry.address, silent.local_addr().unwrap()] {
+        let response =
+            fixture.review_within("1s", "strict/break-glass", &pod(&moved(&untrusted, registry))).await;
+        assert_eq!(response["allowed"], false, "{response}");
+        assert!(response["status"]["message"].as_str().unwrap().contains("rule \"untrusted\""), "{response}");
+        let response =
+            fixture.review_within("1s", "strict/break-glass", &pod(&moved(&unknown, registry))).await;
+        assert_eq!(response["allowed"], true, "{response}");
+        assert_eq!(response["warnings"].as_array().unwrap().len(), 1, "{response}");
+    }
+    // The tag can be resolved, but the rest of the image is missing.
+    let (tag, digest) = untrusted.split_once('@').unwrap();
+    fixture.registry.set(&format!("/v2/untrusted/manifests/{digest}"), "damaged");
+    let response = fixture.review("strict/break-glass", &pod(tag)).await;
+    assert_eq!(response["allowed"], false, "{response}");
+}
+
+#[tokio::test]
+async fn a_trusted_digest_does_not_admit_an_image_that_cannot_be_read() {
+    let fixture = Fixture::start().await;
+    let digest = Hash::new([7; 32]);
+    let artifacts = Artifacts::from(vec![Artifact::from_hash(digest)]);
+    drop(fixture.notary.notarize(&artifacts, &NotarizeOptions::default()).await.unwrap());
+    let request = pod(&format!("{}/absent@sha256:{digest}", fixture.registry.address));
+    fixture.assert_refused(&request, "\"unreadable\"").await;
+    let saved = || fs::read_dir(fixture.results.path()).unwrap().count();
+    assert_eq!(saved(), 0);
+    fixture.review("strict/check", &pod(&fixture.image("trusted").await)).await;
+    assert_eq!(saved(), 1);
+}
+
+#[tokio::test]
+async fn a_running_untrusted_digest_is_reported_without_its_registry() {
+    let fixture = Fixture::start().await;
+    let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let silent = silent.local_addr().unwrap();
+    let untrusted = fixture.image("untrusted").await;
+    let unknown = fixture.image("unknown").await;
+    let mut pods = Vec::new();
+    for (name, image, reported) in [
+        ("absent", moved(&untrusted, fixture.registry.address), String::new()),
+        ("pinned", moved(&untrusted, silent), String::new()),
+        ("reported", moved(&unknown, silent), moved(&untrusted, silent)),
+        ("tagged", format!("{silent}/moved:1"), moved(&untrusted, silent)),
+    ] {
+        let mut running = pod(&image)["object"].clone();
+        running["metadata"] = json!({"name": name, "namespace": "team", "uid": name});
+        running["status"] = json!({"containerStatuses": [{"name": "app", "imageID": reported}]});
+        pods.push(running);
+    }
+    let namespace = json!({"metadata": {"name": "team", "labels": {"quorate.dev/gate": "strict"}}});
+    fixture.kubernetes.set("/api/v1/pods", json!({"metadata": {}, "items": pods}));
+    fixture.kubernetes.set("/api/v1/namespaces", json!({"metadata": {}, "items": [namespace]}));
+    fs::write(fixture.account.path().join("ca.crt"), &fixture.certificate).unwrap();
+    let findings =
+        async || fixture.gateway.call("GET /admission/pods.json").await.json(200)["containers"].clone();
+    eventually(async || findings().await.as_array().unwrap().len() == pods.len()).await;
+    for finding in findings().await.as_array().unwrap() {
+        assert_eq!(finding["refusals"][0]["rule"], "untrusted", "{finding}");
+        // The read from the silent registry has not even failed yet.
+        assert!(finding["pod"] == "absent" || finding["refusals"][1].is_null(), "{finding}");
+    }
 }
 
 #[tokio::test]
