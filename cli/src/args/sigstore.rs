@@ -67,7 +67,16 @@ impl SignerArgs {
         if let Ok(id) = Hash::from_hex(&text.trim_start_matches("key:").to_ascii_lowercase()) {
             return Ok(SignerId::key(id));
         }
-        let registered = log.signers().await?.rules().get(&*text).and_then(|rule| rule.public_key());
+        let registered = match log.signers().await?.rules_of(&text).as_slice() {
+            [] => None,
+            [rule] => rule.public_key(),
+            _ => {
+                return Err(CliError::usage(
+                    format!("{text} has several keys or identities"),
+                    "give the file or ID of one key; `quorate sigstore signers` lists the IDs",
+                ));
+            }
+        };
         let key = match registered {
             Some(_) if key.is_file() => {
                 return Err(CliError::usage(
