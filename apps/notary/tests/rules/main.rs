@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "the helpers of tests")]
 #![expect(clippy::disallowed_methods, reason = "tests write keys as other clients would")]
 
+mod accumulation;
 mod components;
 mod directories;
 mod history;
