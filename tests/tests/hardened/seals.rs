@@ -45,6 +45,7 @@ async fn only_a_registered_key_with_the_right_to_replace_lifts_a_seal() {
         ok(&operator, &format!("{issuer} --name {name} --claim sub=a"));
     }
     let login = machine(&cluster, "person").with("QUORATE_ID_TOKEN", signer.token("a", "q", 600));
+    ok(&login, "login");
     ok(&login, "put other v");
     ok(&login, "put other w");
     says(&login, "put k lifted", 1, "A login or an unregistered certificate is not enough");
