@@ -14,6 +14,7 @@ use super::lookup::Lookup;
 use super::retrust::RetrustPolicy;
 use crate::artifact::Artifact;
 use crate::error::Error;
+use crate::observer::Notice;
 use crate::record::Record;
 use crate::rule::{Retraction, Slot};
 
@@ -71,12 +72,32 @@ impl Notary {
             }
             (result, _) => result,
         };
+        if let Ok(first) = &committed
+            && first.known
+            && mode.idempotency_key.is_some()
+            && mode.can_read
+        {
+            draft.notices = self.notices_of(first.index, artifacts, change).await?;
+        }
         match (committed, draft.lifts.values().next()) {
             (Err(error), Some(name)) if error.is_sealed() || error.needs_amendment() => {
                 Err(Error::LiftDenied { name: name.clone(), others: draft.lifts.len() - 1 })
             }
             (result, _) => Ok((draft, Some(result?))),
         }
+    }
+
+    /// The notices of the request that committed a transaction. Those of a repetition would describe a write that was not made.
+    async fn notices_of(
+        &self,
+        index: LogIndex,
+        artifacts: &[Artifact],
+        change: &Change<'_>,
+    ) -> Result<Vec<Notice>, Error> {
+        let before = self.read_options.at(index.previous().unwrap_or_default());
+        let mut lookup = Lookup::new(&self.clone().with_read_options(before)).quiet();
+        lookup.judge(artifacts).await?;
+        Ok(change.draft(lookup.facts.into_view(), artifacts).notices)
     }
 
     /// Those of these keys that are sealed.
