@@ -1,5 +1,6 @@
 //! Explains a verdict with the record on which it is based.
 
+use bytes::Bytes;
 use quorate_core::hash::{Hash, sha256};
 use quorate_core::position::{LogIndex, Revision};
 
@@ -33,6 +34,9 @@ pub struct Assessment {
     pub decided_at: Option<LogIndex>,
     /// The reason that its author gave.
     pub stated_reason: Option<String>,
+    /// If the verdict is invalid only because the value is not a record: that value, after those that it amends. The interface of
+    /// `immudb_wrapper` accepts them, subject to [`wrapper::check`](crate::wrapper::check). Empty if they replaced a withdrawal.
+    pub free_form_values: Vec<Bytes>,
     /// The SHA-256 of the value that was assessed.
     pub(crate) value_sha256: Option<Hash>,
     /// A retraction that cannot be read, if that is the cause of the verdict.
@@ -97,6 +101,7 @@ impl Assessment {
             written: state.and_then(|state| state.written),
             decided_at: decided.map(|decided| decided.index),
             stated_reason: state.and_then(|state| state.record()?.reason()).map(str::to_owned),
+            free_form_values: state.map(RecordState::free_form_values).unwrap_or_default().to_vec(),
             value_sha256: current.and_then(|decided| decided.value.as_ref()).map(|value| sha256(&[value])),
             unreadable_retraction,
         }

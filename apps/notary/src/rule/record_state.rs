@@ -45,6 +45,10 @@ pub(super) struct RecordState {
     pub(super) deleted_at: Option<Moment>,
     /// A retraction that cannot be read.
     pub(super) unreadable_retraction: Option<LogIndex>,
+    /// Whether the last record is a withdrawal, even if a value that is not a record has replaced it.
+    was_withdrawn: bool,
+    /// The last value if it is not a record, after those that it amends.
+    free_form: Vec<Bytes>,
 }
 
 #[derive(Debug)]
@@ -61,6 +65,15 @@ pub(super) enum Removal {
     Deleted,
     Expired,
     Erased { at: LogIndex },
+}
+
+/// The SBOMs that count among those that the records of one key have named, each with its transaction, oldest first.
+pub fn attached_sboms(
+    key: Hash,
+    history: &[Write],
+    retractions: &Retractions,
+) -> Vec<(StoredFile, LogIndex)> {
+    RecordState::new(key, history, retractions).sboms
 }
 
 impl RecordState {
@@ -116,6 +129,12 @@ impl RecordState {
         self.decided.as_ref()?.record.as_ref()
     }
 
+    /// See [`Assessment::free_form_values`](super::Assessment::free_form_values).
+    pub(super) fn free_form_values(&self) -> &[Bytes] {
+        let is_refused = self.was_withdrawn || self.removal.is_some() || self.unreadable_retraction.is_some();
+        if is_refused { &[] } else { &self.free_form }
+    }
+
     /// Whether a record with this status would be less severe than a withdrawal that stands.
     pub(super) fn is_lifted_by(&self, status: Verdict) -> bool {
         self.status().is_withdrawn() && status.outcome() < self.status().outcome()
@@ -147,6 +166,15 @@ impl RecordState {
         {
             let value_sha256 = sha256(&[value]);
             self.approvals.push(TrustedRecord { index: write.index, value_sha256, record: record.clone() });
+        }
+        if decided.status == Verdict::Invalid {
+            if !matches!(write.content, Content::Put { is_amendment: true, .. }) {
+                self.free_form.clear();
+            }
+            self.free_form.extend(decided.value.clone());
+        } else {
+            self.free_form.clear();
+            self.was_withdrawn = decided.status.is_withdrawn();
         }
         self.decided = Some(decided);
         self.removal = removal;
