@@ -30,7 +30,7 @@ pub use judge::{Judgement, Withdrawal};
 pub use parsed_file::{ParsedFile, is_of_type};
 pub use plan::Plan;
 pub use profile::{Components, Concern, Contents, Document, Origin, Profile};
-pub use record_state::TrustedRecord;
+pub use record_state::{TrustedRecord, attached_sboms};
 #[cfg(feature = "client")]
 pub(crate) use repair::{Repair, Restore};
 pub use retraction::{Fact, Retraction, Retractions, StatedFact};
