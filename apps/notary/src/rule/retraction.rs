@@ -57,6 +57,18 @@ pub struct Retractions {
     pub(super) unreadable: Option<LogIndex>,
 }
 
+impl StatedFact {
+    /// A stored package URL has no `epoch` qualifier, so the one in a record must not keep its alias from being retracted.
+    fn into_stored_form(mut self) -> Self {
+        if let Fact::Alias(alias) = &mut self.fact
+            && let Some(stored) = Identity::parse(&alias.to_string())
+        {
+            *alias = stored;
+        }
+        self
+    }
+}
+
 impl Retraction {
     /// Encodes it as it is stored in the ledger.
     pub fn to_bytes(&self) -> Vec<u8> {
@@ -85,7 +97,7 @@ impl Retractions {
             };
             all.transactions.push((write.index, retraction.transactions));
             for fact in retraction.facts {
-                all.facts.entry(fact).or_insert(write.index);
+                all.facts.entry(fact.into_stored_form()).or_insert(write.index);
             }
         }
         all
@@ -105,7 +117,7 @@ impl Retractions {
         if self.facts.is_empty() {
             return false;
         }
-        let stated = StatedFact { key: key.to_owned(), fact: fact() };
+        let stated = StatedFact { key: key.to_owned(), fact: fact() }.into_stored_form();
         self.facts.get(&stated).is_some_and(|decided_at| since < *decided_at)
     }
 
