@@ -137,7 +137,7 @@ func (l *Ledger) commit(ctx context.Context, call *routing.Call, request *format
 		if err != nil {
 			return nil, err
 		}
-		if len(tx.Operations) != len(request.Writes) || !slices.EqualFunc(earlier.Operations, request.Writes, isSameWrite) {
+		if !slices.EqualFunc(tx.Operations, request.Writes, hasSameMark) || !slices.EqualFunc(earlier.Operations, request.Writes, isSameWrite) {
 			message := fmt.Sprintf("the idempotency key belongs to transaction %d, which has other writes or erased values", tx.Index)
 			return nil, &RejectedError{
 				Endpoint: s.replica.Address, Code: codes.InvalidArgument, Reason: reasonKeyReused, Message: message, Index: tx.Index,
@@ -153,6 +153,11 @@ func (l *Ledger) commit(ctx context.Context, call *routing.Call, request *format
 		return nil, s.reject(err)
 	}
 	return committed, nil
+}
+
+// hasSameMark compares whether two puts are amendments, unless the logged one is missing its value.
+func hasSameMark(logged, sent formats.Write) bool {
+	return logged.Contents == nil || isAmendment(logged.Contents) == isAmendment(sent.Contents)
 }
 
 func isSameWrite(logged Operation, sent formats.Write) bool {

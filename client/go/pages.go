@@ -74,7 +74,8 @@ func (l *Ledger) Scan(ctx context.Context, keys Range, opts ...ReadOption) iter.
 				return
 			}
 			for _, reading := range readings {
-				if entry := newEntry(reading.Write.Key, reading); (entry.Exists() || entry.State == Erased) && !yield(entry, nil) {
+				entry := newEntry(reading.Write.Key, reading)
+				if (entry.Exists() || entry.State == Erased || o.withAbsent) && !yield(entry, nil) {
 					return
 				}
 			}
@@ -86,8 +87,26 @@ func (l *Ledger) Scan(ctx context.Context, keys Range, opts ...ReadOption) iter.
 // History lists every write of a key, the latest first. Values that have expired since are included. The list is complete if the
 // iterator ends without an error.
 func (l *Ledger) History(ctx context.Context, key string, opts ...ReadOption) iter.Seq2[Entry, error] {
-	o := newReadOptions(opts)
 	return func(yield func(Entry, error) bool) {
+		for version, err := range l.Versions(ctx, key, opts...) {
+			if !yield(version.Entry, err) {
+				return
+			}
+		}
+	}
+}
+
+// Version is one write in the history of a key.
+type Version struct {
+	Entry
+	// IsAmendment reports that the write is a put that was marked with [Amending]. It is false if the value was erased.
+	IsAmendment bool
+}
+
+// Versions is like [Ledger.History], and also reports which writes are amendments.
+func (l *Ledger) Versions(ctx context.Context, key string, opts ...ReadOption) iter.Seq2[Version, error] {
+	o := newReadOptions(opts)
+	return func(yield func(Version, error) bool) {
 		var token pageToken
 		send := func(ctx context.Context, node pb.LedgerClient, s *session, opt grpc.CallOption) (*pb.HistoryResponse, error) {
 			return node.History(ctx, &pb.HistoryRequest{
@@ -97,16 +116,16 @@ func (l *Ledger) History(ctx context.Context, key string, opts ...ReadOption) it
 		for history := (verify.History{Key: key, OldestFirst: o.reverse}); !history.Done; {
 			s, page, snapshot, err := readState(ctx, l, o.at, o.forVerdict, send)
 			if err != nil {
-				yield(Entry{}, err)
+				yield(Version{}, err)
 				return
 			}
 			readings, err := history.Page(snapshot, page)
 			if err != nil {
-				yield(Entry{}, token.reject(s, err))
+				yield(Version{}, token.reject(s, err))
 				return
 			}
 			for _, reading := range readings {
-				if !yield(newEntry(key, reading), nil) {
+				if !yield(Version{newEntry(key, reading), isAmendment(reading.Write.Contents)}, nil) {
 					return
 				}
 			}

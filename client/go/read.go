@@ -11,7 +11,7 @@ import (
 	pb "github.com/quorate/quorate/client/go/quoratev1"
 )
 
-// ReadOption modifies a read. A call ignores the options that do not name it.
+// ReadOption modifies a read. A call ignores the options that do not name it. Versions takes those of History.
 type ReadOption func(*readOptions)
 
 type readOptions struct {
@@ -19,7 +19,7 @@ type readOptions struct {
 	pageSize               uint32
 	reverse, withoutValues bool
 	prefix                 string
-	forVerdict             bool
+	forVerdict, withAbsent bool
 }
 
 func newReadOptions(opts []ReadOption) (o readOptions) {
@@ -40,6 +40,9 @@ func PageSize(size uint32) ReadOption { return func(o *readOptions) { o.pageSize
 
 // Reverse makes Scan list keys in descending order, and History list the oldest write first.
 func Reverse() ReadOption { return func(o *readOptions) { o.reverse = true } }
+
+// WithAbsent makes Scan also list the keys that are deleted or have expired.
+func WithAbsent() ReadOption { return func(o *readOptions) { o.withAbsent = true } }
 
 // WithoutValues makes Transaction and Subscribe omit values, which the role auditor may not read.
 func WithoutValues() ReadOption { return func(o *readOptions) { o.withoutValues = true } }

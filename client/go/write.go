@@ -1,6 +1,7 @@
 package quorate
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/rand"
 	"time"
@@ -33,6 +34,7 @@ type writeOptions struct {
 	idempotencyKey []byte
 	contentType    string
 	expiresAt      time.Time
+	amended        map[string]bool
 }
 
 func precondition(key string, condition byte, number uint64) WriteOption {
@@ -72,6 +74,26 @@ func ContentType(mediaType string) WriteOption {
 // ExpiresAt sets the expiry time of each put that does not have its own.
 func ExpiresAt(t time.Time) WriteOption { return func(o *writeOptions) { o.expiresAt = t } }
 
+// Amending marks the puts of these keys as amendments: readers must not let them cancel what earlier writes of the key stated. This
+// is the only way in which the role builder can write a key again. [Ledger.Versions] shows the mark.
+func Amending(keys ...string) WriteOption {
+	return func(o *writeOptions) {
+		if o.amended == nil {
+			o.amended = map[string]bool{}
+		}
+		for _, key := range keys {
+			o.amended[key] = true
+		}
+	}
+}
+
+// amendmentMark ends the encoded attributes of an amendment (docs/formats.md, "Seals").
+const amendmentMark = "\x78\x01"
+
+func isAmendment(contents *formats.Contents) bool {
+	return contents != nil && bytes.HasSuffix(contents.Attributes, []byte(amendmentMark))
+}
+
 func randomBytes(n int) []byte {
 	b := make([]byte, n)
 	rand.Read(b)
@@ -93,6 +115,9 @@ func (w *Write) operation(o *writeOptions) (formats.Write, error) {
 	encoded, err := proto.Marshal(attributes)
 	if err != nil {
 		return formats.Write{}, invalid("the content type and attributes of key %q must be UTF-8", w.Key)
+	}
+	if o.amended[w.Key] {
+		encoded = append(encoded, amendmentMark...)
 	}
 	contents := &formats.Contents{Salt: randomBytes(formats.SaltLen), Attributes: encoded, Value: w.Value}
 	op := formats.Operation{Kind: formats.Put, Key: w.Key, ValueLen: uint32(len(w.Value)), ValueDigest: contents.Digest()}

@@ -87,6 +87,21 @@ func TestIdempotencyKeys(t *testing.T) {
 	equal(t, regexp.MustCompile(`^events/logins/[0-9a-f]{26}001$`).MatchString(appended.Operations[1].Key), true)
 }
 
+func TestAmendments(t *testing.T) {
+	_, ledger := newLedger(t)
+	ctx, key := t.Context(), quorate.IdempotencyKey("amend")
+	put(t, ledger, "k", "1")
+	writes := []quorate.Write{{Key: "k", Value: []byte("2"), ContentType: "text/plain"}, {Key: "other"}}
+	must(ledger.Commit(ctx, writes, quorate.Amending("k"), key)).or(t)
+	equal(t, must(ledger.Commit(ctx, writes, quorate.Amending("k"), key)).or(t).Repeated, true)
+	wantError(t, errorOf(ledger.Commit(ctx, writes, key)), quorate.ErrIdempotencyKeyReused, "")
+
+	versions := must(collect(ledger.Versions(ctx, "k"))).or(t)
+	other := must(collect(ledger.Versions(ctx, "other"))).or(t)
+	equal(t, []bool{versions[0].IsAmendment, versions[1].IsAmendment, other[0].IsAmendment}, []bool{true, false, false})
+	equal(t, versions[0].ContentType, "text/plain")
+}
+
 func TestLostResponses(t *testing.T) {
 	c, direct := newLedger(t)
 	var toLose atomic.Int32

@@ -1,10 +1,13 @@
 package notary
 
 import (
+	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/client/go/internal/purl"
@@ -83,6 +86,31 @@ func (i identity) String() string {
 		return i.url.String()
 	}
 	return "git:" + i.commit
+}
+
+func (i identity) compare(other identity) int {
+	return cmp.Or(cmp.Compare(i.kind, other.kind), i.url.Compare(other.url), bytes.Compare(i.key[:], other.key[:]), cmp.Compare(i.commit, other.commit))
+}
+
+// distinct returns the first of equal identities, in their order.
+func distinct(identities []identity) (kept []identity) {
+	seen := map[identity]bool{}
+	for _, identity := range identities {
+		if !seen[identity] {
+			seen[identity] = true
+			kept = append(kept, identity)
+		}
+	}
+	return kept
+}
+
+// without returns the identities that are not among the excluded ones.
+func without(identities, excluded []identity) []identity {
+	isExcluded := map[identity]bool{}
+	for _, identity := range excluded {
+		isExcluded[identity] = true
+	}
+	return slices.DeleteFunc(slices.Clone(identities), func(i identity) bool { return isExcluded[i] })
 }
 
 func (i identity) MarshalText() ([]byte, error) { return []byte(i.String()), nil }

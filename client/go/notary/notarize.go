@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"slices"
 
 	quorate "github.com/quorate/quorate/client/go"
 )
@@ -15,14 +14,23 @@ import (
 const (
 	// While this key exists, the ledger lifts an untrust only on request.
 	explicitRetrustKey = "notary/explicit-retrust"
-	// Beyond this number, the oldest stored aliases of an artifact are dropped, unless they are withdrawn.
-	maxStoredAliases = 256
 	// One of the conflicting writers succeeds in each round, so this is also how many can be served at once.
 	maxConflicts = 256
 )
 
 // ErrRetrustRequired means that nothing was written, because the ledger lifts an untrust only with [Retrust].
 var ErrRetrustRequired = errors.New("the ledger requires an explicit retrust")
+
+// ErrLiftDenied means that nothing was written, because the record would lift a refusal and the caller may not do that: its role is
+// builder, or the cluster is hardened and its key is not a signing key. The error wraps the node's [*quorate.RejectedError].
+var ErrLiftDenied = errors.New("the caller may not lift a refusal")
+
+// The reasons with which nodes enforce seals (docs/programs.md).
+const (
+	reasonSealed            = "sealed"
+	reasonAmendmentRequired = "amendment_required"
+	reasonSignatureRequired = "admin_signature_required"
+)
 
 // Artifact is what [Notarize] records. Only the digest is required.
 type Artifact struct {
@@ -45,13 +53,22 @@ type Notarized struct {
 // Option modifies [Notarize].
 type Option func(*options)
 
-type options struct{ retrust bool }
+type options struct {
+	retrust bool
+	reason  string
+}
 
 // Retrust lifts an untrust deliberately, like `quorate notarize --retrust`.
 func Retrust() Option { return func(o *options) { o.retrust = true } }
 
+// Reason states why the artifact is trusted, for example after an untrust. It is stored as the metadata "status.reason".
+func Reason(text string) Option { return func(o *options) { o.reason = text } }
+
 // Notarize records an artifact as trusted, replacing any earlier status. [Authenticate] still refuses the artifact if another of
 // its identities is untrusted.
+//
+// The role builder suffices unless the artifact is untrusted or unsupported. Lifting that needs the role notary or writer and, in a
+// hardened cluster, a signing key. Otherwise, the error is [ErrLiftDenied].
 func Notarize(ctx context.Context, ledger *quorate.Ledger, artifact Artifact, opts ...Option) (*Notarized, error) {
 	var o options
 	for _, apply := range opts {
@@ -60,29 +77,32 @@ func Notarize(ctx context.Context, ledger *quorate.Ledger, artifact Artifact, op
 	if artifact.Digest == (Digest{}) {
 		return nil, fmt.Errorf("%w: the artifact has no digest", quorate.ErrInvalidArgument)
 	}
-	record := artifact.encode()
+	record := artifact.encode(o.reason)
 	for conflicts := 0; ; conflicts++ {
-		v := view{}
-		err := v.read(ctx, ledger, []string{explicitRetrustKey, artifact.Digest.String(), digestIdentity(artifact.Digest).aliasKey()})
+		v := newView(ledger)
+		err := v.begin(ctx, artifact.Digest, explicitRetrustKey, sealKey(artifact.Digest))
 		if errors.Is(err, quorate.ErrDenied) {
 			return notarizeUnread(ctx, ledger, artifact.Digest, record)
 		}
 		if err != nil {
 			return nil, err
 		}
-		notarized, err := v.notarize(ctx, ledger, artifact.Digest, record, o.retrust)
+		notarized, err := v.notarize(ctx, artifact.Digest, record, o.retrust)
 		if !errors.Is(err, quorate.ErrPreconditionFailed) || conflicts == maxConflicts {
 			return notarized, err
 		}
 	}
 }
 
-func (a Artifact) encode() []byte {
+func (a Artifact) encode(reason string) []byte {
 	kind, metadata := "file", map[string]string{}
 	if a.Name == "" {
 		kind = "hash"
 	}
 	maps.Copy(metadata, a.Metadata)
+	if reason != "" {
+		metadata["status.reason"] = reason
+	}
 	return encode(struct {
 		Name, Kind   string
 		Size         uint64
@@ -107,81 +127,51 @@ func notarizeUnread(ctx context.Context, ledger *quorate.Ledger, digest Digest, 
 		return nil, fmt.Errorf("%w, and this principal may not read it to check for an untrust; it needs the role notary", ErrRetrustRequired)
 	}
 	if err != nil {
-		return nil, err
+		// An unsigned write is rejected if the record is sealed. In a signed ledger, the remedy is the same.
+		return nil, explain(err, digest, true)
 	}
 	return &Notarized{Committed: committed}, nil
 }
 
-// notarize commits only if its keys are unchanged since they were read, so that it never overwrites a concurrent untrust unnoticed.
-func (v view) notarize(ctx context.Context, ledger *quorate.Ledger, digest Digest, record []byte, retrust bool) (*Notarized, error) {
-	s, err := v.judge(ctx, ledger, digest)
+func (v *view) notarize(ctx context.Context, digest Digest, record []byte, retrust bool) (*Notarized, error) {
+	s, err := v.judge(ctx, digest)
 	if err != nil {
 		return nil, err
 	}
-	setting := v[explicitRetrustKey]
-	if verdict, _ := s.result(s.own); verdict.isUntrusted() && !retrust && (setting.Exists() || setting.State == quorate.Erased) {
+	setting := v.current[explicitRetrustKey]
+	if verdict, _ := s.result(s.own.verdict()); verdict.isUntrusted() && !retrust && (setting.Exists() || setting.State == quorate.Erased) {
 		return nil, fmt.Errorf("%w: sha256:%s has the verdict %s", ErrRetrustRequired, digest, verdict)
 	}
-	var writes []quorate.Write
-	opts := []quorate.WriteOption{asJSON}
-	planned := s.plan(record, retrust)
-	for _, key := range slices.Sorted(maps.Keys(planned)) {
-		writes, opts = append(writes, quorate.Write{Key: key, Value: planned[key]}), append(opts, quorate.IfRevision(key, v[key].Revision))
+	p := newPlan(s, record, retrust)
+	// Replacing a trusted record allows the old one to be erased later. A caller that may not replace it amends it instead.
+	committed, err := p.commit(ctx, p.replacesRecord)
+	if reason := rejection(err); p.replacesRecord && !p.lifts && (reason == reasonAmendmentRequired || reason == reasonSignatureRequired) {
+		committed, err = p.commit(ctx, false)
 	}
-	committed, err := ledger.Commit(ctx, writes, opts...)
 	if err != nil {
-		return nil, err
+		return nil, explain(err, digest, p.lifts)
 	}
-	return &Notarized{committed, s.own.isUntrusted()}, nil
+	return &Notarized{committed, s.own.status.isUntrusted()}, nil
 }
 
-// plan returns the values to write by key, and applies them to the view. The identities that the previous record stated remain
-// stored aliases.
-func (s *search) plan(record []byte, retrust bool) map[string][]byte {
-	planned := map[string][]byte{}
-	put := func(key string, value []byte) {
-		entry := quorate.Entry{State: quorate.Present, Value: value, Revision: s.view[key].Revision}
-		planned[key], s.view[key] = value, stored{entry, entry}
+// rejection returns the reason for which a node refused a write, if it is certain that nothing was written.
+func rejection(err error) string {
+	if rejected, ok := errors.AsType[*quorate.RejectedError](err); ok && !errors.Is(err, quorate.ErrOutcomeUnknown) {
+		return rejected.Reason
 	}
-	if retrust {
-		for _, key := range s.damaged {
-			put(key, encode(aliases{}))
-		}
-	}
-	put(s.digest.String(), record)
-
-	own, reader := digestIdentity(s.digest), s.view.newSearch(s.digest)
-	entry := reader.readAliases(own)
-	// An unreadable entry already fails everything that it could point to.
-	if len(reader.damaged) > 0 {
-		return planned
-	}
-	// One request never overrides two decisions: withdrawn aliases are dropped only if the record has no untrust to lift.
-	knownAs := s.keptAliases(entry.KnownAs, parseRecord(s.digest, record), retrust && !s.own.isUntrusted())
-	if !slices.Equal(knownAs, entry.KnownAs) {
-		put(own.aliasKey(), encode(aliases{entry.RefersTo, knownAs}))
-	}
-	return planned
+	return ""
 }
 
-func (s *search) keptAliases(knownAs []identity, record *Record, dropsWithdrawn bool) (kept []identity) {
-	isWithdrawn := func(alias identity) bool {
-		alone := s.view.newSearch(s.digest)
-		alone.check(alias)
-		return alone.withdrawal != Trusted
+// explain adds the remedy to the error of a write that needs more authority.
+func explain(err error, digest Digest, lifts bool) error {
+	const needsSigningKey = "the Go client signs only with a signing key, which `quorate access key NAME --sign` creates"
+	switch reason := rejection(err); {
+	case reason == reasonSealed, reason == reasonAmendmentRequired && lifts:
+		return fmt.Errorf("%w of sha256:%s: that needs the role notary: %w", ErrLiftDenied, digest, err)
+	case reason == reasonSignatureRequired && lifts:
+		return fmt.Errorf("%w of sha256:%s: a hardened cluster requires a signature, and %s: %w", ErrLiftDenied, digest, needsSigningKey, err)
+	case reason == reasonSignatureRequired:
+		return fmt.Errorf("%s: %w", needsSigningKey, err)
 	}
-	stated := record.identities(s.digest)
-	for _, alias := range slices.Concat(knownAs, s.record.identities(s.digest)) {
-		if !slices.Contains(kept, alias) && !slices.Contains(stated, alias) && !(dropsWithdrawn && isWithdrawn(alias)) {
-			kept = append(kept, alias)
-		}
-	}
-	for i := 0; i < len(kept) && len(kept) > maxStoredAliases; {
-		if isWithdrawn(kept[i]) {
-			i++
-		} else {
-			kept = slices.Delete(kept, i, i+1)
-		}
-	}
-	return kept
+	return err
 }

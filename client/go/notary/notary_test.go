@@ -59,11 +59,15 @@ func (f fixture) run(args ...string) string {
 }
 
 func (f fixture) as(role string, flags ...string) *quorate.Ledger {
+	return connect(f.T, f.ledger.Name(), f.newKey(role+"-"+f.ledger.Name(), role, flags...))
+}
+
+func (f fixture) newKey(principal, role string, flags ...string) quorate.Option {
 	path := filepath.Join(f.TempDir(), "key")
-	f.run(append([]string{"access", "add", role + "-" + f.ledger.Name(), "--role", role, "--out", path}, flags...)...)
+	f.run(append([]string{"access", "add", principal, "--role", role, "--out", path}, flags...)...)
 	key, err := os.ReadFile(path)
 	ok(f.T, err)
-	return connect(f.T, f.ledger.Name(), quorate.WithAPIKey(string(key)))
+	return quorate.WithAPIKey(string(key))
 }
 
 func (f fixture) verdict(digest notary.Digest, requirements ...notary.Requirement) notary.Verdict {
@@ -177,6 +181,7 @@ func TestMalformedRecordsAreReadAsByTheCommandLine(t *testing.T) {
 		`"Size":1,"Metadata":{"a":` + nested(125) + `}}`, `"Size":1,"Metadata":{"a":` + nested(126) + `,"a":1}}`,
 		`"Size":1,"Other":` + nested(200) + `}`, `"Size":1,"Metadata":{"a":"\"` + nested(200) + `"}}`,
 		`"Size":1,"Signer":"\udcff","\ud83d":1}`, `"Size":1,"Signer":"\udcfg"}`,
+		"\"Size\":1,\"Other\":\"\xff\"}", "\"Size\":1,\"Other\":\"\xff\",\"Metadata\":{\"a\":NaN}}",
 	} {
 		digests = append(digests, artifact(fmt.Sprint(i), nil).Digest)
 		_, err := f.ledger.Put(t.Context(), digests[i].String(), fmt.Appendf(nil, `{"Name":"n","Kind":"file","Hash":"%s",%s`, digests[i], rest))
@@ -193,6 +198,7 @@ func TestMalformedAliasEntriesAreReadAsByTheCommandLine(t *testing.T) {
 	for i, rest := range []string{
 		`["pkg:npm/\ud83d\uDE00"]}`, `["pkg:npm/\ud83d"]}`, `["pkg:npm/\uDE00\ud83d"]}`, `["pkg:npm/\ud83d\ud83d\ude00"]}`,
 		`["pkg:npm/\\ud83d\ufffd"]}`, `[],"\udcff":1}`, `[],"other":"\udcff"}`, `[],"other":` + nested(200) + `}`, `[null]}`,
+		`[],"restated":null}`, `[],"Restated":1}`, `[],"restated":[],"restated":[]}`, `[],"restated":["x"]}`, "[],\"other\":\"\xff\"}",
 	} {
 		a := artifact(fmt.Sprint(i), nil)
 		f.notarize(a)
@@ -225,8 +231,11 @@ func TestLiftingAnUntrust(t *testing.T) {
 		}
 	}
 	f.want(app.Digest, notary.Untrusted)
-	f.notarize(app, notary.Retrust())
+	f.notarize(app, notary.Retrust(), notary.Reason("false alarm"))
 	f.want(app.Digest, notary.Trusted)
+	if record, err := notary.Authenticate(t.Context(), f.ledger, app.Digest); err != nil || record.Metadata["status.reason"] != "false alarm" {
+		t.Fatal(record, err)
+	}
 }
 
 func TestAliasesOutliveTheirRecord(t *testing.T) {

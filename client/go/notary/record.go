@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 )
@@ -30,7 +32,7 @@ type Record struct {
 // json.Unmarshal would accept a name that is repeated or in another case, and so could read "trusted" where other clients do not.
 func decodeFields(value []byte, fields map[string]any, required ...string) bool {
 	decoder := json.NewDecoder(bytes.NewReader(value))
-	if start, _ := decoder.Token(); start != json.Delim('{') || !json.Valid(value) || !utf8.Valid(value) {
+	if start, _ := decoder.Token(); start != json.Delim('{') || !json.Valid(value) {
 		return false
 	}
 	seen := map[string]bool{}
@@ -61,8 +63,8 @@ var (
 	escape = regexp.MustCompile(`\\u(?i:d[89ab][0-9a-f]{2})\\u(?i:d[c-f][0-9a-f]{2})|\\u(?i:d[89a-f][0-9a-f]{2})|\\.`)
 )
 
-// isPortable reports whether the other clients can read the name or the value of a field. encoding/json also accepts lone
-// surrogates and deeper nesting.
+// isPortable reports whether the other clients can read the name or the value of a field. encoding/json also accepts invalid
+// UTF-8, lone surrogates and deeper nesting.
 func isPortable(raw []byte) bool {
 	depth := 0
 	for _, b := range stringOrNonFinite.ReplaceAll(raw, nil) {
@@ -75,7 +77,29 @@ func isPortable(raw []byte) bool {
 			depth--
 		}
 	}
-	return bytes.Equal(raw, withoutLoneSurrogates(raw))
+	return utf8.Valid(raw) && bytes.Equal(raw, withoutLoneSurrogates(raw))
+}
+
+// maxDecodedDepth is the deepest nesting that encoding/json reads. The other clients skip an unknown field of any depth.
+const maxDecodedDepth = 10_000
+
+var positionalFields = regexp.MustCompile(`^\s*\[\s*["\[]`)
+
+// isAmbiguous reports whether the other clients may be able to read a record or an alias entry that this package cannot read. They
+// also accept the fields as an array, and a status as an object. No client writes these forms.
+func isAmbiguous(value []byte) bool {
+	var status map[string]any
+	hasObjectStatus := decodeFields(withoutPythonisms(value), map[string]any{"Status": &status}, "Status")
+	mayBeTooDeep := bytes.Count(value, []byte("["))+bytes.Count(value, []byte("{")) > maxDecodedDepth
+	return positionalFields.Match(value) || hasObjectStatus || mayBeTooDeep
+}
+
+// withoutPythonisms converts what Python's json module writes to JSON. That is always UTF-8.
+func withoutPythonisms(value []byte) []byte {
+	if !utf8.Valid(value) {
+		return value
+	}
+	return withoutLoneSurrogates(withoutNonFinite(value))
 }
 
 // withoutLoneSurrogates replaces the escapes that Python's json module writes for a file name that is not UTF-8.
@@ -107,7 +131,7 @@ func parseRecord(digest Digest, value []byte) *Record {
 	fields := map[string]any{
 		"Name": &r.Name, "Kind": &r.Kind, "Size": &size, "Hash": &hash, "Signer": &r.Signer, "Metadata": &r.Metadata, "Status": &r.status,
 	}
-	if !decodeFields(withoutLoneSurrogates(withoutNonFinite(value)), fields, "Name", "Kind", "Size", "Hash") || hash != digest.String() ||
+	if !decodeFields(withoutPythonisms(value), fields, "Name", "Kind", "Size", "Hash") || hash != digest.String() ||
 		(size[0] != '"' && json.Unmarshal(size, &r.Size) != nil) || !slices.Contains([]Verdict{Trusted, Untrusted, Unsupported}, r.status) {
 		return nil
 	}
@@ -117,6 +141,27 @@ func parseRecord(digest Digest, value []byte) *Record {
 func (r *Record) text(name string) string {
 	text, _ := r.Metadata[name].(string)
 	return text
+}
+
+// sbom is the location of an SBOM in the ledger.
+type sbom struct {
+	digest Digest
+	size   uint64
+}
+
+const maxSBOMSize = 256 << 20
+
+// sboms returns the SBOMs that the record names: sbom.sha256 and sbom.size, then sbom.2.sha256 and so on.
+func (r *Record) sboms() (all []sbom) {
+	for prefix := "sbom."; r != nil; prefix = fmt.Sprintf("sbom.%d.", len(all)+1) {
+		digest, ok := fromHex(r.text(prefix + "sha256"))
+		size, err := strconv.ParseUint(strings.TrimPrefix(r.text(prefix+"size"), "+"), 10, 64)
+		if !ok || err != nil || size > maxSBOMSize {
+			break
+		}
+		all = append(all, sbom{digest, size})
+	}
+	return all
 }
 
 // wrapperKey returns the key of the second record that the Python package writes for a commit, if there is one.
@@ -156,11 +201,17 @@ type aliases struct {
 	RefersTo identityList `json:"refers_to"`
 	// KnownAs has the artifact's stored aliases, oldest first.
 	KnownAs identityList `json:"known_as"`
+	// Restated has those of RefersTo that this write states although the previous value had them.
+	Restated identityList `json:"restated,omitempty"`
 }
 
+// parseAliases returns an empty entry and false if the value is unreadable.
 func parseAliases(value []byte) (entry aliases, ok bool) {
-	ok = decodeFields(value, map[string]any{"refers_to": &entry.RefersTo, "known_as": &entry.KnownAs}, "refers_to", "known_as")
-	return entry, ok
+	fields := map[string]any{"refers_to": &entry.RefersTo, "known_as": &entry.KnownAs, "restated": &entry.Restated}
+	if !decodeFields(value, fields, "refers_to", "known_as") {
+		return aliases{}, false
+	}
+	return entry, true
 }
 
 type identityList []identity

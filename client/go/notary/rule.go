@@ -1,20 +1,20 @@
 package notary
 
 import (
+	"cmp"
 	"slices"
-
-	quorate "github.com/quorate/quorate/client/go"
 )
 
 // search finds every record that counts for an artifact (docs/verdicts.md). It has a fixed depth, so that an untrust cannot spread
 // to an unrelated artifact through a name that both share. Its result is final only if no keys are missing.
 type search struct {
-	view   view
+	view   *view
 	digest Digest
 
-	// own is the verdict for the artifact's own key. Only this can be Trusted.
-	own    Verdict
-	record *Record
+	// own is the state of the artifact's own key. Only its verdict can be Trusted.
+	own *recordState
+	// identities has those of the artifact itself, without other spellings and the other images of its index.
+	identities []identity
 	// withdrawal is the most severe verdict under another identity, or Trusted if there is none.
 	withdrawal  Verdict
 	withdrawnAs identity
@@ -22,35 +22,38 @@ type search struct {
 	missing []string
 	// damaged has the keys of the alias entries that are unreadable.
 	damaged []string
+	// ambiguity is an [ErrCannotDecide] if the other clients may read one of the values differently.
+	ambiguity error
 }
 
-func (v view) newSearch(digest Digest) *search {
+func (v *view) newSearch(digest Digest) *search {
 	return &search{view: v, digest: digest, withdrawal: Trusted}
 }
 
-func (v view) search(digest Digest) *search {
+func (v *view) search(digest Digest) *search {
 	s := v.newSearch(digest)
-	s.own, s.record = s.readRecord(digest)
+	s.own = s.readRecord(digest)
 	// A commit can have two records. Removing the one that the Python package reads ends the trust in both.
-	for _, linked := range s.record.wrapperKey() {
-		verdict, _ := s.readRecord(linked.key)
-		if s.own == Trusted && verdict == Unknown && v[linked.key.String()].Revision > 0 {
+	for _, linked := range s.own.record.wrapperKey() {
+		state := s.readRecord(linked.key)
+		if s.own.verdict() == Trusted && state.status != Unknown && state.verdict() == Unknown {
 			s.withdraw(linked, Unknown)
 		}
 	}
 	own := digestIdentity(digest)
 	for _, subject := range append([]identity{own}, s.readAliases(own).RefersTo...) {
-		identities := []identity{subject}
+		s.identities = append(s.identities, subject)
 		if subject.kind != commitKind {
-			_, record := s.readRecord(subject.key)
-			identities = append(identities, record.identities(subject.key)...)
+			s.identities = append(s.identities, s.readRecord(subject.key).links...)
 		}
 		if subject.kind == digestKind {
-			identities = append(identities, s.readAliases(subject).KnownAs...)
+			s.identities = append(s.identities, s.readAliases(subject).KnownAs...)
 		}
-		for _, identity := range identities {
-			s.check(identity)
-		}
+	}
+	// The first of equally severe withdrawals decides, so this is the order of the command line.
+	s.identities = slices.SortedStableFunc(slices.Values(distinct(s.identities)), identity.compare)
+	for _, identity := range s.identities {
+		s.check(identity)
 	}
 	return s
 }
@@ -84,8 +87,8 @@ func (s *search) checkRecord(checked identity) {
 	if checked.kind == commitKind || checked.key == s.digest {
 		return
 	}
-	if verdict, _ := s.readRecord(checked.key); verdict != Unknown {
-		s.withdraw(checked, verdict)
+	if status := s.readRecord(checked.key).status; status.isWithdrawn() {
+		s.withdraw(checked, status)
 	}
 }
 
@@ -95,46 +98,28 @@ func (s *search) withdraw(as identity, verdict Verdict) {
 	}
 }
 
-func (s *search) read(key string) stored {
-	found, ok := s.view[key]
+func (s *search) readRecord(digest Digest) *recordState {
+	state, ok := s.view.records[digest]
 	if !ok {
-		s.missing = append(s.missing, key)
-		found.last.State = quorate.NeverWritten
+		s.missing = append(s.missing, digest.String())
+		return &recordState{status: Unknown}
 	}
-	return found
-}
-
-// readRecord returns the verdict for one key alone, and its last record if that is readable.
-func (s *search) readRecord(digest Digest) (Verdict, *Record) {
-	found := s.read(digest.String())
-	switch found.last.State {
-	case quorate.NeverWritten:
-		return Unknown, nil
-	case quorate.Erased:
-		// Nothing shows whether the erased record was an untrust.
-		return Untrusted, nil
-	}
-	record := parseRecord(digest, found.last.Value)
-	if record == nil {
-		return Invalid, nil
-	}
-	// Removing a record ends trust, but never an untrust.
-	if record.Index = found.last.Index; !found.Exists() && record.status != Untrusted {
-		return Unknown, record
-	}
-	return record.status, record
+	s.ambiguity = cmp.Or(s.ambiguity, state.ambiguity)
+	return state
 }
 
 func (s *search) readAliases(of identity) aliases {
 	key := of.aliasKey()
-	last := s.read(key).last
-	if entry, ok := parseAliases(last.Value); ok || last.State == quorate.NeverWritten {
-		return entry
+	state, ok := s.view.aliases[key]
+	if !ok {
+		s.missing = append(s.missing, key)
+		return aliases{}
 	}
+	s.ambiguity = cmp.Or(s.ambiguity, state.ambiguity)
 	// The entry may have pointed to an untrust.
-	s.withdraw(of, Invalid)
-	if !slices.Contains(s.damaged, key) {
+	if state.isDamaged {
+		s.withdraw(of, Invalid)
 		s.damaged = append(s.damaged, key)
 	}
-	return aliases{}
+	return state.aliases
 }

@@ -7,59 +7,111 @@ import (
 	quorate "github.com/quorate/quorate/client/go"
 )
 
-// keysPerRead keeps a response within the message limit even if alias entries are large.
-const keysPerRead = 100
+const (
+	// keysPerRead keeps a response within the message limit even if alias entries are large.
+	keysPerRead = 100
+	// maxPageSize is the largest page that a node sends.
+	maxPageSize = 1000
+)
 
-// stored is the verified state of a key.
-type stored struct {
-	quorate.Entry
-	// last is the current value or, for a key that is deleted or expired, the last one in its history.
-	last quorate.Entry
+// view is the part of a ledger that has been read.
+type view struct {
+	ledger *quorate.Ledger
+	opts   []quorate.ReadOption
+
+	current map[string]quorate.Entry
+	// histories has the writes of each key, oldest first.
+	histories   map[string][]quorate.Version
+	retractions *retractions
+	records     map[Digest]*recordState
+	aliases     map[string]*aliasState
 }
 
-// view is the part of a ledger that has been read, by key.
-type view map[string]stored
+func newView(ledger *quorate.Ledger, opts ...quorate.ReadOption) *view {
+	return &view{
+		ledger: ledger, opts: opts, current: map[string]quorate.Entry{}, histories: map[string][]quorate.Version{},
+		records: map[Digest]*recordState{}, aliases: map[string]*aliasState{},
+	}
+}
 
-// read adds keys to the view.
-func (v view) read(ctx context.Context, ledger *quorate.Ledger, keys []string, opts ...quorate.ReadOption) error {
-	for batch := range slices.Chunk(slices.Compact(slices.Sorted(slices.Values(keys))), keysPerRead) {
-		entries, err := ledger.GetMany(ctx, batch, opts...)
+// begin makes the first read: the keys that every verdict on this digest needs, and the current state of the other keys.
+func (v *view) begin(ctx context.Context, digest Digest, others ...string) (err error) {
+	keys := []string{digest.String(), digestIdentity(digest).aliasKey()}
+	if err := v.readCurrent(ctx, slices.Concat(keys, others, []string{retractionsKey})); err != nil {
+		return err
+	}
+	history, err := v.readHistory(ctx, v.current[retractionsKey])
+	if err != nil {
+		return err
+	}
+	if v.retractions, err = newRetractions(history); err != nil {
+		return err
+	}
+	return v.interpret(ctx, keys)
+}
+
+// judge reads keys until the view has every one that counts for the artifact.
+func (v *view) judge(ctx context.Context, digest Digest) (*search, error) {
+	for {
+		s := v.search(digest)
+		if len(s.missing) == 0 {
+			return s, s.ambiguity
+		}
+		keys := slices.Compact(slices.Sorted(slices.Values(s.missing)))
+		if err := v.readCurrent(ctx, keys); err != nil {
+			return nil, err
+		}
+		if err := v.interpret(ctx, keys); err != nil {
+			return nil, err
+		}
+	}
+}
+
+func (v *view) readCurrent(ctx context.Context, keys []string) error {
+	for batch := range slices.Chunk(keys, keysPerRead) {
+		entries, err := v.ledger.GetMany(ctx, batch, v.opts...)
 		if err != nil {
 			return err
 		}
 		for _, entry := range entries {
-			last, err := lastValue(ctx, ledger, entry)
-			if err != nil {
-				return err
-			}
-			v[entry.Key] = stored{entry, last}
+			v.current[entry.Key] = entry
 		}
 	}
 	return nil
 }
 
-// lastValue looks behind a deletion or an expiry, neither of which lifts an untrust.
-func lastValue(ctx context.Context, ledger *quorate.Ledger, entry quorate.Entry) (quorate.Entry, error) {
-	if entry.State != quorate.Deleted && entry.State != quorate.Expired {
-		return entry, nil
-	}
-	for write, err := range ledger.History(ctx, entry.Key, quorate.AsOf(entry.Index), quorate.PageSize(2)) {
-		if err != nil || write.State != quorate.Deleted {
-			return write, err
+// interpret reads the histories of records and alias entries whose current state has been read.
+func (v *view) interpret(ctx context.Context, keys []string) error {
+	for _, key := range keys {
+		history, err := v.readHistory(ctx, v.current[key])
+		if err != nil {
+			return err
+		}
+		v.histories[key] = history
+		if digest, isRecord := fromHex(key); isRecord {
+			v.records[digest] = newRecordState(digest, history, v.current[key], v.retractions)
+		} else {
+			v.aliases[key] = newAliasState(key, history, v.retractions)
 		}
 	}
-	return quorate.Entry{Key: entry.Key, State: quorate.NeverWritten}, nil
+	return nil
 }
 
-// judge reads keys until the view has every one that counts for the artifact.
-func (v view) judge(ctx context.Context, ledger *quorate.Ledger, digest Digest, opts ...quorate.ReadOption) (*search, error) {
-	for {
-		s := v.search(digest)
-		if len(s.missing) == 0 {
-			return s, nil
-		}
-		if err := v.read(ctx, ledger, s.missing, opts...); err != nil {
+// readHistory returns the writes of a key up to this state, oldest first.
+func (v *view) readHistory(ctx context.Context, current quorate.Entry) (history []quorate.Version, err error) {
+	switch {
+	case current.State == quorate.NeverWritten:
+		return nil, nil
+	case current.Revision == 1 && current.Exists():
+		// A first write has nothing to lift, so it does not matter whether it is an amendment.
+		return []quorate.Version{{Entry: current}}, nil
+	}
+	for write, err := range v.ledger.Versions(ctx, current.Key, quorate.AsOf(current.Index), quorate.PageSize(maxPageSize)) {
+		if err != nil {
 			return nil, err
 		}
+		history = append(history, write)
 	}
+	slices.Reverse(history)
+	return history, nil
 }

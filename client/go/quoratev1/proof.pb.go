@@ -974,12 +974,12 @@ const file_quorate_v1_proof_proto_rawDesc = "" +
 	"\n" +
 	"attributes\x18\x02 \x01(\fR\n" +
 	"attributes\x12\x14\n" +
-	"\x05value\x18\x03 \x01(\fR\x05value\"k\n" +
+	"\x05value\x18\x03 \x01(\fR\x05value\"q\n" +
 	"\x0fValueAttributes\x12!\n" +
 	"\fcontent_type\x18\x01 \x01(\tR\vcontentType\x125\n" +
 	"\n" +
 	"attributes\x18\x02 \x03(\v2\x15.quorate.v1.AttributeR\n" +
-	"attributes\"5\n" +
+	"attributesJ\x04\b\x0f\x10\x10\"5\n" +
 	"\tAttribute\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\"5\n" +

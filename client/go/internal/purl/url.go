@@ -25,6 +25,11 @@ type URL struct {
 	epoch string
 }
 
+// Compare orders URLs by their path, version and subpath.
+func (u URL) Compare(other URL) int {
+	return slices.Compare([]string{u.path, u.version, u.subpath}, []string{other.path, other.version, other.subpath})
+}
+
 // Parse reports whether text is a package URL with a type and a name.
 func Parse(text string) (URL, bool) {
 	scheme, rest, _ := strings.Cut(strings.TrimSpace(text), ":")
