@@ -147,8 +147,13 @@ impl Plan {
     }
 
     /// Makes an entry refer to a record. Returns whether it did not yet.
+    ///
+    /// Earlier releases take any valid value for the repair of a damaged entry, so only a new withdrawal writes to one.
     fn refer(&mut self, slot: Slot, target: &Identity, restates: bool) -> bool {
-        let Some(entry) = self.view.aliases.get_mut(&slot) else { return false };
+        let Some(entry) = self.view.aliases.get_mut(&slot).filter(|entry| restates || !entry.is_damaged)
+        else {
+            return false;
+        };
         let is_new = add(&mut entry.aliases.refers_to, target);
         if is_new || restates {
             let additions = self.additions.entry(slot).or_default();
@@ -162,7 +167,8 @@ impl Plan {
 
     fn store_aliases(&mut self, artifact: &Artifact, previous: &[Identity], drops_withdrawn: bool) {
         let slot = Slot::Digest(artifact.sha256);
-        let entry = self.view.aliases.get(&slot).filter(|_| artifact.identity().is_digest());
+        let entry =
+            self.view.aliases.get(&slot).filter(|entry| !entry.is_damaged && artifact.identity().is_digest());
         let Some(stored) = entry.map(|entry| entry.aliases.known_as.clone()) else { return };
         let mut known_as = stored.clone();
         for identity in previous {
