@@ -164,6 +164,7 @@ paths:
                 artifacts: {$ref: "#/components/schemas/Artifacts"}
                 signer: {type: string, description: A claim that is recorded and not verified.}
                 metadata: {type: object, additionalProperties: {type: string}}
+                reason: {type: string, description: Why the status is given. It is stored in each record.}
                 retrust: {type: boolean, nullable: true, description: Lifts an untrust deliberately.}
       responses:
         "200": {$ref: "#/components/responses/Recorded"}
@@ -187,6 +188,7 @@ paths:
                 artifacts: {$ref: "#/components/schemas/Artifacts"}
                 signer: {type: string, description: A claim that is recorded and not verified.}
                 metadata: {type: object, additionalProperties: {type: string}}
+                reason: {type: string, description: Why the status is given. It is stored in each record.}
       responses:
         "200": {$ref: "#/components/responses/Recorded"}
         default: {$ref: "#/components/responses/Problem"}
@@ -212,7 +214,7 @@ paths:
                   description: The IDs of signing keys, one of which must have signed each record.
                   type: array
                   items: {type: string, pattern: "^[0-9a-fA-F]{64}$"}
-                components: {type: boolean, description: Also checks the components of each attached SBOM.}
+                components: {type: boolean, description: Also checks the components of all attached and attested SBOMs.}
                 allow_unknown_components: {type: boolean}
                 allow_unsupported_components: {type: boolean}
       responses:
@@ -228,6 +230,41 @@ paths:
                   verdict: {type: string, enum: [passed, unsupported, unknown, untrusted]}
                   artifacts: {type: array, items: {$ref: "#/components/schemas/ArtifactStatus"}}
                   checkpoint: {$ref: "#/components/schemas/Checkpoint"}
+        default: {$ref: "#/components/responses/Problem"}
+  /ledgers/{ledger}/gate:
+    post:
+      operationId: gate
+      summary: Evaluate a gate policy for up to 20,000 artifacts
+      description: If the policy cannot be evaluated, the response is an error, also in report mode. No earlier result is reused.
+      parameters:
+        - $ref: "#/components/parameters/ledger"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            example: {artifacts: [{id: "pkg:pypi/demo@1.0"}], policy: 'components = "require"'}
+            schema:
+              type: object
+              additionalProperties: false
+              required: [artifacts, policy]
+              properties:
+                artifacts: {$ref: "#/components/schemas/Artifacts"}
+                policy:
+                  description: The text of a gate policy file, up to 64 KiB. If it names a ledger, that must be the one in the path.
+                  type: string
+                  minLength: 1
+      responses:
+        "200":
+          description: The policy was evaluated. Use the artifacts only if `allowed` is true.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [allowed, artifacts, checkpoints]
+                properties:
+                  allowed: {type: boolean}
+                  artifacts: {type: array, items: {$ref: "#/components/schemas/Decision"}}
+                  checkpoints: {type: array, items: {$ref: "#/components/schemas/Checkpoint"}}
         default: {$ref: "#/components/responses/Problem"}
   /ledgers/{ledger}/signatures/{query}:
     get:
@@ -502,6 +539,37 @@ components:
         index: {type: string, nullable: true, description: The transaction that wrote the deciding record.}
         reason: {type: string}
         component_of: {type: string, nullable: true}
+        concerns: {type: array, items: {$ref: "#/components/schemas/Concern"}, description: Only in the result of authenticate.}
+    Concern:
+      description: An untrusted component, or an SBOM or attestation that cannot be read. By default, a gate refuses the artifact for it.
+      type: object
+      required: [component, sha256, status, description]
+      properties:
+        component: {type: string, nullable: true, description: The name of the component; null for a document.}
+        sha256: {type: string, nullable: true, description: The key of the record that untrusts the component.}
+        status: {type: string, enum: [untrusted, invalid]}
+        description: {type: string}
+    Decision:
+      type: object
+      required: [name, sha256, ledger, allowed, mode, refusals]
+      properties:
+        name: {type: string}
+        sha256: {type: string}
+        ledger: {type: string}
+        allowed: {type: boolean, description: Always true in report mode.}
+        mode: {type: string, enum: [enforce, report]}
+        refusals:
+          description: The rules that the artifact breaks, the most severe first.
+          type: array
+          items:
+            type: object
+            required: [rule, artifact, reason, next, verdict]
+            properties:
+              rule: {type: string, description: '"untrusted", or a key of the policy.'}
+              artifact: {type: string}
+              reason: {type: string}
+              next: {type: string, description: What to do about it.}
+              verdict: {type: string, enum: [unsupported, unknown, untrusted]}
     LogEntry:
       type: object
       required: [entry, index, time, type, digest, signers]

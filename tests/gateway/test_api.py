@@ -89,6 +89,43 @@ def test_callers_get_exactly_their_own_rights(work, api):
     work.sh(f"grep -rqsF {api.key[12:]} {work.cluster.dev['trust_dir']}", 1)
 
 
+def test_a_gate_decides_as_the_command_line_does_with_the_callers_rights(work, api):
+    work.write("app", b"app")
+    work.sbom("pkg:pypi/demo@1")
+    work.sh("quorate notarize app --sbom sbom.json")
+    api("POST", "untrust", {"artifacts": [{"id": "pkg:pypi/demo@1"}], "reason": "backdoor"})
+    policy = f'approvals.authors = ["{api.name}"]'
+    work.write("gate.toml", policy.encode())
+    body = {"artifacts": [{"id": f"sha256:{sha256(b'app')}", "name": "app"}], "policy": policy}
+    result = Caller(work, api.gateway, "reader")("POST", "gate", body)
+    (row,) = result["artifacts"]
+    assert (result["allowed"], [it["rule"] for it in row["refusals"]]) == (False, ["components", "approvals"])
+    assert [row | {"reused": False}] == work.json("quorate authenticate app --gate gate.toml", 4)["artifacts"]
+
+    body["policy"] = 'mode = "report"'
+    assert Caller(work, api.gateway, "writer")("POST", "gate", body, 403)["reason"] == "not_permitted"
+    assert api("POST", "gate", body, 401, {"Authorization": None})["reason"] == "unauthenticated"
+
+
+def test_a_builder_cannot_lift_and_a_repeated_lift_writes_once(work, api):
+    builder, app = Caller(work, api.gateway, "builder"), {"artifacts": [{"id": f"sha256:{sha256(b'app')}"}]}
+    key = f"keys/{sha256(b'app')}"
+
+    def notarize_twice(caller, name):
+        first, again = (caller("POST", "notarize", app, headers={"Idempotency-Key": name}) for _ in range(2))
+        assert (again["artifacts"], again["warnings"]) == (first["artifacts"], first["warnings"])
+        return first["warnings"]
+
+    assert notarize_twice(builder, "creates") == notarize_twice(builder, "amends") == []
+    assert builder("PUT", key, {"value": "v"}, 403)["reason"] == "amendment_required"
+    assert notarize_twice(api, "replaces") == []
+    api("POST", "untrust", app)
+    assert builder("POST", "notarize", app, 403)["reason"] == "lift_denied"
+    assert builder("DELETE", key, status=403)["reason"] == "sealed"
+    assert "was untrusted" in notarize_twice(api, "lifts")[0]
+    assert api("GET", key)["revision"] == "5"
+
+
 def test_java(work, api):
     work.write("app", b"app")
     program = f"{require('java')} {ROOT}/examples/Notarize.java"
@@ -101,8 +138,15 @@ def test_schemathesis_finds_nothing(work, api, pytestconfig):
     work.sh(f"quorate sigstore --log default create --url {api.gateway.url} --out log")
     run = f"schemathesis run {api.gateway.url}/v1/openapi.yaml --header 'Authorization: Bearer {api.key}'"
     run += " --checks all --seed 1 --suppress-health-check all"
+    # A schema cannot say which strings are valid gate policies.
+    settings = """
+        [[operations]]
+        include-operation-id = "gate"
+        checks.positive_data_acceptance.expected-statuses = ["2xx", "400", "401", "403", "404"]
+    """
+    work.write("schemathesis.toml", settings.encode())
     work.sh(f"{run} --phases examples,coverage")
     if pytestconfig.option.long:
         # Random ledgers do not exist, so most requests would end with status 404.
-        work.write("schemathesis.toml", b'parameters."path.ledger" = "default"')
+        work.write("schemathesis.toml", f'parameters."path.ledger" = "default"{settings}'.encode())
         work.sh(f"{run} --phases fuzzing,stateful --max-examples 200")

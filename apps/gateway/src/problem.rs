@@ -8,6 +8,7 @@ use axum::routing::{MethodRouter, any};
 use quorate_client::{Error as ClientError, Outcome};
 use quorate_core::display::shorten;
 use quorate_events::otlp::{self, Encoding};
+use quorate_gate::Error as GateError;
 use quorate_notary::Error as NotaryError;
 use quorate_sigstore::Error as SigstoreError;
 use serde_json::json;
@@ -122,6 +123,10 @@ impl From<ClientError> for Problem {
             ClientError::Rejected(why) => match why.reason.as_str() {
                 reason @ ("unknown_ledger" | "delete_of_absent") => (StatusCode::NOT_FOUND, reason),
                 reason if error.is_dropped() => (StatusCode::GONE, reason),
+                // These depend on the caller's role or credential, so they are not conflicts.
+                reason if error.needs_amendment() || error.needs_signature() => {
+                    (StatusCode::FORBIDDEN, reason)
+                }
                 reason => (StatusCode::CONFLICT, reason),
             },
             ClientError::Frozen { .. } => (StatusCode::CONFLICT, "ledger_frozen"),
@@ -154,6 +159,7 @@ impl From<&NotaryError> for Problem {
                 Self { detail: error.to_string(), ..source.as_ref().into() }
             }
             NotaryError::RetrustRequired { .. } => Self::new(StatusCode::CONFLICT, "retrust_required", error),
+            NotaryError::LiftDenied { .. } => Self::new(StatusCode::FORBIDDEN, "lift_denied", error),
             NotaryError::CannotCheckUntrusts => Self::new(StatusCode::FORBIDDEN, "not_permitted", error),
             NotaryError::Authorship(_) | NotaryError::Receipt { .. } | NotaryError::SbomChanged(_) => {
                 Self::new(StatusCode::BAD_GATEWAY, UNVERIFIED, error)
@@ -184,6 +190,17 @@ impl From<&SigstoreError> for Problem {
             SigstoreError::Damaged(_) | SigstoreError::ForeignCheckpoint(_) => {
                 Self::new(StatusCode::BAD_GATEWAY, UNVERIFIED, error)
             }
+        }
+    }
+}
+
+impl From<GateError> for Problem {
+    fn from(error: GateError) -> Self {
+        match error {
+            GateError::Client(error) => error.into(),
+            GateError::Notary(error) => error.into(),
+            GateError::Sigstore(error) => error.into(),
+            GateError::Stale { .. } => Self::new(StatusCode::BAD_GATEWAY, UNVERIFIED, error),
         }
     }
 }

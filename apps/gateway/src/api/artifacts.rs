@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorate_client::Hash;
+use quorate_notary::rule::Concern;
 use quorate_notary::{
     Artifact, Artifacts, Claim, Finding, Kind, Notary, Notice, Package, Record, Recorded, Requirements,
     Status,
@@ -19,12 +20,12 @@ use crate::web::Document;
 /// As many as the notary writes in one transaction, which an idempotency key then covers.
 const MAX_RECORDED: usize = 500;
 const MAX_RECORD_BYTES: usize = 512 << 10;
-const MAX_AUTHENTICATED: usize = 20_000;
-const MAX_AUTHENTICATE_BYTES: usize = 8 << 20;
+pub(super) const MAX_AUTHENTICATED: usize = 20_000;
+pub(super) const MAX_AUTHENTICATE_BYTES: usize = 8 << 20;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Named {
+pub(super) struct Named {
     id: String,
     #[serde(default)]
     name: String,
@@ -38,6 +39,8 @@ struct RecordBody {
     signer: String,
     #[serde(default)]
     metadata: BTreeMap<String, String>,
+    #[serde(default)]
+    reason: String,
     retrust: Option<bool>,
 }
 
@@ -61,7 +64,7 @@ fn sha256(hex: &str) -> Option<Hash> {
     Hash::from_hex(&hex.to_ascii_lowercase()).ok()
 }
 
-fn identify(artifacts: Vec<Object<Named>>, limit: usize) -> Result<Vec<Artifact>, Problem> {
+pub(super) fn identify(artifacts: Vec<Object<Named>>, limit: usize) -> Result<Vec<Artifact>, Problem> {
     if !(1..=limit).contains(&artifacts.len()) {
         return Err(Problem::invalid(format!(
             "artifacts: expected 1 to {limit}; send more in several requests"
@@ -78,6 +81,13 @@ fn identify(artifacts: Vec<Object<Named>>, limit: usize) -> Result<Vec<Artifact>
         })
     });
     each.collect()
+}
+
+fn claim(signer: String, mut metadata: BTreeMap<String, String>, reason: String) -> Claim {
+    if !reason.is_empty() {
+        metadata.insert(Record::REASON.to_owned(), reason);
+    }
+    Claim { signer, attributes: Vec::from_iter(metadata) }
 }
 
 /// Each record has its own copy of the claim, so their total size is checked as they are built.
@@ -101,19 +111,19 @@ fn records(
 }
 
 pub(super) async fn notarize(call: Call) -> Result<Document, Problem> {
-    let RecordBody { artifacts, signer, metadata, retrust } = call.body_within(MAX_RECORD_BYTES)?;
-    let records =
-        records(artifacts, Status::Trusted, &Claim { signer, attributes: Vec::from_iter(metadata) })?;
+    let RecordBody { artifacts, signer, metadata, reason, retrust } = call.body_within(MAX_RECORD_BYTES)?;
+    let records = records(artifacts, Status::Trusted, &claim(signer, metadata, reason))?;
     let notary = Notary::new(call.ledger.clone());
     Ok(recorded(&notary.notarize_encoded(records, retrust == Some(true), call.idempotency_key()?).await?))
 }
 
 pub(super) async fn untrust(call: Call) -> Result<Document, Problem> {
-    let RecordBody { artifacts, signer, metadata, retrust: None } = call.body_within(MAX_RECORD_BYTES)?
+    let RecordBody { artifacts, signer, metadata, reason, retrust: None } =
+        call.body_within(MAX_RECORD_BYTES)?
     else {
         return Err(Problem::invalid("body: retrust applies only to notarize"));
     };
-    let claim = Claim { signer, attributes: Vec::from_iter(metadata) };
+    let claim = claim(signer, metadata, reason);
     let artifacts: Vec<_> =
         records(artifacts, Status::Untrusted, &claim)?.into_iter().map(|(artifact, _)| artifact).collect();
     Ok(recorded(&Notary::new(call.ledger.clone()).untrust(&artifacts.into(), &claim).await?))
@@ -161,22 +171,33 @@ pub(super) async fn authenticate(call: Call) -> Result<Document, Problem> {
     };
     let artifacts = Artifacts::from(identify(body.artifacts, MAX_AUTHENTICATED)?);
     let result = Notary::new(call.ledger.clone()).authenticate(&artifacts, &requirements).await?;
-    let findings = result.findings.iter().map(|Finding { artifact, assessment, component_of, .. }| {
-        json!({
-            "name": artifact.name,
-            "sha256": artifact.key(),
-            "status": assessment.verdict.word(),
-            "index": assessment.written.map(|(index, _)| index.to_string()),
-            "reason": assessment.reason,
-            "component_of": component_of,
-        })
-    });
     Ok(Document(json!({
         "passed": result.passed(),
         "verdict": result.outcome(),
-        "artifacts": findings.collect::<Json>(),
+        "artifacts": result.findings.iter().map(finding).collect::<Json>(),
         "checkpoint": checkpoint(result.checkpoint.as_deref()),
     })))
+}
+
+fn finding(Finding { artifact, assessment, component_of, concerns, .. }: &Finding) -> Json {
+    json!({
+        "name": artifact.name,
+        "sha256": artifact.key(),
+        "status": assessment.verdict.word(),
+        "index": assessment.written.map(|(index, _)| index.to_string()),
+        "reason": assessment.reason,
+        "component_of": component_of,
+        "concerns": concerns.iter().map(concern).collect::<Json>(),
+    })
+}
+
+fn concern(Concern { component, key, verdict, description, .. }: &Concern) -> Json {
+    json!({
+        "component": component,
+        "sha256": key.map(|key| key.to_string()),
+        "status": verdict.word(),
+        "description": description,
+    })
 }
 
 pub(super) async fn signatures(call: Call) -> Result<Document, Problem> {

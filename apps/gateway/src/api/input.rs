@@ -11,7 +11,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use percent_encoding::percent_decode_str;
-use quorate_client::{Ledger, LogIndex, ReadOptions};
+use quorate_client::{Client, Ledger, LogIndex, ReadOptions};
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{DeserializeOwned, Error as _, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
@@ -25,6 +25,8 @@ const MAX_LIMIT: u16 = 1_000;
 
 /// A request below `/v1/ledgers/LEDGER/`, with the ledger as its caller sees it.
 pub(super) struct Call {
+    /// Has the caller's credentials.
+    pub(super) client: Client,
     pub(super) ledger: Ledger,
     /// The rest of the path after the collection, such as a key with its slashes.
     pub(super) target: Vec<u8>,
@@ -48,7 +50,8 @@ impl FromRequest<Arc<Callers>> for Call {
         let (head, body) = request.into_parts();
         let segment =
             |position| percent_decode_str(head.uri.path().splitn(6, '/').nth(position).unwrap_or_default());
-        let ledger = callers.client(&head.headers)?.ledger(&*segment(3).decode_utf8_lossy());
+        let client = callers.client(&head.headers)?;
+        let ledger = client.ledger(&*segment(3).decode_utf8_lossy());
         let known = head.extensions.get::<Names>().copied().unwrap_or_default();
         let mut parameters = BTreeMap::new();
         for pair in head.uri.query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty()) {
@@ -61,7 +64,7 @@ impl FromRequest<Arc<Callers>> for Call {
             }
         }
         let body = to_bytes(body, usize::MAX).await.map_err(Problem::failed)?;
-        Ok(Self { ledger, target: segment(5).collect(), parameters, headers: head.headers, body })
+        Ok(Self { client, ledger, target: segment(5).collect(), parameters, headers: head.headers, body })
     }
 }
 

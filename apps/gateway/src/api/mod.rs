@@ -2,6 +2,7 @@
 
 mod artifacts;
 mod callers;
+mod gate;
 mod input;
 mod logs;
 mod output;

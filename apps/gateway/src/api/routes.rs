@@ -8,7 +8,7 @@ use axum::handler::Handler as _;
 use super::callers::Callers;
 use super::input::parameters;
 use super::logs::{self, Logs};
-use super::{artifacts, reads, writes};
+use super::{artifacts, gate, reads, writes};
 use crate::problem::{Problem, allow};
 use crate::web::{RouterExt as _, response};
 
@@ -34,6 +34,7 @@ pub(crate) fn routes(callers: Arc<Callers>, body_bytes: usize) -> Router {
         .route("/v1/ledgers/{ledger}/notarize", allow("POST").post(artifacts::notarize))
         .route("/v1/ledgers/{ledger}/untrust", allow("POST").post(artifacts::untrust))
         .route("/v1/ledgers/{ledger}/authenticate", allow("POST").post(artifacts::authenticate))
+        .route("/v1/ledgers/{ledger}/gate", allow("POST").post(gate::check))
         .prefix("/v1/ledgers/{ledger}/signatures/", allow("GET, HEAD").get(signatures))
         .fallback_service(unknown.always())
         .with_state(callers)

@@ -1,11 +1,13 @@
 //! The JSON API.
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
+use quorate_core::access::Role;
 use quorate_core::hash::sha256;
 use quorate_memory::MemoryCluster;
+use quorate_notary::{Artifact, Artifacts, NotarizeOptions, Notary, Record};
 use serde_json::{Value, json};
 
-use crate::harness::{Server, config, send, with_json};
+use crate::harness::{Reply, Server, config, send, with_json};
 
 /// The items of all pages, from `cursor` on.
 async fn pages(gateway: &Server, line: &str, mut cursor: Value) -> Vec<Value> {
@@ -162,4 +164,174 @@ async fn the_records_of_a_request_fit_into_one_transaction() {
     let recorded = most["artifacts"].as_array().unwrap();
     assert_eq!(recorded.len(), 500);
     assert!(recorded.iter().all(|it| it["index"] == recorded[0]["index"]));
+}
+
+/// The artifacts of a request that names only the file with this content.
+fn named(content: &str) -> Value {
+    json!([{"id": format!("sha256:{}", sha256(&[content.as_bytes()])), "name": content}])
+}
+
+async fn gate(gateway: &Server, policy: &str) -> Reply {
+    gateway.post("POST gate", &json!({"artifacts": named("app"), "policy": policy})).await
+}
+
+#[tokio::test]
+async fn a_gate_policy_is_evaluated() {
+    let gateway = Server::start(MemoryCluster::new().builder_as("ci"), config()).await;
+    let by_ci = "ledger = 'default'\napprovals.authors = ['ci']";
+    assert_eq!(gate(&gateway, by_ci).await.json(200)["artifacts"][0]["refusals"][0]["rule"], "unknown");
+    gateway.post("POST notarize", &json!({"artifacts": named("app")})).await.json(200);
+    let allowed = gate(&gateway, by_ci).await.json(200);
+    let row = json!({
+        "name": "app", "sha256": sha256(&[b"app"]).to_string(), "ledger": "default", "allowed": true, "mode": "enforce", "refusals": [],
+    });
+    assert_eq!((&allowed["allowed"], &allowed["artifacts"]), (&json!(true), &json!([row])));
+    assert!(allowed["checkpoints"][0]["log_root"].is_string());
+
+    for (mode, is_allowed) in [("enforce", false), ("report", true)] {
+        let result = gate(&gateway, &format!("mode = '{mode}'\napprovals.authors = ['qa']")).await.json(200);
+        let row = &result["artifacts"][0];
+        assert_eq!([&result["allowed"], &row["allowed"]], [is_allowed; 2]);
+        assert_eq!([&row["mode"], &row["refusals"][0]["rule"]], [mode, "approvals"]);
+    }
+    let mixed = json!({"artifacts": [named("app")[0], named("other")[0]], "policy": by_ci});
+    assert_eq!(gateway.post("POST gate", &mixed).await.json(200)["allowed"], false);
+}
+
+#[tokio::test]
+async fn a_gate_refuses_invalid_and_oversized_requests() {
+    let gateway = Server::api(&MemoryCluster::new()).await;
+    for (policy, words) in
+        [("", "is empty"), ("unknwon = 'allow'", "unknwon"), ("ledger = 'other'", "the path names default")]
+    {
+        gate(&gateway, policy).await.assert_problem(400, "invalid_argument", words);
+    }
+    let none = json!({"artifacts": [], "policy": "mode = 'enforce'"});
+    gateway.post("POST gate", &none).await.assert_problem(400, "invalid_argument", "1 to 20000");
+
+    let smallest = "mode = 'enforce'";
+    let largest = smallest.to_owned() + &" ".repeat((64 << 10) - smallest.len());
+    gate(&gateway, &largest).await.json(200);
+    gate(&gateway, &format!("{largest} ")).await.assert_problem(413, "request_too_large", "65536");
+    for artifacts in [json!(vec![named("app")[0].clone(); 257]), named(&"x".repeat(257 * 128))] {
+        let body = json!({"artifacts": artifacts, "policy": largest});
+        gateway.post("POST gate", &body).await.assert_problem(413, "request_too_large", "several requests");
+    }
+}
+
+#[tokio::test]
+async fn a_gate_that_cannot_be_evaluated_allows_nothing() {
+    let cluster = MemoryCluster::new();
+    let gateway = Server::api(&cluster).await;
+    let lenient = "mode = 'report'\nunknown = 'allow'";
+    assert_eq!(gate(&gateway, lenient).await.json(200)["allowed"], true);
+    let without_log = format!("{lenient}\napprovals.sigstore = ['ci']");
+    gate(&gateway, &without_log).await.assert_problem(404, "unknown_ledger", "sigstore");
+    cluster.set_available(false);
+    gate(&gateway, lenient).await.assert_problem(503, "unavailable", "");
+}
+
+#[tokio::test]
+async fn an_untrusted_component_is_a_concern_and_closes_the_gate() {
+    let cluster = MemoryCluster::new();
+    let gateway = Server::api(&cluster).await;
+    let sbom = tempfile::NamedTempFile::new().unwrap();
+    let component = "pkg:pypi/demo@1";
+    let listed = json!({"bomFormat": "CycloneDX", "components": [{"name": "demo", "purl": component}]});
+    std::fs::write(&sbom, listed.to_string()).unwrap();
+    let artifacts = Artifacts::from(vec![Artifact::from_hash(sha256(&[b"app"]))]);
+    let options = NotarizeOptions { sbom: Some(sbom.path().to_owned()), ..NotarizeOptions::default() };
+    Notary::new(cluster.ledger().await).notarize(&artifacts, &options).await.unwrap();
+    let app = json!({"artifacts": named("app")});
+    assert_eq!(
+        gateway.post("POST authenticate", &app).await.json(200)["artifacts"][0]["concerns"],
+        json!([])
+    );
+
+    let untrusted = gateway.post("POST untrust", &json!({"artifacts": [{"id": component}]})).await.json(200);
+    let result = gateway.post("POST authenticate", &app).await.json(200);
+    let concern = &result["artifacts"][0]["concerns"][0];
+    assert_eq!(result["passed"], true);
+    assert_eq!([&concern["component"], &concern["status"]], [component, "untrusted"]);
+    assert!(concern["description"].as_str().unwrap().contains("is untrusted"));
+    assert_eq!(concern["sha256"], untrusted["artifacts"][0]["sha256"]);
+    let refused = gate(&gateway, "mode = 'enforce'").await.json(200);
+    let refusal = &refused["artifacts"][0]["refusals"][0];
+    assert_eq!(refused["allowed"], false);
+    assert_eq!([&refusal["rule"], &refusal["verdict"]], ["components", "untrusted"]);
+}
+
+#[tokio::test]
+async fn a_reason_is_stored_with_its_status_only() {
+    let gateway = Server::api(&MemoryCluster::new()).await;
+    let key = sha256(&[b"app"]).to_string();
+    for (line, reason) in [("POST notarize", "reviewed"), ("POST untrust", ""), ("POST untrust", "backdoor")]
+    {
+        gateway.post(line, &json!({"artifacts": named("app"), "reason": reason})).await.json(200);
+        let item = gateway.call(&format!("GET keys/{key}")).await.json(200);
+        let record =
+            Record::read(key.as_bytes(), item["value"]["utf8"].as_str().unwrap().as_bytes()).unwrap();
+        assert_eq!(record.reason(), Some(reason).filter(|it| !it.is_empty()));
+    }
+}
+
+/// A hardened cluster, and gateways that act as a builder, as a notary, and as a caller that cannot sign.
+async fn gateways_by_role() -> [Server; 3] {
+    let cluster = MemoryCluster::new();
+    cluster.grant("ci", Role::Builder);
+    cluster.grant("security", Role::Notary);
+    cluster.close();
+    cluster.harden();
+    let start = |principal| Server::start(cluster.builder_as(principal), config());
+    [start("ci").await, start("security").await, start("operator").await]
+}
+
+#[tokio::test]
+async fn a_forbidden_lift_has_status_403() {
+    let [builder, notary, unsigned] = gateways_by_role().await;
+    let app = json!({"artifacts": named("app")});
+    let put = format!("PUT keys/{}", sha256(&[b"app"]));
+    let value = json!({"value": "v"});
+    for _ in 0..2 {
+        builder.post("POST notarize", &app).await.json(200);
+    }
+    builder.post(&put, &value).await.assert_problem(403, "amendment_required", "");
+    notary.post("POST untrust", &app).await.json(200);
+    builder.post("POST notarize", &app).await.assert_problem(403, "lift_denied", "app is untrusted");
+    builder.post(&put, &value).await.assert_problem(403, "sealed", "");
+    unsigned.post("POST notarize", &app).await.assert_problem(403, "admin_signature_required", "");
+    assert_eq!(builder.post("POST authenticate", &app).await.json(200)["verdict"], "untrusted");
+}
+
+#[tokio::test]
+async fn a_repeated_notarize_returns_the_first_result() {
+    let [builder, notary, _] = gateways_by_role().await;
+    let app = json!({"artifacts": named("app")});
+    let notarize = async |at: &Server, key: &str, body: &Value| {
+        send(with_json(at.request("POST notarize"), body).header("idempotency-key", key)).await
+    };
+    let result = async |at: &Server, key: &str| {
+        let result = notarize(at, key, &app).await.json(200);
+        json!({"artifacts": result["artifacts"], "warnings": result["warnings"]})
+    };
+    let mut requests = Vec::new();
+    for (at, key) in [(&builder, "creates"), (&builder, "amends"), (&notary, "replaces"), (&notary, "lifts")]
+    {
+        if key == "lifts" {
+            notary.post("POST untrust", &app).await.json(200);
+        }
+        let first = result(at, key).await;
+        assert_eq!(first["warnings"] == json!([]), key != "lifts", "{key}: {first}");
+        assert_eq!(result(at, key).await, first, "{key}");
+        requests.push((at, key, first));
+    }
+
+    // A late repetition neither lifts a newer untrust, nor claims to.
+    notary.post("POST untrust", &app).await.json(200);
+    for (at, key, first) in requests {
+        assert_eq!(result(at, key).await, first, "{key}");
+    }
+    assert_eq!(notary.post("POST authenticate", &app).await.json(200)["verdict"], "untrusted");
+    let other = json!({"artifacts": named("app"), "reason": "other"});
+    notarize(&notary, "lifts", &other).await.assert_problem(409, "idempotency_key_reused", "");
 }

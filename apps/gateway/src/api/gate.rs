@@ -1,0 +1,77 @@
+//! Evaluates a caller's gate policy. No result is kept for an outage, and a failure to evaluate is an error in every mode.
+
+use quorate_gate::{Decision, Gate, GatePolicy};
+use quorate_notary::{Artifact, Artifacts};
+use serde::Deserialize;
+use serde_json::{Value as Json, json};
+
+use super::artifacts::{MAX_AUTHENTICATE_BYTES, MAX_AUTHENTICATED, Named, identify};
+use super::input::{Call, Object};
+use super::output::checkpoint;
+use crate::problem::Problem;
+use crate::web::Document;
+
+const MAX_POLICY_BYTES: usize = 64 << 10;
+/// Every rule can refuse every artifact, so the response grows with the size of the policy times the number of artifacts.
+const MAX_PRODUCT: usize = 16 << 20;
+/// Each refusal repeats the artifact's name, so an artifact counts once for each part of this length in its name.
+const NAME_BYTES: usize = 128;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Body {
+    artifacts: Vec<Object<Named>>,
+    policy: String,
+}
+
+pub(super) async fn check(call: Call) -> Result<Document, Problem> {
+    let body: Body = call.body_within(MAX_AUTHENTICATE_BYTES)?;
+    let artifacts = identify(body.artifacts, MAX_AUTHENTICATED)?;
+    check_size(&body.policy, &artifacts)?;
+    let ledger = call.ledger.name();
+    let policy = parse_policy(&body.policy, ledger)?;
+    let enforcement = policy.enforcement(false);
+    let report = Gate::new(&call.client, policy, ledger, None).check(&Artifacts::from(artifacts)).await;
+    if let Some(error) = report.failure {
+        return Err(error.into());
+    }
+    let row = |decision: &Decision| {
+        json!({
+            "name": decision.name,
+            "sha256": decision.sha256.map(|digest| digest.to_string()),
+            "ledger": ledger,
+            "allowed": decision.passes(enforcement),
+            "mode": enforcement.word(),
+            "refusals": decision.refusals,
+        })
+    };
+    Ok(Document(json!({
+        "allowed": report.decisions.iter().all(|decision| decision.passes(enforcement)),
+        "artifacts": report.decisions.iter().map(row).collect::<Json>(),
+        "checkpoints": [checkpoint(report.checkpoint.as_deref())],
+    })))
+}
+
+fn check_size(policy: &str, artifacts: &[Artifact]) -> Result<(), Problem> {
+    if policy.len() > MAX_POLICY_BYTES {
+        return Err(Problem::too_large(format!("policy: expected at most {MAX_POLICY_BYTES} bytes")));
+    }
+    let count: usize = artifacts.iter().map(|artifact| artifact.name.len().div_ceil(NAME_BYTES)).sum();
+    if count.saturating_mul(policy.len()) > MAX_PRODUCT {
+        return Err(Problem::too_large(
+            "artifacts: too many for a policy of this size; send them in several requests, or use shorter names",
+        ));
+    }
+    Ok(())
+}
+
+fn parse_policy(text: &str, ledger: &str) -> Result<GatePolicy, Problem> {
+    let invalid = |problem: String| Problem::invalid(format!("policy: {}", problem.trim_end()));
+    let policy = GatePolicy::parse(text).map_err(invalid)?;
+    match policy.ledger() {
+        Some(named) if named != ledger => {
+            Err(invalid(format!("it names the ledger {named}, but the path names {ledger}")))
+        }
+        _ => Ok(policy),
+    }
+}
