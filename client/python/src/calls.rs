@@ -96,11 +96,23 @@ impl Call {
     where
         T: for<'py> IntoPyObject<'py> + Send + 'static,
     {
+        Self::raising(work, |py, error| to_python(py, &error))
+    }
+
+    /// A call with another type of error, which `raise` turns into an exception.
+    pub(crate) fn raising<T, E>(
+        work: impl Future<Output = Result<T, E>> + Send + 'static,
+        raise: fn(Python<'_>, E) -> PyErr,
+    ) -> Self
+    where
+        T: for<'py> IntoPyObject<'py> + Send + 'static,
+        E: Send + 'static,
+    {
         // Not an async block, which would have room for the large future twice.
-        Self::of(work.map(|ended| -> Answer {
+        Self::of(work.map(move |ended| -> Answer {
             Box::new(move |py| match ended {
                 Ok(value) => value.into_py_any(py),
-                Err(error) => Err(to_python(py, &error)),
+                Err(error) => Err(raise(py, error)),
             })
         }))
     }

@@ -7,6 +7,7 @@ use pyo3::prelude::*;
 use pyo3::types::PyDict;
 use quorate_client::{Error, FailedPrecondition, LogIndex, Outcome, Revision};
 use quorate_context::ContextError;
+use quorate_gate::{Error as GateError, Rule};
 use quorate_notary::Error as NotaryError;
 
 /// The exception for an error.
@@ -24,6 +25,7 @@ pub(crate) fn notary_to_python(py: Python<'_>, error: NotaryError) -> PyErr {
         NotaryError::RetrustRequired { .. } | NotaryError::CannotCheckUntrusts => {
             plain("RetrustRequiredError")
         }
+        NotaryError::LiftDenied { .. } => lift_denied(py, &message).unwrap_or_else(|failed| failed),
         NotaryError::Authorship(_) | NotaryError::Receipt { .. } | NotaryError::SbomChanged(_) => {
             untrusted(py, &message)
         }
@@ -38,9 +40,26 @@ pub(crate) fn notary_to_python(py: Python<'_>, error: NotaryError) -> PyErr {
         | NotaryError::Git(_)
         | NotaryError::Image(_)
         | NotaryError::Repository { .. }
+        | NotaryError::NoSuchDocument { .. }
         | NotaryError::SbomWithoutSubject => PyValueError::new_err(message),
         NotaryError::UnknownLeaf(_) | NotaryError::Internal(_) => plain("QuorateError"),
     }
+}
+
+/// The exception for a gate policy that could not be evaluated.
+pub(crate) fn gate_to_python(py: Python<'_>, error: GateError) -> PyErr {
+    match error {
+        GateError::Client(error) => to_python(py, &error),
+        GateError::Notary(error) => notary_to_python(py, error),
+        error if matches!(error.rule(), Rule::Unverified | Rule::MaxAge) => untrusted(py, &error.to_string()),
+        error => without_fields(py, "QuorateError", &error.to_string()),
+    }
+}
+
+fn lift_denied(py: Python<'_>, message: &str) -> PyResult<PyErr> {
+    let fields = PyDict::new(py);
+    fields.set_item("reason", "lift_denied")?;
+    raise(py, "DeniedError", message, &fields)
 }
 
 fn exception(py: Python<'_>, error: &Error) -> PyResult<PyErr> {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use pyo3::prelude::*;
 use quorate_client::quorate_core::state_tree::Query;
 use quorate_client::{
-    Bytes, Ledger as Inner, LogIndex, Micros, PutOptions, ReadOptions, Transaction as Sent, Wait,
+    Bytes, Client, Ledger as Inner, LogIndex, Micros, PutOptions, ReadOptions, Transaction as Sent, Wait,
 };
 
 use crate::answers;
@@ -59,6 +59,14 @@ fn with_options(mut sent: Sent, (idempotency_key, timeout, certified, _): Commit
 impl Ledger {
     pub(crate) const fn new(connection: Arc<Connection>, name: String) -> Self {
         Self { connection, name, is_for_verdicts: false }
+    }
+
+    pub(crate) fn client(&self, py: Python<'_>) -> PyResult<Client> {
+        self.connection.client(py)
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        &self.name
     }
 
     pub(crate) fn open(&self, py: Python<'_>) -> PyResult<Inner> {

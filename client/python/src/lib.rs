@@ -10,6 +10,7 @@ mod client;
 mod connection;
 mod errors;
 mod fork;
+mod gate;
 mod ledger;
 mod notary;
 mod receipts;
@@ -29,13 +30,14 @@ mod _native {
         calls::Call,
         client::Client,
         fork::{after_fork, before_fork},
+        gate::{GatePolicy, check_gate},
         ledger::Ledger,
         notary::{Commit, check_record, file_record, record_status},
         receipts::verify_receipt,
         settings::{default_ledger, saved_context, variable},
         streams::Stream,
         transaction::Transaction,
-        verdicts::{authenticate, notarize, withdrawal},
+        verdicts::{authenticate, notarize, review},
     };
 
     #[pymodule_export]

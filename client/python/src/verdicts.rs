@@ -2,14 +2,15 @@
 
 use std::ffi::OsString;
 
-use futures::FutureExt as _;
-use pyo3::IntoPyObjectExt as _;
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use quorate_client::Hash;
-use quorate_notary::{Artifact, Artifacts, Error, Finding, Notary, Notice, Requirements, Source};
+use quorate_notary::rule::Concern;
+use quorate_notary::{
+    Artifact, Artifacts, Error, Finding, Notary, Notice, Requirements, Review, Source, Verdict,
+};
 
-use crate::calls::{Answer, Call};
+use crate::calls::Call;
 use crate::errors::notary_to_python;
 use crate::ledger::Ledger;
 use crate::notary::Commit;
@@ -33,31 +34,59 @@ pub(crate) fn authenticate(
         allow_unsupported_components,
         ..Requirements::default()
     };
-    Ok(call(async move {
-        let sources = names.iter().map(Source::parse).collect::<Result<Vec<_>, _>>()?;
-        let result = notary.authenticate(&Artifacts::hash(sources).await?, &requirements).await?;
+    let work = async move {
+        let result = notary.authenticate(&hash(&names).await?, &requirements).await?;
         let passed = result.passed();
-        let checked = result.findings.into_iter().map(|Finding { artifact, assessment, .. }| {
-            (artifact.name, Some(artifact.sha256.to_string()), assessment.verdict.word(), assessment.reason)
-        });
+        let checked =
+            result.findings.into_iter().map(|Finding { artifact, assessment, concerns, .. }| {
+                let concerns: Vec<_> = concerns.into_iter().map(concern).collect();
+                let sha256 = Some(artifact.key());
+                (artifact.name, sha256, assessment.verdict.word(), assessment.reason, concerns)
+            });
         let unchecked = result
             .unchecked
             .into_iter()
-            .map(|it| (it.path.display().to_string(), None, "unchecked", it.reason));
+            .map(|it| (it.path.display().to_string(), None, "unchecked", it.reason, Vec::new()));
         Ok((passed, checked.chain(unchecked).collect::<Vec<_>>()))
-    }))
+    };
+    Ok(Call::raising(work, notary_to_python))
 }
 
-/// Finds a withdrawal under another identity of the artifact with this key. The result is its status and the reason.
+/// Finds and hashes artifacts that are named as on the command line.
+pub(crate) async fn hash(names: &[OsString]) -> Result<Artifacts, Error> {
+    let sources = names.iter().map(Source::parse).collect::<Result<Vec<_>, _>>()?;
+    Artifacts::hash(sources).await
+}
+
+fn concern(concern: Concern) -> (Option<String>, Option<String>, &'static str, String) {
+    let Concern { component, key, verdict, description, .. } = concern;
+    (component, key.map(|key| key.to_string()), verdict.word(), description)
+}
+
+/// Applies the rule to the artifact with this key, for `ImmudbWrapper`. The result is the transaction of the last write that
+/// counts, why the artifact is not trusted, and the values other than records that the caller must still check.
 #[pyfunction]
-pub(crate) fn withdrawal(
-    py: Python<'_>,
-    ledger: &Ledger,
-    key: &str,
-    commit: Option<&Commit>,
-) -> PyResult<Call> {
-    let (notary, artifact) = (Notary::new(ledger.open(py)?), artifact(key, commit)?);
-    Ok(call(async move { Ok(notary.withdrawal(&artifact).await?.map(|it| (it.verdict.word(), it.reason))) }))
+pub(crate) fn review(py: Python<'_>, ledger: &Ledger, key: &str, commit: Option<&Commit>) -> PyResult<Call> {
+    let notary = Notary::new(ledger.open(py)?);
+    let artifact = artifact(key, commit)?;
+    let work = async move {
+        let review = notary.review(&[artifact]).await?.pop();
+        let review = review.ok_or_else(|| Error::Internal("the artifact was not reviewed".to_owned()))?;
+        let index = review.own.written.map(|(index, _)| index.get());
+        Ok((index, problem(&review), review.own.free_form_values))
+    };
+    Ok(Call::raising(work, notary_to_python))
+}
+
+/// As in `immudb_wrapper`, a value need not be a record.
+fn problem(Review { own, withdrawal, .. }: &Review) -> Option<String> {
+    if own.verdict == Verdict::Trusted || !own.free_form_values.is_empty() {
+        return withdrawal.as_ref().map(|it| format!("it is {} {}", it.verdict.word(), it.reason));
+    }
+    if own.verdict == Verdict::Invalid && own.recorded_as.is_none() {
+        return Some("its value is not a record, which does not lift the untrust before it".to_owned());
+    }
+    Some(format!("it is {}: {}", own.verdict.word(), own.reason))
 }
 
 /// Writes values under the keys of artifacts. The result is the log index, revision and time of the last one, and warnings.
@@ -73,14 +102,15 @@ pub(crate) fn notarize(
     let notary = Notary::new(ledger.open(py)?);
     let records = values.into_iter().map(|(key, value)| Ok((artifact(&key, commit)?, value)));
     let records = records.collect::<PyResult<Vec<_>>>()?;
-    Ok(call(async move {
+    let work = async move {
         let recorded = notary.notarize_encoded(records, retrust, Some(&idempotency_key)).await?;
         let position = recorded.artifacts.all().last().and_then(|last| recorded.position(last));
         let ((index, revision), time) =
             position.zip(recorded.time).ok_or_else(|| Error::Internal("no record was written".to_owned()))?;
         let warnings: Vec<_> = recorded.artifacts.notices().iter().filter_map(warning).collect();
         Ok((index.get(), revision.get(), time.get(), warnings))
-    }))
+    };
+    Ok(Call::raising(work, notary_to_python))
 }
 
 /// The artifact for a key, which is either of the keys of `commit` if that is given.
@@ -108,13 +138,4 @@ fn warning(notice: &Notice) -> Option<String> {
         ),
         _ => None,
     }
-}
-
-fn call<T>(work: impl Future<Output = Result<T, Error>> + Send + 'static) -> Call
-where
-    T: for<'py> IntoPyObject<'py> + Send + 'static,
-{
-    Call::of(work.map(|ended| -> Answer {
-        Box::new(move |py| ended.map_err(|error| notary_to_python(py, error))?.into_py_any(py))
-    }))
 }

@@ -1,13 +1,30 @@
 """The check of ``quorate authenticate``. The crate ``quorate-notary`` hashes the artifacts and decides."""
 
 import os
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass
-from typing import Literal, Optional
+from typing import TYPE_CHECKING, Literal, Optional
 
 from quorate import _native
 from quorate._client import Ledger
 from quorate._settings import PathLike
+
+if TYPE_CHECKING:
+    from quorate._shapes import AuthenticationAnswer
+
+
+@dataclass(frozen=True)
+class Concern:
+    """An untrusted component of an artifact, or one of its SBOMs or attestations that cannot be read."""
+
+    component: Optional[str]
+    """The name of the component; ``None`` for a document."""
+    sha256: Optional[str]
+    """The key of the record that untrusts the component."""
+    status: str
+    """``untrusted`` or ``invalid``."""
+    description: str
+    """An explanation. It quotes the ledger, so escape it before displaying it."""
 
 
 @dataclass(frozen=True)
@@ -21,6 +38,8 @@ class Finding:
     """A status of the command line, such as ``trusted``, ``untrusted`` or ``unknown``."""
     reason: str
     """An explanation; may be empty. It quotes the ledger, so escape it before displaying it."""
+    concerns: tuple[Concern, ...] = ()
+    """By default a gate refuses the artifact for these. They fail `authenticate` only with ``components=True``."""
 
 
 @dataclass(frozen=True)
@@ -49,10 +68,35 @@ def authenticate(
     >>> result.passed, [finding.status for finding in result.findings]
     (False, ['unknown', 'unknown'])
     """
+    call = authenticating(ledger._native, artifacts, author, allow, components=components)  # noqa: SLF001
+    return authentication(call.wait())
+
+
+def authenticating(
+    ledger: _native.Ledger,
+    artifacts: Iterable[PathLike],
+    author: Optional[str],
+    allow: Collection[str],
+    *,
+    components: bool,
+) -> "_native.Call[AuthenticationAnswer]":
+    """Prepare the call of `authenticate`."""
     if not set(allow) <= {"unknown", "unsupported"}:
         raise ValueError(f"allow must be a list of 'unknown' and 'unsupported', not {allow!r}")
-    # A path object is a path, even if it looks like `hash:HEX`.
-    names = [name if isinstance(name, str) else os.path.join(os.curdir, name) for name in artifacts]  # noqa: PTH118
     allowed = ("unknown" in allow, "unsupported" in allow)
-    passed, findings = _native.authenticate(ledger._native, names, author, components, allowed).wait()  # noqa: SLF001
-    return Authentication(passed, tuple(Finding(*finding) for finding in findings))
+    return _native.authenticate(ledger, artifact_names(artifacts), author, components, allowed)
+
+
+def authentication(answer: "AuthenticationAnswer") -> Authentication:
+    """Convert the result of that call."""
+    passed, rows = answer
+    findings = (
+        Finding(name, sha256, status, reason, tuple(Concern(*concern) for concern in concerns))
+        for name, sha256, status, reason, concerns in rows
+    )
+    return Authentication(passed, tuple(findings))
+
+
+def artifact_names(artifacts: Iterable[PathLike]) -> list[str]:
+    """Name artifacts as the command line does. A path object is a path, even if it looks like ``hash:HEX``."""
+    return [name if isinstance(name, str) else os.path.join(os.curdir, name) for name in artifacts]  # noqa: PTH118

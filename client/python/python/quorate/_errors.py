@@ -65,7 +65,10 @@ class DeniedError(QuorateError):
     """The caller is not allowed to do that."""
 
     reason: str
-    """``unauthenticated`` if the cluster does not know who is calling; ``not_permitted``; ``operator_only``."""
+    """``unauthenticated`` if the cluster does not know who is calling; ``not_permitted``; ``operator_only``.
+
+    The role ``builder`` gets ``lift_denied`` if it notarizes what is untrusted, and ``sealed`` for other such writes.
+    """
 
 
 class ServerError(QuorateError):

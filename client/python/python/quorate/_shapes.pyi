@@ -14,6 +14,11 @@ CommittedAnswer = tuple[int, int, int, list[int], bool, str | None]
 OperationAnswer = tuple[Literal["put", "delete", "erase"], bytes, int, bytes | None, int | None, _Described]
 TransactionAnswer = tuple[int, int, str | None, list[OperationAnswer]]
 
+_Concern = tuple[str | None, str | None, str, str]
+AuthenticationAnswer = tuple[bool, list[tuple[str, str | None, str, str, list[_Concern]]]]
+_Refusal = tuple[str, str, str, Literal["untrusted", "unsupported", "unknown"]]
+GateAnswer = tuple[Literal["enforce", "report"], list[tuple[str, str | None, bool, list[_Refusal]]]]
+
 class Files(TypedDict):
     policies: list[Path]
     cacert: Path | None

@@ -13,12 +13,15 @@ Calls can be cancelled, but a cancelled write may still have been applied. An it
 after a cancelled step, and loses no item.
 """
 
-from collections.abc import AsyncIterator, Iterable, Mapping
+from collections.abc import AsyncIterator, Collection, Iterable, Mapping
 from datetime import datetime
-from typing import Optional, TypeVar
+from typing import Literal, Optional, TypeVar, Union
 
 from quorate import _native, _values
+from quorate._authenticate import Authentication, authenticating, authentication
 from quorate._client import Connection, key_range
+from quorate._gate import GatePolicy, GateResult, checking_gate, gate_result
+from quorate._settings import PathLike
 from quorate._transaction import Transaction
 from quorate._typing import Self, Unpack
 from quorate._values import (
@@ -37,7 +40,7 @@ from quorate._values import (
     to_bytes,
 )
 
-__all__ = ["Client", "Ledger"]
+__all__ = ["Client", "Ledger", "authenticate", "check_gate"]
 
 _T = TypeVar("_T")
 
@@ -174,6 +177,23 @@ class Ledger:
     async def state_receipt(self, key: Text) -> str:
         """As `quorate.Ledger.state_receipt`."""
         return await self._native.state_receipt(to_bytes(key)).start()
+
+
+async def authenticate(
+    ledger: Ledger,
+    *artifacts: PathLike,
+    author: Optional[str] = None,
+    components: bool = False,
+    allow: Collection[Literal["unknown", "unsupported"]] = (),
+) -> Authentication:
+    """As `quorate.notary.authenticate`."""
+    call = authenticating(ledger._native, artifacts, author, allow, components=components)  # noqa: SLF001
+    return authentication(await call.start())
+
+
+async def check_gate(ledger: Ledger, *artifacts: PathLike, policy: Union[GatePolicy, PathLike]) -> GateResult:
+    """As `quorate.notary.check_gate`."""
+    return gate_result(await checking_gate(ledger._native, artifacts, policy).start())  # noqa: SLF001
 
 
 class _Items(AsyncIterator[_T]):

@@ -21,24 +21,24 @@ What is not set is taken from the settings of `quorate.Client`.
 True
 
 `quorate authenticate` and `quorate untrust` know the same records. For package URLs, SBOMs and directories, use
-`authenticate`.
+`authenticate`. To evaluate a gate policy, use `check_gate`.
 """
 
 import contextlib
 import hashlib
-import itertools
 import json
 import logging
 import os
 import re
 import time
 import uuid
+from dataclasses import dataclass, replace
 from datetime import datetime, timezone
 from pathlib import Path
 from typing import IO, Any, Callable, Optional, Union
 
 from quorate import _git, _native
-from quorate._authenticate import Authentication, Finding, authenticate
+from quorate._authenticate import Authentication, Concern, Finding, authenticate
 from quorate._client import Client, Ledger
 from quorate._errors import (
     FrozenError,
@@ -50,11 +50,23 @@ from quorate._errors import (
     ServerError,
     UnavailableError,
 )
+from quorate._gate import Decision, GatePolicy, GateResult, Refusal, check_gate
 from quorate._settings import PathLike, variable
 from quorate._transaction import Transaction
 from quorate._values import Entry, Text, to_bytes
 
-__all__ = ["Authentication", "Finding", "ImmudbWrapper", "authenticate"]
+__all__ = [
+    "Authentication",
+    "Concern",
+    "Decision",
+    "Finding",
+    "GatePolicy",
+    "GateResult",
+    "ImmudbWrapper",
+    "Refusal",
+    "authenticate",
+    "check_gate",
+]
 
 Answer = dict[str, Any]
 """``id``, ``key``, ``value``, ``timestamp``, ``verified``, ``refkey`` and ``revision``; or ``error``."""
@@ -62,6 +74,14 @@ Answer = dict[str, Any]
 _PIECE = 1 << 16
 _JSON = "application/json"
 _DIGEST = re.compile(rb"[0-9a-f]{64}")
+
+
+@dataclass(frozen=True)
+class _Reviewed:
+    """The last write of a key that counts, and why the history or another identity makes it untrustworthy."""
+
+    entry: Entry
+    problem: Optional[str] = None
 
 
 class ImmudbWrapper:
@@ -73,7 +93,8 @@ class ImmudbWrapper:
     ``immudb_wrapper``, a refused key, an unknown ledger, an outage and a failed proof raise a `quorate.QuorateError`.
 
     Notarizing an untrusted artifact logs a warning, or raises `quorate.RetrustRequiredError` if the ledger is
-    configured so. ``retrust=True`` states that it is intended.
+    configured so. ``retrust=True`` states that it is intended. For the role ``builder``, it raises
+    `quorate.DeniedError` instead.
 
     Arguments:
         username: The signer in the records.
@@ -188,15 +209,16 @@ class ImmudbWrapper:
 
         def read() -> Answer:
             entries = self._verdicts.get_many([commit.key, commit.object_key])
-            own = entries[1]
+            records = [self._review(entry, commit) for entry in entries]
+            own = records[1].entry
             try:
                 linked = None if own.value is None else commit.link(own.value)
             except ValueError as invalid:
                 return {"error": _check(own) or str(invalid)}
             # A clone of another depth has other ancestors, and so another key, than the one that was notarized.
             if linked and linked != commit.key:
-                entries.insert(1, self._verdicts.get(linked))
-            return self._first(entries, _check, lambda entry: self._withdrawn(entry, commit))
+                records.insert(1, self._review(self._verdicts.get(linked), commit))
+            return self._first_trusted(records)
 
         return self._attempt(read)
 
@@ -212,7 +234,7 @@ class ImmudbWrapper:
 
     def authenticate(self, key: Text) -> Answer:
         """Return the record under this hash, or an ``error`` if it is not trusted."""
-        return self._attempt(lambda: self._first([self._verdicts.get(key)], _check, self._withdrawn))
+        return self._attempt(lambda: self._first_trusted([self._review(self._verdicts.get(key))]))
 
     def verified_set(self, key: Text, value: Any) -> Answer:
         """Write a value: text, bytes, or any JSON-serializable object."""
@@ -229,7 +251,8 @@ class ImmudbWrapper:
                 if index is None:
                     return {"error": f"it has no revision {revision}: the newest is {entry.revision}"}
                 entry = self._ledger.get(key, at=index)
-            return self._first([entry], _missing)
+            problem = _missing(entry)
+            return {"error": problem} if problem else self._found(entry)
 
         return self._without_login(lambda: self._attempt(read))
 
@@ -251,15 +274,7 @@ class ImmudbWrapper:
 
         def write() -> Answer:
             call = _native.notarize(self._ledger._native, values, commit, retrust, name)  # noqa: SLF001
-            try:
-                index, revision, micros, warnings = call.wait()
-            except IdempotencyKeyReusedError as earlier:
-                # An earlier attempt was committed, so this one has read other revisions.
-                done = self._ledger.transaction(earlier.index)
-                revision = next(operation.revision for operation in done.operations if operation.key == key)
-                if revision > 1 and not retrust:
-                    self._logger.warning("%s replaced a record, which may have been an untrust", key.decode())
-                return _answer(key, _parse(stored), earlier.index, revision, done.time)
+            index, revision, micros, warnings = call.wait()
             for warning in warnings:
                 self._logger.warning("%s", warning)
             return _answer(
@@ -268,31 +283,27 @@ class ImmudbWrapper:
 
         return self._attempt(write)
 
-    def _withdrawn(self, entry: Entry, commit: Optional[_native.Commit] = None) -> Optional[str]:
-        """Say why an artifact is not trusted although its value has passed `_check`."""
-        if entry.value is None or not _DIGEST.fullmatch(entry.key):
-            return None
-        if not _native.record_status(entry.key, entry.value) and self._hides_untrust(entry.key):
-            return "its value is not a record, which does not lift the untrust before it"
-        withdrawn = _native.withdrawal(self._ledger._native, entry.key.decode(), commit).wait()  # noqa: SLF001
-        return f"it is {withdrawn[0]} {withdrawn[1]}" if withdrawn else None
+    def _review(self, entry: Entry, commit: Optional[_native.Commit] = None) -> _Reviewed:
+        """Apply the rule of all verdicts. The current value may not count: it can be retracted, or amend an untrust."""
+        if not entry.revision or not _DIGEST.fullmatch(entry.key):
+            return _Reviewed(entry)
+        index, problem, free_form = _native.review(self._ledger._native, entry.key.decode(), commit).wait()  # noqa: SLF001
+        if index is None:
+            return _Reviewed(replace(entry, value=None, state="never_written", index=None, revision=0))
+        if index != entry.index:
+            entry = self._ledger.get(entry.key, at=index)
+        for value in free_form:
+            problem = problem or _check(replace(entry, value=value))
+        return _Reviewed(entry, problem)
 
-    def _hides_untrust(self, key: bytes) -> bool:
-        """Say whether the last complete record of a key withdraws trust, or may have done so."""
-        for write in self._ledger.history(key):
-            if write.erased_at is not None:
-                return True
-            if write.value is not None and (record := _native.record_status(key, write.value)):
-                return record[0] != "trusted"
-        return False
+    def _first_trusted(self, records: list[_Reviewed]) -> Answer:
+        """Return the first record that was ever written, if there is no problem with any that was."""
+        records = [record for record in records if record.entry.revision] or records[:1]
+        problems = [_check(record.entry) for record in records] + [record.problem for record in records]
+        problem = next(filter(None, problems), None)
+        return {"error": problem} if problem else self._found(records[0].entry)
 
-    def _first(self, entries: list[Entry], *checks: Callable[[Entry], Optional[str]]) -> Answer:
-        """Answer with the first entry that was ever written, if there is no problem with any that was."""
-        entries = [entry for entry in entries if entry.revision] or entries[:1]
-        for check, entry in itertools.product(checks, entries):
-            if problem := check(entry):
-                return {"error": problem}
-        entry = entries[0]
+    def _found(self, entry: Entry) -> Answer:
         assert entry.index is not None  # noqa: S101  # it has a value
         written = _time_in_immudb(entry) or self._ledger.transaction(entry.index).time
         return _answer(entry.key, _parse(entry.value), entry.index, entry.revision, written)

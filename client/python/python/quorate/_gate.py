@@ -1,0 +1,90 @@
+"""The check of ``quorate authenticate --gate``. The crate ``quorate-gate`` reads the policy and decides."""
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Literal, Optional, Union
+
+from quorate import _native
+from quorate._authenticate import artifact_names
+from quorate._client import Ledger
+from quorate._settings import PathLike
+
+if TYPE_CHECKING:
+    from quorate._shapes import GateAnswer
+
+
+class GatePolicy:
+    """A gate policy, given as the text of its file. An invalid one raises `ValueError`."""
+
+    def __init__(self, text: str) -> None:
+        self._native = _native.GatePolicy.parse(text)
+
+
+@dataclass(frozen=True)
+class Refusal:
+    """One reason to refuse an artifact. Its texts quote the ledger, so escape them before displaying them."""
+
+    rule: str
+    """``untrusted``, ``unreadable``, or a key of the policy."""
+    reason: str
+    next: str
+    """What to do about it."""
+    verdict: Literal["untrusted", "unsupported", "unknown"]
+
+
+@dataclass(frozen=True)
+class Decision:
+    """The result of a gate policy for one artifact. It is true only if the artifact may be used."""
+
+    name: str
+    sha256: Optional[str]
+    """``None`` for a directory entry that was not hashed."""
+    allowed: bool
+    """In report mode, this is true despite any refusals."""
+    refusals: tuple[Refusal, ...]
+    """The most severe comes first."""
+
+    def __bool__(self) -> bool:
+        return self.allowed
+
+
+@dataclass(frozen=True)
+class GateResult:
+    """The result of `check_gate`. It is true only if there are artifacts, and all of them may be used."""
+
+    allowed: bool
+    mode: Literal["enforce", "report"]
+    decisions: tuple[Decision, ...]
+
+    def __bool__(self) -> bool:
+        return self.allowed
+
+
+def check_gate(ledger: Ledger, *artifacts: PathLike, policy: Union[GatePolicy, PathLike]) -> GateResult:
+    """Evaluate a gate policy, or the one in a file, for artifacts that are named as for `authenticate`.
+
+    If the policy cannot be evaluated, this raises an exception, also in report mode. No earlier result is reused.
+
+    >>> result = check_gate(ledger, package, policy=GatePolicy('components = "require"'))
+    >>> result.allowed, [refusal.rule for refusal in result.decisions[0].refusals]
+    (False, ['unknown'])
+    """
+    return gate_result(checking_gate(ledger._native, artifacts, policy).wait())  # noqa: SLF001
+
+
+def checking_gate(
+    ledger: _native.Ledger, artifacts: Iterable[PathLike], policy: Union[GatePolicy, PathLike]
+) -> "_native.Call[GateAnswer]":
+    """Prepare the call of `check_gate`."""
+    parsed = policy._native if isinstance(policy, GatePolicy) else _native.GatePolicy.read(policy)  # noqa: SLF001
+    return _native.check_gate(ledger, parsed, artifact_names(artifacts))
+
+
+def gate_result(answer: "GateAnswer") -> GateResult:
+    """Convert the result of that call."""
+    mode, rows = answer
+    decisions = tuple(
+        Decision(name, sha256, allowed, tuple(Refusal(*refusal) for refusal in refusals))
+        for name, sha256, allowed, refusals in rows
+    )
+    return GateResult(bool(decisions) and all(decisions), mode, decisions)
