@@ -29,7 +29,7 @@ const USES_ONLY: &[(&str, &[&str])] = &[
     ("foundation/keys/", &[]),
     ("archive/verify-export/", &["core/"]),
     ("client/verifier/", &["core/", "proto/"]),
-    ("client/web/wasm/", &["core/", "proto/", "client/verifier/", "apps/notary/"]),
+    ("client/web/wasm/", &["core/", "proto/", "client/verifier/", "apps/notary/", "apps/gate/"]),
     ("tests/model/", &["core/"]),
     // The checker of histories must not share code with the node that it checks.
     ("jepsen/", &["core/", "client/", "tests/", "foundation/time/"]),

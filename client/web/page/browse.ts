@@ -1,14 +1,13 @@
 /** Look around: ledgers, keys, a key's history, a transaction. */
 
-import { toBytes } from '../src/bytes.js'
+import { toBytes, toHex } from '../src/bytes.js'
 import { caught } from '../src/error.js'
-import { address, type Context, go } from './context.js'
+import { address, type Context, go, link } from './context.js'
 import { type Child, code, facts, field, form, h, heading, muted, name, row, saveButton, submit, VERBATIM } from './dom.js'
 import {
   author,
   byLedgerName,
   count,
-  hex,
   keyLink,
   keyText,
   later,
@@ -80,6 +79,7 @@ export function key({ ledger, params, signal }: Context): Child {
   const digits = params.get('hex')?.match(/[0-9a-f]{2}/gi)
   const key = digits ? Uint8Array.from(digits, (byte) => Number.parseInt(byte, 16)) : toBytes(params.get('key') ?? '')
   const isPlain = !digits && /^\w[\w./:@-]*$/.test(keyText(key))
+  const isRecord = /^[0-9a-f]{64}$/.test(keyText(key))
   const present = ledger.get(key).then(({ entry: { value, state }, ...proof }) => [
     h(
       'section',
@@ -94,7 +94,12 @@ export function key({ ledger, params, signal }: Context): Child {
             ),
           ]
         : muted(pill('plain', state), ` Proven by ${signers(proof.checkpoint)}.`),
-      proofOf(proof, 'key', isPlain ? `--key ${keyText(key)}` : `--key ${hex(key)} --key-as hex`),
+      isRecord &&
+        muted(
+          'One value does not decide the status of an artifact. ',
+          link(ledger.name, 'check', { sha256: keyText(key) }, 'Check its status now'),
+        ),
+      proofOf(proof, 'key', isPlain ? `--key ${keyText(key)}` : `--key ${toHex(key)} --key-as hex`),
     ),
     h('h2', {}, 'History'),
     listing(ledger.history(key, PAGE_SIZE), signal, {

@@ -1,6 +1,7 @@
 /** Check an artifact: finds out what was dropped or pasted, and asks about it. */
 
 import { QuorateError, sha256 } from '../src/index.js'
+import { otherDigestsOf } from '../src/judge.js'
 import { parseHash, parseIdentity } from '../src/ledger.js'
 import { address, type Context } from './context.js'
 import { commitDocuments, documents } from './documents.js'
@@ -13,7 +14,10 @@ const RECEIPT = 'c2sp.org/tlog-proof@'
 const MAX_RECEIPT = 256 << 20
 const MAX_FILES = 100
 
-type Checking = Context & { isOneOfMany?: boolean }
+const ONLY_SHA256 =
+  'This browser could not compute the file’s SHA-1, SHA-384 and SHA-512, so attestations that name it only by those were not examined. The command line examines them.'
+
+type Checking = Context & { isOneOfMany?: boolean; otherDigests?: string[] }
 
 export function check(context: Context): Child {
   const results = h('div', { class: 'stack', id: 'results', 'aria-live': 'polite' })
@@ -82,10 +86,10 @@ function dropZone(signal: AbortSignal, take: (files: File[]) => void): HTMLEleme
 }
 
 async function checkHash(context: Checking, hash: string, subject: Child, caveat?: Child): Promise<HTMLElement> {
-  const { ledger, relay, isOneOfMany } = context
+  const { ledger, relay, isOneOfMany, otherDigests } = context
   if (!relay)
     throw new QuorateError('input', 'this page is not connected to a cluster: choose the file together with its receipt')
-  const verdict = await ledger.check(hash)
+  const verdict = await ledger.check(hash, { otherDigests })
   const result = verdictCard(ledger.name, verdict, subject, caveat)
   result.append(documents(context, verdict, !isOneOfMany))
   return result
@@ -186,9 +190,13 @@ async function checkFile(
   })
   // Not the name alone: anybody can give one trusted file the name of another.
   const subject = ['the contents of ', name(file.name)]
-  if (receipts.length === 0) return [await checkHash(context, hash, subject)]
+  const checkNow = async () => {
+    const otherDigests = await otherDigestsOf(file)
+    return checkHash({ ...context, otherDigests }, hash, subject, otherDigests.length === 0 && ONLY_SHA256)
+  }
+  if (receipts.length === 0) return [await checkNow()]
   const verified = await Promise.all(receipts.map((receipt) => context.client.verifyReceipt(receipt, hash)))
   // What holds now comes first. It is asked of the reader's ledger, whichever the receipt names.
-  const now = context.relay ? [await checkHash(context, hash, subject).catch(failure)] : []
+  const now = context.relay ? [await checkNow().catch(failure)] : []
   return [...now, matchCard(verified, hash, name(file.name))]
 }

@@ -1,4 +1,4 @@
-/** The SBOM, attestations and Sigstore entries under a verdict. They load after it, and no failure here changes it. */
+/** The SBOMs, attestations and Sigstore entries under a verdict. They load after it, and no failure here changes it. */
 
 import { toText } from '../src/bytes.js'
 import { type Entry, type Page, QuorateError, recordOf, type Verdict } from '../src/index.js'
@@ -43,7 +43,7 @@ function disclosure(open: boolean, sections: () => Child): HTMLElement {
       body,
       sections(),
       muted(
-        'These do not affect the verdict. Keys are shown as their writer recorded them, and this page does not verify their signatures. For a signer’s current status, run ',
+        'Retracted attestations are listed too, but do not count. Keys are shown as their writer recorded them, and this page does not verify their signatures. For a signer’s current status, run ',
         code('quorate inspect'),
         ' on the artifact.',
       ),
@@ -95,16 +95,18 @@ async function namedByRecord(context: Context, verdict: Verdict): Promise<Child>
   const others = otherDigests(entry).map(({ kind, digest }) =>
     section(`Attestations of the ${kind} that the record names`, attestations(context, digest)),
   )
-  return [others, sbom(context, entry)]
+  return [others, sboms(context, verdict, entry)]
 }
 
-function sbom({ ledger, signal }: Context, entry: Entry): Child {
+function sboms({ ledger, signal }: Context, verdict: Verdict, entry: Entry): Child {
   const record = recordOf(entry)
-  if (record?.metadata['sbom.sha256'] === undefined) return null
-  const file = parseSbom(record)
-  if (!file) return section('SBOM', muted('The record’s attributes sbom.sha256 and sbom.size are malformed.'))
-  const fetch = () => fetchFile(ledger, 'sbom', file, signal)
-  return section('SBOM', row(download('Save the SBOM', `${file.sha256}.sbom`, fetch)))
+  const isMalformed = record?.metadata['sbom.sha256'] !== undefined && !parseSbom(record)
+  const rows = verdict.sboms.map((file) => {
+    const fetch = () => fetchFile(ledger, 'sbom', file, signal)
+    return row(code(file.sha256), download('Save the SBOM', `${file.sha256}.sbom`, fetch))
+  })
+  if (isMalformed) rows.push(muted('The record’s attributes sbom.sha256 and sbom.size are malformed.'))
+  return rows.length > 0 && section(verdict.sboms.length > 1 ? 'SBOMs' : 'SBOM', h('div', { class: 'stack' }, rows))
 }
 
 function attestations({ ledger, signal }: Context, subject: string): HTMLElement {

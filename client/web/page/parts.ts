@@ -1,6 +1,6 @@
 /** What several views show alike. */
 
-import { toText } from '../src/bytes.js'
+import { toHex, toText } from '../src/bytes.js'
 import {
   type Checkpoint,
   type ErrorKind,
@@ -14,10 +14,11 @@ import {
 import { link } from './context.js'
 import { button, type Child, code, facts, fill, h, muted, name, p, row, saveButton, table } from './dom.js'
 
-export type Tone = 'good' | 'bad' | 'warn' | 'plain'
+export type Tone = 'good' | 'bad' | 'warn' | 'plain' | 'unexamined'
 
+/** A status alone is never green: only a check examines the artifact's SBOMs and attestations. */
 export const TONES: Record<Status, Tone> = {
-  trusted: 'good',
+  trusted: 'unexamined',
   untrusted: 'bad',
   invalid: 'bad',
   unsupported: 'warn',
@@ -32,7 +33,6 @@ export const number = (value: number) => value.toLocaleString('en', { maximumFra
 export const count = (value: number, one: string, many = `${one}s`) => `${number(value)} ${value === 1 ? one : many}`
 export const list = (words: string[]) => new Intl.ListFormat('en-GB').format(words)
 export const capital = (text: string) => text.replace(/^(?!https?:)./, (first) => first.toUpperCase())
-export const hex = (bytes: Uint8Array) => Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('')
 export const pill = (tone: Tone, text: string) => h('span', { class: `pill ${tone}` }, text)
 export const replicaName = ({ node }: Replica) => (node ? `Node ${node}` : 'A replica')
 export const hostOf = ({ endpoint }: Replica) => endpoint.replace(/^https?:\/\//, '')
@@ -132,7 +132,7 @@ export function proofOf({ checkpoint, receipt, policy }: Proof, stem: string, ab
   )
 }
 
-export const keyText = (key: Uint8Array) => toText(key) ?? `0x${hex(key)}`
+export const keyText = (key: Uint8Array) => toText(key) ?? `0x${toHex(key)}`
 
 export function keyLink(ledger: string, key: Uint8Array, label?: Child): HTMLElement {
   const text = toText(key)
@@ -140,21 +140,21 @@ export function keyLink(ledger: string, key: Uint8Array, label?: Child): HTMLEle
     text && /^[0-9a-f]{64}$/.test(text)
       ? h('code', { title: text }, `${text.slice(0, 16)}…${text.slice(-8)}`)
       : code(keyText(key))
-  return link(ledger, 'key', text === null ? { hex: hex(key) } : { key: text }, label)
+  return link(ledger, 'key', text === null ? { hex: toHex(key) } : { key: text }, label)
 }
 
 export const transactionLink = (ledger: string, index: number | null) =>
   index !== null && link(ledger, 'transaction', { index: `${index}` }, `#${index}`)
 
 function shortened(value: Uint8Array, most: number): string {
-  const text = toText(value)?.replaceAll('\r\n', '\n') ?? `0x${hex(value.subarray(0, most))}`
+  const text = toText(value)?.replaceAll('\r\n', '\n') ?? `0x${toHex(value.subarray(0, most))}`
   return text.length > most ? `${text.slice(0, most)}…` : text
 }
 
 /** @param otherwise Why there is no value. */
 export function valueCell(key: Uint8Array, value: Uint8Array | null, otherwise: string): Child {
   const record = recordOf({ key, value })
-  if (record) return [pill(TONES[record.status], record.status), ' ', name(record.name)]
+  if (record) return [pill(TONES[record.status], `recorded as ${record.status}`), ' ', name(record.name)]
   return value?.length ? code(shortened(value, SHOWN.cell)) : pill('plain', value ? 'empty' : otherwise)
 }
 

@@ -5,25 +5,18 @@
  * under which it is listed and is about the artifact. No signature is verified here.
  */
 
-import { fromBase64, toText } from '../src/bytes.js'
-import { type ArtifactRecord, type Entry, type Ledger, QuorateError, recordOf, sha256 } from '../src/index.js'
+import { fromBase64, toHex, toText } from '../src/bytes.js'
+import { type ArtifactRecord, type Entry, type Ledger, QuorateError, recordOf, type StoredFile, sha256 } from '../src/index.js'
 import { assess } from '../src/record.js'
 import { Verifier } from '../src/verifier.js'
-import { hex } from './parts.js'
 
 const PART = 512 << 10
 const MAX_SIZE = 256 << 20
 
 export const FORMATS = { statement: 'bare statement', dsse: 'DSSE envelope', bundle: 'Sigstore bundle' }
 
-/** A file that is stored in parts. */
-export interface Stored {
-  sha256: string
-  size: number
-}
-
 /** What the writer claims about an attestation. */
-export interface Attestation extends Stored {
+export interface Attestation extends StoredFile {
   format: keyof typeof FORMATS
   predicateType: string
   /** As DER. */
@@ -69,7 +62,7 @@ export function digestOf(...parts: Uint8Array[]): string {
   return Verifier.shared().offline({ ask: 'digest' }, ...parts)
 }
 
-function stored(sha256: unknown, size: unknown): Stored | null {
+function stored(sha256: unknown, size: unknown): StoredFile | null {
   if (typeof sha256 !== 'string' || !/^[0-9a-f]{64}$/.test(sha256)) return null
   return typeof size === 'number' && Number.isInteger(size) && size > 0 && size <= MAX_SIZE ? { sha256, size } : null
 }
@@ -85,7 +78,7 @@ export function otherDigests(entry: Entry): { kind: string; digest: string }[] {
   )
 }
 
-export function parseSbom({ metadata }: ArtifactRecord): Stored | null {
+export function parseSbom({ metadata }: ArtifactRecord): StoredFile | null {
   const size = metadata['sbom.size']
   return typeof size === 'string' ? stored(metadata['sbom.sha256'], Number(size)) : null
 }
@@ -105,7 +98,7 @@ export function parseLogIndex(value: Uint8Array | null): number | null {
   return /^\d{1,15}$/.test(text) ? Number(text) : null
 }
 
-export async function fetchFile(ledger: Ledger, prefix: string, file: Stored, signal: AbortSignal): Promise<Blob> {
+export async function fetchFile(ledger: Ledger, prefix: string, file: StoredFile, signal: AbortSignal): Promise<Blob> {
   const parts: Blob[] = []
   while (parts.length * PART < file.size) {
     signal.throwIfAborted()
@@ -147,7 +140,7 @@ export async function fetchLogEntry(log: Ledger, digest: string, leafHash: strin
   const spec = member(parseJson(body), 'spec')
   const [hashed, dsse] = [member(spec, 'hashedRekordV002'), member(spec, 'dsseV002')]
   const signed = decode(hashed ? member(hashed, 'data', 'digest') : member(dsse, 'payloadHash', 'digest'))
-  if (!signed || hex(signed) !== digest) throw mismatch('the entry is not about this artifact')
+  if (!signed || toHex(signed) !== digest) throw mismatch('the entry is not about this artifact')
   const signatures = hashed ? [member(hashed, 'signature')] : elements(member(dsse, 'signatures'))
   const signers = signatures.flatMap((signature): LogEntry['signers'] => {
     const key = decode(member(signature, 'verifier', 'publicKey', 'rawBytes'))

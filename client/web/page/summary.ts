@@ -9,8 +9,8 @@ export interface Checked {
   cards: HTMLElement[]
 }
 
-/** A plain card reports a check that did not complete. */
-const WORST_FIRST: Tone[] = ['bad', 'warn', 'plain', 'good']
+/** A plain card reports a check that did not complete. An unexamined one is a receipt, which counts only on its own. */
+const WORST_FIRST: Tone[] = ['bad', 'warn', 'plain', 'good', 'unexamined']
 
 const rankOf = (card: HTMLElement) => WORST_FIRST.findIndex((tone) => card.classList.contains(tone))
 
@@ -25,7 +25,7 @@ export function summarize(checked: Checked[], byReceipts: boolean): Child {
   const cards = files.map(({ cards }) => cards)
   if (files.length < 2) return cards
   const toneOf = (rank = 0) => WORST_FIRST[rank] ?? 'bad'
-  const failed = files.filter(({ rank }) => toneOf(rank) !== 'good').length
+  const failed = files.filter(({ rank }) => rank < WORST_FIRST.indexOf('good')).length
   const title = failed
     ? `${failed} of ${files.length} files ${failed === 1 ? 'is' : 'are'} not trusted`
     : `All ${files.length} files are trusted${byReceipts ? ', by their receipts' : ''}`

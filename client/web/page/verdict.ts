@@ -2,7 +2,9 @@
 
 import { toText } from '../src/bytes.js'
 import { type ArtifactRecord, type Receipt, recordOf, type Verdict } from '../src/index.js'
+import { type Objection, objectionTo } from '../src/objection.js'
 import { assess } from '../src/record.js'
+import { concernList, gateDecision } from './concerns.js'
 import { link } from './context.js'
 import { type Child, code, facts, h, muted, name, p, table } from './dom.js'
 import {
@@ -15,10 +17,17 @@ import {
   proofOf,
   signers,
   TONES,
+  type Tone,
   time,
   transactionLink,
   valueCell,
 } from './parts.js'
+
+const OBJECTIONS: Record<Objection, [Tone, title: string]> = {
+  'untrusted-component': ['bad', 'Contains an untrusted component'],
+  'unreadable-document': ['bad', 'Has an unreadable SBOM or attestation'],
+  'unsupported-component': ['warn', 'Contains an unsupported component'],
+}
 
 const lead = (...children: Child[]) => h('p', { class: 'lead' }, children)
 
@@ -35,11 +44,15 @@ function recordFacts(record: ArtifactRecord | null): [string, Child][] {
   ]
 }
 
-function statement({ status, withdrawnAs, entry, transaction }: Verdict, named: Child, ledger: string): Child {
+function statement({ status, reason, withdrawnAs, record, entry, transaction }: Verdict, named: Child, ledger: string): Child {
   const place = ['the ledger ', name(ledger)]
   const subject = withdrawnAs ? [named, ', under the identity ', code(withdrawnAs), ','] : named
-  if (!transaction) return ['Nobody has ever recorded ', subject, ' in ', place]
-  if (entry.state !== 'present') {
+  if (entry.index === null) return ['Nobody has ever recorded ', subject, ' in ', place]
+  if (!transaction) return ['Every record of ', subject, ' in ', place, ' was retracted']
+  const isCurrent = transaction.index === entry.index
+  // The entry does not show why: it is a write that does not count, or a retraction cannot be read.
+  if (record ? record.status !== status : !isCurrent) return ['The status of ', named, ' in ', place, ` is ${status} (${reason})`]
+  if (!record && entry.state !== 'present') {
     const removed = entry.state === 'expired' ? ' has expired' : ` was ${entry.state}`
     return ['The record of ', subject, ' in ', place, removed, status !== 'unknown' && ', which does not lift an untrust']
   }
@@ -49,21 +62,36 @@ function statement({ status, withdrawnAs, entry, transaction }: Verdict, named: 
   return [who, did, ' in ', place, ' on ', time(transaction.time), ', and that still stands']
 }
 
+function headline(verdict: Verdict): [Tone, title: string] {
+  const objection = objectionTo(verdict)
+  if (objection) return OBJECTIONS[objection]
+  return [verdict.status === 'trusted' ? 'good' : TONES[verdict.status], capital(verdict.status)]
+}
+
 export function verdictCard(ledger: string, verdict: Verdict, subject: Child, caveat?: Child): HTMLElement {
-  const { status, sha256, record, entry, transaction, checkpoint } = verdict
+  const { sha256, record, entry, transaction, checkpoint, gate } = verdict
+  const isIgnored = transaction && transaction.index !== entry.index
   const key = toText(entry.key)
   return card(
-    TONES[status],
-    capital(status),
+    ...headline(verdict),
+    concernList(ledger, verdict),
     lead(statement(verdict, subject, ledger), `: proven by the signatures of ${signers(checkpoint)}.`),
+    isIgnored &&
+      muted(
+        'The newest write, ',
+        transactionLink(ledger, entry.index),
+        ', does not count: it was retracted, or it is an amendment, which lifts nothing.',
+      ),
     caveat && muted(caveat),
     facts(
+      ['Default gate', gateDecision(gate)],
       ['SHA-256', code(sha256)],
       ...recordFacts(record),
       ['Author', transaction && author(transaction)],
-      ['Transaction', transaction && [transactionLink(ledger, entry.index), ' · ', keyLink(ledger, entry.key, 'History')]],
+      ['Transaction', transaction && [transactionLink(ledger, transaction.index), ' · ', keyLink(ledger, entry.key, 'History')]],
       ['As of', time(checkpoint.time)],
     ),
+    objectionTo(verdict) && muted('The proof below covers only the artifact’s own record, not its components and documents.'),
     proofOf(verdict, sha256.slice(0, 12), record ? `hash:${key}` : `--key ${key}`),
   )
 }
@@ -127,7 +155,7 @@ export function matchCard(receipts: Receipt[], sha256: string, subject: Child): 
       name(ledger),
       `: proven by the signatures of ${signers(checkpoint)}.`,
     ),
-    muted(THEN),
+    muted(THEN, ' It says nothing about the artifact’s components.'),
     facts(['SHA-256', code(sha256)], ...recordFacts(record), ['Author', transaction && author(transaction)]),
     proofOf(receipt, sha256.slice(0, 12), record ? `hash:${sha256}` : `--key ${sha256}`),
   )

@@ -1,8 +1,9 @@
 /** `<quorate-badge>`: what the ledger says about a SHA-256, verified in the visitor's browser. docs/web.md has its attributes. */
 
 import { Client, QuorateError, type Status, type Verdict } from './index.js'
+import { type Objection, objectionTo } from './objection.js'
 
-export type BadgeState = Status | 'checking' | 'other-author' | 'unverified' | 'error'
+export type BadgeState = Status | Objection | 'checking' | 'other-author' | 'unverified' | 'error'
 
 const LOOKS: Record<BadgeState, [words: string, colour: string]> = {
   checking: ['checking…', '#59636e'],
@@ -11,6 +12,9 @@ const LOOKS: Record<BadgeState, [words: string, colour: string]> = {
   invalid: ['✕ invalid record', '#b42318'],
   unverified: ['✕ proof failed', '#b42318'],
   'other-author': ['✕ other author', '#b42318'],
+  'untrusted-component': ['✕ untrusted component', '#b42318'],
+  'unreadable-document': ['✕ unreadable document', '#b42318'],
+  'unsupported-component': ['unsupported component', '#8a5a00'],
   unsupported: ['unsupported', '#8a5a00'],
   unknown: ['not recorded', '#8a5a00'],
   error: ['not checked', '#59636e'],
@@ -77,7 +81,8 @@ export class QuorateBadge extends HTMLElement {
     return this.judge(await (await client).ledger(this.getAttribute('ledger') ?? undefined).check(hash))
   }
 
-  private judge({ status, transaction, checkpoint }: Verdict): [BadgeState, string] {
+  private judge(verdict: Verdict): [BadgeState, string] {
+    const { status, transaction, checkpoint, gate } = verdict
     // An attribute that a template left empty allows nobody.
     const allows = (name: string, value?: string | null) =>
       !this.hasAttribute(name) ||
@@ -91,7 +96,9 @@ export class QuorateBadge extends HTMLElement {
         ? `Recorded as ${status} by ${transaction.author ?? 'an unknown author'} on ${transaction.time.toLocaleDateString()}`
         : 'No record'
     const why = `${what} in ${checkpoint.origin}; this browser verified ${checkpoint.cosigners.length} signatures.`
-    return [status === 'trusted' && !isAllowed ? 'other-author' : status, why]
+    if (status === 'trusted' && !isAllowed) return ['other-author', why]
+    const objection = objectionTo(verdict)
+    return objection ? [objection, `${why} The default gate refuses it: ${gate.refusals[0]?.reason}.`] : [status, why]
   }
 
   private show(state: BadgeState, why: string): void {

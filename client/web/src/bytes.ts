@@ -16,6 +16,8 @@ export function toText(bytes: Uint8Array): string | null {
   }
 }
 
+export const toHex = (bytes: Uint8Array) => Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('')
+
 export const toBase64 = (bytes: Bytes) => btoa(Array.from(toBytes(bytes), (byte) => String.fromCharCode(byte)).join(''))
 
 export function fromBase64(text: string): Uint8Array<ArrayBuffer> {

@@ -1,50 +1,87 @@
-/** Reads the keys that the rule of `quorate-notary` asks for. The rule itself runs in quorate.wasm (`wasm/src/records.rs`). */
+/** Runs the reads that a verdict needs. The rule and the default gate policy are in quorate.wasm (`wasm/src/records.rs`). */
 
-import { toBase64 } from './bytes.js'
+import { toBase64, toHex } from './bytes.js'
 import type { Status } from './record.js'
 import type { Session } from './session.js'
-import type { Entry, Page, Revision } from './types.js'
-import { type Stored, Verifier } from './verifier.js'
+import type { Concern, Entry, GateDecision, Proof, StoredFile } from './types.js'
+import { type Question, Verifier } from './verifier.js'
 
-export interface Judgement {
+/** All that counts for one artifact. */
+export interface Examination {
   status: Status
-  /** The other identity that decided the status, and the key under which that is recorded. */
-  withdrawal: { identity: string; slot: string } | null
+  reason: string
+  withdrawnAs: string | null
+  /** The key that decided the status, its latest write that counts, and the record if that write is one. */
+  basis: { slot: string; index: number | null; value: Uint8Array | null }
+  concerns: Concern[]
+  gate: GateDecision
+  sboms: StoredFile[]
 }
 
-const KEYS_AT_ONCE = 200
+/** Browsers queue further requests to one host, and their timeouts would run in that queue. */
+const READS_AT_ONCE = 6
 
 /** The key of the record for `hash:HEX` or a package URL. */
 export const keyOf = (identity: string): string => Verifier.shared().offline({ ask: 'key', identities: [identity] })
 
-/**
- * Applies the rule to each identity.
- * @param known Entries that were already read and verified, by their keys.
- */
-export async function judge(
-  session: Session,
-  ledger: string,
-  identities: string[],
-  known = new Map<string, Entry>(),
-): Promise<Judgement[]> {
-  const stored: Record<string, Stored> = {}
-  for (const [key, entry] of known) stored[key] = await storedIn(session, ledger, entry)
-  for (;;) {
-    const step = Verifier.shared().offline<{ missing: string[]; judgements: Judgement[] }>({ ask: 'judge', identities, stored })
-    if (step.missing.length === 0) return step.judgements
-    const keys = step.missing.slice(0, KEYS_AT_ONCE)
-    const { items } = await session.read<Page<Entry>>(ledger, { ask: 'getMany', keys: keys.map(toBase64) })
-    for (const [at, key] of keys.entries()) stored[key] = await storedIn(session, ledger, items[at] as Entry)
+/** The reads for one decision. Their results stay in an instance of the verifier, so no key is read twice. */
+export class Lookup {
+  private constructor(
+    private readonly session: Session,
+    private readonly ledger: string,
+    private readonly verifier: Verifier,
+  ) {}
+
+  static async create(session: Session, ledger: string): Promise<Lookup> {
+    return new Lookup(session, ledger, await Verifier.create())
+  }
+
+  /** Reads a key with a receipt. A later verdict is based on the same state of that key. */
+  get(key: string): Promise<Proof & { entry: Entry }> {
+    return this.session.read<Proof & { entry: Entry }>(this.ledger, { ask: 'lookupGet', keys: [toBase64(key)] }, this.verifier)
+  }
+
+  /** The status of each identity. SBOMs and attestations are not read. */
+  statuses(identities: string[]): Promise<Status[]> {
+    return this.conclude({ ask: 'statuses', identities })
+  }
+
+  examine(identity: string, otherDigests: string[]): Promise<Examination> {
+    return this.conclude({ ask: 'examine', identities: [identity], otherDigests })
+  }
+
+  private async conclude<T>(question: Question): Promise<T> {
+    for (;;) {
+      const step = this.verifier.offline<{ found: T } | { reads: number[] }>(question)
+      if ('found' in step) return step.found
+      await Promise.all(Array.from({ length: READS_AT_ONCE }, () => this.drain(step.reads)))
+    }
+  }
+
+  /** Completes reads from a queue that other callers share. */
+  private async drain(queue: number[]): Promise<void> {
+    try {
+      for (let index = queue.pop(); index !== undefined; ) {
+        const { last } = await this.session.read<{ last: boolean }>(this.ledger, { ask: 'lookupRead', index }, this.verifier)
+        if (last) index = queue.pop()
+      }
+    } finally {
+      // After a failure there is no verdict, so the others need not continue.
+      queue.length = 0
+    }
   }
 }
 
-async function storedIn(session: Session, ledger: string, { key, state, value, revision }: Entry): Promise<Stored> {
-  if (value) return { present: toBase64(value) }
-  if (state === 'never written') return 'never'
-  if (state === 'erased') return 'erased'
-  for await (const { items } of session.pages<Revision>(ledger, 'history', key, 4)) {
-    const last = items.find((write) => write.kind === 'put' && write.revision <= (revision ?? 0))
-    if (last) return last.value ? { removed: toBase64(last.value) } : 'erased'
-  }
-  return 'never'
+/** WebCrypto needs the whole file in memory. */
+const MAX_REHASHED_SIZE = 256 << 20
+
+/** The other digests by which an attestation can name a file. Empty if the file is too large, or WebCrypto is not available. */
+export async function otherDigestsOf(file: Blob): Promise<string[]> {
+  const subtle = globalThis.crypto?.subtle
+  if (!subtle || file.size > MAX_REHASHED_SIZE) return []
+  const bytes = await file.arrayBuffer()
+  const digests = []
+  for (const algorithm of ['SHA-1', 'SHA-384', 'SHA-512'])
+    digests.push(toHex(new Uint8Array(await subtle.digest(algorithm, bytes))))
+  return digests
 }

@@ -1,24 +1,33 @@
 /** The reads of one ledger. */
 
-import { type Bytes, toBase64 } from './bytes.js'
+import { type Bytes, toBase64, toBytes } from './bytes.js'
 import { type Comparison, compare } from './compare.js'
 import { QuorateError } from './error.js'
-import { type Judgement, judge, keyOf } from './judge.js'
+import { keyOf, Lookup, otherDigestsOf } from './judge.js'
 import { type ArtifactRecord, recordOf, type Status } from './record.js'
 import { type Hits, type Query, Search } from './search.js'
 import type { Session } from './session.js'
-import type { Entry, Page, Proof, Revision, Transaction } from './types.js'
-import { sha256, Verifier } from './verifier.js'
+import type { Concern, Entry, GateDecision, Page, Proof, Revision, StoredFile, Transaction } from './types.js'
+import { sha256 } from './verifier.js'
 
 /** What a ledger says about an artifact now. */
 export interface Verdict extends Proof {
   sha256: string
   status: Status
+  /** Explains the status; may be empty. It quotes the ledger. */
+  reason: string
+  /** The untrusted components and unreadable documents. They do not change the status. */
+  concerns: Concern[]
+  gate: GateDecision
+  /** The attached SBOMs that count, oldest first. */
+  sboms: StoredFile[]
   /** The other identity of the artifact that decided the status. The fields below and the proof are then about that one. */
   withdrawnAs: string | null
+  /** The record that counts. */
   record: ArtifactRecord | null
+  /** What the key holds now. That may be a write that does not count: an amendment that lifts nothing, or a retracted one. */
   entry: Entry
-  /** Who wrote it, and when; `null` if nobody ever did. */
+  /** The latest write that counts; `null` if there is none. */
   transaction: Transaction | null
 }
 
@@ -35,6 +44,11 @@ export function parseIdentity(text: string): string | null {
   return hash && `hash:${hash}`
 }
 
+function parseOtherDigest(text: string): string {
+  if (/^(?:[0-9a-f]{40}|[0-9a-f]{96}|[0-9a-f]{128})$/i.test(text)) return text.toLowerCase()
+  throw new QuorateError('input', 'otherDigests: expected a SHA-1, SHA-384 or SHA-512 in hex digits')
+}
+
 export class Ledger {
   /** Use `Client.ledger`. */
   constructor(
@@ -42,20 +56,28 @@ export class Ledger {
     readonly name: string,
   ) {}
 
-  /** Checks a file, which is hashed here and sent nowhere, a SHA-256 or a package URL. Only the status `trusted` means yes. */
-  async check(artifact: Blob | string): Promise<Verdict> {
-    await Verifier.create()
+  /**
+   * Checks a file, which is hashed here and sent nowhere, a SHA-256 or a package URL. Use the artifact only if `gate.passes`.
+   * @param otherDigests The artifact's SHA-1, SHA-384 or SHA-512 in hex, so that attestations about those count too.
+   */
+  async check(artifact: Blob | string, { otherDigests = [] as string[] } = {}): Promise<Verdict> {
+    const lookup = await Lookup.create(this.session, this.name)
     const identity = typeof artifact === 'string' ? parseIdentity(artifact) : `hash:${await sha256(artifact)}`
     if (!identity) throw new QuorateError('input', 'this is not a SHA-256: expected 64 hex digits, or a package URL')
+    const digests = otherDigests.map(parseOtherDigest)
+    if (typeof artifact !== 'string') digests.push(...(await otherDigestsOf(artifact)))
     const hash = keyOf(identity)
-    const own = await this.get(hash)
-    const [{ status, withdrawal }] = (await judge(this.session, this.name, [identity], new Map([[hash, own.entry]]))) as [
-      Judgement,
-    ]
-    const read = withdrawal ? await this.get(withdrawal.slot) : own
-    const { entry } = read
-    const transaction = entry.index === null ? null : (await this.transaction(entry.index, { values: false })).transaction
-    return { ...read, sha256: hash, status, withdrawnAs: withdrawal?.identity ?? null, record: recordOf(entry), transaction }
+    const own = await lookup.get(hash)
+    const { basis, ...found } = await lookup.examine(identity, digests)
+    const { entry, ...current } = basis.slot === hash ? own : await this.get(basis.slot)
+    // The receipt of a value that does not count would show another status, so that of the deciding transaction replaces it.
+    const isCurrent = basis.index === entry.index
+    const { transaction, ...past } =
+      basis.index === null
+        ? { ...current, receipt: null, transaction: null }
+        : await this.transaction(basis.index, { values: !isCurrent })
+    const record = recordOf({ key: toBytes(basis.slot), value: basis.value })
+    return { ...(isCurrent ? current : past), ...found, sha256: hash, record, entry, transaction }
   }
 
   /** What a key holds now, or the proof that it holds nothing. */

@@ -30,7 +30,7 @@ interface Assessment {
 
 type Stored = Pick<Entry, 'key' | 'value'>
 
-/** Interprets one value alone. `judge` has the status over all identities of an artifact. */
+/** Interprets one value alone. `Lookup` has the status over all identities of an artifact. */
 export function assess({ key, value }: Stored): Assessment {
   return Verifier.shared().offline({ ask: 'record' }, key, ...(value ? [value] : []))
 }

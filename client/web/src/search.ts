@@ -1,7 +1,7 @@
 /** Searches the log for records, newest first. A replica's leaves say where to look; each hit is then proven on its own. */
 
 import { QuorateError } from './error.js'
-import { type Judgement, judge } from './judge.js'
+import { Lookup } from './judge.js'
 import { type ArtifactRecord, assess, recordOf, type Status } from './record.js'
 import type { Session } from './session.js'
 import type { Entry, Transaction } from './types.js'
@@ -20,7 +20,7 @@ export interface Query {
 export interface Hit {
   record: ArtifactRecord
   transaction: Transaction
-  /** The artifact's status now, which a later record may have changed. */
+  /** The artifact's status now, which a later record may have changed. `check` also examines its components. */
   status: Status
 }
 
@@ -110,8 +110,9 @@ export class Search {
     for (let at = 0; at < records.length; at += HITS_AT_ONCE) {
       const some = records.slice(at, at + HITS_AT_ONCE)
       const identities = some.map((record) => `hash:${record.sha256}`)
-      const judgements = await judge(this.session, this.ledger, identities)
-      yield some.map((record, at) => ({ record, transaction, status: (judgements[at] as Judgement).status }))
+      const lookup = await Lookup.create(this.session, this.ledger)
+      const statuses = await lookup.statuses(identities)
+      yield some.map((record, at) => ({ record, transaction, status: statuses[at] as Status }))
     }
   }
 }

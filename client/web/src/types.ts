@@ -92,6 +92,32 @@ export interface Receipt extends Proof {
   entries: Entry[]
 }
 
+/** A reason for which gates refuse an artifact although its status does not show it. Its texts quote the ledger. */
+export interface Concern {
+  /** The name of the untrusted component; `null` if an SBOM or an attestation cannot be read. */
+  component: string | null
+  /** The key of the record that untrusts the component. */
+  sha256: string | null
+  /** The status of the component, or `invalid` for a document. */
+  status: 'untrusted' | 'invalid'
+  description: string
+  /** The reason that the author of the untrust gave. */
+  statedReason: string | null
+}
+
+/** What a gate with the default policy decides. */
+export interface GateDecision {
+  passes: boolean
+  /** The rules that the artifact breaks, the most severe first. `next` says what to do. */
+  refusals: { rule: string; reason: string; next: string }[]
+}
+
+/** A file that the ledger stores in parts. */
+export interface StoredFile {
+  sha256: string
+  size: number
+}
+
 /** A replica, as the relay names it. Not verified. */
 export interface Replica {
   endpoint: string

@@ -18,11 +18,8 @@ export interface Question {
   limit?: number
   values?: boolean
   identities?: string[]
-  stored?: Record<string, Stored>
+  otherDigests?: string[]
 }
-
-/** The state of a key, with its last value in base64. */
-export type Stored = 'never' | 'erased' | { present: string } | { removed: string }
 
 /** Makes a call at one replica. */
 export type Call = (call: string, request: Uint8Array<ArrayBuffer>) => Promise<Uint8Array>
@@ -94,7 +91,7 @@ function revive(name: string, value: unknown): unknown {
   return name === 'time' && typeof value === 'number' ? new Date(value) : value
 }
 
-/** An instance of the module. It remembers one listing and one hash, and nothing else. */
+/** An instance of the module. It remembers one listing, one lookup and one hash, and nothing else. */
 export class Verifier {
   private readonly wasm: Exports
 

@@ -5,7 +5,7 @@ import { createHash, generateKeyPairSync, sign } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import type { Locator, Page } from 'playwright-core'
-import { choose, follow, inspect, paste, press, says, stopAfterTests, text, visit } from './browser.js'
+import { choose, comesToSay, follow, inspect, paste, press, says, stopAfterTests, text, visit } from './browser.js'
 import { freePort, read, sh, start, startCluster, startConsole, until, withKey, write } from './machine.js'
 
 const MARKUP = '<img src=x onerror=alert(1)>'
@@ -26,6 +26,7 @@ function envelope(signed: object) {
   return { payloadType, payload: btoa(payload), signatures: [{ sig }] }
 }
 
+const SBOM = { bomFormat: 'CycloneDX', specVersion: '1.5', components: [{ name: 'lib', purl: 'pkg:npm/lib@1.0.0' }] }
 const DOCUMENTS = {
   // It is stored in two parts.
   'bare.json': statement(['app', 'unrecorded'], 'https://openvex.dev/ns/v0.2.0', { note: 'ë'.repeat(270_000) }),
@@ -33,9 +34,9 @@ const DOCUMENTS = {
   'bundle.json': {
     mediaType: 'application/vnd.dev.sigstore.bundle.v0.3+json',
     verificationMaterial: { publicKey: { hint: '' } },
-    dsseEnvelope: envelope(statement(['app'], 'https://cyclonedx.org/bom')),
+    dsseEnvelope: envelope(statement(['app'], 'https://cyclonedx.org/bom', SBOM)),
   },
-  'sbom.json': { bomFormat: 'CycloneDX', specVersion: '1.5', components: [{ name: 'lib', purl: 'pkg:npm/lib@1.0.0' }] },
+  'sbom.json': SBOM,
 }
 // The white space would not survive parsing and serialising.
 for (const [file, json] of Object.entries(DOCUMENTS)) write(file, `${JSON.stringify(json, null, 3)}\r\n`)
@@ -125,11 +126,11 @@ test('commits and images are found by their other digests, also in a UTF-16 stat
 
 test('with several files, only the lists that are opened are read', () =>
   visit(url, async (page) => {
-    let scans = 0
-    page.on('request', (request) => request.url().includes('/Scan?') && scans++)
     await choose(page, 'app', 'unrecorded')
     await says(page, /^1 of 2 files/, '#results')
-    assert.equal(scans, 0)
+    assert.equal(await page.locator('.documents table').count(), 0)
+    let scans = 0
+    page.on('request', (request) => request.url().includes('/Scan?') && scans++)
     await page.locator('.documents summary').first().click()
     await rowWith(page, 'openvex').waitFor()
     await says(page, /0 entries listed/)
@@ -169,7 +170,7 @@ function plantAttestations(): [label: string, why: RegExp][] {
   })
 }
 
-test('false and malformed values are marked, are never saved, and leave the verdict alone', () => {
+test('false and malformed values are marked, are never saved, and count as unreadable documents', () => {
   const refused = plantAttestations()
   const putIndex = `quorate put -l sigstore sigstore/digest/${hash('damaged')}`
   sh(`quorate notarize damaged --sbom sbom.json; quorate put sbom/${hash(read('sbom.json'))}/0 changed
@@ -188,10 +189,14 @@ test('false and malformed values are marked, are never saved, and leave the verd
     await press(page, 'Save the SBOM')
     await says(page, /Save the SBOM\s+Not saved\s+The stored document/)
     await inspect(page, 'documents-damaged')
-    assert.deepEqual([await text(page, '#results h2'), await text(page, '#lies')], ['Trusted', ''])
+    assert.deepEqual([await text(page, '#results h2'), await text(page, '#lies')], ['Has an unreadable SBOM or attestation', ''])
     assert.deepEqual([downloads, await page.locator('img').count()], [0, 0])
+    await choose(page, 'app', 'unrecorded')
+    await says(page, /^2 of 2 files/, '#results')
     await page.route(/\/Scan\?/, (route) => route.abort())
+    await page.locator('.documents summary').first().click()
+    await comesToSay(page, /Attestations\s+Not read.*Sigstore log\s+Not read/s)
     await choose(page, 'app')
-    await says(page, /^Trusted.*Attestations\s+Not read.*Sigstore log\s+Not read/s, '#results')
+    await says(page, /^No response/, '#results')
   })
 })

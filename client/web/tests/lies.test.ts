@@ -44,7 +44,7 @@ const LIES: Record<string, readonly [view: string, truth: RegExp]> = {
   'false-absence': check,
   'false-erased': check,
   'wrong-leaf': ['search', /app\s+untrusted/],
-  'hidden-key': ['browse', /4 keys, and there are no others/],
+  'hidden-key': ['browse', /5 keys, and there are no others/],
   'omitted-revision': [`key?key=${hash}`, /writes, none left out/],
   'swapped-receipt': [`transaction?index=${index}`, /other\s+1/],
 }
@@ -60,6 +60,12 @@ for (const [lie, [view, truth]] of Object.entries(LIES)) {
     })
   })
 }
+
+test('a history with an omitted write gives no verdict', async () =>
+  visit(await through(await liar('omitted-revision'), []), async (page) => {
+    await choose(page, 'app')
+    await says(page, /^Verification failed/, '#results')
+  }))
 
 test('with only a liar to ask, there is no verdict', async () =>
   visit(await through(await liar('stale-value'), []), async (page) => {

@@ -56,7 +56,7 @@ test('a file is hashed in the browser, and each answer can be verified offline',
       /^Trusted\s+release recorded the contents of app-2.4.1.tar.gz as trusted .* on \d.* signatures of nodes \d.*signed with the key/s,
       '#results',
     )
-    assert(sent > 0 && sent < 1000)
+    assert(sent > 0 && sent < 10_000)
     assert.match(await verifyOffline(page), /: trusted/)
     await inspect(page, 'trusted')
     await choose(page, 'app-2.4.0.tar.gz')

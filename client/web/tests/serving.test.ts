@@ -189,6 +189,7 @@ test('an exported page works on the owner’s site, as a file, and without any c
   await visit(`file://${path('offline.html')}`, async (page) => {
     await choose(page, 'app.tar.gz', 'app.tlog-proof')
     await says(page, /^Trusted, by its receipt/, '#results')
+    assert.equal(await page.locator('#results .good').count(), 0)
   })
 })
 
@@ -197,7 +198,7 @@ test('the npm package has types, and the manual’s example works in Node.js', (
   for (const name of ['example.js', 'typed.ts']) write(name, examples('web.md', 'js').join(''))
   sh(`npm pack '${process.cwd()}'; npm install --offline --no-audit ./quorate-web-*.tgz
     tsc --noEmit --strict --skipLibCheck --module nodenext --types node --typeRoots '${process.cwd()}/node_modules/@types' typed.ts`)
-  assert.equal(sh('node example.js'), 'trusted ci\ntrusted\n')
+  assert.equal(sh('node example.js'), 'trusted ci true\ntrusted\n')
 })
 
 test('recordOf works in a browser before a client is created', () => {
@@ -214,6 +215,10 @@ test('recordOf works in a browser before a client is created', () => {
 
 test('the manual’s badge says "verified" only of what is', () => {
   sh(`cp -r '${process.cwd()}/dist' site/quorate`)
+  write('affected', 'affected')
+  write('sbom.json', JSON.stringify({ bomFormat: 'CycloneDX', components: [{ name: 'lib', purl: 'pkg:npm/lib@1.0.0' }] }))
+  sh(`${withKey('ci.key')} quorate notarize affected --sbom sbom.json -l packages; quorate untrust pkg:npm/lib@1.0.0 -l packages`)
+  const affected = sh('sha256sum affected').slice(0, 64)
   const badge = examples('web.md', 'html')
     .join('')
     .replace(/sha256="\w+"/, `sha256="${hash}"`)
@@ -230,6 +235,12 @@ test('the manual’s badge says "verified" only of what is', () => {
       assert.equal(await state({}), 'trusted')
       assert.equal(await text(page, '[role=status]'), '✓ verified')
       await inspect(page, 'badge')
+      assert.equal(await state({ sha256: affected }), 'untrusted-component')
+      assert.match(
+        (await page.locator('[role=status]').getAttribute('title')) ?? '',
+        /refuses it: its component .*lib.* is untrusted/,
+      )
+      assert.equal(await state({ sha256: hash }), 'trusted')
       assert.equal(await state({ author: 'alice' }), 'other-author')
       assert.equal(await state({ author: 'alice ci', 'signed-by': '' }), 'other-author')
       assert.equal(await state({ sha256: old }), 'untrusted')

@@ -33,24 +33,14 @@ pub(crate) struct Question {
     pub(crate) max_age: u64,
     /// In base64.
     keys: Vec<String>,
-    /// A log index, or a size.
+    /// A log index, a size, or the position of a pending read.
     pub(crate) index: u64,
     pub(crate) limit: u32,
     pub(crate) values: bool,
     /// Each is `hash:HEX` or a package URL.
     pub(crate) identities: Vec<String>,
-    /// The keys that have been read for a verdict.
-    pub(crate) stored: BTreeMap<String, KeyState>,
-}
-
-/// A [`quorate_notary::rule::Stored`], with its value in base64.
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) enum KeyState {
-    Never,
-    Present(String),
-    Removed(String),
-    Erased,
+    /// The digests of a file under other algorithms than SHA-256, in hex.
+    pub(crate) other_digests: Vec<String>,
 }
 
 impl Question {
@@ -127,6 +117,10 @@ impl Stop {
 
     pub(crate) fn cluster_policy(error: ClusterPolicyError) -> Self {
         Self::policy(format!("policy: {error}"))
+    }
+
+    pub(crate) fn stale(why: impl ToString) -> Self {
+        Self::Failed { kind: "stale", message: why.to_string(), evidence: None }
     }
 
     pub(crate) fn unverified(why: impl ToString) -> Self {

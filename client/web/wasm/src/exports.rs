@@ -8,16 +8,18 @@ use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
 use crate::exchange::{Exchange, Outcome, Stop};
+use crate::lookup::Lookup;
 use crate::reads::Cursor;
-use crate::shapes::{base64, object};
+use crate::shapes::{self, base64, object};
 use crate::{cluster, convictions, offline, reads, records};
 
-/// A listing, and a file that is hashed, each have an instance of the module to themselves.
+/// A listing, a lookup and a file that is hashed each have an instance of the module to themselves.
 #[derive(Default)]
 struct Instance {
     inputs: Vec<Vec<u8>>,
     output: String,
     cursor: Cursor,
+    lookup: Lookup,
     hasher: Sha256,
 }
 
@@ -55,7 +57,8 @@ extern "C" fn output() -> *const u8 {
 impl Instance {
     fn answer(&mut self) -> Outcome<Value> {
         let exchange = &Exchange::new(std::mem::take(&mut self.inputs))?;
-        match exchange.question.ask.as_str() {
+        let question = &exchange.question;
+        match question.ask.as_str() {
             "hash" => {
                 exchange.rest().iter().for_each(|chunk| self.hasher.update(chunk));
                 Ok(Hash::new(self.hasher.clone().finalize().into()).to_string().into())
@@ -68,11 +71,19 @@ impl Instance {
             "ledgerPolicy" => offline::ledger_policy(exchange),
             "record" => Ok(records::assess(exchange)),
             "key" => records::key(exchange),
-            "judge" => records::judge(exchange),
-            "get" => reads::get(exchange),
-            "getMany" => reads::get_many(exchange),
-            "scan" => reads::scan(exchange, &mut self.cursor),
-            "history" => reads::history(exchange, &mut self.cursor),
+            "statuses" => records::statuses(exchange, &mut self.lookup),
+            "examine" => records::examine(exchange, &mut self.lookup),
+            "lookupGet" => self.lookup.get(exchange),
+            "lookupRead" => self.lookup.read(exchange),
+            "get" => Ok(reads::get(exchange)?.1),
+            "scan" => {
+                let page = reads::scan(exchange, &question.key()?, question.limit, &mut self.cursor)?;
+                Ok(page.into_json(shapes::entry))
+            }
+            "history" => {
+                let page = reads::history(exchange, question.key()?, question.limit, &mut self.cursor)?;
+                Ok(page.into_json(shapes::revision))
+            }
             "transaction" => reads::transaction(exchange),
             "epochs" => cluster::epochs(exchange),
             "listedEvidence" => convictions::listed(exchange),

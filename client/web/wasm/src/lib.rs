@@ -1,14 +1,15 @@
 //! The verifier of the Quorate client, for WebAssembly. `client/web/src` is its only caller.
 //!
 //! Contract: it imports nothing, so it has no network, clock or storage. It is given a question and the answers of a replica so
-//! far, and says which call it needs next, or what is proven, or why nothing is. Proofs are checked by `quorate-verifier`, and
-//! records of artifacts are read by `quorate-notary`.
+//! far, and says which call it needs next, or what is proven, or why nothing is. Proofs are checked by `quorate-verifier`,
+//! records of artifacts are read by `quorate-notary`, and `quorate-gate` decides what a gate would do.
 
 mod checkpoint;
 mod cluster;
 mod convictions;
 mod exchange;
 mod exports;
+mod lookup;
 mod offline;
 mod reads;
 mod records;

@@ -7,7 +7,7 @@ use quorate_core::receipt::Receipt;
 use quorate_proto::convert::LeafAt;
 use quorate_proto::v1;
 use quorate_verifier::{
-    self as verify, AnswerCheckpoint, AsOfIndex, Distrust, HistoryPosition, ScanPosition,
+    self as verify, AnswerCheckpoint, AsOfIndex, Distrust, Entry, HistoryEntry, HistoryPosition, ScanPosition,
 };
 use serde_json::Value;
 
@@ -23,7 +23,15 @@ pub(crate) struct Cursor {
     token: Bytes,
 }
 
-pub(crate) fn get(exchange: &Exchange) -> Outcome<Value> {
+/// The verified items of one response.
+pub(crate) struct Page<T> {
+    pub(crate) items: Vec<T>,
+    pub(crate) last: bool,
+    pub(crate) checkpoint: Value,
+}
+
+/// Returns the entry, and the result for the script.
+pub(crate) fn get(exchange: &Exchange) -> Outcome<(Entry, Value)> {
     let question = &exchange.question;
     let (required, key) = (Requirement::of(exchange)?, question.key()?);
     let request =
@@ -37,32 +45,37 @@ pub(crate) fn get(exchange: &Exchange) -> Outcome<Value> {
         Receipt::of_state(note, accepted.commit, response.state_proof.into(), Vec::from_iter(value))?;
     // A receipt of state cannot show an erasure.
     let receipt = (!matches!(reading, Reading::Erased(_))).then(|| receipt.to_string());
-    Ok(
-        object! {entry: shapes::entry(reading), receipt: receipt, checkpoint: shapes::checkpoint(&accepted.certified)},
-    )
+    let entry = Entry::from(reading.clone());
+    let checkpoint = shapes::checkpoint(&accepted.certified);
+    Ok((entry, object! {entry: shapes::entry(reading), receipt: receipt, checkpoint: checkpoint}))
 }
 
-pub(crate) fn get_many(exchange: &Exchange) -> Outcome<Value> {
+pub(crate) fn get_many(exchange: &Exchange, keys: &[String]) -> Outcome<Page<Reading>> {
     let question = &exchange.question;
     let required = Requirement::of(exchange)?;
     let request = v1::GetManyRequest {
         ledger: question.ledger.clone(),
-        keys: question.keys()?,
+        keys: keys.iter().cloned().map(Bytes::from).collect(),
         options: required.options(),
     };
     let response: v1::GetManyResponse = exchange.call("GetMany", &request)?;
     let accepted = required.accept_present(response.checkpoint)?;
     let readings = verify::get_many(&accepted, None, &request.keys, response.answers)?;
-    Ok(page(readings.into_iter().map(shapes::entry).collect(), true, &accepted))
+    Ok(Page::new(readings, true, &accepted))
 }
 
-pub(crate) fn scan(exchange: &Exchange, cursor: &mut Cursor) -> Outcome<Value> {
+pub(crate) fn scan(
+    exchange: &Exchange,
+    prefix: &[u8],
+    limit: u32,
+    cursor: &mut Cursor,
+) -> Outcome<Page<Reading>> {
     let question = &exchange.question;
-    let (required, range) = (Requirement::of(exchange)?, KeyRange::prefix(&question.key()?));
+    let (required, range) = (Requirement::of(exchange)?, KeyRange::prefix(prefix));
     let request = v1::ScanRequest {
         ledger: question.ledger.clone(),
         keys: Some(v1::scan_request::Keys::Range(range.clone().into())),
-        limit: question.limit,
+        limit,
         page_token: cursor.token.clone(),
         options: required.options(),
         ..v1::ScanRequest::default()
@@ -82,17 +95,22 @@ pub(crate) fn scan(exchange: &Exchange, cursor: &mut Cursor) -> Outcome<Value> {
     let token = response.next_page_token.clone();
     let readings = verify::scan(&accepted, as_of.as_ref(), position, response)?;
     cursor.token = token;
-    Ok(page(readings.into_iter().map(shapes::entry).collect(), position.is_done(), &accepted))
+    Ok(Page::new(readings, position.is_done(), &accepted))
 }
 
-pub(crate) fn history(exchange: &Exchange, cursor: &mut Cursor) -> Outcome<Value> {
+pub(crate) fn history(
+    exchange: &Exchange,
+    key: Bytes,
+    limit: u32,
+    cursor: &mut Cursor,
+) -> Outcome<Page<HistoryEntry>> {
     let question = &exchange.question;
     let required = Requirement::of(exchange)?;
     let request = v1::HistoryRequest {
         ledger: question.ledger.clone(),
-        key: question.key()?,
+        key,
         oldest_first: false,
-        limit: question.limit,
+        limit,
         page_token: cursor.token.clone(),
         options: required.options(),
     };
@@ -102,7 +120,7 @@ pub(crate) fn history(exchange: &Exchange, cursor: &mut Cursor) -> Outcome<Value
     let token = response.next_page_token.clone();
     let writes = verify::history(&accepted, None, position, response)?;
     cursor.token = token;
-    Ok(page(writes.into_iter().map(shapes::revision).collect(), position.is_done(), &accepted))
+    Ok(Page::new(writes, position.is_done(), &accepted))
 }
 
 pub(crate) fn transaction(exchange: &Exchange) -> Outcome<Value> {
@@ -136,6 +154,13 @@ impl Cursor {
     }
 }
 
-fn page(items: Value, last: bool, accepted: &AnswerCheckpoint) -> Value {
-    object! {items: items, last: last, checkpoint: shapes::checkpoint(&accepted.certified)}
+impl<T> Page<T> {
+    fn new(items: Vec<T>, last: bool, accepted: &AnswerCheckpoint) -> Self {
+        Self { items, last, checkpoint: shapes::checkpoint(&accepted.certified) }
+    }
+
+    pub(crate) fn into_json(self, shape: fn(T) -> Value) -> Value {
+        let items: Value = self.items.into_iter().map(shape).collect();
+        object! {items: items, last: self.last, checkpoint: self.checkpoint}
+    }
 }

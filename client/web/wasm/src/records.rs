@@ -1,14 +1,13 @@
-//! Interprets records with `quorate-notary`. The caller has verified the reads.
+//! Interprets records with `quorate-notary`, and evaluates the default gate policy with `quorate-gate`. All reads are verified.
 
-use std::collections::BTreeSet;
-
-use base64::prelude::{BASE64_STANDARD, Engine as _};
-use quorate_notary::rule::{Judgement, Slot, Stored, View};
-use quorate_notary::{Artifact, Identity, Kind, Record, Size, Verdict};
+use quorate_gate::{Enforcement, GatePolicy, Refusal, Support, evaluate};
+use quorate_notary::rule::{Concern, Contents, Facts, Judgement, Origin, Profile, Slot};
+use quorate_notary::{Artifact, Assessment, Identity, Kind, Record, Size, StoredFile, Verdict};
 use serde_json::Value;
 
-use crate::exchange::{Exchange, KeyState, Outcome, Stop};
-use crate::shapes::object;
+use crate::exchange::{Exchange, Outcome, Stop};
+use crate::lookup::Lookup;
+use crate::shapes::{base64, object};
 
 /// Takes the key and, if there is one, the value. Returns the `Assessment` of `client/web/src/record.ts`.
 pub(crate) fn assess(exchange: &Exchange) -> Value {
@@ -28,28 +27,40 @@ pub(crate) fn key(exchange: &Exchange) -> Outcome<Value> {
     Ok(artifact(&exchange.question.identities.concat())?.key().into())
 }
 
-/// Returns a `Judgement` of `client/web/src/judge.ts` for each identity, unless keys are still missing.
-pub(crate) fn judge(exchange: &Exchange) -> Outcome<Value> {
-    let mut view = View::default();
-    for (key, state) in &exchange.question.stored {
-        let slot =
-            Slot::parse(key).ok_or_else(|| Stop::input(format!("{key} is not a key of the notary")))?;
-        let decode = |value| BASE64_STANDARD.decode(value).map_err(Stop::input);
-        match state {
-            KeyState::Never => view.insert(slot, Stored::Never),
-            KeyState::Present(value) => view.insert(slot, Stored::Present(&decode(value)?)),
-            KeyState::Removed(value) => view.insert(slot, Stored::Removed(&decode(value)?)),
-            KeyState::Erased => view.insert(slot, Stored::Erased),
-        }
-    }
-    let (mut missing, mut judgements) = (BTreeSet::new(), Vec::new());
-    for identity in &exchange.question.identities {
-        match view.judge(&artifact(identity)?) {
-            Ok(judgement) => judgements.push(describe(&judgement)),
-            Err(slots) => missing.extend(slots),
-        }
-    }
-    Ok(object! {missing: missing.iter().map(Slot::to_string).collect::<Value>(), judgements: judgements})
+/// Returns the status of each identity, or the pending reads. It does not examine SBOMs and attestations.
+pub(crate) fn statuses(exchange: &Exchange, lookup: &mut Lookup) -> Outcome<Value> {
+    let identities = exchange.question.identities.iter();
+    let artifacts = identities.map(|identity| artifact(identity)).collect::<Outcome<Vec<_>>>()?;
+    Ok(match lookup.conclude(|facts| facts.judge(&artifacts)) {
+        Ok(judgements) => object! {found: judgements.iter().map(|it| it.verdict().word()).collect::<Value>()},
+        Err(reads) => object! {reads: reads},
+    })
+}
+
+/// Returns the `Examination` of `client/web/src/judge.ts` for one identity, or the pending reads.
+pub(crate) fn examine(exchange: &Exchange, lookup: &mut Lookup) -> Outcome<Value> {
+    let question = &exchange.question;
+    let artifacts = [artifact(&question.identities.concat())?];
+    lookup.facts.add_other_digests(artifacts[0].sha256, Ok(question.other_digests.clone()));
+    let rule = |facts: &Facts| Ok((facts.examine(&artifacts)?.remove(0), facts.judge(&artifacts)?.remove(0)));
+    let (profile, judgement) = match lookup.conclude(rule) {
+        Ok(found) => found,
+        Err(reads) => return Ok(object! {reads: reads}),
+    };
+    let assessment = profile.review.decisive();
+    let decision = evaluate(&GatePolicy::default(), &profile, &Support::default());
+    Ok(object! {found: object! {
+        status: assessment.verdict.word(),
+        reason: assessment.reason.as_str(),
+        withdrawnAs: assessment.withdrawn_as.as_ref().map(Identity::to_string),
+        basis: basis(assessment, &judgement, lookup),
+        concerns: concerns(&profile),
+        gate: object! {
+            passes: decision.passes(Enforcement::Enforce),
+            refusals: decision.refusals.into_iter().map(refusal).collect::<Value>()
+        },
+        sboms: attached_sboms(&profile, &lookup.files)
+    }})
 }
 
 fn artifact(identity: &str) -> Outcome<Artifact> {
@@ -62,12 +73,56 @@ fn artifact(identity: &str) -> Outcome<Artifact> {
     }
 }
 
-fn describe(judgement: &Judgement) -> Value {
-    let withdrawal = judgement.decisive_withdrawal();
-    object! {
-        status: judgement.verdict().word(),
-        withdrawal: withdrawal.map(|it| object! {identity: it.identity.to_string(), slot: it.slot.to_string()})
+/// The write on which an assessment is based. It is not always the newest write of its key.
+fn basis(assessment: &Assessment, judgement: &Judgement, lookup: &Lookup) -> Value {
+    let slot = judgement.decisive_withdrawal().map_or(Slot::Record(assessment.key), |it| it.slot);
+    let key = slot.to_string();
+    let history = lookup.history(&key);
+    let write = match slot {
+        Slot::Record(_) => history.iter().find(|it| assessment.written == Some((it.index, it.revision))),
+        // The alias entry is damaged.
+        Slot::Digest(_) | Slot::Name(_) => history.last(),
+    };
+    let record = write.and_then(|write| write.value()).filter(|_| assessment.recorded_as.is_some());
+    object! {slot: key, index: write.map(|write| write.index.get()), value: record.map(|value| base64(value))}
+}
+
+fn concerns(profile: &Profile) -> Value {
+    let mut untrusts = Vec::new();
+    for document in &profile.documents {
+        if let Contents::Sbom(sbom) = &document.contents {
+            untrusts.extend(sbom.reviews.iter().filter(|it| it.is_untrusted()).map(|it| it.decisive()));
+        }
     }
+    let describe = |concern: Concern| {
+        let untrust = untrusts.iter().find(|untrust| Some(untrust.key) == concern.key);
+        object! {
+            component: concern.component,
+            sha256: concern.key.map(|key| key.to_string()),
+            status: concern.verdict.word(),
+            description: concern.description,
+            statedReason: untrust.and_then(|untrust| untrust.stated_reason.as_deref())
+        }
+    };
+    profile.concerns().into_iter().map(describe).collect()
+}
+
+fn refusal(refusal: Refusal) -> Value {
+    object! {rule: refusal.rule.word(), reason: refusal.reason, next: refusal.next}
+}
+
+/// Several records can name the same SBOM, which is listed once.
+fn attached_sboms(profile: &Profile, files: &[StoredFile]) -> Value {
+    let mut sboms = Vec::new();
+    for document in &profile.documents {
+        if let Origin::Attached(sha256) = &document.origin
+            && let Some(file) = files.iter().find(|file| file.sha256 == *sha256)
+            && !sboms.contains(&file)
+        {
+            sboms.push(file);
+        }
+    }
+    sboms.into_iter().map(|file| object! {sha256: file.sha256.as_str(), size: file.size}).collect()
 }
 
 fn fields(record: Record) -> Value {

@@ -1,0 +1,182 @@
+/** Reasons to refuse an artifact that its key's current value does not show: components, documents, amendments and retractions. */
+
+import assert from 'node:assert/strict'
+import { createHash } from 'node:crypto'
+import { readFileSync } from 'node:fs'
+import { test } from 'node:test'
+import type { Page } from 'playwright-core'
+import { Client, recordOf, useWasm } from '../src/index.js'
+import { choose, follow, go, inspect, paste, says, stopAfterTests, text, verifyOffline, visit } from './browser.js'
+import { read, sh, startCluster, startConsole, withKey, write } from './machine.js'
+
+const RETRACTIONS = '_privileged/notary/retractions'
+const MARKUP = '<img src=x onerror=alert(1)>'
+const hash = (contents: string, algorithm = 'sha256') => createHash(algorithm).update(contents).digest('hex')
+const bom = (...names: string[]) => ({
+  bomFormat: 'CycloneDX',
+  specVersion: '1.5',
+  components: names.map((name) => ({ name, version: '1.0.0', purl: `pkg:npm/${name}@1.0.0` })),
+})
+
+/** Each artifact is a file that contains its own name. */
+const file = (name: string) => write(name, name) && name
+const sbom = (...names: string[]) => write(`${names[0]}.cdx.json`, JSON.stringify(bom(...names)))
+
+function attest(name: string, algorithm: string, component: string): string {
+  const subject = [{ name, digest: { [algorithm]: hash(name, algorithm) } }]
+  const statement = { _type: 'https://in-toto.io/Statement/v1', subject, predicateType: 'https://cyclonedx.org/bom' }
+  const document = JSON.stringify({ ...statement, predicate: bom(component) })
+  sh(`quorate notarize ${file(name)}; quorate attest ${write(`${name}.intoto.json`, document)}`)
+  return hash(document)
+}
+
+/** Runs a command that writes, and returns the log index of its transaction. */
+const indexOf = (command: string) => Number(JSON.parse(sh(`${command} -o json`)).index)
+
+/** Writes a record without a seal, as an earlier release does. Returns the log index. */
+function put(name: string, Status: string, options = ''): number {
+  const record = JSON.stringify({ Name: file(name), Kind: 'file', Size: name.length, Hash: hash(name), Status })
+  return indexOf(`quorate put ${hash(name)} '${record}' ${options}`)
+}
+
+/** `quorate put` has no option for an amendment, but the encoding of this attribute ends with the mark. */
+const AMENDMENT = String.raw`--attr $'mark=\x78\x01'`
+
+/** Unlike `quorate retract`, this leaves the retracted value in its key. */
+const retract = (index: number) => indexOf(`quorate put ${RETRACTIONS} '{"transactions":[[${index},${index}]],"facts":[]}'`)
+
+write('default-gate.toml', 'mode = "enforce"')
+await startCluster()
+sh(`quorate access add ci --role builder --ledger default --out ci.key
+  ${withKey('ci.key')} quorate notarize ${file('attached')} --sbom ${sbom('bad', 'fine')}
+  quorate notarize attached ${file('clean')} --sbom ${sbom('fine')}
+  quorate notarize ${file('outdated')} --sbom ${sbom('old')}
+  quorate untrust pkg:npm/bad@1.0.0 --reason 'backdoor ${MARKUP}'; quorate unsupport pkg:npm/old@1.0.0`)
+const url = await startConsole()
+const [relay, secret] = url.split('#secret=')
+useWasm(readFileSync('dist/quorate.wasm'))
+const policy = ['default', '_system'].map((name) => read(`c/client/${name}.policy`))
+const ledger = (await Client.create({ policy, relay, secret })).ledger()
+stopAfterTests()
+
+/** Checks a file, and compares the card's colour with `tone` and with the decision of the command line's gate. */
+async function shows(page: Page, name: string, tone: string, words: RegExp): Promise<void> {
+  await choose(page, name)
+  await says(page, words, '#results')
+  assert.equal(await page.locator('#results .verdict').getAttribute('class'), `card verdict ${tone}`)
+  const decision = sh(`quorate authenticate ${name} --gate default-gate.toml 2>&1 && echo allowed || true`)
+  assert.match(decision, tone === 'good' ? /^allowed$/m : /fails the rule "(?:components|untrusted|unknown)"/)
+}
+
+test('an untrusted component of an earlier SBOM is shown with its reason, and no view is green', () =>
+  visit(url, async (page) => {
+    await shows(page, 'clean', 'good', /^Trusted\n.*Default gate\s+Allows it/s)
+    await shows(page, 'attached', 'bad', /^Contains an untrusted component\s+Its component \S*bad.* is untrusted.*backdoor <img/s)
+    await says(page, /recorded the contents of attached as trusted.*Default gate\s+Refuses it by the rule “components”/s)
+    assert.equal(await page.getByRole('button', { name: 'Save the SBOM' }).count(), 2)
+    assert.equal(await page.locator('img').count(), 0)
+    await inspect(page, 'component')
+    await follow(page, 'Check the component')
+    await says(page, /^Untrusted\s+operator recorded/, '#results')
+    await choose(page, 'clean', 'attached')
+    await says(page, /^1 of 2 files.*attached\s+Contains an untrusted component\s+clean\s+Trusted/s, '#results')
+    for (const view of ['search?name=attached', 'browse', `key?key=${hash('attached')}`]) {
+      await go(page, view)
+      await says(page, /attached\s+trusted|trusted attached/)
+      assert.equal(await page.locator('#view .good').count(), 0, view)
+    }
+  }))
+
+test('an unsupported component is a warning', () =>
+  visit(url, (page) =>
+    shows(page, 'outdated', 'warn', /^Contains an unsupported component\s+Its component \S*old.* is unsupported/),
+  ))
+
+test('an attested SBOM counts under every digest of a file', () =>
+  visit(url, async (page) => {
+    for (const algorithm of ['sha256', 'sha1', 'sha384', 'sha512']) {
+      attest(`by-${algorithm}`, algorithm, 'bad')
+      await shows(page, `by-${algorithm}`, 'bad', /^Contains an untrusted component/)
+    }
+    await paste(page, hash('by-sha256'))
+    await says(page, /^Contains an untrusted component/, '#results')
+    await page.evaluate(() => Object.defineProperty(crypto, 'subtle', { value: undefined }))
+    await choose(page, 'by-sha512')
+    await says(page, /^Trusted.*only by those were not examined/s, '#results')
+  }))
+
+test('a deleted attestation is an unreadable document until the command on the card retracts it', () =>
+  visit(url, async (page) => {
+    const document = attest('lost', 'sha256', 'fine')
+    sh(`quorate delete attestation/${hash('lost')}/${document}`)
+    await shows(page, 'lost', 'bad', /^Has an unreadable SBOM or attestation\s+The attestation \w+ was deleted.*quorate retract/s)
+    await inspect(page, 'unreadable')
+    sh(/quorate retract hash:\w+ --document \w+/.exec(await text(page))?.[0] ?? 'false')
+    await shows(page, 'lost', 'good', /^Trusted/)
+  }))
+
+test('an amendment does not lift an untrust that has no seal, and the proof is that of the untrust', () =>
+  visit(url, async (page) => {
+    const untrust = put('amended', 'untrusted')
+    const amendment = put('amended', 'trusted', AMENDMENT)
+    const words = `^Untrusted.* as untrusted.*newest write, #${amendment}, does not count.*Transaction\\s+#${untrust} `
+    await shows(page, 'amended', 'bad', new RegExp(words, 's'))
+    assert.match(await verifyOffline(page, 4), /: untrusted/)
+    const { record, entry, transaction } = await ledger.check(hash('amended'))
+    assert.deepEqual([record?.status, transaction?.index, recordOf(entry)?.status], ['untrusted', untrust, 'trusted'])
+    sh(`quorate delete ${hash('amended')}`)
+    put('amended', 'trusted', AMENDMENT)
+    await shows(page, 'amended', 'bad', /^Untrusted.*its record is deleted, which does not lift an untrust/s)
+    put('amended', 'trusted')
+    await shows(page, 'amended', 'good', /^Trusted/)
+  }))
+
+test('retracted writes do not count', () =>
+  visit(url, async (page) => {
+    const retraction = retract(put('planted', 'trusted'))
+    await shows(page, 'planted', 'warn', /^Unknown\s+Every record of .* was retracted/)
+    assert.doesNotMatch(await text(page), /Save the proof|Recorded as/)
+    retract(retraction)
+    await shows(page, 'planted', 'good', /^Trusted/)
+    sh(`quorate retract --transaction ${put('repaired', 'trusted')}`)
+    await shows(page, 'repaired', 'warn', /^Unknown\s+Every record of .* was retracted/)
+    const untrust = put('lifted', 'untrusted')
+    retract(put('lifted', 'trusted'))
+    await shows(page, 'lifted', 'bad', new RegExp(`^Untrusted.*Transaction\\s+#${untrust} `, 's'))
+    await go(page, 'search?name=lifted')
+    await says(page, /lifted\s+untrusted\s+trusted/)
+  }))
+
+test('an unreadable retraction makes a trusted artifact invalid', () =>
+  visit(url, async (page) => {
+    const index = indexOf(`quorate put ${RETRACTIONS} junk`)
+    try {
+      await shows(page, 'clean', 'bad', new RegExp(`^Invalid.*the retraction at index ${index} cannot be read`, 's'))
+    } finally {
+      retract(index)
+    }
+  }))
+
+test('the package keeps the status, and adds the concerns and the decision of the default gate', async () => {
+  const { status, concerns, gate } = await ledger.check(new Blob(['attached']))
+  assert.deepEqual([status, gate.passes, gate.refusals.map(({ rule }) => rule)], ['trusted', false, ['components']])
+  assert.deepEqual(
+    concerns.map(({ status, statedReason }) => [status, statedReason]),
+    [['untrusted', `backdoor ${MARKUP}`]],
+  )
+  attest('given', 'sha512', 'bad')
+  const passes = async (otherDigests: string[]) => (await ledger.check(hash('given'), { otherDigests })).gate.passes
+  assert.deepEqual([await passes([]), await passes([hash('given', 'sha512').toUpperCase()])], [true, false])
+  await assert.rejects(passes(['none']), { kind: 'input' })
+})
+
+test('an SBOM in several parts, with more components than one request can name, is read to its end', async () => {
+  const names = Array.from({ length: 300 }, (_, number) => `part-${number}`)
+  write('large.json', JSON.stringify({ comment: 'x'.repeat(600_000), ...bom(...names, 'bad') }))
+  sh(`quorate notarize ${file('large')} --sbom large.json`)
+  const { concerns } = await ledger.check(hash('large'))
+  assert.deepEqual(
+    concerns.map(({ status }) => status),
+    ['untrusted'],
+  )
+})
