@@ -175,7 +175,10 @@ impl Plan {
             add(&mut known_as, identity);
         }
         if drops_withdrawn {
-            let withdrawn: Vec<_> = known_as.extract_if(.., |it| self.is_withdrawn(artifact, it)).collect();
+            let is_dropped = |alias: &mut Identity| {
+                self.is_withdrawn(artifact, alias) && !artifact.storable_aliases().any(|own| own == alias)
+            };
+            let withdrawn: Vec<_> = known_as.extract_if(.., is_dropped).collect();
             for key in [Slot::Record(artifact.sha256), slot] {
                 let stated =
                     |alias: &Identity| StatedFact { key: key.to_string(), fact: Fact::Alias(alias.clone()) };
