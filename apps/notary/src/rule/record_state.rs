@@ -1,5 +1,7 @@
 //! What the history of one record's key amounts to.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use quorate_core::hash::{Hash, sha256};
 use quorate_core::position::{LogIndex, Micros, Revision};
@@ -39,6 +41,8 @@ pub(super) struct RecordState {
     pub(super) links: Vec<Identity>,
     /// The SBOMs that any record has named, oldest first.
     pub(super) sboms: Vec<(StoredFile, LogIndex)>,
+    /// The same, including those that are retracted.
+    named_sboms: BTreeSet<StoredFile>,
     /// The trusted records since the last untrust or deletion, oldest first.
     pub(super) approvals: Vec<TrustedRecord>,
     pub(super) untrusted_at: Option<Moment>,
@@ -83,7 +87,12 @@ impl RecordState {
             return state;
         }
         let key = key.to_string();
-        for write in retractions.remaining(history) {
+        for write in history {
+            if retractions.covers(write.index) {
+                let record = write.value().and_then(|value| Record::read(key.as_bytes(), value));
+                state.named_sboms.extend(record.iter().flat_map(Record::sboms));
+                continue;
+            }
             match &write.content {
                 Content::Put { value, is_amendment, has_lapsed } => {
                     let (status, record) = Verdict::with_record(key.as_bytes(), Some(value));
@@ -146,11 +155,9 @@ impl RecordState {
         self.links.extend(links);
         // A withdrawal copies the metadata of the record that it replaces. That does not attach a retracted SBOM again.
         let is_withdrawal = Verdict::from(record.status).is_withdrawn();
-        let copied = self.record().filter(|_| is_withdrawal).map(Record::sboms).unwrap_or_default();
         for file in record.sboms() {
-            if !copied.contains(&file)
-                && !retractions.covers_fact(key, || Fact::Document(file.sha256.clone()), index)
-            {
+            let is_copied = !self.named_sboms.insert(file.clone()) && is_withdrawal;
+            if !is_copied && !retractions.covers_fact(key, || Fact::Document(file.sha256.clone()), index) {
                 self.sboms.push((file, index));
             }
         }
