@@ -36,7 +36,10 @@ impl Repair {
     }
 
     fn of_record(digest: Hash, history: &[Write], retractions: &Retractions) -> Self {
-        if let Some(value) = hidden_withdrawal(digest, history, retractions) {
+        let hidden = |verdicts| hidden_withdrawal(digest, verdicts, history, retractions);
+        if let Some(value) =
+            hidden(&[Verdict::Untrusted][..]).or_else(|| hidden(&[Verdict::Untrusted, Verdict::Unsupported]))
+        {
             return Self { write: Some(Restore::Value(value.clone())), is_sealed: Some(true) };
         }
         let state = RecordState::new(digest, history, retractions);
@@ -49,14 +52,19 @@ impl Repair {
     }
 }
 
-/// The last withdrawal, if a retracted write lifted or replaced it. Whoever wrote after that did not see it, and decided nothing.
-fn hidden_withdrawal<'a>(digest: Hash, history: &'a [Write], retractions: &Retractions) -> Option<&'a Bytes> {
+/// The last record with one of these verdicts, if a retracted write lifted or replaced it. Whoever wrote after that did not see
+/// it, and decided nothing.
+fn hidden_withdrawal<'a>(
+    digest: Hash,
+    verdicts: &[Verdict],
+    history: &'a [Write],
+    retractions: &Retractions,
+) -> Option<&'a Bytes> {
     let key = digest.to_string();
     let verdict = |write: &Write| Verdict::of(key.as_bytes(), write.value().map(|value| &**value));
-    let position = history.iter().rposition(|write| {
-        matches!(verdict(write), Verdict::Untrusted | Verdict::Unsupported)
-            && !retractions.covers(write.index)
-    })?;
+    let position = history
+        .iter()
+        .rposition(|write| verdicts.contains(&verdict(write)) && !retractions.covers(write.index))?;
     let mut later = history[position + 1..].iter();
     let deciding =
         later.clone().find(|write| matches!(write.content, Content::Put { is_amendment: false, .. }));
