@@ -86,7 +86,8 @@ fn previous_state(key: &str, history: &[Write], retractions: &Retractions) -> Op
     if [SBOM, ATTESTATION_DOCUMENT].iter().any(|family| key.starts_with(family.prefix())) {
         let kept = retractions.remaining(history).into_iter().rev().find_map(Write::value);
         let value = kept.or_else(|| history.iter().find_map(Write::value))?;
-        return (newest.value() != Some(value)).then(|| Restore::Value(value.clone()));
+        // A later write may have the same bytes and an expiry.
+        return (history.len() > 1).then(|| Restore::Value(value.clone()));
     }
     match retractions.remaining(history).last().map(|write| &write.content) {
         Some(Content::Put { value, has_lapsed: false, .. }) => Some(Restore::Value(value.clone())),
