@@ -7,7 +7,7 @@ use quorate_keys::registry::{ATTESTATION_DOCUMENT, SBOM};
 use super::aliases::{AliasState, Aliases};
 use super::history::{Content, Write};
 use super::record_state::RecordState;
-use super::retraction::Retractions;
+use super::retraction::{Fact, Retractions};
 use super::slot::Slot;
 use crate::verdict::Verdict;
 
@@ -89,7 +89,13 @@ fn previous_state(key: &str, history: &[Write], retractions: &Retractions) -> Op
         // A later write may have the same bytes and an expiry.
         return (history.len() > 1).then(|| Restore::Value(value.clone()));
     }
-    match retractions.remaining(history).last().map(|write| &write.content) {
+    // The key of an attestation ends with the digest by which it may have been retracted.
+    let document = || Fact::Document(key.rsplit('/').next().unwrap_or_default().to_owned());
+    let kept = retractions.remaining(history).pop();
+    match kept
+        .filter(|write| !retractions.covers_fact(key, document, write.index))
+        .map(|write| &write.content)
+    {
         Some(Content::Put { value, has_lapsed: false, .. }) => Some(Restore::Value(value.clone())),
         Some(Content::Put { .. } | Content::Erased { .. }) => None,
         Some(Content::Delete) | None => (newest.content != Content::Delete).then_some(Restore::Absence),
