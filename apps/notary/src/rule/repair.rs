@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use quorate_core::hash::Hash;
-use quorate_keys::registry::{ATTESTATION_DOCUMENT, SBOM};
+use quorate_keys::registry::{ATTESTATION_DOCUMENT, EXPLICIT_RETRUST, SBOM};
 
 use super::aliases::{AliasState, Aliases};
 use super::history::{Content, Write};
@@ -31,7 +31,12 @@ impl Repair {
         match Slot::parse(key) {
             Some(Slot::Record(digest)) => Self::of_record(digest, history, retractions),
             Some(_) => Self { write: alias_entry(key, history, retractions), is_sealed: None },
-            None => Self { write: previous_state(key, history, retractions), is_sealed: None },
+            None => {
+                let is_set =
+                    || retractions.remaining(history).pop().is_some_and(|it| it.content != Content::Delete);
+                let is_sealed = (key == EXPLICIT_RETRUST.prefix()).then(is_set);
+                Self { write: previous_state(key, history, retractions), is_sealed }
+            }
         }
     }
 
