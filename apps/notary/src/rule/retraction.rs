@@ -113,7 +113,7 @@ impl Retractions {
     }
 
     /// Whether a fact that arose in the transaction `since` was retracted afterwards.
-    pub(super) fn covers_fact(&self, key: &str, fact: impl FnOnce() -> Fact, since: LogIndex) -> bool {
+    pub fn covers_fact(&self, key: &str, fact: impl FnOnce() -> Fact, since: LogIndex) -> bool {
         if self.facts.is_empty() {
             return false;
         }
