@@ -17,6 +17,7 @@ mod database;
 mod documents;
 mod error;
 mod json;
+mod links;
 mod mirror;
 mod rows;
 mod schema;

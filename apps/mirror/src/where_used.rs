@@ -9,6 +9,7 @@ use quorate_notary::Package;
 use crate::cell::Cell;
 use crate::documents::index_name;
 use crate::error::Error;
+use crate::links::Links;
 use crate::snapshot::Snapshot;
 
 /// The component to look for.
@@ -89,34 +90,61 @@ impl PackageQuery {
 }
 
 impl Snapshot {
-    /// Lists the artifacts that contain a component, according to their attached SBOMs and their attestations.
+    /// Lists the artifacts that contain a component, according to every SBOM and attestation that is not retracted.
     ///
     /// # Errors
     /// [`Error`] if the database fails.
     pub async fn where_used(&mut self, query: &PackageQuery) -> Result<Uses, Error> {
+        let links = Links::read(&mut self.database).await?;
+        let mut found = Vec::new();
+        for (document, component) in self.components(query).await? {
+            for (artifact, index) in links.artifacts_of(&document) {
+                let (name, status) = self.record(artifact).await?;
+                found.push(Usage {
+                    name,
+                    artifact: artifact.clone(),
+                    status,
+                    component: component.clone(),
+                    document: document.clone(),
+                    index: *index,
+                });
+            }
+        }
+        self.name_images(&mut found).await?;
+        found.sort();
+
+        let intact = "SELECT document, sbom_format FROM documents WHERE is_intact = 1";
+        let intact = self.database.rows(intact, &[]).await?;
+        let formats: BTreeMap<_, _> = intact.iter().map(|row| (row[0].as_str(), row[1].as_str())).collect();
+        let mut uses = Uses { found, searched: 0, unreadable: Vec::new() };
+        for document in links.documents() {
+            match formats.get(&Some(document)) {
+                Some(Some(_)) => uses.searched += 1,
+                // Most attestations are not SBOMs.
+                Some(None) if !document.starts_with(SBOM.prefix()) => {}
+                _ => uses.unreadable.push(document.to_owned()),
+            }
+        }
+        Ok(uses)
+    }
+
+    /// Each matching component, as its document and its package URL or name.
+    async fn components(&mut self, query: &PackageQuery) -> Result<BTreeSet<(String, String)>, Error> {
         let (condition, parameter) = match query {
             PackageQuery::Url(package) => ("index_name = $1", index_name(package)),
             PackageQuery::Digest(digest) => ("sha256 = $1", digest.to_string()),
             PackageQuery::Name { name, .. } => ("lower(name) = lower($1)", name.clone()),
         };
-        let select =
-            "SELECT artifact_name, artifact, artifact_status, name, version, purl, document, log_index";
-        let rows = self
-            .database
-            .rows(&format!("{select} FROM components WHERE {condition}"), &[Cell::text(&parameter)])
-            .await?;
-        let mut found: Vec<_> = rows.iter().filter_map(|row| usage(query, row)).collect();
-        self.name_images(&mut found).await?;
-        let searched =
-            self.database.rows("SELECT count(*) FROM documents WHERE sbom_format IS NOT NULL", &[]).await?;
-        let unreadable = "SELECT DISTINCT l.document FROM artifact_documents AS l LEFT JOIN documents AS d ON d.document = l.document \
-             WHERE coalesce(d.is_intact, 0) = 0 OR (d.sbom_format IS NULL AND l.document LIKE $1) ORDER BY 1";
-        let unreadable = self.database.rows(unreadable, &[Cell::Text(format!("{}%", SBOM.prefix()))]).await?;
-        Ok(Uses {
-            found: found.into_iter().collect::<BTreeSet<_>>().into_iter().collect(),
-            searched: searched.iter().flatten().find_map(Cell::as_u64).unwrap_or_default(),
-            unreadable: unreadable.iter().flatten().filter_map(owned).collect(),
-        })
+        let select = format!("SELECT document, name, version, purl FROM sbom_components WHERE {condition}");
+        let rows = self.database.rows(&select, &[Cell::text(&parameter)]).await?;
+        Ok(rows.iter().filter_map(|row| matching_component(query, row)).collect())
+    }
+
+    /// The name and the status in an artifact's current record.
+    async fn record(&mut self, artifact: &str) -> Result<(Option<String>, Option<String>), Error> {
+        let select = "SELECT name, status FROM artifacts WHERE sha256 = $1";
+        let rows = self.database.rows(select, &[Cell::text(artifact)]).await?;
+        Ok(rows.first().map(|row| (owned(&row[0]), owned(&row[1]))).unwrap_or_default())
     }
 
     /// An attestation names an image by its manifest, whereas its record is stored under its configuration.
@@ -142,16 +170,10 @@ fn owned(cell: &Cell) -> Option<String> {
     cell.as_str().map(str::to_owned)
 }
 
-fn usage(query: &PackageQuery, row: &[Cell]) -> Option<Usage> {
-    let [artifact_name, artifact, status, name, version, purl, document, index] = row else { return None };
-    query.matches(purl.as_str(), version.as_str()).then_some(Usage {
-        name: owned(artifact_name),
-        artifact: owned(artifact)?,
-        status: owned(status),
-        component: owned(purl).or_else(|| owned(name))?,
-        document: owned(document)?,
-        index: LogIndex::new(index.as_u64()?),
-    })
+fn matching_component(query: &PackageQuery, row: &[Cell]) -> Option<(String, String)> {
+    let [document, name, version, purl] = row else { return None };
+    let component = owned(purl).or_else(|| owned(name))?;
+    query.matches(purl.as_str(), version.as_str()).then_some((owned(document)?, component))
 }
 
 #[cfg(test)]
