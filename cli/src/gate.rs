@@ -60,6 +60,17 @@ impl From<ConfigError> for CliError {
     }
 }
 
+impl From<Error> for CliError {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::Client(error) => error.into(),
+            Error::Notary(error) => error.into(),
+            Error::Sigstore(error) => error.into(),
+            Error::Stale { .. } => Self::unverified(error, "run `quorate doctor`"),
+        }
+    }
+}
+
 /// Unlike [`online`](crate::session::online), this does not close the session. A gate flushes the client itself and turns a failure
 /// into refusals, which report mode and break-glass must be able to override.
 pub(crate) fn with_session(

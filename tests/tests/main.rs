@@ -12,6 +12,7 @@ mod jobs;
 mod lagging_replica;
 mod ledgers;
 mod programs;
+mod refusals;
 mod retry;
 mod scripts;
 mod secrets;

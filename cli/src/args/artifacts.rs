@@ -1,10 +1,10 @@
 //! Which artifacts a command is about, and what is said about them.
 
-use std::ffi::OsString;
-use std::path::PathBuf;
+use std::ffi::{OsStr, OsString};
+use std::path::{Path, PathBuf};
 
 use quorate_client::Hash;
-use quorate_notary::{Artifacts, Claim, Source};
+use quorate_notary::{Artifacts, Claim, Record, Source};
 
 use crate::error::CliError;
 use crate::output::Output;
@@ -55,6 +55,20 @@ impl ArtifactArgs {
     }
 }
 
+/// Hashes what one argument names. As for `inspect`, an existing file comes first, and a SHA-256 needs no prefix.
+pub(crate) async fn hash_named(
+    name: &OsStr,
+    exclude: &[String],
+    output: Output,
+) -> Result<Artifacts, CliError> {
+    let source = match Hash::from_hex(&name.to_string_lossy().to_ascii_lowercase()) {
+        _ if Path::new(name).is_file() => Source::Path(name.into()),
+        Ok(digest) => Source::Hash(digest),
+        Err(_) => Source::parse(name)?,
+    };
+    Ok(Artifacts::hash_with([source], exclude, &Reporter::new(output)).await?)
+}
+
 /// What a record says about its artifacts.
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct RecordArgs {
@@ -65,11 +79,17 @@ pub(crate) struct RecordArgs {
     /// Metadata to record; may be repeated
     #[arg(long, value_name = "NAME=VALUE", value_parser = parse_attribute)]
     attr: Vec<(String, String)>,
+
+    /// Why the artifacts get this status; `quorate explain` shows it
+    #[arg(long, value_name = "TEXT", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    reason: Option<String>,
 }
 
 impl RecordArgs {
     pub(crate) fn claim(&self) -> Claim {
-        Claim { signer: self.signer.clone().unwrap_or_default(), attributes: self.attr.clone() }
+        let mut attributes = self.attr.clone();
+        attributes.extend(self.reason.clone().map(|reason| (Record::REASON.to_owned(), reason)));
+        Claim { signer: self.signer.clone().unwrap_or_default(), attributes }
     }
 }
 

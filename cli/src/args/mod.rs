@@ -16,7 +16,7 @@ mod write;
 
 pub(crate) use admission::AdmissionArgs;
 pub(crate) use archive::ArchiveArgs;
-pub(crate) use artifacts::{ArtifactArgs, RecordArgs, parse_attribute, parse_key_id};
+pub(crate) use artifacts::{ArtifactArgs, RecordArgs, hash_named, parse_attribute, parse_key_id};
 pub(crate) use encryption::{IdentityArgs, RecipientArgs};
 pub(crate) use global::Global;
 pub(crate) use key::{KeyArgs, KeyAs};

@@ -198,6 +198,9 @@ fn what_contradicts_itself_is_refused() {
         "get k --receipt r --no-verify",
         "scan --prefix p --first f",
         "tx 1 --request k",
+        "retract f --author ci --since 1h",
+        "retract --erased --since 1h",
+        "retract f --transaction 1",
     ] {
         assert_eq!(refused(line), ErrorKind::ArgumentConflict, "{line}");
     }

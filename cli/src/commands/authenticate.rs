@@ -1,5 +1,6 @@
 //! `quorate authenticate`: whether artifacts are recorded as trusted.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -16,6 +17,7 @@ use crate::error::{CliError, Exit};
 use crate::gate::{BreakGlassArgs, Checks, with_session};
 use crate::output::json::{self, Checkpoint};
 use crate::output::notary::warnings;
+use crate::output::profile::Concern;
 use crate::output::{Table, text, time};
 use crate::session::{Session, online};
 
@@ -29,6 +31,9 @@ Artifacts are identified by their content, so a modified artifact is reported as
 identical content share one record, and the result names the file for which it was created. An
 artifact fails if any of its identities is untrusted. A directory fails if it contains a special
 file, or a symbolic link whose target is not also checked.
+
+An untrusted component or an unreadable SBOM is always reported, but fails the command only with
+--components or --gate. `quorate explain` shows the details.
 
   quorate authenticate release.tar.gz --author ci
   quorate authenticate release.tar.gz --gate gate.toml
@@ -77,7 +82,7 @@ pub(crate) struct Args {
     #[command(flatten)]
     log: LogArgs,
 
-    /// Also check every component in each artifact's attached SBOM; an artifact without an SBOM fails
+    /// Also check every component in each artifact's attached and attested SBOMs; an artifact without an SBOM fails
     #[arg(long)]
     components: bool,
 
@@ -133,6 +138,8 @@ struct Answer {
     /// The other identity whose record decided the status.
     #[serde(skip_serializing_if = "Option::is_none")]
     withdrawn_as: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    concerns: Vec<Concern>,
 }
 
 #[derive(Debug, Serialize)]
@@ -231,18 +238,13 @@ fn report(
         checkpoint: checkpoint.map(Checkpoint::of),
         warnings,
     };
+    let concerns = unlisted_concerns(rows);
     session.output.result("authentication", &document, |_| {
+        let summary = summary(rows.len() + unchecked.len(), refused, not_trusted - refused, &concerns);
         let proof = text::proof(checkpoint);
-        let count = text::count(rows.len() + unchecked.len(), "artifact");
-        let allowed = text::thousands(not_trusted - refused);
-        let summary = match (refused, not_trusted - refused) {
-            (0, 0) => format!("authenticated {count}: all trusted"),
-            (0, _) => format!("authenticated {count}: {allowed} not trusted but allowed"),
-            (_, 0) => format!("{} of {count} NOT trusted", text::thousands(refused)),
-            _ => format!("{} of {count} NOT trusted, besides {allowed} allowed", text::thousands(refused)),
-        };
-        format!("{}{summary}, in {}; {proof}\n", table(authentication), time::seconds(elapsed))
+        format!("{}{summary}, in {}; {proof}\n", table(authentication, &concerns), time::seconds(elapsed))
     })?;
+    warn_of_concerns(session, rows, &concerns);
     if !unchecked.is_empty() {
         session.output.hint("name a link itself to check its target, or leave it out with --exclude");
     }
@@ -274,17 +276,76 @@ fn entry(row: &Finding, args: &Args) -> Answer {
         recorded_as: assessment.recorded_as.clone(),
         component_of: row.component_of.clone(),
         withdrawn_as: assessment.withdrawn_as.as_ref().map(ToString::to_string),
+        concerns: row.concerns.iter().map(Concern::of).collect(),
     }
 }
 
-/// The artifacts that do not pass; if there are few, the others too.
-fn table(authentication: &Authentication) -> String {
+/// The concerns of each finding, except for the components that are listed under it anyway.
+fn unlisted_concerns(rows: &[Finding]) -> Vec<Vec<Concern>> {
+    let listed: BTreeSet<_> =
+        rows.iter().filter_map(|row| Some((row.component_of.as_ref()?, row.assessment.key))).collect();
+    let of_row = |row: &Finding| {
+        let is_listed = |key| listed.contains(&(&row.artifact.name, key));
+        row.concerns.iter().filter(|it| !it.key.is_some_and(is_listed)).map(Concern::of).collect()
+    };
+    rows.iter().map(of_row).collect()
+}
+
+fn summary(total: usize, refused: usize, allowed: usize, concerns: &[Vec<Concern>]) -> String {
+    let mut affected = BTreeMap::<_, usize>::new();
+    for of_artifact in concerns {
+        for kind in of_artifact.iter().map(Concern::kind).collect::<BTreeSet<_>>() {
+            *affected.entry(kind).or_default() += 1;
+        }
+    }
+    let caveats: Vec<_> =
+        affected.iter().map(|(kind, number)| format!("{} with {kind}", text::thousands(*number))).collect();
+    let caveats = caveats.join(" and ");
+    let count = text::count(total, "artifact");
+    let verdicts = match (refused, allowed) {
+        (0, 0) if caveats.is_empty() => format!("authenticated {count}: all trusted"),
+        (0, 0) => return format!("authenticated {count}: recorded as trusted, but {caveats}"),
+        (0, _) => format!("authenticated {count}: {} not trusted but allowed", text::thousands(allowed)),
+        (_, 0) => format!("{} of {count} NOT trusted", text::thousands(refused)),
+        _ => format!(
+            "{} of {count} NOT trusted, besides {} allowed",
+            text::thousands(refused),
+            text::thousands(allowed)
+        ),
+    };
+    if caveats.is_empty() { verdicts } else { format!("{verdicts}; {caveats}") }
+}
+
+/// The exit code does not show these, and scripts often discard stdout. Artifacts that share a concern share a warning.
+fn warn_of_concerns(session: &Session, rows: &[Finding], concerns: &[Vec<Concern>]) {
+    let mut affected = BTreeMap::<_, Vec<_>>::new();
+    for (row, of_artifact) in rows.iter().zip(concerns).filter(|(row, _)| row.outcome == Outcome::Passed) {
+        for concern in of_artifact {
+            affected.entry(&concern.description).or_default().push(&row.artifact.name);
+        }
+    }
+    for (description, names) in &affected {
+        let more = match names.len() - 1 {
+            0 => String::new(),
+            more => format!(" and {} more", text::thousands(more)),
+        };
+        session.output.warn(&text::line(&format!("{}{more}: {description}", names[0])));
+    }
+    if !affected.is_empty() {
+        session
+            .output
+            .hint("`quorate explain ARTIFACT` shows why; --components or --gate makes this a failure");
+    }
+}
+
+/// The artifacts that do not pass or have concerns; if there are few, the others too.
+fn table(authentication: &Authentication, concerns: &[Vec<Concern>]) -> String {
     let rows = &authentication.findings;
-    let all = rows.len() <= LISTED;
     let mut table = Table::new(["STATUS", "NAME", "SIGNER (CLAIMED)", "WHY", "SHA-256"]);
-    for Finding { artifact, assessment, component_of, .. } in
-        rows.iter().filter(|row| all || row.outcome != Outcome::Passed)
-    {
+    for (Finding { artifact, assessment, component_of, outcome, .. }, concerns) in rows.iter().zip(concerns) {
+        if rows.len() > LISTED && *outcome == Outcome::Passed && concerns.is_empty() {
+            continue;
+        }
         table.row([
             &assessment.verdict.word().replace('_', " "),
             &component_of
@@ -294,6 +355,9 @@ fn table(authentication: &Authentication) -> String {
             &assessment.reason,
             &artifact.key(),
         ]);
+        for Concern { description, .. } in concerns.iter().filter(|it| it.description != assessment.reason) {
+            table.row(["warning", &artifact.name, "", description, ""]);
+        }
     }
     for entry in &authentication.unchecked {
         table.row(["unchecked", &entry.path.display().to_string(), "", &entry.reason, ""]);
@@ -319,6 +383,7 @@ mod tests {
                 recorded_as: None,
                 component_of: None,
                 withdrawn_as: None,
+                concerns: Vec::new(),
             }],
             unchecked: Vec::new(),
             not_trusted: "0".into(),

@@ -5,13 +5,13 @@ use std::path::PathBuf;
 
 use quorate_client::HistoryEntry;
 use quorate_client::files::write_atomically;
-use quorate_notary::{Inspection, Record, Verdict};
+use quorate_notary::{Inspection, Notary, Record, Verdict};
 use serde::Serialize;
 
 use crate::args::{Global, LogArgs, TimeRangeArgs};
 use crate::error::{CliError, Exit};
 use crate::output::json::{Artifact, Bytes, Checkpoint, Item};
-use crate::output::{Table, text, time};
+use crate::output::{Table, profile, text, time};
 use crate::session::online;
 
 mod signed;
@@ -22,7 +22,8 @@ use signed::Signed;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 For a key, shows the current value and every revision. For an artifact, shows every status that it
-has been given, the claimed signer, its attestations and its entries in the Sigstore log.
+has been given, the claimed signer, all its SBOMs and attestations, and its entries in the Sigstore
+log. `quorate explain` shows why a gate refuses it.
 
 The argument is treated as an artifact if it is the name of an existing file, git://PATH@REV,
 hash:HEX or 64 hex digits. The other forms that `notarize` accepts, such as docker://IMAGE, are also
@@ -39,7 +40,7 @@ pub(crate) struct Args {
     #[command(flatten)]
     times: TimeRangeArgs,
 
-    /// Save the SBOM attached to the artifact's latest record to this file
+    /// Save the first SBOM attached to the artifact's latest record to this file
     #[arg(long, value_name = "FILE")]
     save_sbom: Option<PathBuf>,
 
@@ -64,6 +65,10 @@ struct Document {
     /// For an artifact: its verdict over all identities.
     #[serde(skip_serializing_if = "Option::is_none")]
     status_now: Option<&'static str>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    sboms: Vec<profile::Document>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    concerns: Vec<profile::Concern>,
     #[serde(flatten)]
     signed: Signed,
     verified: bool,
@@ -79,7 +84,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         if let Some(path) = &args.save_sbom {
             let sbom = notary.attached_sbom(&inspection).await?.ok_or_else(|| {
                 CliError::not_found(
-                    format!("no SBOM is attached to {}", text::key(key)),
+                    format!("no SBOM is attached to the latest record of {}", text::key(key)),
                     "`quorate notarize ARTIFACT --sbom FILE` attaches one",
                 )
             })?;
@@ -106,17 +111,43 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
                 })
                 .collect(),
             status_now: inspection.finding.as_ref().map(|finding| finding.assessment.verdict.word()),
+            sboms: sboms(&notary, &inspection).await?,
+            concerns: inspection
+                .finding
+                .iter()
+                .flat_map(|it| &it.concerns)
+                .map(profile::Concern::of)
+                .collect(),
             signed: Signed::find(session, &inspection, &args.log, range, args.save_attestations.as_deref())
                 .await?,
             verified: read.checkpoint.is_some(),
             checkpoint: read.checkpoint.as_deref().map(Checkpoint::of),
         };
-        session
-            .output
-            .result("inspection", &document, |it| table(&inspection, &writes) + &it.signed.tables())?;
+        session.output.result("inspection", &document, |it| {
+            table(&inspection, &writes) + &sbom_table(&it.sboms) + &it.signed.tables()
+        })?;
         session.output.hint(&text::proof(read.checkpoint.as_deref()));
         Ok(if read.written.is_none() && document.signed.is_empty() { Exit::NotFound } else { Exit::Done })
     })
+}
+
+/// The SBOMs of all the artifact's identities, and the documents that cannot be read and may have been SBOMs.
+async fn sboms(notary: &Notary, inspection: &Inspection) -> Result<Vec<profile::Document>, CliError> {
+    let Some(finding) = &inspection.finding else { return Ok(Vec::new()) };
+    let profiles = notary.examine(std::slice::from_ref(&finding.artifact)).await?;
+    let documents = profiles.iter().flat_map(|it| &it.documents).map(profile::Document::of);
+    Ok(documents.filter(|it| it.predicate_type.is_none()).collect())
+}
+
+fn sbom_table(sboms: &[profile::Document]) -> String {
+    if sboms.is_empty() {
+        return String::new();
+    }
+    let mut table = Table::new(["SBOM", "INDEX", "SHA-256", "CONTENTS"]);
+    for sbom in sboms {
+        table.row([sbom.origin, &sbom.index, sbom.sha256.as_deref().unwrap_or("-"), &sbom.contents()]);
+    }
+    format!("\n{table}")
 }
 
 fn table(inspection: &Inspection, writes: &[(HistoryEntry, Option<Record>)]) -> String {
@@ -130,14 +161,17 @@ fn table(inspection: &Inspection, writes: &[(HistoryEntry, Option<Record>)]) -> 
     }
     // The latest record may lie outside of the times that were asked for.
     let present = inspection.record();
+    // It does not decide the verdict if it is retracted, or only amends an untrust.
+    let stated = present.as_ref().map_or(Verdict::Unknown, |record| record.status.into());
     match (inspection.finding.as_ref().map(|finding| &finding.assessment), &present) {
-        (Some(it), _)
-            if it.withdrawn_as.is_some() || (present.is_none() && it.verdict == Verdict::Untrusted) =>
-        {
+        (Some(it), _) if it.withdrawn_as.is_some() || it.verdict != stated => {
             shown.push_str(&format!("status now: {} ({})\n", it.verdict.word(), text::line(&it.reason)));
         }
         (_, Some(present)) => shown.push_str(&format!("status now: {}\n", present.status.word())),
         (_, None) => {}
+    }
+    for concern in inspection.finding.iter().flat_map(|finding| &finding.concerns) {
+        shown.push_str(&format!("warning: {}\n", text::line(&concern.description)));
     }
     if let Some(newest) = present.as_ref().or_else(|| writes.iter().find_map(|(_, record)| record.as_ref())) {
         shown.push_str(&format!(
@@ -186,6 +220,8 @@ mod tests {
             writes: Vec::new(),
             notarizations: vec![artifact()],
             status_now: None,
+            sboms: Vec::new(),
+            concerns: Vec::new(),
             signed: Signed::default(),
             verified: true,
             checkpoint: None,

@@ -28,6 +28,7 @@ pub(crate) mod downgrade;
 pub(crate) mod erase;
 pub(crate) mod events;
 pub(crate) mod evidence;
+pub(crate) mod explain;
 pub(crate) mod export;
 pub(crate) mod gate;
 pub(crate) mod gateway;
@@ -54,6 +55,7 @@ pub(crate) mod policy;
 pub(crate) mod put;
 #[cfg(feature = "server")]
 pub(crate) mod recover;
+pub(crate) mod retract;
 pub(crate) mod scan;
 #[cfg(feature = "server")]
 pub(crate) mod server;

@@ -25,7 +25,10 @@ hash, name and size are recorded, along with any metadata that you supply.
 
 SBOM components that already have a record keep it, so sbom://FILE never restores trust in a
 component. Notarizing any other untrusted artifact makes it trusted again and prints a warning,
-unless the ledger requires --retrust (see `quorate notary settings`).
+unless the ledger requires --retrust (see `quorate notary settings`). The role builder can never do
+that.
+
+An SBOM adds to those that were attached earlier. `quorate retract` removes a wrong one.
 
   quorate notarize release.tar.gz --attr build=4711 --signer build@example.org
   quorate notarize dist/ --receipt-dir receipts/
@@ -42,15 +45,16 @@ pub(crate) struct Args {
     #[command(flatten)]
     record: RecordArgs,
 
-    /// Attach this SBOM (CycloneDX, SPDX) to the artifacts in the ledger, for use by `authenticate --components`
+    /// Attach this SBOM (CycloneDX, SPDX) to the artifacts in the ledger, for gates and `authenticate --components`; may be
+    /// repeated
     #[arg(long, value_name = "FILE")]
-    sbom: Option<PathBuf>,
+    sbom: Vec<PathBuf>,
 
     /// Save a receipt for each artifact in this directory, as SHA256.tlog-proof
     #[arg(long, value_name = "DIR")]
     receipt_dir: Option<PathBuf>,
 
-    /// Trust the artifacts again if they are currently untrusted
+    /// Trust the artifacts again if they are currently untrusted; the role builder cannot do this
     #[arg(long)]
     retrust: bool,
 }
@@ -77,11 +81,11 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         let artifacts = args.artifacts.hash(session.output).await?;
         let options = NotarizeOptions {
             claim: args.record.claim(),
-            sbom: args.sbom.clone(),
+            sbom: None,
             receipt_dir: args.receipt_dir.clone(),
             retrust: args.retrust,
         };
-        let recorded = session.notary().notarize(&artifacts, &options).await?;
+        let recorded = session.notary().notarize_with_sboms(&artifacts, &options, &args.sbom).await?;
         report(session, &recorded, &options.claim, args.receipt_dir.as_deref(), watch.elapsed())
     })
 }

@@ -22,9 +22,9 @@ pub(crate) struct Args {
 enum Command {
     /// Show or change how the ledger treats untrusted artifacts
     #[command(after_help = "\
-Clients enforce this setting to prevent accidents, such as a repeated build restoring trust in an
-artifact. It does not restrict a principal with write access to the ledger, and earlier releases
-ignore it.
+Clients enforce this setting to prevent accidents, such as a notary restoring trust in an artifact
+by recording it again. It does not restrict a principal that may lift an untrust. To restrict a
+build, give it the role builder, which can neither lift an untrust nor change this setting.
 
   quorate notary settings --ledger builds
   quorate notary settings --ledger builds --retrust explicit")]
@@ -33,11 +33,15 @@ ignore it.
         #[arg(long, value_name = "POLICY")]
         retrust: Option<Retrust>,
     },
-    /// Apply untrust records written by earlier releases to all identities of their artifacts
+    /// Seal the untrusts that earlier releases wrote, and apply them to all identities of their artifacts
     #[command(after_help = "\
-Reads the ledger's log and adds the missing alias entries. The migration does not modify any record,
-and is safe to interrupt and repeat. Run it after an upgrade, and again after the last client has
-been upgraded. `quorate doctor` reports when a migration is needed.
+Reads the ledger's log, and adds the missing seals and alias entries of untrusted and unsupported
+artifacts. A seal makes the nodes protect a record from builders and, in a hardened cluster, from a
+dishonest leader.
+
+The migration does not modify any record, and is safe to interrupt and repeat. Run it as a notary
+or an administrator after an upgrade, and again after the last client has been upgraded. In a
+hardened cluster, it needs a registered key. `quorate doctor` reports when a migration is needed.
 
 If the ledger holds a Sigstore log, the migration also seals the log's signers.
 
@@ -117,8 +121,8 @@ async fn migrate(session: &Session, dry_run: bool) -> Result<Exit, CliError> {
         match (artifacts.len(), dry_run) {
             (0, _) if sealed_signers => sealed.to_owned(),
             (0, _) => "nothing to migrate\n".to_owned(),
-            (_, true) => format!("{names}would migrate {count}\n{sealed}"),
-            (_, false) => format!("{names}migrated {count}\n{sealed}"),
+            (_, true) => format!("{names}would seal and index {count}\n{sealed}"),
+            (_, false) => format!("{names}sealed and indexed {count}\n{sealed}"),
         }
     })
 }

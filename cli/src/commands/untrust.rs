@@ -16,7 +16,8 @@ metadata are unchanged. The artifacts do not need to have been notarized.
 
 The status applies however the artifact is identified later: as another file with the same content,
 another spelling of a package URL, or another digest of an image. Deleting the record does not
-restore trust; use `quorate notarize --retrust` for that.")]
+restore trust; use `quorate notarize --retrust` for that. The role builder can neither record nor
+lift this status.")]
 pub(crate) struct Args {
     #[command(flatten)]
     artifacts: ArtifactArgs,

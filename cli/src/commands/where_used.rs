@@ -1,22 +1,27 @@
 //! `quorate where-used`: the artifacts that contain a package.
 
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_client::Hash;
 use quorate_mirror::{Mirror, PackageQuery, Usage};
+use quorate_notary::Verdict;
+use quorate_notary::rule::Profile;
 use serde::Serialize;
 
 use crate::args::Global;
 use crate::copy::{self, LocalCopy};
 use crate::error::{CliError, Exit};
-
+use crate::output::profile::Concern;
 use crate::output::{Table, json, text};
-use crate::session::online;
+use crate::session::{Session, online};
 
 /// List the artifacts whose SBOMs contain a package
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Searches every SBOM that was attached with `notarize --sbom` or stored with `attest`, through the
-verified copy that `quorate sql` keeps. A package URL matches the spellings of other tools too, and
-every version if it has none. Exits with code 4 if no artifact contains the package, or 1 if none
-was found but an SBOM could not be searched.
+Searches every SBOM that was attached with `notarize --sbom` or stored with `attest`, unless it is
+retracted, through the verified copy that `quorate sql` keeps. A package URL matches the spellings
+of other tools too, and every version if it has none. Exits with code 4 if no artifact contains the
+package, or 1 if none was found but an SBOM could not be searched.
 
   quorate where-used pkg:maven/org.apache.logging.log4j/log4j-core@2.14.1
   quorate where-used pkg:npm/left-pad
@@ -47,6 +52,42 @@ struct Artifact {
     component: String,
     document: String,
     index: String,
+    /// The verdict over all identities; `None` if the digest is not a SHA-256.
+    status_now: Option<&'static str>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    concerns: Vec<Concern>,
+}
+
+impl Artifact {
+    fn new(usage: Usage, profiles: &BTreeMap<String, Profile>) -> Self {
+        let Usage { name, artifact, status, component, document, index } = usage;
+        let profile = profiles.get(&artifact);
+        let concerns = profile.map(Profile::concerns).unwrap_or_default();
+        Self {
+            name,
+            digest: artifact,
+            status,
+            component,
+            document,
+            index: index.to_string(),
+            status_now: profile.map(|it| it.review.decisive().verdict.word()),
+            concerns: concerns.iter().map(Concern::of).collect(),
+        }
+    }
+
+    fn shown_status(&self) -> String {
+        // The digest of a manifest has no record of its own, so it takes the status of its image.
+        let verdict = self.status_now.filter(|word| *word != Verdict::Unknown.word());
+        let status = verdict.or(self.status.as_deref()).unwrap_or("-");
+        let concern = self.concerns.iter().max_by_key(|it| it.component.is_some());
+        match concern {
+            Some(concern) if status == Verdict::Trusted.word() => {
+                format!("trusted, but has {}", concern.kind())
+            }
+            Some(concern) if status == "-" => format!("has {}", concern.kind()),
+            _ => status.to_owned(),
+        }
+    }
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
@@ -65,17 +106,10 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
                 text::line(document)
             ));
         }
-        let artifact = |Usage { name, artifact, status, component, document, index }| Artifact {
-            name,
-            digest: artifact,
-            status,
-            component,
-            document,
-            index: index.to_string(),
-        };
+        let profiles = profiles(session, &uses.found).await?;
         let document = Document {
             ledger: session.ledger_name.clone(),
-            artifacts: uses.found.into_iter().map(artifact).collect(),
+            artifacts: uses.found.into_iter().map(|usage| Artifact::new(usage, &profiles)).collect(),
             searched: uses.searched.to_string(),
             unreadable: uses.unreadable,
             checkpoint: json::Checkpoint::of(checkpoint),
@@ -92,16 +126,21 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     })
 }
 
+async fn profiles(session: &Session, found: &[Usage]) -> Result<BTreeMap<String, Profile>, CliError> {
+    let digests: BTreeSet<_> = found.iter().filter_map(|it| Hash::from_hex(&it.artifact).ok()).collect();
+    if digests.is_empty() {
+        return Ok(BTreeMap::new());
+    }
+    let artifacts: Vec<_> = digests.into_iter().map(quorate_notary::Artifact::from_hash).collect();
+    let profiles = session.notary().examine(&artifacts).await?;
+    Ok(profiles.into_iter().map(|profile| (profile.review.artifact.key(), profile)).collect())
+}
+
 fn table(document: &Document) -> String {
     let mut table = Table::new(["ARTIFACT", "STATUS", "COMPONENT", "INDEX", "DIGEST"]);
-    for Artifact { name, digest, status, component, index, .. } in &document.artifacts {
-        table.row([
-            name.as_deref().unwrap_or("-"),
-            status.as_deref().unwrap_or("-"),
-            component,
-            index,
-            digest,
-        ]);
+    for artifact in &document.artifacts {
+        let Artifact { name, digest, component, index, .. } = artifact;
+        table.row([name.as_deref().unwrap_or("-"), &artifact.shown_status(), component, index, digest]);
     }
     table.to_string()
 }

@@ -3,7 +3,7 @@
 use quorate_notary::authorship::AuthorshipError;
 use quorate_notary::{Error, GitError, ImageError, SourceError};
 
-use super::{CliError, Exit};
+use super::{CliError, Exit, authority_advice};
 use crate::output::text;
 
 impl From<Error> for CliError {
@@ -30,37 +30,52 @@ impl From<Error> for CliError {
             Error::RetrustRequired { .. } => Self::message(
                 Exit::NotFound,
                 error,
-                "`quorate inspect ARTIFACT` shows who untrusted it; `quorate notarize ARTIFACT --retrust` trusts it again",
+                "`quorate explain ARTIFACT` shows who untrusted it; a notary trusts it again with `quorate notarize ARTIFACT --retrust`",
             ),
             Error::LiftDenied { .. } => Self::message(
                 Exit::NotFound,
                 error,
-                "`quorate explain ARTIFACT` shows why; a notary or an administrator can lift it with `quorate notarize --retrust`",
+                "`quorate explain ARTIFACT` shows why; only a notary or an administrator can lift it, with `quorate notarize ARTIFACT --retrust`",
             ),
             Error::NoSuchDocument { .. } => {
                 Self::message(Exit::NotFound, error, "`quorate explain ARTIFACT` lists its documents")
             }
-            Error::CannotCheckUntrusts => {
-                Self::message(Exit::Error, error, "use a key with the role notary (`quorate access grant`)")
-            }
+            Error::CannotCheckUntrusts => Self::message(
+                Exit::Error,
+                error,
+                "use a key with the role builder or notary (`quorate access grant`)",
+            ),
             Error::SbomChanged(_) => Self::unverified(
                 error,
                 "`quorate history KEY` shows when; `quorate notarize ARTIFACT --sbom FILE` attaches it again",
             ),
-            Error::Incomplete { recorded, total, source } => Self::Partly {
-                done: format!(
-                    "{} of {} are certainly recorded",
-                    text::thousands(recorded),
-                    text::count(total, "artifact")
-                ),
-                next: "fix the cause and run the same command again; artifacts that are already recorded get a second record, \
-                       which is harmless"
-                    .to_owned(),
-                source: Box::new((*source).into()),
-            },
+            Error::Incomplete { recorded, total, source } => incomplete(recorded, total, *source),
             Error::UnknownLeaf(_) | Error::FeatureDisabled(_) | Error::Internal(_) => Self::other(error),
         }
     }
+}
+
+/// Running the command again does not help if the caller lacks the authority, so such errors keep their own advice.
+fn incomplete(recorded: usize, total: usize, source: Error) -> CliError {
+    const REPEAT: &str = "fix the cause and run the same command again; artifacts that are already recorded get a second \
+                          record, which is harmless";
+    const SEALED: &str = "ask a notary or an administrator: the role builder cannot untrust, unsupport or change a sealed \
+                          record. If `quorate explain ARTIFACT` shows no untrust, an earlier client left its seal behind, \
+                          which a notary removes with `quorate notarize ARTIFACT --retrust`";
+    let is_sealed = matches!(&source, Error::Client(error) if error.is_sealed());
+    let keeps_advice = match &source {
+        Error::Client(error) => authority_advice(error).is_some(),
+        source => matches!(source, Error::LiftDenied { .. }),
+    };
+    let source = CliError::from(source);
+    let next = match source.exit().1 {
+        _ if is_sealed => SEALED.to_owned(),
+        Some(advice) if keeps_advice => advice,
+        _ => REPEAT.to_owned(),
+    };
+    let done =
+        format!("{} of {} are certainly recorded", text::thousands(recorded), text::count(total, "artifact"));
+    CliError::Partly { done, next, source: Box::new(source) }
 }
 
 impl From<AuthorshipError> for CliError {

@@ -114,7 +114,7 @@ fn message(notice: &Notice) -> String {
             withdrawal.verdict.word()
         ),
         Notice::WrittenUnchecked(count) => format!(
-            "wrote {} without checking for an untrust or storing other identities: that needs the role notary",
+            "wrote {} without checking for an untrust or storing other identities: that needs the role builder or notary",
             text::count(*count, "record")
         ),
     }

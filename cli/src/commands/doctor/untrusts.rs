@@ -51,7 +51,9 @@ fn finding(ledger: &str, migration: &Migration) -> Option<Finding> {
     match migration {
         Migration { artifacts, .. } if !artifacts.is_empty() => {
             let count = text::count(artifacts.len(), "artifact");
-            warn(&format!("a migration is due: an earlier release withdrew {count} under one identity only"))
+            warn(&format!(
+                "a migration is due: an earlier release withdrew {count} without a seal or under one identity only"
+            ))
         }
         Migration { has_records: false, .. } => None,
         Migration { complete: true, .. } => Some(Finding::ok(CHECK, ledger, "no migration is due")),

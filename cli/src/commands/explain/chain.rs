@@ -1,0 +1,209 @@
+//! The document `explanation`: the chain from an artifact to each reason to refuse it.
+
+use quorate_context::variables::DEFAULT_LEDGER;
+use quorate_gate::{Decision, Enforcement, Refusal};
+use quorate_notary::rule::{self, Profile};
+use quorate_notary::{Assessment, Outcome, Verdict};
+use serde::Serialize;
+
+use super::authors::{Authors, Authorship, components, withdrawals};
+use crate::output::json::Checkpoint;
+use crate::output::{profile, text};
+
+#[derive(Debug, Serialize)]
+pub(super) struct Document {
+    pub(super) ledger: String,
+    /// The policy file; `None` for the default policy.
+    pub(super) gate: Option<String>,
+    pub(super) allowed: bool,
+    pub(super) artifacts: Vec<Explanation>,
+    pub(super) checkpoint: Option<Checkpoint>,
+}
+
+#[derive(Debug, Serialize)]
+pub(super) struct Explanation {
+    pub(super) name: String,
+    pub(super) sha256: String,
+    pub(super) status: &'static str,
+    pub(super) allowed: bool,
+    pub(super) identities: Vec<String>,
+    /// The trusted records since the last untrust, newest first.
+    pub(super) approvals: Vec<Authorship>,
+    pub(super) documents: Vec<StoredDocument>,
+    pub(super) withdrawals: Vec<Withdrawal>,
+    pub(super) refusals: Vec<Refusal>,
+}
+
+#[derive(Debug, Serialize)]
+pub(super) struct StoredDocument {
+    #[serde(flatten)]
+    pub(super) document: profile::Document,
+    pub(super) stored: Option<Authorship>,
+    pub(super) retract: String,
+}
+
+#[derive(Debug, Serialize)]
+pub(super) struct Withdrawal {
+    /// `None` if the artifact itself is withdrawn.
+    pub(super) component: Option<String>,
+    /// The SHA-256 of each SBOM that lists the component.
+    pub(super) listed_in: Vec<String>,
+    pub(super) withdrawn_as: Option<String>,
+    /// The key of the record.
+    pub(super) sha256: String,
+    pub(super) status: &'static str,
+    pub(super) description: String,
+    pub(super) recorded: Option<Authorship>,
+    pub(super) reason: Option<String>,
+    pub(super) lift: Option<String>,
+    #[serde(skip)]
+    pub(super) outcome: Outcome,
+    /// Whether a record states this status. Otherwise, the description says what happened.
+    #[serde(skip)]
+    pub(super) is_stated: bool,
+}
+
+/// What the explanations of all artifacts share.
+pub(super) struct Context<'a> {
+    pub(super) authors: Authors,
+    /// What `hash:HEX` finds for each artifact.
+    pub(super) by_hash: Vec<Profile>,
+    /// How the user named the artifacts.
+    pub(super) argument: &'a str,
+    pub(super) ledger: &'a str,
+    pub(super) enforcement: Enforcement,
+}
+
+impl Context<'_> {
+    pub(super) fn explain(&self, profile: &Profile, decision: &Decision) -> Explanation {
+        let review = &profile.review;
+        let stored = |document: &rule::Document| StoredDocument {
+            document: profile::Document::of(document),
+            stored: self.authors.of(document.index),
+            retract: self.retract_command(profile, document),
+        };
+        Explanation {
+            name: review.artifact.name.clone(),
+            sha256: review.artifact.key(),
+            status: review.decisive().verdict.word(),
+            allowed: decision.passes(self.enforcement),
+            identities: profile.identities.iter().map(ToString::to_string).collect(),
+            approvals: review.background.records.iter().filter_map(|it| self.authors.of(it.index)).collect(),
+            documents: profile.documents.iter().map(stored).collect(),
+            withdrawals: self.withdrawals(profile),
+            refusals: decision.refusals.clone(),
+        }
+    }
+
+    /// Those of the artifact, and then those of its components, each once.
+    fn withdrawals(&self, profile: &Profile) -> Vec<Withdrawal> {
+        let mut all: Vec<_> = withdrawals(&profile.review).map(|it| self.withdrawal(it, None)).collect();
+        for document in &profile.documents {
+            let sbom = profile::Document::of(document).sha256;
+            for review in components(document) {
+                for assessment in withdrawals(review) {
+                    let new = self.withdrawal(assessment, Some(&review.artifact.name));
+                    let known =
+                        all.iter().position(|it| it.component == new.component && it.sha256 == new.sha256);
+                    let position = known.unwrap_or(all.len());
+                    all.extend(known.is_none().then_some(new));
+                    let listed_in = &mut all[position].listed_in;
+                    listed_in.extend(sbom.clone().filter(|sbom| !listed_in.contains(sbom)));
+                }
+            }
+        }
+        all
+    }
+
+    fn withdrawal(&self, assessment: &Assessment, component: Option<&str>) -> Withdrawal {
+        Withdrawal {
+            component: component.map(str::to_owned),
+            listed_in: Vec::new(),
+            withdrawn_as: assessment.withdrawn_as.as_ref().map(ToString::to_string),
+            sha256: assessment.key.to_string(),
+            status: assessment.verdict.word(),
+            description: assessment.reason.clone(),
+            recorded: assessment.decided_at.and_then(|index| self.authors.of(index)),
+            reason: self.authors.reason(assessment),
+            lift: assessment.lift_command().map(|command| self.in_ledger(command)),
+            outcome: assessment.verdict.outcome(),
+            is_stated: assessment.recorded_as.is_some() && assessment.verdict != Verdict::Invalid,
+        }
+    }
+
+    /// Only the artifact's bytes lead to some documents, such as an attestation of its SHA-512. The command then names the
+    /// artifact as the user did.
+    fn retract_command(&self, profile: &Profile, document: &rule::Document) -> String {
+        let sha256 = profile.review.artifact.sha256;
+        let by_hash = self.by_hash.iter().filter(|it| it.review.artifact.sha256 == sha256);
+        let is_found = by_hash.flat_map(|it| &it.documents).any(|it| it.fact() == document.fact());
+        let mut command = document.retract_command(sha256);
+        if !is_found {
+            command = command.replacen(&format!("hash:{sha256}"), &text::shell_word(self.argument), 1);
+        }
+        self.in_ledger(command)
+    }
+
+    fn in_ledger(&self, command: String) -> String {
+        if self.ledger == DEFAULT_LEDGER { command } else { format!("{command} --ledger {}", self.ledger) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::output::golden::{compact, some};
+
+    #[test]
+    fn the_document_keeps_its_form() {
+        let authorship =
+            Authorship { index: "5".into(), time: "t".into(), author: some("ci"), signed_by: None };
+        let document = profile::Document {
+            origin: "attached",
+            sha256: some("01"),
+            key: "00".into(),
+            index: "5".into(),
+            components: some("1"),
+            predicate_type: None,
+            problem: None,
+        };
+        let withdrawal = Withdrawal {
+            component: some("lib"),
+            listed_in: vec!["01".into()],
+            withdrawn_as: None,
+            sha256: "02".into(),
+            status: "untrusted",
+            description: "d".into(),
+            recorded: None,
+            reason: some("why"),
+            lift: some("l"),
+            outcome: Outcome::Untrusted,
+            is_stated: true,
+        };
+        let explanation = Explanation {
+            name: "a".into(),
+            sha256: "00".into(),
+            status: "trusted",
+            allowed: false,
+            identities: vec!["hash:00".into()],
+            approvals: vec![authorship],
+            documents: vec![StoredDocument { document, stored: None, retract: "r".into() }],
+            withdrawals: vec![withdrawal],
+            refusals: Vec::new(),
+        };
+        let artifacts = vec![explanation];
+        let document =
+            Document { ledger: "default".into(), gate: None, allowed: false, artifacts, checkpoint: None };
+        let expected = concat!(
+            r#"{"schema": 1,"kind": "explanation","ledger": "default","gate": null,"allowed": false,"artifacts": [{"name": "a","#,
+            r#""sha256": "00","status": "trusted","allowed": false,"identities": ["hash:00"],"#,
+            r#""approvals": [{"index": "5","time": "t","author": "ci","signed_by": null}],"#,
+            r#""documents": [{"origin": "attached","sha256": "01","key": "00","index": "5","components": "1","#,
+            r#""predicate_type": null,"problem": null,"stored": null,"retract": "r"}],"#,
+            r#""withdrawals": [{"component": "lib","listed_in": ["01"],"withdrawn_as": null,"sha256": "02","#,
+            r#""status": "untrusted","description": "d","recorded": null,"reason": "why","lift": "l"}],"#,
+            r#""refusals": []}],"checkpoint": null}"#
+        );
+        assert_eq!(compact("explanation", &document), expected);
+    }
+}

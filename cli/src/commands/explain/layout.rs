@@ -1,0 +1,207 @@
+//! Lays out an explanation for a terminal of 100 columns.
+//!
+//! All text passes through [`Page`], which escapes it. Wrapped lines are indented, so text from the ledger cannot imitate a label
+//! or a command.
+
+use quorate_gate::{Refusal, Rule};
+use quorate_notary::Verdict;
+
+use super::authors::Authorship;
+use super::chain::{Document, Explanation, StoredDocument, Withdrawal};
+use crate::output::{notary, text};
+
+const WIDTH: usize = 100;
+const LABEL_WIDTH: usize = 13;
+/// An artifact that is built every night has many records, of which the newest matter.
+const SHOWN_APPROVALS: usize = 5;
+/// A longer text is cut off. The JSON output has all of it.
+const MAX_TEXT: usize = 1_000;
+
+#[derive(Default)]
+struct Page(String);
+
+pub(super) fn text(document: &Document) -> String {
+    let pages: Vec<_> = document.artifacts.iter().map(|it| Page::of(document, it).0).collect();
+    pages.join(&format!("\n{}\n\n", "-".repeat(WIDTH)))
+}
+
+impl Page {
+    fn of(document: &Document, explanation: &Explanation) -> Self {
+        let mut page = Self::default();
+        let decision = match (explanation.allowed, explanation.refusals.is_empty()) {
+            (false, _) => "REFUSED by",
+            (true, false) => "allowed only because of the report mode of",
+            (true, true) => "allowed by",
+        };
+        let policy = document.gate.as_deref().unwrap_or("the default gate policy");
+        page.field("artifact", &explanation.name);
+        page.field("decision", &format!("{decision} {policy}, in the ledger {}", document.ledger));
+        let has_findings = !explanation.withdrawals.is_empty()
+            || explanation.documents.iter().any(|stored| stored.document.problem.is_some());
+        if has_findings && explanation.status == Verdict::Trusted.word() {
+            page.field("status", "recorded as trusted, but see below");
+        } else {
+            page.field("status", explanation.status);
+        }
+        page.list("identities", explanation.identities.iter().cloned());
+        let approvals = &explanation.approvals;
+        page.list("notarized", approvals.iter().take(SHOWN_APPROVALS).map(describe));
+        if approvals.len() > SHOWN_APPROVALS {
+            page.field(
+                "",
+                &format!("and {}", text::count(approvals.len() - SHOWN_APPROVALS, "earlier time")),
+            );
+        }
+        explanation.documents.iter().for_each(|stored| page.document(stored));
+        explanation.withdrawals.iter().for_each(|withdrawal| page.withdrawal(withdrawal));
+        explanation.refusals.iter().for_each(|refusal| page.refusal(refusal));
+        page.remedies(explanation);
+        page
+    }
+
+    fn document(&mut self, StoredDocument { document, stored, .. }: &StoredDocument) {
+        self.0.push('\n');
+        match (&document.sha256, &document.predicate_type) {
+            (Some(sha256), None) => self.field("SBOM", &format!("{sha256} ({})", document.origin)),
+            (Some(sha256), Some(_)) => self.field("attestation", sha256),
+            (None, _) => self.field("erased value", &document.key),
+        }
+        self.list("  stored", stored.iter().map(describe));
+        self.field("  contents", &document.contents());
+    }
+
+    fn withdrawal(&mut self, withdrawal: &Withdrawal) {
+        self.0.push('\n');
+        self.field(withdrawal.status, &subject(withdrawal));
+        self.list("  listed in", withdrawal.listed_in.iter().map(|sbom| format!("SBOM {sbom}")));
+        self.list("  as", withdrawal.withdrawn_as.clone());
+        if !withdrawal.is_stated {
+            self.field("  cause", &withdrawal.description);
+        }
+        self.list("  recorded", withdrawal.recorded.iter().map(describe));
+        match &withdrawal.reason {
+            Some(reason) => self.field("  reason", &format!("\"{reason}\"")),
+            None if withdrawal.is_stated => self.field("  reason", "none was given"),
+            None => {}
+        }
+    }
+
+    fn refusal(&mut self, Refusal { rule, reason, next, .. }: &Refusal) {
+        self.0.push('\n');
+        self.field("failed rule", &format!("{}: {reason}", rule.word()));
+        // This page replaces such advice.
+        if !next.contains("`quorate explain ") && !next.contains("`quorate retract ") {
+            self.field("  next", next);
+        }
+    }
+
+    /// Lists only the commands that bear on a refusal. The policy may allow some of what the page shows.
+    fn remedies(&mut self, Explanation { documents, withdrawals, refusals, .. }: &Explanation) {
+        let checks_documents = refusals.iter().any(|it| it.rule == Rule::Components);
+        let is_refused = |withdrawal: &&Withdrawal| {
+            (withdrawal.component.is_none() || checks_documents)
+                && refusals.iter().any(|it| it.outcome == withdrawal.outcome)
+        };
+        let refused: Vec<_> = withdrawals.iter().filter(is_refused).collect();
+        let mut remedies = Vec::new();
+        for withdrawal in &refused {
+            let condition = format!("If {} is safe to use, lift its status:", subject(withdrawal));
+            remedies.extend(withdrawal.lift.as_ref().map(|command| (condition, command)));
+        }
+        for StoredDocument { document, retract, .. } in documents.iter().filter(|_| checks_documents) {
+            let is_listed = |sha256| refused.iter().any(|it| it.listed_in.contains(sha256));
+            let condition = match &document.sha256 {
+                None => "If the erased value named nothing that must still count, accept its loss:",
+                Some(_) if document.problem.is_some() => {
+                    "If this document cannot be stored again, retract it:"
+                }
+                Some(sha256) if is_listed(sha256) => "If this SBOM is wrong, retract it:",
+                Some(_) => continue,
+            };
+            remedies.push((condition.to_owned(), retract));
+        }
+        for (position, (condition, command)) in remedies.iter().enumerate() {
+            if position == 0 {
+                self.0.push_str("\nOnly a notary or an administrator can lift a refusal.\n");
+            }
+            if !remedies[..position].iter().any(|(_, earlier)| earlier == command) {
+                self.0.push('\n');
+                self.wrap(String::new(), condition);
+                self.command(command);
+            }
+        }
+    }
+
+    fn list(&mut self, label: &str, values: impl IntoIterator<Item = String>) {
+        for (position, value) in values.into_iter().enumerate() {
+            self.field(if position == 0 { label } else { "" }, &value);
+        }
+    }
+
+    fn field(&mut self, label: &str, value: &str) {
+        self.wrap(format!("{label:LABEL_WIDTH$}"), value);
+    }
+
+    /// Appends text to the start of a line. Only a word that is longer than a line is broken.
+    fn wrap(&mut self, mut line: String, value: &str) {
+        let indent = LABEL_WIDTH + 2;
+        let escaped = text::line(&text::shorten(value, MAX_TEXT));
+        let words: Vec<Vec<char>> = escaped.split_whitespace().map(|word| word.chars().collect()).collect();
+        for (position, word) in words.iter().flat_map(|word| word.chunks(WIDTH - indent)).enumerate() {
+            if position > 0 && line.chars().count() + 1 + word.len() > WIDTH {
+                self.push(&line);
+                line = " ".repeat(indent);
+            } else if position > 0 {
+                line.push(' ');
+            }
+            line.extend(word);
+        }
+        self.push(&line);
+    }
+
+    /// Continues a long command before an option, so that it can still be pasted into a shell.
+    fn command(&mut self, command: &str) {
+        let command = text::line(command);
+        let line = format!("  {command}");
+        match command.split_once(" --") {
+            Some((start, options)) if line.len() > WIDTH && !command.contains('\'') => {
+                self.push(&format!("  {start} \\\n    --{options}"));
+            }
+            _ => self.push(&line),
+        }
+    }
+
+    fn push(&mut self, line: &str) {
+        self.0.push_str(line);
+        self.0.push('\n');
+    }
+}
+
+fn subject(withdrawal: &Withdrawal) -> String {
+    withdrawal
+        .component
+        .as_ref()
+        .map_or_else(|| "the artifact".to_owned(), |name| format!("the component {name}"))
+}
+
+fn describe(Authorship { index, time, author, signed_by }: &Authorship) -> String {
+    let seconds = time.split_once('.').map_or_else(|| time.clone(), |(seconds, _)| format!("{seconds}Z"));
+    format!("{seconds}, index {index}, by {}", notary::author(author.as_deref(), signed_by.as_deref()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_from_the_ledger_stays_in_its_column() {
+        let mut page = Page::default();
+        page.field("reason", &format!("a\n\x1b[2J {} decision allowed", "x".repeat(170)));
+        let lines: Vec<_> = page.0.lines().collect();
+        assert_eq!(lines[0], r"reason       a\n\u{1b}[2J");
+        assert_eq!(lines.len(), 4);
+        assert!(
+            lines[1..].iter().all(|line| line.len() <= WIDTH && line.starts_with(&" ".repeat(LABEL_WIDTH)))
+        );
+    }
+}
