@@ -2,7 +2,7 @@ name: Quorate
 description: Notarize artifacts in a Quorate ledger, or stop the job unless they pass a gate policy
 inputs:
   command:
-    description: Either gate or notarize
+    description: Either gate, which needs the role reader, or notarize, which needs the role builder
     required: true
   artifacts:
     description: One artifact per line, as the quorate command takes it. A line may be a file pattern, such as dist/*.deb

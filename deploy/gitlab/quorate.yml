@@ -1,4 +1,5 @@
 # Jobs that notarize artifacts, or stop a pipeline unless they pass a gate policy. Extend one of them, as docs/ci.md shows.
+# Grant the job the role builder to notarize, or reader for a gate.
 # Values reach the script only as environment variables, so the shell never parses them.
 
 .quorate:

@@ -60,6 +60,7 @@ fn placeholder(before: &str, word: &str, after: &str) -> Option<String> {
         ("<role>", is_role(word) && is_number(after)),
         ("<term>", is_role(before) && is_number(word)),
         ("<leader>", is_number(word) && after == "leads"),
+        ("<key>", word.len() == 16 && is_hex(word)),
         ("<pid>", before == "pid" && is_number(word)),
         ("<version>", is_number(word) && word.matches('.').count() == 2),
         ("<root>", word.strip_suffix('…').is_some_and(is_hex) || (before == "root" && is_hex(word))),
