@@ -15,6 +15,7 @@ const HTML: &str = include_str!(concat!(env!("OUT_DIR"), "/index.html"));
 const STYLE: &str = include_str!(concat!(env!("OUT_DIR"), "/console.css"));
 const SCRIPT: &str = include_str!(concat!(env!("OUT_DIR"), "/console.js"));
 const WASM: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/quorate.wasm"));
+const WASM_BROTLI: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/quorate.wasm.br"));
 
 /// Whether this program has the page.
 pub const IS_BUILT: bool = !HTML.is_empty();
@@ -23,6 +24,8 @@ pub(crate) struct File {
     pub(crate) name: &'static str,
     pub(crate) media_type: &'static str,
     pub(crate) bytes: &'static [u8],
+    /// Empty unless the page was built with a compressed copy.
+    pub(crate) brotli: &'static [u8],
     gzip: OnceLock<Option<Vec<u8>>>,
 }
 
@@ -30,12 +33,18 @@ pub(crate) static FILES: [File; 4] = [
     File::new("", "text/html; charset=utf-8", HTML.as_bytes()),
     File::new("console.css", "text/css; charset=utf-8", STYLE.as_bytes()),
     File::new("console.js", "text/javascript; charset=utf-8", SCRIPT.as_bytes()),
-    File::new("quorate.wasm", "application/wasm", WASM),
+    File {
+        name: "quorate.wasm",
+        media_type: "application/wasm",
+        bytes: WASM,
+        brotli: WASM_BROTLI,
+        gzip: OnceLock::new(),
+    },
 ];
 
 impl File {
     const fn new(name: &'static str, media_type: &'static str, bytes: &'static [u8]) -> Self {
-        Self { name, media_type, bytes, gzip: OnceLock::new() }
+        Self { name, media_type, bytes, brotli: &[], gzip: OnceLock::new() }
     }
 
     pub(crate) fn gzip(&self) -> Option<&[u8]> {

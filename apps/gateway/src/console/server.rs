@@ -146,7 +146,11 @@ async fn read(body: Body) -> Result<Bytes, Refusal> {
 async fn send_file(file: &'static File, headers: HeaderMap) -> Response {
     let accepted =
         headers.get(header::ACCEPT_ENCODING).and_then(|value| value.to_str().ok()).unwrap_or_default();
-    match file.gzip().filter(|_| accepted.split(',').any(|coding| coding.trim() == "gzip")) {
+    let accepts = |wanted: &str| accepted.split(',').any(|coding| coding.trim() == wanted);
+    if accepts("br") && !file.brotli.is_empty() {
+        return ([(header::CONTENT_ENCODING, "br")], response(file.media_type, file.brotli)).into_response();
+    }
+    match file.gzip().filter(|_| accepts("gzip")) {
         Some(packed) => {
             ([(header::CONTENT_ENCODING, "gzip")], response(file.media_type, packed)).into_response()
         }
