@@ -97,7 +97,12 @@ fn document_refusals(policy: &GatePolicy, profile: &Profile, explain: &str) -> V
         };
         let can_be_restored = outcome == Outcome::Untrusted && document.origin != Origin::Erased;
         let restore = if can_be_restored { "store it again, or " } else { "" };
-        let next = format!("{restore}retract it with `{}`", document.retract_command(artifact.sha256));
+        // A digest alone does not lead to the attestations of a file's other digests.
+        let next = if artifact.kind == Kind::File && matches!(document.origin, Origin::Attested(_)) {
+            format!("{restore}retract it with the command that `quorate explain FILE` prints")
+        } else {
+            format!("{restore}retract it with `{}`", document.retract_command(artifact.sha256))
+        };
         let reason = format!("{} {problem}", document.name());
         add(Refusal { outcome, ..Refusal::new(Rule::Components, name, reason, next) });
     }
