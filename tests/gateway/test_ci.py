@@ -36,7 +36,7 @@ class Issuer:
         self.principal = f"ci:{work.ledger}"
         work.sh(f"""quorate access issuer add {work.ledger} --url {self.url} --keys-file keys.json {options} \
                 --name {self.principal} --claim repository=team/app
-            quorate access grant {self.principal} --role notary""")
+            quorate access grant {self.principal} --role builder""")
         self.audience = work.json("quorate access issuer list")["issuers"][0]["audience"]
 
     def token(self, audience):

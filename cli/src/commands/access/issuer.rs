@@ -30,7 +30,7 @@ nested claims, as in realm_access.roles.
     --key-in-audience --name ci:app --claim repository=team/app --claim ref=refs/heads/main
   quorate access issuer add gitlab --url https://gitlab.example \\
     --name ci:app --claim project_path=team/app --claim ref_protected=true
-  quorate access grant ci:app --role notary --ledger builds
+  quorate access grant ci:app --role builder --ledger builds
 
 With --client-id, people log in with `quorate login`, and get the roles of every matching rule:
 
