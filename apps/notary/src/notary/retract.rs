@@ -210,14 +210,18 @@ impl Notary {
                 continue;
             }
             let is_new = !retractions.covers(index);
-            if plan.add_keys(&transaction, is_new) && is_new {
-                plan.removed.transactions += 1;
+            // One that is retracted already is covered again, because this plan may retract the retraction that covers it.
+            if plan.add_keys(&transaction, is_new) {
+                plan.removed.transactions += usize::from(is_new);
                 match plan.retraction.transactions.last_mut().filter(|_| extends_range) {
                     Some((_, last)) => *last = index.get(),
                     None => plan.retraction.transactions.push((index.get(), index.get())),
                 }
                 extends_range = true;
             }
+        }
+        if plan.removed.transactions == 0 {
+            plan.retraction.transactions.clear();
         }
         Ok(plan)
     }
