@@ -71,8 +71,12 @@ fn hidden_withdrawal<'a>(
         .iter()
         .rposition(|write| verdicts.contains(&verdict(write)) && !retractions.covers(write.index))?;
     let mut later = history[position + 1..].iter();
-    let deciding =
-        later.clone().find(|write| matches!(write.content, Content::Put { is_amendment: false, .. }));
+    // A retracted write that was at least as severe hid nothing.
+    let severity = verdict(&history[position]).outcome();
+    let deciding = later.clone().find(|write| {
+        matches!(write.content, Content::Put { is_amendment: false, .. })
+            && (verdict(write).outcome() < severity || !retractions.covers(write.index))
+    });
     let replacing = deciding.or_else(|| later.next_back())?;
     history[position].value().filter(|_| retractions.covers(replacing.index))
 }
