@@ -107,7 +107,7 @@ impl Plan {
         self.view.insert(Slot::Record(artifact.sha256), Stored::Present(&value));
         self.write(Slot::Record(artifact.sha256), value);
         self.store_aliases(artifact, &previous, drops_withdrawn);
-        self.add_to_entries(artifact, true);
+        self.add_to_entries(artifact, Some(&previous));
     }
 
     /// Stores the aliases of an artifact whose record stays as it is.
@@ -118,10 +118,11 @@ impl Plan {
     /// Adds the artifact's record to the alias entries of its other identities, so that a check under any of them finds it.
     /// Returns whether any entry lacked it.
     pub fn index(&mut self, artifact: &Artifact) -> bool {
-        self.add_to_entries(artifact, false)
+        self.add_to_entries(artifact, None)
     }
 
-    fn add_to_entries(&mut self, artifact: &Artifact, is_new_record: bool) -> bool {
+    /// For a new record, `previous` has the identities that earlier records stated.
+    fn add_to_entries(&mut self, artifact: &Artifact, previous: Option<&[Identity]>) -> bool {
         let is_withdrawn = self.status(artifact).is_withdrawn();
         // Images are indexed in advance, because a later untrust may name one of their digests and a check another.
         if !is_withdrawn && artifact.kind != Kind::Image {
@@ -130,6 +131,8 @@ impl Plan {
         let own = Identity::Digest(artifact.sha256);
         let mut names = self.links(artifact);
         names.extend(artifact.storable_aliases().cloned());
+        // The artifact's own entry lacks them if it is damaged.
+        names.extend(previous.filter(|_| is_withdrawn).into_iter().flatten().cloned());
         if let Some(entry) = self.view.aliases.get(&Slot::aliases_of(&own)) {
             names.extend(entry.aliases.known_as.iter().cloned());
         }
@@ -141,7 +144,7 @@ impl Plan {
         };
         let mut was_lacking = false;
         for name in names.iter().filter(|name| is_withdrawn || name.is_digest()) {
-            was_lacking |= self.refer(Slot::aliases_of(name), &target, is_withdrawn && is_new_record);
+            was_lacking |= self.refer(Slot::aliases_of(name), &target, is_withdrawn && previous.is_some());
         }
         was_lacking
     }
