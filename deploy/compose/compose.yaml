@@ -112,6 +112,24 @@ services:
       - { type: volume, source: cluster, target: /etc/quorate, read_only: true, volume: { subpath: cluster/gateway } }
       - gateway-trust:/var/lib/quorate
 
+  # A continuous backup, encrypted to the public key of age in BACKUP_RECIPIENT if that is set: docker compose --profile backup up
+  backup:
+    <<: *common
+    profiles: [backup]
+    restart: unless-stopped
+    depends_on:
+      init:
+        condition: service_completed_successfully
+    command: backup create --follow --to /var/lib/quorate/backup --listen 0.0.0.0:7470 ${BACKUP_RECIPIENT:+--recipient=$BACKUP_RECIPIENT}
+    environment: *client-settings
+    ports: ["127.0.0.1:7470:7470"]
+    healthcheck:
+      <<: *health
+      test: [CMD, /usr/bin/quorate, health, --http, "127.0.0.1:7470"]
+    volumes:
+      - { type: volume, source: cluster, target: /etc/quorate, read_only: true, volume: { subpath: cluster/client } }
+      - backup:/var/lib/quorate
+
 volumes:
   cluster:
   data-1:
@@ -119,3 +137,4 @@ volumes:
   data-3:
   trust:
   gateway-trust:
+  backup:
