@@ -47,6 +47,10 @@ pub(crate) fn list(path: &Path) -> Result<Vec<Item>, ArchiveError> {
     let mut items = entries
         .filter(is_ours)
         .map(item)
+        // A writer may remove a file while a reader lists it.
+        .filter(|item: &io::Result<Item>| {
+            !item.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
+        })
         .collect::<io::Result<Vec<_>>>()
         .map_err(ArchiveError::io("list", path))?;
     items.sort();

@@ -59,6 +59,16 @@ impl Erased {
         self.stored.get(&index).is_some_and(|keys| keys.contains(key))
     }
 
+    /// The first write that was added without its value, and that no added entry erases.
+    pub(crate) fn first_unexplained(&self) -> Option<LogIndex> {
+        self.never_stored.first().map(|(index, _)| *index)
+    }
+
+    /// Forgets the values of a segment that was stored without them.
+    pub(crate) fn forget(&mut self, segment: &Segment) {
+        self.stored.retain(|index, _| !segment.leaves().contains(index));
+    }
+
     /// Whether a segment holds any of the values.
     pub(crate) fn is_in(&self, segment: &Segment) -> bool {
         self.stored.range(segment.leaves()).next().is_some()
@@ -107,14 +117,18 @@ impl Erased {
     }
 }
 
-/// Puts a segment in its place that the manifest names already.
-pub(crate) fn put_in_place(storage: &dyn Storage, name: &str) -> Result<(), ArchiveError> {
+/// Puts a segment in its place that the manifest names already. It fails if the segment is not stored as the manifest says, so that
+/// the caller removes nothing that may be the only copy.
+pub(crate) fn put_in_place(storage: &dyn Storage, name: &str, segment: &Segment) -> Result<(), ArchiveError> {
     let next = format!("{name}{NEXT}");
-    if let Some(bytes) = storage.read(&next)? {
-        storage.replace(name, storage.read(name)?.as_deref(), &bytes)?;
-        storage.remove(&next)?;
+    match segment::read_named(storage, &next, segment) {
+        Ok(bytes) => {
+            storage.replace(name, storage.read(name)?.as_deref(), &bytes)?;
+            storage.remove(&next)
+        }
+        // A successor may have done it already.
+        Err(error) => segment::read_named(storage, name, segment).map(drop).map_err(|_| error),
     }
-    Ok(())
 }
 
 /// Finishes what an interrupted run began in a ledger: puts segments in their place that the manifest names, and removes others.
@@ -124,7 +138,7 @@ pub(crate) fn finish(storage: &dyn Storage, ledger: &ArchivedLedger) -> Result<(
         let next = format!("{name}{NEXT}");
         storage.remove(&format!("{name}{NEW}"))?;
         match storage.read(&next)? {
-            Some(bytes) if sha256(&[&bytes]) == segment.sha256 => put_in_place(storage, &name)?,
+            Some(bytes) if sha256(&[&bytes]) == segment.sha256 => put_in_place(storage, &name, segment)?,
             Some(_) => storage.remove(&next)?,
             None => {}
         }

@@ -9,7 +9,7 @@ use std::{
 use crate::{
     durable,
     error::ArchiveError,
-    storage::{Item, LEDGERS, Storage},
+    storage::{Item, LEDGERS, Storage, UNFINISHED},
 };
 
 /// A directory that holds an archive, or will hold one.
@@ -102,6 +102,10 @@ impl Storage for Folder {
     }
 
     fn remove(&self, name: &str) -> Result<(), ArchiveError> {
+        // A removed segment that came back after a power failure would be refused without the mark.
+        if name == UNFINISHED && self.path(LEDGERS).exists() {
+            self.sync(LEDGERS)?;
+        }
         durable::remove(&self.path(name))
     }
 

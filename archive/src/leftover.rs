@@ -91,6 +91,28 @@ pub(crate) fn take_over(
     Ok(ledgers)
 }
 
+/// Removes the segments that a manifest does not name, after all that it names were put in their places.
+pub(crate) fn sweep(storage: &dyn Storage, manifest: &Manifest) -> Result<(), ArchiveError> {
+    for item in storage.list(storage::LEDGERS)? {
+        let Ok(name) = LedgerName::new(&item.name) else { continue };
+        let folder = storage::folder_of(&name);
+        let Some(ledger) = manifest.ledger(&name) else {
+            storage.remove_folder(&folder)?;
+            continue;
+        };
+        for file in storage.list(&folder)? {
+            let is_stray = match storage::first_of(&file.name) {
+                Some(first) => ledger.segments.binary_search_by_key(&first, |segment| segment.first).is_err(),
+                None => file.name.strip_suffix(NEXT).and_then(storage::first_of).is_some(),
+            };
+            if is_stray {
+                storage.remove(&format!("{folder}/{}", file.name))?;
+            }
+        }
+    }
+    Ok(())
+}
+
 /// Adds a segment if it is whole, and its entries are the next ones and hold what their leaves say.
 fn read(
     storage: &dyn Storage,

@@ -21,11 +21,14 @@
 //! An archive grows: the next run adds the leaves after those that are there, and refuses a cluster whose
 //! leaves do not continue them. With the leaf that erases a value it takes the value out of the segment that has it.
 //!
+//! A continuous backup adds small segments, and [merges](crate::merge) them. Readers [follow](crate::changing) such changes.
+//!
 //! A dropped ledger is not part of it: the record in `_system` is all that a restore needs.
 //!
 //! Segments can be [encrypted](crate::encryption). A writer then needs only the [`Recipients`], and a reader the [`Identities`].
 
 mod block;
+mod changing;
 mod durable;
 mod encryption;
 mod epochs;
@@ -35,6 +38,7 @@ mod export;
 mod folder;
 mod leftover;
 mod manifest;
+mod merge;
 mod new_directory;
 mod reader;
 mod segment;
@@ -51,6 +55,7 @@ pub use export::{
 };
 pub use folder::Folder;
 pub use manifest::{ArchivedLedger, ENCRYPTED_FORMAT, FORMAT, MANIFEST, Manifest, Segment};
+pub use merge::Merge;
 pub use new_directory::{NewDirectory, first_in, work_for};
 pub use reader::Archive;
 pub use storage::{Item, Storage, UNFINISHED};

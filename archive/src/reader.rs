@@ -10,6 +10,7 @@ use std::{
     thread,
 };
 
+use bytes::Bytes;
 use prost::Message as _;
 use quorate_core::{
     name::LedgerName,
@@ -20,6 +21,7 @@ use quorate_proto::v1::ListEpochsResponse;
 
 use crate::{
     block::{Block, Blocks},
+    changing::ChangingLedger,
     durable::NEW,
     encryption::Identities,
     epochs,
@@ -88,13 +90,18 @@ impl Archive {
     pub fn decrypt_with(mut self, identities: Identities) -> Result<Self, ArchiveError> {
         if let Some(own) = &mut self.identities {
             *own = identities;
-            if let Some(ledger) = self.manifest.ledgers.first()
-                && let Some(segment) = ledger.segments.first()
-            {
-                segment::read_bytes(&*self.storage, ledger, segment, Some(own))?;
+            if let Some(ledger) = self.manifest.ledgers.first() {
+                self.bytes_at(ledger, LogIndex::new(0))?;
             }
         }
         Ok(self)
+    }
+
+    /// The plaintext of the segment that holds a leaf.
+    fn bytes_at(&self, ledger: &ArchivedLedger, index: LogIndex) -> Result<Bytes, ArchiveError> {
+        ChangingLedger::new(&*self.storage, ledger).read_at(index, |ledger, segment| {
+            segment::read_bytes(&*self.storage, ledger, segment, self.identities.as_ref())
+        })
     }
 
     /// Whether its segments are encrypted.
@@ -142,11 +149,10 @@ impl Archive {
     }
 
     /// The newest list of epochs that is stored beside the entries of `_system`.
-    fn changes_of_replicas(&self) -> Option<ListEpochsResponse> {
+    pub(crate) fn changes_of_replicas(&self) -> Option<ListEpochsResponse> {
         let system = self.manifest.ledgers.first()?;
-        let newest = |segment| {
-            let bytes =
-                segment::read_bytes(&*self.storage, system, segment, self.identities.as_ref()).ok()?;
+        let newest = |segment: &Segment| {
+            let bytes = self.bytes_at(system, segment.first).ok()?;
             let messages: Vec<Beside> = segment::decode(bytes).ok()?;
             messages.into_iter().rev().find(|beside| !beside.epochs.is_empty())
         };
@@ -202,11 +208,22 @@ impl Archive {
     ) -> Result<(), ArchiveError> {
         let mut blocks = Blocks::default();
         let mut batch = Vec::new();
-        for segment in &ledger.segments {
-            for entry in segment::read(&*self.storage, ledger, segment, self.identities.as_ref())? {
+        let mut changing = ChangingLedger::new(&*self.storage, ledger);
+        let end = ledger.checkpoint().size.next_index();
+        while blocks.next() < end {
+            let (file, entries) = changing.read_at(blocks.next(), |ledger, segment| {
+                let entries = segment::read(&*self.storage, ledger, segment, self.identities.as_ref())?;
+                // A merged segment may begin before the next leaf, and end after the checkpoint.
+                let wanted = blocks.next().get()..end.get();
+                let numbered = (segment.first.get()..).zip(entries);
+                let entries = numbered.filter(|(index, _)| wanted.contains(index)).map(|(_, entry)| entry);
+                Ok((ledger.file(segment), entries.collect::<Vec<_>>()))
+            })?;
+            for entry in entries {
                 let index = blocks.next();
+                changing.note(&entry);
                 let pushed = blocks.push(entry).map_err(|problem| ArchiveError::Entry {
-                    path: self.path(&ledger.file(segment)),
+                    path: self.path(&file),
                     ledger: ledger.name.clone(),
                     index,
                     problem: problem.to_string(),
@@ -222,6 +239,7 @@ impl Archive {
             let (path, ledger) = (self.path(MANIFEST), ledger.name.clone());
             return Err(ArchiveError::Ledger { path, ledger, problem });
         }
+        changing.finish()?;
         sender.send(Ok(batch)).ok();
         Ok(())
     }
@@ -236,7 +254,7 @@ impl Archive {
             }
         }
         for ledger in &self.manifest.ledgers {
-            self.check_segments(ledger)?;
+            ChangingLedger::new(&*self.storage, ledger).retry(|ledger| self.check_segments(ledger))?;
         }
         for Item { name, .. } in self.storage.list(storage::LEDGERS)? {
             let ledger = LedgerName::new(&name).ok();

@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// A segment is closed once it has this many bytes, so it may be longer by one entry.
-const SEGMENT_BYTES: usize = 16 << 20;
+pub(crate) const SEGMENT_BYTES: usize = 16 << 20;
 
 /// Memory for the last entry beyond that. Few entries are longer.
 const ROOM: usize = 1 << 20;

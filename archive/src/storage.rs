@@ -105,6 +105,14 @@ pub trait Storage: fmt::Debug + Send + Sync {
     /// [`ArchiveError::Busy`] while there is another writer.
     fn lock(&self, name: &str) -> Result<Box<dyn Send + Sync>, ArchiveError>;
 
+    /// Checks that the lock is still held, where it can be lost.
+    ///
+    /// # Errors
+    /// Those of all methods; also if the lock was lost.
+    fn confirm_lock(&self) -> Result<(), ArchiveError> {
+        Ok(())
+    }
+
     /// Releases a lock that would outlast this process, which is about to exit. A writer may still be running on another thread,
     /// and fails at its next change.
     fn abandon(&self) {}

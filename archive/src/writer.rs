@@ -2,9 +2,10 @@
 //!
 //! The order decides what a crash leaves behind: first the mark `UNFINISHED`, then the segments and their
 //! names, synced, then the manifest by rename, and last the mark is removed. Until the rename the archive is
-//! the old one. Segments with values that were erased since are [replaced](crate::erasure) after it.
+//! the old one. Segments with values that were erased since are [replaced](crate::erasure) after it, and so are
+//! segments that were [merged](crate::merge).
 
-use std::{collections::BTreeMap, fmt, ops::Range, path::Path, sync::Arc};
+use std::{collections::BTreeMap, fmt, mem, ops::Range, path::Path, sync::Arc};
 
 use quorate_core::{
     hash::leaf_hash,
@@ -24,8 +25,9 @@ use crate::{
     folder::Folder,
     leftover::{self, Continued},
     manifest::{ArchivedLedger, MANIFEST, Manifest, Segment},
+    merge::Merge,
     reader::Archive,
-    segment::{Beside, SegmentWriter},
+    segment::{self, Beside, SegmentWriter},
     storage::{self, Storage},
 };
 
@@ -40,11 +42,16 @@ pub struct Writer {
     ledgers: Vec<ArchivedLedger>,
     /// Dropped ledgers of which the storage still has files.
     dropped: Vec<LedgerName>,
+    /// The proofs that are not stored yet.
     epochs: Beside,
+    /// The newest proofs, which a merged segment of `_system` must keep.
+    newest_epochs: Beside,
     added: u64,
     /// Segments that lack values which were erased since, and how many values that are.
     replaced: Vec<String>,
     erased: u64,
+    /// Segments whose leaves are now in an earlier one.
+    merged: Vec<String>,
     // Released when the writer is dropped.
     _lock: Box<dyn Send + Sync>,
 }
@@ -126,9 +133,11 @@ impl Writer {
             ledgers,
             dropped: Vec::new(),
             epochs,
+            newest_epochs: Beside::default(),
             added,
             replaced,
             erased,
+            merged: Vec::new(),
             _lock: lock,
         })
     }
@@ -137,6 +146,7 @@ impl Writer {
     /// `_system`. With them, policies from before a change verify the archive.
     pub fn keep_epochs(&mut self, proofs: Vec<u8>) {
         self.epochs = Beside { epochs: proofs.into() };
+        self.newest_epochs = self.epochs.clone();
     }
 
     /// What the archive held before this run.
@@ -158,7 +168,8 @@ impl Writer {
     /// Removes a ledger that the `_system` of this run says was dropped. What an earlier run copied of it may hold values that
     /// were erased later. Its files are removed after the manifest was replaced.
     pub fn leave_out(&mut self, name: &LedgerName) {
-        if self.left.remove(name).is_some() {
+        let is_archived = self.before.as_ref().is_some_and(|before| before.ledger(name).is_some());
+        if self.left.remove(name).is_some() || is_archived {
             self.dropped.push(name.clone());
         }
     }
@@ -168,7 +179,17 @@ impl Writer {
     /// # Errors
     /// [`ArchiveError::Ledger`] if a ledger of the archive was left out; or the disk failed. The archive is
     /// then still the old one, or whole and the new one.
-    pub fn publish(self, policy: &Policy) -> Result<Published, ArchiveError> {
+    pub fn publish(mut self, policy: &Policy) -> Result<Published, ArchiveError> {
+        let published = self.commit(policy)?;
+        self.close()?;
+        Ok(published)
+    }
+
+    /// Publishes like [`Writer::publish`], but keeps the lock and the mark, and begins the next run.
+    ///
+    /// # Errors
+    /// As [`Writer::publish`]. The writer must then be dropped.
+    pub fn commit(&mut self, policy: &Policy) -> Result<Published, ArchiveError> {
         let before = self.before.iter().flat_map(|manifest| &manifest.ledgers);
         let mut kept = before.map(|old| &old.name).filter(|name| !self.dropped.contains(name));
         let lost = kept.find(|name| !self.ledgers.iter().any(|new| new.name == **name));
@@ -181,17 +202,59 @@ impl Writer {
         let wrong = |error: serde_json::Error| ArchiveError::file(path(), error);
         let old = self.before.as_ref().map(Manifest::encode).transpose().map_err(wrong)?;
         let recipients = self.recipients.as_ref().map(Recipients::names).unwrap_or_default();
+        let ledgers = mem::take(&mut self.ledgers);
         let manifest =
-            Manifest { cluster: self.cluster, policy: policy.clone(), recipients, ledgers: self.ledgers };
+            Manifest { cluster: self.cluster.clone(), policy: policy.clone(), recipients, ledgers };
         self.storage.replace(MANIFEST, old.as_deref(), &manifest.encode().map_err(wrong)?)?;
-        for segment in &self.replaced {
-            erasure::put_in_place(&*self.storage, segment)?;
+        let replaced = mem::take(&mut self.replaced);
+        for ledger in manifest.ledgers.iter().filter(|_| !replaced.is_empty()) {
+            for segment in ledger.segments.iter().filter(|segment| replaced.contains(&ledger.file(segment))) {
+                erasure::put_in_place(&*self.storage, &ledger.file(segment), segment)?;
+            }
         }
-        for ledger in &self.dropped {
-            self.storage.remove_folder(&storage::folder_of(ledger))?;
+        let continued = self.before.replace(manifest).is_some();
+        for segment in mem::take(&mut self.merged) {
+            self.storage.remove(&segment)?;
         }
-        self.storage.remove(storage::UNFINISHED)?;
-        Ok(Published { added: self.added, continued: self.before.is_some(), erased: self.erased })
+        for ledger in mem::take(&mut self.dropped) {
+            self.storage.remove_folder(&storage::folder_of(&ledger))?;
+        }
+        Ok(Published { added: mem::take(&mut self.added), continued, erased: mem::take(&mut self.erased) })
+    }
+
+    /// Removes the mark and releases the lock. Call it only directly after a successful [`Writer::commit`].
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn close(self) -> Result<(), ArchiveError> {
+        self.storage.remove(storage::UNFINISHED)
+    }
+
+    /// Removes uploads of an earlier writer that arrived after it had lost its lock. Call it only directly after a successful
+    /// [`Writer::commit`].
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn sweep(&mut self) -> Result<(), ArchiveError> {
+        self.left.clear();
+        // Segments that this writer does not know must not be a successor's.
+        self.check_present()?;
+        self.before.iter().try_for_each(|manifest| leftover::sweep(&*self.storage, manifest))
+    }
+
+    /// Checks that the lock is still held and the manifest is still this writer's, without writing.
+    ///
+    /// # Errors
+    /// [`ArchiveError::Busy`] if another manifest is stored, or none; or the disk failed.
+    pub fn check_present(&self) -> Result<(), ArchiveError> {
+        self.storage.confirm_lock()?;
+        let own = self.before.as_ref().map(Manifest::encode).transpose();
+        let own = own.map_err(|error| ArchiveError::file(self.storage.path(MANIFEST), error))?;
+        if self.storage.read(MANIFEST)? == own {
+            return Ok(());
+        }
+        let hint = format!("; it has replaced or removed {MANIFEST}");
+        Err(ArchiveError::Busy { path: self.storage.path(""), hint })
     }
 }
 
@@ -226,7 +289,7 @@ impl LedgerWriter<'_> {
             None => SegmentWriter::begin(&self.name, index),
         };
         let beside =
-            if self.name.is_registry() { std::mem::take(&mut self.writer.epochs) } else { Beside::default() };
+            if self.name.is_registry() { mem::take(&mut self.writer.epochs) } else { Beside::default() };
         let is_full = segment.push(entry, &beside)?;
         self.continued.erased.add(entry);
         if self.writer.recipients.is_some() {
@@ -265,49 +328,153 @@ impl LedgerWriter<'_> {
     /// # Errors
     /// The entries are not those of one segment, or lack a value that the archive has and no leaf erases; or the disk failed.
     pub fn replace_segment(&mut self, mut entries: Vec<LogEntry>) -> Result<(), ArchiveError> {
-        let (storage, Continued { segments, erased, without_value, .. }) =
-            (&*self.writer.storage, &mut self.continued);
         let first = LogIndex::new(entries.first().map_or(0, |entry| entry.index));
-        let name = storage::segment_of(&self.name, first);
-        let failed = |problem: String| {
-            ArchiveError::io("replace", storage.path(&name))(std::io::Error::other(problem))
+        let segments = &self.continued.segments;
+        let found = segments.iter().position(|segment| are_leaves(&entries, &segment.leaves()));
+        let position = found.ok_or_else(|| self.cannot_replace(first, "the entries are not its own"))?;
+        if let Some(leaf) = self.first_withheld(&entries) {
+            let problem = format!(
+                "the replica withheld a value of leaf {leaf}, or it was erased during this run; run the command again"
+            );
+            return Err(self.cannot_replace(first, &problem));
+        }
+        self.accept_fetched(first, &mut entries)?;
+        self.store_in_place_of(position..position.saturating_add(1), &entries)
+    }
+
+    /// The first leaf that was pushed without a value, although no pushed leaf erases it. The archive would not verify if the
+    /// ledger ended here. Unless the replica withheld the value, the leaf that erases it follows a later checkpoint.
+    #[must_use]
+    pub fn awaits_erasure(&self) -> Option<LogIndex> {
+        self.continued.erased.first_unexplained()
+    }
+
+    /// The segments that should be merged. Call it after the last [`LedgerWriter::push`] and before
+    /// [`LedgerWriter::segments_to_fetch`].
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn merge_due(&mut self) -> Result<Option<Merge>, ArchiveError> {
+        self.close_segment()?;
+        let segments = &self.continued.segments;
+        let is_registry = self.name.is_registry();
+        // What an interrupted run left is not proven yet, and the proofs in `_system` must not be lost.
+        if self.continued.left > 0 || (is_registry && self.writer.newest_epochs.epochs.is_empty()) {
+            return Ok(None);
+        }
+        let due = Merge::due(segments);
+        if due.is_none() && is_registry && !self.writer.epochs.epochs.is_empty() {
+            // New proofs came without a new leaf, so the last segment has to take them.
+            return Ok(Merge::starting_at(segments, segments.len().saturating_sub(1)));
+        }
+        Ok(due)
+    }
+
+    /// Whether [`LedgerWriter::merge`] needs the entries from the cluster.
+    #[must_use]
+    pub const fn is_encrypted(&self) -> bool {
+        self.writer.recipients.is_some()
+    }
+
+    /// Stores the segments of [`LedgerWriter::merge_due`] as one, without erased values. For an encrypted archive, `fetched` has
+    /// their entries, which the caller must have proven to be this ledger's. If those lack a value that the archive has and no
+    /// leaf erases yet, nothing is merged.
+    ///
+    /// # Errors
+    /// The entries are not those of the segments, a segment is damaged, or the disk failed.
+    pub fn merge(&mut self, merge: &Merge, fetched: Option<Vec<LogEntry>>) -> Result<(), ArchiveError> {
+        let first = merge.leaves.start;
+        let parts = merge.position..self.continued.segments.len();
+        let mut entries = match fetched {
+            Some(entries) => entries,
+            None => self.read_stored(merge.position)?,
         };
-        let is_it = |segment: &&mut Segment| {
-            (first.get()..).take(entries.len()).eq(entries.iter().map(|entry| entry.index))
-                && segment.first == first
-                && usize::try_from(segment.entries) == Ok(entries.len())
-        };
-        let segment = segments
-            .iter_mut()
-            .find(is_it)
-            .ok_or_else(|| failed("the entries are not its own".to_owned()))?;
-        let mut next = SegmentWriter::begin(&self.name, first);
-        for entry in &mut entries {
-            check_entry(entry).map_err(|problem| failed(format!("leaf {}: {problem}", entry.index)))?;
+        if !are_leaves(&entries, &merge.leaves) {
+            return Err(self.cannot_replace(first, "the entries are not its own"));
+        }
+        if !self.is_encrypted() {
+            let removed: u64 = entries.iter_mut().map(|entry| self.continued.erased.remove_from(entry)).sum();
+            self.writer.erased = self.writer.erased.saturating_add(removed);
+        } else if self.first_withheld(&entries).is_some() {
+            return Ok(());
+        } else {
+            self.accept_fetched(first, &mut entries)?;
+        }
+        self.store_in_place_of(parts, &entries)
+    }
+
+    /// The entries of the unencrypted segments from a position on.
+    fn read_stored(&self, position: usize) -> Result<Vec<LogEntry>, ArchiveError> {
+        let storage = &*self.writer.storage;
+        let mut entries = Vec::new();
+        for part in self.continued.segments.iter().skip(position) {
+            let name = storage::segment_of(&self.name, part.first);
+            let decoded = segment::decode::<LogEntry>(segment::read_named(storage, &name, part)?);
+            entries.extend(decoded.map_err(|error| ArchiveError::file(storage.path(&name), error))?);
+        }
+        Ok(entries)
+    }
+
+    /// The first of these entries, fetched again for an encrypted archive, that lacks a value which the archive has and no pushed
+    /// leaf erases.
+    #[must_use]
+    pub fn first_withheld(&self, entries: &[LogEntry]) -> Option<LogIndex> {
+        let Continued { erased, without_value, .. } = &self.continued;
+        let mut missing = entries.iter().flat_map(puts_without_value);
+        let withheld =
+            missing.find(|(put, key)| !without_value.contains(put) && !erased.contains(put.0, key));
+        withheld.map(|((index, _), _)| index)
+    }
+
+    /// Checks entries that were fetched again, and takes every erased value out of them.
+    fn accept_fetched(&mut self, first: LogIndex, entries: &mut [LogEntry]) -> Result<(), ArchiveError> {
+        for entry in entries {
+            check_entry(entry)
+                .map_err(|problem| self.cannot_replace(first, &format!("leaf {}: {problem}", entry.index)))?;
+            let Continued { erased, without_value, .. } = &mut self.continued;
             erased.remove_from(entry);
-            for (put, key) in
-                puts_without_value(entry).filter(|(put, _)| !without_value.contains(put)).collect::<Vec<_>>()
-            {
-                if !erased.contains(put.0, &key) {
-                    return Err(failed(format!(
-                        "the replica withheld a value of leaf {}, or it was erased during this run; run the command again",
-                        put.0
-                    )));
+            for (put, _) in puts_without_value(entry) {
+                if without_value.insert(put) {
+                    self.writer.erased = self.writer.erased.saturating_add(1);
                 }
-                without_value.insert(put);
-                self.writer.erased = self.writer.erased.saturating_add(1);
             }
             // A replica that has not destroyed a value yet must not bring it back.
-            let gone = without_value
-                .range((LogIndex::new(entry.index), 0)..=(LogIndex::new(entry.index), usize::MAX));
-            for (_, position) in gone {
-                entry.contents.get_mut(*position).map(std::mem::take);
+            let index = LogIndex::new(entry.index);
+            for (_, position) in without_value.range((index, 0)..=(index, usize::MAX)) {
+                entry.contents.get_mut(*position).map(mem::take);
             }
-            next.push(entry, &Beside::default())?;
         }
-        *segment = next.finish_as_next(storage, self.writer.recipients.as_ref())?;
+        Ok(())
+    }
+
+    /// Stores entries as one segment beside the first of the segments at these positions, whose place it takes at the commit.
+    fn store_in_place_of(&mut self, parts: Range<usize>, entries: &[LogEntry]) -> Result<(), ArchiveError> {
+        let first = LogIndex::new(entries.first().map_or(0, |entry| entry.index));
+        let mut beside = Beside::default();
+        if self.name.is_registry() {
+            beside = self.writer.newest_epochs.clone();
+            self.writer.epochs = Beside::default();
+        }
+        let mut next = SegmentWriter::begin(&self.name, first);
+        for entry in entries {
+            next.push(entry, &mem::take(&mut beside))?;
+        }
+        let name = storage::segment_of(&self.name, first);
+        if self.writer.replaced.contains(&name) {
+            self.writer.storage.remove(&format!("{name}{}", storage::NEXT))?;
+        }
+        let stored = next.finish_as_next(&*self.writer.storage, self.writer.recipients.as_ref())?;
+        self.continued.erased.forget(&stored);
+        for part in self.continued.segments.splice(parts, [stored]).skip(1) {
+            self.writer.merged.push(storage::segment_of(&self.name, part.first));
+        }
         self.writer.replaced.push(name);
         Ok(())
+    }
+
+    fn cannot_replace(&self, first: LogIndex, problem: &str) -> ArchiveError {
+        let path = self.writer.storage.path(&storage::segment_of(&self.name, first));
+        ArchiveError::io("replace", path)(std::io::Error::other(problem.to_owned()))
     }
 
     /// Ends the ledger at its certified checkpoint. The leaves must lead to it.
@@ -315,12 +482,7 @@ impl LedgerWriter<'_> {
     /// # Errors
     /// [`ArchiveError::OtherHistory`], [`ArchiveError::Behind`]; or the disk failed.
     pub fn finish(mut self, note: SignedNote) -> Result<(), ArchiveError> {
-        let is_replaced = |writer: &Writer, leaves: &Range<LogIndex>, name: &LedgerName| {
-            writer.replaced.contains(&storage::segment_of(name, leaves.start))
-        };
-        if let Some(stale) =
-            self.segments_to_fetch()?.iter().find(|leaves| !is_replaced(self.writer, leaves, &self.name))
-        {
+        if let Some(stale) = self.segments_to_fetch()?.first() {
             let path = self.writer.storage.path(&storage::segment_of(&self.name, stale.start));
             return Err(ArchiveError::file(path, "it would keep a value that was erased"));
         }
@@ -358,6 +520,10 @@ impl LedgerWriter<'_> {
         let place = storage.path(&storage::folder_of(&self.name));
         Err(ArchiveError::io("continue what an interrupted run left", place)(std::io::Error::other(why)))
     }
+}
+
+fn are_leaves(entries: &[LogEntry], leaves: &Range<LogIndex>) -> bool {
+    entries.iter().map(|entry| entry.index).eq(leaves.start.get()..leaves.end.get())
 }
 
 /// The manifest, if there is one. Refuses storage that holds anything but a backup of this cluster.

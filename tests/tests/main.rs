@@ -53,6 +53,7 @@ mod bad_input;
 mod bad_start;
 mod bench;
 mod contexts;
+mod continuous_backup;
 mod credentials;
 mod dropped;
 mod dual_stack;

@@ -235,6 +235,10 @@ impl Storage for Bucket {
         Ok(Box::new(lock))
     }
 
+    fn confirm_lock(&self) -> Result<(), ArchiveError> {
+        self.confirm_lease()
+    }
+
     fn abandon(&self) {
         if let Some(lease) = self.lease() {
             lease.release();

@@ -15,7 +15,7 @@ use quorate_model::Op;
 
 use crate::archive::{Interrupted, holds, stored, storied};
 
-fn key_pair() -> (Recipients, Identities) {
+pub(crate) fn key_pair() -> (Recipients, Identities) {
     let (key, mut identities) = (pq::Identity::generate(), Identities::default());
     identities.add(&format!("# a comment\r\n {}\r\n", key.to_string().expose_secret())).unwrap();
     (Recipients::parse([key.to_public().to_string().as_str()]).unwrap(), identities)

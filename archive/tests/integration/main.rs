@@ -5,3 +5,4 @@ mod archive;
 mod encryption;
 mod epochs;
 mod export;
+mod merging;

@@ -11,6 +11,7 @@ use crate::error::{CliError, Exit};
 mod create;
 pub(crate) mod destination;
 mod export;
+mod follow;
 #[cfg(feature = "server")]
 mod restore;
 mod verify;

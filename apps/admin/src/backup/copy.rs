@@ -1,15 +1,23 @@
 //! Copies the verified entries of one ledger into an archive.
 
+use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 
 use futures::TryStreamExt as _;
-use quorate_archive::Writer;
-use quorate_client::{CertifiedCheckpoint, CheckpointOptions, Client, Policy, ReadOptions, TreeSize};
+use quorate_archive::{ArchiveError, LedgerWriter, Writer};
+use quorate_client::{
+    CertifiedCheckpoint, CheckpointOptions, Client, Ledger, LogIndex, Policy, ReadOptions, TreeSize,
+};
 use quorate_context::policy_files;
 use quorate_core::key::VerifierKey;
 use quorate_core::name::LedgerName;
+use quorate_proto::v1::LogEntry;
 
 use super::error::BackupError;
+
+/// How many times a copy moves to a later checkpoint to include an erasure.
+const ADVANCES: usize = 32;
 
 /// The progress of a copy. The total grows with each ledger.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,6 +40,15 @@ pub struct LedgerCopy {
     policy: Arc<Policy>,
 }
 
+/// A ledger, and the checkpoint up to which it is to be copied.
+pub(super) struct Target {
+    pub(super) name: LedgerName,
+    pub(super) ledger: Ledger,
+    pub(super) certified: Arc<CertifiedCheckpoint>,
+    /// Whether a later checkpoint will do too.
+    pub(super) may_advance: bool,
+}
+
 /// Copies what is new in a ledger, up to the checkpoint `until`, or else up to one that covers every acknowledged write.
 pub(super) async fn copy_ledger(
     client: &Client,
@@ -41,31 +58,97 @@ pub(super) async fn copy_ledger(
     progress: &mut impl FnMut(Progress),
 ) -> Result<LedgerCopy, BackupError> {
     let ledger = client.ledger(name.as_str());
+    let may_advance = until.is_none();
     let certified = match until {
         Some(until) => ledger.checkpoint(until).await?,
         None => ledger.current_checkpoint(ReadOptions::new()).await?,
     };
-    let policy = ledger.policy().await?;
-    let size = certified.checkpoint().size;
-    let archived = writer.before().and_then(|before| before.ledger(name));
+    copy_to(writer, Target { name: name.clone(), ledger, certified, may_advance }, &mut 0, progress).await
+}
+
+/// Copies what is new in a ledger. While `merge_bytes` is positive, it also merges small segments and deducts their size.
+pub(super) async fn copy_to(
+    writer: &mut Writer,
+    target: Target,
+    merge_bytes: &mut u64,
+    progress: &mut impl FnMut(Progress),
+) -> Result<LedgerCopy, BackupError> {
+    let archived = writer.before().and_then(|before| before.ledger(&target.name));
     let archived = archived.map_or(TreeSize::ZERO, |archived| archived.checkpoint().size);
-    let added = size.since(archived).unwrap_or_default();
-    let mut target = writer.ledger(name);
-    let (first, end) = (target.next(), size.next_index());
-    let missing = end.since(first).unwrap_or_default();
-    progress(Progress::Found(missing));
-    if missing > 0 {
-        let mut entries = ledger.entries(first, Some(end));
-        while let Some(entry) = entries.try_next().await? {
-            target.push(&entry)?;
-            progress(Progress::Copied(1));
+    let mut copy = Copying { writer: writer.ledger(&target.name), target, advances: 0 };
+    copy.append(progress).await?;
+    if *merge_bytes > 0
+        && let Some(merge) = copy.writer.merge_due()?
+    {
+        *merge_bytes = merge_bytes.saturating_sub(merge.bytes);
+        let fetched = match copy.writer.is_encrypted() {
+            true => Some(copy.fetch(&merge.leaves).await?),
+            false => None,
+        };
+        copy.writer.merge(&merge, fetched)?;
+    }
+    while let Some(leaves) = copy.writer.segments_to_fetch()?.first() {
+        let entries = copy.fetch(leaves).await?;
+        while copy.target.may_advance
+            && let Some(leaf) = copy.writer.first_withheld(&entries)
+        {
+            copy.advance(leaf).await?;
+            copy.append(progress).await?;
+        }
+        copy.writer.replace_segment(entries)?;
+    }
+    let Target { name, ledger, certified, .. } = copy.target;
+    copy.writer.finish(certified.note().clone())?;
+    let added = certified.checkpoint().size.since(archived).unwrap_or_default();
+    Ok(LedgerCopy { name, added, certified, policy: ledger.policy().await? })
+}
+
+/// A copy in progress. A value that is erased meanwhile is missing from the entries, and the archive verifies only with the leaf that
+/// erases it, so the copy advances to a checkpoint that covers that leaf.
+struct Copying<'w> {
+    writer: LedgerWriter<'w>,
+    target: Target,
+    advances: usize,
+}
+
+impl Copying<'_> {
+    /// Copies the entries that the archive does not have.
+    async fn append(&mut self, progress: &mut impl FnMut(Progress)) -> Result<(), BackupError> {
+        loop {
+            let first = self.writer.next();
+            let end = self.target.certified.checkpoint().size.next_index();
+            let missing = end.since(first).unwrap_or_default();
+            progress(Progress::Found(missing));
+            if missing > 0 {
+                let mut entries = self.target.ledger.entries(first, Some(end));
+                while let Some(entry) = entries.try_next().await? {
+                    self.writer.push(&entry)?;
+                    progress(Progress::Copied(1));
+                }
+            }
+            match self.writer.awaits_erasure() {
+                Some(leaf) if self.target.may_advance => self.advance(leaf).await?,
+                _ => return Ok(()),
+            }
         }
     }
-    for leaves in target.segments_to_fetch()? {
-        target.replace_segment(ledger.entries(leaves.start, Some(leaves.end)).try_collect().await?)?;
+
+    /// Moves to the current checkpoint, because a value of `leaf` is missing.
+    async fn advance(&mut self, leaf: LogIndex) -> Result<(), BackupError> {
+        if self.advances == ADVANCES {
+            let why = format!(
+                "the replica withheld a value of leaf {leaf}, or values are erased faster than they are copied; run the command again"
+            );
+            return Err(ArchiveError::io("copy", self.target.name.as_str())(io::Error::other(why)).into());
+        }
+        self.advances += 1;
+        self.target.certified = self.target.ledger.current_checkpoint(ReadOptions::new()).await?;
+        Ok(())
     }
-    target.finish(certified.note().clone())?;
-    Ok(LedgerCopy { name: name.clone(), added, certified, policy })
+
+    async fn fetch(&mut self, leaves: &Range<LogIndex>) -> Result<Vec<LogEntry>, BackupError> {
+        Ok(self.target.ledger.entries(leaves.start, Some(leaves.end)).try_collect().await?)
+    }
 }
 
 /// One policy for all ledgers that were copied.

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use quorate_archive::{Published, Writer};
-use quorate_client::{CertifiedCheckpoint, Client, Error, Query, ReadOptions, TrustStore};
+use quorate_client::{CertifiedCheckpoint, Client, Error, MembershipFile, Query, ReadOptions, TrustStore};
 use quorate_core::dropped::DROPPED_PREFIX;
 use quorate_core::name::LedgerName;
 
@@ -15,7 +15,7 @@ use super::copy::{LedgerCopy, Progress, copy_ledger, joined_policy};
 use super::error::BackupError;
 
 /// Keys of the registry: this prefix, and a ledger's name.
-const REGISTRY: &[u8] = b"ledgers/";
+pub(super) const REGISTRY: &[u8] = b"ledgers/";
 
 /// A completed backup.
 #[derive(Debug)]
@@ -65,11 +65,26 @@ pub async fn create(
 pub async fn epoch_proofs(client: &Client, trust: &dyn TrustStore) -> Result<Option<Vec<u8>>, Error> {
     // This call fetches the changes and stores their proofs.
     client.ledger(LedgerName::SYSTEM).policy().await?;
-    Ok(trust.load_epochs(client.cluster().ledger(&LedgerName::system()).as_str())?)
+    let Some(stored) = trust.load_epochs(client.cluster().ledger(&LedgerName::system()).as_str())? else {
+        return Ok(None);
+    };
+    // Concatenated protobuf messages read as one.
+    Ok(Some([epochs_before(client, &stored).await.unwrap_or_default(), stored].concat()))
+}
+
+/// The proofs before those in the trust store, which begin with this client's policy. A reader may have an earlier policy.
+async fn epochs_before(client: &Client, stored: &[u8]) -> Option<Vec<u8>> {
+    let first = MembershipFile::parse(stored).ok()?.epochs().first()?.epoch;
+    if first == 1 {
+        return None;
+    }
+    let all = client.membership_file().await.ok()?;
+    let earlier = all.epochs().iter().filter(|proof| proof.epoch < first);
+    MembershipFile::new(earlier.cloned().collect()).to_bytes().ok()
 }
 
 /// The ledgers that have a record with this prefix in `_system` at a checkpoint.
-async fn names_under(
+pub(super) async fn names_under(
     prefix: &[u8],
     client: &Client,
     certified: &CertifiedCheckpoint,

@@ -1,4 +1,4 @@
-//! Copies ledgers from a running cluster: all of them into a backup, or a frozen one into an archive in open formats.
+//! Copies ledgers from a running cluster: all of them into a backup, once or continuously, or a frozen one into an archive in open formats.
 //! Drops an archived ledger from the cluster, and reads it from its archive afterwards.
 
 mod archives;
@@ -6,11 +6,15 @@ mod copy;
 mod create;
 mod drop;
 mod error;
+mod follow;
 mod frozen;
+mod metrics;
 
 pub use archives::Archives;
 pub use copy::{LedgerCopy, Progress};
 pub use create::{Backup, create, epoch_proofs};
 pub use drop::{DropPlan, plan_drop};
 pub use error::BackupError;
+pub use follow::{Follower, is_transient};
 pub use frozen::{archive_ledger, archive_ledger_to_store};
+pub use metrics::{METRICS, Metrics};

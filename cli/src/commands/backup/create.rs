@@ -1,16 +1,17 @@
 //! `quorate backup create`: from a running cluster into an archive.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use indicatif::ProgressBar;
 use quorate_admin::backup::{self, Backup, BackupError, LedgerCopy, Progress};
 use quorate_archive::Writer;
 use quorate_archive_s3::Location;
-use quorate_client::{BackupReport, Client, Error, MemoryTrust};
+use quorate_client::{BackupReport, Client, MemoryTrust};
 use quorate_context::Context;
 use serde::Serialize;
 
-use super::destination;
+use super::{destination, follow};
 use crate::args::{Global, RecipientArgs};
 use crate::error::{CliError, Exit};
 use crate::output::Table;
@@ -32,6 +33,10 @@ the earlier backup intact, and the next run resumes where it stopped.
   quorate backup create --to /backup/prod --replica 3
   quorate backup create --to s3://bucket/prod
   quorate backup create --to s3://bucket/prod --recipients-file recipients.txt
+  quorate backup create --to s3://bucket/prod --follow --listen 127.0.0.1:7470
+
+With --follow, the command updates the backup every 2 seconds until it is stopped, merges small
+files, and waits out outages of the cluster and of the storage.
 
 With recipients, all keys and values are encrypted with age. Every run needs the same recipients,
 and none needs their secret keys. An interrupted encrypted run is repeated instead of resumed.
@@ -47,6 +52,14 @@ pub(super) struct Args {
     /// Read from this node only [default: any]
     #[arg(long, value_name = "ID", value_parser = clap::value_parser!(u64).range(1..))]
     replica: Option<u64>,
+
+    /// Keep the backup up to date until the command is stopped
+    #[arg(long, conflicts_with = "replica")]
+    follow: bool,
+
+    /// Serve /metrics and /readyz over HTTP at this address
+    #[arg(long, value_name = "IP:PORT", requires = "follow")]
+    listen: Option<SocketAddr>,
 
     #[command(flatten)]
     recipients: RecipientArgs,
@@ -75,6 +88,11 @@ struct Ledger {
 }
 
 pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
+    // At normal priority, because it must keep up when the machine is busy.
+    if args.follow {
+        let recipients = args.recipients.read()?;
+        return online(global, async |session| follow::run(session, &args.to, recipients, args.listen).await);
+    }
     // On the machine of a node, the node's own work goes first. If this is refused, the backup is made anyway.
     rustix::process::nice(NICE).ok();
     online(global, async |session| create(global, session, args).await)
@@ -94,8 +112,11 @@ async fn create(global: &Global, session: &Session, args: &Args) -> Result<Exit,
     let Backup { published, ledgers, dropped } =
         backup::create(&client, writer, epochs, show_progress(&bar)).await?;
     bar.finish_and_clear();
-    report(session, BackupReport { destination: args.to.to_string(), added: published.added, encrypted })
-        .await;
+    destination::report(
+        session,
+        BackupReport { destination: args.to.to_string(), added: published.added, encrypted },
+    )
+    .await;
     let ledger = |copy: &LedgerCopy| Ledger {
         ledger: copy.name.to_string(),
         added: copy.added.to_string(),
@@ -116,16 +137,6 @@ async fn create(global: &Global, session: &Session, args: &Args) -> Result<Exit,
     }
     session.output.hint("`quorate backup verify` checks all of it; keep a copy elsewhere");
     Ok(Exit::Done)
-}
-
-/// The backup is complete, so a failure to record it is only a warning.
-async fn report(session: &Session, report: BackupReport) {
-    match session.client.report_backup(report).await {
-        Ok(()) => {}
-        // Earlier releases do not record backups.
-        Err(Error::Server { code, .. }) if code == "Unimplemented" => {}
-        Err(error) => session.output.warn(&format!("the audit trail does not record this backup: {error}")),
-    }
 }
 
 pub(crate) fn show_progress(bar: &ProgressBar) -> impl Fn(Progress) {

@@ -1,13 +1,15 @@
-//! Destinations of backup commands that are cleaned up when a signal ends the process.
+//! Destinations of backup commands that are cleaned up when a signal ends the process, and their record in the audit trail.
 
 use std::path::Path;
 use std::sync::Arc;
 
 use quorate_archive::{NewDirectory, Storage};
 use quorate_archive_s3::Location;
+use quorate_client::{BackupReport, Error};
 
 use crate::error::CliError;
 use crate::output::Output;
+use crate::session::Session;
 use crate::termination::{Cleanup, on_termination};
 
 /// Opens storage whose lock is released on a signal.
@@ -15,6 +17,16 @@ pub(crate) fn open(location: &Location, output: Output) -> Result<(Arc<dyn Stora
     let storage = location.open_with(move |notice| output.hint(notice))?;
     let locked = Arc::clone(&storage);
     Ok((storage, on_termination(move || locked.abandon())?))
+}
+
+/// Records a backup in the audit trail. The backup is complete, so a failure is only a warning.
+pub(super) async fn report(session: &Session, report: BackupReport) {
+    match session.client.report_backup(report).await {
+        Ok(()) => {}
+        // Earlier releases do not record backups.
+        Err(Error::Server { code, .. }) if code == "Unimplemented" => {}
+        Err(error) => session.output.warn(&format!("the audit trail does not record this backup: {error}")),
+    }
 }
 
 /// Removes the unfinished work for a new directory on a signal.
