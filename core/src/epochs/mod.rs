@@ -27,6 +27,6 @@ mod error;
 mod tolerance;
 
 pub use approval::removal_subject;
-pub use chain::{EpochChain, EpochLink};
+pub use chain::{EpochChain, EpochLink, membership_file_name};
 pub use document::{COSIGNERS_KEY, Cosigner, CosignerSet, Member};
 pub use error::EpochError;

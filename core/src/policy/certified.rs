@@ -105,6 +105,15 @@ impl Policy {
         if !opened.signers().iter().any(|signer| is_log(signer.key()) && signer.key().name() == origin) {
             return Err(PolicyError::NotSignedByLog { origin });
         }
+        self.require_quorum(opened)
+    }
+
+    /// Checks a note by its cosignatures alone, for a log whose key the policy does not list. The caller checks the origin.
+    pub(crate) fn certify_without_log(&self, note: SignedNote) -> Result<CertifiedCheckpoint, PolicyError> {
+        self.require_quorum(note.open(&self.keys)?)
+    }
+
+    fn require_quorum(&self, opened: OpenedNote) -> Result<CertifiedCheckpoint, PolicyError> {
         let other_times = self.other_times(opened.note())?;
         let quorum_time = self.quorum_time(&opened, &other_times, u64::MAX)?;
         let others = self.other_witnesses.iter().zip(other_times);
