@@ -26,7 +26,8 @@ pub(crate) fn follow(
     chain.accept_weaker_sets(true);
     for proof in changes.epochs {
         // Those before the replicas that the policy names lead to others, and are passed over.
-        if chain.follow(link(proof)?).is_err() && chain.epoch().is_some() {
+        let is_followed = link(proof).is_some_and(|link| chain.follow(link).is_ok());
+        if !is_followed && chain.epoch().is_some() {
             return None;
         }
     }

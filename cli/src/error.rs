@@ -95,6 +95,9 @@ pub(crate) enum CliError {
     Policy { path: PathBuf, source: PolicyFileError },
     #[error("receipt {}: {source}", path.display())]
     Receipt { path: PathBuf, source: ReceiptError },
+    /// A proof is cosigned by nodes that the policy does not know.
+    #[error("{0}")]
+    UnknownSigners(String),
     #[error(transparent)]
     Archive(#[from] ArchiveError),
     /// An error after some of the work was done.
@@ -191,6 +194,12 @@ impl CliError {
                 Exit::Unverified,
                 "the file was changed or truncated, or is not a receipt: get it again from where it came from",
             ),
+            Self::UnknownSigners(_) => (
+                Exit::Unverified,
+                "if nodes were replaced, ask the sender to run `quorate policy membership` on this proof, and put the file that it \
+                 writes beside the proof; a forgery can look the same, so keep your policy, and do not rely on \
+                 the proof until it verifies (docs/membership-file.md)",
+            ),
             Self::Archive(error) => archive_advice(error),
             Self::Io { .. } => (Exit::Error, ""),
             Self::ReaderGone => (Exit::Done, ""),
@@ -203,6 +212,7 @@ impl CliError {
         match self {
             Self::Partly { source, .. } | Self::Proven { source, .. } => source.reason(),
             Self::Client(error) => client_reason(error),
+            Self::UnknownSigners(_) => "unknown_signers",
             Self::Io { .. } | Self::Archive(ArchiveError::Io { .. } | ArchiveError::Absent { .. }) => "file",
             error => error.exit().0.reason(),
         }

@@ -37,6 +37,7 @@ mod copy;
 mod error;
 mod evidence;
 mod gate;
+mod membership;
 mod output;
 mod process;
 mod renewal;

@@ -60,6 +60,7 @@
 //! | read the past | [`ReadOptions::at`], [`Ledger::index_at`], [`Ledger::history`] |
 //! | follow the log | [`Ledger::subscribe`], [`Ledger::transaction`], [`Ledger::transactions`] |
 //! | prove something to others | [`Committed::receipt`], [`Ledger::receipt_for`], [`Ledger::state_receipt`], [`Receipt`] |
+//! | verify receipts after nodes were replaced | [`Client::membership_file`], [`Ledger::anchor`], [`Signers`] |
 //! | remember what was trusted | [`FileTrust`], [`ReadOnlyTrust`], [`MemoryTrust`], or a [`TrustStore`] of your own |
 //! | compare the replicas | [`Ledger::compare_replicas`], [`ClientBuilder::agreement`] |
 //! | say who is calling | [`ClientBuilder::api_key`], [`ApiKey`], [`ClientBuilder::identity_pem`] |
@@ -128,6 +129,9 @@ pub use ledger::Ledger;
 pub use options::{Agreement, CheckpointOptions, Consistency, ReadOptions};
 pub use quorate_core::precondition::Precondition;
 pub use quorate_time::{to_micros, to_system_time};
+pub use quorate_verifier::{
+    Anchor, MembershipFile, MembershipFileError, ReceiptRefusal, Signers, UnknownSigners,
+};
 pub use transaction::{PutOptions, Transaction, Wait};
 pub use trust::{Attempt, FileTrust, ForkGuard, MemoryTrust, ReadOnlyTrust, Swap, TrustStore};
 pub use values::{

@@ -335,7 +335,6 @@ impl KnownEpochs {
         own_key: Option<Hash>,
         accepts_weaker_sets: bool,
     ) -> Self {
-        let knows_system = given.log(cluster.ledger(&LedgerName::system()).as_str()).is_some();
         let mut chain = EpochChain::begin(Policy::clone(&given), cluster.clone()).ok();
         if let Some((chain, own_key)) = chain.as_mut().zip(own_key) {
             chain.trust_administrator(own_key);
@@ -345,7 +344,7 @@ impl KnownEpochs {
             own_key,
             accepts_weaker_sets,
             exempt_until: 0,
-            chain: chain.filter(|_| knows_system),
+            chain,
             proofs: Vec::new(),
             addresses: BTreeSet::new(),
             evidence: Vec::new(),

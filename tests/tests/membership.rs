@@ -372,7 +372,8 @@ fn a_drained_node_hands_over_and_is_not_ready_until_that_is_undone() {
     cluster.wait_ready();
 }
 
-/// A client that was away while the nodes changed needs no new policy: it follows the chain of epochs.
+/// A client that was away while the nodes changed needs no new policy: it follows the chain of epochs. So does a reader
+/// who verifies proofs offline, after every node has been replaced.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn who_was_away_over_four_changes_goes_on_with_the_policy_of_the_beginning() {
     let mut cluster = Cluster::start(3);
@@ -381,6 +382,7 @@ async fn who_was_away_over_four_changes_goes_on_with_the_policy_of_the_beginning
         before.ledger("default").commit(Transaction::new().put("k", "before")).await.unwrap();
         before.flush().await.unwrap();
     }
+    issue_proofs(&cluster, "old");
     // From nodes 1, 2, 3 to nodes 3, 4, 5.
     for new in [cluster.new_node(), cluster.new_node()] {
         operate(&cluster, &["member", "promote", &new.to_string()]);
@@ -404,6 +406,75 @@ async fn who_was_away_over_four_changes_goes_on_with_the_policy_of_the_beginning
         let (out, errors) = (String::from_utf8_lossy(&ran.stdout), String::from_utf8_lossy(&ran.stderr));
         assert!(ran.status.success() && out.contains("after"), "{out}{errors}");
     }
+
+    let last = cluster.new_node();
+    operate(&cluster, &["member", "replace", "3", "--by", &last.to_string()]);
+    cluster.forget(3);
+    issue_proofs(&cluster, "later");
+    the_first_policy_verifies_new_proofs(&cluster);
+    the_current_policy_verifies_old_proofs(&cluster);
+}
+
+/// Saves a receipt and a range in a new directory.
+fn issue_proofs(cluster: &Cluster, directory: &str) {
+    fs::create_dir(cluster.path().join(directory)).unwrap();
+    operate(cluster, &["put", directory, "genuine", "--receipt", &format!("{directory}/put.tlog-proof")]);
+    operate(cluster, &["export", "--since", "1h", "--out", &format!("{directory}/rows.csv")]);
+}
+
+/// Runs a command without endpoints, and returns `verified` or the reason of its failure.
+fn offline(cluster: &Cluster, policy: &str, command: &str) -> String {
+    let shell =
+        Shell::of(cluster).with("QUORATE_POLICY", policy).with("QUORATE_ENDPOINTS", "https://127.0.0.1:1");
+    let ran = shell.run(command.split(' ').chain(["-o", "json"]));
+    if ran.code == 0 {
+        return "verified".to_owned();
+    }
+    assert_eq!(ran.code, 10, "{command}: {}{}", ran.stdout, ran.stderr);
+    let error: serde_json::Value = serde_json::from_str(ran.stderr.lines().last().unwrap()).unwrap();
+    error["reason"].as_str().unwrap().to_owned()
+}
+
+/// The policy lists one ledger and no current member, like that of a ledger that was published on the first day.
+fn the_first_policy_verifies_new_proofs(cluster: &Cluster) {
+    let first = "client/default.policy";
+    let reader = Shell::of(cluster).with("QUORATE_POLICY", first).with("QUORATE_TRUST_DIR", "public-trust");
+    let read = reader.run(["get", "later"]);
+    assert!(read.stdout.contains("genuine"), "{}", read.stderr);
+
+    operate(cluster, &["ledger", "freeze", "default", "--reason", "the year is over"]);
+    operate(cluster, &["ledger", "archive", "default", "--to", "archived"]);
+    for command in [
+        "verify --receipt later/put.tlog-proof",
+        "verify --range later/rows.csv",
+        "ledger verify archived --receipt old/put.tlog-proof",
+    ] {
+        assert_eq!(offline(cluster, first, command), "verified", "{command}");
+        assert_eq!(
+            offline(cluster, first, &format!("{command} --membership none")),
+            "unknown_signers",
+            "{command}"
+        );
+    }
+
+    let rows = cluster.path().join("later/rows.csv");
+    fs::write(&rows, fs::read_to_string(&rows).unwrap().replace("genuine", "altered")).unwrap();
+    assert_eq!(offline(cluster, first, "verify --range later/rows.csv"), "unverified");
+    assert_eq!(offline(cluster, first, "verify --range later/rows.csv --membership none"), "unverified");
+}
+
+fn the_current_policy_verifies_old_proofs(cluster: &Cluster) {
+    operate(cluster, &["policy", "export", "--follow", "--out", "current.policy"]);
+    let outcomes = || {
+        let commands = ["verify --receipt old/put.tlog-proof", "verify --range old/rows.csv"];
+        commands.map(|command| offline(cluster, "current.policy", command))
+    };
+    assert_eq!(outcomes(), ["unknown_signers"; 2]);
+    operate(cluster, &["policy", "membership", "old"]);
+    assert_eq!(outcomes(), ["verified"; 2]);
+    // Saving another receipt keeps the anchors.
+    operate(cluster, &["get", "old", "--receipt", "old/get.tlog-proof"]);
+    assert_eq!(outcomes(), ["verified"; 2]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

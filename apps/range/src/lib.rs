@@ -27,4 +27,4 @@ pub use export::export;
 pub use row::encode;
 pub use rows_file::Format;
 pub use summary::{End, Summary};
-pub use verify::verify;
+pub use verify::{checkpoints, verify, verify_with};

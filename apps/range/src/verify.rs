@@ -4,16 +4,18 @@
 //! must give the edge in the inclusion path of the last leaf, so no leaf between them is changed or missing. Commit times never
 //! decrease, so a leaf on either side of the range shows that none lies outside. Nothing is established before the last line.
 
+use std::collections::BTreeSet;
 use std::io::Read;
 
 use quorate_core::display::{self, shorten};
 use quorate_core::entry::{Leaf, OpKind, Operation, Salt, TransactionLeaf, meta_digest};
 use quorate_core::hash::{Hash, leaf_hash};
-use quorate_core::policy::{CertifiedCheckpoint, Policy};
+use quorate_core::note::SignedNote;
+use quorate_core::policy::{CertifiedCheckpoint, Policy, PolicyError};
 use quorate_core::position::{LogIndex, Micros, TreeSize};
 use quorate_core::proof::inclusion;
 use quorate_core::tree::Frontier;
-use quorate_verifier::edge_before;
+use quorate_verifier::{Signers, edge_before};
 
 use crate::error::VerifyError;
 use crate::proof_file::{Eraser, Record, Records, erase_of};
@@ -29,6 +31,14 @@ use crate::summary::{End, Summary};
 /// # Errors
 /// [`VerifyError`] names the first line or row that does not verify.
 pub fn verify(policy: &Policy, rows: impl Read, proof: impl Read) -> Result<Summary, VerifyError> {
+    verify_with(&Signers::new(policy), rows, proof)
+}
+
+/// Like [`verify`], for a range that other nodes than those of the policy may have signed.
+///
+/// # Errors
+/// As [`verify`].
+pub fn verify_with(signers: &Signers, rows: impl Read, proof: impl Read) -> Result<Summary, VerifyError> {
     let mut proof = Records::open(proof)?;
     let (Record::Range { since, until }, Record::Checkpoint(note)) = (proof.read()?, proof.read()?) else {
         return Err(proof.problem("expected the range and its checkpoint"));
@@ -36,8 +46,8 @@ pub fn verify(policy: &Policy, rows: impl Read, proof: impl Read) -> Result<Summ
     if until.is_some_and(|until| until <= since) {
         return Err(proof.problem("the range ends before it begins"));
     }
-    let summary = Summary::new(since, policy.open(&note)?);
-    let mut verifier = Verifier { policy, proof, rows: Rows::open(rows)?, until, eraser: None, summary };
+    let summary = Summary::new(since, open(signers, &note)?);
+    let mut verifier = Verifier { signers, proof, rows: Rows::open(rows)?, until, eraser: None, summary };
     verifier.leaves()?;
     verifier.proof.end()?;
     if verifier.rows.read()?.is_some() {
@@ -46,8 +56,34 @@ pub fn verify(policy: &Policy, rows: impl Read, proof: impl Read) -> Result<Summ
     Ok(verifier.summary)
 }
 
+/// The distinct checkpoints in a proof file, unverified: that of the range, and those of erasures during the export.
+///
+/// # Errors
+/// [`VerifyError`] if the file is malformed.
+pub fn checkpoints(proof: impl Read) -> Result<Vec<SignedNote>, VerifyError> {
+    let mut proof = Records::open(proof)?;
+    let mut notes = BTreeSet::new();
+    loop {
+        match proof.read()? {
+            Record::Checkpoint(note) | Record::Eraser(Eraser { note, .. }) if !note.is_empty() => {
+                notes.insert(note);
+            }
+            Record::Last { .. } => break,
+            _ => {}
+        }
+    }
+    notes
+        .iter()
+        .map(|note| SignedNote::parse(note).map_err(|error| VerifyError::Policy(error.into())))
+        .collect()
+}
+
+fn open(signers: &Signers, note: &str) -> Result<CertifiedCheckpoint, PolicyError> {
+    signers.certify(SignedNote::parse(note)?)
+}
+
 struct Verifier<'a> {
-    policy: &'a Policy,
+    signers: &'a Signers,
     proof: Records<'a>,
     rows: Rows<'a>,
     until: Option<Micros>,
@@ -208,7 +244,7 @@ impl Verifier<'_> {
     }
 
     fn eraser(&self, eraser: &Eraser) -> Result<TransactionLeaf, VerifyError> {
-        let later = (!eraser.note.is_empty()).then(|| self.policy.open(&eraser.note)).transpose()?;
+        let later = (!eraser.note.is_empty()).then(|| open(self.signers, &eraser.note)).transpose()?;
         let checkpoint = later.as_ref().unwrap_or(&self.summary.checkpoint);
         if checkpoint.checkpoint().origin != self.summary.checkpoint.checkpoint().origin {
             return Err(self.proof.problem("the erasure is in another ledger"));

@@ -2,7 +2,8 @@
 
 use std::{io::BufRead as _, path::Path, sync::Arc};
 
-use quorate_core::{name::LedgerName, note::SignedNote, text};
+use prost::Message as _;
+use quorate_core::{epochs::membership_file_name, name::LedgerName, note::SignedNote, text};
 
 use super::{
     format::{
@@ -52,6 +53,9 @@ impl Archive {
         durable::create_dir(making)?;
         let manifest = self.manifest();
         durable::write(&making.join(POLICY), manifest.policy.to_string().as_bytes())?;
+        if let Some(changes) = self.changes_of_replicas().filter(|changes| changes.epochs.len() > 1) {
+            durable::write(&making.join(membership_file_name(&manifest.cluster)), &changes.encode_to_vec())?;
+        }
         for ledger in &manifest.ledgers {
             self.export_ledger(&making.join(ledger.name.as_str()), ledger, recipients, &mut progress)?;
         }

@@ -5,12 +5,13 @@
 //! ledger is fine.
 
 use std::{
-    io,
+    io::{self, BufRead},
     path::{Path, PathBuf},
     sync::Arc,
 };
 
 use quorate_core::{
+    epochs::membership_file_name,
     name::{ClusterOrigin, LedgerName},
     note::SignedNote,
     policy::{Policy, PolicyFileError},
@@ -115,6 +116,24 @@ impl Export {
         policy_over(&self.policy, policy)
     }
 
+    /// The signed checkpoint of a ledger, unverified.
+    ///
+    /// # Errors
+    /// [`ArchiveError`] if it is missing or malformed.
+    pub fn note(&self, ledger: &LedgerName) -> Result<SignedNote, ArchiveError> {
+        let file = format!("{ledger}/{CHECKPOINT}");
+        let note = String::from_utf8_lossy(&must_read(&*self.storage, &file)?).into_owned();
+        SignedNote::parse(&note).map_err(|error| ArchiveError::file(self.path(&file), error))
+    }
+
+    /// Opens the membership file, which an export has if the cluster's members had changed.
+    ///
+    /// # Errors
+    /// [`ArchiveError`] if the storage fails.
+    pub fn membership_file(&self) -> Result<Option<Box<dyn BufRead>>, ArchiveError> {
+        self.storage.open(&membership_file_name(&self.cluster))
+    }
+
     /// Recomputes everything and compares it with the checkpoints, which `policy` must accept. `each` gets
     /// every block in order, before the blocks after it are checked. So do not trust what it collects until
     /// this has returned without an error.
@@ -136,10 +155,8 @@ impl Export {
         policy: &Policy,
         each: &mut impl FnMut(&LedgerName, &Block),
     ) -> Result<VerifiedLedger, ArchiveError> {
-        let file = format!("{name}/{CHECKPOINT}");
-        let path = self.path(&file);
-        let note = String::from_utf8_lossy(&must_read(&*self.storage, &file)?).into_owned();
-        let note = SignedNote::parse(&note).map_err(|error| ArchiveError::file(&path, error))?;
+        let path = self.path(&format!("{name}/{CHECKPOINT}"));
+        let note = self.note(name)?;
         if note.checkpoint().origin != self.cluster.ledger(name).as_str() {
             let problem = format!("it is of {}, and not of ledger {name}", note.checkpoint().origin);
             return Err(ArchiveError::file(path, problem));

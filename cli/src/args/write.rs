@@ -8,6 +8,7 @@ use serde::Serialize;
 
 use super::position::Position;
 use crate::error::{CliError, Exit};
+use crate::membership;
 use crate::output::json::{Bytes, Checkpoint};
 use crate::output::text;
 use crate::process::fill_random;
@@ -154,6 +155,7 @@ impl WriteArgs {
                 next: format!("`quorate tx {} --receipt FILE` saves the receipt", committed.index),
                 source: Box::new(source.into()),
             })?;
+            membership::save_beside(session, path).await;
         }
         self.report(session, key, &name, &committed, done)
     }

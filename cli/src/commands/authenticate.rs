@@ -15,6 +15,7 @@ use super::notarize::LISTED;
 use crate::args::{ArtifactArgs, Global, LogArgs, parse_key_id, read_file};
 use crate::error::{CliError, Exit};
 use crate::gate::{BreakGlassArgs, Checks, with_session};
+use crate::membership;
 use crate::output::json::{self, Checkpoint};
 use crate::output::notary::warnings;
 use crate::output::profile::Concern;
@@ -184,6 +185,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         };
         if let Some(directory) = &args.receipt_dir {
             notary.save_receipts(&authentication, directory).await?;
+            membership::save_in(session, directory).await;
         }
         report(session, args, &authentication, warnings(&artifacts), watch.elapsed())
     })

@@ -8,6 +8,7 @@ use tempfile::NamedTempFile;
 
 use crate::args::{ArchiveArgs, Global, TimeRangeArgs};
 use crate::error::{CliError, Exit};
+use crate::membership;
 use crate::output::range::{self, Document};
 use crate::output::text;
 use crate::process::StopSignal;
@@ -94,7 +95,14 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         // The rows come last, so that new rows never lack their proof.
         files.1.persist()?;
         files.0.persist()?;
-        report(session, args, &proof, &summary)
+        let membership = membership::save_beside(session, &proof).await;
+        let exit = report(session, args, &proof, &summary)?;
+        if let Some(file) = membership {
+            session
+                .output
+                .hint(&format!("send {} too, because the cluster's members have changed", file.display()));
+        }
+        Ok(exit)
     })
 }
 

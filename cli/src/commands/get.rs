@@ -11,6 +11,7 @@ use serde::Serialize;
 
 use crate::args::{ArchiveArgs, AtArgs, Global, KeyArgs, parse_nonzero_duration};
 use crate::error::{CliError, Exit};
+use crate::membership;
 use crate::output::json::{Checkpoint, Item};
 use crate::output::{text, time};
 use crate::session::{Session, reading};
@@ -75,6 +76,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         if let Some(path) = &args.receipt {
             let receipt = session.ledger.state_receipt(&key).await?;
             write_atomically(path, receipt.to_string().as_bytes())?;
+            membership::save_beside(session, path).await;
         }
         report(session, args, &key, at, &read)
     })

@@ -9,6 +9,7 @@ use serde::Serialize;
 
 use crate::args::{ArtifactArgs, Global, RecordArgs};
 use crate::error::{CliError, Exit};
+use crate::membership;
 use crate::output::json::{Artifact, Checkpoint};
 use crate::output::notary::warnings;
 use crate::output::{Table, text, time};
@@ -86,6 +87,9 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             retrust: args.retrust,
         };
         let recorded = session.notary().notarize_with_sboms(&artifacts, &options, &args.sbom).await?;
+        if let Some(directory) = &args.receipt_dir {
+            membership::save_in(session, directory).await;
+        }
         report(session, &recorded, &options.claim, args.receipt_dir.as_deref(), watch.elapsed())
     })
 }

@@ -16,6 +16,7 @@ use crate::output::{Table, text};
 use crate::session::online;
 
 mod follow;
+mod membership;
 mod publish;
 
 /// Show or export the trust policy
@@ -50,6 +51,19 @@ separate channel, such as by phone.
         /// Follow even to a set of cosigners that tolerates fewer lying nodes, without an administrator's signature on the change
         #[arg(long, requires = "follow")]
         accept_weaker: bool,
+    },
+    /// Save the proofs of membership changes beside receipts, ranges or archives that were already issued
+    #[command(after_help = "\
+Writes quorate-ID.membership into the directory of each proof. With that file, a policy from before
+a node was replaced verifies later proofs offline, and a current policy verifies the receipts and
+ranges that former members signed. See docs/membership-file.md.
+
+  quorate policy membership receipts
+  quorate policy membership old.tlog-proof march.csv")]
+    Membership {
+        /// Receipt, exported range, archived ledger, or directory of receipts and ranges
+        #[arg(value_name = "PATH", default_value = ".")]
+        paths: Vec<PathBuf>,
     },
     /// Write the file from which anyone can set up a client for a public ledger (--ledger)
     #[command(after_help = "\
@@ -104,6 +118,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let ledger = ledger.as_str();
     match &args.command {
         Command::Show => show(global, &files, &policy),
+        Command::Membership { paths } => membership::run(global, paths),
         Command::Publish { out } => publish::run(global, out),
         Command::Export { out, follow, accept_weaker } => match policy_files::for_ledger(&policy, ledger) {
             Some(policy) if !follow => export(global, policy, out.as_deref()),

@@ -10,6 +10,7 @@ use serde::Serialize;
 
 use crate::args::{ArchiveArgs, Global, Position};
 use crate::error::{CliError, Exit};
+use crate::membership;
 use crate::output::json::{Checkpoint, Operation, operation_word};
 use crate::output::{Table, notary, text, time};
 use crate::session::{Session, reading};
@@ -77,6 +78,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         let login = LoginMeta::key_id_in(&receipt.extra().meta);
         if let Some(path) = &args.receipt {
             write_atomically(path, receipt.to_string().as_bytes())?;
+            membership::save_beside(session, path).await;
         }
         let certified = verified.checkpoint();
         let document = Document {

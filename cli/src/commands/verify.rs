@@ -6,7 +6,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use quorate_client::files::read_receipt;
-use quorate_client::{Checkpoint as OldCheckpoint, Hash, Receipt, VerifiedReceipt};
+use quorate_client::{Checkpoint as OldCheckpoint, Hash, Receipt, ReceiptRefusal, VerifiedReceipt};
 use quorate_context::policy_files;
 use quorate_core::name::Origin;
 use quorate_notary::authorship::{not_signed_by, signer_of};
@@ -15,6 +15,7 @@ use serde::Serialize;
 
 use crate::args::{ArchiveArgs, Global, KeyAs, parse_key_id};
 use crate::error::{CliError, Exit};
+use crate::membership::MembershipArgs;
 use crate::output::json::{Artifact, Bytes, Checkpoint, Item};
 use crate::output::{Table, notary, text, time};
 use crate::session::{Session, reading};
@@ -27,6 +28,9 @@ use crate::session::{Session, reading};
 Verification requires only a trust policy, not a cluster or a trust store. The cluster is contacted
 only with --old-policy. If an artifact is given, the receipt must cover it. Exits with code 10 if
 verification fails, or 4 if the artifact is recorded as not trusted.
+
+If nodes were replaced, the proofs of those changes are read from the membership file beside the
+proof (see docs/membership-file.md). Without it, the reason of the failure is unknown_signers.
 
 For a range, every row must be genuine and none may be missing. A genuine export of another range
 verifies too, so give the times and the --ledger that you asked for (see docs/ranges.md).
@@ -62,6 +66,9 @@ pub(crate) struct Args {
     old_policy: Vec<PathBuf>,
 
     #[command(flatten)]
+    membership: MembershipArgs,
+
+    #[command(flatten)]
     range: range::Args,
 
     #[command(flatten)]
@@ -92,6 +99,12 @@ struct Document {
     checkpoint: Checkpoint,
     /// With `--old-policy`: the present cluster, whose history begins with that of the receipt.
     continued_by: Option<ContinuedBy>,
+    /// If former members signed `checkpoint`: the certified checkpoint that extends it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    anchor: Option<Checkpoint>,
+    /// If later members signed `checkpoint`: the epoch to which the membership file was followed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    epoch: Option<String>,
 }
 
 /// The cluster that continues the history of a receipt.
@@ -106,20 +119,28 @@ struct ContinuedBy {
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    let policy = if args.old_policy.is_empty() { &global.settings()?.policy } else { &args.old_policy };
-    let policy = policy_files::load(policy)?;
+    let policy_paths = if args.old_policy.is_empty() { &global.settings()?.policy } else { &args.old_policy };
+    let policy = policy_files::load(policy_paths)?;
+    let proof = args.range.proof().unwrap_or_else(|| args.receipt().to_owned());
+    let beside: Vec<&Path> = policy_paths.iter().chain([&proof]).map(PathBuf::as_path).collect();
+    let found = args.membership.find(&policy, &beside)?;
     if let Some(rows) = &args.range.range {
-        return range::run(global, &args.range, rows, &policy);
+        return range::run(global, &args.range, rows, &proof, &found);
     }
     let because = |source| CliError::Receipt { path: args.receipt().to_owned(), source };
     let receipt = Receipt::parse(&read_receipt(args.receipt())?).map_err(because)?;
-    let verified = receipt.verify(&policy).map_err(because)?;
+    let verified = found.signers.verify_receipt(&receipt).map_err(|refusal| match refusal {
+        ReceiptRefusal::UnknownSigners(unknown) => found.unknown_signers(proof.display(), &unknown),
+        ReceiptRefusal::Invalid(source) => because(source),
+    })?;
     let signer = signer_of(&verified)?;
     if let Some(why) = not_signed_by(&args.signed_by, signer.as_ref()) {
         let next = "it does not show that the holder of this key wrote it; only receipts of transactions carry signatures";
         return Err(CliError::unverified(format!("what {} proves is {why}", args.receipt().display()), next));
     }
     let mut document = describe(args, &verified);
+    document.anchor = found.signers.anchor_of(receipt.note()).as_ref().map(Checkpoint::of);
+    document.epoch = found.signers.epoch_of(receipt.note()).map(|(epoch, _)| epoch.to_string());
     document.signed_by = signer.map(|signer| signer.key_id().to_string());
     if let Some(key) = &args.key {
         let key = args.key_as.encoding.decode(key)?;
@@ -139,7 +160,9 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             Some(reading(global, &args.archive, async |session| continued(session, old).await)?);
     }
     let output = global.output();
-    output.result("receipt", &document, |document| table(document, &verified))?;
+    output.result("receipt", &document, |document| {
+        table(document, &verified, &found.explain(receipt.note()))
+    })?;
     if exit == Exit::NotFound {
         output.warn("the receipt is valid, and it says that the artifact must not be relied on");
     }
@@ -188,6 +211,8 @@ fn describe(args: &Args, verified: &VerifiedReceipt) -> Document {
         artifact: None,
         verified: true,
         continued_by: None,
+        anchor: None,
+        epoch: None,
         checkpoint: Checkpoint::of(verified.checkpoint()),
     }
 }
@@ -239,7 +264,7 @@ fn about(args: &Args, verified: &VerifiedReceipt, argument: &OsString) -> Result
     })
 }
 
-fn table(document: &Document, verified: &VerifiedReceipt) -> String {
+fn table(document: &Document, verified: &VerifiedReceipt, membership: &str) -> String {
     let origin = text::line(&document.checkpoint.origin);
     let what = match verified {
         VerifiedReceipt::Transaction(_) => {
@@ -251,6 +276,7 @@ fn table(document: &Document, verified: &VerifiedReceipt) -> String {
         }
     };
     let mut lines = format!("verified: {what}\n{}\n", text::certified_by(verified.checkpoint()));
+    lines.push_str(membership);
     if let Some(by) = &document.continued_by {
         lines.push_str(&format!(
             "in the history of {} ({} under lineage/{} in its _system), at size {}\n",
@@ -302,6 +328,8 @@ mod tests {
             verified: true,
             checkpoint: checkpoint(),
             continued_by: None,
+            anchor: None,
+            epoch: None,
         };
         let expected = format!(
             r#"{{"schema": 1,"kind": "receipt","receipt": "r","proves": "transaction","index": "17","time": "t","author": "anonymous","signed_by": null,"items": [{{{ITEM}}}],"artifact": {ARTIFACT},"verified": true,"checkpoint": {{{CHECKPOINT}}},"continued_by": null}}"#

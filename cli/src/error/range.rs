@@ -56,8 +56,7 @@ impl CliError {
             VerifyError::ReadProof(error) => Self::io("read", proof)(error),
             VerifyError::Policy(_) => Self::unverified(
                 format!("{}: {error}", proof.display()),
-                "a range needs the policy of its own ledger, with the nodes at the time of the export; `quorate policy show` \
-                 shows which logs and keys yours has",
+                "a range needs the policy of its own ledger; `quorate policy show` shows which logs and keys yours has",
             ),
             VerifyError::Proof { .. } => Self::unverified(
                 format!("{}: {error}", proof.display()),

@@ -10,6 +10,9 @@ pub(crate) fn certified_by(certified: &CertifiedCheckpoint) -> String {
     let names = certified.cosigners().map(|(key, _)| key.name());
     let names = names.chain(certified.other_cosigners().map(|(key, _)| key.name()));
     let names: Vec<String> = names.map(short_name).collect();
+    if names.is_empty() {
+        return format!("signed at size {} by its log", certified.checkpoint().size);
+    }
     format!("certified at size {} by {}", certified.checkpoint().size, names.join(", "))
 }
 

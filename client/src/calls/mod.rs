@@ -22,6 +22,7 @@ mod lineage;
 mod log;
 mod login;
 mod members;
+mod membership_file;
 mod newest;
 mod proofs;
 mod read_ahead;

@@ -15,6 +15,7 @@ mod own_writes;
 mod reload_credentials;
 mod reload_policy;
 mod shared_gets;
+mod signers;
 mod silence;
 mod subscribe;
 mod support;

@@ -16,10 +16,12 @@ mod epoch;
 mod error;
 mod get;
 mod history;
+mod membership_file;
 mod note_cache;
 mod policies;
 pub mod registry;
 mod scan;
+mod signers;
 #[cfg(test)]
 mod tests;
 mod values;
@@ -31,9 +33,11 @@ pub use epoch::follow_epoch;
 pub use error::Distrust;
 pub use get::{get, get_many, get_transaction};
 pub use history::{HistoryPosition, history};
+pub use membership_file::{Anchor, MembershipFile, MembershipFileError};
 pub use note_cache::NoteCache;
 pub use policies::{ClusterPolicyError, cluster_of, one_policy};
 pub use scan::{ScanPosition, scan};
+pub use signers::{ReceiptRefusal, Signers, UnknownSigners};
 pub use values::{
     CommitRecord, Entry, HistoryEntry, KeyState, LogRecord, OperationRecord, TransactionId,
     TransactionRecord, Value, Written, author_from_meta, author_of, transaction_record, unverified_entry,

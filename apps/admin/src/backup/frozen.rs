@@ -114,6 +114,9 @@ async fn export(
     }
     let name = LedgerName::new(&ledger.name)?;
     let mut writer = Writer::open(&segments, client.cluster())?;
+    if let Ok(epochs) = client.membership_file().await?.to_bytes() {
+        writer.keep_epochs(epochs);
+    }
     let system = copy_ledger(client, &mut writer, &LedgerName::system(), None, progress).await?;
     let whole = CheckpointOptions::at_size(ledger.size.unwrap_or_default()).wait(CHECKPOINT_WITHIN);
     let own = copy_ledger(client, &mut writer, &name, Some(whole), progress).await?;

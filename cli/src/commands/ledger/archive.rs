@@ -6,12 +6,13 @@ use quorate_admin::backup::{archive_ledger, archive_ledger_to_store};
 use quorate_archive::{Export, FrozenLedger, LatestWrite, Lookup, ReceiptLeaf};
 use quorate_archive_s3::Location;
 use quorate_client::files::read_receipt;
-use quorate_client::{Policy, Receipt};
+use quorate_client::{Policy, Receipt, Signers};
 use serde::Serialize;
 
 use crate::args::{Global, IdentityArgs, KeyAs, RecipientArgs};
 use crate::commands::backup::{destination, show_progress};
 use crate::error::{CliError, Exit};
+use crate::membership::{Found, MembershipArgs};
 use crate::output::json::{Bytes, Checkpoint};
 use crate::output::{Table, text};
 use crate::session::online;
@@ -46,6 +47,8 @@ pub(super) struct VerifyArgs {
     receipt: Option<PathBuf>,
     #[command(flatten)]
     identities: IdentityArgs,
+    #[command(flatten)]
+    membership: MembershipArgs,
 }
 
 /// The document `archived_ledger`.
@@ -110,8 +113,11 @@ pub(super) fn verify(global: &Global, args: &VerifyArgs) -> Result<Exit, CliErro
     let key = args.key.as_deref().map(|key| args.key_as.encoding.decode(key)).transpose()?;
     let export = Export::open_in(args.dir.open()?)?.decrypt_with(args.identities.read()?);
     let (policy, origin) = global.archive_policy(export.policy(), |policy| export.policy_over(policy))?;
-    let receipt = args.receipt.as_deref().map(|path| verified_receipt(path, &policy)).transpose()?;
-    let found = export.look_up(&policy, Lookup { key: key.as_deref(), receipt: receipt.as_ref() })?;
+    let membership = find_membership(global, args, &export, &policy)?;
+    let policy = policy_of_signers(args, &export, &membership)?.unwrap_or(&policy);
+    let receipt =
+        args.receipt.as_deref().map(|path| verified_receipt(path, &membership.signers)).transpose()?;
+    let found = export.look_up(policy, Lookup { key: key.as_deref(), receipt: receipt.as_ref() })?;
     let mut document = document(&args.dir, &found.ledger, origin);
     if let Some(path) = &args.receipt {
         if !found.has_receipt {
@@ -132,8 +138,42 @@ pub(super) fn verify(global: &Global, args: &VerifyArgs) -> Result<Exit, CliErro
     Ok(exit)
 }
 
-fn verified_receipt(path: &Path, policy: &Policy) -> Result<ReceiptLeaf, CliError> {
-    let leaf = Receipt::parse(&read_receipt(path)?).and_then(|receipt| ReceiptLeaf::verify(&receipt, policy));
+fn find_membership(
+    global: &Global,
+    args: &VerifyArgs,
+    export: &Export,
+    policy: &Policy,
+) -> Result<Found, CliError> {
+    let policy_paths = global.settings()?.policy;
+    let beside: Vec<&Path> = policy_paths.iter().map(PathBuf::as_path).collect();
+    let mut found = args.membership.find(policy, &beside)?;
+    if !args.membership.is_given()
+        && let Ok(Some(file)) = export.membership_file()
+    {
+        found.add(format_args!("the membership file in {}", args.dir), file);
+    }
+    Ok(found)
+}
+
+/// The policy for the cosigner set that signed all checkpoints of the archive. If there is none, verification will say why.
+fn policy_of_signers<'a>(
+    args: &VerifyArgs,
+    export: &Export,
+    found: &'a Found,
+) -> Result<Option<&'a Policy>, CliError> {
+    let notes: Vec<_> = export.ledgers().iter().filter_map(|ledger| export.note(ledger).ok()).collect();
+    if let Some(unknown) = notes.iter().find_map(|note| found.signers.unknown(note)) {
+        // An altered archive is reported as such, whoever signed it.
+        export.look_up(found.signers.logs_only(), Lookup { key: None, receipt: None })?;
+        return Err(found.unknown_signers(&args.dir, &unknown));
+    }
+    Ok(found.signers.policy_for_all(&notes))
+}
+
+/// The signers of the receipt need not be known, because the caller requires that its checkpoint is in the archived history.
+fn verified_receipt(path: &Path, signers: &Signers) -> Result<ReceiptLeaf, CliError> {
+    let leaf = Receipt::parse(&read_receipt(path)?)
+        .and_then(|receipt| ReceiptLeaf::verify(&receipt, signers.logs_only()));
     leaf.map_err(|source| CliError::Receipt { path: path.to_owned(), source })
 }
 

@@ -3,12 +3,13 @@
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-use quorate_client::{Micros, Policy};
+use quorate_client::Micros;
 use quorate_core::name::Origin;
-use quorate_range::Summary;
+use quorate_range::{Summary, VerifyError};
 
 use crate::args::{Global, parse_since, parse_until};
 use crate::error::{CliError, Exit};
+use crate::membership::Found;
 use crate::output::range::{Document, proof_beside};
 use crate::output::time::rfc3339;
 
@@ -32,24 +33,50 @@ pub(super) struct Args {
     until: Option<Micros>,
 }
 
-pub(super) fn run(global: &Global, args: &Args, rows: &Path, policy: &Policy) -> Result<Exit, CliError> {
-    let proof = args.proof.clone().unwrap_or_else(|| proof_beside(rows));
-    let open = |path: &Path| File::open(path).map_err(CliError::io("read", path));
-    let summary = quorate_range::verify(policy, open(rows)?, open(&proof)?)
-        .map_err(CliError::in_range(rows, &proof))?;
+impl Args {
+    /// The proof file, if a range is to be verified.
+    pub(super) fn proof(&self) -> Option<PathBuf> {
+        self.proof.clone().or_else(|| self.range.as_deref().map(proof_beside))
+    }
+}
+
+pub(super) fn run(
+    global: &Global,
+    args: &Args,
+    rows: &Path,
+    proof: &Path,
+    found: &Found,
+) -> Result<Exit, CliError> {
+    let summary = verify(rows, proof, found)?;
     if let Some(difference) = difference(global, args, &summary)? {
         let message = format!("{} is genuine, but {difference}", rows.display());
         return Err(CliError::unverified(message, "ask for an export of the range that you need"));
     }
     let output = global.output();
-    output.result("range", &Document::of(rows, &proof, &summary), |document| {
-        document.table("verified", &summary)
+    output.result("range", &Document::of(rows, proof, &summary), |document| {
+        document.table("verified", &summary) + &found.explain(summary.checkpoint.note())
     })?;
     if args.since.is_none() || args.until.is_none() {
         output
             .hint("check that this is the range that you asked for, or require it with --since and --until");
     }
     Ok(Exit::Done)
+}
+
+fn verify(rows: &Path, proof: &Path, found: &Found) -> Result<Summary, CliError> {
+    let open = |path: &Path| File::open(path).map_err(CliError::io("read", path));
+    let verified = quorate_range::verify_with(&found.signers, open(rows)?, open(proof)?);
+    // A pipe cannot be read a second time.
+    if matches!(verified, Err(VerifyError::Policy(_))) && rows.is_file() && proof.is_file() {
+        let notes = quorate_range::checkpoints(open(proof)?).map_err(CliError::in_range(rows, proof))?;
+        if let Some(unknown) = notes.iter().find_map(|note| found.signers.unknown(note)) {
+            // An altered range is reported as such, whoever signed it.
+            quorate_range::verify(found.signers.logs_only(), open(rows)?, open(proof)?)
+                .map_err(CliError::in_range(rows, proof))?;
+            return Err(found.unknown_signers(proof.display(), &unknown));
+        }
+    }
+    verified.map_err(CliError::in_range(rows, proof))
 }
 
 /// How the range falls short of the one that the command line requires.
