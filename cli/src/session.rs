@@ -12,7 +12,7 @@ use crate::args::{ArchiveArgs, Global};
 use crate::error::CliError;
 use crate::output::Output;
 use crate::output::notary::Reporter;
-use crate::renewal::{explain_expiry, stay_logged_in};
+use crate::renewal::{explain_expiry, stay_logged_in, watch_expiry};
 use crate::{evidence, process};
 
 /// What a command that talks to the cluster works with.
@@ -142,6 +142,7 @@ impl Session {
         }
         let builder = archives.into_iter().fold(builder, ClientBuilder::archives);
         let client = key.into_iter().fold(builder, ClientBuilder::api_key).build()?;
+        watch_expiry(client.clone());
         if global.no_verify {
             output.warn(
                 "--no-verify: responses are shown as one node returns them, without checking their proofs",

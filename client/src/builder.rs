@@ -171,9 +171,10 @@ impl ClientBuilder {
     }
 
     /// Sets a function that is told once when a [reloaded file](Self::reload_ca_from) is unusable, and when the policy is
-    /// replaced. It must not block or call the client. Default: nothing is reported.
+    /// replaced. It is also told once a day of each [credential that expires soon](Client::expiring_credentials). It must not block
+    /// or call the client. Default: nothing is reported.
     pub fn on_warning(mut self, warn: impl Fn(&str) + Send + Sync + 'static) -> Self {
-        self.warnings = Warnings(Some(Arc::new(warn)));
+        self.warnings = Warnings::to(Arc::new(warn));
         self
     }
 

@@ -8,6 +8,7 @@ use quorate_core::name::{ClusterOrigin, LedgerName};
 use quorate_core::policy::Policy;
 
 use crate::error::Error;
+use crate::expiry::ExpiringCredential;
 use crate::membership::Membership;
 use crate::session::{LedgerState, Shared};
 
@@ -36,6 +37,19 @@ impl Client {
     #[must_use]
     pub fn policy(&self) -> Arc<Policy> {
         Arc::clone(&self.shared.membership.current().policy)
+    }
+
+    /// The credentials that are due for replacement: the client's key or certificate, and the cluster's CA.
+    ///
+    /// This makes no call. It returns what the latest response of each replica reported, which is not proven. Call
+    /// [`Self::status`] first to ask them all.
+    #[must_use]
+    pub fn expiring_credentials(&self) -> Vec<ExpiringCredential> {
+        let replicas = self.shared.replicas.all();
+        let mut reported: Vec<_> = replicas.iter().flat_map(|replica| replica.expiring()).collect();
+        reported.sort();
+        reported.dedup_by_key(|credential| credential.kind);
+        reported
     }
 
     /// The origin of the cluster, taken from the policy.

@@ -16,6 +16,8 @@ use quorate_core::position::Micros;
 use quorate_core::text::restore;
 use quorate_http::tls;
 use quorate_service::Reloading;
+use quorate_time::clock;
+use quorate_time::expiry::{CredentialKind, Reminders};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, RootCertStore, SignatureScheme};
 use rustls_pki_types::PrivateKeyDer;
@@ -24,6 +26,7 @@ use zeroize::Zeroizing;
 
 use crate::api_key::ApiKey;
 use crate::error::{ConfigError, Error};
+use crate::expiry::ExpiringCredential;
 use crate::files::{read_list, read_text};
 
 const ADMIN_SCHEMES: [SignatureScheme; 2] =
@@ -34,14 +37,30 @@ pub(crate) type LoadError = Box<dyn std::error::Error>;
 
 type Warn = dyn Fn(&str) + Send + Sync;
 
-/// Where the client reports on the files that it reloads.
+/// Where the client reports on the files that it reloads, and on credentials that expire.
 #[derive(Clone, Default)]
-pub(crate) struct Warnings(pub(crate) Option<Arc<Warn>>);
+pub(crate) struct Warnings {
+    warn: Option<Arc<Warn>>,
+    /// Shared by the clients of one builder and its clones, so that they do not repeat each other.
+    reminders: Arc<Reminders<(CredentialKind, Option<Hash>)>>,
+}
 
 impl Warnings {
+    pub(crate) fn to(warn: Arc<Warn>) -> Self {
+        Self { warn: Some(warn), reminders: Arc::default() }
+    }
+
     pub(crate) fn send(&self, message: &str) {
-        if let Some(warn) = &self.0 {
+        if let Some(warn) = &self.warn {
             warn(message);
+        }
+    }
+
+    /// Reports a credential, unless that was done within the last day.
+    pub(crate) fn remind(&self, credential: &ExpiringCredential) {
+        // Without a function there is no need for the lock, which a forked process may have inherited while it was held.
+        if self.warn.is_some() && self.reminders.take((credential.kind, credential.key_id), clock::now()) {
+            self.send(&format!("{credential}: {}", credential.advice()));
         }
     }
 

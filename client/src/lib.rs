@@ -65,6 +65,7 @@
 //! | compare the replicas | [`Ledger::compare_replicas`], [`ClientBuilder::agreement`] |
 //! | say who is calling | [`ClientBuilder::api_key`], [`ApiKey`], [`ClientBuilder::identity_pem`] |
 //! | follow files that change | [`ClientBuilder::reload_ca_from`], and the other `reload_` methods |
+//! | learn that a key expires soon | [`Client::expiring_credentials`], [`ClientBuilder::on_warning`] |
 //! | log in with a token of an identity provider | [`Client::login`] |
 //! | decide who may do what | [`Client::list_access`], [`Client::change_access`] |
 //! | operate the cluster | [`Client::health`], [`Client::status`], [`Client::admin`] |
@@ -93,6 +94,7 @@ mod convictions;
 mod credentials;
 mod error;
 mod evidence_dir;
+mod expiry;
 pub mod files;
 mod ledger;
 mod membership;
@@ -125,9 +127,11 @@ pub use calls::{Failover, Relay, RelayTarget};
 pub use client::Client;
 pub use error::{ConfigError, Distrust, Error, FailedPrecondition, Outcome, Rejection, TrustError};
 pub use evidence_dir::EvidenceDir;
+pub use expiry::ExpiringCredential;
 pub use ledger::Ledger;
 pub use options::{Agreement, CheckpointOptions, Consistency, ReadOptions};
 pub use quorate_core::precondition::Precondition;
+pub use quorate_time::expiry::CredentialKind;
 pub use quorate_time::{to_micros, to_system_time};
 pub use quorate_verifier::{
     Anchor, MembershipFile, MembershipFileError, ReceiptRefusal, Signers, UnknownSigners,

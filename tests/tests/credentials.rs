@@ -2,6 +2,7 @@
 
 mod certificates;
 mod encryption;
+mod expiry;
 mod keys;
 mod model;
 mod people;

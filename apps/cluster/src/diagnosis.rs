@@ -10,7 +10,7 @@ pub use quorate_config::check::{Finding, Verdict};
 use quorate_runtime::clock::Clock;
 use tokio::net::TcpStream;
 
-use crate::signing_times;
+use crate::{expiry, signing_times};
 
 const SECOND_US: u64 = 1_000_000;
 const DAY_US: u64 = 24 * 60 * 60 * SECOND_US;
@@ -60,6 +60,7 @@ pub async fn examine(client: &Client, ledger: &str, own: Option<OwnNode>) -> Dia
     findings.push(quorum(&health));
     findings.push(versions(&health));
     findings.extend(access(&health));
+    findings.extend(expiry::of_connection(client));
     let selected = client.ledger(ledger);
     let future_dated = signing_times::examine(client, &health, ledger, clock.now().get());
     let (compared, future_dated, hardened) =

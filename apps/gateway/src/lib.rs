@@ -17,6 +17,7 @@ mod certificate;
 mod config;
 pub mod console;
 mod error;
+mod expiry;
 mod limits;
 mod problem;
 mod rekor;
@@ -27,5 +28,6 @@ mod web;
 
 pub use config::{AdmissionConfig, Config, Limits, LogConfig, TlsFiles};
 pub use error::GatewayError;
+pub use expiry::expiring_signers;
 pub use server::Gateway;
 pub use telemetry::METRICS;

@@ -13,6 +13,7 @@ use tokio::time::{sleep, timeout};
 use crate::certificate::Certificate;
 use crate::config::Config;
 use crate::error::GatewayError;
+use crate::expiry;
 use crate::problem::Problem;
 use crate::rekor::Rekor;
 use crate::router::{Services, router};
@@ -74,7 +75,8 @@ impl Gateway {
             tokio::select! {
                 () = stop => {}
                 () = watch_cluster(&services) => {}
-                () = maintain(&services, certificate) => {}
+                () = maintain(&services, certificate.as_ref()) => {}
+                () = expiry::watch(certificate.as_ref(), required_log(&services), &services.telemetry) => {}
             }
             services.unready.send_replace(Some("the gateway is stopping".to_owned()));
             sleep(config.limits.shutdown_delay).await;
@@ -123,13 +125,13 @@ fn unreachable() -> Problem {
     Problem::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", detail)
 }
 
-async fn maintain(services: &Services, certificate: Option<Certificate>) {
+async fn maintain(services: &Services, certificate: Option<&Certificate>) {
     loop {
         sleep(CHECK_INTERVAL).await;
         services.limiter.rates.retain_recent();
         services.telemetry.upkeep();
         release_callers(services, crate::api::IDLE_CALLER).await;
-        if let Some(certificate) = &certificate {
+        if let Some(certificate) = certificate {
             certificate.reload(&services.telemetry);
         }
     }

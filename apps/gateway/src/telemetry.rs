@@ -20,9 +20,10 @@ const ADMISSIONS: &str = "quorate_gateway_admissions_total";
 const FLAGGED_PODS: &str = "quorate_gateway_flagged_pods";
 const BREAK_GLASS: &str = "quorate_gateway_break_glass_namespaces";
 const RECHECKED: &str = "quorate_gateway_recheck_timestamp_seconds";
+const EXPIRING: &str = "quorate_gateway_credentials_expiring";
 
 /// The name, Prometheus type and description of each metric.
-pub const METRICS: [[&str; 3]; 9] = [
+pub const METRICS: [[&str; 3]; 10] = [
     [REQUESTS, "counter", "Requests by interface and HTTP status code"],
     [DURATION, "histogram", "Time to produce a response, by interface"],
     [READY, "gauge", "1 while the gateway can reach the cluster"],
@@ -32,6 +33,7 @@ pub const METRICS: [[&str; 3]; 9] = [
     [FLAGGED_PODS, "gauge", "Running Pods that fail their gate, by the Pods' namespace and the verdict"],
     [BREAK_GLASS, "gauge", "Namespaces whose gate is overridden"],
     [RECHECKED, "gauge", "Unix time of the last complete recheck of the running Pods; 0 before the first"],
+    [EXPIRING, "gauge", "TLS certificates and CAs of Sigstore signers that are due for replacement, by kind"],
 ];
 
 const BUCKETS: [f64; 12] = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0, 30.0];
@@ -136,6 +138,10 @@ impl Telemetry {
 
     pub(crate) fn ready(&self, is_ready: bool) {
         self.record(|| metrics::gauge!(READY).set(u8::from(is_ready)));
+    }
+
+    pub(crate) fn expiring(&self, kind: &'static str, count: usize) {
+        self.record(|| metrics::gauge!(EXPIRING, "kind" => kind).set(count as f64));
     }
 
     pub(crate) fn log_size(&self, size: u64) {

@@ -5,6 +5,7 @@
 use std::path::PathBuf;
 
 use quorate_cluster::diagnosis::{self, Diagnosis};
+use quorate_cluster::expiry;
 use quorate_config::check::{Finding, Verdict, operator_certificate};
 use quorate_runtime::clock::Clock;
 use serde::Serialize;
@@ -17,6 +18,7 @@ use crate::session::Session;
 
 #[cfg(feature = "server")]
 mod node;
+mod sigstore;
 mod untrusts;
 
 /// Diagnose problems with a node or a cluster
@@ -27,7 +29,8 @@ sync latency), kernel, certificates and ports, and then the cluster. Run it on t
 the node's user. The node may be running or stopped, and nothing is modified.
 
 Without --config, checks the cluster as a client sees it, and whether any ledger that you can read
-needs `quorate notary migrate`.
+needs `quorate notary migrate`. Reports the keys and certificates that expire soon; an administrator
+sees those of every principal.
 
 Each check is reported as ok, warn or fail, and suggested fixes follow the list. Exits with code 0
 if no check failed, 1 if a check failed, or 10 if the replicas' histories differ.
@@ -82,6 +85,8 @@ async fn examine(global: &Global, args: &Args) -> Result<Diagnosis, CliError> {
             let mut diagnosis = diagnosis::examine(&session.client, session.ledger_name.as_str(), None).await;
             // Reads from a failing cluster would only delay the report.
             if diagnosis.findings.iter().all(|finding| finding.verdict != Verdict::Fail) {
+                diagnosis.findings.extend(expiry::examine(&session.client).await);
+                diagnosis.findings.extend(sigstore::examine(&session.client).await);
                 diagnosis.findings.extend(untrusts::examine(&session).await);
             }
             diagnosis

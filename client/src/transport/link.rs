@@ -2,10 +2,11 @@
 //!
 //! When the credentials change, the replica gets a new link. The old one closes after its last call, so no request is interrupted.
 
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use quorate_proto::v1::{admin_client::AdminClient, ledger_client::LedgerClient};
+use tonic::metadata::MetadataMap;
 use tonic::transport::Channel;
 
 use super::commit_stream::CommitSender;
@@ -13,6 +14,7 @@ use super::connect::{Dialling, EndpointAddress};
 use super::failure::Failure;
 use crate::credentials::{Credentials, Snapshot};
 use crate::error::{ConfigError, Error, Outcome};
+use crate::expiry::ExpiringCredential;
 
 /// Largest answer that is read, bytes: a page of large values.
 const MAX_ANSWER: usize = 256 << 20;
@@ -30,6 +32,8 @@ pub(crate) struct Link {
     pub(super) client: LedgerClient<Channel>,
     pub(super) admin: AdminClient<Channel>,
     pub(super) commits: CommitSender,
+    /// What the latest response reported.
+    expiring: Mutex<Vec<ExpiringCredential>>,
 }
 
 impl Link {
@@ -52,7 +56,22 @@ impl Link {
             commits: CommitSender::new(client.clone(), Arc::clone(address.text())),
             channel,
             client,
+            expiring: Mutex::default(),
         }))
+    }
+
+    /// Keeps what the headers of a response say about credentials that expire, and warns of them.
+    pub(super) fn note_expiry(&self, headers: &MetadataMap) {
+        let header = |name: &'static str| headers.get(name)?.to_str().ok();
+        let reported = ExpiringCredential::reported(header, || self.snapshot.identity.key_id());
+        for credential in &reported {
+            self.credentials.warnings.remind(credential);
+        }
+        *self.expiring.lock().unwrap_or_else(PoisonError::into_inner) = reported;
+    }
+
+    pub(super) fn expiring(&self) -> Vec<ExpiringCredential> {
+        self.expiring.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Makes a denial temporary if the identity has been replaced, because the old one may be revoked immediately afterwards.

@@ -9,6 +9,7 @@ use super::link::Link;
 use super::{Dialling, EndpointAddress};
 use crate::credentials::Identity;
 use crate::error::ConfigError;
+use crate::expiry::ExpiringCredential;
 
 /// A replica that calls are sent to.
 #[derive(Debug)]
@@ -89,6 +90,11 @@ impl Replica {
 
     pub(crate) fn count_answer(&self) {
         self.answers.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// What its latest response said about the current credentials.
+    pub(crate) fn expiring(&self) -> Vec<ExpiringCredential> {
+        self.link(None).map(|link| link.expiring()).unwrap_or_default()
     }
 
     /// The link for the current credentials. If an operation began with an earlier identity, it gets a link of its own.

@@ -275,7 +275,8 @@ impl Rpc for HealthCheck {
                 Err(Status::unavailable("it is not ready"))
             }
         };
-        within(link, timeout, check).boxed()
+        // Health checks are not authenticated, so their responses say nothing about credentials.
+        response_within(link, timeout, check).map(|response| response.map(drop)).boxed()
     }
 }
 
@@ -285,8 +286,18 @@ pub(super) async fn within<T>(
     timeout: Duration,
     answer: impl Future<Output = Result<tonic::Response<T>, Status>> + Send,
 ) -> Result<T, Failure> {
+    let response = response_within(link, timeout, answer).await?;
+    link.note_expiry(response.metadata());
+    Ok(response.into_inner())
+}
+
+async fn response_within<T>(
+    link: &Link,
+    timeout: Duration,
+    answer: impl Future<Output = Result<tonic::Response<T>, Status>> + Send,
+) -> Result<tonic::Response<T>, Failure> {
     match tokio::time::timeout(timeout, answer).await {
-        Ok(Ok(response)) => Ok(response.into_inner()),
+        Ok(Ok(response)) => Ok(response),
         Ok(Err(status)) => Err(failure(&link.endpoint, &status)),
         Err(_) => Err(Failure::TryAgain {
             message: format!("{}: no answer within {} ms", link.endpoint, timeout.as_millis()),

@@ -170,6 +170,7 @@ pub const METRICS: &[(&str, Kind, &str)] = &[
     ),
     ("quorate_quota_used", Gauge, "What a principal that [quota] names has written, or all together (*)"),
     ("quorate_certificate_expiry_seconds", Gauge, "When the certificate in use expires, Unix time"),
+    ("quorate_credentials_expiring", Gauge, "Keys and certificates that are due for replacement, by kind"),
     ("quorate_certificate_reloads_total", Counter(Some(RELOADS)), "New certificates taken or refused"),
     ("quorate_snapshots_sent_total", Counter(PLAIN), "Snapshots that a follower installed from this leader"),
     (

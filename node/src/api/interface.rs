@@ -21,7 +21,7 @@ use quorate_core::{
 use tokio::sync::watch;
 
 use super::{
-    auth::{announcements::Announcements, unnamed_callers::UnnamedCallers},
+    auth::{announcements::Announcements, expiry_watch::ExpiryWatch, unnamed_callers::UnnamedCallers},
     backend::Backend,
     errors::{self, Problem, Reason},
     limits::{accounts::Accounts, shares::Pool},
@@ -107,6 +107,7 @@ pub(super) struct Inner {
     /// Whether a read barrier has passed since the start, and since the last long time without a leader.
     pub(super) is_caught_up: AtomicBool,
     pub(super) unnamed: UnnamedCallers,
+    pub(super) expiry: ExpiryWatch,
     /// How many keys were announced of late.
     pub(super) announcements: Announcements,
     /// The same limit for reports of backups, which any reader of all ledgers can send.
@@ -162,6 +163,7 @@ impl Api {
             caught_up: tokio::sync::Mutex::default(),
             is_caught_up: AtomicBool::new(false),
             unnamed: UnnamedCallers::default(),
+            expiry: ExpiryWatch::default(),
             announcements: Announcements::default(),
             backup_reports: Announcements::default(),
         }))

@@ -83,6 +83,14 @@ impl Rule {
         }
     }
 
+    /// The certificates (DER) of its authorities. A rule for a key has none.
+    pub fn authorities(&self) -> Vec<&[u8]> {
+        match &self.0 {
+            Kind::Key(_) => Vec::new(),
+            Kind::Identity { authorities, .. } => authorities.iter().map(|der| der.0.as_slice()).collect(),
+        }
+    }
+
     fn admits(&self, credential: &Credential, time: Micros, skew: Duration) -> Result<bool, webpki::Error> {
         match (&self.0, &credential.certificate) {
             // Not within a certificate: anyone can wrap a registered key in one that names another identity.

@@ -7,9 +7,12 @@ use std::{sync::Mutex, time::Duration};
 
 use bytes::Bytes;
 use quorate_runtime::sync::lock;
+use quorate_time::expiry::Validity;
 use rustls_pki_types::{CertificateDer, UnixTime};
 use webpki::{ALL_VERIFICATION_ALGS, EndEntityCert, KeyUsage, anchor_from_trusted_cert};
 use x509_parser::{extensions::GeneralName, prelude::X509Certificate};
+
+use super::validity::first_to_expire;
 
 /// A client's certificate, followed by its intermediate certificates.
 #[derive(Debug)]
@@ -17,6 +20,7 @@ pub struct ClientChain {
     certificates: Vec<CertificateDer<'static>>,
     names: Vec<(&'static str, String)>,
     expires_s: u64,
+    validity: Option<Validity>,
     /// The results of the current second, so that a busy connection does not verify signatures for every call.
     recent: Mutex<Vec<Verification>>,
 }
@@ -58,6 +62,7 @@ impl ClientChain {
             certificates: certificates.iter().map(|certificate| certificate.clone().into_owned()).collect(),
             names: names(leaf),
             expires_s: u64::try_from(leaf.validity().not_after.timestamp()).unwrap_or_default(),
+            validity: first_to_expire(certificates),
             recent: Mutex::default(),
         })
     }
@@ -72,6 +77,12 @@ impl ClientChain {
     #[must_use]
     pub const fn expires_s(&self) -> u64 {
         self.expires_s
+    }
+
+    /// The validity of the certificate in the chain that expires first.
+    #[must_use]
+    pub const fn validity(&self) -> Option<Validity> {
+        self.validity
     }
 
     /// Verifies that the chain leads to one of these CA certificates (DER), and is valid for client authentication at this time.

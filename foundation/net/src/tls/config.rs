@@ -9,6 +9,7 @@ use std::{
 
 use quorate_core::{name::ClusterId, position::Micros};
 use quorate_http::tls::certificates;
+use quorate_time::expiry::Validity;
 use rustls::{
     RootCertStore, ServerConfig,
     client::{WebPkiServerVerifier, danger::ServerCertVerifier},
@@ -21,6 +22,7 @@ use super::{
     IdentityError,
     clients::{AnyClient, ClientIdentity},
     files::{self, FileError},
+    validity,
 };
 
 /// The protocol of a node's TLS ports (RFC 9113): gRPC over HTTP/2.
@@ -67,6 +69,17 @@ impl Credentials {
         let (_, leaf) = x509_parser::parse_x509_certificate(self.chain.first()?).ok()?;
         let seconds = u64::try_from(leaf.validity().not_after.timestamp()).ok()?;
         Micros::from_secs(seconds)
+    }
+
+    /// The validity of the certificate in the chain that expires first.
+    #[must_use]
+    pub fn validity(&self) -> Option<Validity> {
+        validity::first_to_expire(&self.chain)
+    }
+
+    /// The same for the intermediate certificates, and their root in the file `authority`.
+    pub(super) fn authority_validity(&self, authority: &Path) -> Option<Validity> {
+        validity::of_authorities(&self.chain, authority)
     }
 
     /// Checks that the leaf certificate is valid at `now`.

@@ -30,6 +30,7 @@ mod identity;
 mod listener;
 mod peers;
 mod reload;
+mod validity;
 mod verify;
 
 #[cfg(test)]
@@ -43,3 +44,4 @@ pub use identity::{IdentityError, PeerIdentity, operator_name, operator_of};
 pub use listener::{Incoming, Limits, ListenError, Listener, Security, listen};
 pub use peers::{DialError, PeerSecurity, PeerTls};
 pub use reload::{CertificateEnds, CertificateFiles, Reloader};
+pub use validity::first_to_expire;

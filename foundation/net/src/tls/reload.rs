@@ -14,6 +14,7 @@ use std::{
 
 use quorate_core::position::Micros;
 use quorate_runtime::{clock::Clock, sync::lock};
+use quorate_time::expiry::Validity;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use tokio::sync::Notify;
@@ -44,23 +45,39 @@ pub struct CertificateFiles {
 
 /// When the certificates in use expire. Clones share this.
 #[derive(Debug, Clone, Default)]
-pub struct CertificateEnds(Arc<Mutex<(Option<Micros>, Option<Micros>)>>);
+pub struct CertificateEnds(Arc<Mutex<Ends>>);
+
+#[derive(Debug, Default)]
+struct Ends {
+    server: Option<Micros>,
+    peer: Option<Micros>,
+    server_authority: Option<Validity>,
+    peer_authority: Option<Validity>,
+}
 
 impl CertificateEnds {
     /// For the certificate that clients see, and the one that nodes see; `None` if there is none.
     #[must_use]
     pub fn now(&self) -> (Option<Micros>, Option<Micros>) {
-        *lock(&self.0)
+        let ends = lock(&self.0);
+        (ends.server, ends.peer)
+    }
+
+    /// The validity of the root or intermediate CA of either certificate that expires first.
+    #[must_use]
+    pub fn authority(&self) -> Option<Validity> {
+        let ends = lock(&self.0);
+        ends.server_authority.into_iter().chain(ends.peer_authority).min_by_key(|validity| validity.until)
     }
 
     /// Sets when the certificate that clients see expires.
     pub fn server(&self, at: Option<Micros>) {
-        lock(&self.0).0 = at;
+        lock(&self.0).server = at;
     }
 
     /// Sets when the certificate that nodes see expires.
     pub fn peer(&self, at: Option<Micros>) {
-        lock(&self.0).1 = at;
+        lock(&self.0).peer = at;
     }
 }
 
@@ -105,8 +122,10 @@ impl Reloader {
         let server = ServerTls::with_operators(&credentials, &roots, own.cluster)?;
         let ends = CertificateEnds::default();
         ends.server(expires_at("server", credentials.expires_at()));
+        lock(&ends.0).server_authority = credentials.authority_validity(&files.authority);
         let credentials = Credentials::load(&files.peer_certificate, &files.peer_key)?;
         ends.peer(expires_at("peer", credentials.expires_at()));
+        lock(&ends.0).peer_authority = credentials.authority_validity(&files.authority);
         let peer = PeerTls::new(own, credentials, roots, clock.now())?;
         Ok(Self { files: files.clone(), server, peer, clock: clock.clone(), ends, server_files, peer_files })
     }
@@ -160,14 +179,17 @@ impl Reloader {
         credentials.check_valid(self.clock.now())?;
         self.server.replace(&credentials, &Roots::load(&self.files.authority)?)?;
         self.ends.server(expires_at("server", credentials.expires_at()));
+        lock(&self.ends.0).server_authority = credentials.authority_validity(&self.files.authority);
         Ok(())
     }
 
     fn replace_peer(&self) -> Result<(), TlsError> {
         let credentials = Credentials::load(&self.files.peer_certificate, &self.files.peer_key)?;
         let until = credentials.expires_at();
+        let authority = credentials.authority_validity(&self.files.authority);
         self.peer.replace(credentials, Roots::load(&self.files.authority)?, self.clock.now())?;
         self.ends.peer(expires_at("peer", until));
+        lock(&self.ends.0).peer_authority = authority;
         Ok(())
     }
 }

@@ -105,6 +105,9 @@ impl Api {
         self.measure_activity();
         self.measure_witnesses();
         self.measure_usage();
+        for (kind, count) in self.count_expiring() {
+            set(gauge!("quorate_credentials_expiring", "kind" => kind), count as u64);
+        }
     }
 
     /// The value of the label `ledger`.

@@ -56,6 +56,7 @@ impl Api {
         F: Future<Output = Result<A, Problem>> + Send,
     {
         let origin = CallOrigin::of(&request);
+        let headers = self.note_expiry(&origin);
         let caller = self.authorise(name, &origin, request.get_ref()).await?;
         let caller = self.with_admin_signature(name, caller, request.metadata())?;
         self.charge_read(name, request.get_ref().ledger(), &caller.name)
@@ -68,7 +69,9 @@ impl Api {
         if let Some(reading) = reading {
             answer = reading.confirm(self, answer);
         }
-        answer.map(Response::new).inspect_err(|refusal| self.count_denial(name, &origin, refusal))
+        answer
+            .map(|message| headers.on(message))
+            .inspect_err(|refusal| self.count_denial(name, &origin, refusal))
     }
 
     /// Runs a call that passed the access check within the caller's timeout and share, and counts it.
@@ -309,8 +312,10 @@ impl Ledger for Api {
 
     async fn status(&self, request: Request<v1::StatusRequest>) -> Answer<v1::StatusResponse> {
         // Not by way of `call`: a node that has stopped serving answers too.
-        let caller = self.authorise("Status", &CallOrigin::of(&request), request.get_ref()).await?;
-        Ok(Response::new(self.status_for(&caller)))
+        let origin = CallOrigin::of(&request);
+        let headers = self.note_expiry(&origin);
+        let caller = self.authorise("Status", &origin, request.get_ref()).await?;
+        Ok(headers.on(self.status_for(&caller)))
     }
 }
 

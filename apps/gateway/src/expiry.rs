@@ -1,0 +1,79 @@
+//! Warns before the gateway's TLS certificate or the CA of a Sigstore signer expires. The client library warns of the gateway's
+//! own credential.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use quorate_client::Micros;
+use quorate_net::tls::first_to_expire;
+use quorate_sigstore::Signers;
+use quorate_time::expiry::{Reminders, Validity};
+use quorate_time::{clock, rfc3339_secs};
+use tokio::time::{sleep, timeout};
+
+use crate::certificate::Certificate;
+use crate::rekor::Rekor;
+use crate::telemetry::Telemetry;
+
+const INTERVAL: Duration = Duration::from_secs(60);
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The Sigstore signers whose CA is due for replacement, each with the expiry time.
+///
+/// Only the rule of a signer that is valid longest counts, and only until it expires, because rules stay registered to verify
+/// earlier signatures.
+pub fn expiring_signers(signers: &Signers, now: Micros) -> Vec<(&str, Micros)> {
+    let mut longest = BTreeMap::<&str, Validity>::new();
+    for (name, rule) in signers.registrations() {
+        let Some(validity) = first_to_expire(&rule.authorities()) else { continue };
+        if longest.get(name).is_none_or(|known| known.until < validity.until) {
+            longest.insert(name, validity);
+        }
+    }
+    longest.retain(|_, validity| validity.is_due(now) && now < validity.until);
+    longest.into_iter().map(|(name, validity)| (name, validity.until)).collect()
+}
+
+/// Keeps the metric up to date, and logs each warning once a day. Never returns.
+pub(crate) async fn watch(certificate: Option<&Certificate>, rekor: Option<&Rekor>, telemetry: &Telemetry) {
+    let reminders = Reminders::default();
+    let report = |kind: &'static str, warnings: Vec<String>| {
+        telemetry.expiring(kind, warnings.len());
+        for warning in warnings {
+            if reminders.take(warning.clone(), clock::now()) {
+                telemetry.warn(&warning);
+            }
+        }
+    };
+    loop {
+        if let Some(certificate) = certificate {
+            report("tls_certificate", certificate_warning(certificate).into_iter().collect());
+        }
+        // The readiness check reports a log that cannot be read.
+        if let Some(rekor) = rekor
+            && let Ok(Ok(warnings)) = timeout(READ_TIMEOUT, signer_warnings(rekor)).await
+        {
+            report("sigstore_authority", warnings);
+        }
+        sleep(INTERVAL).await;
+    }
+}
+
+fn certificate_warning(certificate: &Certificate) -> Option<String> {
+    let validity = certificate.validity().filter(|validity| validity.is_due(clock::now()))?;
+    let time = rfc3339_secs(validity.until.as_secs());
+    Some(format!(
+        "the gateway's TLS certificate chain expires at {time}: replace its files, which needs no restart"
+    ))
+}
+
+async fn signer_warnings(rekor: &Rekor) -> Result<Vec<String>, quorate_sigstore::Error> {
+    let signers = rekor.sequencer().await?.log().signers().await?;
+    let warning = |(name, until): (&str, Micros)| {
+        let time = rfc3339_secs(until.as_secs());
+        format!(
+            "a CA certificate of the signer {name} expires at {time}: add the next one with `quorate sigstore rotate`"
+        )
+    };
+    Ok(expiring_signers(&signers, clock::now()).into_iter().map(warning).collect())
+}
