@@ -82,3 +82,24 @@ def lost_run(world):
     until("a later run succeeds", lambda: last_success(cluster) > first)
     cluster.says("", status="True", path=SCHEDULE)
     yield "a run loses its machine: the lock is taken over, and later runs succeed"
+
+
+def continuous(world):
+    cluster = prepare(world)
+    run("age-keygen", "-o", "identity")
+    recipient = run("age-keygen", "-y", "identity").strip()
+    cluster.change(backup={"schedule": "continuous", "target": TARGET, "recipients": [recipient]}).ready()
+    cluster.says("keeps the backup up to date", status="True", path=SCHEDULE)
+    assert last_success(cluster) and is_locked(world)
+    acknowledged = world.writer.acknowledged()
+    world.stop_writer()
+    cluster.change(backup={"schedule": "@yearly"})
+    until("the continuous backup stops", lambda: not is_locked(world))
+    yield "an encrypted backup follows the cluster, and stops when it gets a schedule"
+
+    cluster.delete()
+    restored = Cluster(world, "restored").create(members=1, restore={"from": TARGET, "policyConfigMap": "saved-identity"})
+    restored.says("no identity was given")
+    run("kubectl", "create", "secret", "generic", "age", "--from-file=identity")
+    restored.change(restore={"identitySecretName": "age"}).ready().check_holds(acknowledged)
+    yield "restore: refused without the secret key, done with it"

@@ -4,8 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use k8s_openapi::api::batch::v1::Job;
+use k8s_openapi::api::apps::v1::Deployment;
+use k8s_openapi::api::batch::v1::{CronJob, Job};
 use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 use kube::runtime::controller::Action;
 use serde_json::json;
@@ -26,6 +29,9 @@ const PAUSE: Duration = Duration::from_secs(15);
 
 /// Long enough for an autoscaler to add a machine, and for the image to be pulled.
 const START_DEADLINE_SECONDS: i32 = 600;
+
+/// The reason of a continuous backup that is up to date.
+const FOLLOWING: &str = "Following";
 
 pub(crate) async fn reconcile(backup: Arc<QuorateBackup>, context: Arc<Context>) -> Result<Action> {
     let before = backup.status.clone().unwrap_or_default();
@@ -76,15 +82,48 @@ pub(crate) async fn reconcile_schedule(
         last_successful_time: successes.chain(before.last_successful_time.clone()).max(),
         ..before.clone()
     };
-    let (reason, message) = schedule(&kube, &context, &scheduled, &runs, &mut status.stalled_run)
-        .await
-        .unwrap_or_else(|error| ("Retrying", format!("{error:#}")));
-    let condition = Condition::new("Ready", Some(reason == "Scheduled"), reason, &message);
+    let outcome = if scheduled.spec.schedule.is_continuous() {
+        follow(&kube, &context, &scheduled, &mut status).await
+    } else {
+        schedule(&kube, &context, &scheduled, &runs, &mut status.stalled_run).await
+    };
+    let (reason, message) = outcome.unwrap_or_else(|error| ("Retrying", format!("{error:#}")));
+    let condition =
+        Condition::new("Ready", Some(["Scheduled", FOLLOWING].contains(&reason)), reason, &message);
     status.conditions = context.announce(&*scheduled, &before.conditions, vec![condition]).await;
     if status != before {
         kube.set_status(&*scheduled, json!(status)).await?;
     }
     Ok(Action::requeue(PAUSE))
+}
+
+/// Keeps the Deployment of a continuous backup.
+async fn follow(
+    kube: &Kubernetes,
+    context: &Context,
+    scheduled: &QuorateScheduledBackup,
+    status: &mut ScheduleStatus,
+) -> Result<(&'static str, String)> {
+    let cluster = cluster(kube, context, &scheduled.spec.cluster).await?;
+    let name = jobs::schedule_name(scheduled);
+    if kube.get::<CronJob>(&name).await?.is_some() {
+        kube.apply(&jobs::cron_job(&cluster, scheduled)).await?;
+    }
+    kube.apply(&jobs::deployment(&cluster, scheduled)).await?;
+    if scheduled.spec.schedule.suspend {
+        return Ok(("Suspended", "the backup is not updated while suspend is true".to_owned()));
+    }
+    let found = kube.get::<Deployment>(&name).await?;
+    if found.and_then(|found| found.status?.available_replicas).unwrap_or(0) == 0 {
+        return Ok((
+            "Behind",
+            format!("the Deployment {name} is not ready: check the events and logs of its Pod"),
+        ));
+    }
+    // In whole minutes, because each change of the status starts another round.
+    let minute = Timestamp::from_second(clock::now().as_second() / 60 * 60)?;
+    status.last_successful_time = Some(Time(minute));
+    Ok((FOLLOWING, format!("the Deployment {name} keeps the backup up to date")))
 }
 
 /// `runs` are the Jobs, oldest first.
@@ -95,7 +134,13 @@ async fn schedule(
     runs: &[Job],
     stalled: &mut Option<StalledRun>,
 ) -> Result<(&'static str, String)> {
-    kube.apply(&jobs::cron_job(&cluster(kube, context, &scheduled.spec.cluster).await?, scheduled)).await?;
+    let cluster = cluster(kube, context, &scheduled.spec.cluster).await?;
+    match kube.api::<Deployment>().get(&jobs::schedule_name(scheduled)).await {
+        // The RBAC rules of earlier releases give no access to Deployments, and must keep working with a schedule.
+        Err(kube::Error::Api(status)) if matches!(status.code, 403 | 404) => {}
+        _ => kube.delete(&jobs::deployment(&cluster, scheduled)).await?,
+    }
+    kube.apply(&jobs::cron_job(&cluster, scheduled)).await?;
     let deadline = scheduled.spec.schedule.start_deadline_seconds.unwrap_or(START_DEADLINE_SECONDS);
     for job in runs {
         if job_status::is_active(job)

@@ -125,8 +125,20 @@ spec:
                   name.
                 nullable: true
                 properties:
+                  recipients:
+                    description: >-
+                      Public keys of age (age1…) to which the backup is encrypted. They cannot be
+                      changed once the target holds a backup.
+                    items:
+                      maxLength: 4096
+                      pattern: ^age1[a-z0-9]+$
+                      type: string
+                    maxItems: 16
+                    type: array
                   schedule:
-                    description: As for a CronJob, in UTC, such as "0 * * * *". A run waits for the one before.
+                    description: |-
+                      As for a CronJob, in UTC, such as "0 * * * *". A run waits for the one before. With "continuous", a Deployment keeps
+                      the backup a few seconds behind the cluster instead.
                     type: string
                   startDeadlineSeconds:
                     description: "A run that has had no running Pod for this long is deleted, so that it does not block later ones. Default: 600."
@@ -629,6 +641,12 @@ spec:
                     x-kubernetes-validations:
                     - message: give either s3 or volume
                       rule: has(self.s3) != has(self.volume)
+                  identitySecretName:
+                    description: >-
+                      Secret whose key `identity` holds a secret key of age, if the backup is
+                      encrypted. Delete it once the cluster is ready.
+                    nullable: true
+                    type: string
                   policyConfigMap:
                     description: "ConfigMap with default.policy and _system.policy, by which the backup is verified: CLUSTER-identity of the old cluster."
                     type: string
@@ -884,6 +902,16 @@ spec:
               cluster:
                 description: Name of a QuorateCluster in this namespace.
                 type: string
+              recipients:
+                description: >-
+                  Public keys of age (age1…) to which the backup is encrypted. They cannot be
+                  changed once the target holds a backup.
+                items:
+                  maxLength: 4096
+                  pattern: ^age1[a-z0-9]+$
+                  type: string
+                maxItems: 16
+                type: array
               target:
                 description: An empty place, or one with an earlier backup of this cluster.
                 properties:
@@ -1033,8 +1061,20 @@ spec:
               cluster:
                 description: Name of a QuorateCluster in this namespace.
                 type: string
+              recipients:
+                description: >-
+                  Public keys of age (age1…) to which the backup is encrypted. They cannot be
+                  changed once the target holds a backup.
+                items:
+                  maxLength: 4096
+                  pattern: ^age1[a-z0-9]+$
+                  type: string
+                maxItems: 16
+                type: array
               schedule:
-                description: As for a CronJob, in UTC, such as "0 * * * *". A run waits for the one before.
+                description: |-
+                  As for a CronJob, in UTC, such as "0 * * * *". A run waits for the one before. With "continuous", a Deployment keeps
+                  the backup a few seconds behind the cluster instead.
                 type: string
               startDeadlineSeconds:
                 description: "A run that has had no running Pod for this long is deleted, so that it does not block later ones. Default: 600."

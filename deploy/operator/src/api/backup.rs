@@ -26,6 +26,10 @@ pub(crate) struct BackupSpec {
     pub(crate) cluster: String,
     /// An empty place, or one with an earlier backup of this cluster.
     pub(crate) target: Location,
+    /// Public keys of age (age1…) to which the backup is encrypted. They cannot be changed once the target holds a backup.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16), inner(length(max = 4096), pattern("^age1[a-z0-9]+$")))]
+    pub(crate) recipients: Vec<String>,
 }
 
 /// What to back up, when, and where to.
@@ -49,10 +53,15 @@ pub(crate) struct ScheduledBackupSpec {
 
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Schedule {
-    /// As for a CronJob, in UTC, such as "0 * * * *". A run waits for the one before.
+    /// As for a CronJob, in UTC, such as "0 * * * *". A run waits for the one before. With "continuous", a Deployment keeps
+    /// the backup a few seconds behind the cluster instead.
     pub(crate) schedule: String,
     /// An empty place, or one with an earlier backup of this cluster.
     pub(crate) target: Location,
+    /// Public keys of age (age1…) to which the backup is encrypted. They cannot be changed once the target holds a backup.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16), inner(length(max = 4096), pattern("^age1[a-z0-9]+$")))]
+    pub(crate) recipients: Vec<String>,
     /// Starts no more runs.
     #[serde(default)]
     pub(crate) suspend: bool,
@@ -60,6 +69,12 @@ pub(crate) struct Schedule {
     #[serde(rename = "startDeadlineSeconds")]
     #[schemars(range(min = 1))]
     pub(crate) start_deadline_seconds: Option<i32>,
+}
+
+impl Schedule {
+    pub(crate) fn is_continuous(&self) -> bool {
+        self.schedule == "continuous"
+    }
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]

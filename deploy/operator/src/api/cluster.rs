@@ -313,4 +313,6 @@ pub(crate) struct Restore {
     pub(crate) from: Location,
     /// ConfigMap with default.policy and _system.policy, by which the backup is verified: CLUSTER-identity of the old cluster.
     pub(crate) policy_config_map: String,
+    /// Secret whose key `identity` holds a secret key of age, if the backup is encrypted. Delete it once the cluster is ready.
+    pub(crate) identity_secret_name: Option<String>,
 }

@@ -6,6 +6,9 @@ if [ ! -d node ]; then
   mkdir founding
   if [ -n "${BACKUP:-}" ]; then
     set -- backup restore "$BACKUP" --policy /etc/quorate/old/default.policy,/etc/quorate/old/_system.policy
+    if [ -n "${BACKUP_IDENTITY:-}" ]; then
+      set -- "$@" --identity "$BACKUP_IDENTITY"
+    fi
   else
     set -- init
   fi

@@ -52,6 +52,10 @@ pub(crate) fn founder(cluster: &QuorateCluster, recovery_key: Option<&[u8]>) -> 
     if let Some(restore) = &cluster.spec.restore {
         pod.backup(&restore.from);
         pod.mount("old", "/etc/quorate/old", json!({"configMap": {"name": restore.policy_config_map}}));
+        if let Some(secret) = &restore.identity_secret_name {
+            pod.secret("age", json!({"secretName": secret}));
+            pod.env("BACKUP_IDENTITY", "/etc/quorate/age/identity");
+        }
     }
     let spec = pod.spec(&pod.script("found", include_str!("found.sh")), "OnFailure");
     let metadata = pod.metadata(cluster.owned(&cluster.child("founder"), None));
