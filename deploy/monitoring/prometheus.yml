@@ -13,6 +13,9 @@ scrape_configs:
   - job_name: quorate-auditor
     static_configs:
       - targets: ["auditor.example:7490"]
+  - job_name: quorate-backup
+    static_configs:
+      - targets: ["backup.example:7470"]
   # Optional. Add `scheme: https` if the gateways use TLS.
   - job_name: quorate-gateway
     static_configs:

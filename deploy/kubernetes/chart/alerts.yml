@@ -315,6 +315,16 @@ groups:
           summary: "A {{ $labels.certificate }} certificate has less than 30 days left"
           description: "quorate_certificate_expiry_seconds: When the certificate in use expires, Unix time."
           runbook_url: "https://github.com/quorate/quorate/tree/main/docs/operations/runbook/certificate-expired.md"
+      - alert: QuorateCredentialExpires
+        expr: |-
+          max by (job, kind) (quorate_credentials_expiring{kind!="short_lived_key"} or quorate_gateway_credentials_expiring) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Credentials of the kind {{ $labels.kind }} are due for replacement; `quorate doctor` or the log names them"
+          description: "quorate_credentials_expiring: Keys and certificates that are due for replacement, by kind. quorate_gateway_credentials_expiring: TLS certificates and CAs of Sigstore signers that are due for replacement, by kind."
+          runbook_url: "https://github.com/quorate/quorate/tree/main/docs/operations/runbook/certificate-expired.md#other-credentials"
       - alert: QuorateCertificateRefused
         expr: |-
           increase(quorate_certificate_reloads_total{result="refused"}[5m]) > 0
@@ -385,6 +395,16 @@ groups:
           summary: "The audit of ledger {{ $labels.ledger }} is not up to date"
           description: "quorate_audit_ready: 1 while the audit is up to date and nothing is wrong."
           runbook_url: "https://github.com/quorate/quorate/tree/main/docs/operations/auditor.md#monitoring-it"
+      - alert: QuorateBackupBehind
+        expr: |-
+          quorate_backup_lag_seconds > 10 or (up == 0 and on (job, instance) last_over_time(quorate_backup_lag_seconds[7d]))
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A continuous backup is more than 10 s behind, or is unreachable"
+          description: "quorate_backup_lag_seconds: A continuous backup holds every write that was acknowledged this long ago; +Inf until its first update."
+          runbook_url: "https://github.com/quorate/quorate/tree/main/docs/operations/backup.md#monitoring-the-lag"
       - alert: QuorateGatewayUnavailable
         expr: |-
           quorate_gateway_ready == 0 or (up == 0 and on (job) last_over_time(quorate_gateway_ready[7d]))
