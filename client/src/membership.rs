@@ -98,6 +98,9 @@ struct KnownEpochs {
     exempt_until: u64,
     /// `None` if the policy does not allow for other replicas than its own.
     chain: Option<EpochChain>,
+    /// Whether the policy lists the log of `_system`. If not, a refused change is no error: the client stays with the last proven
+    /// set, and works for as long as enough of its members sign.
+    lists_system: bool,
     /// The proofs of the chain, in order.
     proofs: Vec<v1::EpochProof>,
     /// Where clients reached each member of any set so far.
@@ -340,6 +343,7 @@ impl KnownEpochs {
             chain.trust_administrator(own_key);
         }
         Self {
+            lists_system: given.log(cluster.ledger(&LedgerName::system()).as_str()).is_some(),
             given,
             own_key,
             accepts_weaker_sets,
@@ -452,7 +456,9 @@ impl KnownEpochs {
     fn follow(&mut self, mut proof: v1::EpochProof, is_exempt: bool) -> Result<(), Distrust> {
         let Some(chain) = &mut self.chain else { return Ok(()) };
         chain.accept_weaker_sets(is_exempt || self.accepts_weaker_sets);
-        if verify::follow_epoch(chain, &proof)? {
+        let followed = verify::follow_epoch(chain, &proof);
+        let is_followed = if self.lists_system { followed? } else { followed.unwrap_or(false) };
+        if is_followed {
             let members = chain.members().iter();
             self.addresses.extend(members.map(|member| (member.node(), member.client_address().to_owned())));
             // No signature covers this field, and a false one would make the stored proofs look newer than all later ones.

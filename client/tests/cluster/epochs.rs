@@ -397,3 +397,16 @@ async fn changes_count_although_the_call_that_followed_them_was_dropped() {
     hang(false);
     assert_eq!(value(&client).await.unwrap(), "1");
 }
+
+#[tokio::test]
+async fn the_policy_of_one_ledger_stays_with_the_last_proven_set_after_a_refused_change() {
+    let cluster = cluster().await;
+    let nodes = [1, 2, 3].map(|node| node_key(node).verifier().clone());
+    let policy =
+        quorate_client::Policy::k_of_n(model::KEYS.log_key("default").verifier(), &nodes, 2).unwrap();
+    show(&cluster, &shrunk(&cluster), &[1, 2]);
+    let endpoints = cluster.nodes[..3].iter().map(Node::endpoint);
+    let client = Client::builder().endpoints(endpoints).policy(policy).build().unwrap();
+    client.ledger("default").get("a", ReadOptions::new()).await.unwrap();
+    assert_eq!((client.policy().threshold(), client.policy().witnesses().len()), (2, 2));
+}

@@ -14,7 +14,7 @@ use quorate_core::state_tree::Query;
 use quorate_model::{ClusterKeys, Ledger, Op, put};
 
 const SEED: u8 = 9;
-const KEYS: ClusterKeys = ClusterKeys::new(SEED);
+pub(crate) const KEYS: ClusterKeys = ClusterKeys::new(SEED);
 const AUTHOR: &str = "anonymous";
 
 /// A ledger, and at which log index it did each request.
