@@ -88,6 +88,7 @@ func (c *Client) open() error {
 	}
 	c.pool, err = routing.New(routing.Config{
 		Cluster: c.cluster, Endpoints: o.Endpoints, Keyring: keys, Plaintext: o.Plaintext, DialOptions: o.dialOptions,
+		Logger: o.Logger,
 	})
 	if err != nil {
 		return err

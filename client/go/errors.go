@@ -14,6 +14,9 @@ import (
 var (
 	// ErrUnverified matches every [*VerificationError].
 	ErrUnverified = errors.New("verification failed")
+	// ErrUnknownSigners accompanies [ErrUnverified] if a receipt is consistent, but cosigned by nodes that neither the policy nor the
+	// membership file names. A forgery can fail in the same way.
+	ErrUnknownSigners = errors.New("this policy does not know these signers")
 	// ErrUnavailable means that no node served the call in time. If the context has ended, the error also matches the context's.
 	ErrUnavailable = routing.ErrUnavailable
 	// ErrOutcomeUnknown accompanies the error of a write that may have been committed. Without it, this call wrote nothing.
@@ -60,8 +63,10 @@ func (e *VerificationError) Error() string {
 	return text
 }
 
-// Is matches [ErrUnverified].
-func (e *VerificationError) Is(target error) bool { return target == ErrUnverified }
+// Is matches [ErrUnverified], and [ErrUnknownSigners] if that is the cause.
+func (e *VerificationError) Is(target error) bool {
+	return target == ErrUnverified || target == ErrUnknownSigners && errors.Is(e.Err, target)
+}
 
 // RejectedError is a node's refusal of a request. Refusals are not in the log, so nothing proves them.
 type RejectedError struct {

@@ -101,6 +101,10 @@ func storedExemption(stored *pb.ListEpochsResponse) uint64 {
 func follow(m *formats.Membership, proofs []*pb.EpochProof, exemptUntil uint64) (_ *formats.Membership, followed []*pb.EpochProof, err error) {
 	for _, proof := range proofs {
 		next, err := verify.Epoch(m, proof, m.Epoch < exemptUntil)
+		if _, listsSystem := m.Policy.Log(formats.SystemLedger); err != nil && !listsSystem {
+			// Such a client stays with the last proven set, and works for as long as enough of its members sign.
+			continue
+		}
 		if err != nil {
 			return m, followed, err
 		}

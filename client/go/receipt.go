@@ -2,10 +2,8 @@ package quorate
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/quorate/quorate/client/go/internal/formats"
-	"github.com/quorate/quorate/client/go/internal/verify"
 )
 
 // Receipt returns a file that proves the transaction at a log index offline, with the values that the node still has.
@@ -35,48 +33,21 @@ func (l *Ledger) StateReceipt(ctx context.Context, key string) ([]byte, error) {
 }
 
 // VerifyReceipt verifies the receipt of a transaction, without network access. The policy must be that of the receipt's ledger. A
-// receipt may omit operations and values, and does not show that a value is still current.
+// receipt may omit operations and values, and does not show that a value is still current. If nodes were replaced since the policy
+// was made, use [Signers].
 func VerifyReceipt(receipt, policy []byte) (Transaction, error) {
-	parsed, checkpoint, err := openReceipt(receipt, policy)
+	signers, err := NewSigners(policy, nil)
 	if err != nil {
 		return Transaction{}, err
 	}
-	tx, err := parsed.VerifyTransaction(checkpoint)
-	var result Transaction
-	if err == nil {
-		result, err = newTransaction(tx, checkpoint)
-	}
-	if err != nil {
-		return Transaction{}, &VerificationError{Err: err}
-	}
-	return result, nil
+	return signers.VerifyReceipt(receipt)
 }
 
 // VerifyStateReceipt verifies what a state receipt proves about a key at its checkpoint, without network access.
 func VerifyStateReceipt(receipt, policy []byte, key string) (Entry, Checkpoint, error) {
-	parsed, checkpoint, err := openReceipt(receipt, policy)
+	signers, err := NewSigners(policy, nil)
 	if err != nil {
 		return Entry{}, Checkpoint{}, err
 	}
-	write, state, err := parsed.VerifyState(checkpoint, key)
-	if err != nil {
-		return Entry{}, Checkpoint{}, &VerificationError{Err: err}
-	}
-	return newEntry(key, verify.Reading{Write: write, Expired: write != nil && write.IsExpired(state.Time)}), newCheckpoint(checkpoint), nil
-}
-
-func openReceipt(receipt, policyFile []byte) (*formats.Receipt, *formats.Checkpoint, error) {
-	policy, err := formats.ParsePolicy(policyFile)
-	if err != nil {
-		return nil, nil, fmt.Errorf("%w: trust policy: %w", ErrInvalidArgument, err)
-	}
-	parsed, err := formats.ParseReceipt(receipt)
-	if err != nil {
-		return nil, nil, &VerificationError{Err: err}
-	}
-	checkpoint, err := policy.Certify(parsed.Note)
-	if err != nil {
-		return nil, nil, &VerificationError{Err: err}
-	}
-	return parsed, checkpoint, nil
+	return signers.VerifyStateReceipt(receipt, key)
 }

@@ -143,6 +143,47 @@ func (p *Policy) Certify(signed string) (*Checkpoint, error) {
 		}
 		return nil, fmt.Errorf("the checkpoint belongs to %q, but the policy is for %s", note.Origin, p.logs[0].name)
 	}
+	return p.requireQuorum(note)
+}
+
+// certifyChange verifies a checkpoint of the system ledger. The policy of a single ledger lacks that log's key. Every replica holds
+// the key, so the cosignatures then suffice.
+func (p *Policy) certifyChange(signed string) (*Checkpoint, error) {
+	if system, ok := p.Log(SystemLedger); ok {
+		return p.ForLog(system).Certify(signed)
+	}
+	note, err := OpenNote(signed, p.witnesses)
+	if err != nil {
+		return nil, err
+	}
+	if note.Origin != p.Cluster+"/"+SystemLedger {
+		return nil, fmt.Errorf("the checkpoint belongs to %q, and not to the system ledger", note.Origin)
+	}
+	return p.requireQuorum(note)
+}
+
+// UnknownNodes returns the nodes of the cluster whose names are on a note's signatures, and in none of the policies.
+func UnknownNodes(signed string, policies []*Policy) (names []string) {
+	for line := range strings.Lines(signed) {
+		fields := strings.Fields(line)
+		if len(fields) != 3 || fields[0] != "—" || !strings.HasPrefix(fields[1], policies[0].Cluster+"/node/") {
+			continue
+		}
+		isSigner := func(key Key) bool { return key.name == fields[1] }
+		if !slices.ContainsFunc(policies, func(p *Policy) bool { return slices.ContainsFunc(p.witnesses, isSigner) }) {
+			names = append(names, fields[1])
+		}
+	}
+	return names
+}
+
+// Uncosigned returns a note as a checkpoint without checking its quorum. It proves nothing, and serves only to classify a failure.
+func (p *Policy) Uncosigned(signed string) (*Checkpoint, error) {
+	note, err := OpenNote(signed, p.logs)
+	return &Checkpoint{Note: note}, err
+}
+
+func (p *Policy) requireQuorum(note *Note) (*Checkpoint, error) {
 	time, ok := p.quorum.metSince(func(key Key) (uint64, bool) {
 		c, ok := note.cosignatureOf(key)
 		return c.time, ok

@@ -59,11 +59,10 @@ func NewMembership(policy *Policy) *Membership {
 	return &Membership{Policy: policy, original: policy, linkPolicy: policy, required: policy.tolerance()}
 }
 
-// CanChange reports whether the policy can verify changes of the replicas, and has a rule for new ones.
+// CanChange reports whether the policy has a rule for new replicas.
 func (m *Membership) CanChange() bool {
-	_, hasSystem := m.original.Log(SystemLedger)
 	_, err := m.original.withReplicas(nil, 0)
-	return hasSystem && err == nil
+	return err == nil
 }
 
 // FormerKeys returns the keys of the members that have left, which may have signed stored checkpoints.
@@ -79,8 +78,7 @@ func keysOf(members []Member) (keys []Key) {
 // Next verifies the checkpoint that begins the next epoch (5). readSet must return the verified contents of [CosignersKey] there.
 // For epochs before the one that the original policy names, Next returns m. An exempt change needs no approval.
 func (m *Membership) Next(signed string, exempt bool, readSet func(*Checkpoint) (*Contents, error)) (*Membership, error) {
-	system, _ := m.original.Log(SystemLedger)
-	checkpoint, err := m.linkPolicy.ForLog(system).Certify(signed)
+	checkpoint, err := m.linkPolicy.certifyChange(signed)
 	if err != nil && m.Epoch == 0 {
 		return m, nil
 	}
@@ -104,7 +102,7 @@ func (m *Membership) Next(signed string, exempt bool, readSet func(*Checkpoint) 
 	if err := next.succeed(m); err != nil {
 		return nil, err
 	}
-	if _, err := next.linkPolicy.ForLog(system).Certify(signed); err != nil {
+	if _, err := next.linkPolicy.certifyChange(signed); err != nil {
 		return nil, fmt.Errorf("the members of epoch %d did not sign its beginning: %w", next.Epoch, err)
 	}
 	if err := next.keepTolerance(m, exempt || m.isApproved(next.Members, record.Attributes)); err != nil {

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/quorate/quorate/client/go/internal/keyring"
@@ -40,7 +41,10 @@ func (c channel) Invoke(ctx context.Context, method string, request, reply any, 
 		return err
 	}
 	defer c.pool.release(conn)
-	return conn.Invoke(ctx, method, request, reply, opts...)
+	var headers metadata.MD
+	err = conn.Invoke(ctx, method, request, reply, append(slices.Clip(opts), grpc.Header(&headers))...)
+	c.pool.reminders.warn(c.pool.config.Logger, headers)
+	return err
 }
 
 // NewStream holds the connection until the context ends.

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"slices"
 	"strconv"
@@ -42,6 +43,7 @@ type Config struct {
 	// Plaintext allows endpoints without TLS.
 	Plaintext   bool
 	DialOptions []grpc.DialOption
+	Logger      *slog.Logger
 }
 
 // Replica is one address of a node. Its requests use the current credentials.
@@ -62,6 +64,8 @@ type Pool struct {
 	// lifetime ends when the pool is closed.
 	lifetime context.Context
 	close    context.CancelFunc
+
+	reminders reminders
 
 	mu          sync.Mutex
 	replicas    []*Replica
