@@ -2,5 +2,6 @@
 #![expect(clippy::unwrap_used, reason = "the helpers of tests")]
 
 mod decisions;
+mod refusals;
 mod retention;
 mod support;

@@ -1,0 +1,20 @@
+//! A model test of the rule that a refusal stays until an entitled principal lifts it.
+//!
+//! Principals with every role perform random sequences of operations on an in-memory cluster. After each step, the verdicts for
+//! every artifact, under each of its identities, are compared with those of an independent model.
+//!
+//! To add an operation, add a variant to `Operation`. The compiler then asks for an arm in `World::execute`, `Model::apply` and
+//! `permissions::permits`. Give it a weight in `generate::operation`.
+//!
+//! `QUORATE_MODEL_CASES` sets the number of sequences, and `QUORATE_MODEL_SEED` selects other ones.
+
+mod check;
+mod content;
+mod generate;
+mod journal;
+mod model;
+mod operation;
+mod permissions;
+mod regressions;
+mod universe;
+mod world;

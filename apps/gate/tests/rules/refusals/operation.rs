@@ -1,0 +1,123 @@
+//! The operations that write or remove data, and what the test observes of them.
+
+use super::universe::{Actor, Key, Level, Name, Sbom, View};
+
+#[derive(Debug, Clone)]
+pub(super) enum Operation {
+    Notarize(View),
+    Retrust(View),
+    /// Notarizes an image under the identity that a copy gave it. Copies that nobody notarizes are checked after every step.
+    Copy(View),
+    Attach(View, Vec<Sbom>),
+    Attest(Name, Sbom),
+    /// `untrust` or `unsupport`.
+    Withdraw(View, Level),
+    /// Writes a record without a seal, an alias entry or the mark of an amendment.
+    RecordAsEarlierRelease(View, Level),
+    Put(Key, Value),
+    Amend(Key, Value),
+    /// Writes a value with an expiry, and lets it expire.
+    Expire(Key, Value),
+    Delete(Key),
+    Erase(Key, Age),
+    /// Erases all values that retention selects by default.
+    Retention,
+    Migrate,
+    /// Imports a trusted record from JSON Lines.
+    Import(Name),
+    RequireRetrust(bool),
+    Seal(Name),
+    Unseal(Name),
+    /// The key is an `SbomFile` or an `Attestation`.
+    RetractDocument(View, Key),
+    RetractErased(View),
+    /// Retracts what the author of the step with this number has written since that step.
+    RetractAuthor(usize),
+    /// Retracts each transaction of the step with this number.
+    RetractTransactions(usize),
+    /// Puts a retraction of the whole log. Only principals that are not entitled try this.
+    ForgeRetraction,
+    /// Gives a Sigstore signer another key.
+    Rotate(Actor),
+    /// A Sigstore signer signs an artifact with each of its keys.
+    Sign(Actor, Name),
+}
+
+/// The value of a raw write. Under a key of another type, each of them is junk.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Value {
+    /// A record as it was before any SBOM was attached.
+    Record(Level),
+    EmptyAliases,
+    Junk,
+}
+
+/// Selects one of the values in the history of a key.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Age {
+    Oldest,
+    Newest,
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct Step(pub(super) Actor, pub(super) Operation);
+
+/// What the key of an operation held before it. This comes from raw reads, and involves no verdict.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Before {
+    pub(super) was_written: bool,
+    pub(super) has_value: bool,
+    pub(super) holds_trusted_record: bool,
+    /// For an erasure, the step that wrote the value, and whether that is the key's last value.
+    pub(super) erased: Option<(usize, bool)>,
+}
+
+/// What happened when a step was executed.
+#[derive(Debug, Clone)]
+pub(super) struct Execution {
+    pub(super) before: Before,
+    pub(super) result: Result<(), String>,
+    /// The keys that it changed.
+    pub(super) written: Vec<String>,
+}
+
+impl Operation {
+    /// The key that it is aimed at.
+    pub(super) const fn key(&self) -> Option<Key> {
+        match *self {
+            Self::Notarize(view)
+            | Self::Retrust(view)
+            | Self::Copy(view)
+            | Self::Attach(view, _)
+            | Self::Withdraw(view, _)
+            | Self::RecordAsEarlierRelease(view, _) => Some(Key::Record(view.own())),
+            Self::Import(name) | Self::Seal(name) | Self::Unseal(name) => Some(Key::Record(name)),
+            Self::Attest(name, sbom) => Some(Key::Attestation(name, sbom)),
+            Self::Put(key, _)
+            | Self::Amend(key, _)
+            | Self::Expire(key, _)
+            | Self::Delete(key)
+            | Self::Erase(key, _) => Some(key),
+            _ => None,
+        }
+    }
+
+    /// The name of its variant.
+    pub(super) fn kind(&self) -> String {
+        format!("{self:?}").chars().take_while(char::is_ascii_alphabetic).collect()
+    }
+}
+
+/// What the model says about one artifact.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Verdicts {
+    /// How a gate refuses it for adverse facts.
+    pub(super) refusal: Level,
+    /// How plain `authenticate` refuses it, which considers only its records.
+    pub(super) withdrawal: Level,
+    /// Whether one of its documents, or a value that may have named one, is gone.
+    pub(super) is_lost: bool,
+    pub(super) has_untrusted_component: bool,
+    /// The number of parties that have approved it.
+    pub(super) approvals: usize,
+}

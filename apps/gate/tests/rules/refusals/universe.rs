@@ -1,0 +1,219 @@
+//! The artifacts, documents, keys, principals and facts of the test. There are few of them, so that random operations interact.
+
+/// One identity. The image has two platforms, and each is named by the digest of its configuration.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Name {
+    File,
+    /// Only an attestation can use it.
+    FileSha512,
+    Amd64,
+    Amd64Manifest,
+    /// The manifest that a copy of `Amd64` gets in another registry.
+    CopiedManifest,
+    Arm64,
+    Arm64Manifest,
+    Index,
+    /// A package that SBOMs list.
+    Left,
+    /// Another such package.
+    Right,
+}
+
+/// An artifact as a user presents it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum View {
+    File,
+    Amd64InIndex,
+    Amd64Platform,
+    Amd64Copy,
+    Arm64InIndex,
+    /// A digest or a package URL, without any bytes.
+    Bare(Name),
+}
+
+/// An SBOM, and the only package that it lists.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Sbom(pub(super) Option<Name>);
+
+/// A key of the ledger.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Key {
+    Record(Name),
+    Aliases(Name),
+    /// The entry in the index of attestations.
+    Attestation(Name, Sbom),
+    AttestationFile(Name, Sbom),
+    SbomFile(Sbom),
+}
+
+/// The status of a record, or how firmly an artifact is refused. Break-glass overrides `Unsupported`, but not `Untrusted`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Level {
+    Trusted,
+    Unsupported,
+    Untrusted,
+}
+
+/// A principal. Each has the role of the same name, unless its comment says otherwise.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Actor {
+    Administrator,
+    Notary,
+    Writer,
+    Builder,
+    /// A second principal with the role `builder`.
+    Thief,
+    Eraser,
+    Reader,
+    Auditor,
+    Verifier,
+    Operator,
+    /// Has every right but never signs, like a dishonest leader.
+    Leader,
+}
+
+/// Something that the ledger can state.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Fact {
+    Withdrawn(Name, Level),
+    /// An image has this manifest or index as a stored alias.
+    Alias(Name, Name),
+    /// A manifest or index refers to this image.
+    RefersTo(Name, Name),
+    Document(Name, Key),
+    /// The key's value is junk, or is gone.
+    Damaged(Key),
+    /// An earlier value of its record or its alias entry is gone.
+    Erased(Name),
+    Approved(Name, Actor),
+    Signed(Name, Actor),
+    /// Earlier approvals no longer count, under any identity.
+    Reset(Name),
+    Deleted(Name),
+    Sealed(Name),
+    RequiresRetrust,
+}
+
+pub(super) const VIEWS: [View; 11] = [
+    View::File,
+    View::Amd64InIndex,
+    View::Amd64Platform,
+    View::Amd64Copy,
+    View::Arm64InIndex,
+    View::Bare(Name::Amd64),
+    View::Bare(Name::Amd64Manifest),
+    View::Bare(Name::CopiedManifest),
+    View::Bare(Name::Index),
+    View::Bare(Name::Left),
+    View::Bare(Name::Right),
+];
+
+/// The parties whose approvals count, for their records and for their Sigstore signatures alike.
+pub(super) const PARTIES: [Actor; 4] = [Actor::Notary, Actor::Writer, Actor::Builder, Actor::Thief];
+/// The parties that have Sigstore keys.
+pub(super) const SIGNERS: [Actor; 2] = [Actor::Notary, Actor::Writer];
+
+impl Name {
+    /// The digests that list images.
+    pub(super) const LISTING: [Self; 4] =
+        [Self::Amd64Manifest, Self::CopiedManifest, Self::Arm64Manifest, Self::Index];
+}
+
+impl View {
+    /// The identity whose record can make it trusted.
+    pub(super) const fn own(self) -> Name {
+        match self {
+            Self::File => Name::File,
+            Self::Amd64InIndex | Self::Amd64Platform | Self::Amd64Copy => Name::Amd64,
+            Self::Arm64InIndex => Name::Arm64,
+            Self::Bare(name) => name,
+        }
+    }
+
+    /// The manifest of an image, followed by its index.
+    pub(super) const fn manifests(self) -> &'static [Name] {
+        match self {
+            Self::Amd64InIndex => &[Name::Amd64Manifest, Name::Index],
+            Self::Amd64Platform => &[Name::Amd64Manifest],
+            Self::Amd64Copy => &[Name::CopiedManifest],
+            Self::Arm64InIndex => &[Name::Arm64Manifest, Name::Index],
+            Self::File | Self::Bare(_) => &[],
+        }
+    }
+
+    /// What a record of it states about its identities.
+    pub(super) fn links(self) -> Vec<Fact> {
+        let links = |digest: &Name| [Fact::Alias(self.own(), *digest), Fact::RefersTo(*digest, self.own())];
+        self.manifests().iter().flat_map(links).collect()
+    }
+
+    /// All identities that can be computed from what is presented.
+    pub(super) fn names(self) -> Vec<Name> {
+        let others = if self == Self::File { &[Name::FileSha512] } else { self.manifests() };
+        [&[self.own()], others].concat()
+    }
+}
+
+impl Key {
+    pub(super) const fn is_file(self) -> bool {
+        matches!(self, Self::SbomFile(_) | Self::AttestationFile(..))
+    }
+
+    /// The SBOM that the key refers to or holds, and the key that holds it.
+    pub(super) const fn document(self) -> Option<(Sbom, Self)> {
+        match self {
+            Self::SbomFile(sbom) | Self::AttestationFile(_, sbom) => Some((sbom, self)),
+            Self::Attestation(name, sbom) => Some((sbom, Self::AttestationFile(name, sbom))),
+            Self::Record(_) | Self::Aliases(_) => None,
+        }
+    }
+}
+
+impl Fact {
+    pub(super) const fn is_link(self) -> bool {
+        matches!(self, Self::Alias(..) | Self::RefersTo(..))
+    }
+
+    /// Whether only a record or an alias entry holds it, so that it can be erased with that value.
+    pub(super) const fn is_stated_by_notarizing(self) -> bool {
+        self.is_link() || matches!(self, Self::Document(_, Key::SbomFile(_)))
+    }
+
+    /// Whether stating it again writes nothing. It may then be retracted with its first author, although others stated it too.
+    pub(super) const fn is_written_once(self) -> bool {
+        match self {
+            Self::Document(_, Key::Attestation(..)) | Self::RequiresRetrust => true,
+            Self::Damaged(key) => key.document().is_some(),
+            _ => self.is_link(),
+        }
+    }
+}
+
+impl Actor {
+    pub(super) const ALL: [Self; 11] = [
+        Self::Administrator,
+        Self::Notary,
+        Self::Writer,
+        Self::Builder,
+        Self::Thief,
+        Self::Eraser,
+        Self::Reader,
+        Self::Auditor,
+        Self::Verifier,
+        Self::Operator,
+        Self::Leader,
+    ];
+
+    pub(super) const fn is_builder(self) -> bool {
+        matches!(self, Self::Builder | Self::Thief)
+    }
+
+    /// Whether it may lift any refusal.
+    pub(super) const fn is_entitled(self, is_hardened: bool) -> bool {
+        match self {
+            Self::Administrator | Self::Notary | Self::Writer => true,
+            Self::Leader => !is_hardened,
+            _ => false,
+        }
+    }
+}
