@@ -79,6 +79,7 @@ help-all:
 	@echo '  make curves          Measure scaling with the number of clients, keys, ledgers and nodes, and with the value size'
 	@echo '  make scale           Measure many ledgers, distant nodes and many keys against their targets (needs root; BEFORE=OLD_BINARY)'
 	@echo '  make audit-figures   Measure the overhead of an auditor'
+	@echo '  make backup-figures  Measure the lag of a continuous backup under 1,000 writes a second'
 	@echo '  make sick-nodes      Measure how one degraded node affects the cluster (needs root; docs/fault-testing.md)'
 
 # Building
@@ -426,7 +427,7 @@ drills: build build-all
 
 # Measuring
 
-.PHONY: bench compare compare-rekor compare-go gate-figures event-figures curves scale audit-figures sick-nodes
+.PHONY: bench compare compare-rekor compare-go gate-figures event-figures curves scale audit-figures backup-figures sick-nodes
 bench: setup
 	cargo bench --locked -p quorate-core -p quorate-ledger --benches
 
@@ -457,6 +458,9 @@ scale: build
 # Takes under four minutes: the write rate beside an auditor, how far the auditor is behind, and its memory.
 audit-figures: build
 	tests/compare/auditor --quorate $(QUORATE)
+
+backup-figures: build
+	tests/compare/backup --quorate $(QUORATE)
 
 sick-nodes: build-tools
 	$(JEPSEN) sick
