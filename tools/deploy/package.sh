@@ -33,6 +33,7 @@ package_inside() {
   test -s /usr/share/man/man1/quorate-access-add.1.gz -a -s /usr/share/bash-completion/completions/quorate
   test ! -L /etc/systemd/system/multi-user.target.wants/quorate.service
   test -s /lib/systemd/system/quorate-gateway.service -a ! -L /etc/systemd/system/multi-user.target.wants/quorate-gateway.service
+  test -s /lib/systemd/system/quorate-backup.service -a ! -L /etc/systemd/system/multi-user.target.wants/quorate-backup.service
   # No systemd runs here, so what the scripts would ask of it is read: to stop on removal, and never to restart.
   test "$(grep -l deb-systemd-invoke /var/lib/dpkg/info/quorate.p*)" = /var/lib/dpkg/info/quorate.prerm
 

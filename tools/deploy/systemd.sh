@@ -8,6 +8,7 @@ systemd() {
   have systemd-analyze systemd || { skip "systemd: systemd-analyze is missing and cannot be installed"; return; }
   systemd_unit quorate.service
   systemd_unit quorate-gateway.service
+  systemd_unit quorate-backup.service
   systemd_accounts
 }
 
