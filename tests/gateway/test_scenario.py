@@ -45,7 +45,7 @@ def test_one_untrust_stops_an_artifact_everywhere(work, kubernetes, log, cosign)
         show(f"Kubernetes admits a Pod with {tag}", f"image: {running['spec']['containers'][0]['image']}")
         assert f"{team}/" not in admission.listing()
 
-        command = f"quorate untrust {LIBRARY} --attr reason=backdoor"
+        command = f"quorate untrust {LIBRARY} --reason backdoor"
         assert command in tutorial
         started = time.monotonic()
         show(command, work.sh(command))
