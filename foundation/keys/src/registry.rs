@@ -34,6 +34,7 @@ families! {
     ATTESTATION: "attestation/" "SUBJECT/SHA256", "sigstore", Protected("gates refuse the artifact until the attestation is stored again or retracted");
     ATTESTATION_DOCUMENT: "attestation-document/" "SHA256/PART", "sigstore", Protected(DOCUMENT_LOST);
     SIGSTORE_LOG: "sigstore/log" "", "sigstore", Protected(LOG_DAMAGED);
+    SIGSTORE_SUCCESSORS: "_privileged/sigstore/successors" "", "sigstore", Protected(LOG_DAMAGED);
     SIGSTORE_SIGNERS: "sigstore/signers" "", "sigstore", Protected(LOG_DAMAGED);
     SIGSTORE_HEAD: "sigstore/head" "", "sigstore", Protected(LOG_DAMAGED);
     SIGSTORE_TURN: "sigstore/turn" "", "sigstore", Protected("none, because the value is empty");
