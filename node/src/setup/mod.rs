@@ -17,6 +17,7 @@ mod downgrade;
 mod recover;
 mod restore;
 mod successor;
+mod survivor_backup;
 mod survivors;
 
 pub(crate) use continuation::check_history;
@@ -26,3 +27,4 @@ pub use quorate_ledger::system::Lineage;
 pub use recover::{Recovered, Survivor, recover};
 pub use restore::{Restored, restore};
 pub use successor::ContinueError;
+pub use survivor_backup::SurvivorBackup;

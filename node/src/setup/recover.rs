@@ -10,6 +10,7 @@
 //! The survivors' directories are read, never written: all work is done on copies beside the new cluster.
 
 use std::{
+    collections::BTreeMap,
     fs,
     path::{Path, PathBuf},
     sync::Arc,
@@ -21,10 +22,10 @@ use futures::{
 };
 use quorate_core::{
     checkpoint::Checkpoint,
-    key::LogKey,
+    key::{LogKey, VerifierKey},
     name::LedgerName,
     note::{Cosignature, SignedNote},
-    position::{Micros, TreeSize},
+    position::{Epoch, Micros, NodeId, TreeSize},
 };
 use quorate_ledger::{
     outcome::NewCheckpoint,
@@ -47,15 +48,16 @@ use crate::{
     setup::provision::{Plan, read_seed},
     state_machine::{CheckpointSink, StateMachine},
     store::{
+        faults::StoreFault,
         log::{Bounds, Identity, LogConfig, LogFault, LogId, LogStore},
-        state::{LedgerView, ReadView, StateOptions, StateStore, Successor},
+        state::{LedgerView, ReadView, StateOptions, StateStore, StoredCosignature, Successor},
     },
     tls::files,
 };
 
 /// Bytes of entries applied at once.
 const BATCH_BYTES: usize = 8 << 20;
-/// How many checkpoints are searched for the newest certified one.
+/// How many sizes are searched at once for the newest certified checkpoint.
 const CHECKPOINTS: u64 = 4_096;
 
 /// A surviving node: its files, which no process has open.
@@ -135,10 +137,19 @@ impl Survivor {
 }
 
 /// A survivor's log, copied.
-struct Candidate<'s> {
+pub(super) struct Candidate<'s> {
     survivor: &'s Survivor,
     log: LogStore,
     bounds: Bounds,
+}
+
+impl<'s> Candidate<'s> {
+    pub(super) fn copy(survivor: &'s Survivor, work: &Path) -> Result<Self, ContinueError> {
+        let copy = work.join(format!("log-{}", survivor.id()));
+        copy_tree(&survivor.log_dir(), &copy)?;
+        let log = LogStore::open(&copy, survivor.identity(), LogConfig::default())?;
+        Ok(Self { survivor, bounds: log.bounds(), log })
+    }
 }
 
 /// Creates a cluster at `out` that continues the history of the best of `survivors`.
@@ -179,13 +190,8 @@ fn recover_in(
         let (a, b) = (&first.cluster.origin, &other.cluster.origin);
         return Err(ContinueError::Plan(format!("the survivors belong to two clusters, {a} and {b}")));
     }
-    let mut candidates = Vec::new();
-    for survivor in survivors {
-        let copy = work.join(format!("log-{}", survivor.id()));
-        copy_tree(&survivor.log_dir(), &copy)?;
-        let log = LogStore::open(&copy, survivor.identity(), LogConfig::default())?;
-        candidates.push(Candidate { survivor, bounds: log.bounds(), log });
-    }
+    let candidates: Vec<_> =
+        survivors.iter().map(|survivor| Candidate::copy(survivor, work)).collect::<Result<_, _>>()?;
     let logs: Vec<_> = candidates.iter().map(|one| (one.survivor.id(), &one.log)).collect();
     check_one_history(first.cluster.id, &logs)?;
     let best = candidates.iter().max_by_key(|one| (one.bounds.last, std::cmp::Reverse(one.survivor.id())));
@@ -193,7 +199,7 @@ fn recover_in(
     let last = best.bounds.last.ok_or_else(|| {
         ContinueError::Plan("the logs of all survivors are empty: there is nothing to recover".to_owned())
     })?;
-    let (state, committed, uncertain) = replay(work, best)?;
+    let (state, committed, uncertain) = replay(copy_state(work, best.survivor)?, best)?;
     state.recompute()?;
     let view = state.view();
     let loss = loss(best, survivors.len(), last, committed, uncertain);
@@ -214,13 +220,21 @@ fn recover_in(
     Ok(Recovered { cluster, lineage: made, from, reasons, last, committed, uncertain })
 }
 
-/// The state of the best survivor with all entries of its log applied, the Raft index known to be committed,
-/// and the number of blocks after that.
-fn replay(work: &Path, best: &Candidate<'_>) -> Result<(StateStore, u64, u64), ContinueError> {
-    let (identity, path) = (best.survivor.identity(), work.join("state"));
-    let stored = best.survivor.config.node.data_dir.join("state");
+/// A copy of the state that a survivor stored.
+pub(super) fn copy_state(work: &Path, survivor: &Survivor) -> Result<StateStore, ContinueError> {
+    let (identity, path) = (survivor.identity(), work.join("state"));
+    let stored = survivor.config.node.data_dir.join("state");
     StateStore::copy_closed((&stored, identity), &path, identity)?;
-    let state = Arc::new(StateStore::open(&path, identity, StateOptions::default())?);
+    Ok(StateStore::open(&path, identity, StateOptions::default())?)
+}
+
+/// The state of a survivor with all entries of its log applied, the Raft index known to be committed,
+/// and the number of blocks after that.
+pub(super) fn replay(
+    state: StateStore,
+    best: &Candidate<'_>,
+) -> Result<(StateStore, u64, u64), ContinueError> {
+    let state = Arc::new(state);
     let applied = state.view().applied().last;
     let known = best.bounds.committed.max(applied).map_or(0, |id| id.index);
     let machine = StateMachine::new(Arc::clone(&state), best.survivor.cluster.id, Arc::new(NobodySigns));
@@ -271,6 +285,7 @@ fn lineage(
     now: Micros,
     loss: String,
 ) -> Result<Lineage, ContinueError> {
+    let notes = Notes::of(survivor, view)?;
     let mut ledgers = Vec::new();
     for ledger in view.ledgers() {
         let root = ledger.head().frontier.root();
@@ -278,7 +293,7 @@ fn lineage(
             name: ledger.head().name.to_string(),
             size: ledger.size().get(),
             root: root.as_bytes().to_vec().into(),
-            note: newest_note(survivor, view, ledger)?.map_or_else(String::new, |note| note.to_string()),
+            note: notes.newest_by_majority(ledger)?.map_or_else(String::new, |note| note.to_string()),
         });
     }
     // `_system` first, because it was created first; the others by name.
@@ -293,30 +308,82 @@ fn lineage(
     })
 }
 
-/// The newest checkpoint of a ledger that a majority cosigned, as far as this survivor has it.
-fn newest_note(
-    survivor: &Survivor,
-    view: &ReadView,
-    ledger: &LedgerView,
-) -> Result<Option<SignedNote>, ContinueError> {
-    let name = &ledger.head().name;
-    let from = TreeSize::new(ledger.size().get().saturating_sub(CHECKPOINTS));
-    let limit = usize::try_from(CHECKPOINTS).unwrap_or(usize::MAX);
-    let found = view.cosignatures_from(ledger.id(), from, limit)?;
-    let majority = survivor.cluster.majority();
-    for (size, cosignatures) in found.into_iter().rev().filter(|(_, all)| all.len() >= majority) {
-        let Some(root) = ledger.root_at(size)? else { continue };
-        let checkpoint = Checkpoint { origin: survivor.cluster.origin.ledger(name).to_string(), size, root };
-        let mut note = SignedNote::new(checkpoint.clone());
-        note.add(survivor.log_key(name).sign(&checkpoint));
-        for one in &cosignatures {
-            if let Some(member) = survivor.cluster.members.get(&one.node) {
-                note.add(Cosignature::by(&member.cosigner, one.time_s, one.signature).to_line());
+/// Makes signed notes from the cosignatures that a survivor stored.
+pub(super) struct Notes<'s> {
+    survivor: &'s Survivor,
+    view: &'s ReadView,
+    /// The cosigner keys of all current and former members. A node id is used only once.
+    keys: BTreeMap<NodeId, VerifierKey>,
+}
+
+impl<'s> Notes<'s> {
+    pub(super) fn of(survivor: &'s Survivor, view: &'s ReadView) -> Result<Self, StoreFault> {
+        let founders = survivor.cluster.members.values();
+        let mut keys: BTreeMap<_, _> = founders.map(|member| (member.id, member.cosigner.clone())).collect();
+        for epoch in view.first_epoch()?.get()..=view.cluster().epoch.get() {
+            for cosigner in view.cosigner_set(Epoch::new(epoch))?.iter().flat_map(|set| &set.cosigners) {
+                let key = VerifierKey::parse(&cosigner.vkey);
+                let key = key.map_err(|error| StoreFault::damaged("the cosigner set", error))?;
+                keys.insert(NodeId::new(cosigner.node_id), key);
             }
         }
-        return Ok(Some(note));
+        Ok(Self { survivor, view, keys })
     }
-    Ok(None)
+
+    /// The note of a checkpoint with these cosignatures, which are not verified; `None` if the ledger has no such size.
+    pub(super) fn at(
+        &self,
+        ledger: &LedgerView,
+        size: TreeSize,
+        cosignatures: &[StoredCosignature],
+    ) -> Result<Option<SignedNote>, StoreFault> {
+        let Some(root) = ledger.root_at(size)? else { return Ok(None) };
+        let name = &ledger.head().name;
+        let origin = self.survivor.cluster.origin.ledger(name).to_string();
+        let checkpoint = Checkpoint { origin, size, root };
+        let mut note = SignedNote::new(checkpoint.clone());
+        note.add(self.survivor.log_key(name).sign(&checkpoint));
+        for one in cosignatures {
+            if let Some(key) = self.keys.get(&one.node) {
+                note.add(Cosignature::by(key, one.time_s, one.signature).to_line());
+            }
+        }
+        Ok(Some(note))
+    }
+
+    /// The newest note of a ledger, up to the size `limit`, that is accepted.
+    pub(super) fn newest(
+        &self,
+        ledger: &LedgerView,
+        limit: TreeSize,
+        accepts: impl Fn(&SignedNote, &[StoredCosignature]) -> Result<bool, StoreFault>,
+    ) -> Result<Option<SignedNote>, StoreFault> {
+        let most = usize::try_from(CHECKPOINTS).unwrap_or(usize::MAX);
+        let mut last = limit.get();
+        while last > 0 {
+            let before = last.saturating_sub(CHECKPOINTS);
+            let first = TreeSize::new(before.saturating_add(1));
+            let found = self.view.cosignatures_from(ledger.id(), first, most)?;
+            for (size, cosignatures) in found.iter().rev().filter(|(size, _)| size.get() <= last) {
+                if let Some(note) = self.at(ledger, *size, cosignatures)?
+                    && accepts(&note, cosignatures)?
+                {
+                    return Ok(Some(note));
+                }
+            }
+            last = before;
+        }
+        Ok(None)
+    }
+
+    /// The newest checkpoint of a ledger that a majority of the members at that time cosigned.
+    fn newest_by_majority(&self, ledger: &LedgerView) -> Result<Option<SignedNote>, StoreFault> {
+        self.newest(ledger, ledger.size(), |note, cosignatures| {
+            let sets = self.view.certifiers(ledger, note.checkpoint().size)?;
+            let members = sets.iter().map(|set| set.cosigners.len()).max();
+            Ok(cosignatures.len() > members.unwrap_or(self.survivor.cluster.members.len()) / 2)
+        })
+    }
 }
 
 /// What is known of the losses, as text for people.
