@@ -38,7 +38,7 @@ class Cluster(contextlib.ExitStack):
         # A loopback address of its own, so that nobody takes a port before its server has started.
         self.host = socket.inet_ntoa((0x7F400000 + os.getpid()).to_bytes(4, "big"))
         with contextlib.ExitStack() as held:
-            self.ports = [held.enter_context(socket.create_server((self.host, 0))).getsockname()[1] for _ in range(13)]
+            self.ports = [held.enter_context(socket.create_server((self.host, 0))).getsockname()[1] for _ in range(14)]
         ports = {node: [str(self.ports.pop()) for _ in range(3)] for node in (1, 2, 3)}
         self.clients = {node: f"https://{self.host}:{three[0]}" for node, three in ports.items()}
         self.http = {node: f"{self.host}:{three[2]}" for node, three in ports.items()}
@@ -54,7 +54,7 @@ class Cluster(contextlib.ExitStack):
         return super().__exit__(kind, *rest)
 
     def address(self):
-        """One for another server; there are four."""
+        """One for another server; there are five."""
         return f"{self.host}:{self.ports.pop()}"
 
     def run(self, *words, check=True):

@@ -1,5 +1,7 @@
-"""Prometheus scrapes three nodes, a gateway and a witnessing auditor: every panel shows a number, every rule finds its series, and
-the alerts follow when processes are killed. Usage: monitoring.py QUORATE PROMETHEUS NEW_FOLDER"""
+"""Prometheus scrapes three nodes, a gateway, a witnessing auditor and a continuous backup: every panel shows a number, every rule finds
+its series, and the alerts follow when processes are killed.
+
+Usage: monitoring.py QUORATE PROMETHEUS NEW_FOLDER"""
 
 import json
 import re
@@ -20,9 +22,9 @@ ADMISSION = re.compile(r"quorate_gateway_(admissions|flagged_pods|break_glass|re
 class Prometheus:
     """One with the shipped configuration, but for addresses and times."""
 
-    def __init__(self, program, cluster, auditor, gateway):
+    def __init__(self, program, cluster, auditor, gateway, backup):
         config = (SHIPPED / "prometheus.yml").read_text().replace("15s", "2s").replace("auditor.example:7490", auditor)
-        config = config.replace("gateway.example:7480", gateway)
+        config = config.replace("gateway.example:7480", gateway).replace("backup.example:7470", backup)
         config = re.sub(r"ledger-(\d)\.example:7402", lambda node: cluster.http[int(node[1])], config)
         (cluster.folder / "prometheus.yml").write_text(config)
         # How long an alert waits is tested by promtool.
@@ -108,7 +110,10 @@ def main(quorate, program, folder):
         nodes, auditor, metrics = start_cluster(cluster)
         gateway, address = start_gateway(cluster)
         api_key = cluster.administer("access", "add", "app", "--role", "notary", "--ledger", "default").stdout.strip()
-        prometheus = Prometheus(program, cluster, metrics, address)
+        backup = cluster.address()
+        cluster.start("backup", cluster.quorate, "backup", "create", "--to", "backup", "--follow", "--listen", backup,
+                      "--cert", "cluster/operator/operator.crt", "--cert-key", "cluster/operator/operator.key")
+        prometheus = Prometheus(program, cluster, metrics, address, backup)
         queries = [*dashboard_queries(cluster.http[1]), *rule_queries(prometheus.rules())]
         queries = [(query, labels) for query, labels in queries if not ADMISSION.search(query)]
         assert len(queries) > 80, queries
@@ -128,9 +133,9 @@ def main(quorate, program, folder):
         auditor.kill()
         gateway.kill()
         prometheus.expect("two nodes, the auditor and the gateway killed",
-                          "NodeDown", "NodeNotReady", "NoLeader", "AuditorDown", "GatewayUnavailable")
+                          "NodeDown", "NodeNotReady", "NoLeader", "AuditorDown", "GatewayUnavailable", "BackupBehind")
         nodes[1].kill()
-        prometheus.expect("all killed", "NodeDown", "NoLeader", "AuditorDown", "GatewayUnavailable", "NotScraped")
+        prometheus.expect("all killed", "NodeDown", "NoLeader", "AuditorDown", "GatewayUnavailable", "BackupBehind", "NotScraped")
 
 
 if __name__ == "__main__":
