@@ -330,6 +330,7 @@ impl ClientBuilder {
         Ok(Client::new(Shared {
             has_unproven_listing: false.into(),
             is_hardened: false.into(),
+            final_restore: std::sync::OnceLock::new(),
             replicas: Replicas::new(addresses, dialling, learnt.as_deref())?,
             membership: MembershipTracker::new(
                 Arc::new(policy),

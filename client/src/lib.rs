@@ -156,6 +156,7 @@ pub use quorate_core::{
     authorship::Signer,
     checkpoint::Checkpoint,
     dropped::DroppedLedger,
+    restore::RestoreRecord,
     entry::{CommitLeaf, OpKind},
     evidence::Evidence,
     hash::Hash,

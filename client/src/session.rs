@@ -1,8 +1,8 @@
 //! What calls work with: [`Shared`] is shared by all ledgers of a client, [`LedgerState`] by all calls on a ledger, and
 //! each call has a [`Session`].
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use quorate_core::agreement::{AgreementError, advance};
@@ -13,6 +13,7 @@ use quorate_core::note::{OpenedNote, SignedNote};
 use quorate_core::policy::{CertifiedCheckpoint, MAX_CLOCK_SKEW_S, Policy, PolicyError, Witness};
 use quorate_core::position::{LogIndex, TreeSize};
 use quorate_core::proof::consistency;
+use quorate_core::restore::RestoreRecord;
 use quorate_proto::convert::{CheckpointParts, LeafAt, path_from_wire};
 use quorate_proto::v1;
 use quorate_time::clock::{self, Deadline};
@@ -49,6 +50,8 @@ pub(crate) struct Shared {
     pub(crate) has_unproven_listing: AtomicBool,
     /// Whether a proof has shown that the cluster is hardened, which is permanent.
     pub(crate) is_hardened: AtomicBool,
+    /// The result of [`Client::restore`](crate::Client::restore), once it can no longer change.
+    pub(crate) final_restore: OnceLock<Option<RestoreRecord>>,
 }
 
 /// What a client knows of one ledger.

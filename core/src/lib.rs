@@ -15,7 +15,7 @@
 //! | verify an answer, a receipt, evidence | [`answer`], [`receipt`], [`authorship`], [`evidence`] |
 //! | hash, build and verify the log's tree | [`hash`], [`tree`], [`proof`] |
 //! | hash, build and verify the state's tree | [`state_tree`] |
-//! | read what a ledger stores | [`entry`], [`block`], [`access`], [`login`], [`frozen`], [`dropped`], [`lineage`], [`nodes`], [`possession`] |
+//! | read what a ledger stores | [`entry`], [`block`], [`access`], [`login`], [`frozen`], [`dropped`], [`lineage`], [`restore`], [`nodes`], [`possession`] |
 //! | sign and verify administrative changes | [`hardening`] |
 //! | decide which writes need the right to replace, or a signature | [`seal`] |
 //! | make a transaction conditional | [`precondition`] |
@@ -55,6 +55,7 @@ pub mod possession;
 pub mod precondition;
 pub mod proof;
 pub mod receipt;
+pub mod restore;
 pub mod seal;
 pub mod state_tree;
 pub mod text;

@@ -363,6 +363,7 @@ where
             }
             SystemChange::Settings(settings) => self.after.settings = settings,
             SystemChange::Continued => self.after.continues = None,
+            SystemChange::Restore(record) => self.after.restore = Some(Arc::new(record)),
             SystemChange::Features(newest) => self.after.features = newest,
             SystemChange::Frozen(name, reason) => {
                 Arc::make_mut(&mut self.after.frozen).insert(name, reason);

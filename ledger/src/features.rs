@@ -14,6 +14,7 @@ use quorate_core::{
     dropped::DROPPED_PREFIX,
     hardening::{ADMIN_SIGNATURE_KEY, HARDENING_KEY},
     name::LedgerName,
+    restore::RESTORE_KEY,
 };
 
 use crate::{access, block::Request, registry::has_moved_node, signatures};
@@ -38,8 +39,9 @@ pub const SIGNED_REMOVAL: u32 = 4;
 /// and the revocation of operator certificates.
 pub const SINGLE_SIGN_ON: u32 = 5;
 
-/// Number of the feature that brings hardening, the role `builder` and [seals](quorate_core::seal). In a hardened cluster, recording
-/// a later feature requires an administrator's signature, because the record stops every node that does not know the feature.
+/// Number of the feature that brings hardening, the role `builder`, [seals](quorate_core::seal) and the
+/// [acceptance of restores](quorate_core::restore). In a hardened cluster, recording a later feature requires an administrator's
+/// signature, because the record stops every node that does not know the feature.
 pub const HARDENING: u32 = 7;
 
 /// The features that a release knows. Each has a number, the same in every release: its place in the list, from 1.
@@ -84,9 +86,10 @@ fn drops_a_ledger(request: &Request) -> bool {
 }
 
 fn needs_hardening(request: &Request) -> bool {
-    let hardens = request.ledger == LedgerName::SYSTEM
-        && request.writes.iter().any(|write| write.key == HARDENING_KEY || write.key == ADMIN_SIGNATURE_KEY);
-    hardens || access::grants_builder(request)
+    let is_new = |key: &[u8]| [HARDENING_KEY, ADMIN_SIGNATURE_KEY, RESTORE_KEY].contains(&key);
+    let writes_new_record =
+        request.ledger == LedgerName::SYSTEM && request.writes.iter().any(|write| is_new(&write.key));
+    writes_new_record || access::grants_builder(request)
 }
 
 /// Key of the [`FeaturesRecord`].

@@ -24,6 +24,7 @@
 //! | `admin-signature` | [`AdminSignature`] | authorises the other writes of its transaction |
 //! | `features` | [`FeaturesRecord`] | which [features](crate::features) blocks may hold from now on |
 //! | `lineage/<n>` | [`Lineage`] | where the history comes from; written by the first transaction of a cluster that continues another |
+//! | `acceptance` | [`RestoreRecord`] | none; that transaction writes it too, and gates read whether an administrator has accepted the restore |
 //!
 //! The first three are judged together ([`crate::registry`]), at the end of each request.
 //!
@@ -52,9 +53,13 @@ use quorate_core::{
     login::LoginError,
     name::{ClusterId, ClusterOrigin, LedgerName, Origin},
     position::{Epoch, Micros},
+    restore::{RESTORE_KEY, RestoreRecord},
 };
 
-use self::decode::{check_features, decode, shown};
+use self::{
+    continuation::{acceptance, continuation},
+    decode::{check_features, decode, shown},
+};
 use crate::{
     block::{Put, Request, Write},
     features::{Features, SINGLE_SIGN_ON},
@@ -64,6 +69,7 @@ use crate::{
     view::{ClusterState, LedgerHead, Settings},
 };
 
+mod continuation;
 mod decode;
 
 pub use self::decode::Unreadable;
@@ -136,6 +142,7 @@ pub(crate) enum SystemChange {
     Settings(Settings),
     /// The cluster has written which one it continues.
     Continued,
+    Restore(RestoreRecord),
     /// Blocks may hold features up to this one.
     Features(u32),
     /// The ledger takes no transactions, for this reason.
@@ -285,6 +292,7 @@ fn change_of(
         HARDENING_KEY => hardening(write, rules).map(Some),
         ADMIN_SIGNATURE_KEY => write.document::<AdminSignature>().map(|_| None),
         FEATURES_KEY => features(write, rules).map(Some),
+        RESTORE_KEY => acceptance(write, rules).map(Some),
         key if key.starts_with(NODE_PREFIX) => {
             let id = id(NODE_PREFIX)?;
             draft
@@ -446,69 +454,6 @@ fn drop_ledger(write: &DocumentWrite<'_>, rules: &SystemRules<'_>) -> Result<Sys
     Ok(SystemChange::Dropped(Arc::new(dropped)))
 }
 
-/// Judges the first transaction of a cluster that continues another.
-///
-/// A restored or recovered cluster has an id, an origin and keys of its own, and the leaves of the previous cluster. The state
-/// that its nodes start with carries the document that says so ([`ClusterState::continues`], here `lineage`). Until that
-/// document is written, nothing else is: the first transaction writes it, the cosigner set under the new origin, and the
-/// records of all ledgers anew. This is the one exception to "written once" for those records.
-fn continuation(
-    writes: &[DocumentWrite<'_>],
-    rules: &SystemRules<'_>,
-    lineage: &Bytes,
-    draft: &mut Draft,
-) -> Result<Vec<SystemChange>, NotCommitted> {
-    let cluster = rules.cluster;
-    let key = Lineage::decode(lineage.clone())
-        .map_err(|error| malformed("writes".to_owned(), format!("the state's lineage: {error}")))?
-        .key();
-    if !writes.iter().any(|write| write.key == key) {
-        return Err(Rejection::NotContinued.into());
-    }
-    let mut changes = vec![SystemChange::Continued];
-    let (mut ledgers, mut cosigners) = (0_u32, false);
-    for write in writes {
-        match write.key {
-            written if written == key => match write.put {
-                Some(put) if put.value == *lineage && put.expires_at == 0 => {}
-                _ => {
-                    return Err(write.invalid("it must be the lineage that the state was made with"));
-                }
-            },
-            COSIGNERS_KEY => {
-                change_of(write, rules, draft)?;
-                cosigners = true;
-            }
-            written if written.starts_with(LEDGER_PREFIX) => {
-                check_continued_ledger(write, cluster)?;
-                ledgers = ledgers.saturating_add(1);
-            }
-            _ => changes.extend(change_of(write, rules, draft)?),
-        }
-    }
-    // All but `_system` itself. A key occurs at most once in a request.
-    let expected = cluster.next_ledger.0.saturating_sub(1);
-    if !cosigners || ledgers != expected {
-        let problem = format!("it writes the cosigners and the records of all {expected} ledgers");
-        return Err(malformed("writes".to_owned(), problem).into());
-    }
-    Ok(changes)
-}
-
-/// The record of a ledger that the history has, under the new origin.
-fn check_continued_ledger(write: &DocumentWrite<'_>, cluster: &ClusterState) -> Result<(), NotCommitted> {
-    let key = || write.wrong("key", "the record of a ledger that the history has");
-    let name = write.key.strip_prefix(LEDGER_PREFIX).and_then(|name| str::from_utf8(name).ok());
-    let name = LedgerName::new(name.ok_or_else(key)?).map_err(|_| key())?;
-    let (Some(put), Some(origin), true) = (write.put, &cluster.origin, write.exists) else {
-        return Err(key());
-    };
-    if put.expires_at != 0 {
-        return Err(write.wrong("put.expires_at", "documents of _system do not expire"));
-    }
-    check_ledger(&write.document()?, &name, origin).map_err(|problem| write.invalid(problem))
-}
-
 /// Whether this version, which knows these features, knows a document that is stored in `_system`: its key, and all of its
 /// fields.
 ///
@@ -520,6 +465,7 @@ pub fn check_known(key: &[u8], document: &Bytes, features: Features) -> Result<(
         SETTINGS_KEY => decode::<SettingsRecord>(key, document).map(drop),
         HARDENING_KEY => decode::<HardeningRecord>(key, document).map(drop),
         ADMIN_SIGNATURE_KEY => decode::<AdminSignature>(key, document).map(drop),
+        RESTORE_KEY => decode::<RestoreRecord>(key, document).map(drop),
         FEATURES_KEY => check_features(&decode(key, document)?, features),
         key if key.starts_with(NODE_PREFIX) => decode::<NodeRecord>(key, document).map(drop),
         key if key.starts_with(INVITATION_PREFIX) => decode::<InvitationRecord>(key, document).map(drop),

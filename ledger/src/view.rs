@@ -9,6 +9,7 @@ use quorate_core::{
     hash::Hash,
     name::{ClusterId, ClusterOrigin, LedgerName},
     position::{BlockHeight, Epoch, LogIndex, Micros, Revision},
+    restore::RestoreRecord,
     tree::Frontier,
 };
 
@@ -47,6 +48,8 @@ pub struct ClusterState {
     /// In a cluster that continues another, until its first transaction: the encoded [`Lineage`](crate::system::Lineage) that
     /// this transaction must write.
     pub continues: Option<Bytes>,
+    /// The state of the restore or recovery that created the cluster. Until the first transaction, it is that of the previous one.
+    pub restore: Option<Arc<RestoreRecord>>,
     /// The ledgers that take no transactions, each with the reason.
     pub frozen: Arc<BTreeMap<LedgerName, String>>,
     /// The frozen ledgers whose entries exist only in an archive.

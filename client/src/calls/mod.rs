@@ -29,6 +29,7 @@ mod read_ahead;
 mod receipts;
 mod relay;
 mod removal;
+mod restore;
 mod scan;
 mod signed_change;
 mod subscribe;

@@ -182,6 +182,7 @@ unary! {
     ListAccessRequest => list_access -> ListAccessResponse;
     ChangeAccessRequest => change_access -> ChangeAccessResponse;
     HardenRequest => harden -> ChangeAccessResponse;
+    AcceptRestoreRequest => accept_restore -> ChangeAccessResponse;
     ReportBackupRequest => report_backup -> ReportBackupResponse;
 }
 

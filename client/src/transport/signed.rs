@@ -64,4 +64,5 @@ signed! {
     DropLedgerRequest => admin.drop_ledger;
     ChangeAccessRequest => admin.change_access;
     HardenRequest => admin.harden;
+    AcceptRestoreRequest => admin.accept_restore;
 }

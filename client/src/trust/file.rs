@@ -24,7 +24,7 @@ use quorate_core::hash::sha256;
 use quorate_core::note::SignedNote;
 
 use super::lock::{FileLock, retry_blocking};
-use super::store::{Attempt, Swap, TrustStore, may_replace};
+use super::store::{Attempt, Swap, TrustStore, is_of_ledger, may_replace};
 use crate::error::TrustError;
 use crate::random;
 
@@ -119,15 +119,32 @@ impl FileTrust {
 impl TrustStore for FileTrust {
     fn load(&self, origin: &str) -> Result<Option<SignedNote>, TrustError> {
         let path = self.path_of(origin);
-        let Some(content) = read(&path, HEADER, MAX_FILE)? else {
+        let Some(note) = read_note(&path)? else {
             return Ok(None);
         };
-        let text = String::from_utf8(content).map_err(|_| damaged(&path, "it is not text"))?;
-        let note = SignedNote::parse(&text).map_err(|error| damaged(&path, error.to_string()))?;
         match &note.checkpoint().origin {
             got if got == origin => Ok(Some(note)),
             got => Err(damaged(&path, format!("it holds a checkpoint of {got}, not of {origin}"))),
         }
+    }
+
+    fn load_by_ledger(&self, ledger: &str) -> Result<Vec<SignedNote>, TrustError> {
+        let unlisted = |error| io_error("list", &self.directory, &error);
+        let entries = match fs::read_dir(&self.directory) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+            entries => entries.map_err(unlisted)?,
+        };
+        let suffix = format!("+{ledger}.trust");
+        let mut notes = Vec::new();
+        for entry in entries {
+            let entry = entry.map_err(unlisted)?;
+            let name = entry.file_name().to_string_lossy().into_owned();
+            // A name that begins with `_` ends with a hash, so it does not show its ledger.
+            if name.ends_with(&suffix) || (name.starts_with('_') && name.ends_with(".trust")) {
+                notes.extend(read_note(&entry.path())?.filter(|note| is_of_ledger(note, ledger)));
+            }
+        }
+        Ok(notes)
     }
 
     fn compare_and_swap(&self, expected: Option<&Checkpoint>, new: &SignedNote) -> Result<Swap, TrustError> {
@@ -208,6 +225,14 @@ impl TrustStore for FileTrust {
             fs::remove_file(&new).ok();
         }
     }
+}
+
+fn read_note(path: &Path) -> Result<Option<SignedNote>, TrustError> {
+    let Some(content) = read(path, HEADER, MAX_FILE)? else {
+        return Ok(None);
+    };
+    let text = String::from_utf8(content).map_err(|_| damaged(path, "it is not text"))?;
+    SignedNote::parse(&text).map(Some).map_err(|error| damaged(path, error.to_string()))
 }
 
 /// A file with this content: the header, a checksum, the content.

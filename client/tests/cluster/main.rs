@@ -14,6 +14,7 @@ mod login;
 mod own_writes;
 mod reload_credentials;
 mod reload_policy;
+mod restore;
 mod shared_gets;
 mod signers;
 mod silence;

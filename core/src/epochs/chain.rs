@@ -9,9 +9,9 @@ use super::tolerance::Tolerance;
 use crate::answer::{Bundle, Proven, Reading};
 use crate::hash::Hash;
 use crate::key::VerifierKey;
-use crate::name::{ClusterOrigin, LedgerName};
+use crate::name::ClusterOrigin;
 use crate::note::SignedNote;
-use crate::policy::{CertifiedCheckpoint, Policy, PolicyError};
+use crate::policy::Policy;
 use crate::position::{Epoch, NodeId};
 
 /// What proves the step from one set to the next. Unverified.
@@ -123,7 +123,8 @@ impl EpochChain {
     /// [`EpochError`] says which check failed.
     pub fn follow(&mut self, link: EpochLink) -> Result<Epoch, EpochError> {
         let next = self.epoch.and_then(Epoch::next).unwrap_or_default();
-        let by_old = self.certify_link(&self.link_policy, link.note.clone());
+        // Only a checkpoint of `_system` counts, because any writer can store a key `cosigners` in another ledger.
+        let by_old = self.link_policy.certify_system(&self.cluster, link.note.clone());
         let by_old = by_old.map_err(|source| EpochError::NotByOld { epoch: next, source })?;
         let proven = Proven::open(by_old, link.bundle)?;
         let Reading::Value(document) = proven.get(COSIGNERS_KEY)? else {
@@ -140,7 +141,8 @@ impl EpochChain {
         }
         let keys: Vec<VerifierKey> = members.iter().map(|member| member.key.clone()).collect();
         let link_policy = self.first.with_replicas(&self.cluster, &keys)?;
-        self.certify_link(&link_policy, link.note)
+        link_policy
+            .certify_system(&self.cluster, link.note)
             .map_err(|source| EpochError::NotByNew { epoch, source })?;
         let offered = Tolerance::of(&link_policy, &self.cluster)?;
         let required = self.required_of(&members, offered, document.attributes())?;
@@ -152,21 +154,6 @@ impl EpochChain {
         self.required = required;
         self.accept(epoch, members, policy);
         Ok(epoch)
-    }
-
-    /// Only a checkpoint of `_system` counts, because any writer can store a key `cosigners` in another ledger.
-    ///
-    /// The policy of a single ledger lacks the log key of `_system`. Every replica holds that key, so the cosignatures suffice.
-    fn certify_link(&self, policy: &Policy, note: SignedNote) -> Result<CertifiedCheckpoint, PolicyError> {
-        let system = self.cluster.ledger(&LedgerName::system());
-        let origin = &note.checkpoint().origin;
-        if origin != system.as_str() {
-            return Err(PolicyError::UnknownOrigin { origin: origin.clone(), logs: system.to_string() });
-        }
-        match policy.log(system.as_str()) {
-            Some(_) => policy.certify(note),
-            None => policy.certify_without_log(note),
-        }
     }
 
     /// What the next set, and the unapproved ones after it, must tolerate.

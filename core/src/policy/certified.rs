@@ -6,6 +6,7 @@ use super::error::PolicyError;
 use super::rules::{Member, OtherSigner, Policy};
 use crate::checkpoint::Checkpoint;
 use crate::key::{OtherKey, VerifierKey};
+use crate::name::{ClusterOrigin, LedgerName};
 use crate::note::{OpenedNote, SignedNote, Signer};
 
 /// A cosignature is *future-dated* if its time is more than this many seconds ahead of the verifier's clock. It then counts
@@ -108,9 +109,25 @@ impl Policy {
         self.require_quorum(opened)
     }
 
-    /// Checks a note by its cosignatures alone, for a log whose key the policy does not list. The caller checks the origin.
-    pub(crate) fn certify_without_log(&self, note: SignedNote) -> Result<CertifiedCheckpoint, PolicyError> {
-        self.require_quorum(note.open(&self.keys)?)
+    /// Checks a note of a cluster's `_system`. If the policy does not list that log, only the cosignatures are checked, which gives
+    /// up little because every replica holds the log keys.
+    ///
+    /// # Errors
+    /// [`PolicyError`].
+    pub fn certify_system(
+        &self,
+        cluster: &ClusterOrigin,
+        note: SignedNote,
+    ) -> Result<CertifiedCheckpoint, PolicyError> {
+        let system = cluster.ledger(&LedgerName::system());
+        let origin = &note.checkpoint().origin;
+        if origin != system.as_str() {
+            return Err(PolicyError::UnknownOrigin { origin: origin.clone(), logs: system.to_string() });
+        }
+        match self.log(system.as_str()) {
+            Some(_) => self.certify(note),
+            None => self.require_quorum(note.open(&self.keys)?),
+        }
     }
 
     fn require_quorum(&self, opened: OpenedNote) -> Result<CertifiedCheckpoint, PolicyError> {

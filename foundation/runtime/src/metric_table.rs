@@ -97,6 +97,11 @@ pub const METRICS: &[(&str, Kind, &str)] = &[
         Gauge,
         "Leaves applied here that are not under a certified checkpoint yet",
     ),
+    (
+        "quorate_restore_pending",
+        Gauge,
+        "1 while the restore or recovery that created the cluster awaits acceptance",
+    ),
     ("quorate_ledger_frozen", Gauge, "1 when the ledger is frozen: it takes no writes"),
     ("quorate_dropped_ledgers", Gauge, "Ledgers that were dropped"),
     (

@@ -4,6 +4,7 @@ use prost::{Message, bytes::Bytes};
 use quorate_core::{
     name::{ClusterId, ClusterOrigin, LedgerName},
     position::{Epoch, Micros},
+    restore::{RESTORE_KEY, RestoreRecord},
 };
 use quorate_ledger::{
     block::{Request, Write},
@@ -150,4 +151,34 @@ fn settings_of_the_old_cluster_do_not_stand_in_the_way() {
     replica.store.cluster.settings.max_value_len = 1;
     replica.store.cluster.settings.max_not_after_us = 1;
     assert!(matches!(replica.ask(START, ask(writes())), RequestOutcome::Committed(_)));
+}
+
+#[test]
+fn a_restore_begins_as_pending_and_is_accepted_once() {
+    let is_committed = |replica: &mut Replica, name: &str, writes| {
+        let asked = request("_system", name, Micros::new(START + 60_000_000), writes);
+        matches!(replica.ask(START, asked), RequestOutcome::Committed(_))
+    };
+    let write = |record: &RestoreRecord| vec![put(RESTORE_KEY, &record.encode_to_vec())];
+    let first = |record: &RestoreRecord| [writes(), write(record)].concat();
+    let pending =
+        RestoreRecord { cluster: new_origin().to_string(), hardened: true, ..RestoreRecord::default() };
+    let accepted = RestoreRecord::acceptance(Some(&pending), "complete").unwrap();
+    assert!(!is_committed(&mut Replica::with_ledgers(0, &NAMES), "never restored", write(&pending)));
+
+    let mut replica = continuing();
+    assert!(!is_committed(&mut replica, "accepted at once", first(&accepted)));
+    let foreign = RestoreRecord { cluster: lineage().previous, ..pending.clone() };
+    assert!(!is_committed(&mut replica, "of another cluster", first(&foreign)));
+    assert!(is_committed(&mut replica, "first", first(&pending)));
+    let weaker = RestoreRecord { hardened: false, ..pending.clone() };
+    assert!(!is_committed(&mut replica, "weaker", write(&weaker)));
+    assert!(!is_committed(
+        &mut replica,
+        "no reason",
+        write(&RestoreRecord { reason: String::new(), ..accepted.clone() })
+    ));
+    assert!(is_committed(&mut replica, "acceptance", write(&accepted)));
+    assert!(!is_committed(&mut replica, "again", write(&accepted)));
+    assert!(!is_committed(&mut replica, "pending again", write(&pending)));
 }

@@ -9,6 +9,7 @@ use quorate_core::{
     hardening::HARDENING_KEY,
     name::{LedgerName, NameError},
     position::NodeId,
+    restore::{RESTORE_KEY, RestoreRecord},
 };
 use quorate_ledger::{
     block::Request,
@@ -54,11 +55,13 @@ pub(crate) fn records(
         None => of_new_cluster(cluster, ledger(&LedgerName::new(DEFAULT_LEDGER)?)),
         Some(lineage) => of_continuation(cluster, view, lineage, ledger)?,
     };
+    if cluster.hardening.is_some() || view.cluster().continues.is_some() {
+        records.push(feature(features::HARDENING.max(view.cluster().features)));
+    }
     if let Some(keys) = &cluster.hardening {
         let signed_ledgers =
             view.cluster().access.hardening().map(|inherited| inherited.signed_ledgers.clone());
         let hardening = keys.record(&cluster.id, signed_ledgers.unwrap_or_default());
-        records.push(feature(features::HARDENING.max(view.cluster().features)));
         records.push((HARDENING_KEY.to_vec(), hardening.encode_to_vec()));
     }
     Ok(records)
@@ -99,8 +102,10 @@ fn of_continuation(
 ) -> Result<Vec<Record>, FirstTransactionError> {
     let epoch = view.cluster().epoch.next().ok_or(FirstTransactionError::EpochOverflow)?;
     let cosigners = CosignerSet { epoch: epoch.get(), ..cluster.cosigner_set() };
+    let decoded = system::Lineage::decode(lineage.clone())?;
     let mut records = vec![
-        (system::Lineage::decode(lineage.clone())?.key(), lineage.to_vec()),
+        (decoded.key(), lineage.to_vec()),
+        (RESTORE_KEY.to_vec(), pending_restore(cluster, view, decoded.previous).encode_to_vec()),
         (COSIGNERS_KEY.to_vec(), cosigners.encode_to_vec()),
     ];
     records.extend(nodes(cluster));
@@ -111,6 +116,20 @@ fn of_continuation(
     let names = view.ledgers().iter().map(|ledger| &ledger.head().name);
     records.extend(names.filter(|name| !name.is_registry()).map(ledger));
     Ok(records)
+}
+
+fn pending_restore(cluster: &Cluster, view: &ReadView, predecessor: String) -> RestoreRecord {
+    let mut previous =
+        view.cluster().restore.as_ref().map(|earlier| earlier.previous.clone()).unwrap_or_default();
+    previous.push(predecessor);
+    RestoreRecord {
+        cluster: cluster.origin.to_string(),
+        previous,
+        cut_off_time: view.ledgers().iter().map(|ledger| ledger.head().time.get()).max().unwrap_or_default(),
+        hardened: cluster.hardening.is_some(),
+        accepted: false,
+        reason: String::new(),
+    }
 }
 
 fn nodes(cluster: &Cluster) -> impl Iterator<Item = Record> {

@@ -1,4 +1,4 @@
-//! `ChangeAccess` and `Harden`: each change is one transaction of `_system` whose author is the administrator.
+//! `ChangeAccess`, `Harden` and `AcceptRestore`: each change is one transaction of `_system` whose author is the administrator.
 
 use std::time::Duration;
 
@@ -9,6 +9,7 @@ use quorate_core::{
     name::{ClusterId, LedgerName},
     position::Revision,
     precondition::Precondition,
+    restore::{RESTORE_KEY, RestoreRecord},
 };
 use quorate_ledger::{
     block::{Put, Write},
@@ -53,6 +54,18 @@ impl Api {
         }
         check_not_own(&request.revoked_keys, caller)?;
         self.write_records(caller, |cluster, view| convert::hardening_records(request, cluster, view)).await
+    }
+
+    pub(in crate::api) async fn write_acceptance(
+        &self,
+        request: v1::AcceptRestoreRequest,
+        caller: &Caller,
+    ) -> Result<v1::ChangeAccessResponse, Problem> {
+        let accepted = RestoreRecord::acceptance(self.view().cluster().restore.as_deref(), &request.reason)
+            .map_err(|error| Reason::AccessInvalid.of("reason", error.to_string()))?;
+        let value = accepted.encode_to_vec();
+        let record = PlannedRecord { key: RESTORE_KEY.to_vec(), value, expected: ExpectedRevision::Current };
+        self.write_records(caller, |_, _| Ok(vec![record])).await
     }
 
     async fn write_records(

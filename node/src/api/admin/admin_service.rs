@@ -307,6 +307,14 @@ impl Admin for Api {
         self.administer("Harden", request, work).await
     }
 
+    async fn accept_restore(
+        &self,
+        request: Request<v1::AcceptRestoreRequest>,
+    ) -> Answer<v1::ChangeAccessResponse> {
+        let work = |api: Api, asked, caller| async move { api.write_acceptance(asked, &caller).await };
+        self.administer("AcceptRestore", request, work).await
+    }
+
     async fn report_backup(
         &self,
         request: Request<v1::ReportBackupRequest>,

@@ -12,6 +12,7 @@ use quorate_core::{
     hash::Hash,
     login::{IssuerRecord, PROVIDERS_KEY, TokenId},
     name::LedgerName,
+    restore::RESTORE_KEY,
 };
 use quorate_ledger::access::Access;
 use tonic::Status;
@@ -116,6 +117,10 @@ impl Caller {
     /// The document must exist, because a proof of absence would reveal the neighbouring keys.
     pub(super) fn may_get(&self, view: &ReadView, key: &[u8]) -> bool {
         let access = &view.cluster().access;
+        // Its neighbours are records that every cluster may have, so it need not exist.
+        if key == RESTORE_KEY {
+            return self.has(Need::Known, access, &LedgerName::system());
+        }
         if key == PROVIDERS_KEY {
             return self.may_announce(access) && access.issuers().values().any(IssuerRecord::is_for_people);
         }

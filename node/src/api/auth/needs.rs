@@ -3,7 +3,9 @@
 use bytes::Bytes;
 use quorate_core::{
     access::{Grant, Right},
+    epochs::COSIGNERS_KEY,
     name::LedgerName,
+    restore::RESTORE_KEY,
     seal,
 };
 use quorate_proto::v1::{self, write::Write};
@@ -76,6 +78,7 @@ pub(in crate::api) const TABLE: &[(&str, Need)] = &[
     ("ListAccess", Need::Administer),
     ("ChangeAccess", Need::Administer),
     ("Harden", Need::Administer),
+    ("AcceptRestore", Need::Administer),
     // Of `_audit`, which every backup includes.
     ("ReportBackup", Need::On(Right::Read)),
     ("/livez", Need::Nothing),
@@ -201,6 +204,19 @@ impl Subject for v1::GetRequest {
     }
 }
 
+impl Subject for v1::GetManyRequest {
+    fn ledger(&self) -> Option<&str> {
+        Some(&self.ledger)
+    }
+
+    /// Clients read the state of a restore together with the cosigner set, which `ListEpochs` shows them anyway.
+    fn document(&self) -> Option<&Bytes> {
+        let is_current = self.options.as_ref().is_none_or(|options| options.at.is_none());
+        let reads_restore = self.ledger == LedgerName::SYSTEM && self.keys == [RESTORE_KEY, COSIGNERS_KEY];
+        self.keys.first().filter(|_| is_current && reads_restore)
+    }
+}
+
 impl Subject for v1::ReportBackupRequest {
     fn ledger(&self) -> Option<&str> {
         Some(LedgerName::AUDIT)
@@ -210,12 +226,12 @@ impl Subject for v1::ReportBackupRequest {
 subjects! {
     ListTransactionsRequest (|asked: &Self| asked.contents.then_some(Right::Read)),
     SubscribeRequest (|asked: &Self| asked.contents.then_some(Right::Read)),
-    GetManyRequest, ScanRequest, HistoryRequest, GetTransactionRequest, InclusionProofRequest,
+    ScanRequest, HistoryRequest, GetTransactionRequest, InclusionProofRequest,
     ConsistencyProofRequest, GetCheckpointRequest, CreateLedgerRequest, FreezeRequest, ThawRequest,
     DropLedgerRequest;
     v1::LoginRequest, v1::ListLedgersRequest, v1::ListEpochsRequest, v1::StatusRequest, v1::ListMembersRequest,
     v1::InviteRequest, v1::PromoteRequest, v1::RemoveRequest, v1::ReplaceRequest, v1::MoveNodesRequest,
     v1::TransferLeadershipRequest, v1::DrainRequest, v1::DeposeRequest, v1::ListAccessRequest, v1::ChangeAccessRequest,
-    v1::HardenRequest,
+    v1::HardenRequest, v1::AcceptRestoreRequest,
     v1::SubmitEvidenceRequest, tonic::Streaming<v1::CommitStreamRequest>
 }

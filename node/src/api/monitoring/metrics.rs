@@ -136,6 +136,8 @@ impl Api {
             set(gauge!("quorate_certified_size", "ledger" => name.clone()), certified);
             set(gauge!("quorate_certification_lag_leaves", "ledger" => name), lag);
         }
+        let is_pending = view.cluster().restore.as_ref().is_some_and(|restore| !restore.accepted);
+        set(gauge!("quorate_restore_pending"), u64::from(is_pending));
         set(gauge!("quorate_dropped_ledgers"), view.cluster().dropped.len() as u64);
         match view.unreclaimed() {
             Ok(ledgers) => set(gauge!("quorate_dropped_ledgers_on_disk"), ledgers.len() as u64),

@@ -13,6 +13,7 @@ use quorate_core::{
     login::MAX_TOKEN_LIFE,
     name::LedgerName,
     position::{Micros, Revision},
+    restore::{RESTORE_KEY, RestoreRecord},
     state_tree::StateLeaf,
 };
 use quorate_ledger::{
@@ -141,6 +142,11 @@ fn logins(system: &LedgerView, time: Micros) -> Result<Vec<(TokenId, LoginRecord
     };
     let writes = system.state_leaves(&range, Direction::Ascending, system.size())?;
     writes.map(|write| write.and_then(named)).collect()
+}
+
+/// The state of the last restore or recovery.
+pub(super) fn restore(view: &ReadView) -> Result<Option<RestoreRecord>, StoreFault> {
+    view.system().map_or(Ok(None), |system| newest(system, RESTORE_KEY))
 }
 
 /// Number of the newest feature that blocks may hold.

@@ -85,6 +85,7 @@ pub(super) fn load_into(
     view.cluster.frozen = Arc::new(documents::frozen(&view)?);
     view.cluster.dropped = Arc::new(documents::dropped(&view)?);
     view.cluster.access = documents::access(&view)?;
+    view.cluster.restore = documents::restore(&view)?.map(Arc::new);
     view.cluster.features = documents::features(&view)?;
     Ok(view)
 }

@@ -134,6 +134,7 @@ impl AppliedRow {
             settings: Settings::default(),
             next_ledger: LedgerId(0),
             continues: None,
+            restore: None,
             frozen: Arc::default(),
             dropped: Arc::default(),
             access: Access::default(),
@@ -187,7 +188,7 @@ impl AppliedRow {
             last_block: last_block.transpose()?,
             id: has_origin.then(|| ClusterId::new(cluster_id)),
             epoch: Epoch::new(message.epoch),
-            // Registry, frozen and dropped ledgers, access and features are read from the documents afterwards (`load`).
+            // Registry, restore, frozen and dropped ledgers, access and features are read from the documents afterwards (`load`).
             registry: Arc::default(),
             settings: Settings {
                 max_not_after_us: message.max_not_after_us,
@@ -195,6 +196,7 @@ impl AppliedRow {
             },
             next_ledger: LedgerId(message.next_ledger),
             continues: message.continues,
+            restore: None,
             frozen: Arc::default(),
             dropped: Arc::default(),
             access: Access::default(),

@@ -1,0 +1,225 @@
+//! Finds out whether the cluster was restored, whether that was accepted, and whether this client has seen history that was lost.
+//!
+//! Every node is asked, and one proof decides. The proof bypasses the trust store and the age limits, because
+//! [only a pending restore can change](quorate_core::restore). It needs neither a role on `_system` nor that log's key in the policy.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use prost::Message as _;
+use quorate_core::checkpoint::Checkpoint;
+use quorate_core::epochs::{COSIGNERS_KEY, CosignerSet};
+use quorate_core::name::{ClusterOrigin, LedgerName, Origin};
+use quorate_core::note::SignedNote;
+use quorate_core::policy::{CertifiedCheckpoint, Policy};
+use quorate_core::restore::{RESTORE_KEY, RestoreRecord};
+use quorate_proto::convert::CheckpointParts;
+use quorate_proto::v1::{self, read_options::Consistency};
+use quorate_verifier::{self as verify, AnswerCheckpoint};
+
+use super::system_records::unreadable;
+use crate::client::Client;
+use crate::error::{Error, Outcome};
+use crate::ledger::Ledger;
+use crate::options::CheckpointOptions;
+use crate::transport::{Failure, Rpc as _};
+use crate::trust::Prover as _;
+use crate::values::Read;
+
+/// The cosigner set shows that a state is not the inherited one, which the nodes of a restored cluster sign too.
+const KEYS: [&[u8]; 2] = [RESTORE_KEY, COSIGNERS_KEY];
+/// How long the other nodes have to prove an acceptance, once one has proven that the restore was pending.
+const ACCEPTANCE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// What the responses of all nodes amount to.
+enum Survey {
+    /// The cluster was never restored, or its restore is accepted.
+    Final(Option<RestoreRecord>),
+    Pending(RestoreRecord),
+    /// No response is proven. A majority knows no restore, but runs a release that hides `_system` from anonymous clients, or lacks
+    /// the witnesses that the policy requires.
+    NotClaimed,
+    Undecided(String),
+}
+
+impl Client {
+    /// Returns the state of the restore or recovery that created the cluster. `None` if there was none, or if an earlier release
+    /// made it. Once the result can no longer change, this makes no further calls.
+    ///
+    /// # Errors
+    /// [`Error::Unavailable`] if no node proves the result.
+    pub async fn restore(&self) -> Result<Option<RestoreRecord>, Error> {
+        if let Some(known) = self.shared.final_restore.get() {
+            return Ok(known.clone());
+        }
+        let mut survey = self.survey_restore().await?;
+        if matches!(survey, Survey::Undecided(_)) {
+            // The nodes may have been replaced.
+            self.shared.membership.recheck();
+            survey = self.survey_restore().await?;
+        }
+        match survey {
+            Survey::Final(record) => Ok(self.shared.final_restore.get_or_init(|| record).clone()),
+            Survey::Pending(record) => Ok(Some(record)),
+            Survey::NotClaimed => Ok(None),
+            Survey::Undecided(last) => {
+                let last = format!("no node proves whether the cluster was restored: {last}");
+                Err(Error::Unavailable { outcome: Outcome::NotDone, attempts: 2, last })
+            }
+        }
+    }
+
+    /// Records that the caller accepts what the restore or recovery of this cluster may have lost. Every client can read `reason`.
+    ///
+    /// # Errors
+    /// [`Error::Denied`] if the caller is not an administrator. Another [`Error`] if no restore awaits acceptance.
+    pub async fn accept_restore(&self, reason: &str) -> Result<(), Error> {
+        let request = v1::AcceptRestoreRequest { reason: reason.to_owned() };
+        let accepted = self.administer(request, |request, records, _| {
+            let current = records.get(RESTORE_KEY).map(|_| records.record(RESTORE_KEY));
+            let current: Option<RestoreRecord> = current.transpose().map_err(unreadable)?;
+            let accepted = RestoreRecord::acceptance(current.as_ref(), &request.reason)
+                .map_err(|error| Error::invalid("reason", error.to_string()))?;
+            Ok(vec![records.next_write(RESTORE_KEY, accepted.encode_to_vec())])
+        });
+        accepted.await.map(drop)
+    }
+
+    async fn survey_restore(&self) -> Result<Survey, Error> {
+        let shared = &self.shared;
+        shared.membership.update(&shared.replicas).await?;
+        let policy = self.policy();
+        shared.membership.convictions.load(&policy)?;
+        let named = shared.replicas.distinct();
+        let nodes = policy.replicas(self.cluster()).count().max(named.len());
+        let replicas = shared.replicas.with_unlisted(nodes).await;
+        let ask = async |replica| (replica, request().probe(replica, shared.settings.timeout).await);
+        let mut responses: FuturesUnordered<_> = replicas.iter().map(|replica| ask(&**replica)).collect();
+        let mut pending = None;
+        let mut unproven_absences = 0;
+        let mut last = "no node responded".to_owned();
+        loop {
+            let limit = if pending.is_some() { ACCEPTANCE_TIMEOUT } else { shared.settings.timeout };
+            let Ok(Some((replica, response))) = tokio::time::timeout(limit, responses.next()).await else {
+                break;
+            };
+            let claims_absence = match response {
+                Ok(response) => {
+                    let is_absent = response.answers.first().is_some_and(|answer| answer.item.is_none());
+                    match self.verify_restore(&policy, response) {
+                        Ok(Some(record)) if !record.accepted => pending = Some(record),
+                        Ok(record) => return Ok(Survey::Final(record)),
+                        Err(problem) => last = format!("{}: {problem}", replica.endpoint()),
+                    }
+                    is_absent && policy.replicas(self.cluster()).count() == 0
+                }
+                Err(failure) => {
+                    let is_denied = matches!(failure, Failure::Final(Error::Denied { .. }));
+                    last = failure.into_error(1, Outcome::NotDone).to_string();
+                    is_denied
+                }
+            };
+            // One node could list several addresses of its own.
+            let is_named = named.iter().any(|named| named.endpoint() == replica.endpoint());
+            unproven_absences += usize::from(claims_absence && is_named);
+        }
+        Ok(match pending {
+            Some(record) => Survey::Pending(record),
+            None if unproven_absences > nodes / 2 => Survey::NotClaimed,
+            None => Survey::Undecided(last),
+        })
+    }
+
+    fn verify_restore(
+        &self,
+        policy: &Policy,
+        response: v1::GetManyResponse,
+    ) -> Result<Option<RestoreRecord>, Box<dyn std::error::Error>> {
+        let parts = CheckpointParts::try_from(&response.checkpoint.ok_or("the response has no checkpoint")?)?;
+        let note = SignedNote::parse(&self.shared.membership.convictions.strip(&parts.note))?;
+        let certified = Arc::new(certify(policy, self.cluster(), note)?);
+        let checkpoint = AnswerCheckpoint { certified: Arc::clone(&certified), commit: parts.commit };
+        let readings = verify::get_many(&checkpoint, None, &KEYS, response.answers)?;
+        let mut values = readings.into_iter().map(|reading| Read::proven(reading, &certified).value);
+        let record = values.next().flatten().map(|value| RestoreRecord::decode(value.value)).transpose()?;
+        let cosigners =
+            CosignerSet::decode(values.next().flatten().ok_or("the cluster has no members yet")?.value)?;
+        if !cosigners.is_of(self.cluster()) {
+            return Err("the restored cluster has not recorded its members yet".into());
+        }
+        // An earlier release, which writes no record, may have restored this cluster.
+        Ok(record.filter(|record| record.is_of(self.cluster())))
+    }
+}
+
+fn request() -> v1::GetManyRequest {
+    v1::GetManyRequest {
+        ledger: LedgerName::SYSTEM.to_owned(),
+        keys: KEYS.map(Into::into).to_vec(),
+        options: Some(v1::ReadOptions {
+            prove: true,
+            consistency: Some(Consistency::MaxStalenessMs(u64::MAX)),
+            ..v1::ReadOptions::default()
+        }),
+    }
+}
+
+/// Outside witnesses need not follow `_system`, so a majority of the policy's nodes is enough too.
+fn certify(
+    policy: &Policy,
+    cluster: &ClusterOrigin,
+    note: SignedNote,
+) -> Result<CertifiedCheckpoint, Box<dyn std::error::Error>> {
+    let refusal = match policy.certify_system(cluster, note.clone()) {
+        Ok(certified) => return Ok(certified),
+        Err(refusal) => refusal,
+    };
+    let nodes: Vec<_> = policy.replicas(cluster).map(|node| node.key().clone()).collect();
+    match policy.logs().first() {
+        Some(log) if !nodes.is_empty() => {
+            Ok(Policy::majority(log.key(), &nodes)?.certify_system(cluster, note)?)
+        }
+        _ => Err(refusal.into()),
+    }
+}
+
+impl Ledger {
+    /// Returns a checkpoint of this ledger that the client trusted before a restore, unless all of them are proven to be part of
+    /// its present history.
+    ///
+    /// Earlier clusters are recognised by their name. That includes one that was restored from the same backup, and lost again.
+    ///
+    /// # Errors
+    /// [`Error`].
+    pub async fn lost_checkpoint(&self, restore: &RestoreRecord) -> Result<Option<Checkpoint>, Error> {
+        let cluster = self.client().cluster();
+        let previous: Vec<_> =
+            restore.previous.iter().filter_map(|it| ClusterOrigin::parse(it).ok()).collect();
+        let is_earlier = |old: &Checkpoint| {
+            Origin::parse(&old.origin).is_ok_and(|origin| {
+                let other = origin.cluster();
+                *other != *cluster && previous.iter().chain([cluster]).any(|it| it.name() == other.name())
+            })
+        };
+        let store = Arc::clone(&self.client().shared.trust);
+        let name = self.name().to_owned();
+        let stored = crate::archive::blocking(move || Ok(store.load_by_ledger(&name)?)).await?;
+        let earlier: Vec<_> = stored.iter().map(SignedNote::checkpoint).filter(|it| is_earlier(it)).collect();
+        if earlier.is_empty() {
+            return Ok(None);
+        }
+        let (session, accepted) = self.accepted_checkpoint(CheckpointOptions::latest()).await?;
+        session.finish(&accepted).await?;
+        let current = accepted.checkpoint.certified.checkpoint();
+        for old in earlier {
+            let is_kept = (old.size, old.root) == (current.size, current.root)
+                || (old.size < current.size && session.state.prove_elsewhere(old, current).await.is_some());
+            if !is_kept {
+                return Ok(Some(old.clone()));
+            }
+        }
+        Ok(None)
+    }
+}

@@ -1,0 +1,46 @@
+//! One node can neither hide a pending restore nor keep it pending.
+
+use prost::Message as _;
+use quorate_client::{Error, RestoreRecord};
+use quorate_core::epochs::{COSIGNERS_KEY, Cosigner, CosignerSet};
+use quorate_core::restore::RESTORE_KEY;
+use quorate_model::put;
+
+use crate::support::model::{self, node_key};
+use crate::support::{Cluster, Node, client};
+
+/// Nodes that serve a certified `_system` with this record, and with a cosigner set of this cluster or of its predecessor.
+async fn serving(has_own_set: bool, record: Option<&RestoreRecord>) -> Cluster {
+    let own = node_key(1).verifier().to_string();
+    let vkey =
+        if has_own_set { own } else { own.replace(model::cluster().as_str(), "ledger.example/0badcafe") };
+    let set = CosignerSet { epoch: 1, cosigners: vec![Cosigner { node_id: 1, vkey, ..Cosigner::default() }] };
+    let mut writes = Vec::from_iter(record.map(|record| put(RESTORE_KEY, record.encode_to_vec())));
+    writes.push(put(COSIGNERS_KEY, set.encode_to_vec()));
+    let cluster = Cluster::start().await;
+    cluster.model.lock().unwrap().ledgers.get_mut("_system").unwrap().next_block(&[writes]);
+    cluster
+}
+
+async fn asking(nodes: &[&Node]) -> Result<Option<RestoreRecord>, Error> {
+    client(nodes).restore().await
+}
+
+#[tokio::test]
+async fn only_a_proof_of_this_clusters_own_state_decides() {
+    let record = RestoreRecord { cluster: model::cluster().to_string(), ..RestoreRecord::default() };
+    let acceptance = RestoreRecord::acceptance(Some(&record), "complete").unwrap();
+    let inherited = serving(false, None).await;
+    let never_restored = serving(true, None).await;
+    let pending = serving(true, Some(&record)).await;
+    let accepted = serving(true, Some(&acceptance)).await;
+
+    assert_eq!(asking(&never_restored.all()).await.unwrap(), None);
+    let undecided = asking(&inherited.all()).await;
+    assert!(matches!(undecided, Err(Error::Unavailable { .. })), "{undecided:?}");
+    assert_eq!(asking(&[&inherited.nodes[0], &pending.nodes[1]]).await.unwrap(), Some(record.clone()));
+    assert_eq!(asking(&[&pending.nodes[0], &accepted.nodes[1]]).await.unwrap(), Some(acceptance));
+
+    accepted.nodes[0].state().cosigners = vec![1];
+    assert_eq!(asking(&[&accepted.nodes[0], &pending.nodes[1]]).await.unwrap(), Some(record));
+}
