@@ -70,6 +70,8 @@ pub enum Rule {
     Unverified,
     /// The check failed for another reason, such as a missing permission.
     Failed,
+    /// The cluster was restored, and no administrator has accepted what it may have lost.
+    Restore,
 }
 
 /// What a gate does with a refusal.
@@ -154,6 +156,7 @@ impl Rule {
             Self::Unavailable => "unavailable",
             Self::Unverified => "unverified",
             Self::Failed => "failed",
+            Self::Restore => "restore",
         }
     }
 

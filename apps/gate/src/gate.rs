@@ -20,6 +20,7 @@ use crate::failover::on_any_node;
 use crate::gathering::Gathering;
 use crate::head::Head;
 use crate::policy::GatePolicy;
+use crate::restore::UnacceptedRestore;
 use crate::results::Results;
 
 /// How long the nodes that still respond during an outage have to prove a refusal.
@@ -87,7 +88,7 @@ impl Gate {
         let all = [artifacts.all(), artifacts.subjects()].concat();
         let fingerprints: Vec<Hash> = all.iter().map(fingerprint).collect();
         let mut decisions: Vec<_> = all.iter().map(Decision::new).collect();
-        let (head, mut failure) = match self.evaluate(&all, &fingerprints, &mut decisions).await {
+        let (head, mut failure) = match self.decide(&all, &fingerprints, &mut decisions).await {
             Ok(head) => (Some(head), None),
             Err(error) => (None, Some(error)),
         };
@@ -116,6 +117,24 @@ impl Gate {
             Decision::refused(Refusal::new(Rule::Unreadable, &name, &entry.reason, next))
         }));
         Report { decisions, checkpoint: head.map(|head| head.checkpoint), failure, unsaved }
+    }
+
+    /// The policy is evaluated after a restore too, so that break-glass still stops what is proven to be untrusted.
+    async fn decide(
+        &self,
+        artifacts: &[Artifact],
+        fingerprints: &[Hash],
+        decisions: &mut [Decision],
+    ) -> Result<Head, Error> {
+        let ledgers: Vec<_> = [&self.ledger].into_iter().chain(&self.log).collect();
+        let restore = UnacceptedRestore::find(&self.client, &ledgers).map(Ok);
+        let (head, restore) = futures::try_join!(self.evaluate(artifacts, fingerprints, decisions), restore)?;
+        if let Some(restore) = restore? {
+            for decision in decisions {
+                decision.refusals.push(restore.refusal(&decision.name));
+            }
+        }
+        Ok(head)
     }
 
     async fn evaluate(

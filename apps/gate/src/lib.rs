@@ -30,6 +30,8 @@ mod policy;
 #[cfg(feature = "client")]
 mod policy_file;
 #[cfg(feature = "client")]
+mod restore;
+#[cfg(feature = "client")]
 mod results;
 mod support;
 
