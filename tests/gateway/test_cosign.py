@@ -174,3 +174,23 @@ def test_one_tree_survives_the_loss_of_a_gateway_and_the_leader(tmp_path, cosign
         assert log.checkpoint() == log.checkpoint(log.start_gateway().url)
         log.audit(f"--sigstore-url {log.url}")
         work.sh(f"{require('conformance')} fsck {log.url} {log.verifier_key}")
+
+
+def test_a_successor_keeps_bundles_and_untrusts(work, log, cosign):
+    leaked = log.allow("leaked")
+    work.sh(f"echo old >old; echo new >new; {log.command} untrust --key leaked")
+    work.write("gate.toml", f'log = "{log.ledger}"\n[approvals]\nsigstore = ["release"]'.encode())
+    cosign.sign("sign-blob old --bundle old.json")
+
+    rotated = work.json(f"{log.command} rotate-log --out next")
+    assert rotated["closed"] == [{"verifier_key": log.verifier_key, "url": log.url, "size": "1"}]
+    assert "rotate-log" in cosign.sign("sign-blob new --bundle new.json", files="next", code=1).stderr
+    work.sh("mv next/* log/")
+    cosign.sign("sign-blob new --bundle new.json")
+    for name in ["old", "new"]:
+        cosign.verify(f"verify-blob {name} --bundle {name}.json")
+        log.authenticate(name, f"{name}.json")
+        work.sh(f"quorate authenticate {name} --gate gate.toml")
+    assert "untrusted" in log.submit(leaked.request(b"new")).json()["detail"]
+    log.audit(f"--sigstore-url {log.url}")
+    work.sh(f"{require('conformance')} fsck {log.url} {rotated['verifier_key']}")

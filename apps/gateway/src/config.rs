@@ -42,6 +42,8 @@ pub struct TlsFiles {
 pub struct LogConfig {
     pub ledger: String,
     pub key: SecretKey,
+    /// The file of `key`. It is read again when the log has a successor.
+    pub key_file: Option<PathBuf>,
     /// Whether the gateway needs the log to start and to be ready. Otherwise, the log may be created later.
     pub required: bool,
 }

@@ -174,10 +174,11 @@ impl From<&SigstoreError> for Problem {
         match error {
             SigstoreError::Client(error) => error.clone().into(),
             SigstoreError::Notary(error) => error.into(),
-            SigstoreError::File(_) => Self::failed(error),
-            SigstoreError::Invalid { .. } | SigstoreError::Unverified(_) | SigstoreError::NotLogged(_) => {
-                Self::invalid(error)
-            }
+            SigstoreError::File(_) | SigstoreError::RotatedMeanwhile => Self::failed(error),
+            SigstoreError::Invalid { .. }
+            | SigstoreError::Unverified(_)
+            | SigstoreError::NotLogged(_)
+            | SigstoreError::Lost(_) => Self::invalid(error),
             SigstoreError::NoLog(_) => Self::not_found(error),
             SigstoreError::SignerRefused(_) => Self::new(
                 StatusCode::FORBIDDEN,
@@ -186,6 +187,9 @@ impl From<&SigstoreError> for Problem {
             ),
             SigstoreError::Duplicate(index) => Self::new(StatusCode::CONFLICT, "already_exists", error)
                 .with(HeaderName::from_static("x-log-index"), (*index).into()),
+            SigstoreError::Inherited(_) | SigstoreError::KeyMissing(_) => {
+                Self::new(StatusCode::SERVICE_UNAVAILABLE, "log_closed", error)
+            }
             SigstoreError::Overloaded => Self::overloaded(error),
             SigstoreError::Damaged(_) | SigstoreError::ForeignCheckpoint(_) => {
                 Self::new(StatusCode::BAD_GATEWAY, UNVERIFIED, error)

@@ -1,6 +1,7 @@
 //! The HTTP interface of Rekor v2. Reads are public, and a submission is authorised by its signature.
 
 use std::borrow::Borrow;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use axum::extract::{Request, State};
@@ -9,12 +10,15 @@ use axum::middleware::map_request_with_state;
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Router};
 use bytes::Bytes;
-use quorate_client::{Client, Ledger};
-use quorate_sigstore::{Error, Log, Sequencer, Submission};
+use quorate_client::Client;
+use quorate_net::tls::files::read_secret;
+use quorate_service::Reloading;
+use quorate_sigstore::{Error, Log, SecretKey, Sequencer, Submission};
 use tokio::sync::OnceCell;
 
 use crate::config::LogConfig;
 use crate::problem::{Problem, allow};
+use crate::telemetry::Telemetry;
 use crate::web::{Document, RouterExt as _, TEXT, response};
 
 const PREFIX: &str = "/api/v2/";
@@ -22,21 +26,55 @@ const PREFIX: &str = "/api/v2/";
 const INLINE_BYTES: usize = 16 << 10;
 
 pub(crate) struct Rekor {
-    ledger: Ledger,
+    client: Client,
     pub(crate) config: LogConfig,
+    key: Arc<LogKey>,
     /// Started on first use, so that a gateway can start while the cluster is down.
     sequencer: OnceCell<Arc<Sequencer>>,
 }
 
+struct LogKey {
+    secret: Reloading<SecretKey>,
+    telemetry: Arc<Telemetry>,
+}
+
+impl LogKey {
+    /// Reads the file again only if the key in memory is not the wanted one, so that a wrong file never displaces the key in force.
+    fn find(&self, public_key: &[u8; 32]) -> Option<Arc<SecretKey>> {
+        let warn = |why: &str| self.telemetry.warn(&format!("cannot load the Sigstore log's key: {why}"));
+        let is_wanted = |key: &Arc<SecretKey>| key.public_key() == *public_key;
+        Some(self.secret.value())
+            .filter(is_wanted)
+            .or_else(|| Some(self.secret.reload(warn)).filter(is_wanted))
+    }
+}
+
+fn read_key([path]: &[PathBuf; 1]) -> Result<SecretKey, Box<dyn std::error::Error>> {
+    Ok(SecretKey::from_pem(&read_secret(path)?)?)
+}
+
 impl Rekor {
-    pub(crate) fn new(client: &Client, config: LogConfig) -> Self {
-        Self { ledger: client.ledger(&config.ledger), config, sequencer: OnceCell::new() }
+    pub(crate) fn new(client: &Client, config: LogConfig, telemetry: &Arc<Telemetry>) -> Self {
+        let secret = match config.key_file.clone() {
+            Some(path) => Reloading::new(config.key.clone(), [path], read_key),
+            None => Reloading::fixed(config.key.clone()),
+        };
+        let key = Arc::new(LogKey { secret, telemetry: Arc::clone(telemetry) });
+        Self { client: client.clone(), config, key, sequencer: OnceCell::new() }
     }
 
     pub(crate) async fn sequencer(&self) -> Result<&Arc<Sequencer>, Error> {
         let start = || async {
-            let log = Log::open(self.ledger.clone()).await?;
-            Sequencer::start(log, self.config.key.clone()).map(Arc::new)
+            let (log, key) = (Log::open_in(&self.client, &self.config.ledger).await?, Arc::clone(&self.key));
+            // Only a successor or a restore explains another key. Either must not stop the gateway's other interfaces.
+            if log.closed().is_empty()
+                && key.find(log.descriptor().key.public_key()).is_none()
+                && !log.is_inherited().await?
+            {
+                let problem = format!("it is not the key of the log at {}", log.descriptor().url);
+                return Err(Error::Invalid { what: "log key", problem });
+            }
+            Ok(Arc::new(Sequencer::with_keys(log, move |public_key| key.find(public_key))))
         };
         self.sequencer.get_or_try_init(start).await
     }

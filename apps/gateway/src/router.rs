@@ -46,7 +46,7 @@ impl Services {
         let own = own.build()?;
         let admission = config.admission.clone().map(|it| Admission::new(&own, it, &telemetry));
         Ok(Self {
-            rekor: config.log.clone().map(|log| Arc::new(Rekor::new(&own, log))),
+            rekor: config.log.clone().map(|log| Arc::new(Rekor::new(&own, log, &telemetry))),
             callers: config.api.then(|| Arc::new(Callers::new(anonymous.clone(), config.hosts.clone()))),
             admission: admission.transpose()?,
             anonymous: anonymous.build()?,

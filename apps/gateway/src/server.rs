@@ -95,8 +95,9 @@ fn required_log(services: &Services) -> Option<&Rekor> {
 }
 
 async fn watch_cluster(services: &Services) {
+    let mut not_signing = None;
     loop {
-        let checked = timeout(CHECK_TIMEOUT, check_cluster(services)).await;
+        let checked = timeout(CHECK_TIMEOUT, check_cluster(services, &mut not_signing)).await;
         let problem = checked.map_or_else(|_| Some(unreachable()), Result::err);
         if problem.as_ref().is_some_and(Problem::is_unverified) {
             services.telemetry.verification_failure();
@@ -112,12 +113,27 @@ async fn watch_cluster(services: &Services) {
     }
 }
 
-async fn check_cluster(services: &Services) -> Result<(), Problem> {
-    if let Some(rekor) = required_log(services) {
-        services.telemetry.log_size(rekor.sequencer().await?.checkpoint().await?.checkpoint().size.get());
-        return Ok(());
+/// A log that cannot sign leaves the gateway ready, or a load balancer would take its other interfaces out of service too.
+/// `not_signing` is the reason that was last logged.
+async fn check_cluster(services: &Services, not_signing: &mut Option<String>) -> Result<(), Problem> {
+    let Some(rekor) = required_log(services) else { return Ok(services.anonymous.ping().await?) };
+    let sequencer = rekor.sequencer().await?;
+    let (size, reason) = match sequencer.checkpoint().await {
+        Ok(note) => (note.checkpoint().size, None),
+        Err(error) => {
+            let (size, problem) = (sequencer.log().size().await?, Problem::from(&error));
+            if problem.is_unverified() {
+                return Err(problem);
+            }
+            (size, Some(problem.detail))
+        }
+    };
+    services.telemetry.log_size(size.get());
+    if reason != *not_signing {
+        services.telemetry.warn(reason.as_deref().unwrap_or("the Sigstore log accepts entries again"));
+        *not_signing = reason;
     }
-    Ok(services.anonymous.ping().await?)
+    Ok(())
 }
 
 fn unreachable() -> Problem {

@@ -48,6 +48,8 @@ pub struct Attestation {
     /// If it has such an entry, the earliest ledger time at which one of its signatures was logged, in any encoding. A signer cannot
     /// backdate this time, and submitting a signature again does not advance it.
     pub logged_at: Option<Micros>,
+    /// Whether its entry was lost in a restore, so that it counts as a document that was never logged.
+    pub is_entry_lost: bool,
 }
 
 /// An attestation that the ledger lists for a subject.
@@ -105,6 +107,7 @@ impl Attestations {
         stored_at: Micros,
     ) -> Result<Attestation, Error> {
         let sha256 = sha256(&[&document.bytes]);
+        let mut is_entry_lost = false;
         if let (Some(log), Some(bundle), Some(envelope)) = (&self.log, &document.bundle, &document.envelope) {
             match log.verify_bundle(bundle).await.map(|verified| verified.entry) {
                 Ok(entry) => {
@@ -115,14 +118,16 @@ impl Attestations {
                         signers: entry.signers,
                         log_entry: Some(entry.index),
                         logged_at: Some(logged_at),
+                        is_entry_lost,
                     });
                 }
                 Err(Error::NotLogged(_)) => {}
+                Err(Error::Lost(_)) => is_entry_lost = true,
                 Err(error) => return Err(error),
             }
         }
         let signers = self.signers.assess(&valid_signers(&document, keys)?, stored_at);
-        Ok(Attestation { sha256, document, signers, log_entry: None, logged_at: None })
+        Ok(Attestation { sha256, document, signers, log_entry: None, logged_at: None, is_entry_lost })
     }
 
     /// Stores an attestation under each of its subjects. Repeating this writes nothing, so the original time stands.

@@ -49,6 +49,26 @@ pub enum Error {
     /// The note proves that the log key was used outside an honest gateway.
     #[error("the log key signed a checkpoint of size {} that is not in the ledger", .0.checkpoint().size)]
     ForeignCheckpoint(Box<SignedNote>),
+    /// The checkpoint is not in the ledger, and a restore can explain that. Like a bundle of another log, it counts for nothing.
+    #[error("the checkpoint of size {} is not in the ledger, and was presumably lost in a restore", .0.checkpoint().size)]
+    Lost(Box<SignedNote>),
+    /// The log in the ledger with this name needs a successor.
+    #[error(
+        "the Sigstore log may have lost entries in a restore, so signing with its key could fork it: start its successor with \
+         `quorate sigstore --log {0} rotate-log --out DIR`"
+    )]
+    Inherited(String),
+    /// The sequencer does not have the private key of this verifier key.
+    #[error(
+        "the gateway does not have the Sigstore log's current key, {0}: replace the file of --sigstore-key with the log.key that \
+         `quorate sigstore rotate-log` wrote last, which needs no restart"
+    )]
+    KeyMissing(String),
+    /// Two rotations ran at the same time.
+    #[error(
+        "another rotation of the log came first, so this one changed nothing; repeat it if you still need it"
+    )]
+    RotatedMeanwhile,
 }
 
 impl Error {

@@ -6,6 +6,7 @@
 //! | To do this | use this |
 //! |---|---|
 //! | create a log, manage its signers, search it, read its tiles | [`Log`] |
+//! | replace its key | [`Rotation`] |
 //! | append entries | [`Sequencer`] |
 //! | check artifacts against bundles | [`Log::verify_bundle`], [`authenticate()`] |
 //! | store and list attestations | [`Attestations`] |
@@ -34,9 +35,11 @@ pub use format::statement::Statement;
 pub use log::descriptor::Descriptor;
 pub use log::handle::Log;
 pub use log::replay::Replay;
+pub use log::rotation::{Rotated, Rotation};
 pub use log::search::{LoggedEntry, Search};
 pub use log::sequencer::{Inclusion, Sequencer};
 pub use log::setup::Setup;
+pub use log::succession::ClosedLog;
 pub use log::verify::VerifiedBundle;
 pub use quorate_signature::{PublicKey, SecretKey};
 pub use quorate_time::rfc3339;

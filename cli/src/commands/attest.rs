@@ -67,6 +67,12 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         }
         for attestation in &verified {
             store.store(attestation).await?;
+            if attestation.is_entry_lost {
+                session.output.warn(&format!(
+                    "the log entry of attestation {} was lost in a restore, so it is no approval; sign it again",
+                    attestation.sha256
+                ));
+            }
         }
         let stored = Stored {
             ledger: session.ledger_name.clone(),

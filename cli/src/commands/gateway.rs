@@ -42,7 +42,7 @@ pub(crate) struct Args {
     #[arg(long, group = "interfaces")]
     console: bool,
 
-    /// Serve the Rekor v2 log at /api/v2/, with this key from `quorate sigstore create`
+    /// Serve the Rekor v2 log at /api/v2/, with this key from `quorate sigstore create`; it is reloaded after `rotate-log`
     #[arg(long, value_name = "FILE", group = "interfaces")]
     sigstore_key: Option<PathBuf>,
 
@@ -178,6 +178,7 @@ pub(super) fn log_config(ledger: &str, key: &Path) -> Result<LogConfig, CliError
     Ok(LogConfig {
         ledger: ledger.to_owned(),
         required: true,
+        key_file: Some(key.to_owned()),
         key: parsed.map_err(|error| CliError::other(format!("{}: {error}", key.display())))?,
     })
 }

@@ -4,7 +4,7 @@ use crate::args::{Global, LogArgs, SignerArgs};
 use crate::error::{CliError, Exit};
 use crate::session::online;
 
-mod create;
+mod keys;
 mod search;
 mod signers;
 
@@ -28,7 +28,8 @@ pub(crate) struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Command {
-    Create(create::Args),
+    Create(keys::CreateArgs),
+    RotateLog(keys::RotateLogArgs),
     Allow(signers::AllowArgs),
     Rotate(signers::RotateArgs),
     /// List the registered and the untrusted signers
@@ -50,7 +51,8 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     online(global, async |session| {
         let (output, log) = (session.output, args.log.open(&session.client));
         match &args.command {
-            Command::Create(create) => create::run(session, args.log.ledger(), create).await,
+            Command::Create(create) => keys::create(session, args.log.ledger(), create).await,
+            Command::RotateLog(rotate) => keys::rotate_log(session, args.log.ledger(), rotate).await,
             Command::Allow(args) => signers::allow(&log.await?, args, output).await,
             Command::Rotate(args) => signers::rotate(&log.await?, args, output).await,
             Command::Signers => signers::show(&log.await?.signers().await?, output),

@@ -37,7 +37,13 @@ impl From<Error> for CliError {
                 error,
                 "keep the file as evidence: the log key is compromised, or the ledger has lost entries (docs/sigstore.md)",
             ),
-            Error::SignerRefused(_) | Error::Duplicate(_) | Error::Overloaded => Self::other(error),
+            Error::Lost(_) => Self::not_found(error, "sign again whatever it covered (docs/sigstore.md)"),
+            Error::SignerRefused(_)
+            | Error::Duplicate(_)
+            | Error::Overloaded
+            | Error::Inherited(_)
+            | Error::KeyMissing(_)
+            | Error::RotatedMeanwhile => Self::other(error),
         }
     }
 }

@@ -31,7 +31,7 @@ pub(crate) fn close(state: &mut State) {
     write_record(state, ACCESS_KEY, &AccessRecord { closed: true }.encode_to_vec());
 }
 
-fn write_record(state: &mut State, key: &[u8], record: &[u8]) {
+pub(crate) fn write_record(state: &mut State, key: &[u8], record: &[u8]) {
     let features = put(FEATURES_KEY, &FeaturesRecord { newest: HARDENING }.encode_to_vec());
     let outcome =
         state.submit(Request { writes: vec![features, put(key, record)], ..state.system_request() });

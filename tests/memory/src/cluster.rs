@@ -133,6 +133,15 @@ impl MemoryCluster {
         access::harden(&mut self.state());
     }
 
+    /// Records an accepted restore that has inherited every transaction so far. The cluster keeps its name and keys, so only a new
+    /// client is certain to notice.
+    ///
+    /// # Panics
+    /// If the cluster is hardened.
+    pub fn mark_restored(&self) {
+        self.state().mark_restored();
+    }
+
     /// Moves the time of later blocks forward.
     ///
     /// # Panics

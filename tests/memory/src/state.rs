@@ -8,6 +8,7 @@ use prost::Message as _;
 use quorate_core::access::CLUSTER;
 use quorate_core::name::LedgerName;
 use quorate_core::policy::Policy;
+use quorate_core::restore::{RESTORE_KEY, RestoreRecord};
 use quorate_fixtures::ledger::nodes::founders;
 use quorate_fixtures::ledger::replica::{CLUSTER_ID, CLUSTER_NAME, Replica, block, genesis, origin, record};
 use quorate_fixtures::ledger::requests::put;
@@ -88,6 +89,19 @@ impl State {
 
     pub(crate) fn access_mut(&mut self) -> &mut Access {
         &mut self.replica.store.cluster.access
+    }
+
+    /// Nothing can write a pending restore after the first transaction, so this assumes one, and writes its acceptance.
+    pub(crate) fn mark_restored(&mut self) {
+        let pending = RestoreRecord {
+            cluster: origin().as_str().to_owned(),
+            cut_off_time: self.clock.block_time().get(),
+            ..RestoreRecord::default()
+        };
+        assert!(self.clock.advance(Duration::from_millis(1)));
+        let accepted = RestoreRecord::acceptance(Some(&pending), "a test").unwrap();
+        self.replica.store.cluster.restore = Some(pending.into());
+        crate::access::write_record(self, RESTORE_KEY, &accepted.encode_to_vec());
     }
 
     /// The logs of `_system` and `default`, and a majority of the nodes.

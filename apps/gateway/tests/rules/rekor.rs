@@ -1,30 +1,57 @@
 //! The Rekor v2 interface.
 
+use std::path::Path;
+
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use quorate_core::hash::sha256;
 use quorate_gateway::{Config, LogConfig};
 use quorate_memory::MemoryCluster;
-use quorate_sigstore::{PublicKey, Rule, SecretKey, Setup};
+use quorate_sigstore::{PublicKey, Rotation, Rule, SecretKey, Setup};
 use rcgen::{KeyPair, PublicKeyData as _, SigningKey as _};
 use serde_json::{Value, json};
 
-use crate::harness::{Server, config};
+use crate::harness::{Server, config, eventually};
 
 const SUBMIT: &str = "POST /api/v2/log/entries";
 
 /// A gateway with a new log, and the only registered signer.
 async fn start() -> (Server, KeyPair) {
-    let cluster = MemoryCluster::new();
-    let directory = tempfile::tempdir().unwrap();
-    let setup =
-        Setup { url: "http://127.0.0.1".to_owned(), directory: directory.path().into(), ..Setup::default() };
+    let (cluster, directory) = (MemoryCluster::new(), tempfile::tempdir().unwrap());
+    let signer = create_log(&cluster, directory.path()).await;
+    (serve(&cluster, directory.path()).await, signer)
+}
+
+async fn create_log(cluster: &MemoryCluster, directory: &Path) -> KeyPair {
+    let setup = Setup { url: "http://127.0.0.1".to_owned(), directory: directory.into(), ..Setup::default() };
     let log = setup.run(&cluster.client(), "default").await.unwrap();
     let signer = KeyPair::generate().unwrap();
     let rule = Rule::key(&PublicKey::from_der(&signer.subject_public_key_info()).unwrap());
     log.change_signers(|signers| signers.allow("release", &rule)).await.unwrap();
-    let key = SecretKey::from_pem(&std::fs::read(directory.path().join(Setup::KEY)).unwrap()).unwrap();
-    let log = Some(LogConfig { ledger: "default".to_owned(), key, required: true });
-    (Server::start(cluster.builder(), Config { log, ..config() }).await, signer)
+    signer
+}
+
+async fn serve(cluster: &MemoryCluster, directory: &Path) -> Server {
+    let path = directory.join(Setup::KEY);
+    let key = SecretKey::from_pem(&std::fs::read(&path).unwrap()).unwrap();
+    let log = Some(LogConfig { ledger: "default".to_owned(), key, key_file: Some(path), required: true });
+    Server::start(cluster.builder(), Config { log, ..config() }).await
+}
+
+async fn rotate(cluster: &MemoryCluster, directory: &Path) {
+    Rotation { directory: directory.into(), ..Rotation::default() }
+        .run(&cluster.client(), "default")
+        .await
+        .unwrap();
+}
+
+/// The gateway signs nothing and says why, but is otherwise in service.
+async fn assert_closed(gateway: &Server, signer: &KeyPair, words: &str) {
+    eventually(async || gateway.warnings.lock().unwrap().contains(words)).await;
+    gateway.post(SUBMIT, &hashed(signer)).await.assert_problem(503, "log_closed", words);
+    gateway.call("GET /api/v2/checkpoint").await.assert_problem(503, "log_closed", words);
+    for line in ["GET /readyz", "GET /api/v2/tile/0/000.p/1", "GET keys/sigstore%2Flog"] {
+        assert_eq!(gateway.call(line).await.status, 200, "{line}");
+    }
 }
 
 fn verifier(key: &KeyPair) -> Value {
@@ -115,9 +142,44 @@ async fn bad_submissions_leave_no_entry() {
 #[tokio::test]
 async fn a_missing_log_is_not_the_fault_of_the_caller() {
     let key = SecretKey::from_pem(SecretKey::generate_pem().unwrap().as_bytes()).unwrap();
-    let log = Some(LogConfig { ledger: "default".to_owned(), key, required: false });
+    let log = Some(LogConfig { ledger: "default".to_owned(), key, key_file: None, required: false });
     let gateway = Server::start(MemoryCluster::new().builder(), Config { log, ..config() }).await;
     for line in [SUBMIT, "GET /api/v2/checkpoint", "PUT /api/v2/checkpoint"] {
         gateway.call(line).await.assert_problem(502, "log_unusable", "cannot use its log");
     }
+}
+
+#[tokio::test]
+async fn a_gateway_follows_a_successor_once_its_key_file_is_replaced() {
+    let (cluster, [own, other]) = (MemoryCluster::new(), [(); 2].map(|()| tempfile::tempdir().unwrap()));
+    let signer = create_log(&cluster, own.path()).await;
+    let running = serve(&cluster, own.path()).await;
+    let first = running.post(SUBMIT, &hashed(&signer)).await.json(201);
+
+    rotate(&cluster, other.path()).await;
+    let gateways = [running, serve(&cluster, own.path()).await];
+    for gateway in &gateways {
+        assert_closed(gateway, &signer, "replace the file of --sigstore-key").await;
+    }
+    std::fs::rename(other.path().join(Setup::KEY), own.path().join(Setup::KEY)).unwrap();
+    for gateway in &gateways {
+        assert_ne!(gateway.post(SUBMIT, &hashed(&signer)).await.json(201)["logId"], first["logId"]);
+    }
+    assert_eq!(size(&gateways[0]).await, "3");
+}
+
+#[tokio::test]
+async fn after_a_restore_a_gateway_starts_but_signs_only_for_a_successor() {
+    let (cluster, [own, lost]) = (MemoryCluster::new(), [(); 2].map(|()| tempfile::tempdir().unwrap()));
+    let signer = create_log(&cluster, own.path()).await;
+    serve(&cluster, own.path()).await.post(SUBMIT, &hashed(&signer)).await.json(201);
+    cluster.mark_restored();
+
+    // The restored cluster does not know this key, as if its rotation had been lost.
+    create_log(&MemoryCluster::new(), lost.path()).await;
+    assert_closed(&serve(&cluster, lost.path()).await, &signer, "lost entries in a restore").await;
+    let gateway = serve(&cluster, own.path()).await;
+    assert_closed(&gateway, &signer, "rotate-log --out").await;
+    rotate(&cluster, own.path()).await;
+    assert_eq!(gateway.post(SUBMIT, &hashed(&signer)).await.json(201)["logIndex"], "1");
 }

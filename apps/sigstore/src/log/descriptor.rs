@@ -1,9 +1,10 @@
-//! The URL and public key of a log, which never change.
+//! The URL and public key of a log. A successor has another descriptor.
 
 use quorate_client::{Checkpoint, Hash, SignedNote};
 use quorate_core::hash::sha256;
 use quorate_core::key::{SignatureType, VerifierKey};
 use quorate_core::tree::Frontier;
+use quorate_keys::Key;
 use serde::{Deserialize, Serialize};
 use url::Url;
 
@@ -23,10 +24,30 @@ pub struct Descriptor {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Stored {
+pub(super) struct Stored {
     format: u32,
     url: String,
     key: String,
+}
+
+impl From<&Descriptor> for Stored {
+    fn from(descriptor: &Descriptor) -> Self {
+        Self { format: FORMAT, url: descriptor.url.clone(), key: descriptor.key.to_string() }
+    }
+}
+
+impl Stored {
+    /// `source` is the ledger key that held it.
+    pub(super) fn parse(self, source: Key) -> Result<Descriptor, Error> {
+        let Self { format, url, key } = self;
+        if format != FORMAT {
+            return Err(Error::invalid(
+                "Sigstore log",
+                format!("its format {format} needs a newer release of Quorate"),
+            ));
+        }
+        Ok(Descriptor { url, key: key.parse().map_err(|_| Error::damaged_key(source))? })
+    }
 }
 
 impl Descriptor {
@@ -49,19 +70,13 @@ impl Descriptor {
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
-        json::encode(&Stored { format: FORMAT, url: self.url.clone(), key: self.key.to_string() })
+        json::encode(&Stored::from(self))
     }
 
     pub(crate) fn decode(value: &[u8]) -> Result<Self, Error> {
-        let damaged = || Error::damaged_key(layout::DESCRIPTOR);
-        let Stored { format, url, key } = serde_json::from_slice(value).map_err(|_| damaged())?;
-        if format != FORMAT {
-            return Err(Error::invalid(
-                "Sigstore log",
-                format!("its format {format} needs a newer release of Quorate"),
-            ));
-        }
-        Ok(Self { url, key: key.parse().map_err(|_| damaged())? })
+        let stored: Stored =
+            serde_json::from_slice(value).map_err(|_| Error::damaged_key(layout::DESCRIPTOR))?;
+        stored.parse(layout::DESCRIPTOR)
     }
 
     /// Sigstore's log ID: the key ID of a signed note before it is truncated.
@@ -73,12 +88,7 @@ impl Descriptor {
         Checkpoint { origin: self.key.name().to_owned(), size: tree.size(), root: tree.root() }
     }
 
-    /// Parses a checkpoint, and verifies the log key's signature.
-    pub(crate) fn open(&self, note: &str) -> Result<SignedNote, Error> {
-        let note = SignedNote::parse(note).map_err(|error| Error::invalid("checkpoint", error))?;
-        match note.clone().open(std::slice::from_ref(&self.key)) {
-            Ok(opened) if opened.is_signed_by(&self.key) => Ok(note),
-            _ => Err(Error::Unverified("the checkpoint is not signed with this log's key")),
-        }
+    pub(crate) fn has_signed(&self, note: &SignedNote) -> bool {
+        note.clone().open(std::slice::from_ref(&self.key)).is_ok_and(|opened| opened.is_signed_by(&self.key))
     }
 }

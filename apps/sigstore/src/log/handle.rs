@@ -3,41 +3,57 @@
 //! A gateway never marks a write as an amendment, whereas a builder can rewrite the head in no other way. Such a value is damage,
 //! and so is every entry of the transaction that wrote it.
 
-use quorate_client::{Ledger, LogIndex, Micros, ReadOptions, Revision, Value};
+use quorate_client::{Client, Ledger, LogIndex, Micros, ReadOptions, Revision, TreeSize, Value};
 use quorate_core::tree::Frontier;
 use quorate_keys::Key;
 
 use super::descriptor::Descriptor;
 use super::layout;
+use super::succession::{ClosedLog, Restore, Succession};
 use crate::error::Error;
 
 /// A transparency log in a ledger. Reading it needs the role `reader`, and changing it the role `notary`.
 #[derive(Debug, Clone)]
 pub struct Log {
     pub(super) ledger: Ledger,
-    pub(super) descriptor: Descriptor,
+    /// The keys when the log was opened.
+    pub(super) opened: Succession,
+    pub(super) restore: Option<Restore>,
 }
 
 impl Log {
     /// The ledger that holds the log unless another is named.
     pub const DEFAULT_LEDGER: &str = "sigstore";
 
-    /// Opens the log in a ledger, or fails with [`Error::NoLog`].
-    pub async fn open(ledger: Ledger) -> Result<Self, Error> {
-        let read = match ledger.get(layout::DESCRIPTOR, ReadOptions::new()).await {
-            Ok(read) if read.written.is_some() => read,
-            Ok(_) | Err(quorate_client::Error::NotFound { .. }) => {
-                return Err(Error::NoLog(ledger.name().to_owned()));
-            }
-            Err(error) => return Err(error.into()),
-        };
-        let descriptor = Descriptor::decode(&written_once(layout::DESCRIPTOR, read.value)?.value)?;
-        Ok(Self { ledger, descriptor })
+    /// Opens the log in the ledger with this name, or fails with [`Error::NoLog`].
+    pub async fn open_in(client: &Client, ledger: &str) -> Result<Self, Error> {
+        Ok(Self { restore: Some(Restore::of(client)), ..Self::open(client.ledger(ledger)).await? })
     }
 
-    /// The log's URL and public key.
+    /// Like [`Self::open_in`], for readers. This handle cannot ask the cluster whether it was restored, so do not append with it.
+    pub async fn open(ledger: Ledger) -> Result<Self, Error> {
+        match Succession::read(&ledger, ReadOptions::new()).await {
+            Ok(Some(opened)) => Ok(Self { ledger, opened, restore: None }),
+            Ok(None) | Err(Error::Client(quorate_client::Error::NotFound { .. })) => {
+                Err(Error::NoLog(ledger.name().to_owned()))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// The log's URL and public key when it was opened.
     pub const fn descriptor(&self) -> &Descriptor {
-        &self.descriptor
+        &self.opened.current
+    }
+
+    /// The keys before that one, oldest first.
+    pub fn closed(&self) -> &[ClosedLog] {
+        &self.opened.closed
+    }
+
+    /// The number of entries.
+    pub async fn size(&self) -> Result<TreeSize, Error> {
+        Ok(self.tree().await?.size())
     }
 
     pub(super) async fn tree(&self) -> Result<Frontier, Error> {

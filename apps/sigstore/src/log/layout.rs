@@ -6,7 +6,7 @@ use quorate_core::tree::Frontier;
 use quorate_keys::Key;
 use quorate_keys::registry::{
     SIGSTORE_BY_DIGEST, SIGSTORE_BY_SIGNER, SIGSTORE_ENTRY, SIGSTORE_HEAD, SIGSTORE_LOG, SIGSTORE_SIGNERS,
-    SIGSTORE_SUBTREE, SIGSTORE_TURN,
+    SIGSTORE_SUBTREE, SIGSTORE_SUCCESSORS, SIGSTORE_TURN,
 };
 
 use crate::error::Error;
@@ -14,6 +14,7 @@ use crate::format::entry::Entry;
 use crate::signer::credential::SignerId;
 
 pub(crate) const DESCRIPTOR: Key = SIGSTORE_LOG.root();
+pub(crate) const SUCCESSORS: Key = SIGSTORE_SUCCESSORS.root();
 pub(crate) const SIGNERS: Key = SIGSTORE_SIGNERS.root();
 pub(crate) const HEAD: Key = SIGSTORE_HEAD.root();
 pub(crate) const TURN: Key = SIGSTORE_TURN.root();

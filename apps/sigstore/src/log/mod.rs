@@ -1,15 +1,18 @@
 //! The transparency log.
 
 pub(crate) mod batch;
+mod client_files;
 pub(crate) mod descriptor;
 pub(crate) mod handle;
 pub(crate) mod layout;
 mod repeats;
 pub(crate) mod replay;
+pub(crate) mod rotation;
 pub(crate) mod search;
 pub(crate) mod sequencer;
 pub(crate) mod setup;
 mod signers;
+pub(crate) mod succession;
 mod tiles;
 pub(crate) mod verify;
 mod view;

@@ -1,7 +1,8 @@
 //! Audits a log by recomputing it from the transactions of its ledger.
 //!
 //! Each batch must write exactly the tree and the index keys that follow from its entries. Each entry must have a valid signature,
-//! as far as it shows one, by a signer that was registered at the time. Only the head and the signers may ever be rewritten.
+//! as far as it shows one, by a signer that was registered at the time. Only the head, the signers and the successors may ever be
+//! rewritten, and a successor must close the log at its head with a key that the log has not had.
 //! An amendment of the signers is ignored, as it is by every reader. Any other amendment is a finding.
 
 use std::collections::BTreeMap;
@@ -16,6 +17,7 @@ use super::descriptor::Descriptor;
 use super::handle::tree_in;
 use super::layout;
 use super::signers::{StoredSigners, decode_signers};
+use super::succession::Succession;
 use crate::error::Error;
 use crate::format::entry::Entry;
 use crate::signer::registry::Signers;
@@ -25,6 +27,7 @@ use crate::signer::registry::Signers;
 pub struct Replay {
     tree: Frontier,
     signers: Signers,
+    keys: Option<Succession>,
 }
 
 impl Replay {
@@ -39,6 +42,7 @@ impl Replay {
         if let Some(stored) = StoredSigners::resolve(ledger, &signers).await? {
             replay.signers = stored.signers;
         }
+        replay.keys = Succession::read(ledger, ReadOptions::new().at(last)).await?;
         Ok(replay)
     }
 
@@ -46,7 +50,13 @@ impl Replay {
     pub fn apply(&mut self, transaction: &TransactionRecord) -> Result<(), Error> {
         let mut writes = log_writes(transaction)?;
         let signers = writes.remove(&layout::SIGNERS).map(|value| decode_signers(&value)).transpose()?;
-        writes.remove(&layout::DESCRIPTOR).map(|value| Descriptor::decode(&value)).transpose()?;
+        if let Some(value) = writes.remove(&layout::DESCRIPTOR) {
+            self.keys = Some(Succession::new(Descriptor::decode(&value)?, transaction.index));
+        }
+        if let Some(value) = writes.remove(&layout::SUCCESSORS) {
+            let keys = self.keys.as_ref().ok_or_else(|| Error::damaged_key(layout::DESCRIPTOR))?;
+            self.keys = Some(keys.followed_by(&value, transaction.index, &self.tree)?);
+        }
         if !writes.is_empty() {
             let mut entries = Vec::new();
             for (key, body) in
@@ -97,7 +107,10 @@ impl Replay {
 fn log_writes(transaction: &TransactionRecord) -> Result<BTreeMap<Key, Vec<u8>>, Error> {
     let mut writes = BTreeMap::new();
     for operation in &transaction.operations {
-        let Some(key) = SIGSTORE_LOG.recognise(&operation.key).filter(|key| *key != layout::TURN) else {
+        let successors = || Some(layout::SUCCESSORS).filter(|key| key.as_ref() == operation.key);
+        let Some(key) =
+            SIGSTORE_LOG.recognise(&operation.key).or_else(successors).filter(|key| *key != layout::TURN)
+        else {
             continue;
         };
         let is_amendment = operation.value.as_ref().is_some_and(Value::is_amendment);
@@ -105,8 +118,8 @@ fn log_writes(transaction: &TransactionRecord) -> Result<BTreeMap<Key, Vec<u8>>,
             continue;
         }
         let is_permanent = operation.kind == OpKind::Put && operation.expires_at.is_none();
-        let may_write =
-            operation.revision == Revision::FIRST || key == layout::HEAD || key == layout::SIGNERS;
+        let may_write = operation.revision == Revision::FIRST
+            || [layout::HEAD, layout::SIGNERS, layout::SUCCESSORS].contains(&key);
         let value = operation.value.as_ref().filter(|_| is_permanent && may_write && !is_amendment);
         let value = value.ok_or_else(|| {
             Error::Damaged(format!("{key} was overwritten, amended, deleted, erased or set to expire"))

@@ -1,16 +1,17 @@
 //! Appends entries to a log. Any number of sequencers may run, and none keeps state that it cannot read back.
 //!
-//! A batch is one transaction, conditional on the revisions of the head and the signers, and on the absence of each entry. Its
-//! checkpoint is signed only once that transaction is certified. A crash at any point therefore loses at most a response, and every
-//! signed checkpoint is in the ledger's history.
+//! A batch is one transaction, conditional on the revisions of the head, the signers and the successors, and on the absence of each
+//! entry. Its checkpoint is signed only once that transaction is certified. A crash at any point therefore loses at most a response,
+//! and every signed checkpoint is in the ledger's history. Nothing is signed with a key that is closed, or that a restore inherited.
 //!
 //! The sequencer that wrote last already knows the head, so under load it would win every race. One that keeps losing writes the
 //! key `sigstore/turn`, which fails the others' next batches and makes them wait for its own. Safety does not depend on this.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::sync::Arc;
 
-use quorate_client::{Hash, Precondition, PutOptions, ReadOptions, SignedNote, Transaction};
+use quorate_client::{Hash, Micros, Precondition, PutOptions, ReadOptions, SignedNote, Transaction};
 use quorate_core::entry::MAX_OPS;
 use quorate_core::note::NoteSignature;
 use quorate_core::tree::Frontier;
@@ -20,8 +21,10 @@ use serde_json::json;
 use tokio::sync::{mpsc, oneshot};
 
 use super::batch::Batch;
-use super::handle::Log;
+use super::descriptor::Descriptor;
+use super::handle::{Log, tree_in};
 use super::layout;
+use super::succession::Succession;
 use super::view::View;
 use crate::error::Error;
 use crate::format::entry::{Entry, Submission, VERSION};
@@ -50,10 +53,17 @@ pub struct Inclusion {
     note: Arc<SignedNote>,
 }
 
-#[derive(Debug)]
+type FindKey = dyn Fn(&[u8; 32]) -> Option<Arc<SecretKey>> + Send + Sync;
+
 struct KeyedLog {
     log: Log,
-    key: SecretKey,
+    find_key: Box<FindKey>,
+}
+
+/// A private key that was in force when the log was last read.
+struct SigningKey {
+    descriptor: Descriptor,
+    secret: Arc<SecretKey>,
 }
 
 struct Pending {
@@ -71,19 +81,29 @@ struct Worker {
 }
 
 impl Sequencer {
-    /// Starts a sequencer. This must run within a Tokio runtime.
+    /// Starts a sequencer that works until `key` is closed. `log` should come from [`Log::open_in`].
+    ///
+    /// This must run within a Tokio runtime.
     pub fn start(log: Log, key: SecretKey) -> Result<Self, Error> {
-        if key.public_key() != *log.descriptor.key.public_key() {
+        let (public, key) = (key.public_key(), Arc::new(key));
+        if public != *log.descriptor().key.public_key() {
             return Err(Error::invalid(
                 "log key",
-                format!("it is not the key of the log at {}", log.descriptor.url),
+                format!("it is not the key of the log at {}", log.descriptor().url),
             ));
         }
-        let (log, (sender, queue)) = (Arc::new(KeyedLog { log, key }), mpsc::channel(QUEUE));
-        tokio::spawn(
-            Worker { log: Arc::clone(&log), queue, pending: Vec::new(), view: View::default() }.run(),
-        );
-        Ok(Self { log, queue: sender })
+        Ok(Self::with_keys(log, move |wanted| (*wanted == public).then(|| Arc::clone(&key))))
+    }
+
+    /// Starts a sequencer that follows the log's successors. `find_key` returns the private key of a public key, if it has that.
+    pub fn with_keys(
+        log: Log,
+        find_key: impl Fn(&[u8; 32]) -> Option<Arc<SecretKey>> + Send + Sync + 'static,
+    ) -> Self {
+        let (view, (sender, queue)) = (View::new(&log), mpsc::channel(QUEUE));
+        let log = Arc::new(KeyedLog { log, find_key: Box::new(find_key) });
+        tokio::spawn(Worker { log: Arc::clone(&log), queue, pending: Vec::new(), view }.run());
+        Self { log, queue: sender }
     }
 
     /// The log to which it appends.
@@ -102,16 +122,39 @@ impl Sequencer {
 
     /// The latest checkpoint, including the entries of other sequencers.
     pub async fn checkpoint(&self) -> Result<SignedNote, Error> {
-        Ok(self.log.sign(&self.log().tree().await?))
+        let log = self.log();
+        // One read, so that the tree is not one that a successor has extended.
+        let reads = log.ledger.get_many(&[layout::HEAD, layout::SUCCESSORS], ReadOptions::new()).await?;
+        let (tree, keys) = (tree_in(reads[0].value.as_ref())?, log.opened.updated(&reads[1])?);
+        Ok(self.log.signing_key(&keys, log.cut_off(&keys).await?)?.sign(&tree))
     }
 }
 
 impl KeyedLog {
+    fn signing_key(&self, keys: &Succession, cut_off: Option<Micros>) -> Result<SigningKey, Error> {
+        if cut_off.is_some() {
+            return Err(Error::Inherited(self.log.ledger.name().to_owned()));
+        }
+        let descriptor = keys.current.clone();
+        match (self.find_key)(descriptor.key.public_key()) {
+            Some(secret) => Ok(SigningKey { descriptor, secret }),
+            None => Err(Error::KeyMissing(descriptor.key.to_string())),
+        }
+    }
+}
+
+impl fmt::Debug for KeyedLog {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.log.fmt(f)
+    }
+}
+
+impl SigningKey {
     fn sign(&self, certified: &Frontier) -> SignedNote {
-        let mut note = SignedNote::new(self.log.descriptor.checkpoint(certified));
+        let mut note = SignedNote::new(self.descriptor.checkpoint(certified));
         note.add(NoteSignature::by(
-            &self.log.descriptor.key,
-            self.key.sign(note.checkpoint().body().as_bytes()),
+            &self.descriptor.key,
+            self.secret.sign(note.checkpoint().body().as_bytes()),
         ));
         note
     }
@@ -155,7 +198,13 @@ impl Worker {
             if self.pending.is_empty() {
                 return Ok(());
             }
-            match self.commit().await {
+            let Ok(key) = self.signing_key() else {
+                // The log may have got a successor since it was last read.
+                self.view.refresh(&self.log.log).await?;
+                self.signing_key()?;
+                continue;
+            };
+            match self.commit(&key).await {
                 Ok(()) => {}
                 Err(Error::Client(quorate_client::Error::Rejected(why)))
                     if let Some(failed) = why.precondition =>
@@ -170,15 +219,17 @@ impl Worker {
                             let room = MAX_BATCH - self.pending.len();
                             self.pending.extend(std::iter::from_fn(|| self.queue.try_recv().ok()).take(room));
                         }
-                        View::NEXT_ENTRY => {
-                            return Err(Error::Damaged("its head is behind its entries".to_owned()));
-                        }
+                        View::NEXT_ENTRY => return Err(View::head_is_behind()),
                         _ => self.refuse_duplicates().await?,
                     }
                 }
                 Err(error) => return Err(error),
             }
         }
+    }
+
+    fn signing_key(&self) -> Result<SigningKey, Error> {
+        self.log.signing_key(&self.view.keys, self.view.cut_off)
     }
 
     async fn refuse_unauthorised(&mut self) -> Result<(), Error> {
@@ -214,7 +265,7 @@ impl Worker {
     }
 
     /// Commits one copy of each pending entry. Further copies stay pending, and are then found to be duplicates.
-    async fn commit(&mut self) -> Result<(), Error> {
+    async fn commit(&mut self, key: &SigningKey) -> Result<(), Error> {
         let mut seen = BTreeSet::new();
         let copies: Vec<_> =
             self.pending.extract_if(.., |pending| !seen.insert(layout::by_digest(pending.entry()))).collect();
@@ -239,7 +290,7 @@ impl Worker {
             return Err(Error::Damaged("the cluster committed a batch on top of another head".to_owned()));
         }
 
-        let (note, log_id) = (Arc::new(self.log.sign(&batch.tree)), self.log.log.descriptor.id());
+        let (note, log_id) = (Arc::new(key.sign(&batch.tree)), key.descriptor.id());
         for (index, Pending { submission, reply, .. }) in (first..).zip(self.pending.drain(..count)) {
             reply
                 .send(Ok(Inclusion {

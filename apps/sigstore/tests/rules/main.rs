@@ -6,4 +6,5 @@ mod attestations;
 mod log;
 mod repeats;
 mod signers;
+mod successors;
 mod support;

@@ -14,6 +14,7 @@ use rcgen::{
     KeyPair, PublicKeyData as _, SanType, SigningKey as _,
 };
 use serde_json::{Value, json};
+use tempfile::TempDir;
 
 pub(crate) const ALL_TIMES: std::ops::Range<Micros> = Micros::new(0)..Micros::new(u64::MAX);
 const PAYLOAD_TYPE: &str = "application/vnd.in-toto+json";
@@ -99,20 +100,37 @@ pub(crate) struct Fixture {
     pub(crate) log_key: SecretKey,
     /// It is registered as `release`.
     pub(crate) release: Key,
+    /// The files of the log.
+    pub(crate) directory: TempDir,
 }
 
 impl Fixture {
     pub(crate) async fn new() -> Self {
+        Self::create(tempfile::tempdir().unwrap(), Key::generate()).await
+    }
+
+    /// An empty log with the same keys in another cluster.
+    pub(crate) async fn twin(&self) -> Self {
+        let directory = tempfile::tempdir().unwrap();
+        std::fs::copy(self.directory.path().join(Setup::KEY), directory.path().join(Setup::KEY)).unwrap();
+        Self::create(directory, Key(KeyPair::from_pem(&self.release.0.serialize_pem()).unwrap())).await
+    }
+
+    async fn create(directory: TempDir, release: Key) -> Self {
         let cluster = MemoryCluster::new();
         let client = cluster.client();
-        let directory = tempfile::tempdir().unwrap();
         let url = "https://log.example".to_owned();
         let setup = Setup { url, directory: directory.path().to_owned(), ..Setup::default() };
         let log = setup.run(&client, Log::DEFAULT_LEDGER).await.unwrap();
         let log_key = SecretKey::from_pem(&std::fs::read(setup.directory.join(Setup::KEY)).unwrap()).unwrap();
-        let release = Key::generate();
         log.change_signers(|signers| signers.allow("release", &Rule::key(&release.public()))).await.unwrap();
-        Self { cluster, ledger: client.ledger(Log::DEFAULT_LEDGER), log, log_key, release }
+        Self { cluster, ledger: client.ledger(Log::DEFAULT_LEDGER), log, log_key, release, directory }
+    }
+
+    /// The same log in a cluster that was restored just now, with a new client.
+    pub(crate) async fn restore(self) -> Self {
+        self.cluster.mark_restored();
+        Self { log: Log::open_in(&self.cluster.client(), Log::DEFAULT_LEDGER).await.unwrap(), ..self }
     }
 
     pub(crate) fn sequencer(&self) -> Sequencer {

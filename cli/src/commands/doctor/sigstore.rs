@@ -1,4 +1,4 @@
-//! `quorate doctor`: whether the CA of a Sigstore signer expires soon.
+//! `quorate doctor`: whether a Sigstore log needs a successor, and whether the CA of a Sigstore signer expires soon.
 
 use std::time::Duration;
 
@@ -27,8 +27,23 @@ pub(super) async fn examine(client: &Client) -> Vec<Finding> {
 }
 
 async fn examine_log(client: &Client, ledger: &str) -> Result<Vec<Finding>, quorate_sigstore::Error> {
-    let signers = Log::open(client.ledger(ledger)).await?.signers().await?;
-    let mut findings = Vec::new();
+    let log = Log::open_in(client, ledger).await?;
+    let (signers, mut findings) = (log.signers().await?, Vec::new());
+    match log.is_inherited().await {
+        Ok(false) => {}
+        Ok(true) => findings.push(Finding::warn(
+            "Sigstore log",
+            ledger,
+            "it may have lost entries in a restore, so gateways sign nothing for it",
+            format!("start its successor with `quorate sigstore --log {ledger} rotate-log --out DIR`"),
+        )),
+        Err(error) => findings.push(Finding::warn(
+            "Sigstore log",
+            ledger,
+            format!("cannot find out whether it needs a successor: {error}"),
+            "run `quorate doctor` again",
+        )),
+    }
     for (name, until) in expiring_signers(&signers, clock::now()) {
         let found = format!("a CA certificate expires at {}", rfc3339_secs(until.as_secs()));
         let next = format!("add the next one with `quorate sigstore rotate {name}`");
