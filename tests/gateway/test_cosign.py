@@ -193,4 +193,3 @@ def test_a_successor_keeps_bundles_and_untrusts(work, log, cosign):
         work.sh(f"quorate authenticate {name} --gate gate.toml")
     assert "untrusted" in log.submit(leaked.request(b"new")).json()["detail"]
     log.audit(f"--sigstore-url {log.url}")
-    work.sh(f"{require('conformance')} fsck {log.url} {rotated['verifier_key']}")

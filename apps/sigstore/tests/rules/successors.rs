@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use quorate_client::{Hash, LogIndex, Micros, ReadOptions, Transaction};
+use quorate_client::{Hash, LogIndex, Micros, PutOptions, ReadOptions, Transaction};
 use quorate_core::access::Role;
 use quorate_core::hash::sha256;
 use quorate_core::note::{NoteSignature, SignedNote};
@@ -323,4 +323,35 @@ async fn a_false_list_of_successors_is_damage() {
         let is_noticed = change.is_some_and(|(_, is_noticed)| is_noticed);
         assert_eq!(matches!(Log::open(fixture.ledger.clone()).await, Err(Error::Damaged(_))), is_noticed);
     }
+}
+
+#[tokio::test]
+async fn a_key_is_not_closed_at_an_old_head_and_its_record_is_never_an_amendment() {
+    let fixture = Fixture::new().await;
+    let stored =
+        async |key: &str| fixture.ledger.get(key, ReadOptions::new()).await.unwrap().value.unwrap().value;
+    let empty_head = stored("sigstore/head").await;
+    fixture.release.sign_blob(&fixture.rotate().await.1, "app").await;
+    fixture.ledger.commit(Transaction::new().put("sigstore/head", empty_head)).await.unwrap();
+    let result = rotation(fixture.directory.path()).run(&fixture.cluster.client(), Log::DEFAULT_LEDGER).await;
+    assert!(result.unwrap_err().to_string().contains("behind its entries"));
+
+    let other = Fixture::new().await;
+    let amendment =
+        Transaction::new().put_with(SUCCESSORS, stored(SUCCESSORS).await, PutOptions::new().amendment());
+    other.ledger.commit(amendment).await.unwrap();
+    assert!(matches!(Log::open(other.ledger).await, Err(Error::Damaged(_))));
+}
+
+#[tokio::test]
+async fn of_two_simultaneous_rotations_only_one_takes_effect() {
+    let (fixture, directories) = (Fixture::new().await, [(); 2].map(|()| tempfile::tempdir().unwrap()));
+    let client = fixture.cluster.client();
+    let rotate =
+        async |index: usize| rotation(directories[index].path()).run(&client, Log::DEFAULT_LEDGER).await;
+    let results: [_; 2] = tokio::join!(rotate(0), rotate(1)).into();
+    let loser = results.iter().position(|result| matches!(result, Err(Error::RotatedMeanwhile))).unwrap();
+    assert!(file_names(directories[loser].path()).is_empty());
+    let log = Log::open(fixture.ledger).await.unwrap();
+    Sequencer::start(log, read_key(&directories[1 - loser].path().join(Setup::KEY))).unwrap();
 }
