@@ -113,6 +113,10 @@ pub(crate) enum CliError {
     ReaderGone,
 }
 
+/// The advice to a reader that has seen entries which a restore lost.
+pub(crate) const RECONCILE: &str = "give this range to the cluster's administrators, who reapply lost untrusts and erasures with `quorate backup \
+    reconcile` and finish with `quorate backup accept` (docs/operations/restore.md)";
+
 impl From<ClientError> for CliError {
     fn from(error: ClientError) -> Self {
         Self::Client(Box::new(error))
@@ -152,6 +156,11 @@ impl CliError {
 
     pub(crate) fn not_found(message: impl ToString, next: impl Into<String>) -> Self {
         Self::message(Exit::NotFound, message, next)
+    }
+
+    /// Any other error, with advice.
+    pub(crate) fn failed(message: impl ToString, next: impl Into<String>) -> Self {
+        Self::message(Exit::Error, message, next)
     }
 
     /// An error without advice.

@@ -9,10 +9,11 @@ use quorate_client::{Client, Transaction};
 use quorate_core::note::SignedNote;
 use quorate_tests::clock::now;
 use quorate_tests::cluster::{Cluster, free_ports};
-use quorate_tests::shell::Shell;
+use quorate_tests::shell::{Ran, Shell};
 use quorate_tests::{http, process};
 
 use crate::access::{closed, done, restored};
+use crate::artifacts::run;
 
 pub(crate) const LIMIT: Duration = Duration::from_secs(30);
 
@@ -148,14 +149,7 @@ fn it_witnesses_logs_that_it_does_not_recompute(cluster: &Cluster) {
     let mut witness = command.spawn().unwrap();
     let note = http::get(cluster.nodes[&1].http, "/_system/checkpoint").unwrap().body;
     let note = String::from_utf8(note).unwrap();
-    let begin = now();
-    let answer = loop {
-        if let Ok(answer) = http::post(listen, "/add-checkpoint", &format!("old 0\n\n{note}")) {
-            break answer;
-        }
-        assert!(now() - begin < LIMIT, "the witness does not answer");
-        std::thread::sleep(Duration::from_millis(100));
-    };
+    let answer = first_answer(listen, &note);
     let line = String::from_utf8(answer.body).unwrap();
     assert_eq!(answer.status, 200, "{line}");
     assert!(line.starts_with("— witness.example/w "), "{line}");
@@ -167,13 +161,29 @@ fn it_witnesses_logs_that_it_does_not_recompute(cluster: &Cluster) {
     assert_eq!(process::signal(&mut witness, "TERM", LIMIT).code(), Some(0));
 }
 
+/// Submits a first checkpoint as soon as a witness listens.
+fn first_answer(witness: SocketAddr, note: &str) -> http::Answer {
+    let begin = now();
+    loop {
+        if let Ok(answer) = http::post(witness, "/add-checkpoint", &format!("old 0\n\n{note}")) {
+            return answer;
+        }
+        assert!(now() - begin < LIMIT, "the witness does not answer");
+        std::thread::sleep(Duration::from_millis(100));
+    }
+}
+
 /// Makes a signed write and an erasure, then returns how many signatures a new audit verifies in `_system` and in `default`.
 fn sign_and_audit(cluster: &Cluster, key: &str) -> [u64; 2] {
     let operator = Shell::of(cluster).operator();
     done(operator.run(["access", "add", key, "--role", "eraser", "--ledger", "default"]));
     done(operator.run(["put", key, "value"]));
     done(operator.run(["erase", key, "--revision", "1", "--i-understand", key]));
-    let report = done(operator.run("audit --once --all-ledgers --dir audit -o json".split(' '))).document();
+    signatures(&run(&operator, 0, "quorate audit --once --all-ledgers --dir ~/audit -o json"))
+}
+
+fn signatures(audit: &Ran) -> [u64; 2] {
+    let report = audit.document();
     ["_system", "default"].map(|name| {
         let ledger = report["ledgers"].as_array().unwrap().iter().find(|ledger| ledger["ledger"] == name);
         ledger.unwrap()["signatures"].as_str().unwrap().parse().unwrap()
@@ -181,13 +191,51 @@ fn sign_and_audit(cluster: &Cluster, key: &str) -> [u64; 2] {
 }
 
 #[test]
-fn the_authority_in_a_hardened_history_is_verified_across_a_restore() {
+fn an_audit_of_a_hardened_history_continues_after_a_restore_or_names_what_was_lost() {
     let cluster = closed();
     let operator = Shell::of(&cluster).operator();
     done(operator.run("put unsigned value".split(' ')));
     done(operator.run("erase unsigned --revision 1 --i-understand unsigned".split(' ')));
     done(operator.run("hardening enable --recovery-dir recovery --yes".split(' ')));
     done(operator.run("hardening require-signatures default".split(' ')));
+    done(operator.run("audit key --dir audit --name auditor.example/one".split(' ')));
     assert_eq!(sign_and_audit(&cluster, "before"), [3, 2]);
-    assert_eq!(sign_and_audit(&restored(&cluster), "after"), [4, 4]);
+    let restored = restored(&cluster);
+    let audited = run(&operator, 0, "quorate audit --once --dir ~/audit -o json").document();
+    let kept: u64 = audited["ledgers"][0]["size"].as_str().unwrap().parse().unwrap();
+    run(&operator, 0, "cd && cp -r audit ahead && quorate put lost value && quorate ledger create late");
+    run(&operator, 0, "quorate audit --once --all-ledgers --dir ~/ahead");
+    assert_eq!(sign_and_audit(&restored, "after"), [4, 4]);
+
+    let after = Shell::of(&restored).operator().with("OLD", cluster.path());
+    let continued = run(&after, 0, "quorate audit --once --dir $OLD/audit -o json");
+    assert!(continued.stderr.contains(&format!("from log index {kept} on")), "{}", continued.stderr);
+    assert_eq!(continued.document()["ledgers"][0]["signatures"], "2");
+    let said = run(&operator, 1, "quorate audit --once --dir ~/audit").stderr;
+    assert!(said.contains("does not prove that it continues"), "{said}");
+
+    let said = run(&after, 1, "quorate audit --once --all-ledgers --dir $OLD/ahead").stderr;
+    let range = format!("log indexes {kept} to {} of ledger default", kept + 1);
+    for words in [&range, "log indexes 0 to 0 of ledger late", "not a fork", "backup reconcile"] {
+        assert!(said.contains(words), "{said}");
+    }
+    let old = said.split("--accept-loss ").nth(1).unwrap().split(',').next().unwrap();
+    let again = format!("quorate audit --once --all-ledgers --dir $OLD/ahead -o json --accept-loss {old}");
+    assert_eq!(signatures(&run(&after, 0, &again)), [4, 4]);
+    a_retired_origin_is_not_cosigned(&cluster, &after);
+}
+
+/// The directory `ahead` of this cluster has moved on to the restored one, and no longer knows what it signed before.
+fn a_retired_origin_is_not_cosigned(cluster: &Cluster, restored: &Shell) {
+    done(Shell::of(cluster).operator().run(["checkpoint", "--out", "note"]));
+    let note = std::fs::read_to_string(cluster.path().join("note")).unwrap();
+    let [port, ..] = free_ports::<1>();
+    let listen = SocketAddr::from(([127, 0, 0, 1], port));
+    let mut command = restored.command(["audit", "--witness-listen", &listen.to_string()]);
+    command.arg("--witness-logs").arg(cluster.path().join("client/default.policy"));
+    command.arg("--dir").arg(cluster.path().join("ahead")).stdout(Stdio::null()).stderr(Stdio::null());
+    let mut witness = command.spawn().unwrap();
+    let answer = first_answer(listen, &note);
+    assert_eq!(process::signal(&mut witness, "TERM", LIMIT).code(), Some(0));
+    assert_eq!(answer.status, 404, "{}", String::from_utf8_lossy(&answer.body));
 }

@@ -30,13 +30,16 @@
 //! [`SignatureCheck`] verifies that whoever has a signing key signed what is written in its name, and that each change in a
 //! hardened cluster had the authority that it needs.
 //!
-//! A [`Service`] runs all of these for several ledgers, as `quorate audit` does.
+//! A [`Service`] runs all of these for several ledgers, as `quorate audit` does. After a restore, it [carries its state over](carry_over)
+//! to the new cluster.
 //!
 //! What an [`Auditor`] cannot see: values (it reads only digests), rejections, and whether an erase names exactly
 //! the right write (it only sees that the key has such a revision).
 
 mod auditor;
 mod authority;
+mod bookmark;
+mod continuity;
 mod finding;
 mod follow;
 pub mod http;
@@ -49,6 +52,7 @@ mod signing_keys;
 mod sigstore;
 mod store;
 mod submission;
+mod succession;
 mod transactions;
 mod values;
 mod witness;
@@ -56,6 +60,7 @@ mod witness_key;
 mod witness_server;
 
 pub use auditor::{AuditError, Auditor, Bounds};
+pub use continuity::{Continuity, Loss, Seen};
 pub use finding::Finding;
 pub use follow::{FollowError, Followed, Options, Submissions, Submitted, follow};
 pub use log_witness::LogWitness;
@@ -65,6 +70,7 @@ pub use signatures::SignatureCheck;
 pub use sigstore::{GatewayError, SigstoreConfig};
 pub use store::StoreError;
 pub use submission::{Answer, MAX_BODY, Recorded, Refusal, Submission};
+pub use succession::{Succession, SuccessionError, carry_over};
 pub use values::check_values;
 pub use witness::Witness;
 pub use witness_key::{WitnessKeyError, ensure_witness_key};

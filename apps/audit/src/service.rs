@@ -5,19 +5,20 @@
 //! <dir>/<ledger>.values       the log index up to which values were checked
 //! <dir>/<ledger>.signatures   the log index up to which the signatures of authors were checked
 //! <dir>/<ledger>.sigstore     the log index up to which its Sigstore log was recomputed
+//! <dir>/<ledger>.retired      its origins in earlier clusters, which are no longer cosigned
 //! <dir>/witness.key           if it exists, recomputed checkpoints are cosigned
 //! ```
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use std::{fs, io};
 
 use futures::TryStreamExt as _;
 use futures::stream::FuturesUnordered;
-use quorate_client::files::{FileError, create_directory, write_atomically};
+use quorate_client::files::{FileError, create_directory};
 use quorate_client::{Client, Error, Ledger, LogIndex, Policy};
 use quorate_core::name::LedgerName;
 use quorate_sigstore::Log;
@@ -25,12 +26,14 @@ use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 
 use crate::auditor::{Auditor, Bounds};
+use crate::bookmark::{Bookmark, Check};
 use crate::follow::{FollowError, Followed, Options, Submissions, follow};
 use crate::log_witness::LogWitness;
 use crate::progress::{Progress, Snapshot};
 use crate::signatures::SignatureCheck;
 use crate::sigstore::{self, GatewayError, SigstoreConfig};
 use crate::store::StoreError;
+use crate::succession::{Succession, SuccessionError, carry_over, is_retired, state_file};
 use crate::values::check_values;
 use crate::witness::Witness;
 use crate::witness_key::{self, WitnessKeyError};
@@ -74,6 +77,8 @@ pub struct WitnessConfig {
 /// Something that the caller may want to log. The audit continues.
 #[derive(Debug, Clone, Copy)]
 pub enum Event<'a> {
+    /// The state of a ledger was carried over from an earlier cluster.
+    CarriedOver(&'a Succession),
     /// The state of a ledger was opened, and its audit starts at `next`.
     Opened { ledger: &'a LedgerName, next: LogIndex },
     /// A ledger was dropped. Its entries from `recomputed` on are not audited, unless the client reads archives.
@@ -120,6 +125,12 @@ pub enum ServiceError {
     Sigstore(#[from] quorate_sigstore::Error),
     #[error(transparent)]
     Gateway(#[from] GatewayError),
+    #[error(transparent)]
+    Succession(#[from] SuccessionError),
+    #[error(
+        "this witness key has moved on from {0} to a restored cluster, and never cosigns that origin again"
+    )]
+    Retired(String),
     #[error("the policy does not list the log of ledger {0}")]
     NotInPolicy(LedgerName),
     #[error("a witness needs a key, and there is none")]
@@ -150,11 +161,18 @@ impl Service {
     ) -> Result<Self, ServiceError> {
         let (directory, bounds) = (&config.directory, config.bounds);
         create_directory(directory)?;
+        for step in carry_over(client, directory, &config.ledgers, &[]).await? {
+            report(Event::CarriedOver(&step));
+        }
         let (mut audits, mut audited) = (Vec::new(), BTreeMap::new());
         for name in &config.ledgers {
             let ledger = client.ledger(name.as_str());
             let origin = origin_of(&ledger, name).await?;
-            let path = directory.join(format!("{name}.audit"));
+            let witness = witness_key::load(directory)?.map(Witness::new);
+            if witness.is_some() && is_retired(directory, &origin)? {
+                return Err(ServiceError::Retired(origin));
+            }
+            let path = state_file(directory, name);
             let auditor =
                 tokio::task::spawn_blocking(move || Auditor::open(&path, &origin, bounds)).await??;
             let submissions = config.witness.as_ref().map(|witness| {
@@ -162,7 +180,6 @@ impl Service {
                 audited.insert(auditor.origin().to_owned(), sender);
                 Submissions { logs: witness.logs.clone(), queue }
             });
-            let witness = witness_key::load(directory)?.map(Witness::new);
             let options =
                 Options { once: config.once, compare_every: config.compare_every, witness, submissions };
             report(Event::Opened { ledger: name, next: auditor.next() });
@@ -172,11 +189,15 @@ impl Service {
         let mut witness = None;
         if let Some(WitnessConfig { listen: address, logs }) = config.witness.clone() {
             let key = witness_key::load(directory)?.ok_or(ServiceError::NoKey)?;
+            let mut retired = BTreeSet::new();
+            for origin in logs.logs().iter().map(|log| log.key().name()) {
+                retired.extend(is_retired(directory, origin)?.then(|| origin.to_owned()));
+            }
             let others = LogWitness::open(directory, key, logs)?;
             let listener = quorate_net::bind(address)
                 .and_then(TcpListener::from_std)
                 .map_err(|source| ServiceError::Listen { address, source })?;
-            witness = Some((listener, Witnesses { others, audited }));
+            witness = Some((listener, Witnesses { others, audited, retired }));
         }
         Ok(Self { signatures: SignatureCheck::new(client.clone(), config.once), config, audits, witness })
     }
@@ -226,18 +247,21 @@ impl LedgerAudit {
         report: &impl Fn(Event<'_>),
     ) -> Result<AuditedLedger, ServiceError> {
         let Self { name, ledger, auditor, options, progress } = self;
-        let bookmark = |extension: &str| Bookmark(config.directory.join(format!("{name}.{extension}")));
+        let bookmark = |check| Bookmark::of(&config.directory, &name, check);
+        let save = |bookmark: &Bookmark, next| {
+            bookmark.write(next).unwrap_or_else(|error| report(Event::ProgressNotSaved(&error)));
+        };
         let values = async {
             if !config.values {
                 return Ok(());
             }
-            let bookmark = bookmark("values");
-            check_values(&ledger, bookmark.read(), config.once, |next| bookmark.write(next, report)).await
+            let bookmark = bookmark(Check::Values);
+            check_values(&ledger, bookmark.read(), config.once, |next| save(&bookmark, next)).await
         };
         let signatures = async {
-            let bookmark = bookmark("signatures");
+            let bookmark = bookmark(Check::Signatures);
             let hindered = |error: &Error| report(Event::SignaturesUnchecked { ledger: &name, error });
-            check.run(&name, bookmark.read(), |next| bookmark.write(next, report), hindered).await
+            check.run(&name, bookmark.read(), |next| save(&bookmark, next), hindered).await
         };
         let failed = |error| ServiceError::Ledger { name: name.clone(), source: Box::new(error) };
         let ledger_checks = async {
@@ -248,10 +272,9 @@ impl LedgerAudit {
             let Some(sigstore) = config.sigstore.as_ref().filter(|it| it.ledger == name) else {
                 return Ok(());
             };
-            let (log, bookmark) = (Log::open(ledger.clone()).await?, bookmark("sigstore"));
-            let entries = sigstore::check_entries(&ledger, bookmark.read(), config.once, |next| {
-                bookmark.write(next, report)
-            });
+            let (log, bookmark) = (Log::open(ledger.clone()).await?, bookmark(Check::Sigstore));
+            let entries =
+                sigstore::check_entries(&ledger, bookmark.read(), config.once, |next| save(&bookmark, next));
             let gateways = async {
                 loop {
                     for gateway in &sigstore.gateways {
@@ -296,21 +319,6 @@ async fn reporting<T>(
             (Ok(ended), _) => return ended,
             (Err(_), Some(_)) => return audit.await,
             (Err(_), None) => {}
-        }
-    }
-}
-
-/// A file that says how far a ledger was checked. Without it the check begins anew, which costs only time.
-struct Bookmark(PathBuf);
-
-impl Bookmark {
-    fn read(&self) -> LogIndex {
-        LogIndex::new(fs::read_to_string(&self.0).ok().and_then(|text| text.trim().parse().ok()).unwrap_or(0))
-    }
-
-    fn write(&self, next: LogIndex, report: &impl Fn(Event<'_>)) {
-        if let Err(error) = write_atomically(&self.0, format!("{next}\n").as_bytes()) {
-            report(Event::ProgressNotSaved(&error));
         }
     }
 }

@@ -143,17 +143,29 @@ impl Store {
 
     /// The position, if the audit has begun.
     pub(crate) fn position(&self, origin: &str) -> Result<Option<Position>, StoreError> {
+        match self.any_position()? {
+            Some(Position { origin: found, .. }) if found != origin => {
+                Err(StoreError::OtherLedger { path: self.path.clone(), wanted: origin.to_owned(), found })
+            }
+            position => Ok(position),
+        }
+    }
+
+    /// The same, whichever ledger it is in.
+    pub(crate) fn any_position(&self) -> Result<Option<Position>, StoreError> {
         let read = self.database.begin_read().map_err(|error| self.error(error))?;
         let table = read.open_table(META).map_err(|error| self.error(error))?;
         let Some(row) = table.get(POSITION).map_err(|error| self.error(error))? else {
             return Ok(None);
         };
-        let position = decode(row.value()).ok_or_else(|| self.damaged("its position does not decode"))?;
-        if position.origin == origin {
-            return Ok(Some(position));
-        }
-        let (path, wanted) = (self.path.clone(), origin.to_owned());
-        Err(StoreError::OtherLedger { path, wanted, found: position.origin })
+        decode(row.value()).map(Some).ok_or_else(|| self.damaged("its position does not decode"))
+    }
+
+    /// Replaces the position. It is on disk when this returns.
+    pub(crate) fn replace_position(&self, position: &Position) -> Result<(), StoreError> {
+        let transaction = self.begin()?;
+        put_position(&transaction, position).map_err(|error| self.error(error))?;
+        transaction.commit().map_err(|error| self.error(error))
     }
 
     /// What was signed last, if anything.

@@ -2,7 +2,7 @@
 //!
 //! Plain HTTP: requests and answers are public and signed. Bodies, connections and times are bounded.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +21,7 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 use crate::follow::Submitted;
 use crate::log_witness::LogWitness;
 use crate::store::StoreError;
-use crate::submission::{Answer, MAX_BODY, Submission};
+use crate::submission::{Answer, MAX_BODY, Refusal, Submission};
 
 /// At a time.
 const CONNECTIONS: usize = 64;
@@ -37,6 +37,8 @@ pub(crate) struct Witnesses {
     pub(crate) others: LogWitness,
     /// The audits, by origin. Only the audit of a ledger cosigns its checkpoints, because it remembers what it signed.
     pub(crate) audited: BTreeMap<String, mpsc::Sender<Submitted>>,
+    /// Origins that were audited before a restore. `others` does not know what was signed for them.
+    pub(crate) retired: BTreeSet<String>,
 }
 
 /// Serves until it is dropped.
@@ -112,6 +114,9 @@ async fn add_checkpoint(
         Ok(submission) => submission,
         Err(refusal) => return Ok(Ok(Answer::Refused(refusal))),
     };
+    if witnesses.retired.contains(submission.origin()) {
+        return Ok(Ok(Answer::Refused(Refusal::UnknownOrigin(submission.origin().to_owned()))));
+    }
     let Some(audit) = witnesses.audited.get(submission.origin()).cloned() else {
         let answered = tokio::task::spawn_blocking(move || witnesses.others.add_checkpoint(&body)).await;
         return answered.map_err(|_| Failed);

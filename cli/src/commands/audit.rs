@@ -4,6 +4,7 @@
 //! asked to stop, or with `--once` at the end of the log; 10, and a file in the evidence directory, when something does not
 //! match.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -11,15 +12,15 @@ use std::time::Duration;
 use futures::future::Either;
 use quorate_audit::{
     AuditError, AuditedLedger, Bounds, Event, FollowError, Service, ServiceConfig, ServiceError,
-    SigstoreConfig, WitnessConfig, all_ledgers,
+    SigstoreConfig, Succession, SuccessionError, WitnessConfig, all_ledgers, carry_over,
 };
 use quorate_client::files::{create_directory, write_atomically};
 use quorate_context::policy_files;
-use quorate_core::name::LedgerName;
+use quorate_core::name::{ClusterOrigin, LedgerName};
 use serde::Serialize;
 
 use crate::args::{ArchiveArgs, Global, parse_nonzero_duration};
-use crate::error::{CliError, Exit};
+use crate::error::{CliError, Exit, RECONCILE};
 use crate::evidence;
 use crate::output::{Output, Table};
 use crate::process::StopSignal;
@@ -37,7 +38,8 @@ request IDs and block times from the entries alone, and compares them with each 
 which it reads over a separate connection. It also verifies the signatures of authors who have a
 signing key, and those of administrators in a hardened cluster. Progress is saved in --dir, so the
 audit resumes after a stop or a crash. On a mismatch, the auditor writes a file to the evidence
-directory and exits with code 10.
+directory and exits with code 10. After a restore, restart it with the new policy: it continues if
+the restored cluster has everything that it audited, and otherwise names the lost entries.
 
   quorate audit --dir /var/lib/quorate-audit --all-ledgers --listen 127.0.0.1:7490
   quorate audit --dir audit --once              recompute everything so far, then stop
@@ -91,6 +93,10 @@ pub(crate) struct Args {
     /// Recompute what is missing of dropped ledgers from their archives
     #[arg(long)]
     read_archives: bool,
+
+    /// Audit a ledger from its beginning if the present cluster lacks entries that were audited in this earlier one; may be repeated
+    #[arg(long, value_name = "CLUSTER", value_parser = ClusterOrigin::parse)]
+    accept_loss: Vec<ClusterOrigin>,
 
     /// Interval between comparisons of the nodes
     #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = parse_nonzero_duration)]
@@ -166,6 +172,14 @@ async fn audit(global: &Global, session: &Session, args: &Args) -> Result<Exit, 
         sigstore,
     };
     let report = |event: Event<'_>| show(session.output, event);
+    if !args.accept_loss.is_empty() {
+        let steps = carry_over(&session.client, &config.directory, &config.ledgers, &args.accept_loss).await;
+        let steps = steps.map_err(|error| not_carried_over(global, error))?;
+        if !steps.iter().any(|step| matches!(step, Succession::SetAside { .. })) {
+            session.output.hint("--accept-loss had no effect, because no audited entries are missing");
+        }
+        steps.iter().for_each(|step| report(Event::CarriedOver(step)));
+    }
     let service =
         Service::open(&session.client, config, report).await.map_err(|error| stopped(global, error))?;
     let serving = match args.listen {
@@ -184,6 +198,15 @@ async fn audit(global: &Global, session: &Session, args: &Args) -> Result<Exit, 
 
 fn show(output: Output, event: Event<'_>) {
     match event {
+        Event::CarriedOver(Succession::Continued { from, next }) => output.hint(&format!(
+            "{}: this cluster was restored from {}, and has all that was audited there, up to size {next}",
+            from.ledger(),
+            from.cluster()
+        )),
+        Event::CarriedOver(Succession::SetAside { from, file, loss }) => {
+            let why = loss.as_ref().map_or_else(|| format!("this cluster does not continue {from}"), ToString::to_string);
+            output.warn(&format!("{why}; the earlier audit was moved to {}", file.display()));
+        }
         Event::Opened { ledger, next } => output.hint(&format!("{ledger}: from log index {next} on")),
         Event::Dropped { ledger, size, recomputed } if recomputed == size => {
             output.hint(&format!("{ledger}: dropped at size {size}, with the root that was recomputed"));
@@ -207,8 +230,39 @@ fn stopped(global: &Global, error: ServiceError) -> CliError {
         ServiceError::Sigstore(error) => error.into(),
         ServiceError::File(error) => error.into(),
         ServiceError::Key(error) => error.into(),
+        ServiceError::Succession(error) => not_carried_over(global, error),
+        ServiceError::Retired(_) => {
+            CliError::failed(error, "check the policy; to audit that cluster again, use another --dir")
+        }
         ServiceError::NoKey => CliError::usage(error, "`quorate audit key` creates one"),
         error => CliError::other(error),
+    }
+}
+
+fn not_carried_over(global: &Global, error: SuccessionError) -> CliError {
+    match error {
+        SuccessionError::Lost(ref losses) => {
+            let options: BTreeSet<_> =
+                losses.iter().map(|loss| format!(" --accept-loss {}", loss.origin.cluster())).collect();
+            let next = format!(
+                "{RECONCILE}. Then run this command with{}, which audits the ledger again from its beginning. Keep the directory, \
+                 because it records what the witness key has signed",
+                options.into_iter().collect::<String>()
+            );
+            CliError::failed(error, next)
+        }
+        SuccessionError::Unrelated { ref audited, .. } => {
+            let next = format!(
+                "check --dir and the policy. A restore by an earlier release can only be proven with the policy of _system and the \
+                 right to read it. To give up the earlier audit, add --accept-loss {}",
+                audited.cluster()
+            );
+            CliError::failed(error, next)
+        }
+        SuccessionError::Forked { name, finding } => failed(global, &name, AuditError::from(finding).into()),
+        SuccessionError::Client(error) => error.into(),
+        SuccessionError::File(error) => error.into(),
+        SuccessionError::Store(error) => CliError::other(error),
     }
 }
 
