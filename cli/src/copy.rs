@@ -1,6 +1,6 @@
 //! What the commands that use a verified copy of a ledger have in common.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use indicatif::ProgressBar;
 use quorate_client::CheckpointOptions;
@@ -25,10 +25,38 @@ impl LocalCopy {
             return Ok(Target::Sqlite(file.clone()));
         }
         let latest = session.ledger.checkpoint(CheckpointOptions::latest()).await?;
-        // An origin never contains a plus sign, so two ledgers never share a file.
-        let name = format!("{}.sqlite", latest.checkpoint().origin.replace('/', "+"));
-        Ok(Target::Sqlite(quorate_context::default_copies_dir()?.join(name)))
+        let directory = quorate_context::default_copies_dir()?;
+        warn_of_predecessors(session, &directory).await?;
+        Ok(Target::Sqlite(directory.join(format!("{}.sqlite", file_name(&latest.checkpoint().origin)))))
     }
+}
+
+/// An origin never contains a plus sign, so two ledgers never share a file.
+fn file_name(origin: &str) -> String {
+    origin.replace('/', "+")
+}
+
+/// Erasures no longer reach the copies of a cluster that was replaced by a restore. They are not deleted here, because they may be
+/// all that is left of entries that the restore lost.
+async fn warn_of_predecessors(session: &Session, directory: &Path) -> Result<(), CliError> {
+    let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
+    let files = entries.filter_map(|entry| entry.file_name().into_string().ok());
+    let own = file_name(session.client.cluster().as_str());
+    let others: Vec<_> = files.filter(|file| file.ends_with(".sqlite") && !file.starts_with(&own)).collect();
+    if others.is_empty() {
+        return Ok(());
+    }
+    for cluster in session.client.restore().await?.iter().flat_map(|record| &record.previous) {
+        let prefix = format!("{}+", file_name(cluster));
+        if others.iter().any(|file| file.starts_with(&prefix)) {
+            session.output.warn(&format!(
+                "this cluster was restored from {cluster}, whose cached copies are no longer updated and keep values that are erased \
+                 later; delete {}*",
+                directory.join(prefix).display()
+            ));
+        }
+    }
+    Ok(())
 }
 
 pub(crate) fn require_proofs(session: &Session) -> Result<(), CliError> {
@@ -39,13 +67,15 @@ pub(crate) fn require_proofs(session: &Session) -> Result<(), CliError> {
 }
 
 pub(crate) async fn update(session: &Session, mirror: &mut Mirror) -> Result<Updated, quorate_mirror::Error> {
+    mirror.check_for_loss(&session.client, &session.ledger_name).await?;
     let bar = session.output.progress_bar("copying", 0);
     let updated = mirror.update(&session.ledger, &|size, goal| show_progress(&bar, size, goal)).await;
     bar.finish_and_clear();
     updated
 }
 
-pub(crate) async fn snapshot(session: &Session, mirror: Mirror) -> Result<Snapshot, CliError> {
+pub(crate) async fn snapshot(session: &Session, mut mirror: Mirror) -> Result<Snapshot, CliError> {
+    mirror.check_for_loss(&session.client, &session.ledger_name).await?;
     let bar = session.output.progress_bar("copying", 0);
     let snapshot = mirror.snapshot(&session.ledger, &|size, goal| show_progress(&bar, size, goal)).await;
     bar.finish_and_clear();

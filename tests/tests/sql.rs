@@ -89,6 +89,9 @@ async fn a_copy_follows_only_its_own_ledger_even_into_a_restored_cluster() {
     assert!(ran.stderr.contains("is not a prefix"), "{}", ran.stderr);
 
     run(&shell, 0, "quorate backup create --to ~/backup");
+    run(&shell, 0, "cd && quorate sql --database copy.db 'SELECT 1' && cp copy.db ahead.db");
+    let first_lost = ledger.commit(Transaction::new().erase("k", Revision::FIRST)).await.unwrap().index;
+    run(&shell, 0, "cd && echo bad > bad && quorate untrust bad && quorate mirror sqlite:ahead.db --once");
     let mut restored = Cluster::made_by(1, |out| {
         let mut command = std::process::Command::new(binary());
         command.args(["backup", "restore", "--policy", &cluster.policies(), "--out"]).arg(out);
@@ -101,4 +104,13 @@ async fn a_copy_follows_only_its_own_ledger_even_into_a_restored_cluster() {
     let erase = Transaction::new().erase("k", Revision::new(2));
     sample::ledger(&restored).commit(erase).await.unwrap();
     assert_eq!(rows(&Shell::of(&restored), "SELECT count(value) AS n FROM history"), json!([{ "n": 5 }]));
+
+    let after = Shell::of(&restored).with("OLD", cluster.path());
+    let said = run(&after, 10, "quorate mirror sqlite:$OLD/ahead.db --once").stderr;
+    for words in [&format!("log indexes {first_lost} to "), "(erasures: 1, untrusts: 1)", "backup reconcile"]
+    {
+        assert!(said.contains(words), "{said}");
+    }
+    let said = run(&after, 0, "XDG_CACHE_HOME=$OLD/.cache quorate sql 'SELECT 1'").stderr;
+    assert!(said.contains("cached copies are no longer updated"), "{said}");
 }

@@ -1,5 +1,6 @@
 //! Errors of a copy.
 
+use quorate_audit::Loss;
 use quorate_client::files::FileError;
 use quorate_client::{LogIndex, TreeSize};
 
@@ -39,6 +40,18 @@ pub enum Error {
         size: TreeSize,
         /// The origin of the certified log.
         origin: String,
+    },
+    /// The copy has entries of an earlier cluster that the restored one lacks.
+    #[error(
+        "{loss}. The copy has these entries (erasures: {erasures}, untrusts: {untrusts}). This is a restore, not a fork"
+    )]
+    Lost {
+        /// The lost entries.
+        loss: Loss,
+        /// The number of values that they erased.
+        erasures: u64,
+        /// The number of records in them that untrust an artifact.
+        untrusts: u64,
     },
     /// A replica left out a value or an author.
     #[error("a replica withheld a value or the author of log index {0}, and no erasure accounts for it")]

@@ -18,6 +18,7 @@ mod documents;
 mod error;
 mod json;
 mod links;
+mod loss;
 mod mirror;
 mod rows;
 mod schema;

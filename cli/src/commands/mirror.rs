@@ -101,6 +101,7 @@ impl Args {
 async fn work(session: &Session, args: &Args, target: &Target) -> Result<Exit, CliError> {
     let mut mirror = Mirror::open(target).await?;
     if args.verify {
+        mirror.check_for_loss(&session.client, &session.ledger_name).await?;
         return copy::show_verified(session, &mirror.verify(&session.ledger).await?);
     }
     let updated = copy::update(session, &mut mirror).await?;

@@ -103,7 +103,7 @@ async fn update_and_verify(session: &Session, target: &Target) -> Result<Verifie
     let updated = copy::update(session, &mut Mirror::open(target).await?).await;
     // A modified copy can make the update fail, and then verification has the better explanation.
     let updated = match updated {
-        Err(error @ Error::Client(_)) => return Err(error.into()),
+        Err(error @ (Error::Client(_) | Error::Lost { .. })) => return Err(error.into()),
         updated => updated,
     };
     let verified = Mirror::open(target).await?.verify(&session.ledger).await?;

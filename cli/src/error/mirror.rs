@@ -2,7 +2,7 @@
 
 use quorate_mirror::Error;
 
-use super::{CliError, Exit};
+use super::{CliError, Exit, RECONCILE};
 
 const REBUILD: &str =
     "delete the SQLite file or drop the PostgreSQL schema, and the next run copies the ledger again";
@@ -25,6 +25,12 @@ impl From<Error> for CliError {
                 error,
                 "each ledger needs its own file or schema. If this is the right one, either the copy was modified or the cluster \
                  has lost entries: keep the copy, and use a new one",
+            ),
+            Error::Lost { .. } => Self::unverified(
+                error,
+                format!(
+                    "{RECONCILE}. The table history of this copy still shows the lost entries. When they are no longer needed, {REBUILD}"
+                ),
             ),
             Error::Withheld(_) => Self::unverified(
                 error,
