@@ -15,7 +15,7 @@ use serde::Serialize;
 
 use crate::args::{ArchiveArgs, Global, KeyAs, parse_key_id};
 use crate::error::{CliError, Exit};
-use crate::membership::MembershipArgs;
+use crate::membership::{MembershipArgs, explain, unknown_signers};
 use crate::output::json::{Artifact, Bytes, Checkpoint, Item};
 use crate::output::{Table, notary, text, time};
 use crate::session::{Session, reading};
@@ -129,8 +129,8 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     }
     let because = |source| CliError::Receipt { path: args.receipt().to_owned(), source };
     let receipt = Receipt::parse(&read_receipt(args.receipt())?).map_err(because)?;
-    let verified = found.signers.verify_receipt(&receipt).map_err(|refusal| match refusal {
-        ReceiptRefusal::UnknownSigners(unknown) => found.unknown_signers(proof.display(), &unknown),
+    let verified = found.signers().verify_receipt(&receipt).map_err(|refusal| match refusal {
+        ReceiptRefusal::UnknownSigners(unknown) => unknown_signers(&found, proof.display(), &unknown),
         ReceiptRefusal::Invalid(source) => because(source),
     })?;
     let signer = signer_of(&verified)?;
@@ -139,8 +139,8 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         return Err(CliError::unverified(format!("what {} proves is {why}", args.receipt().display()), next));
     }
     let mut document = describe(args, &verified);
-    document.anchor = found.signers.anchor_of(receipt.note()).as_ref().map(Checkpoint::of);
-    document.epoch = found.signers.epoch_of(receipt.note()).map(|(epoch, _)| epoch.to_string());
+    document.anchor = found.signers().anchor_of(receipt.note()).as_ref().map(Checkpoint::of);
+    document.epoch = found.signers().epoch_of(receipt.note()).map(|(epoch, _)| epoch.to_string());
     document.signed_by = signer.map(|signer| signer.key_id().to_string());
     if let Some(key) = &args.key {
         let key = args.key_as.encoding.decode(key)?;
@@ -161,7 +161,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     }
     let output = global.output();
     output.result("receipt", &document, |document| {
-        table(document, &verified, &found.explain(receipt.note()))
+        table(document, &verified, &explain(found.signers(), receipt.note()))
     })?;
     if exit == Exit::NotFound {
         output.warn("the receipt is valid, and it says that the artifact must not be relied on");

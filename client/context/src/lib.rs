@@ -15,6 +15,7 @@
 //! | log in as a CI job or a person, and stay logged in | `login::TokenLogin` and `login::Renewal`, with the feature `job-login` |
 //! | use a public ledger | `public::PublicLedger`, with the same feature |
 //! | read trust policies, for example to verify a receipt offline | [`policy_files`] |
+//! | save the membership file beside a proof, and find it there | [`membership`] |
 #![deny(missing_docs)]
 
 mod account;
@@ -28,6 +29,7 @@ pub mod http;
 pub mod identity;
 #[cfg(feature = "job-login")]
 pub mod login;
+pub mod membership;
 mod overrides;
 pub mod policy_files;
 #[cfg(feature = "job-login")]

@@ -7,12 +7,13 @@ use quorate_archive::{Export, FrozenLedger, LatestWrite, Lookup, ReceiptLeaf};
 use quorate_archive_s3::Location;
 use quorate_client::files::read_receipt;
 use quorate_client::{Policy, Receipt, Signers};
+use quorate_context::membership::Found;
 use serde::Serialize;
 
 use crate::args::{Global, IdentityArgs, KeyAs, RecipientArgs};
 use crate::commands::backup::{destination, show_progress};
 use crate::error::{CliError, Exit};
-use crate::membership::{Found, MembershipArgs};
+use crate::membership::{MembershipArgs, unknown_signers};
 use crate::output::json::{Bytes, Checkpoint};
 use crate::output::{Table, text};
 use crate::session::online;
@@ -116,7 +117,7 @@ pub(super) fn verify(global: &Global, args: &VerifyArgs) -> Result<Exit, CliErro
     let membership = find_membership(global, args, &export, &policy)?;
     let policy = policy_of_signers(args, &export, &membership)?.unwrap_or(&policy);
     let receipt =
-        args.receipt.as_deref().map(|path| verified_receipt(path, &membership.signers)).transpose()?;
+        args.receipt.as_deref().map(|path| verified_receipt(path, membership.signers())).transpose()?;
     let found = export.look_up(policy, Lookup { key: key.as_deref(), receipt: receipt.as_ref() })?;
     let mut document = document(&args.dir, &found.ledger, origin);
     if let Some(path) = &args.receipt {
@@ -162,12 +163,12 @@ fn policy_of_signers<'a>(
     found: &'a Found,
 ) -> Result<Option<&'a Policy>, CliError> {
     let notes: Vec<_> = export.ledgers().iter().filter_map(|ledger| export.note(ledger).ok()).collect();
-    if let Some(unknown) = notes.iter().find_map(|note| found.signers.unknown(note)) {
+    if let Some(unknown) = notes.iter().find_map(|note| found.signers().unknown(note)) {
         // An altered archive is reported as such, whoever signed it.
-        export.look_up(found.signers.logs_only(), Lookup { key: None, receipt: None })?;
-        return Err(found.unknown_signers(&args.dir, &unknown));
+        export.look_up(found.signers().logs_only(), Lookup { key: None, receipt: None })?;
+        return Err(unknown_signers(found, &args.dir, &unknown));
     }
-    Ok(found.signers.policy_for_all(&notes))
+    Ok(found.signers().policy_for_all(&notes))
 }
 
 /// The signers of the receipt need not be known, because the caller requires that its checkpoint is in the archived history.

@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 
 use quorate_client::files::read_receipt;
 use quorate_client::{MembershipFile, Receipt, SignedNote};
+use quorate_context::membership;
 use quorate_core::name::Origin;
 use serde::Serialize;
 
 use crate::args::Global;
 use crate::error::{CliError, Exit};
-use crate::membership;
 use crate::output::range::proof_beside;
 use crate::output::{Table, text};
 use crate::session::{Session, online};
@@ -50,7 +50,7 @@ pub(super) fn run(global: &Global, paths: &[PathBuf]) -> Result<Exit, CliError> 
                 };
                 session.output.warn(&format!("{} has no anchor: {}", proof.display(), error.full_message()));
             }
-            let (path, file) = membership::save(session, directory, &file)?;
+            let (path, file) = membership::save(session.client.cluster(), directory, &file)?;
             document.files.push(Saved {
                 file: path.display().to_string(),
                 epochs: file.epochs().len().to_string(),

@@ -4,12 +4,13 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use quorate_client::Micros;
+use quorate_context::membership::Found;
 use quorate_core::name::Origin;
 use quorate_range::{Summary, VerifyError};
 
 use crate::args::{Global, parse_since, parse_until};
 use crate::error::{CliError, Exit};
-use crate::membership::Found;
+use crate::membership::{explain, unknown_signers};
 use crate::output::range::{Document, proof_beside};
 use crate::output::time::rfc3339;
 
@@ -54,7 +55,7 @@ pub(super) fn run(
     }
     let output = global.output();
     output.result("range", &Document::of(rows, proof, &summary), |document| {
-        document.table("verified", &summary) + &found.explain(summary.checkpoint.note())
+        document.table("verified", &summary) + &explain(found.signers(), summary.checkpoint.note())
     })?;
     if args.since.is_none() || args.until.is_none() {
         output
@@ -65,15 +66,15 @@ pub(super) fn run(
 
 fn verify(rows: &Path, proof: &Path, found: &Found) -> Result<Summary, CliError> {
     let open = |path: &Path| File::open(path).map_err(CliError::io("read", path));
-    let verified = quorate_range::verify_with(&found.signers, open(rows)?, open(proof)?);
+    let verified = quorate_range::verify_with(found.signers(), open(rows)?, open(proof)?);
     // A pipe cannot be read a second time.
     if matches!(verified, Err(VerifyError::Policy(_))) && rows.is_file() && proof.is_file() {
         let notes = quorate_range::checkpoints(open(proof)?).map_err(CliError::in_range(rows, proof))?;
-        if let Some(unknown) = notes.iter().find_map(|note| found.signers.unknown(note)) {
+        if let Some(unknown) = notes.iter().find_map(|note| found.signers().unknown(note)) {
             // An altered range is reported as such, whoever signed it.
-            quorate_range::verify(found.signers.logs_only(), open(rows)?, open(proof)?)
+            quorate_range::verify(found.signers().logs_only(), open(rows)?, open(proof)?)
                 .map_err(CliError::in_range(rows, proof))?;
-            return Err(found.unknown_signers(proof.display(), &unknown));
+            return Err(unknown_signers(found, proof.display(), &unknown));
         }
     }
     verified.map_err(CliError::in_range(rows, proof))
