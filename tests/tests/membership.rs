@@ -10,6 +10,7 @@ use quorate_tests::{
     shell::{Ran, Shell, operate},
     writer::{self, Writers},
 };
+use quorate_verify_export::verify_export;
 
 fn operator(cluster: &Cluster, arguments: &[&str]) -> Ran {
     Shell::of(cluster).operator().run(arguments)
@@ -412,6 +413,7 @@ async fn who_was_away_over_four_changes_goes_on_with_the_policy_of_the_beginning
     cluster.forget(3);
     issue_proofs(&cluster, "later");
     the_first_policy_verifies_new_proofs(&cluster);
+    the_first_policy_verifies_exports(&cluster);
     the_current_policy_verifies_old_proofs(&cluster);
 }
 
@@ -461,6 +463,31 @@ fn the_first_policy_verifies_new_proofs(cluster: &Cluster) {
     fs::write(&rows, fs::read_to_string(&rows).unwrap().replace("genuine", "altered")).unwrap();
     assert_eq!(offline(cluster, first, "verify --range later/rows.csv"), "unverified");
     assert_eq!(offline(cluster, first, "verify --range later/rows.csv --membership none"), "unverified");
+}
+
+fn the_first_policy_verifies_exports(cluster: &Cluster) {
+    let first = "client/default.policy";
+    operate(cluster, &["backup", "create", "--to", "backup"]);
+    for command in [
+        "backup verify backup",
+        "backup export backup --out export",
+        "backup import export --to again",
+        "backup verify again",
+    ] {
+        assert_eq!(offline(cluster, first, command), "verified", "{command}");
+    }
+    for export in ["export", "archived"].map(|name| cluster.path().join(name)) {
+        let verify = || verify_export(&export, &cluster.path().join(first), |_, _| ());
+        verify().unwrap();
+        let mut files = fs::read_dir(&export).unwrap().map(|file| file.unwrap().path());
+        let path = files.find(|path| path.extension().is_some_and(|it| it == "membership")).unwrap();
+        // Every cosigner set in the file now names another cluster, so no change is proven.
+        let mut file = fs::read(&path).unwrap();
+        let name = file.windows(6).enumerate().filter(|(_, text)| text == b"/node/").map(|(at, _)| at);
+        name.collect::<Vec<_>>().into_iter().for_each(|at| file[at - 1] ^= 1);
+        fs::write(&path, file).unwrap();
+        assert!(verify().unwrap_err().to_string().contains("does not lead to these signers"));
+    }
 }
 
 fn the_current_policy_verifies_old_proofs(cluster: &Cluster) {

@@ -1,9 +1,19 @@
 //! From an archive to an export, and back.
 
-use std::{io::BufRead as _, path::Path, sync::Arc};
+use std::{
+    io::{BufRead as _, Read as _},
+    path::Path,
+    sync::Arc,
+};
 
 use prost::Message as _;
-use quorate_core::{epochs::membership_file_name, name::LedgerName, note::SignedNote, text};
+use quorate_core::{
+    epochs::membership_file_name,
+    name::{ClusterOrigin, LedgerName},
+    note::SignedNote,
+    text,
+};
+use quorate_proto::v1::ListEpochsResponse;
 
 use super::{
     format::{
@@ -129,6 +139,9 @@ pub fn import_with(
     if writer.before().is_some() {
         return Err(ArchiveError::file(place, "there is an archive already: import into an empty directory"));
     }
+    if let Some(changes) = changes_in(export, &cluster)? {
+        writer.keep_epochs(changes.encode_to_vec());
+    }
     for name in &index.ledgers {
         let name = LedgerName::new(name).map_err(|error| ArchiveError::file(&path, error))?;
         let note_file = format!("{name}/{CHECKPOINT}");
@@ -150,4 +163,15 @@ pub fn import_with(
         target.finish(note)?;
     }
     writer.publish(&policy)
+}
+
+/// The membership changes of an export, without which a policy from before them would not verify the archive.
+fn changes_in(export: &Folder, cluster: &ClusterOrigin) -> Result<Option<ListEpochsResponse>, ArchiveError> {
+    const MAX_BYTES: u64 = 16 << 20;
+    let name = membership_file_name(cluster);
+    let Some(file) = export.open(&name)? else { return Ok(None) };
+    let (path, mut bytes) = (export.path(&name), Vec::new());
+    file.take(MAX_BYTES).read_to_end(&mut bytes).map_err(ArchiveError::io("read", &path))?;
+    let damaged = |error| ArchiveError::file(&path, format!("{error}; remove the file to import without it"));
+    ListEpochsResponse::decode(bytes.as_slice()).map(Some).map_err(damaged)
 }

@@ -2,9 +2,12 @@
 //!
 //! [`verify_export`] recomputes, for each ledger, the log root from the leaves in the tiles, every tile above them,
 //! each transaction's operations, values and meta against their digests, and the state root at every commit leaf; and holds
-//! all of it against the checkpoint, which the policy must accept. Ends with an error at the first thing that is wrong.
+//! all of it against the checkpoint, which the policy must accept.
+//! If nodes were replaced, the export's membership file leads from the policy to the signers. Ends with an error at the first thing that is wrong.
 //!
 //! This is a reference implementation: it shares no code with `quorate-archive`, which writes exports.
+
+mod membership;
 
 use std::{
     collections::BTreeSet,
@@ -18,7 +21,9 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use quorate_core::{
     entry::{Leaf, OpKind, Operation, TransactionLeaf, meta_digest, ops_root},
     hash::{Hash, leaf_hash},
-    policy::Policy,
+    name::Origin,
+    note::SignedNote,
+    policy::{CertifiedCheckpoint, Policy, PolicyError},
     position::LogIndex,
     state_tree::MemoryStateTree,
     tree::Frontier,
@@ -43,16 +48,33 @@ pub fn verify_export(dir: &Path, policy: &Path, mut verified: impl FnMut(&str, u
     let logs = inside.lines().filter(|line| line.starts_with("log "));
     let rules = given.lines().filter(|line| !line.starts_with("log "));
     let policy = Policy::parse(logs.chain(rules).map(|line| format!("{line}\n")).collect::<String>())?;
+    let origin =
+        Origin::parse(policy.logs().first().ok_or("the export's policy lists no log")?.key().name())?;
+    let later = membership::later_policies(dir, &policy, origin.cluster()).map_err(|error| error.to_string());
     for name in names {
         let name = name.as_str().ok_or("a ledger's name is no string")?;
-        let leaves = ledger(&dir.join(name), &policy).map_err(|error| format!("{name}: {error}"))?;
-        verified(name, leaves);
+        let dir = dir.join(name);
+        let leaves = certify(&dir, &policy, &later).and_then(|certified| ledger(&dir, &certified));
+        verified(name, leaves.map_err(|error| format!("{name}: {error}"))?);
     }
     Ok(())
 }
 
-fn ledger(dir: &Path, policy: &Policy) -> Outcome<usize> {
-    let certified = policy.open(&fs::read_to_string(dir.join("checkpoint"))?)?;
+/// A ledger's checkpoint needs the quorum of one cosigner set: the policy's, or a later one.
+fn certify(dir: &Path, policy: &Policy, later: &Result<Vec<Policy>, String>) -> Outcome<CertifiedCheckpoint> {
+    let note = SignedNote::parse(&fs::read_to_string(dir.join("checkpoint"))?)?;
+    let not_met = match policy.certify(note.clone()) {
+        Err(error @ PolicyError::NotMet { .. }) => error,
+        result => return Ok(result?),
+    };
+    let certified = later.iter().flatten().find_map(|policy| policy.certify(note.clone()).ok());
+    certified.ok_or_else(|| {
+        let why = later.as_ref().map_or_else(String::as_str, |_| "it does not lead to these signers");
+        format!("{not_met}; if nodes were replaced, see the membership file: {why}").into()
+    })
+}
+
+fn ledger(dir: &Path, certified: &CertifiedCheckpoint) -> Outcome<usize> {
     let checkpoint = certified.checkpoint();
     let size = usize::try_from(checkpoint.size.get())?;
     let leaves = entries(dir, size)?;
