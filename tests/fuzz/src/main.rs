@@ -15,6 +15,7 @@ mod follower;
 mod gate;
 mod history;
 mod import;
+mod membership;
 mod node;
 mod otlp;
 mod peer;
@@ -36,6 +37,7 @@ static TARGET: LazyLock<Target> = LazyLock::new(|| {
         .chain(gate::targets())
         .chain(otlp::targets())
         .chain(range::targets())
+        .chain([membership::target()])
         .chain(import::targets());
     let mut all = pure.chain([blocks::target(), backup::target(), snapshot::target(), peer::target()]);
     let name = std::env::var("FUZZ_TARGET").unwrap_or_default();
