@@ -27,6 +27,7 @@ use tokio::runtime::{Builder, Runtime};
 
 use crate::errors::to_python;
 use crate::turns::{Turns, begin};
+use crate::warnings;
 
 /// How long Ctrl-C may go unnoticed.
 const SIGNALS: Duration = Duration::from_millis(100);
@@ -150,7 +151,10 @@ impl Call {
                 ended.recv_timeout(SIGNALS)
             };
             match py.detach(wait) {
-                Ok(answer) => return answer(py),
+                Ok(answer) => {
+                    warnings::issue(py);
+                    return answer(py);
+                }
                 Err(RecvTimeoutError::Timeout) => py.check_signals().inspect_err(|_| abort.abort())?,
                 Err(RecvTimeoutError::Disconnected) => {
                     return Err(PyRuntimeError::new_err("the call has panicked"));
@@ -215,6 +219,7 @@ impl Mailbox {
 
     /// Gives every future its result, also after one has failed.
     fn __call__(&self, py: Python<'_>) -> PyResult<()> {
+        warnings::issue(py);
         let mut settled = Ok(());
         for (waiting, answer) in self.answers.take() {
             settled = settled.and(waiting.settle(py, answer));

@@ -1,12 +1,17 @@
 //! A cluster, with the calls that are about no single ledger.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
+use pyo3::IntoPyObjectExt as _;
+use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 
-use crate::calls::Call;
+use crate::calls::{Answer, Call};
 use crate::connection::{Connection, Settings};
+use crate::errors::to_python;
 use crate::ledger::Ledger;
+use crate::receipts;
 
 #[pyclass(frozen)]
 pub(crate) struct Client(Arc<Connection>);
@@ -58,6 +63,21 @@ impl Client {
     fn create_ledger(&self, py: Python<'_>, name: String) -> PyResult<Call> {
         let client = self.0.client(py)?;
         Ok(Call::new(async move { Ok(client.create_ledger(&name).await?.name) }))
+    }
+
+    fn membership_file(&self, py: Python<'_>) -> PyResult<Call> {
+        let client = self.0.client(py)?;
+        Ok(Call::of(async move {
+            let file = client.membership_file().await;
+            Box::new(move |py: Python<'_>| {
+                let bytes = file.map_err(|error| to_python(py, &error))?.to_bytes();
+                bytes.map_err(|error| PyValueError::new_err(error.to_string()))?.into_py_any(py)
+            }) as Answer
+        }))
+    }
+
+    fn save_receipt(&self, py: Python<'_>, receipt: &str, path: PathBuf) -> PyResult<Call> {
+        receipts::save(self.0.client(py)?, receipt, path)
     }
 
     fn list_ledgers(&self, py: Python<'_>) -> PyResult<Call> {

@@ -15,6 +15,7 @@ use tokio::sync::watch;
 
 use crate::calls::{PerProcess, runtime};
 use crate::errors::{closed, config_error, seconds, to_python};
+use crate::warnings;
 
 /// The settings. Certificates, keys and policies are the contents of files.
 #[derive(FromPyObject)]
@@ -120,7 +121,7 @@ impl Connection {
         self.check_open(py)?;
         let _entered = runtime()?.enter();
         let make = || {
-            let client = self.files.reload(self.builder.clone()).build();
+            let client = self.files.reload(self.builder.clone().on_warning(warnings::collector())).build();
             client.map(|client| Arc::new(Made { client, ledgers: Mutex::default() }))
         };
         self.made.get(make).map_err(|error| to_python(py, &error))

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use pyo3::exceptions::{PyOSError, PyValueError};
 use pyo3::prelude::*;
-use pyo3::types::PyDict;
-use quorate_client::{Error, FailedPrecondition, LogIndex, Outcome, Revision};
+use pyo3::types::{PyDict, PyTuple};
+use quorate_client::{Error, FailedPrecondition, LogIndex, Outcome, Revision, UnknownSigners};
 use quorate_context::ContextError;
 use quorate_gate::{Error as GateError, Rule};
 use quorate_notary::Error as NotaryError;
@@ -122,9 +122,26 @@ fn describe(error: &Error, fields: &Bound<'_, PyDict>) -> PyResult<&'static str>
 
 /// The exception for a receipt that does not prove what it should.
 pub(crate) fn untrusted(py: Python<'_>, message: &str) -> PyErr {
+    offline("UntrustedError", message, &PyDict::new(py)).unwrap_or_else(|failed| failed)
+}
+
+/// The exception for a receipt in which only the cosignatures could not be verified.
+pub(crate) fn unknown_signers(py: Python<'_>, message: &str, unknown: &UnknownSigners) -> PyErr {
     let fields = PyDict::new(py);
-    let raised = ["endpoint", "evidence"].iter().try_for_each(|field| fields.set_item(field, py.None()));
-    raised.and_then(|()| raise(py, "UntrustedError", message, &fields)).unwrap_or_else(|failed| failed)
+    let set = PyTuple::new(py, &unknown.names).and_then(|names| fields.set_item("signers", names));
+    set.and_then(|()| offline("UnknownSignersError", message, &fields)).unwrap_or_else(|failed| failed)
+}
+
+/// An `UntrustedError` that no node caused.
+fn offline(class: &str, message: &str, fields: &Bound<'_, PyDict>) -> PyResult<PyErr> {
+    let py = fields.py();
+    ["endpoint", "evidence"].iter().try_for_each(|field| fields.set_item(field, py.None()))?;
+    raise(py, class, message, fields)
+}
+
+/// The exception for a file that cannot be read or written.
+pub(crate) fn file_error(error: impl ToString) -> PyErr {
+    PyOSError::new_err(error.to_string())
 }
 
 /// The exception for settings that cannot be used.

@@ -20,6 +20,7 @@ mod streams;
 mod transaction;
 mod turns;
 mod verdicts;
+mod warnings;
 
 use pyo3::prelude::*;
 
@@ -33,7 +34,7 @@ mod _native {
         gate::{GatePolicy, check_gate},
         ledger::Ledger,
         notary::{Commit, check_record, file_record, record_status},
-        receipts::verify_receipt,
+        receipts::{read_receipt, verify_receipt},
         settings::{default_ledger, saved_context, variable},
         streams::Stream,
         transaction::Transaction,

@@ -33,16 +33,16 @@ def free_ports(count: int) -> list[int]:
 
 
 class Cluster:
-    """Three nodes."""
+    """Three nodes, unless another number is given."""
 
-    def __init__(self, folder: Path, *options: str) -> None:
+    def __init__(self, folder: Path, *options: str, nodes: int = 3) -> None:
         self.folder = folder
         self.program = os.environ["QUORATE_BIN"]
-        ports = free_ports(9)
-        self.nodes = {number: ports[number * 3 - 3 : number * 3] for number in (1, 2, 3)}
+        ports = free_ports(3 * nodes)
+        self.nodes = {number: ports[number * 3 - 3 : number * 3] for number in range(1, nodes + 1)}
         self._processes: dict[int, subprocess.Popen[bytes]] = {}
-        nodes = [f"--node={number}=127.0.0.1:{':'.join(map(str, each))}" for number, each in self.nodes.items()]
-        self.run("init", "--name=test.example/python", f"--out={folder}", "--listen=127.0.0.1", *nodes, *options)
+        named = [f"--node={number}=127.0.0.1:{':'.join(map(str, each))}" for number, each in self.nodes.items()]
+        self.run("init", "--name=test.example/python", f"--out={folder}", "--listen=127.0.0.1", *named, *options)
 
     def __enter__(self) -> Self:
         try:
@@ -69,6 +69,23 @@ class Cluster:
         process.kill()
         process.wait()
 
+    def replace(self, old: int, new: int) -> None:
+        """Replace a node with a new one, which has other keys and ports."""
+        ports, directory = free_ports(3), self.folder / f"node-{new}"
+        invitation, host = self.folder / "invitation", f"127.0.0.1:{':'.join(map(str, ports))}"
+        self.operate(
+            "member", "invite", f"--authority={self.folder}/authority", f"--host={host}", f"--out={invitation}"
+        )
+        self.run("join", f"--invite={invitation}", f"--dir={directory}")
+        config = directory / "quorate.toml"
+        config.write_text(config.read_text().replace("0.0.0.0", "127.0.0.1"))  # noqa: S104
+        self.start(new)
+        self.operate("member", "add", str(new), "--promote")
+        self.nodes[new] = ports
+        self.operate("member", "remove", str(old))
+        self.kill(old)
+        del self.nodes[old]
+
     def wait_ready(self) -> None:
         """Wait until every node that runs can serve."""
         end = time.monotonic() + READY_WITHIN
@@ -94,6 +111,11 @@ class Cluster:
             "QUORATE_TRUST_DIR": str(self.folder / "trust"),
             "QUORATE_CONFIG": str(self.folder / "no-contexts.toml"),
         }
+
+    def operate(self, *arguments: str) -> str:
+        """Run the command line with the operator certificate, and return its output."""
+        operator = self.folder / "operator/operator"
+        return self.run(*arguments, f"--cert={operator}.crt", f"--cert-key={operator}.key").stdout
 
     def run(self, *arguments: str, check: bool = True) -> subprocess.CompletedProcess[str]:
         """Run the command line."""

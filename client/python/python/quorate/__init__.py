@@ -30,11 +30,13 @@ from quorate._errors import (
     ServerError,
     TrustStoreError,
     UnavailableError,
+    UnknownSignersError,
     UntrustedError,
 )
 from quorate._receipts import verify_receipt
 from quorate._transaction import Transaction
 from quorate._values import Appended, Committed, Entry, HistoryEntry, Operation, Receipt, TransactionRecord
+from quorate._warnings import CredentialExpiryWarning
 
 __all__ = [
     "Appended",
@@ -42,6 +44,7 @@ __all__ = [
     "ClosedError",
     "Committed",
     "ConfigError",
+    "CredentialExpiryWarning",
     "DeniedError",
     "Entry",
     "FrozenError",
@@ -61,6 +64,7 @@ __all__ = [
     "TransactionRecord",
     "TrustStoreError",
     "UnavailableError",
+    "UnknownSignersError",
     "UntrustedError",
     "aio",
     "verify_receipt",

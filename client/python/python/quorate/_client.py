@@ -1,12 +1,11 @@
 """The synchronous client."""
 
-import functools
-import logging
 from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime
+from pathlib import Path
 from typing import Optional, Union
 
-from quorate import _native, _settings, _values
+from quorate import _native, _settings, _values, _warnings
 from quorate._transaction import Transaction
 from quorate._typing import Self, Unpack
 from quorate._values import (
@@ -63,7 +62,7 @@ class Connection:
         )
         self._native = _native.Client(settings)
         if warning := self._native.warning():
-            _warn_once(warning)
+            _warnings.report(warning)
 
     @property
     def cluster(self) -> str:
@@ -127,6 +126,18 @@ class Client(Connection):
     def ledgers(self) -> list[str]:
         """List the names of all ledgers."""
         return self._native.list_ledgers().wait()
+
+    def save_receipt(self, receipt: str, path: _settings.PathLike) -> None:
+        """Write a receipt to a file and, if nodes were ever replaced, the membership file beside it.
+
+        Send both, so that a reader with an earlier policy can verify the receipt. The receipt is written first, and
+        stays if the membership file cannot be fetched or written.
+        """
+        self._native.save_receipt(receipt, Path(path)).wait()
+
+    def membership_file(self) -> bytes:
+        """Return the proofs of all membership changes, for receipts that are not kept in files."""
+        return self._native.membership_file().wait()
 
     def flush(self) -> None:
         """Wait until every response is proven consistent with what was trusted before, as leaving ``with`` does."""
@@ -292,8 +303,3 @@ def key_range(prefix: Text, start: Optional[Text], end: Optional[Text]) -> Optio
     if prefix:
         raise ValueError("give a prefix, or start and end")
     return to_bytes(start or b""), None if end is None else to_bytes(end)
-
-
-@functools.cache
-def _warn_once(message: str) -> None:
-    logging.getLogger("quorate").warning("%s", message)

@@ -89,6 +89,16 @@ class UntrustedError(QuorateError):
     """If somebody signed statements that contradict each other, the proof. Keep it: ``quorate evidence`` reads it."""
 
 
+class UnknownSignersError(UntrustedError):
+    """A receipt is consistent in itself, but neither the policy nor a membership file names the nodes that signed it.
+
+    Nodes may have been replaced, but a forgery can look the same. Keep the policy, and ask for the membership file.
+    """
+
+    signers: tuple[str, ...]
+    """The names on the unknown signatures."""
+
+
 class RetrustRequiredError(QuorateError):
     """The ledger lifts an untrust only with ``retrust=True``, and the artifact is or may be untrusted."""
 

@@ -120,9 +120,10 @@ def _identity(
     return None, None, None
 
 
-def policy_bytes(policy: PathLike | Iterable[PathLike]) -> list[bytes]:
-    """Read the files of a policy."""
-    return [_read(path) for path in _policy_files(policy)]
+def read_policies(policy: PathLike | Iterable[PathLike]) -> tuple[list[Path], list[bytes]]:
+    """Return the paths and the contents of the files of a policy."""
+    paths = _policy_files(policy)
+    return paths, [_read(path) for path in paths]
 
 
 def _policy_files(policy: PathLike | Iterable[PathLike]) -> list[Path]:

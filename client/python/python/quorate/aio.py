@@ -15,6 +15,7 @@ after a cancelled step, and loses no item.
 
 from collections.abc import AsyncIterator, Collection, Iterable, Mapping
 from datetime import datetime
+from pathlib import Path
 from typing import Literal, Optional, TypeVar, Union
 
 from quorate import _native, _values
@@ -69,6 +70,14 @@ class Client(Connection):
     async def ledgers(self) -> list[str]:
         """As `quorate.Client.ledgers`."""
         return await self._native.list_ledgers().start()
+
+    async def save_receipt(self, receipt: str, path: PathLike) -> None:
+        """As `quorate.Client.save_receipt`."""
+        await self._native.save_receipt(receipt, Path(path)).start()
+
+    async def membership_file(self) -> bytes:
+        """As `quorate.Client.membership_file`."""
+        return await self._native.membership_file().start()
 
     async def flush(self) -> None:
         """As `quorate.Client.flush`."""
