@@ -12,12 +12,16 @@ import { matchCard, receiptCard, verdictCard } from './verdict.js'
 
 const RECEIPT = 'c2sp.org/tlog-proof@'
 const MAX_RECEIPT = 256 << 20
+/** Browsers number a download whose name is taken. */
+const MEMBERSHIP = /^quorate-[0-9a-f]{8}(?: ?\(\d+\))?\.membership$/
+/** One more than a membership file may have, so that the verifier says that it is too long. */
+const MEMBERSHIP_BYTES = (16 << 20) + 1
 const MAX_FILES = 100
 
 const ONLY_SHA256 =
   'This browser could not compute the file’s SHA-1, SHA-384 and SHA-512, so attestations that name it only by those were not examined. The command line examines them.'
 
-type Checking = Context & { isOneOfMany?: boolean; otherDigests?: string[] }
+type Checking = Context & { isOneOfMany?: boolean; otherDigests?: string[]; membership?: Uint8Array[] }
 
 export function check(context: Context): Child {
   const results = h('div', { class: 'stack', id: 'results', 'aria-live': 'polite' })
@@ -151,19 +155,25 @@ async function checkFiles(context: Context, files: File[]): Promise<Child> {
   if (files.length > MAX_FILES)
     throw new QuorateError('input', `at most ${MAX_FILES} files at once: \`quorate authenticate\` checks more`)
   const receipts: Uint8Array[] = []
-  const artifacts: File[] = []
+  const others: File[] = []
   for (const file of files) {
     if (await isReceipt(file)) receipts.push(new Uint8Array(await file.arrayBuffer()))
-    else artifacts.push(file)
+    else others.push(file)
   }
+  const isMembership = (file: File) => receipts.length > 0 && MEMBERSHIP.test(file.name)
+  const read = async (file: File) => new Uint8Array(await file.slice(0, MEMBERSHIP_BYTES).arrayBuffer())
+  const membership = await Promise.all(others.filter(isMembership).map(read))
+  const artifacts = others.filter((file) => !isMembership(file))
   if (artifacts.length === 0) {
     return receipts.map((file) =>
-      later(context.client.verifyReceipt(file).then((receipt) => receiptCard(receipt, !!context.relay))),
+      later(
+        context.client.verifyReceipt(file, undefined, { membership }).then((receipt) => receiptCard(receipt, !!context.relay)),
+      ),
     )
   }
   const progress = h('progress', { value: '0', 'aria-label': 'Hashed' })
   const current = h('span', {})
-  const checking = { ...context, isOneOfMany: artifacts.length > 1 }
+  const checking = { ...context, isOneOfMany: artifacts.length > 1, membership }
   // Nothing is shown until all are checked: a first green card would be taken for the result.
   const checkAll = async () => {
     const checked: Checked[] = []
@@ -195,7 +205,8 @@ async function checkFile(
     return checkHash({ ...context, otherDigests }, hash, subject, otherDigests.length === 0 && ONLY_SHA256)
   }
   if (receipts.length === 0) return [await checkNow()]
-  const verified = await Promise.all(receipts.map((receipt) => context.client.verifyReceipt(receipt, hash)))
+  const { membership } = context
+  const verified = await Promise.all(receipts.map((receipt) => context.client.verifyReceipt(receipt, hash, { membership })))
   // What holds now comes first. It is asked of the reader's ledger, whichever the receipt names.
   const now = context.relay ? [await checkNow().catch(failure)] : []
   return [...now, matchCard(verified, hash, name(file.name))]

@@ -2,7 +2,7 @@
 
 import type { Comparison, ReplicaView } from '../src/index.js'
 import type { Context } from './context.js'
-import { button, type Child, code, facts, fill, h, heading, muted, name, p, row, saveButton, table } from './dom.js'
+import { button, type Child, facts, fill, h, heading, muted, name, p, row, saveButton, table } from './dom.js'
 import { capital, card, count, failure, hostOf, list, number, pill, replicaName, sentence, type Tone, time } from './parts.js'
 
 const EVERY_MS = 2000
@@ -141,6 +141,6 @@ function epochs({ epochs }: Comparison): Child {
     h('h2', {}, 'Who may sign'),
     rows.length > 0
       ? table('Epochs', ['Epoch', 'Nodes', 'Quorum'], rows.reverse()).element
-      : muted('The nodes that the policy names. Changes are followed only if it lists the ledger ', code('_system'), '.'),
+      : muted('The nodes that the policy names. No membership change is proven under this policy.'),
   ]
 }

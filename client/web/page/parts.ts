@@ -59,6 +59,12 @@ const FAILURES: Record<ErrorKind, [Tone, title: string, advice?: string]> = {
   unavailable: ['plain', 'No response', 'Nothing is proven either way. Try again in a moment.'],
 }
 
+const UNKNOWN_SIGNERS: (typeof FAILURES)[ErrorKind] = [
+  'warn',
+  'Not verified: unknown signers',
+  'If nodes were replaced, ask the sender for the membership file, and choose it together with the receipt. A forgery can look the same, so keep your policy, and do not rely on the receipt until it verifies.',
+]
+
 /** A message in the style of the command line, as a sentence. */
 export const sentence = (message: string) => p(`${capital(message)}.`.split('`').map((part, at) => (at % 2 ? code(part) : part)))
 
@@ -69,7 +75,7 @@ export function reason(error: unknown): HTMLElement {
 
 export function failure(error: unknown): HTMLElement {
   if (!(error instanceof QuorateError)) return card('plain', 'This did not work', reason(error))
-  const [tone, title, advice] = FAILURES[error.kind]
+  const [tone, title, advice] = error.unknownSigners.length > 0 ? UNKNOWN_SIGNERS : FAILURES[error.kind]
   return card(tone, title, reason(error), advice && muted(advice))
 }
 
@@ -102,16 +108,28 @@ export function author({ author, signedBy }: Transaction): Child {
 }
 
 /** @param about The arguments by which `quorate verify` is told what the receipt must be about. Safe in a shell. */
-export function proofOf({ checkpoint, receipt, policy }: Proof, stem: string, about = ''): HTMLElement {
+export function proofOf(
+  { checkpoint, receipt, policy, membership, anchor }: Proof & { anchor?: Checkpoint | null },
+  stem: string,
+  about = '',
+): HTMLElement {
   const [file, policyFile] = [`${stem}.tlog-proof`, `${checkpoint.origin.split('/').at(-1)}.policy`]
   const command = `quorate verify ${about && `${about} `}--receipt ${file} --policy ${policyFile}`
-  const signatures = checkpoint.cosigners.map((cosigner) => h('div', {}, `${cosigner.name}, `, time(cosigner.time)))
+  const signatures = (anchor ?? checkpoint).cosigners.map((cosigner) => h('div', {}, `${cosigner.name}, `, time(cosigner.time)))
   return h(
     'div',
     { class: 'proof' },
     receipt && [
-      row(saveButton('Save the proof', file, receipt), saveButton('Save the policy', policyFile, policy)),
-      muted('With both files, this verifies it offline:'),
+      row(
+        saveButton('Save the proof', file, receipt),
+        saveButton('Save the policy', policyFile, policy),
+        // The relay's file has no anchors, and would take the name of the one that this receipt needs.
+        membership && !anchor && saveButton('Save the membership file', membership.name, membership.contents),
+      ),
+      membership &&
+        !anchor &&
+        muted('Nodes were replaced. Send the membership file with the proof, so that an earlier policy verifies it.'),
+      muted(`With the proof${anchor ? ', its membership file' : ''} and the policy, this verifies it offline:`),
       h(
         'pre',
         { class: 'command' },
@@ -126,7 +144,7 @@ export function proofOf({ checkpoint, receipt, policy }: Proof, stem: string, ab
         ['Ledger', checkpoint.origin],
         ['Size', number(checkpoint.size)],
         ['Root', code(checkpoint.root)],
-        ['Signed by', signatures],
+        [anchor ? 'Extended by a checkpoint of' : 'Signed by', signatures],
       ),
     ),
   )

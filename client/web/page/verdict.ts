@@ -112,7 +112,7 @@ export function receiptCard(receipt: Receipt, canAsk: boolean): HTMLElement {
   return card(
     'plain',
     'Genuine receipt',
-    lead(what, `: proven by the signatures of ${signers(checkpoint)}.`),
+    lead(what, `: proven by the signatures of ${signers(receipt.anchor ?? checkpoint)}.`),
     transaction
       ? [facts(['Author', author(transaction)]), operations(ledger, transaction)]
       : table('Keys', ['Key', 'Value'], rows).element,
@@ -153,7 +153,7 @@ export function matchCard(receipts: Receipt[], sha256: string, subject: Child): 
       subject,
       ` was ${status} in the ledger `,
       name(ledger),
-      `: proven by the signatures of ${signers(checkpoint)}.`,
+      `: proven by the signatures of ${signers(receipt.anchor ?? checkpoint)}.`,
     ),
     muted(THEN, ' It says nothing about the artifact’s components.'),
     facts(['SHA-256', code(sha256)], ...recordFacts(record), ['Author', transaction && author(transaction)]),

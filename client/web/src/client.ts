@@ -31,28 +31,33 @@ export class Client {
 
   /**
    * Verifies a receipt. It proves what was true at its checkpoint, not what is true now. The relay is asked only if the policy
-   * does not list its ledger, or the nodes that signed it.
+   * does not list its ledger, or if neither the policy nor `membership` names the nodes that signed it.
    * @param key For a receipt of state: `entries` is what it proves about this key, also that it is absent; or empty.
+   * @param membership The contents of one or more membership files, which prove without a relay that nodes were replaced.
    */
-  async verifyReceipt(receipt: Bytes, key?: Bytes): Promise<Receipt> {
+  async verifyReceipt(
+    receipt: Bytes,
+    key?: Bytes,
+    { membership = [] }: { membership?: Uint8Array | Uint8Array[] } = {},
+  ): Promise<Receipt> {
     const { session } = this
     const { cluster, ledger } = session.verifier.offline<{ cluster: string; ledger: string }>({ ask: 'origin' }, receipt)
     if (cluster !== this.policy.cluster) {
       throw new QuorateError('policy', `the receipt is for the cluster ${cluster}, but the policy is for ${this.policy.cluster}`)
     }
     const keys = key === undefined ? [] : [toBase64(key)]
-    const verify = async (nodes: Policy): Promise<Receipt> => {
-      const policy = await session.policyFor(ledger, nodes)
-      return { ...session.verifier.offline<Receipt>({ ask: 'receipt', policy, keys }, receipt), ledger, policy }
+    const policy = await session.policyFor(ledger, this.policy)
+    const verify = (): Receipt => {
+      const files = [session.membership?.contents ?? [], membership].flat()
+      const verified = session.verifier.offline<Receipt>({ ask: 'receipt', policy, keys }, receipt, ...files)
+      return { ...verified, ledger, membership: session.membership }
     }
-    return verify(this.policy).catch(async (error) => {
+    try {
+      return verify()
+    } catch (error) {
       if (caught(error).kind !== 'unverified') throw error
       await session.follow(0)
-      for (const { policy } of session.epochs.slice(1)) {
-        const verified = await verify(policy).catch(caught)
-        if (!(verified instanceof QuorateError)) return verified
-      }
-      throw error
-    })
+      return verify()
+    }
   }
 }

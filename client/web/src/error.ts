@@ -11,6 +11,11 @@ export class QuorateError extends Error {
   override readonly name = 'QuorateError'
   /** Whose answer it was. */
   replica: Replica | null = null
+  /**
+   * If a receipt is `unverified` only because neither the policy nor a membership file names the nodes that signed it: their names.
+   * Nodes may have been replaced, but a forgery can look the same.
+   */
+  unknownSigners: string[] = []
 
   /** @param evidence A file for `quorate evidence verify`, if signatures contradict each other. */
   constructor(

@@ -1,10 +1,10 @@
 /** What a client trusts: the policy for the present nodes, the convictions, the key of each ledger, and its newest checkpoint. */
 
-import { type Bytes, toBase64 } from './bytes.js'
+import { type Bytes, fromBase64, toBase64 } from './bytes.js'
 import { Convictions } from './convictions.js'
 import { caught, isUnmetPolicy, QuorateError } from './error.js'
 import { Relay } from './relay.js'
-import type { Checkpoint, Entry, Epoch, Page, Policy } from './types.js'
+import type { Checkpoint, Entry, Epoch, MembershipFile, Page, Policy } from './types.js'
 import { type Call, type Question, Verifier } from './verifier.js'
 
 export interface Options {
@@ -37,12 +37,15 @@ interface Members {
   epochs: Epoch[]
   blockKeys: Record<string, string>
   evidence: string[]
+  /** Its contents are in base64. */
+  membership: { name: string; contents: string } | null
 }
 
 export class Session {
   readonly given: Policy
   readonly convictions: Convictions
   epochs: Epoch[] = []
+  membership: MembershipFile | null = null
   private polledAt = performance.now()
   private followed: { done: Promise<unknown>; at: number } | undefined
   private readonly registered = new Map<string, Uint8Array>()
@@ -89,12 +92,13 @@ export class Session {
 
   private async followAt(call: Call): Promise<void> {
     const question = { ask: 'epochs', policy: this.given.text, ledger: SYSTEM }
-    const members = this.given.ledgers.includes(SYSTEM) && (await this.verifier.online<Members | null>(question, call))
+    const members = await this.verifier.online<Members | null>(question, call)
     // A policy that cannot follow changes still has the keys to verify evidence against cosigners.
     if (!members) return this.evidenceAt(call)
     if (members.epochs.length > this.epochs.length) {
       this.epochs = members.epochs
       this.convictions.blockKeys = members.blockKeys
+      this.membership = members.membership && { ...members.membership, contents: fromBase64(members.membership.contents) }
     }
     this.convictions.add(this.current, members.evidence)
   }
@@ -184,7 +188,7 @@ export class Session {
     if (stored() === trusted && result.checkpoint.size >= Number(trusted.split('\n')[1] ?? 0)) {
       this.storage.setItem(name, result.checkpoint.note)
     }
-    return { ...result, policy }
+    return { ...result, policy, membership: this.membership }
   }
 
   /**

@@ -83,6 +83,15 @@ export interface Proof {
   receipt: string | null
   /** The file for its `--policy`. */
   policy: string
+  /** Keep this beside the receipt, so that an earlier policy verifies it. `null` unless the relay has proven a membership change. */
+  membership: MembershipFile | null
+}
+
+/** The proofs of a cluster's membership changes (docs/membership-file.md). */
+export interface MembershipFile {
+  /** The file name under which verifiers look for it. */
+  name: string
+  contents: Uint8Array
 }
 
 /** What a receipt proves: a transaction, or what keys held at its checkpoint. */
@@ -90,6 +99,8 @@ export interface Receipt extends Proof {
   ledger: string
   transaction: Transaction | null
   entries: Entry[]
+  /** If former members signed `checkpoint`: the certified checkpoint that extends it. `checkpoint` then has no cosigners and no time. */
+  anchor: Checkpoint | null
 }
 
 /** A reason for which gates refuse an artifact although its status does not show it. Its texts quote the ledger. */

@@ -25,7 +25,7 @@ export interface Question {
 export type Call = (call: string, request: Uint8Array<ArrayBuffer>) => Promise<Uint8Array>
 
 type Step<T> = { result: T } | { call: string; request: string }
-type Failure = { kind: ErrorKind; message: string; evidence: string | null }
+type Failure = { kind: ErrorKind; message: string; evidence?: string | null; unknownSigners?: string[] }
 
 interface Exports {
   memory: WebAssembly.Memory
@@ -135,8 +135,9 @@ export class Verifier {
     }
     const length = this.wasm.run()
     const reply: Step<T> | Failure = JSON.parse(new TextDecoder().decode(view(this.wasm.output(), length)), revive)
-    if ('kind' in reply) throw new QuorateError(reply.kind, reply.message, reply.evidence)
-    return reply
+    if (!('kind' in reply)) return reply
+    const { kind, message, evidence, unknownSigners = [] } = reply
+    throw Object.assign(new QuorateError(kind, message, evidence), { unknownSigners })
   }
 }
 

@@ -89,9 +89,9 @@ export async function freePort(): Promise<number> {
 }
 
 /** A closed cluster in `c/` whose nodes serve the page. Commands are those of its operator from now on. */
-export async function startCluster(consoleSettings: string[] = []) {
+export async function startCluster(consoleSettings: string[] = [], ids = [1, 2, 3]) {
   const nodes = []
-  for (const id of [1, 2, 3]) nodes.push({ id, ports: [await freePort(), await freePort(), await freePort()] })
+  for (const id of ids) nodes.push({ id, ports: [await freePort(), await freePort(), await freePort()] })
   const named = nodes.map(({ id, ports }) => `--node ${id}=127.0.0.1:${ports.join(':')}`)
   sh(`quorate init --name ledger.example/prod --out c --listen 127.0.0.1 ${named.join(' ')}`)
   Object.assign(env, {
@@ -115,12 +115,16 @@ export async function startCluster(consoleSettings: string[] = []) {
   return (await Promise.all(started)) as [Node, Node, Node]
 }
 
-export async function addNode(id: number): Promise<void> {
+/** Returns the address of the new node's console. */
+export async function addNode(id: number): Promise<string> {
   const ports = [await freePort(), await freePort(), await freePort()]
   sh(`quorate member invite --authority c/authority --host 127.0.0.1:${ports.join(':')} --out invitation
     quorate join --invite invitation --dir node-${id}; sed -i 's/0[.]0[.]0[.]0/127.0.0.1/' node-${id}/quorate.toml`)
-  await start(`quorate server --until-stdin-closes --config node-${id}/quorate.toml`, /serving/)
+  appendFileSync(path(`node-${id}/quorate.toml`), '\n[console]\nlisten = "127.0.0.1:0"\n')
+  const { found } = await start(`quorate server --until-stdin-closes --config node-${id}/quorate.toml`, /http:\S+\/console\//)
   sh(`quorate member add ${id} --promote`)
+  env.QUORATE_ENDPOINTS += `,https://127.0.0.1:${ports[0]}`
+  return found
 }
 
 /** Before a command that is run with this API key. */

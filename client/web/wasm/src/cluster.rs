@@ -1,10 +1,10 @@
 //! Questions about the cluster and single replicas. Each function says how much of its result is verified.
 
-use quorate_core::epochs::EpochChain;
+use quorate_core::epochs::{EpochChain, membership_file_name};
 use quorate_core::policy::PolicyError;
 use quorate_core::position::Micros;
 use quorate_proto::v1;
-use quorate_verifier::{Distrust, author_from_meta, follow_epoch};
+use quorate_verifier::{Distrust, MembershipFile, author_from_meta, follow_epoch};
 use serde_json::Value;
 
 use crate::checkpoint::Requirement;
@@ -18,9 +18,10 @@ const MAX_PAGES: usize = 100;
 const CATCH_UP_MS: u32 = 1_000;
 
 /// The cosigner sets from that of the policy on, each with its policy, and the block keys of the last set. These are verified, but
-/// the evidence that the replica lists with them is not.
+/// the evidence that the replica lists with them is not. If there was a change, the membership file is included.
 pub(crate) fn epochs(exchange: &Exchange) -> Outcome<Value> {
     let Requirement { policy, origin, .. } = Requirement::of(exchange)?;
+    let lists_system = policy.log(origin.as_str()).is_some();
     // A policy may allow for no other replicas than its own.
     let Ok(mut chain) = EpochChain::begin(policy, origin.cluster().clone()) else { return Ok(Value::Null) };
     let (mut from_epoch, mut proofs, mut evidence) = (1, Vec::new(), Vec::new());
@@ -34,12 +35,20 @@ pub(crate) fn epochs(exchange: &Exchange) -> Outcome<Value> {
     }
     let mut epochs = Vec::new();
     for proof in &proofs {
-        if follow_epoch(&mut chain, proof)? {
+        // As in the Rust client, the policy of one ledger stays with the last proven set after a refused change.
+        let followed = follow_epoch(&mut chain, proof);
+        let is_followed = if lists_system { followed? } else { followed.unwrap_or(false) };
+        if is_followed {
             epochs.push(object! {epoch: chain.epoch().map(u64::from), policy: describe(chain.policy())?});
         }
     }
     let block_keys = chain.members().iter().map(|member| (member.key().name(), base64(member.block_key())));
-    Ok(object! {epochs: epochs, blockKeys: block_keys.collect::<Value>(), evidence: evidence})
+    let file = (proofs.len() > 1).then(|| MembershipFile::new(proofs).to_bytes().ok()).flatten();
+    let membership =
+        file.map(|file| object! {name: membership_file_name(origin.cluster()), contents: base64(&file)});
+    Ok(
+        object! {epochs: epochs, blockKeys: block_keys.collect::<Value>(), evidence: evidence, membership: membership},
+    )
 }
 
 /// A replica's checkpoint at a size, or its newest, with the nodes whose signatures under it are verified. They need not be a

@@ -104,6 +104,11 @@ pub(crate) enum Stop {
         message: String,
         evidence: Option<String>,
     },
+    /// A receipt in which only the cosignatures could not be verified.
+    UnknownSigners {
+        message: String,
+        names: Vec<String>,
+    },
 }
 
 impl Stop {

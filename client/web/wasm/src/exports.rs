@@ -43,6 +43,9 @@ extern "C" fn run() -> usize {
             Err(Stop::Failed { kind, message, evidence }) => {
                 object! {kind: kind, message: message, evidence: evidence}
             }
+            Err(Stop::UnknownSigners { message, names }) => {
+                object! {kind: "unverified", message: message, unknownSigners: names}
+            }
         };
         instance.output = reply.to_string();
         instance.output.len()

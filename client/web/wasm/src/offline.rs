@@ -7,7 +7,7 @@ use quorate_core::policy::Policy;
 use quorate_core::receipt::{Receipt, VerifiedReceipt};
 use quorate_core::text;
 use quorate_verifier::registry;
-use quorate_verifier::{cluster_of, one_policy};
+use quorate_verifier::{MembershipFile, ReceiptRefusal, Signers, cluster_of, one_policy};
 use serde_json::Value;
 
 use crate::checkpoint::Requirement;
@@ -43,8 +43,8 @@ pub(crate) fn ledger_policy(exchange: &Exchange) -> Outcome<Value> {
     Ok(registry::policy_for_log(&policy, &key).map_err(Stop::policy)?.to_string().into())
 }
 
-fn parse_receipt(exchange: &Exchange) -> Outcome<(Receipt, Origin)> {
-    let file = text::read(&exchange.rest().concat()).map_err(Stop::input)?;
+fn parse_receipt(file: &[u8]) -> Outcome<(Receipt, Origin)> {
+    let file = text::read(file).map_err(Stop::input)?;
     let receipt = Receipt::parse(&file).map_err(Stop::input)?;
     let origin = Origin::parse(&receipt.note().checkpoint().origin).map_err(Stop::input)?;
     Ok((receipt, origin))
@@ -52,14 +52,35 @@ fn parse_receipt(exchange: &Exchange) -> Outcome<(Receipt, Origin)> {
 
 /// Where a receipt claims to be from: that decides with which policy it is verified.
 pub(crate) fn origin(exchange: &Exchange) -> Outcome<Value> {
-    let (_, origin) = parse_receipt(exchange)?;
+    let (_, origin) = parse_receipt(&exchange.rest().concat())?;
     Ok(object! {cluster: origin.cluster().as_str(), ledger: origin.ledger().as_str()})
 }
 
-/// What a receipt proves. One of state shows that a key is absent only when it is asked about that key.
+/// The signers that the policy accepts with these membership files, and what to say of the last file if signers are unknown.
+fn signers(policy: &Policy, files: impl Iterator<Item = Vec<u8>>) -> (Signers, String) {
+    let (mut signers, mut finding) = (Signers::new(policy), "no membership file was given".to_owned());
+    for file in files {
+        finding = match MembershipFile::parse(&file).map(|file| signers.add(&file)) {
+            Ok(Ok(_)) => "the membership file does not lead to them".to_owned(),
+            Ok(Err(refusal)) => format!("the membership file: {refusal}"),
+            Err(error) => format!("the membership file: {error}"),
+        };
+    }
+    (signers, finding)
+}
+
+/// What a receipt proves; membership files follow it. One of state shows that a key is absent only when it is asked about that key.
 pub(crate) fn receipt(exchange: &Exchange) -> Outcome<Value> {
-    let (receipt, origin) = parse_receipt(exchange)?;
-    let verified = receipt.verify(&exchange.question.policy()?)?;
+    let mut files = exchange.rest().into_iter();
+    let (receipt, origin) = parse_receipt(&files.next().unwrap_or_default())?;
+    let policy = exchange.question.policy()?;
+    let (signers, finding) = signers(&policy, files);
+    let verified = signers.verify_receipt(&receipt).map_err(|refusal| match refusal {
+        ReceiptRefusal::UnknownSigners(unknown) => {
+            Stop::UnknownSigners { message: format!("{unknown} ({finding})"), names: unknown.names }
+        }
+        ReceiptRefusal::Invalid(error) => error.into(),
+    })?;
     let (transaction, readings) = match &verified {
         VerifiedReceipt::Transaction(of) => {
             (Some(shapes::transaction(of.transaction(), origin.ledger())?), Vec::new())
@@ -73,6 +94,8 @@ pub(crate) fn receipt(exchange: &Exchange) -> Outcome<Value> {
         transaction: transaction,
         entries: readings.into_iter().map(shapes::entry).collect::<Value>(),
         receipt: receipt.to_string(),
+        policy: signers.epoch_of(receipt.note()).map_or(&policy, |(_, later)| later).to_string(),
+        anchor: signers.anchor_of(receipt.note()).as_ref().map(shapes::checkpoint),
         checkpoint: shapes::checkpoint(verified.checkpoint())
     })
 }
