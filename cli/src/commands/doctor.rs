@@ -2,8 +2,10 @@
 //!
 //! With a configuration it examines the machine of that node first, and then the cluster.
 
+use std::fs;
 use std::path::PathBuf;
 
+use quorate_admin::access::ClientKey;
 use quorate_cluster::diagnosis::{self, Diagnosis};
 use quorate_cluster::expiry;
 use quorate_config::check::{Finding, Verdict, operator_certificate};
@@ -96,11 +98,16 @@ async fn examine(global: &Global, args: &Args) -> Result<Diagnosis, CliError> {
     Ok(diagnosis)
 }
 
-/// The operator's certificate, if one is given or in the context.
+/// Checks the operator certificate, if one is given or in the context.
+///
+/// Other client certificates need not come from the cluster's CA. Only the nodes know whether they accept one, and they report its
+/// expiry.
 pub(super) fn operator(global: &Global, clock: &Clock) -> Option<Finding> {
     let settings = global.settings().ok()?;
     let (certificate, key, authority) = (settings.cert?, settings.cert_key?, settings.cacert?);
-    Some(operator_certificate(&certificate, &key, &authority, clock.now()))
+    let is_ordinary =
+        fs::read(&certificate).is_ok_and(|pem| ClientKey::from_pem(&pem).is_ok_and(|key| !key.is_operator()));
+    (!is_ordinary).then(|| operator_certificate(&certificate, &key, &authority, clock.now()))
 }
 
 fn document(findings: Vec<Finding>, worst: Verdict) -> Document {

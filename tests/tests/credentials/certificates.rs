@@ -56,6 +56,12 @@ fn a_ca_vouches_for_matching_names_while_their_certificates_are_valid() {
     ok(&operator, &format!("access issuer add corp --ca-file ca.crt {rule}"));
     ok(&operator, "access grant app --role notary --ledger default");
     ok(&app, "put k v");
+    // Only an operator certificate must come from the cluster's CA.
+    let is_checked = |shell| {
+        let report = ok(shell, "doctor -o json").document();
+        report["findings"].as_array().unwrap().iter().any(|it| it["check"] == "operator certificate")
+    };
+    assert_eq!([is_checked(&app), is_checked(&operator)], [false, true]);
     ok(&operator, "access revoke app --certificate app.crt");
     says(&app, "get k", 1, "the key was revoked");
     for (ca, uri, until_s, why) in [

@@ -74,14 +74,23 @@ impl ClientKey {
         credential_id(&self.public_key)
     }
 
+    /// Whether the certificate names an operator of any cluster. Its issuer is not checked.
+    pub fn is_operator(&self) -> bool {
+        self.names_operator(|_| true)
+    }
+
     /// Whether the certificate names an operator of this cluster. Nodes check its issuer when it is used.
     pub(crate) fn is_operator_of(&self, cluster: &ClusterOrigin) -> bool {
+        self.names_operator(|id| cluster.has_id(id))
+    }
+
+    fn names_operator(&self, is_cluster: impl Fn(&ClusterId) -> bool) -> bool {
         let Some(Ok(certificate)) = self.certificate.as_deref().map(parse) else { return false };
         let Ok(Some(names)) = certificate.subject_alternative_name() else { return false };
         names.value.general_names.iter().any(|name| {
             let GeneralName::URI(uri) = name else { return false };
             let id = uri.strip_prefix("quorate:operator:").and_then(|digits| hex::decode(digits).ok());
-            id.is_some_and(|id| ClusterId::try_from(id.as_slice()).is_ok_and(|id| cluster.has_id(&id)))
+            id.is_some_and(|id| ClusterId::try_from(id.as_slice()).is_ok_and(|id| is_cluster(&id)))
         })
     }
 
