@@ -55,6 +55,7 @@ help-all:
 	@echo '  make compose-test    Run the steps of deploy/compose/README.md with a private Docker daemon (needs root)'
 	@echo '  make traces-test     Send traces from a build with the otel feature to a real receiver (docs/operations/traces.md)'
 	@echo '  make life            Take a cluster with a million keys through its whole life cycle (KEYS=20000 for fewer)'
+	@echo '  make second-year     Replace, rotate and restore a cluster with everything attached, in ten orders (ORDERS="3 7" for others)'
 	@echo '  make rotation        Archive and drop 12 ledgers of 100,000 entries, and check that disk use and memory stay flat'
 	@echo '  make hostile         Send malicious input for ten minutes while a client writes (SECONDS_OF_INPUT=60 for less)'
 	@echo '  make drills          Rehearse every runbook fault and administrative task, and check what the nodes report'
@@ -302,7 +303,7 @@ operator:
 # make test-long
 
 LONG_TESTS := doc lint-features release-test compat-long upgrade-test fuzz-short wheel-test package-test archive-test compose-test traces-test import kubernetes completeness life rotation hostile \
-	gateway-long network-matrix simulation jepsen
+	gateway-long second-year network-matrix simulation jepsen
 .PHONY: test-long $(LONG_TESTS) fuzz planted-bugs planted-app-bugs lies conviction-bench drills
 KEYS ?= 1000000
 ROTATIONS ?= 12
@@ -310,6 +311,8 @@ ENTRIES ?= 100000
 SEED ?= 1
 SEEDS ?= 2000
 RUNS ?= 12
+# Seed 10 gives the same order as seed 6.
+ORDERS ?= 1 2 3 4 5 6 7 8 9 11
 SECONDS_EACH ?= 900
 SECONDS_OF_INPUT ?= 600
 IDLE_SECONDS ?= 300
@@ -344,6 +347,9 @@ upgrade-test: build-all
 
 gateway-long: setup-tests build-tools
 	tests/gateway/run $(QUORATE) --long
+
+second-year: setup-tests build-all
+	QUORATE_NO_SKIP=1 QUORATE_SEEDS='$(ORDERS)' tests/gateway/run $(DEBUG)/quorate --capture=no test_second_year.py
 
 fuzz-short: setup
 	tests/fuzz/run short
