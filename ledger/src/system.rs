@@ -46,19 +46,17 @@ use std::{collections::BTreeMap, fmt::Display, sync::Arc};
 use prost::{Message, bytes::Bytes};
 use quorate_core::{
     dropped::{DROPPED_PREFIX, DropRecord, DroppedLedger},
-    entry::MAX_NOT_AFTER,
     hardening::{ADMIN_SIGNATURE_KEY, AdminSignature, HARDENING_KEY, HardeningRecord},
     hash::Hash,
-    key::{KeyError, SignatureType, VerifierKey},
     login::LoginError,
-    name::{ClusterId, ClusterOrigin, LedgerName, Origin},
+    name::{ClusterId, LedgerName},
     position::{Epoch, Micros},
     restore::{RESTORE_KEY, RestoreRecord},
 };
 
 use self::{
-    continuation::{acceptance, continuation},
     decode::{check_features, decode, shown},
+    records::{check_ledger, check_settings},
 };
 use crate::{
     block::{Put, Request, Write},
@@ -69,10 +67,13 @@ use crate::{
     view::{ClusterState, LedgerHead, Settings},
 };
 
-mod continuation;
 mod decode;
+mod records;
 
-pub use self::decode::Unreadable;
+pub use self::{
+    decode::Unreadable,
+    records::{LedgerRecord, MAX_VALUE_LEN, SETTINGS_KEY, SettingsRecord, ledger_key},
+};
 pub use crate::{
     features::{FEATURES_KEY, FeaturesRecord},
     registry::{COSIGNERS_KEY, Cosigner, CosignerSet},
@@ -89,48 +90,6 @@ pub use quorate_core::{
         issuer_key,
     },
 };
-
-/// Key of the [`SettingsRecord`].
-pub const SETTINGS_KEY: &[u8] = b"settings";
-
-/// The largest value that the settings may allow, bytes.
-pub const MAX_VALUE_LEN: u32 = 32 << 20;
-
-#[derive(Clone, PartialEq, prost::Message)]
-pub struct LedgerRecord {
-    /// Its name, as in the key.
-    #[prost(string, tag = "1")]
-    pub name: String,
-    /// Its origin, `<cluster origin>/<name>`.
-    #[prost(string, tag = "2")]
-    pub origin: String,
-    /// The vkey of its log key (type 0x01), named by its origin.
-    #[prost(string, tag = "3")]
-    pub log_vkey: String,
-}
-
-/// The settings that affect apply.
-#[derive(Clone, PartialEq, prost::Message)]
-pub struct SettingsRecord {
-    /// [`Settings::max_not_after_us`]: 1 to 15 minutes' worth.
-    #[prost(uint64, tag = "1")]
-    pub max_not_after_us: u64,
-    /// [`Settings::max_value_len`]: 1 to [`MAX_VALUE_LEN`].
-    #[prost(uint32, tag = "2")]
-    pub max_value_len: u32,
-}
-
-impl From<Settings> for SettingsRecord {
-    fn from(settings: Settings) -> Self {
-        Self { max_not_after_us: settings.max_not_after_us, max_value_len: settings.max_value_len }
-    }
-}
-
-/// The key of the [`LedgerRecord`] of a ledger.
-#[must_use]
-pub fn ledger_key(name: &LedgerName) -> Vec<u8> {
-    [LEDGER_PREFIX, name.as_str().as_bytes()].concat()
-}
 
 /// What a write to `_system` changes in the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -288,7 +247,10 @@ fn change_of(
         COSIGNERS_KEY => {
             draft.set(write.document()?, write.position).map_err(|error| write.invalid(error)).map(|()| None)
         }
-        SETTINGS_KEY => check_settings(&write.document()?).map_err(|error| write.invalid(error)).map(Some),
+        SETTINGS_KEY => {
+            let settings = check_settings(&write.document()?).map_err(|error| write.invalid(error))?;
+            Ok(Some(SystemChange::Settings(settings)))
+        }
         HARDENING_KEY => hardening(write, rules).map(Some),
         ADMIN_SIGNATURE_KEY => write.document::<AdminSignature>().map(|_| None),
         FEATURES_KEY => features(write, rules).map(Some),
@@ -454,6 +416,91 @@ fn drop_ledger(write: &DocumentWrite<'_>, rules: &SystemRules<'_>) -> Result<Sys
     Ok(SystemChange::Dropped(Arc::new(dropped)))
 }
 
+/// Judges the first transaction of a cluster that continues another.
+///
+/// A restored or recovered cluster has an id, an origin and keys of its own, and the leaves of the previous cluster. The state
+/// that its nodes start with carries the document that says so ([`ClusterState::continues`], here `lineage`). Until that
+/// document is written, nothing else is: the first transaction writes it, the cosigner set under the new origin, and the
+/// records of all ledgers anew. This is the one exception to "written once" for those records.
+fn continuation(
+    writes: &[DocumentWrite<'_>],
+    rules: &SystemRules<'_>,
+    lineage: &Bytes,
+    draft: &mut Draft,
+) -> Result<Vec<SystemChange>, NotCommitted> {
+    let cluster = rules.cluster;
+    let key = Lineage::decode(lineage.clone())
+        .map_err(|error| malformed("writes".to_owned(), format!("the state's lineage: {error}")))?
+        .key();
+    if !writes.iter().any(|write| write.key == key) {
+        return Err(Rejection::NotContinued.into());
+    }
+    let mut changes = vec![SystemChange::Continued];
+    let (mut ledgers, mut cosigners) = (0_u32, false);
+    for write in writes {
+        match write.key {
+            written if written == key => match write.put {
+                Some(put) if put.value == *lineage && put.expires_at == 0 => {}
+                _ => {
+                    return Err(write.invalid("it must be the lineage that the state was made with"));
+                }
+            },
+            // Earlier releases did not write this record, and their blocks may be replayed, so it is optional here.
+            RESTORE_KEY => changes.push(pending_restore(write, cluster)?),
+            COSIGNERS_KEY => {
+                change_of(write, rules, draft)?;
+                cosigners = true;
+            }
+            written if written.starts_with(LEDGER_PREFIX) => {
+                check_continued_ledger(write, cluster)?;
+                ledgers = ledgers.saturating_add(1);
+            }
+            _ => changes.extend(change_of(write, rules, draft)?),
+        }
+    }
+    // All but `_system` itself. A key occurs at most once in a request.
+    let expected = cluster.next_ledger.0.saturating_sub(1);
+    if !cosigners || ledgers != expected {
+        let problem = format!("it writes the cosigners and the records of all {expected} ledgers");
+        return Err(malformed("writes".to_owned(), problem).into());
+    }
+    Ok(changes)
+}
+
+/// The record of a ledger that the history has, under the new origin.
+fn check_continued_ledger(write: &DocumentWrite<'_>, cluster: &ClusterState) -> Result<(), NotCommitted> {
+    let key = || write.wrong("key", "the record of a ledger that the history has");
+    let name = write.key.strip_prefix(LEDGER_PREFIX).and_then(|name| str::from_utf8(name).ok());
+    let name = LedgerName::new(name.ok_or_else(key)?).map_err(|_| key())?;
+    let (Some(put), Some(origin), true) = (write.put, &cluster.origin, write.exists) else {
+        return Err(key());
+    };
+    if put.expires_at != 0 {
+        return Err(write.wrong("put.expires_at", "documents of _system do not expire"));
+    }
+    check_ledger(&write.document()?, &name, origin).map_err(|problem| write.invalid(problem))
+}
+
+fn pending_restore(write: &DocumentWrite<'_>, cluster: &ClusterState) -> Result<SystemChange, NotCommitted> {
+    let record: RestoreRecord = write.document()?;
+    let is_own = cluster.origin.as_ref().is_some_and(|origin| record.is_of(origin));
+    if !is_own || record.accepted || write.put.is_none_or(|put| put.expires_at != 0) {
+        return Err(write.invalid("it must name this cluster, await acceptance, and not expire"));
+    }
+    Ok(SystemChange::Restore(record))
+}
+
+/// Clients rely on this being the only change of the record, because they accept a proof of any age that no restore is pending.
+fn acceptance(write: &DocumentWrite<'_>, rules: &SystemRules<'_>) -> Result<SystemChange, NotCommitted> {
+    let record: RestoreRecord = write.document()?;
+    let expected = RestoreRecord::acceptance(rules.cluster.restore.as_deref(), &record.reason)
+        .map_err(|error| write.invalid(error))?;
+    if record != expected {
+        return Err(write.invalid("an acceptance changes only the fields accepted and reason"));
+    }
+    Ok(SystemChange::Restore(record))
+}
+
 /// Whether this version, which knows these features, knows a document that is stored in `_system`: its key, and all of its
 /// fields.
 ///
@@ -482,43 +529,4 @@ pub fn check_known(key: &[u8], document: &Bytes, features: Features) -> Result<(
         key if key.starts_with(LINEAGE_PREFIX) => decode::<Lineage>(key, document).map(drop),
         unknown => Err(Unreadable::Newer(shown(unknown))),
     }
-}
-
-/// Why the settings or the record of a ledger are invalid.
-#[derive(Debug, thiserror::Error)]
-enum RecordError {
-    #[error("max_not_after_us must be 1 to {most}, not {found}")]
-    MaxNotAfter { most: u64, found: u64 },
-    #[error("max_value_len must be 1 to {MAX_VALUE_LEN}, not {found}")]
-    MaxValueLen { found: u32 },
-    #[error("name and origin must be {name} and {origin}")]
-    WrongLedger { name: LedgerName, origin: Origin },
-    #[error("log_vkey: {error}")]
-    LogKey { error: KeyError },
-    #[error("log_vkey: it must be a log's (type 0x01), named {origin}")]
-    WrongLogKey { origin: Origin },
-}
-
-fn check_settings(record: &SettingsRecord) -> Result<SystemChange, RecordError> {
-    let most = MAX_NOT_AFTER.get();
-    if !(1..=most).contains(&record.max_not_after_us) {
-        return Err(RecordError::MaxNotAfter { most, found: record.max_not_after_us });
-    }
-    if !(1..=MAX_VALUE_LEN).contains(&record.max_value_len) {
-        return Err(RecordError::MaxValueLen { found: record.max_value_len });
-    }
-    let SettingsRecord { max_not_after_us, max_value_len } = *record;
-    Ok(SystemChange::Settings(Settings { max_not_after_us, max_value_len }))
-}
-
-fn check_ledger(record: &LedgerRecord, name: &LedgerName, origin: &ClusterOrigin) -> Result<(), RecordError> {
-    let origin = origin.ledger(name);
-    if record.name != name.as_str() || record.origin != origin.as_str() {
-        return Err(RecordError::WrongLedger { name: name.clone(), origin });
-    }
-    let vkey = VerifierKey::parse(&record.log_vkey).map_err(|error| RecordError::LogKey { error })?;
-    if vkey.kind() != SignatureType::Ed25519 || vkey.name() != origin.as_str() {
-        return Err(RecordError::WrongLogKey { origin });
-    }
-    Ok(())
 }

@@ -10,6 +10,7 @@ use quorate_core::authorship::AuthorKey;
 use quorate_core::hardening::{AdminKey, HardeningRecord};
 use quorate_core::hash::sha256;
 use quorate_core::name::LedgerName;
+use quorate_core::restore::RESTORE_KEY;
 use quorate_fixtures::ledger::replica::{CLUSTER_ID, origin};
 use quorate_fixtures::ledger::requests::put;
 use quorate_ledger::access::{Access, AccessDocuments};
@@ -31,7 +32,12 @@ pub(crate) fn close(state: &mut State) {
     write_record(state, ACCESS_KEY, &AccessRecord { closed: true }.encode_to_vec());
 }
 
-pub(crate) fn write_record(state: &mut State, key: &[u8], record: &[u8]) {
+pub(crate) fn accept_restore(state: &mut State) {
+    let accepted = state.assume_restore();
+    write_record(state, RESTORE_KEY, &accepted.encode_to_vec());
+}
+
+fn write_record(state: &mut State, key: &[u8], record: &[u8]) {
     let features = put(FEATURES_KEY, &FeaturesRecord { newest: HARDENING }.encode_to_vec());
     let outcome =
         state.submit(Request { writes: vec![features, put(key, record)], ..state.system_request() });

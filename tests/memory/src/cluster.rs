@@ -139,7 +139,7 @@ impl MemoryCluster {
     /// # Panics
     /// If the cluster is hardened.
     pub fn mark_restored(&self) {
-        self.state().mark_restored();
+        access::accept_restore(&mut self.state());
     }
 
     /// Moves the time of later blocks forward.

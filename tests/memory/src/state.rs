@@ -8,7 +8,7 @@ use prost::Message as _;
 use quorate_core::access::CLUSTER;
 use quorate_core::name::LedgerName;
 use quorate_core::policy::Policy;
-use quorate_core::restore::{RESTORE_KEY, RestoreRecord};
+use quorate_core::restore::RestoreRecord;
 use quorate_fixtures::ledger::nodes::founders;
 use quorate_fixtures::ledger::replica::{CLUSTER_ID, CLUSTER_NAME, Replica, block, genesis, origin, record};
 use quorate_fixtures::ledger::requests::put;
@@ -91,8 +91,8 @@ impl State {
         &mut self.replica.store.cluster.access
     }
 
-    /// Nothing can write a pending restore after the first transaction, so this assumes one, and writes its acceptance.
-    pub(crate) fn mark_restored(&mut self) {
+    /// Nothing can write a pending restore after the first transaction, so this assumes one, and returns its acceptance.
+    pub(crate) fn assume_restore(&mut self) -> RestoreRecord {
         let pending = RestoreRecord {
             cluster: origin().as_str().to_owned(),
             cut_off_time: self.clock.block_time().get(),
@@ -101,7 +101,7 @@ impl State {
         assert!(self.clock.advance(Duration::from_millis(1)));
         let accepted = RestoreRecord::acceptance(Some(&pending), "a test").unwrap();
         self.replica.store.cluster.restore = Some(pending.into());
-        crate::access::write_record(self, RESTORE_KEY, &accepted.encode_to_vec());
+        accepted
     }
 
     /// The logs of `_system` and `default`, and a majority of the nodes.

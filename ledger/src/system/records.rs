@@ -1,0 +1,95 @@
+//! The system records of the settings and of each ledger, and their validation.
+
+use quorate_core::{
+    access::LEDGER_PREFIX,
+    entry::MAX_NOT_AFTER,
+    key::{KeyError, SignatureType, VerifierKey},
+    name::{ClusterOrigin, LedgerName, Origin},
+};
+
+use crate::view::Settings;
+
+/// Key of the [`SettingsRecord`].
+pub const SETTINGS_KEY: &[u8] = b"settings";
+
+/// The largest value that the settings may allow, bytes.
+pub const MAX_VALUE_LEN: u32 = 32 << 20;
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct LedgerRecord {
+    /// Its name, as in the key.
+    #[prost(string, tag = "1")]
+    pub name: String,
+    /// Its origin, `<cluster origin>/<name>`.
+    #[prost(string, tag = "2")]
+    pub origin: String,
+    /// The vkey of its log key (type 0x01), named by its origin.
+    #[prost(string, tag = "3")]
+    pub log_vkey: String,
+}
+
+/// The settings that affect apply.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct SettingsRecord {
+    /// [`Settings::max_not_after_us`]: 1 to 15 minutes' worth.
+    #[prost(uint64, tag = "1")]
+    pub max_not_after_us: u64,
+    /// [`Settings::max_value_len`]: 1 to [`MAX_VALUE_LEN`].
+    #[prost(uint32, tag = "2")]
+    pub max_value_len: u32,
+}
+
+impl From<Settings> for SettingsRecord {
+    fn from(settings: Settings) -> Self {
+        Self { max_not_after_us: settings.max_not_after_us, max_value_len: settings.max_value_len }
+    }
+}
+
+/// The key of the [`LedgerRecord`] of a ledger.
+#[must_use]
+pub fn ledger_key(name: &LedgerName) -> Vec<u8> {
+    [LEDGER_PREFIX, name.as_str().as_bytes()].concat()
+}
+
+/// Why the settings or the record of a ledger are invalid.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum RecordError {
+    #[error("max_not_after_us must be 1 to {most}, not {found}")]
+    MaxNotAfter { most: u64, found: u64 },
+    #[error("max_value_len must be 1 to {MAX_VALUE_LEN}, not {found}")]
+    MaxValueLen { found: u32 },
+    #[error("name and origin must be {name} and {origin}")]
+    WrongLedger { name: LedgerName, origin: Origin },
+    #[error("log_vkey: {error}")]
+    LogKey { error: KeyError },
+    #[error("log_vkey: it must be a log's (type 0x01), named {origin}")]
+    WrongLogKey { origin: Origin },
+}
+
+pub(super) fn check_settings(record: &SettingsRecord) -> Result<Settings, RecordError> {
+    let most = MAX_NOT_AFTER.get();
+    if !(1..=most).contains(&record.max_not_after_us) {
+        return Err(RecordError::MaxNotAfter { most, found: record.max_not_after_us });
+    }
+    if !(1..=MAX_VALUE_LEN).contains(&record.max_value_len) {
+        return Err(RecordError::MaxValueLen { found: record.max_value_len });
+    }
+    let SettingsRecord { max_not_after_us, max_value_len } = *record;
+    Ok(Settings { max_not_after_us, max_value_len })
+}
+
+pub(super) fn check_ledger(
+    record: &LedgerRecord,
+    name: &LedgerName,
+    origin: &ClusterOrigin,
+) -> Result<(), RecordError> {
+    let origin = origin.ledger(name);
+    if record.name != name.as_str() || record.origin != origin.as_str() {
+        return Err(RecordError::WrongLedger { name: name.clone(), origin });
+    }
+    let vkey = VerifierKey::parse(&record.log_vkey).map_err(|error| RecordError::LogKey { error })?;
+    if vkey.kind() != SignatureType::Ed25519 || vkey.name() != origin.as_str() {
+        return Err(RecordError::WrongLogKey { origin });
+    }
+    Ok(())
+}
