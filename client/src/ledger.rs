@@ -103,7 +103,9 @@ impl Ledger {
         Ok(Arc::clone(&self.state().await?.policy))
     }
 
-    pub(crate) const fn client(&self) -> &Client {
+    /// The client that this ledger belongs to.
+    #[must_use]
+    pub const fn client(&self) -> &Client {
         &self.client
     }
 

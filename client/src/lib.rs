@@ -156,7 +156,6 @@ pub use quorate_core::{
     authorship::Signer,
     checkpoint::Checkpoint,
     dropped::DroppedLedger,
-    restore::RestoreRecord,
     entry::{CommitLeaf, OpKind},
     evidence::Evidence,
     hash::Hash,
@@ -165,6 +164,7 @@ pub use quorate_core::{
     policy::{CertifiedCheckpoint, Policy},
     position::{LogIndex, Micros, NodeId, Revision, TreeSize},
     receipt::{Receipt, VerifiedReceipt},
+    restore::RestoreRecord,
     state_tree::Query,
 };
 

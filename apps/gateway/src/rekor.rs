@@ -65,7 +65,8 @@ impl Rekor {
 
     pub(crate) async fn sequencer(&self) -> Result<&Arc<Sequencer>, Error> {
         let start = || async {
-            let (log, key) = (Log::open_in(&self.client, &self.config.ledger).await?, Arc::clone(&self.key));
+            let (log, key) =
+                (Log::open(self.client.ledger(&self.config.ledger)).await?, Arc::clone(&self.key));
             // Only a successor or a restore explains another key. Either must not stop the gateway's other interfaces.
             if log.closed().is_empty()
                 && key.find(log.descriptor().key.public_key()).is_none()

@@ -22,7 +22,7 @@ impl LogArgs {
     }
 
     pub(crate) async fn open(&self, client: &Client) -> Result<Log, Error> {
-        Log::open_in(client, self.ledger()).await
+        Log::open(client.ledger(self.ledger())).await
     }
 
     /// For commands that also work without a log, unless one was named. The inner error says why there is none to use.

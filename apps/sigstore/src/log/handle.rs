@@ -3,13 +3,15 @@
 //! A gateway never marks a write as an amendment, whereas a builder can rewrite the head in no other way. Such a value is damage,
 //! and so is every entry of the transaction that wrote it.
 
-use quorate_client::{Client, Ledger, LogIndex, Micros, ReadOptions, Revision, TreeSize, Value};
+use std::sync::{Arc, OnceLock};
+
+use quorate_client::{Ledger, LogIndex, Micros, ReadOptions, TreeSize, Value};
 use quorate_core::tree::Frontier;
 use quorate_keys::Key;
 
 use super::descriptor::Descriptor;
 use super::layout;
-use super::succession::{ClosedLog, Restore, Succession};
+use super::succession::{ClosedLog, Succession};
 use crate::error::Error;
 
 /// A transparency log in a ledger. Reading it needs the role `reader`, and changing it the role `notary`.
@@ -18,22 +20,18 @@ pub struct Log {
     pub(super) ledger: Ledger,
     /// The keys when the log was opened.
     pub(super) opened: Succession,
-    pub(super) restore: Option<Restore>,
+    /// Until a restore is accepted, the client would ask every node for this each time. An acceptance does not change it.
+    pub(super) cut_off_time: Arc<OnceLock<Micros>>,
 }
 
 impl Log {
     /// The ledger that holds the log unless another is named.
     pub const DEFAULT_LEDGER: &str = "sigstore";
 
-    /// Opens the log in the ledger with this name, or fails with [`Error::NoLog`].
-    pub async fn open_in(client: &Client, ledger: &str) -> Result<Self, Error> {
-        Ok(Self { restore: Some(Restore::of(client)), ..Self::open(client.ledger(ledger)).await? })
-    }
-
-    /// Like [`Self::open_in`], for readers. This handle cannot ask the cluster whether it was restored, so do not append with it.
+    /// Opens the log in a ledger, or fails with [`Error::NoLog`].
     pub async fn open(ledger: Ledger) -> Result<Self, Error> {
         match Succession::read(&ledger, ReadOptions::new()).await {
-            Ok(Some(opened)) => Ok(Self { ledger, opened, restore: None }),
+            Ok(Some(opened)) => Ok(Self { ledger, opened, cut_off_time: Arc::default() }),
             Ok(None) | Err(Error::Client(quorate_client::Error::NotFound { .. })) => {
                 Err(Error::NoLog(ledger.name().to_owned()))
             }
@@ -54,6 +52,29 @@ impl Log {
     /// The number of entries.
     pub async fn size(&self) -> Result<TreeSize, Error> {
         Ok(self.tree().await?.size())
+    }
+
+    /// Whether the cluster was restored or recovered while the log's current key was in force. If so, the log needs a successor.
+    pub async fn is_inherited(&self) -> Result<bool, Error> {
+        Ok(self.cut_off(&self.succession().await?).await?.is_some())
+    }
+
+    /// The keys as they are now. A handle can outlive any number of successors.
+    pub(super) async fn succession(&self) -> Result<Succession, Error> {
+        self.opened.updated(&self.ledger.get(layout::SUCCESSORS, ReadOptions::new()).await?)
+    }
+
+    /// If a restore has inherited the current key, the time of the last transaction that it kept. Acceptance does not change this.
+    pub(super) async fn cut_off(&self, keys: &Succession) -> Result<Option<Micros>, Error> {
+        let cut_off = match self.cut_off_time.get() {
+            Some(known) => *known,
+            None => match self.ledger.client().restore().await? {
+                Some(restore) => *self.cut_off_time.get_or_init(|| Micros::new(restore.cut_off_time)),
+                None => return Ok(None),
+            },
+        };
+        let (_, recorded) = write_at(&self.ledger, &keys.record(), keys.since).await?;
+        Ok((recorded <= cut_off).then_some(cut_off))
     }
 
     pub(super) async fn tree(&self) -> Result<Frontier, Error> {
@@ -79,13 +100,6 @@ pub(crate) async fn write_at(
     write
         .and_then(|write| write.value.zip(write.time))
         .ok_or_else(|| Error::Damaged(format!("transaction {transaction} did not write {key}")))
-}
-
-/// Requires that a key still holds the first value that was written to it.
-pub(super) fn written_once(key: impl AsRef<[u8]>, value: Option<Value>) -> Result<Value, Error> {
-    value
-        .filter(|value| value.revision == Revision::FIRST && !value.is_amendment())
-        .ok_or_else(|| Error::damaged_key(key))
 }
 
 /// Decodes a value of the head, which must exist.

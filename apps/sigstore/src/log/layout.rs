@@ -1,6 +1,6 @@
 //! The keys under which a log is stored. Their format is stable, and `docs/sigstore.md` describes it.
 
-use quorate_client::{Hash, TreeSize};
+use quorate_client::{Hash, Revision, TreeSize, Value};
 use quorate_core::hash::sha256;
 use quorate_core::tree::Frontier;
 use quorate_keys::Key;
@@ -67,4 +67,11 @@ pub(crate) fn decode_head(value: &[u8]) -> Result<Frontier, Error> {
             .ok()
     };
     decode().ok_or_else(|| Error::damaged_key(HEAD))
+}
+
+/// Requires that a key still holds the first value that was written to it.
+pub(super) fn written_once(key: impl AsRef<[u8]>, value: Option<Value>) -> Result<Value, Error> {
+    value
+        .filter(|value| value.revision == Revision::FIRST && !value.is_amendment())
+        .ok_or_else(|| Error::damaged_key(key))
 }

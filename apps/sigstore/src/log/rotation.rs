@@ -53,7 +53,7 @@ impl Rotation {
         let sync = || directory.sync_all().map_err(FileError::io("sync", &self.directory));
         let files =
             ClientFiles::read(&self.directory, self.trusted_root.as_ref(), self.signing_config.as_ref())?;
-        let mut log = Log::open_in(client, ledger).await?;
+        let mut log = Log::open(client.ledger(ledger)).await?;
         let is_inherited = log.cut_off(&log.opened).await?.is_some();
         let current = log.descriptor();
         // `Setup` changes the port and the path only in the files.

@@ -14,8 +14,8 @@ use quorate_time::rfc3339;
 use serde::{Serialize, Serializer};
 use serde_json::json;
 
-use super::handle::{Log, written_once};
-use super::layout;
+use super::handle::Log;
+use super::layout::{self, written_once};
 use crate::error::Error;
 use crate::format::entry::Entry;
 use crate::rehash::rehash;

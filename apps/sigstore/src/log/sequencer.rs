@@ -81,7 +81,7 @@ struct Worker {
 }
 
 impl Sequencer {
-    /// Starts a sequencer that works until `key` is closed. `log` should come from [`Log::open_in`].
+    /// Starts a sequencer that works until `key` is closed.
     ///
     /// This must run within a Tokio runtime.
     pub fn start(log: Log, key: SecretKey) -> Result<Self, Error> {

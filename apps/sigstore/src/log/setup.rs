@@ -4,6 +4,7 @@
 //! may have signed for another log is never reused.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use quorate_client::files::{create_directory, read_text, write_secret};
 use quorate_client::{Client, Ledger, Precondition, PutOptions, Transaction};
@@ -14,7 +15,7 @@ use super::client_files::{self, ClientFiles};
 use super::descriptor::Descriptor;
 use super::handle::Log;
 use super::layout;
-use super::succession::{Restore, Succession};
+use super::succession::Succession;
 use crate::error::Error;
 use crate::format::json::encode;
 use crate::signer::registry::Signers;
@@ -44,7 +45,7 @@ impl Setup {
     pub async fn run(&self, client: &Client, ledger: &str) -> Result<Log, Error> {
         let files =
             ClientFiles::read(&self.directory, self.trusted_root.as_ref(), self.signing_config.as_ref())?;
-        let log = match Log::open_in(client, ledger).await {
+        let log = match Log::open(client.ledger(ledger)).await {
             Err(Error::NoLog(_)) => self.create(client, client.ledger(ledger)).await?,
             opened => opened?,
         };
@@ -95,10 +96,6 @@ impl Setup {
             transaction = transaction.put_reserved(key, value, PutOptions::new()).precondition(unwritten);
         }
         let committed = ledger.commit(transaction.seal(layout::SIGNERS)).await?;
-        Ok(Log {
-            ledger,
-            opened: Succession::new(descriptor, committed.index),
-            restore: Some(Restore::of(client)),
-        })
+        Ok(Log { ledger, opened: Succession::new(descriptor, committed.index), cut_off_time: Arc::default() })
     }
 }

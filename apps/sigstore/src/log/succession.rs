@@ -4,16 +4,13 @@
 //! which it was closed. A key that was in force when the cluster was restored may have signed entries that the restore lost, so it
 //! must never sign again.
 
-use std::sync::{Arc, OnceLock};
-
-use quorate_client::{Client, Ledger, LogIndex, Micros, Read, ReadOptions, TreeSize, Value};
+use quorate_client::{Ledger, LogIndex, Micros, Read, ReadOptions, TreeSize, Value};
 use quorate_core::tree::Frontier;
 use quorate_keys::Key;
 use serde::{Deserialize, Serialize};
 
 use super::descriptor::{Descriptor, Stored};
-use super::handle::{Log, write_at, written_once};
-use super::layout;
+use super::layout::{self, written_once};
 use crate::error::Error;
 use crate::format::json;
 
@@ -37,15 +34,7 @@ pub(super) struct Succession {
     pub(super) closed: Vec<ClosedLog>,
     pub(super) current: Descriptor,
     /// The transaction that recorded the current key.
-    since: LogIndex,
-}
-
-/// Finds out whether the cluster was restored.
-#[derive(Debug, Clone)]
-pub(super) struct Restore {
-    client: Client,
-    /// Until a restore is accepted, the client would ask every node each time. An acceptance does not change this time.
-    cut_off: Arc<OnceLock<Micros>>,
+    pub(super) since: LogIndex,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -142,45 +131,8 @@ impl Succession {
         self.descriptors().any(|descriptor| descriptor.key.public_key() == public_key)
     }
 
-    const fn record(&self) -> Key {
+    pub(super) const fn record(&self) -> Key {
         if self.closed.is_empty() { layout::DESCRIPTOR } else { layout::SUCCESSORS }
-    }
-}
-
-impl Restore {
-    pub(super) fn of(client: &Client) -> Self {
-        Self { client: client.clone(), cut_off: Arc::default() }
-    }
-
-    async fn cut_off(&self) -> Result<Option<Micros>, Error> {
-        if let Some(known) = self.cut_off.get() {
-            return Ok(Some(*known));
-        }
-        let record = self.client.restore().await?;
-        Ok(record.map(|record| *self.cut_off.get_or_init(|| Micros::new(record.cut_off_time))))
-    }
-}
-
-impl Log {
-    /// Whether the cluster was restored or recovered while the log's current key was in force. If so, the log needs a successor.
-    pub async fn is_inherited(&self) -> Result<bool, Error> {
-        if self.restore.is_none() {
-            return Err(Error::invalid("Sigstore log", "open it with Log::open_in to learn of a restore"));
-        }
-        Ok(self.cut_off(&self.succession().await?).await?.is_some())
-    }
-
-    /// The keys as they are now. A handle can outlive any number of successors.
-    pub(super) async fn succession(&self) -> Result<Succession, Error> {
-        self.opened.updated(&self.ledger.get(layout::SUCCESSORS, ReadOptions::new()).await?)
-    }
-
-    /// If a restore has inherited the current key, the time of the last transaction that it kept. Acceptance does not change this.
-    pub(super) async fn cut_off(&self, keys: &Succession) -> Result<Option<Micros>, Error> {
-        let Some(restore) = &self.restore else { return Ok(None) };
-        let Some(cut_off) = restore.cut_off().await? else { return Ok(None) };
-        let (_, recorded) = write_at(&self.ledger, &keys.record(), keys.since).await?;
-        Ok((recorded <= cut_off).then_some(cut_off))
     }
 }
 

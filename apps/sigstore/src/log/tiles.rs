@@ -7,8 +7,8 @@ use quorate_client::{Query, ReadOptions};
 use quorate_core::hash::leaf_hash;
 use quorate_core::tree::tile::{TileKind, TilePath, WIDTH};
 
-use super::handle::{Log, written_once};
-use super::layout;
+use super::handle::Log;
+use super::layout::{self, written_once};
 use crate::error::Error;
 
 impl Log {

@@ -5,8 +5,8 @@ use quorate_core::proof::inclusion;
 use quorate_core::tree::Frontier;
 
 use super::descriptor::Descriptor;
-use super::handle::{Log, written_once};
-use super::layout;
+use super::handle::Log;
+use super::layout::{self, written_once};
 use super::search::LoggedEntry;
 use super::succession::Succession;
 use crate::error::Error;

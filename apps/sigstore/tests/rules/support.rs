@@ -130,7 +130,7 @@ impl Fixture {
     /// The same log in a cluster that was restored just now, with a new client.
     pub(crate) async fn restore(self) -> Self {
         self.cluster.mark_restored();
-        Self { log: Log::open_in(&self.cluster.client(), Log::DEFAULT_LEDGER).await.unwrap(), ..self }
+        Self { log: Log::open(self.cluster.client().ledger(Log::DEFAULT_LEDGER)).await.unwrap(), ..self }
     }
 
     pub(crate) fn sequencer(&self) -> Sequencer {
