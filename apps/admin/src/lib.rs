@@ -9,6 +9,7 @@
 //! | [`capacity`] | estimate the disk, memory and network that a workload needs |
 //! | [`hardening`] | harden a cluster, and maintain its administrator keys |
 //! | [`policy`] | select the administrators that an exported trust policy names |
+//! | [`restore`] | reapply the untrusts, erasures and revocations that a restore has lost |
 //! | [`retention`] | erase many values by prefix, by age or from a list |
 //!
 //! [`quorate_archive`] verifies, exports and imports backups offline.
@@ -19,4 +20,5 @@ pub mod backup;
 pub mod capacity;
 pub mod hardening;
 pub mod policy;
+pub mod restore;
 pub mod retention;

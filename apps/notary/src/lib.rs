@@ -64,8 +64,8 @@ pub use {
     error::{Error, GitError, ImageError, SourceError},
     notary::{
         Authentication, Claim, Endorsement, Filter, Finding, Inspection, ListedRecord, Lookup, Migration,
-        NotarizeOptions, Notary, Recorded, Records, Requirements, Retractable, Retracted, RetractedCounts,
-        RetractionPlan, RetrustPolicy, receipt_file,
+        NotarizeOptions, Notary, Reapplied, Recorded, Records, Requirements, Retractable, Retracted,
+        RetractedCounts, RetractionPlan, RetrustPolicy, Withdrawn, receipt_file,
     },
     observer::{Notice, Observer, Skipped, Stage},
     source::{Artifacts, ParsedSbom, Source, Unchecked, parse_sbom},

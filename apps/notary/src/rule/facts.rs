@@ -108,6 +108,11 @@ impl Facts {
         self.view
     }
 
+    #[cfg(feature = "client")]
+    pub(super) const fn view(&self) -> &View {
+        &self.view
+    }
+
     /// Applies the rule to the records of each artifact.
     pub fn judge(&self, artifacts: &[Artifact]) -> Result<Vec<Judgement>, Needs> {
         let mut needs = self.needs();

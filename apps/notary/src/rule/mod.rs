@@ -10,6 +10,8 @@ mod assessment;
 mod facts;
 mod history;
 mod judge;
+#[cfg(feature = "client")]
+mod lost;
 mod parsed_file;
 mod plan;
 mod profile;
@@ -27,6 +29,10 @@ pub use assessment::Assessment;
 pub use facts::{Facts, Needs};
 pub use history::{Content, Write};
 pub use judge::{Judgement, Withdrawal};
+#[cfg(feature = "client")]
+pub(crate) use lost::LostArtifact;
+#[cfg(feature = "client")]
+pub use lost::{LoggedOperation, LostFacts, LostLog};
 pub use parsed_file::{ParsedFile, is_of_type};
 pub use plan::Plan;
 pub use profile::{Components, Concern, Contents, Document, Origin, Profile};

@@ -218,6 +218,28 @@ impl Signers {
             .ok_or_else(|| Error::invalid("signer", format!("{signer} is not untrusted")))
     }
 
+    /// Repeats the untrusts and removals in a sequence of earlier revisions, but nothing that admits a signer. Describes each change.
+    pub fn restrict_as(&mut self, revisions: &[Self]) -> Vec<String> {
+        let mut changes = Vec::new();
+        for (before, after) in revisions.iter().zip(revisions.iter().skip(1)) {
+            for (signer, since) in
+                after.untrusted.iter().filter(|(signer, since)| before.untrusted.get(signer) != Some(since))
+            {
+                if self.untrusted.get(signer).is_none_or(|current| current > since) {
+                    self.untrusted.insert(signer.clone(), *since);
+                    changes.push(format!("untrust the Sigstore signer {signer}"));
+                }
+            }
+            for (name, rule) in
+                before.registrations().filter(|(name, rule)| !after.rules_of(name).contains(rule))
+            {
+                let removed = self.rules.extract_if(.., |label, own| name_in(label) == name && own == rule);
+                changes.extend(removed.map(|_| format!("remove {rule} from the Sigstore signer {name}")));
+            }
+        }
+        changes
+    }
+
     /// The status of a signature that the ledger recorded at `time`.
     pub fn standing(&self, credential: &Credential, time: Micros) -> Standing {
         match self.untrusted_since(credential) {

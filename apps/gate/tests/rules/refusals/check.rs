@@ -81,7 +81,7 @@ pub(super) fn assert_holds(steps: &[Step]) {
     }
 }
 
-fn variable<T: std::str::FromStr<Err: Debug>>(name: &str, default: T) -> T {
+pub(super) fn variable<T: std::str::FromStr<Err: Debug>>(name: &str, default: T) -> T {
     std::env::var(name).map_or(default, |text| text.parse().expect(name))
 }
 

@@ -16,5 +16,6 @@ mod model;
 mod operation;
 mod permissions;
 mod regressions;
+mod restore;
 mod universe;
 mod world;

@@ -40,7 +40,7 @@ pub(super) struct World {
     /// The client that observes. It writes nothing.
     pub(super) client: Client,
     cluster: MemoryCluster,
-    clients: BTreeMap<Actor, Client>,
+    pub(super) clients: BTreeMap<Actor, Client>,
     sequencer: Sequencer,
     signing_keys: Vec<(Actor, KeyPair)>,
     /// The author of each step, and the index and time of its transactions.

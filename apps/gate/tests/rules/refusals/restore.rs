@@ -1,0 +1,160 @@
+//! A restore loses the end of a random sequence. Once its refusals are reapplied, the gates must refuse all that they refused before.
+
+use std::cell::Cell;
+use std::convert::Infallible;
+
+use futures::TryStreamExt as _;
+use proptest::prelude::*;
+use proptest::test_runner::{RngSeed, TestRunner};
+use quorate_client::{LogIndex, LogRecord, OpKind, Transaction, TransactionRecord};
+use quorate_core::entry::Operation;
+use quorate_gate::{Enforcement, Gate, GatePolicy};
+use quorate_notary::Notary;
+use quorate_notary::rule::{LoggedOperation, LostFacts, LostLog};
+
+use super::check::variable;
+use super::generate::sequence;
+use super::operation::Step;
+use super::universe::{Actor, VIEWS};
+use super::world::{LEDGER, World};
+
+const DEFAULT_CASES: u32 = 24;
+/// The first refuses only for adverse facts. Under the last, any fact that is stored again could confer trust.
+const POLICIES: [&str; 4] = [
+    "unknown = 'allow'",
+    "unknown = 'allow'\ncomponents = 'ignore'",
+    "mode = 'enforce'",
+    "components = 'require'",
+];
+
+struct Source {
+    transactions: Vec<TransactionRecord>,
+    cut_off: LogIndex,
+}
+
+impl LostLog for Source {
+    type Error = Infallible;
+
+    fn cut_off(&self) -> LogIndex {
+        self.cut_off
+    }
+
+    fn read(&self, each: &mut dyn FnMut(LoggedOperation<'_>)) -> Result<(), Infallible> {
+        for transaction in &self.transactions {
+            for logged in &transaction.operations {
+                let operation = &Operation {
+                    kind: logged.kind,
+                    revision: logged.revision,
+                    prev_index: logged.prev_index,
+                    expires_at: logged.expires_at,
+                    value_len: logged.value_len,
+                    value_digest: logged.value_digest,
+                    key: logged.key.to_vec(),
+                };
+                let content = logged.value.as_ref().map(|value| (&value.value, &value.attributes));
+                each(LoggedOperation {
+                    index: transaction.index,
+                    time: transaction.time,
+                    operation,
+                    content,
+                });
+            }
+        }
+        Ok(())
+    }
+}
+
+#[test]
+fn a_restore_loses_no_refusal_silently_and_reapplying_confers_no_trust() {
+    let config = ProptestConfig {
+        cases: variable("QUORATE_MODEL_CASES", DEFAULT_CASES),
+        rng_seed: RngSeed::Fixed(variable("QUORATE_MODEL_SEED", 1)),
+        failure_persistence: None,
+        max_shrink_iters: 0,
+        ..ProptestConfig::default()
+    };
+    let regained = Cell::new(0);
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let result = TestRunner::new(config).run(&(sequence(), 0_usize..100), |(steps, percent)| {
+        let kept = steps.len() * percent / 100;
+        let checked = runtime.block_on(check(&steps, kept));
+        regained.set(
+            regained.get()
+                + checked.map_err(|problem| TestCaseError::fail(format!("{kept} steps kept: {problem}")))?,
+        );
+        Ok(())
+    });
+    result.unwrap();
+    assert!(regained.get() >= 50, "the restores lost only {} refusals", regained.get());
+}
+
+/// Returns the number of refusals that were lost and reapplied.
+async fn check(steps: &[Step], kept: usize) -> Result<usize, String> {
+    let old = run(steps).await;
+    let restored = run(&steps[..kept]).await;
+    let cut_off = log(&restored).await.last().and_then(|last| last.index.next()).unwrap_or_default();
+    let source = Source { transactions: log(&old).await, cut_off };
+    let before = refusals(&restored).await;
+
+    let ledger = restored.clients[&Actor::Administrator].ledger(LEDGER);
+    for transaction in source.transactions.iter().filter(|it| it.index >= cut_off) {
+        let erasures = transaction.operations.iter().filter(|it| it.kind == OpKind::Erase);
+        for erasure in erasures.filter(|it| it.prev_index < Some(cut_off)) {
+            ledger.commit(Transaction::new().erase(erasure.key.clone(), erasure.revision)).await.ok();
+        }
+    }
+    let Ok(lost) = LostFacts::read(&source);
+    let notary = Notary::new(ledger);
+    let size = log(&restored).await.len();
+    let planned = notary.reapply(&lost, true).await.unwrap();
+    assert_eq!(log(&restored).await.len(), size, "a dry run wrote something");
+    let reapplied = notary.reapply(&lost, false).await.unwrap();
+    assert_eq!(planned.writes_nothing(), reapplied.writes_nothing());
+    let repeated = notary.reapply(&lost, false).await.unwrap();
+    if !repeated.writes_nothing() {
+        return Err(format!("a repetition wrote {repeated:?}"));
+    }
+
+    let after = refusals(&restored).await;
+    let mut regained = 0;
+    for (((what, then), (_, before)), (_, after)) in refusals(&old).await.into_iter().zip(before).zip(after) {
+        if before && !after {
+            return Err(format!("reapplying conferred trust: {what}"));
+        }
+        if then && !after && reapplied.manual.is_empty() {
+            return Err(format!("a refusal was lost: {what}; {reapplied:?}"));
+        }
+        regained += usize::from(then && after && !before);
+    }
+    Ok(regained)
+}
+
+async fn run(steps: &[Step]) -> World {
+    let mut world = World::new(false).await;
+    for step in steps {
+        world.step(step).await;
+    }
+    world
+}
+
+async fn log(world: &World) -> Vec<TransactionRecord> {
+    let leaves = world.client.ledger(LEDGER).transactions(LogIndex::default(), None, true);
+    let transaction = |leaf| if let LogRecord::Transaction(it) = leaf { Some(it) } else { None };
+    leaves.try_collect::<Vec<_>>().await.unwrap().into_iter().filter_map(transaction).collect()
+}
+
+/// Whether each view is refused, under each policy, with and without break-glass.
+async fn refusals(world: &World) -> Vec<(String, bool)> {
+    let mut all = Vec::new();
+    for policy in POLICIES {
+        let gate = Gate::new(&world.client, GatePolicy::parse(policy).unwrap(), LEDGER, None);
+        let report = gate.check(&VIEWS.map(|view| world.files.artifact(view)).to_vec().into()).await;
+        assert!(report.failure.is_none(), "{:?}", report.failure);
+        for (view, decision) in VIEWS.iter().zip(&report.decisions) {
+            for mode in [Enforcement::Enforce, Enforcement::BreakGlass] {
+                all.push((format!("{view:?} under {policy:?}, {mode:?}"), !decision.passes(mode)));
+            }
+        }
+    }
+    all
+}
