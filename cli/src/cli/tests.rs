@@ -25,6 +25,7 @@ fn clap_finds_no_contradiction_in_it() {
 fn the_pages_that_need_other_machines_spell_their_commands_right() {
     let pages = [
         include_str!("../../../docs/operations/backup.md"),
+        include_str!("../../../docs/operations/restore.md"),
         include_str!("../../../docs/operations/jobs.md"),
         include_str!("../../../docs/operations/keeping-backups.md"),
         include_str!("../../../docs/operations/quorum-loss.md"),

@@ -22,6 +22,9 @@ use crate::output::profile::Concern;
 use crate::output::{Table, text, time};
 use crate::session::{Session, online};
 
+/// Unlike a gate, this command only warns about a restore, so it does not wait long to find out.
+const RESTORE_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// Check that artifacts are recorded as trusted
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -166,6 +169,9 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     }
     online(global, async |session| {
         let watch = Stopwatch::start();
+        let client = session.client.clone();
+        let restore =
+            tokio::spawn(async move { tokio::time::timeout(RESTORE_TIMEOUT, client.restore()).await });
         let artifacts = args.artifacts.hash(session.output).await?;
         let requirements = Requirements {
             signer: args.signer.clone(),
@@ -187,6 +193,11 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             notary.save_receipts(&authentication, directory).await?;
             membership::save_in(session, directory).await;
         }
+        if matches!(restore.await, Ok(Ok(Ok(Some(restore)))) if !restore.accepted) {
+            session.output.warn(
+                "the cluster was restored and may have lost untrusts; no administrator has accepted that yet (docs/operations/restore.md)",
+            );
+        }
         report(session, args, &authentication, warnings(&artifacts), watch.elapsed())
     })
 }
@@ -199,6 +210,9 @@ async fn verify_bundles(session: &Session, args: &Args) -> Result<Vec<VerifiedBu
                 // An image can also carry its vendor's signatures. They count for nothing here.
                 Err(error @ quorate_sigstore::Error::NotLogged(_)) => {
                     session.output.warn(&format!("{}: {error}", path.display()))
+                }
+                Err(error @ quorate_sigstore::Error::Lost(_)) => {
+                    session.output.warn(&format!("{}: {error}; sign the artifact again", path.display()))
                 }
                 result => verified.push(result.map_err(CliError::in_file(path))?),
             }

@@ -1,17 +1,19 @@
 //! `quorate backup`: copies of a whole cluster that can be verified offline.
 //!
 //! Contract: `create` verifies what it writes as any client does; `verify` needs neither network nor node; `restore`
-//! makes a new cluster that continues the same history.
+//! makes a new cluster that continues the same history; `reconcile` and `accept` deal with what that history lacks.
 
 use clap::Subcommand;
 
 use crate::args::Global;
 use crate::error::{CliError, Exit};
 
+mod accept;
 mod create;
 pub(crate) mod destination;
 mod export;
 mod follow;
+mod reconcile;
 #[cfg(feature = "server")]
 mod restore;
 mod verify;
@@ -33,6 +35,8 @@ enum Command {
     Verify(verify::Args),
     #[cfg(feature = "server")]
     Restore(restore::Args),
+    Reconcile(reconcile::Args),
+    Accept(accept::Args),
     Export(export::ExportArgs),
     Import(export::ImportArgs),
 }
@@ -43,6 +47,8 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         Command::Verify(args) => verify::run(global, args),
         #[cfg(feature = "server")]
         Command::Restore(args) => restore::run(global, args),
+        Command::Reconcile(args) => reconcile::run(global, args),
+        Command::Accept(args) => accept::run(global, args),
         Command::Export(args) => export::export(global, args),
         Command::Import(args) => export::import(global, args),
     }

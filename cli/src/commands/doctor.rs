@@ -20,6 +20,7 @@ use crate::session::Session;
 
 #[cfg(feature = "server")]
 mod node;
+mod restore;
 mod sigstore;
 mod untrusts;
 
@@ -87,6 +88,7 @@ async fn examine(global: &Global, args: &Args) -> Result<Diagnosis, CliError> {
             let mut diagnosis = diagnosis::examine(&session.client, session.ledger_name.as_str(), None).await;
             // Reads from a failing cluster would only delay the report.
             if diagnosis.findings.iter().all(|finding| finding.verdict != Verdict::Fail) {
+                diagnosis.findings.extend(restore::examine(&session.client).await);
                 diagnosis.findings.extend(expiry::examine(&session.client).await);
                 diagnosis.findings.extend(sigstore::examine(&session.client).await);
                 diagnosis.findings.extend(untrusts::examine(&session).await);

@@ -395,6 +395,16 @@ groups:
           summary: "The audit of ledger {{ $labels.ledger }} is not up to date"
           description: "quorate_audit_ready: 1 while the audit is up to date and nothing is wrong."
           runbook_url: "https://github.com/quorate/quorate/tree/main/docs/operations/auditor.md#monitoring-it"
+      - alert: QuorateRestoreNotAccepted
+        expr: |-
+          max by (job) (quorate_restore_pending) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A restore may have lost untrusts, erasures and revocations, and awaits acceptance"
+          description: "quorate_restore_pending: 1 while the restore or recovery that created the cluster awaits acceptance."
+          runbook_url: "https://github.com/quorate/quorate/tree/main/docs/operations/restore.md#accepting-the-restore"
       - alert: QuorateBackupBehind
         expr: |-
           quorate_backup_lag_seconds > 10 or (up == 0 and on (job, instance) last_over_time(quorate_backup_lag_seconds[7d]))

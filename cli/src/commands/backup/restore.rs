@@ -146,7 +146,9 @@ impl Continued {
              under lineage/{lineage}\n\n{steps}\nClients of {previous} do not trust it until they are given the policies \
              and authority.crt in {out}/client.\n\nPrincipals keep their roles and their duty to sign, but no key of {previous} is \
              valid here: create new ones with `quorate access key NAME`. Its issuers (identity providers and CAs) are disabled: \
-             review them with `quorate access issuer list`, then run `quorate access issuer enable NAME`.\n{hardening}"
+             review them with `quorate access issuer list`, then run `quorate access issuer enable NAME`.\n{hardening}\n\
+             Untrusts, erasures and revocations that {previous} made later are lost. Reapply them with `quorate backup reconcile`, \
+             then run `quorate backup accept`. Until then, gates may refuse everything (docs/operations/restore.md).\n"
         )
     }
 }

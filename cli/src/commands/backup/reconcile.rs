@@ -1,0 +1,274 @@
+//! `quorate backup reconcile`: reapplies the refusals that a restore has lost.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use quorate_admin::restore::{Changes, LedgerChanges, ReconcileError, Reconciliation};
+use quorate_archive::{Archive, Folder};
+use quorate_archive_s3::Location;
+use quorate_context::policy_files;
+use quorate_core::policy::Policy;
+use serde::Serialize;
+
+use crate::args::{Global, IdentityArgs};
+use crate::confirm::ask_yes;
+use crate::error::{CliError, Exit};
+use crate::output::text;
+use crate::session::online;
+use crate::termination::on_termination;
+
+/// The text output names this many items of each kind. JSON output has all.
+const SHOWN: usize = 20;
+
+/// Reapply the untrusts, erasures and revocations that a restore has lost
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Run this as an administrator of the restored or recovered cluster, once for each source that may be
+newer than what was restored. The source is verified under the old cluster's policy. The command
+never confers trust or grants access, and can be repeated. Afterwards, run `quorate backup accept`.
+
+Exits with code 1 if steps remain for you to take. docs/operations/restore.md has the details.
+
+  quorate backup reconcile /backup/continuous --old-policy old/client/default.policy --dry-run
+  quorate backup reconcile old/node-3/quorate.toml --old-policy old/client/default.policy --yes")]
+pub(super) struct Args {
+    /// A backup (a directory or s3://BUCKET/PREFIX), an export, or a stopped node's configuration file
+    source: Location,
+
+    /// Trust policy of the cluster that the source belongs to
+    #[arg(long, value_name = "FILE", required = true, value_delimiter = ',')]
+    old_policy: Vec<PathBuf>,
+
+    /// Ignore the lost transactions of this principal, whose key was stolen; may be repeated
+    #[arg(long = "except-author", value_name = "PRINCIPAL")]
+    except_authors: Vec<String>,
+
+    /// Show the changes without making them
+    #[arg(long)]
+    dry_run: bool,
+
+    /// Do not ask for confirmation
+    #[arg(long, conflicts_with = "dry_run")]
+    yes: bool,
+
+    /// Directory for a temporary, unencrypted copy of an export or a node [default: $TMPDIR]
+    #[arg(long, value_name = "DIR")]
+    work_dir: Option<PathBuf>,
+
+    #[command(flatten)]
+    identities: IdentityArgs,
+}
+
+/// The document `reconciled`.
+#[derive(Debug, Serialize)]
+struct Document {
+    source: String,
+    dry_run: bool,
+    changed: bool,
+    ledgers: Vec<LedgerDocument>,
+    revoked: Vec<String>,
+    manual: Vec<String>,
+}
+
+#[derive(Debug, Serialize)]
+struct LedgerDocument {
+    ledger: String,
+    lost_from: String,
+    lost_to: String,
+    erased: BTreeMap<String, usize>,
+    withdrawn: Vec<Withdrawal>,
+    unapproved: Vec<String>,
+    requires_retrust: bool,
+    signers: Vec<String>,
+    lost_documents: usize,
+}
+
+#[derive(Debug, Serialize)]
+struct Withdrawal {
+    name: String,
+    status: &'static str,
+    reason: String,
+}
+
+impl From<ReconcileError> for CliError {
+    fn from(error: ReconcileError) -> Self {
+        match error {
+            ReconcileError::Client(error) => error.into(),
+            ReconcileError::Archive(error) => error.into(),
+            ReconcileError::Access(error) => error.into(),
+            ReconcileError::Unrelated { .. } | ReconcileError::Policy(_) => Self::usage(
+                error,
+                "connect to the restored cluster, and give a source and a policy of the cluster that it replaces",
+            ),
+            ReconcileError::Forked { .. } => Self::unverified(
+                error,
+                "the old cluster had two histories: keep both, and see docs/operations/runbook/diverged-node.md",
+            ),
+            error => Self::other(error),
+        }
+    }
+}
+
+pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
+    let output = global.output();
+    let old_policy = policy_files::load(&args.old_policy)?;
+    let parent = args.work_dir.clone().unwrap_or_else(std::env::temp_dir);
+    let work = tempfile::tempdir_in(&parent).map_err(CliError::io("create a directory in", &parent))?;
+    let copy = work.path().to_owned();
+    let _cleanup = on_termination(move || drop(std::fs::remove_dir_all(&copy)))?;
+    let source = args.open(global, &old_policy, work.path())?;
+    let (changes, dry_run) = online(global, async |session| {
+        let lost = Reconciliation::read(&session.client, &source, &old_policy, &args.except_authors).await?;
+        drop(work);
+        let planned = lost.apply(true).await?;
+        if args.dry_run || planned.writes_nothing() {
+            return Ok((planned, args.dry_run));
+        }
+        let plan = Document::of(&source, planned, true).text();
+        if !args.yes && !ask_yes(output, &format!("{plan}Erasures cannot be undone. Make these changes?"))? {
+            return Err(CliError::usage(
+                "nothing was changed",
+                "review the changes with --dry-run, and confirm them with --yes",
+            ));
+        }
+        Ok((lost.apply(false).await?, false))
+    })?;
+    let document = Document::of(&source, changes, dry_run);
+    output.result("reconciled", &document, Document::text)?;
+    Ok(if document.manual.is_empty() { Exit::Done } else { Exit::Error })
+}
+
+impl Args {
+    /// Every kind of source is read as a backup, so that all are verified in the same way.
+    fn open(&self, global: &Global, old_policy: &Policy, work: &Path) -> Result<Archive, CliError> {
+        let path = PathBuf::from(self.source.to_string());
+        if path.is_file() {
+            return survivor(global, &path, old_policy, work);
+        }
+        if !path.join("export.json").is_file() {
+            return self.identities.open(&self.source, global.output());
+        }
+        quorate_archive::import_with(
+            (&path, &self.identities.read()?),
+            (Arc::new(Folder::new(work)), None),
+            |_| {},
+        )?;
+        Ok(Archive::open(work)?)
+    }
+}
+
+#[cfg(feature = "server")]
+fn survivor(global: &Global, config: &Path, old_policy: &Policy, work: &Path) -> Result<Archive, CliError> {
+    let backup =
+        quorate_node::setup::Survivor::open(config).and_then(|node| node.write_backup(old_policy, work));
+    let backup = backup.map_err(super::refused)?;
+    for (ledger, leaves) in &backup.uncertified {
+        global.output().warn(&format!(
+            "the last {leaves} leaves of ledger {ledger} are ignored, because this node has no certified checkpoint for them"
+        ));
+    }
+    Ok(Archive::open(&backup.directory)?)
+}
+
+#[cfg(not(feature = "server"))]
+fn survivor(_: &Global, _: &Path, _: &Policy, _: &Path) -> Result<Archive, CliError> {
+    Err(crate::client_only::unavailable("backup reconcile with a node's directory"))
+}
+
+impl Document {
+    fn of(source: &Archive, changes: Changes, dry_run: bool) -> Self {
+        Self {
+            source: source.manifest().cluster.to_string(),
+            dry_run,
+            changed: !changes.writes_nothing(),
+            ledgers: changes.ledgers.into_iter().map(LedgerDocument::from).collect(),
+            revoked: changes.revoked,
+            manual: changes.manual,
+        }
+    }
+
+    fn text(&self) -> String {
+        let mut lines = Vec::new();
+        for ledger in &self.ledgers {
+            lines.push(format!(
+                "ledger {}: the restore lost log indexes {} to {}",
+                ledger.ledger, ledger.lost_from, ledger.lost_to
+            ));
+            ledger.add_lines(&mut lines);
+        }
+        if !self.revoked.is_empty() {
+            lines.push("access:".to_owned());
+            add_some(&mut lines, self.revoked.iter().map(|what| format!("revoke {what}")));
+        }
+        lines.push(match (self.changed, self.dry_run) {
+            (false, _) => format!(
+                "nothing to change: this source of {} has no refusal that can be reapplied",
+                self.source
+            ),
+            (true, true) => "these changes have not been made".to_owned(),
+            (true, false) => "these changes have been made".to_owned(),
+        });
+        if !self.manual.is_empty() {
+            lines.push("left for you to do:".to_owned());
+            add_some(&mut lines, self.manual.iter().cloned());
+        } else if !self.dry_run {
+            lines.push("next: reconcile any other source, then run `quorate backup accept`".to_owned());
+        }
+        lines.iter().map(|line| format!("{}\n", text::line(line))).collect()
+    }
+}
+
+impl From<LedgerChanges> for LedgerDocument {
+    fn from(changes: LedgerChanges) -> Self {
+        let withdrawn = changes.artifacts.withdrawn.into_iter();
+        Self {
+            ledger: changes.ledger,
+            lost_from: changes.lost.start.to_string(),
+            lost_to: changes.lost.end.saturating_sub(1).to_string(),
+            erased: changes.erased,
+            withdrawn: withdrawn
+                .map(|it| Withdrawal { name: it.artifact.name, status: it.status.word(), reason: it.reason })
+                .collect(),
+            unapproved: changes.artifacts.unapproved.iter().map(ToString::to_string).collect(),
+            requires_retrust: changes.artifacts.requires_retrust,
+            signers: changes.signers,
+            lost_documents: changes.artifacts.lost_documents,
+        }
+    }
+}
+
+impl LedgerDocument {
+    fn add_lines(&self, lines: &mut Vec<String>) {
+        let erased = |(author, count): (&String, &usize)| {
+            format!("erase {} that {author} had erased", text::count(*count, "value"))
+        };
+        add_some(lines, self.erased.iter().map(erased));
+        add_some(
+            lines,
+            self.withdrawn.iter().map(|it| format!("record {} as {}: {}", it.name, it.status, it.reason)),
+        );
+        add_some(
+            lines,
+            self.unapproved.iter().map(|key| format!("delete the record of {key}, whose approval had ended")),
+        );
+        add_some(lines, self.signers.iter().cloned());
+        if self.requires_retrust {
+            lines.push("  require --retrust".to_owned());
+        }
+        if self.lost_documents > 0 {
+            lines.push(format!(
+                "  SBOMs and attestations that stay lost: {}; store them again, so that later untrusts find their components",
+                self.lost_documents
+            ));
+        }
+    }
+}
+
+fn add_some(lines: &mut Vec<String>, items: impl ExactSizeIterator<Item = String>) {
+    let omitted = items.len().saturating_sub(SHOWN);
+    lines.extend(items.take(SHOWN).map(|item| format!("  {item}")));
+    if omitted > 0 {
+        lines.push(format!("  and {omitted} more, which -o json lists"));
+    }
+}
