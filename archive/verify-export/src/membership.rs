@@ -1,6 +1,6 @@
 //! Reads the membership file of an export (`docs/formats.md`, section 4.5). The core verifies each change.
 
-use std::{fs::File, io::Read as _, path::Path};
+use std::{error::Error, fs::File, io::Read as _, path::Path};
 
 use prost::Message;
 use quorate_core::{
@@ -11,8 +11,6 @@ use quorate_core::{
     note::SignedNote,
     policy::Policy,
 };
-
-use crate::Outcome;
 
 const MAX_BYTES: u64 = 16 << 20;
 const MAX_EPOCHS: usize = 1_000;
@@ -62,7 +60,11 @@ struct Content {
 }
 
 /// The policies for the cosigner sets that the file in `dir` proves, from that of `policy` on. A refused change ends the list.
-pub(crate) fn later_policies(dir: &Path, policy: &Policy, cluster: &ClusterOrigin) -> Outcome<Vec<Policy>> {
+pub(crate) fn later_policies(
+    dir: &Path,
+    policy: &Policy,
+    cluster: &ClusterOrigin,
+) -> Result<Vec<Policy>, Box<dyn Error>> {
     let mut bytes = Vec::new();
     File::open(dir.join(membership_file_name(cluster)))?.take(MAX_BYTES).read_to_end(&mut bytes)?;
     let mut chain = EpochChain::begin(policy.clone(), cluster.clone())?;
@@ -78,7 +80,7 @@ pub(crate) fn later_policies(dir: &Path, policy: &Policy, cluster: &ClusterOrigi
     Ok(policies)
 }
 
-fn link(proof: &[u8]) -> Outcome<EpochLink> {
+fn link(proof: &[u8]) -> Result<EpochLink, Box<dyn Error>> {
     let EpochProof { checkpoint, state_proof, item } = EpochProof::decode(proof)?;
     let Content { salt, attributes, value } = item.content;
     let path = checkpoint.commit_path.iter().map(|hash| Hash::try_from(hash.as_slice()));

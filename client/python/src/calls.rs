@@ -9,7 +9,6 @@ use std::convert::Infallible;
 use std::io::{self, Read as _, Write as _};
 use std::os::fd::AsRawFd as _;
 use std::os::unix::net::UnixStream;
-use std::process;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::available_parallelism;
@@ -26,52 +25,12 @@ use quorate_client::Error;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::errors::to_python;
+use crate::per_process::PerProcess;
 use crate::turns::{Turns, begin};
 use crate::warnings;
 
 /// How long Ctrl-C may go unnoticed.
 const SIGNALS: Duration = Duration::from_millis(100);
-
-/// A value with threads behind it, which a forked process has to make for itself.
-///
-/// The lock is only taken by threads that have the interpreter, and so is never taken while a process is forked.
-pub(crate) struct PerProcess<T>(Mutex<Option<(u32, T)>>);
-
-impl<T: Clone> PerProcess<T> {
-    pub(crate) const fn new() -> Self {
-        Self(Mutex::new(None))
-    }
-
-    pub(crate) fn get<E>(&self, make: impl FnOnce() -> Result<T, E>) -> Result<T, E> {
-        let mut made = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let process = process::id();
-        if let Some((_, value)) = made.as_ref().filter(|(of, _)| *of == process) {
-            return Ok(value.clone());
-        }
-        let value = make()?;
-        // Dropping the parent's would wait for threads that do not exist here.
-        std::mem::forget(made.replace((process, value.clone())));
-        Ok(value)
-    }
-}
-
-impl<T> PerProcess<T> {
-    /// Removes the value, and returns it if this process made it.
-    pub(crate) fn take(&self) -> Option<T> {
-        let (of, value) = self.0.lock().unwrap_or_else(PoisonError::into_inner).take()?;
-        if of == process::id() {
-            return Some(value);
-        }
-        std::mem::forget(value);
-        None
-    }
-}
-
-impl<T> Drop for PerProcess<T> {
-    fn drop(&mut self) {
-        self.take();
-    }
-}
 
 /// The threads that all clients of this process share.
 pub(crate) fn runtime() -> PyResult<&'static Runtime> {

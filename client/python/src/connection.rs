@@ -13,8 +13,9 @@ use quorate_client::{ApiKey, ApiKeyError, Client, ClientBuilder, Ledger, Policy}
 use quorate_context::{ContextError, Trust, endpoint_list, variables};
 use tokio::sync::watch;
 
-use crate::calls::{PerProcess, runtime};
+use crate::calls::runtime;
 use crate::errors::{closed, config_error, seconds, to_python};
+use crate::per_process::PerProcess;
 use crate::warnings;
 
 /// The settings. Certificates, keys and policies are the contents of files.

@@ -13,6 +13,7 @@ mod fork;
 mod gate;
 mod ledger;
 mod notary;
+mod per_process;
 mod receipts;
 mod resume;
 mod settings;

@@ -16,9 +16,10 @@ use quorate_context::membership::{Found, SaveError, directory_of, save_if_needed
 use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
 
-use crate::calls::{Call, PerProcess};
+use crate::calls::Call;
 use crate::connection::policy;
 use crate::errors::{file_error, to_python, unknown_signers, untrusted};
+use crate::per_process::PerProcess;
 
 /// Keys and values; `None` for a key that is proven to have none.
 type Values = Vec<(Vec<u8>, Option<Vec<u8>>)>;
