@@ -1,11 +1,13 @@
 //! A connected client, set up from flags, variables and the context.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use quorate_admin::backup::Archives;
 use quorate_client::{ApiKey, Client, ClientBuilder, Error, Ledger, LogIndex, ReadOptions, TrustStore};
 use quorate_context::Context;
 use quorate_context::identity::identify;
+use quorate_core::name::LedgerName;
 use quorate_notary::Notary;
 
 use crate::args::{ArchiveArgs, Global};
@@ -14,6 +16,9 @@ use crate::output::Output;
 use crate::output::notary::Reporter;
 use crate::renewal::{explain_expiry, stay_logged_in, watch_expiry};
 use crate::{evidence, process};
+
+/// How often an idle command lets its client check for membership changes. The client itself asks at most once a minute.
+const MEMBERSHIP_INTERVAL: Duration = Duration::from_secs(15);
 
 /// What a command that talks to the cluster works with.
 pub(crate) struct Session {
@@ -143,6 +148,7 @@ impl Session {
         let builder = archives.into_iter().fold(builder, ClientBuilder::archives);
         let client = key.into_iter().fold(builder, ClientBuilder::api_key).build()?;
         watch_expiry(client.clone());
+        follow_membership(client.ledger(LedgerName::SYSTEM));
         if global.no_verify {
             output.warn(
                 "--no-verify: responses are shown as one node returns them, without checking their proofs",
@@ -177,6 +183,18 @@ impl Session {
         }
         Ok(())
     }
+}
+
+/// Follows membership changes until the runtime ends. A client learns of new nodes only during a call, so a command that waits
+/// for input would otherwise know no address once all nodes are replaced.
+fn follow_membership(ledger: Ledger) {
+    tokio::spawn(async move {
+        loop {
+            tokio::time::sleep(MEMBERSHIP_INTERVAL).await;
+            // The command's next call reports any error.
+            ledger.policy().await.ok();
+        }
+    });
 }
 
 /// A client with all settings, and its trust store.
