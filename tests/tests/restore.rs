@@ -4,7 +4,7 @@ use std::fs;
 
 use quorate_tests::{cluster::Cluster, shell::Shell};
 
-use crate::credentials::support::{machine, node, ok, operator, restore, run, says};
+use crate::credentials::support::{ISSUER_URL, machine, node, ok, operator, restore, run, says};
 
 const GATE: &str = "authenticate --gate gate.toml";
 
@@ -23,7 +23,7 @@ fn expect(old: &Cluster, shell: &Shell, command: &str, code: i32, words: &str) {
     );
 }
 
-/// A cluster whose backup lacks an untrust, an erasure, a revocation and a whole ledger. Its export `later` has them.
+/// A cluster whose backup lacks untrusts, erasures, revocations, a freeze and a whole ledger. Its export `later` has them.
 fn cluster_with_lost_refusals() -> Cluster {
     let mut old = node();
     let admin = operator(&old);
@@ -35,6 +35,9 @@ fn cluster_with_lost_refusals() -> Cluster {
         "access grant anonymous --role reader --ledger default",
         "access add former --role reader --ledger default --out former.key",
         "access add thief --role eraser --ledger default --out thief.key",
+        &format!("access issuer add ci --url {ISSUER_URL} --name former --claim repository=team/app"),
+        "sigstore create --url http://127.0.0.1:1 --out log",
+        "ledger create closed",
         "notarize good bad",
         "untrust known-bad",
         "put person address",
@@ -42,7 +45,9 @@ fn cluster_with_lost_refusals() -> Cluster {
         "backup create --to backup",
         "untrust bad --reason private-detail",
         "erase person --revision 1 --i-understand person",
-        "access revoke former --role reader --ledger default",
+        "access revoke former --all",
+        "sigstore untrust --identity thief@example.org",
+        "ledger freeze closed",
         "ledger create new",
         "untrust late --ledger new",
     ] {
@@ -84,14 +89,24 @@ fn lost_refusals_are_announced_until_they_are_reapplied_and_accepted() {
     expect(
         &admin,
         "backup reconcile later --old-policy client/default.policy --dry-run",
-        0,
+        1,
         "erase 1 value that thief had erased",
     );
     expect(&admin, reconcile, 2, "nothing was changed");
     expect(&admin, "get person", 0, "address");
-    expect(&admin, &format!("{reconcile} --yes"), 0, "revoke the role reader on default of former");
+    let (code, changes) = within(&old, &admin, &format!("{reconcile} --yes"));
+    for words in [
+        "the role reader on default of former",
+        "revoke the key",
+        "rule of the issuer ci",
+        "run `quorate ledger freeze closed`",
+    ] {
+        assert!(code == 1 && changes.contains(words), "{words}: {changes}");
+    }
+    ok(&admin, "ledger freeze closed");
     expect(&admin, &format!("{reconcile} --yes"), 0, "nothing to change");
 
+    expect(&admin, "sigstore signers", 0, "thief@example.org");
     expect(&unaware, &format!("{GATE} bad"), 4, "fails the rule \"untrusted\"");
     expect(&admin, "authenticate late --ledger new --detailed-exit-codes", 20, "");
     expect(&admin, "get invoice", 0, "amount");

@@ -145,6 +145,9 @@ impl LostLog for SourceLedger<'_> {
 
 #[cfg(test)]
 mod tests {
+    use quorate_core::frozen::FreezeState;
+    use quorate_core::hash::Hash;
+
     use super::*;
 
     fn lineage(previous: &str, sizes: &[(&str, u64)]) -> Lineage {
@@ -158,6 +161,27 @@ mod tests {
             ledgers: sizes.iter().map(ledger).collect(),
             ..Lineage::default()
         }
+    }
+
+    #[test]
+    fn a_source_must_begin_with_the_restored_leaves() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut cluster = quorate_fixtures::archive::Cluster::new(1);
+        let mut root_after = |state| {
+            cluster.freeze(state);
+            cluster.backup(directory.path()).unwrap();
+            Archive::open(directory.path()).unwrap().manifest().ledgers[0].checkpoint().clone()
+        };
+        let restored = root_after(FreezeState::Frozen);
+        let later = root_after(FreezeState::Thawed);
+        let archive = Archive::open(directory.path()).unwrap();
+        let check = |root: Hash| {
+            let root = root.as_bytes().to_vec().into();
+            let kept = LineageLedger { size: restored.size.get(), root, ..LineageLedger::default() };
+            check_prefix(&archive, &archive.manifest().ledgers[0], &kept)
+        };
+        check(restored.root).unwrap();
+        assert!(matches!(check(later.root), Err(ReconcileError::Forked { .. })));
     }
 
     #[test]

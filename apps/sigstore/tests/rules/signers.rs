@@ -193,3 +193,22 @@ async fn a_batch_that_amends_the_head_is_damage() {
         assert!(matches!(replay(&fixture.ledger, LogIndex::new(from)).await, Err(Error::Damaged(_))));
     }
 }
+
+#[test]
+fn lost_untrusts_and_removals_are_repeated_but_nothing_that_admits_a_signer() {
+    let [kept, removed, stolen, added] = [(); 4].map(|()| Key::generate());
+    let mut restored = Signers::default();
+    for (name, key) in [("kept", &kept), ("removed", &removed), ("stolen", &stolen)] {
+        restored.allow(name, &Rule::key(&key.public())).unwrap();
+    }
+    let mut restricted = restored.clone();
+    restricted.remove("removed").unwrap();
+    restricted.untrust(&stolen.id(), Micros::new(5)).unwrap();
+    let mut widened = restored.clone();
+    widened.allow("added", &Rule::key(&added.public())).unwrap();
+
+    let revisions = [restored.clone(), restricted.clone(), widened];
+    assert_eq!(restored.restrict_as(&revisions).len(), 2);
+    assert_eq!(restored, restricted);
+    assert!(restored.restrict_as(&revisions).is_empty());
+}
