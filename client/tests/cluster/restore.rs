@@ -41,6 +41,6 @@ async fn only_a_proof_of_this_clusters_own_state_decides() {
     assert_eq!(asking(&[&inherited.nodes[0], &pending.nodes[1]]).await.unwrap(), Some(record.clone()));
     assert_eq!(asking(&[&pending.nodes[0], &accepted.nodes[1]]).await.unwrap(), Some(acceptance));
 
-    accepted.nodes[0].state().cosigners = vec![1];
+    accepted.nodes.iter().for_each(|node| node.state().cosigners = vec![1]);
     assert_eq!(asking(&[&accepted.nodes[0], &pending.nodes[1]]).await.unwrap(), Some(record));
 }

@@ -80,11 +80,10 @@ mod tests {
         for (position, a) in ALL.iter().enumerate() {
             for b in &ALL[..position] {
                 if a.directory() == b.directory() {
-                    assert_eq!(
-                        (a.owner, a.erasure == Routine),
-                        (b.owner, b.erasure == Routine),
-                        "{a:?} {b:?}"
-                    );
+                    // The nodes give `_privileged` its meaning, and each application has a directory within it.
+                    let is_own = |it: &Family| it.prefix.starts_with(&format!("_privileged/{}/", it.owner));
+                    assert!(a.owner == b.owner || (is_own(a) && is_own(b)), "{a:?} {b:?}");
+                    assert_eq!(a.erasure == Routine, b.erasure == Routine, "{a:?} {b:?}");
                     assert!(
                         !a.prefix.starts_with(b.prefix) && !b.prefix.starts_with(a.prefix),
                         "{a:?} {b:?}"
