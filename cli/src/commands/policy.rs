@@ -76,6 +76,10 @@ which is secret. Put it on any web server, and publish the command that this pri
         /// Output file
         #[arg(long, value_name = "FILE")]
         out: PathBuf,
+
+        /// Keep the policy in the existing file, so that its fingerprint stays valid after nodes are replaced
+        #[arg(long)]
+        keep_policy: bool,
     },
 }
 
@@ -119,7 +123,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     match &args.command {
         Command::Show => show(global, &files, &policy),
         Command::Membership { paths } => membership::run(global, paths),
-        Command::Publish { out } => publish::run(global, out),
+        Command::Publish { out, keep_policy } => publish::run(global, out, *keep_policy),
         Command::Export { out, follow, accept_weaker } => match policy_files::for_ledger(&policy, ledger) {
             Some(policy) if !follow => export(global, policy, out.as_deref()),
             _ => online(global, async |session| {

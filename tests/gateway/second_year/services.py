@@ -141,8 +141,8 @@ class PublicReader:
     def subscribe(self):
         """The file holds the CA certificate, so it is published again when that changes."""
         file = self.site.public / "packages.json"
-        file.unlink(missing_ok=True)
-        published = self.site.admin.json(f"quorate policy publish --ledger packages --out {file}")
+        keep = "--keep-policy" if self.site.id in self.fingerprints else ""
+        published = self.site.admin.json(f"quorate policy publish --ledger packages --out {file} {keep}")
         if self.site.id not in self.fingerprints:
             self.site.admin.sh(f"quorate policy export --ledger packages --out {self.site.first_day}/packages.policy")
         fingerprint = self.fingerprints.setdefault(self.site.id, published["fingerprint"])

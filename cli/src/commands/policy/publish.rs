@@ -7,6 +7,7 @@ use quorate_client::files::{read_text, write_atomically};
 use quorate_client::{CheckpointOptions, MemoryTrust};
 use quorate_context::public::PublicLedger;
 use quorate_context::{ContextError, policy_files};
+use quorate_core::policy::Policy;
 use serde::Serialize;
 
 use crate::args::Global;
@@ -22,7 +23,7 @@ struct Document {
     file: String,
 }
 
-pub(super) fn run(global: &Global, out: &Path) -> Result<Exit, CliError> {
+pub(super) fn run(global: &Global, out: &Path, keep_policy: bool) -> Result<Exit, CliError> {
     let settings = global.settings()?;
     let cacert = certificates_in(&read_text(settings.cacert.as_ref().ok_or(ContextError::NoCaCertificate)?)?);
     online(global, async |session| {
@@ -31,20 +32,37 @@ pub(super) fn run(global: &Global, out: &Path) -> Result<Exit, CliError> {
         let policy = policy
             .ok_or_else(|| CliError::other("the policy of the ledger does not list its log"))?
             .map_err(CliError::other)?;
+        let policy = match (keep_policy || out.is_file()).then(|| published_policy(out)) {
+            Some(published) if keep_policy => published?,
+            Some(Ok(published)) if published.fingerprint() != policy.fingerprint() => {
+                session.output.warn(
+                    "the file gets another policy, so readers need the new fingerprint; --keep-policy would have kept the old one",
+                );
+                policy
+            }
+            _ => policy,
+        };
         let public = settings
             .anonymous_builder()?
             .policy(policy.clone())
             .trust(Arc::new(MemoryTrust::new()))
             .build()?;
-        if public
-            .ledger(ledger)
-            .checkpoint(CheckpointOptions::latest())
-            .await
-            .is_err_and(|error| error.denial().is_some())
-        {
-            let next =
-                format!("`quorate access grant anonymous --role reader --ledger {ledger}` makes it public");
-            return Err(CliError::usage(format!("ledger {ledger} is not public"), next));
+        match public.ledger(ledger).checkpoint(CheckpointOptions::latest()).await {
+            Err(error) if error.denial().is_some() => {
+                let next = format!(
+                    "`quorate access grant anonymous --role reader --ledger {ledger}` makes it public"
+                );
+                return Err(CliError::usage(format!("ledger {ledger} is not public"), next));
+            }
+            Err(error) if keep_policy => {
+                let problem =
+                    format!("the policy in {} does not verify ledger {ledger}: {error}", out.display());
+                return Err(CliError::usage(
+                    problem,
+                    "after a restore, omit --keep-policy and publish the new fingerprint",
+                ));
+            }
+            _ => {}
         }
         let file = PublicLedger { endpoints: settings.endpoints.clone(), cacert, policy: policy.to_string() };
         write_atomically(out, format!("{:#}\n", serde_json::json!(file)).as_bytes())?;
@@ -60,6 +78,18 @@ pub(super) fn run(global: &Global, out: &Path) -> Result<Exit, CliError> {
             ))
         })
     })
+}
+
+fn published_policy(file: &Path) -> Result<Policy, CliError> {
+    let invalid = |problem: String| {
+        CliError::usage(
+            format!("{}: {problem}", file.display()),
+            "--keep-policy needs a file that this command has written",
+        )
+    };
+    let published: PublicLedger =
+        serde_json::from_str(&read_text(file)?).map_err(|error| invalid(error.to_string()))?;
+    Policy::parse(published.policy).map_err(|error| invalid(error.to_string()))
 }
 
 /// Only the certificates of a PEM file, which may hold a private key too.
