@@ -37,7 +37,7 @@ const FENCES: &[Fence] = &[
 ];
 
 /// Packages without runtime, input, output, clock and randomness.
-const PURE: &[&str] = &["core/", "ledger/", "client/verifier/", "foundation/keys/"];
+const PURE: &[&str] = &["core/", "ledger/", "client/verifier/", "foundation/keys/", "apps/notary/versions/"];
 
 /// Licences that a dependency may have, or offer as a choice.
 pub const LICENCES: &[&str] = &[

@@ -27,6 +27,7 @@ const USES_ONLY: &[(&str, &[&str])] = &[
     ("proto/", &["core/"]),
     ("ledger/", &["core/"]),
     ("foundation/keys/", &[]),
+    ("apps/notary/versions/", &[]),
     ("archive/verify-export/", &["core/"]),
     ("client/verifier/", &["core/", "proto/"]),
     ("client/web/wasm/", &["core/", "proto/", "client/verifier/", "apps/notary/", "apps/gate/"]),

@@ -1,14 +1,14 @@
-//! What `notarize` reads: SBOMs and lists of hashes.
+//! What `notarize` reads: SBOMs, lists of hashes and version ranges.
 
 use std::collections::BTreeSet;
 
 use quorate_core::{hash::sha256, text::restore};
-use quorate_notary::{Sbom, hash_list};
+use quorate_notary::{Package, PackageRange, Sbom, hash_list};
 
 use crate::target::Target;
 
-pub(crate) fn targets() -> [Target; 2] {
-    [sboms(), hash_lists()]
+pub(crate) fn targets() -> [Target; 3] {
+    [sboms(), hash_lists(), version_ranges()]
 }
 
 /// Each component is listed once, and known by a digest of its name or by one that the document gives.
@@ -52,6 +52,34 @@ fn hash_lists() -> Target {
             text.lines().filter(|line| !line.trim().is_empty() && !line.starts_with('#')).collect();
         assert_eq!(lines.len(), artifacts.len());
         assert!(lines.iter().zip(&artifacts).all(|(line, artifact)| line.contains(&artifact.key())));
+        true
+    })
+}
+
+/// A range can be stored and typed again, and it covers its package if the version is not known. The input is a type and a range.
+fn version_ranges() -> Target {
+    let seeds = [
+        "npm ^1.2 || >=3.0.0-rc.1 <4,!=3.1.x",
+        "golang go1.21rc2 - v2.0.0+incompatible",
+        "pypi ~=1!1.4.post1,!=1!1.5+local",
+        "maven (,1.0.RC1],[2.0,2.15)",
+        "deb >>1:2.3~rc1+dfsg-4,<<2:1",
+        "rpm vers:rpm/1.0^1|>=0:2-1|<3",
+        "apk <=1.0a_p1-r2",
+        "gem 1.0,1.1",
+    ];
+    Target::new("version-range", seeds, |input| {
+        let text = String::from_utf8_lossy(input);
+        let is_type = |kind: &str| !kind.is_empty() && kind.bytes().all(|byte| byte.is_ascii_lowercase());
+        let Some((kind, versions)) = text.split_once(' ').filter(|(kind, _)| is_type(kind)) else {
+            return false;
+        };
+        let package = Package::parse(&format!("pkg:{kind}/a")).unwrap();
+        let Ok(range) = PackageRange::new(&package, versions) else { return false };
+        let stored = serde_json::to_string(&range).unwrap();
+        assert_eq!(serde_json::from_str::<PackageRange>(&stored).unwrap(), range);
+        assert!(range.coverage(&package).is_covered(), "{range}");
+        assert_eq!(PackageRange::parse(&range.to_string()), Ok(Some(range)));
         true
     })
 }

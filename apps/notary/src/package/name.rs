@@ -162,7 +162,7 @@ fn alphanumeric(text: &str) -> String {
     text.chars().filter(char::is_ascii_alphanumeric).collect()
 }
 
-fn ecosystem(kind: &str) -> &str {
+pub(super) fn ecosystem(kind: &str) -> &str {
     // A type is never decoded, so an escaped character in it would not survive being written and parsed again.
     match kind.split(['%', '@']).next().unwrap_or(kind) {
         "alpine" => "apk",

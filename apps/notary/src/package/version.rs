@@ -44,7 +44,7 @@ impl Version {
     /// `epoch` is the value of the URL's qualifier.
     pub(super) fn new(ecosystem: &str, version: &str, mut epoch: Option<u64>) -> Self {
         let version = fold(version);
-        let mut version = if PLACEHOLDERS.contains(&version.as_str()) { "" } else { &version };
+        let mut version = if is_placeholder(&version) { "" } else { &version };
         if matches!(ecosystem, "alpm" | "deb" | "rpm")
             && let Some((number, rest)) = version.split_once(':')
             && let Ok(number) = number.parse()
@@ -82,6 +82,11 @@ impl Version {
     pub(super) fn major(&self) -> &str {
         split_release(&self.text).0.split('.').next().unwrap_or_default()
     }
+}
+
+/// Whether `version` says that the version is not known.
+pub(super) fn is_placeholder(version: &str) -> bool {
+    version.is_empty() || PLACEHOLDERS.iter().any(|placeholder| version.eq_ignore_ascii_case(placeholder))
 }
 
 /// Whether packages of this type are git repositories, whose versions are tags or commit ids.

@@ -1,0 +1,23 @@
+//! Orders the versions of packages by the rules of their ecosystem, and decides whether a [`Range`] covers one.
+//!
+//! Contract: the crate is pure, and no input makes it panic. A range is stored as a `vers` string
+//! (<https://github.com/package-url/vers-spec>) that holds its whole meaning. A version that cannot be compared is never outside
+//! a range. `docs/ranges.md` describes the syntax and the rules.
+//!
+//! An `ecosystem` is the type of a package URL. The order is known for `npm`, `cargo`, `golang`, `pypi`, `maven`, `deb`, `rpm` and
+//! `apk`. Other ecosystems have lists of versions, `*`, and intervals in the order of SemVer.
+
+#![deny(missing_docs)]
+
+mod error;
+mod interval;
+mod order;
+mod range;
+mod shorthand;
+mod typed;
+mod vers;
+
+pub use error::RangeError;
+pub use order::compare;
+pub use range::{Coverage, Range};
+pub use typed::is_range;
