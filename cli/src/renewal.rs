@@ -1,17 +1,12 @@
-//! Keeps a login with a token alive while a command runs, and explains why one has expired. Other credentials cannot be renewed
-//! automatically, so the command warns before they expire.
+//! Keeps a login with a token alive while a command runs, and explains why one has expired.
 
-use std::time::Duration;
-
-use quorate_client::{Client, ClientBuilder, Error};
+use quorate_client::{ClientBuilder, Error};
 use quorate_context::login::{Expired, Renewal};
 use quorate_time::clock;
 
 use crate::args::Global;
 use crate::error::CliError;
 use crate::output::time;
-
-const EXPIRY_CHECK_INTERVAL: Duration = Duration::from_secs(60 * 60);
 
 /// Renews the login in use if that is due, and again whenever it is until the runtime ends.
 ///
@@ -23,17 +18,6 @@ pub(crate) async fn stay_logged_in(global: &Global, builder: &ClientBuilder) -> 
         tokio::spawn(renewal.keep_alive(client));
     }
     Ok(())
-}
-
-/// Asks the nodes for their status until the runtime ends. Warnings of expiry arrive with responses, and a command that only waits
-/// on a stream would get none.
-pub(crate) fn watch_expiry(client: Client) {
-    tokio::spawn(async move {
-        loop {
-            tokio::time::sleep(EXPIRY_CHECK_INTERVAL).await;
-            client.status().await;
-        }
-    });
 }
 
 /// Replaces the advice to get an API key if the cause is a login that has expired.

@@ -14,11 +14,13 @@ use crate::args::{ArchiveArgs, Global};
 use crate::error::CliError;
 use crate::output::Output;
 use crate::output::notary::Reporter;
-use crate::renewal::{explain_expiry, stay_logged_in, watch_expiry};
+use crate::renewal::{explain_expiry, stay_logged_in};
 use crate::{evidence, process};
 
 /// How often an idle command lets its client check for membership changes. The client itself asks at most once a minute.
 const MEMBERSHIP_INTERVAL: Duration = Duration::from_secs(15);
+/// One status an hour.
+const MEMBERSHIP_CHECKS_PER_STATUS: usize = 240;
 
 /// What a command that talks to the cluster works with.
 pub(crate) struct Session {
@@ -129,6 +131,13 @@ impl Session {
             .with_observer(Reporter::new(self.output))
     }
 
+    /// The same client, with another ledger selected.
+    pub(crate) fn for_ledger(&self, name: &str) -> Self {
+        let (client, trust) = (self.client.clone(), Arc::clone(&self.trust));
+        let (ledger, ledger_name) = (client.ledger(name), name.to_owned());
+        Self { client, trust, ledger, ledger_name, output: self.output, verify: self.verify }
+    }
+
     /// Sets up a client. It connects with its first call.
     pub(crate) async fn open(global: &Global) -> Result<Self, CliError> {
         Self::open_as(global, None, None).await
@@ -147,8 +156,7 @@ impl Session {
         }
         let builder = archives.into_iter().fold(builder, ClientBuilder::archives);
         let client = key.into_iter().fold(builder, ClientBuilder::api_key).build()?;
-        watch_expiry(client.clone());
-        follow_membership(client.ledger(LedgerName::SYSTEM));
+        tokio::spawn(stay_informed(client.clone()));
         if global.no_verify {
             output.warn(
                 "--no-verify: responses are shown as one node returns them, without checking their proofs",
@@ -185,16 +193,18 @@ impl Session {
     }
 }
 
-/// Follows membership changes until the runtime ends. A client learns of new nodes only during a call, so a command that waits
-/// for input would otherwise know no address once all nodes are replaced.
-fn follow_membership(ledger: Ledger) {
-    tokio::spawn(async move {
-        loop {
+/// Calls the cluster until the runtime ends. A client learns of new nodes and of expiring credentials only from responses, so a
+/// command that waits for input would otherwise get no warning, and know no address once all nodes are replaced.
+async fn stay_informed(client: Client) {
+    let system = client.ledger(LedgerName::SYSTEM);
+    loop {
+        for _ in 0..MEMBERSHIP_CHECKS_PER_STATUS {
             tokio::time::sleep(MEMBERSHIP_INTERVAL).await;
             // The command's next call reports any error.
-            ledger.policy().await.ok();
+            system.policy().await.ok();
         }
-    });
+        client.status().await;
+    }
 }
 
 /// A client with all settings, and its trust store.

@@ -123,6 +123,7 @@ pub use calls::{
     LineageLedger, Member, RefusedPeer, Scan, ScanPage, SnapshotTransfer, Status, Subscription,
     WitnessStatus,
 };
+pub use calls::{Continuity, Loss, Seen};
 pub use calls::{Failover, Relay, RelayTarget};
 pub use client::Client;
 pub use error::{ConfigError, Distrust, Error, FailedPrecondition, Outcome, Rejection, TrustError};

@@ -39,7 +39,6 @@
 mod auditor;
 mod authority;
 mod bookmark;
-mod continuity;
 mod finding;
 mod follow;
 pub mod http;
@@ -60,7 +59,6 @@ mod witness_key;
 mod witness_server;
 
 pub use auditor::{AuditError, Auditor, Bounds};
-pub use continuity::{Continuity, Loss, Seen};
 pub use finding::Finding;
 pub use follow::{FollowError, Followed, Options, Submissions, Submitted, follow};
 pub use log_witness::LogWitness;

@@ -10,11 +10,10 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use quorate_client::files::{FileError, write_atomically};
-use quorate_client::{Client, Error, LogIndex};
+use quorate_client::{Client, Continuity, Error, LogIndex, Loss, Seen};
 use quorate_core::name::{ClusterOrigin, LedgerName, Origin};
 
 use crate::bookmark;
-use crate::continuity::{Continuity, Loss, Seen};
 use crate::finding::Finding;
 use crate::store::{Position, Store, StoreError};
 

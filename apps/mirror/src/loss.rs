@@ -1,7 +1,6 @@
 //! Tells a restore that lost entries of a copy from a copy that belongs to another history.
 
-use quorate_audit::{Continuity, Seen};
-use quorate_client::{Client, LogIndex};
+use quorate_client::{Client, Continuity, LogIndex, Seen};
 use quorate_core::entry::Leaf;
 use quorate_core::name::Origin;
 

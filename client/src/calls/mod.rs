@@ -7,6 +7,7 @@ mod append;
 mod cluster;
 mod commit;
 mod compare;
+mod continuity;
 mod covering;
 mod dropped;
 mod evidence;
@@ -44,6 +45,7 @@ pub use cluster::{
     ErasureStatus, Freeze, LedgerInfo, LedgerStatus, Member, RefusedPeer, SnapshotTransfer, Status,
     WitnessStatus,
 };
+pub use continuity::{Continuity, Loss, Seen};
 pub use failover::Failover;
 pub use health::{ClusterHealth, NodeHealth, NodeState};
 pub use history::{History, HistoryPage};

@@ -24,7 +24,7 @@ use crate::client::Client;
 use crate::error::{Error, Outcome};
 use crate::ledger::Ledger;
 use crate::options::CheckpointOptions;
-use crate::transport::{Failure, Rpc as _};
+use crate::transport::Rpc as _;
 use crate::trust::Prover as _;
 use crate::values::Read;
 
@@ -97,6 +97,7 @@ impl Client {
         let replicas = shared.replicas.with_unlisted(nodes).await;
         let ask = async |replica| (replica, request().probe(replica, shared.settings.timeout).await);
         let mut responses: FuturesUnordered<_> = replicas.iter().map(|replica| ask(&**replica)).collect();
+        let is_anonymous = shared.replicas.identity().key_id().is_none();
         let mut pending = None;
         let mut unproven_absences = 0;
         let mut last = "no node responded".to_owned();
@@ -116,9 +117,10 @@ impl Client {
                     is_absent && policy.replicas(self.cluster()).count() == 0
                 }
                 Err(failure) => {
-                    let is_denied = matches!(failure, Failure::Final(Error::Denied { .. }));
-                    last = failure.into_error(1, Outcome::NotDone).to_string();
-                    is_denied
+                    let error = failure.into_error(1, Outcome::NotDone);
+                    last = error.to_string();
+                    // Nodes of every release reject an invalid key, so that says nothing about the cluster.
+                    error.denial().is_some_and(|reason| is_anonymous || reason != "unauthenticated")
                 }
             };
             // One node could list several addresses of its own.
@@ -166,7 +168,7 @@ fn request() -> v1::GetManyRequest {
     }
 }
 
-/// Outside witnesses need not follow `_system`, so a majority of the policy's nodes is enough too.
+/// Outside witnesses need not follow `_system`, so the nodes alone are enough too: as many as the policy requires, and a majority.
 fn certify(
     policy: &Policy,
     cluster: &ClusterOrigin,
@@ -179,7 +181,8 @@ fn certify(
     let nodes: Vec<_> = policy.replicas(cluster).map(|node| node.key().clone()).collect();
     match policy.logs().first() {
         Some(log) if !nodes.is_empty() => {
-            Ok(Policy::majority(log.key(), &nodes)?.certify_system(cluster, note)?)
+            let required = policy.least_of(|witness| nodes.contains(witness.key())).max(nodes.len() / 2 + 1);
+            Ok(Policy::k_of_n(log.key(), &nodes, required)?.certify_system(cluster, note)?)
         }
         _ => Err(refusal.into()),
     }

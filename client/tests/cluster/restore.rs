@@ -1,13 +1,16 @@
 //! One node can neither hide a pending restore nor keep it pending.
 
+use std::sync::Arc;
+
 use prost::Message as _;
-use quorate_client::{Error, RestoreRecord};
+use quorate_client::{ApiKey, Client, Error, MemoryTrust, RestoreRecord};
 use quorate_core::epochs::{COSIGNERS_KEY, Cosigner, CosignerSet};
 use quorate_core::restore::RESTORE_KEY;
 use quorate_model::put;
 
 use crate::support::model::{self, node_key};
-use crate::support::{Cluster, Node, client};
+use crate::support::tls::{Authority, Front};
+use crate::support::{Cluster, Mode, Node, client};
 
 /// Nodes that serve a certified `_system` with this record, and with a cosigner set of this cluster or of its predecessor.
 async fn serving(has_own_set: bool, record: Option<&RestoreRecord>) -> Cluster {
@@ -43,4 +46,42 @@ async fn only_a_proof_of_this_clusters_own_state_decides() {
 
     accepted.nodes.iter().for_each(|node| node.state().cosigners = vec![1]);
     assert_eq!(asking(&[&accepted.nodes[0], &pending.nodes[1]]).await.unwrap(), Some(record));
+}
+
+#[tokio::test]
+async fn a_majority_does_not_decide_under_a_stricter_policy() {
+    let cluster = serving(true, None).await;
+    let strict = || {
+        let builder = Client::builder().endpoints(cluster.nodes.iter().map(Node::endpoint));
+        builder.policy(model::policy(3)).trust(Arc::new(MemoryTrust::new())).build().unwrap()
+    };
+    cluster.nodes.iter().for_each(|node| node.state().cosigners = vec![1, 2]);
+    assert!(matches!(strict().restore().await, Err(Error::Unavailable { .. })));
+    cluster.nodes.iter().for_each(|node| node.state().cosigners = vec![1, 2, 3]);
+    assert_eq!(strict().restore().await.unwrap(), None);
+}
+
+#[tokio::test]
+async fn only_a_majoritys_denial_of_an_anonymous_client_stands_for_an_earlier_release() {
+    let cluster = serving(false, None).await;
+    cluster.nodes[0].state().mode = Mode::Denying;
+    assert!(asking(&cluster.all()).await.is_err());
+    cluster.nodes[1].state().mode = Mode::Denying;
+    assert_eq!(asking(&cluster.all()).await.unwrap(), None);
+}
+
+#[tokio::test]
+async fn the_rejection_of_a_key_says_nothing_about_the_cluster() {
+    let authority = Authority::new("ca");
+    let key = ApiKey::generate().unwrap();
+    let front = Front::new(&authority);
+    for caller in [None, Some(&key)] {
+        front.serve(caller).await.state().mode = Mode::Denying;
+    }
+    let builder = || {
+        let builder = front.builder().endpoints(["https://localhost:1", "https://localhost:2"]);
+        builder.ca_pem(authority.pem.clone())
+    };
+    assert_eq!(builder().build().unwrap().restore().await.unwrap(), None);
+    assert!(builder().api_key(key).build().unwrap().restore().await.is_err());
 }

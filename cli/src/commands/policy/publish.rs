@@ -54,6 +54,7 @@ pub(super) fn run(global: &Global, out: &Path, keep_policy: bool) -> Result<Exit
                 );
                 return Err(CliError::usage(format!("ledger {ledger} is not public"), next));
             }
+            Err(error @ quorate_client::Error::Unavailable { .. }) if keep_policy => return Err(error.into()),
             Err(error) if keep_policy => {
                 let problem =
                     format!("the policy in {} does not verify ledger {ledger}: {error}", out.display());

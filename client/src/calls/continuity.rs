@@ -5,18 +5,22 @@
 
 use std::ops::Range;
 
-use quorate_client::{Client, Error, Ledger};
 use quorate_core::hash::leaf_hash;
 use quorate_core::name::Origin;
 use quorate_core::position::{LogIndex, Micros, TreeSize};
 use quorate_core::tree::Frontier;
 use quorate_verifier::edge_before;
 
+use crate::client::Client;
+use crate::error::Error;
+use crate::ledger::Ledger;
+
 /// A prefix of a ledger that a reader has verified.
 #[derive(Debug, Clone)]
 pub struct Seen {
     /// The origin of the ledger at that time.
     pub origin: Origin,
+    /// The right edge of its log tree.
     pub tree: Frontier,
     /// The time of its last leaf.
     pub time: Micros,
@@ -34,6 +38,7 @@ pub struct Seen {
 pub struct Loss {
     /// The origin under which they were seen.
     pub origin: Origin,
+    /// Their log indexes.
     pub indexes: Range<LogIndex>,
 }
 
@@ -76,7 +81,10 @@ impl Seen {
 
     /// The size at which the present cluster's lineage took over this ledger, which is zero if the backup did not have it. `None`
     /// if the lineage does not name the cluster, or the client may not read it.
-    pub(crate) async fn inherited_size(&self, client: &Client) -> Result<Option<TreeSize>, Error> {
+    ///
+    /// # Errors
+    /// As for [`Seen::continuity`].
+    pub async fn inherited_size(&self, client: &Client) -> Result<Option<TreeSize>, Error> {
         let lineage = match client.lineage().await {
             Err(Error::Denied { .. } | Error::Config { .. }) => return Ok(None),
             lineage => lineage?,
@@ -88,7 +96,9 @@ impl Seen {
         }))
     }
 
-    pub(crate) fn kept_up_to(&self, size: TreeSize) -> Continuity {
+    /// The result if the present cluster has the same leaves up to this size, and no more of them.
+    #[must_use]
+    pub fn kept_up_to(&self, size: TreeSize) -> Continuity {
         if size >= self.tree.size() {
             return Continuity::Kept;
         }
