@@ -120,10 +120,13 @@ fn component_refusal(
     explain: Option<&str>,
 ) -> Option<Refusal> {
     let Review { artifact: component, own, .. } = review;
-    if let Some(Assessment { verdict, reason, key, .. }) = withdrawal(policy, review) {
+    if let Some(Assessment { verdict, reason, key, advisory, .. }) = withdrawal(policy, review) {
         let reason = format!("{} is {} ({reason})", review.role(), verdict.word());
-        let explain =
-            explain.map_or_else(|| format!("`quorate explain hash:{key}` shows why"), str::to_owned);
+        let explain = match (explain, advisory) {
+            (Some(explain), _) => explain.to_owned(),
+            (None, Some(_)) => "`quorate advisory show ID` shows why".to_owned(),
+            (None, None) => format!("`quorate explain hash:{key}` shows why"),
+        };
         let refusal =
             Refusal::new(Rule::Components, name, reason, format!("use a build without it; {explain}"));
         return Some(Refusal { outcome: verdict.outcome(), ..refusal });

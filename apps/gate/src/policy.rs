@@ -18,6 +18,8 @@ pub struct GatePolicy {
     pub(crate) ledger: Option<String>,
     pub(crate) log: String,
     mode: Mode,
+    /// Every release rejects what it does not know, so listing a capability is enough to make those without it fail closed.
+    requires: Vec<Capability>,
     #[cfg_attr(feature = "client", serde(deserialize_with = "duration"))]
     pub(crate) max_age: Duration,
     pub(crate) unknown: Action,
@@ -26,6 +28,12 @@ pub struct GatePolicy {
     pub(crate) unknown_components: Action,
     pub(crate) approvals: Option<ApprovalRule>,
     pub(crate) attestations: Vec<AttestationRule>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Capability {
+    Ranges,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -74,6 +82,7 @@ impl Default for GatePolicy {
             ledger: None,
             log: DEFAULT_LOG.to_owned(),
             mode: Mode::Enforce,
+            requires: Vec::new(),
             max_age: Duration::from_secs(300),
             unknown: Action::Refuse,
             unsupported: Action::Refuse,

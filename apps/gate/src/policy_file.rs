@@ -90,6 +90,7 @@ mod tests {
             ("# nothing\n", "is empty"),
             ("unknwon = \"allow\"", "unknwon"),
             ("mode = \"audit\"", "`enforce` or `report`"),
+            ("requires = [\"ranges\", \"later\"]", "unknown variant `later`"),
             ("ledger = \"a b\"", "ledger:"),
             ("max_age = \"5\"", "max_age"),
             ("max_age = \"29s\"", "at least 30s"),

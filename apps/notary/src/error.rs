@@ -85,6 +85,9 @@ pub enum Error {
         /// The digest that was given.
         sha256: String,
     },
+    /// A version range, an advisory or an exception cannot be written.
+    #[error(transparent)]
+    Advisory(#[from] AdvisoryError),
     /// The stored SBOM no longer has this digest.
     #[error("the SBOM under sbom/{0}/ is not the one that was attached: a part was changed or deleted")]
     SbomChanged(String),
@@ -109,6 +112,60 @@ pub enum Error {
     Internal(String),
 }
 
+/// Why a version range, an advisory or an exception cannot be written.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum AdvisoryError {
+    /// The range is malformed.
+    #[error(transparent)]
+    Range(#[from] crate::RangeError),
+    /// The id is malformed.
+    #[error("{0:?} cannot be the id of an advisory: use up to 128 letters, digits and the characters -_.:/")]
+    InvalidId(String),
+    /// It exceeds [`AdvisoryError::MAX_RANGES`] or [`AdvisoryError::MAX_BYTES`].
+    #[error("an advisory can have at most {} ranges and {} MiB: split it", Self::MAX_RANGES, Self::MAX_BYTES >> 20)]
+    TooLarge,
+    /// A package would be read back as another.
+    #[error("one of its packages has a name that cannot be stored")]
+    NotStorable,
+    /// Its date is in the future.
+    #[error("it was modified more than an hour in the future: check the feed and this host's clock")]
+    InFuture,
+    /// A range was to be notarized.
+    #[error(
+        "{0} is a version range, which cannot be trusted: name one version, or lift it with `quorate advisory withdraw ID`"
+    )]
+    RangeNotTrustable(String),
+    /// The nodes do not let the caller lift this advisory.
+    #[error(
+        "the caller's role cannot lift the advisory {0}, or change its exceptions: ask a notary or an administrator"
+    )]
+    LiftDenied(String),
+    /// An exception would have no effect.
+    #[error(
+        "the advisory {id} covers neither {name} nor a component of it: `quorate explain ARTIFACT` lists those that do"
+    )]
+    NotCovered {
+        /// The name of the artifact.
+        name: String,
+        /// The id of the advisory.
+        id: String,
+    },
+    /// An exception has no reason.
+    #[error("an exception needs a reason")]
+    NoReason,
+    /// An exception would end in the past.
+    #[error("an exception must end in the future")]
+    Expired,
+}
+
+impl AdvisoryError {
+    /// The most ranges in one version of an advisory, which is written in one transaction.
+    pub const MAX_RANGES: usize = 4_000;
+    /// The largest stored form of one version of an advisory.
+    pub const MAX_BYTES: usize = 3 << 20;
+}
+
 /// Why a source does not yield artifacts.
 #[derive(Debug, thiserror::Error)]
 pub enum SourceError {
@@ -129,6 +186,14 @@ pub enum SourceError {
     /// A `pkg:` source is malformed.
     #[error("{0} is not a package URL")]
     InvalidPackage(String),
+    /// A `pkg:` source has a malformed version range.
+    #[error("{text}: {problem}")]
+    InvalidRange {
+        /// The source as it was given.
+        text: String,
+        /// What is wrong with the range.
+        problem: crate::RangeError,
+    },
     /// Nothing follows this scheme.
     #[error("{0}://: a path is expected")]
     MissingPath(String),

@@ -48,11 +48,11 @@ pub mod wrapper;
 
 pub use artifact::{Artifact, Kind};
 pub use identity::Identity;
-pub use package::Package;
+pub use package::{Coverage, Package, PackageRange, RangeError};
 pub use record::{Record, Size, Status};
 pub use rule::{Assessment, Background, Review, TrustedRecord};
 #[cfg(feature = "sbom")]
-pub use sbom::{Sbom, SbomError};
+pub use sbom::{Dependencies, Sbom, SbomError};
 #[cfg(feature = "repositories")]
 pub use source::RepositoryPlace;
 #[cfg(feature = "images")]
@@ -61,12 +61,13 @@ pub use stored_file::StoredFile;
 pub use verdict::{Outcome, Verdict};
 #[cfg(feature = "client")]
 pub use {
-    error::{Error, GitError, ImageError, SourceError},
+    error::{AdvisoryError, Error, GitError, ImageError, SourceError},
     notary::{
-        Authentication, Claim, Endorsement, Filter, Finding, Inspection, ListedRecord, Lookup, Migration,
+        AdvisoryState, ImportOptions, Imported, Authentication, Claim, Endorsement, Filter, Finding, Inspection, ListedRecord, Lookup, Migration,
         NotarizeOptions, Notary, Reapplied, Recorded, Records, Requirements, Retractable, Retracted,
         RetractedCounts, RetractionPlan, RetrustPolicy, Withdrawn, receipt_file,
     },
     observer::{Notice, Observer, Skipped, Stage},
+    rule::{Advisory, AdvisoryChange},
     source::{Artifacts, ParsedSbom, Source, Unchecked, parse_sbom},
 };

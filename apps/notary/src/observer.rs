@@ -100,6 +100,8 @@ pub enum Notice {
     /// The caller may not read the ledger. This many records were replaced, and may have been untrusts, or are those of images,
     /// whose other digests were not stored.
     WrittenUnchecked(usize),
+    /// The ledger has its first version range, which clients of earlier releases do not see.
+    FirstRange,
 }
 
 /// Counts the directory entries that were not hashed.

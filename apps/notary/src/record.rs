@@ -99,6 +99,8 @@ impl Record {
     const STATUS_NAME: &'static str = "status.name";
     /// Metadata: why the status was given. Unlike other metadata, the next status does not inherit it.
     pub const REASON: &'static str = "status.reason";
+    /// An attribute of a claim: the id of the advisory under which packages are withdrawn.
+    pub const ADVISORY: &'static str = "status.advisory";
     /// Metadata: see [`Record::wrapper_key`].
     pub(crate) const WRAPPER_KEY: &'static str = "git.record";
 
@@ -122,6 +124,7 @@ impl Record {
     pub fn with_status(mut self, status: Status, signer: &str, attributes: &[(String, String)]) -> Self {
         self.status = status;
         self.metadata.remove(Self::REASON);
+        self.metadata.remove(Self::ADVISORY);
         signer.clone_into(&mut self.signer);
         let given = attributes.iter().map(|(name, value)| (name.clone(), value.as_str().into()));
         self.metadata.extend(given);

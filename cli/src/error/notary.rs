@@ -1,7 +1,7 @@
 //! Exit codes and advice for the errors of `quorate-notary`.
 
 use quorate_notary::authorship::AuthorshipError;
-use quorate_notary::{Error, GitError, ImageError, SourceError};
+use quorate_notary::{AdvisoryError, Error, GitError, ImageError, SourceError};
 
 use super::{CliError, Exit, authority_advice};
 use crate::output::text;
@@ -40,6 +40,10 @@ impl From<Error> for CliError {
             Error::NoSuchDocument { .. } => {
                 Self::message(Exit::NotFound, error, "`quorate explain ARTIFACT` lists its documents")
             }
+            Error::Advisory(AdvisoryError::LiftDenied(_) | AdvisoryError::NotCovered { .. }) => {
+                Self::message(Exit::NotFound, error, "nothing was changed")
+            }
+            Error::Advisory(_) => Self::usage(error.to_string(), "nothing was changed"),
             Error::CannotCheckUntrusts => Self::message(
                 Exit::Error,
                 error,
@@ -98,6 +102,9 @@ fn source_error(error: &SourceError) -> CliError {
         }
         SourceError::InvalidRevision(_) => "name a commit, a branch, a tag, or a range such as v1.0..v1.1",
         SourceError::InvalidPackage(_) => "write pkg:TYPE/NAME@VERSION, such as pkg:pypi/six@1.16.0",
+        SourceError::InvalidRange { .. } => {
+            "correct the range and keep it in quotes; docs/ranges.md lists the forms"
+        }
         SourceError::MissingPath(scheme) => &format!("write {scheme}://PATH"),
         SourceError::NothingFound(_) => {
             "name files, directories that hold files, git://PATH@REV, --git RANGE, hash:HEX, or --hashes LIST"

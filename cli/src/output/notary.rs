@@ -113,6 +113,9 @@ fn message(notice: &Notice) -> String {
             text::line(&withdrawal.identity.to_string()),
             withdrawal.verdict.word()
         ),
+        Notice::FirstRange => "this is the ledger's first version range, and clients of earlier releases do not see ranges: add \
+             requires = [\"ranges\"] to each gate policy, which makes their gates refuse everything until they are upgraded"
+            .to_owned(),
         Notice::WrittenUnchecked(count) => format!(
             "wrote {} without checking for an untrust or storing other identities: that needs the role builder or notary",
             text::count(*count, "record")
@@ -120,12 +123,18 @@ fn message(notice: &Notice) -> String {
     }
 }
 
-fn still_withdrawn(name: &str, Withdrawal { identity, slot, verdict }: &Withdrawal) -> String {
+fn still_withdrawn(name: &str, withdrawal: &Withdrawal) -> String {
+    let Withdrawal { identity, slot, verdict } = withdrawal;
     let (verdict, identity) = (verdict.word(), text::line(&identity.to_string()));
     match slot {
         Slot::Record(key) => {
             format!(
                 "{name} stays {verdict} as {identity}; `quorate notarize hash:{key} --retrust` lifts that"
+            )
+        }
+        _ if withdrawal.is_by_range() => {
+            format!(
+                "{name} stays {verdict}: a version range covers {identity}; `quorate explain ARTIFACT` names its advisory"
             )
         }
         Slot::Digest(_) | Slot::Name(_) => format!(

@@ -24,12 +24,15 @@ families! {
     RECORD: "" "SHA256", "notary", Protected("an artifact whose latest record is erased counts as untrusted");
     DIGEST_ALIAS: "notary/digest/" "SHA256", "notary", Protected(ALIAS_LOST);
     NAME_ALIAS: "notary/name/" "HASH", "notary", Protected(ALIAS_LOST);
+    RANGE: "notary/range/" "HASH", "notary", Protected("every version of the package is invalid until that transaction is retracted");
     MIGRATED: "notary/migrated" "", "notary", Protected("the ledger counts as not migrated");
     EXPLICIT_RETRUST: "notary/explicit-retrust" "", "notary", Protected("the setting stays in force");
     SEAL: "_seal/" "KEY", "nodes", Protected("none, because the key stays sealed");
     RETRACTIONS: "_privileged/notary/retractions" "", "notary", Protected("every trusted artifact becomes invalid until that transaction is retracted");
     RETRACTION_REASON: "_privileged/notary/reason" "", "notary", Protected("the reason is lost, and the retraction stays in force");
     MIGRATED_AND_SEALED: "_privileged/notary/migrated" "", "notary", Protected("the ledger counts as not migrated");
+    ADVISORY: "_privileged/notary/advisory/" "HASH", "notary", Protected("the ranges that it lifted count again");
+    EXCEPTION: "_privileged/notary/exception/" "SHA256/HASH", "notary", Protected("the exception ends");
     SBOM: "sbom/" "SHA256/PART", "notary", Protected(DOCUMENT_LOST);
     ATTESTATION: "attestation/" "SUBJECT/SHA256", "sigstore", Protected("gates refuse the artifact until the attestation is stored again or retracted");
     ATTESTATION_DOCUMENT: "attestation-document/" "SHA256/PART", "sigstore", Protected(DOCUMENT_LOST);

@@ -78,6 +78,12 @@ async fn a_ledger_stays_unless_its_archive_is_right() {
     done(&shell, "ledger freeze default");
     done(&shell, "ledger archive default --to lifted");
     done(&shell, "ledger drop default --archive lifted --dry-run");
+
+    done(&shell, "ledger thaw default");
+    done(&shell, "untrust pkg:npm/made-up@*");
+    done(&shell, "ledger freeze default");
+    done(&shell, "ledger archive default --to ranges");
+    ends(&shell, "ledger drop default --archive ranges --dry-run", 2, "notary/range/");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

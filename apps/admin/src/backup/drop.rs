@@ -14,6 +14,7 @@ use quorate_client::{CheckpointOptions, Client, LogIndex, Micros, OpKind, TreeSi
 use quorate_core::dropped::is_location;
 use quorate_core::hash::Hash;
 use quorate_core::name::LedgerName;
+use quorate_keys::registry::RANGE;
 use quorate_notary::Verdict;
 use quorate_notary::rule::Slot;
 use quorate_time::clock;
@@ -66,7 +67,7 @@ pub async fn plan_drop(
     }
     if let Some(first) = findings.untrusts.first() {
         let (ledger, count) = (name.to_owned(), findings.untrusts.len());
-        return Err(BackupError::Untrusts { ledger, count, first: first.to_string() });
+        return Err(BackupError::Untrusts { ledger, count, first: first.clone() });
     }
     // What was verified may have come from the page cache, for example right after a copy.
     storage.sync_all()?;
@@ -147,8 +148,8 @@ struct Findings {
     /// An erasure whose value is still in the archive.
     kept_despite: Option<LogIndex>,
     /// The keys whose last value is an untrust. As in the verdict rule, an erased record or alias entry counts as one, and neither
-    /// a delete nor an expiry lifts one.
-    untrusts: BTreeSet<Slot>,
+    /// a delete nor an expiry lifts one. A version range counts even if it is lifted.
+    untrusts: BTreeSet<String>,
     retried_until: Micros,
 }
 
@@ -175,9 +176,11 @@ impl Findings {
                 match content
                     .is_none_or(|content| Verdict::of(key, Some(&content.value)) == Verdict::Untrusted)
                 {
-                    true => self.untrusts.insert(slot),
-                    false => self.untrusts.remove(&slot),
+                    true => self.untrusts.insert(slot.to_string()),
+                    false => self.untrusts.remove(&slot.to_string()),
                 };
+            } else if key.starts_with(RANGE.prefix().as_bytes()) {
+                self.untrusts.insert(key.escape_ascii().to_string());
             }
         }
     }

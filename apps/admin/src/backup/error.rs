@@ -53,9 +53,7 @@ pub enum BackupError {
     },
     #[error("{location} still holds a value that transaction {erased_by} erased")]
     KeepsErased { location: String, erased_by: LogIndex },
-    #[error(
-        "ledger {ledger} cannot be dropped, because it holds untrusts: {count}, such as the record {first}"
-    )]
+    #[error("ledger {ledger} cannot be dropped, because it holds untrusts: {count}, such as the key {first}")]
     Untrusts { ledger: String, count: usize, first: String },
     #[error("{} is not empty: {found} is in it", path.display())]
     NotEmpty { path: PathBuf, found: String, holds_archive: bool },

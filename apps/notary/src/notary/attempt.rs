@@ -15,8 +15,8 @@ use super::retrust::RetrustPolicy;
 use crate::artifact::Artifact;
 use crate::error::Error;
 use crate::observer::Notice;
-use crate::record::Record;
-use crate::rule::{Retraction, Slot};
+use crate::record::{Record, Status};
+use crate::rule::{Retraction, Slot, Withdrawal};
 
 /// A draft, and its transaction unless it had nothing to write.
 pub(super) type Done = (Draft, Option<Committed>);
@@ -58,6 +58,14 @@ impl Notary {
             && self.retrust_policy().await? == RetrustPolicy::Explicit
         {
             return Err(refusal);
+        }
+        if change.status() == Status::Trusted {
+            let covered =
+                artifacts.iter().zip(judgements).take(draft.artifacts).filter_map(|(artifact, judgement)| {
+                    let withdrawal = judgement.withdrawal.filter(Withdrawal::is_by_range)?;
+                    Some(Notice::StillWithdrawn { name: artifact.name.clone(), withdrawal })
+                });
+            draft.notices.extend(covered);
         }
         let recorded = draft.seals.keys().map(Hash::to_string).filter(|key| revisions.contains_key(key));
         let sealed = self.sealed(recorded).await?;

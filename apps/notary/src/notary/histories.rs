@@ -8,7 +8,8 @@ use quorate_client::{
     CertifiedCheckpoint, Entry, HistoryEntry, KeyState, LogIndex, OpKind, OperationRecord, Query, Revision,
     Value,
 };
-use quorate_keys::registry::{DIGEST_ALIAS, NAME_ALIAS, RETRACTIONS};
+use quorate_keys::Family;
+use quorate_keys::registry::{ADVISORY, DIGEST_ALIAS, NAME_ALIAS, RANGE, RETRACTIONS};
 
 use super::handle::{BATCH, IN_FLIGHT, Notary};
 use crate::error::Error;
@@ -56,7 +57,7 @@ impl Notary {
     ) -> Result<Current, Error> {
         let mut current = Current::default();
         let mut unread: Vec<&String> = keys.iter().collect();
-        for prefix in [DIGEST_ALIAS.prefix(), NAME_ALIAS.prefix()] {
+        for prefix in [DIGEST_ALIAS, NAME_ALIAS, RANGE, ADVISORY].map(Family::prefix) {
             let wanted = unread.iter().filter(|key| key.starts_with(prefix)).count();
             if wanted >= BATCH / 2
                 && let Some(mut all) = self.scan_if_few(prefix, wanted / KEYS_PER_SCANNED_ENTRY, true).await?
@@ -147,7 +148,9 @@ impl Notary {
             };
             let writes = vec![Write::of_value(value, false)];
             // A history is always verified, which a caller that asks for unverified reads may be unable to do.
-            let is_unverified = current.checkpoint.is_none() && key != RETRACTIONS.prefix();
+            // These keys hold only part of their facts in each value, so they need one regardless.
+            let accumulates = [RETRACTIONS, RANGE, ADVISORY].iter().any(|it| key.starts_with(it.prefix()));
+            let is_unverified = current.checkpoint.is_none() && !accumulates;
             match entry.written.and_then(|written| written.prev_index) {
                 Some(previous) if !is_unverified && !suffices(key, value) => {
                     partial.push(Partial { key: key.clone(), writes, previous });

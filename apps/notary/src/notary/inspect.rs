@@ -11,7 +11,7 @@ use super::histories::PAGE;
 use crate::artifact::Artifact;
 use crate::error::Error;
 use crate::record::Record;
-use crate::source::{Artifacts, Source, blocking};
+use crate::source::{Artifacts, Source, blocking, printed_digest};
 
 /// The result of [`Notary::inspect`].
 #[derive(Debug, Clone)]
@@ -49,9 +49,10 @@ impl Notary {
     pub async fn inspect(&self, name: impl AsRef<OsStr>) -> Result<Inspection, Error> {
         let name = name.as_ref().to_owned();
         let text = name.to_string_lossy();
-        if !Path::new(&name).is_file()
-            && (text.starts_with("pkg:") || (text.contains("://") && !text.starts_with("git://")))
-        {
+        let is_url = text.starts_with("pkg:") || (text.contains("://") && !text.starts_with("git://"));
+        let is_printed_digest =
+            Hash::from_hex(&text.to_ascii_lowercase()).is_err() && printed_digest(&text).is_some();
+        if (is_url || is_printed_digest) && !Path::new(&name).is_file() {
             let literal = self.inspect_key(name.as_encoded_bytes().to_vec()).await?;
             if literal.read.written.is_some() {
                 return Ok(literal);

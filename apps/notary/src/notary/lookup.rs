@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures::{StreamExt as _, TryStreamExt as _};
-use quorate_client::{Bytes, CertifiedCheckpoint, Hash, Query, Revision, Value};
+use quorate_client::{Bytes, CertifiedCheckpoint, Entry, Hash, Query, Revision, ScanPage, Value};
 use quorate_keys::registry::ATTESTATION;
 
 use super::handle::Notary;
@@ -159,7 +159,24 @@ impl Lookup {
         Ok(())
     }
 
-    async fn complete<T>(&mut self, conclude: impl Fn(&Facts) -> Result<T, Needs>) -> Result<T, Error> {
+    /// Adds the keys of a page of a scan, so that they are not read again, and returns them.
+    pub(super) async fn add_scanned(&mut self, page: ScanPage) -> Result<Vec<String>, Error> {
+        let named = |entry: Entry| Some((str::from_utf8(&entry.key).ok()?.to_owned(), entry));
+        let current = Current {
+            entries: page.entries.into_iter().filter_map(named).collect(),
+            checkpoint: page.checkpoint,
+        };
+        let histories = self.notary.read_histories(&current, |_, _| false).await?;
+        let keys = histories.keys().cloned().collect();
+        histories.into_iter().for_each(|(key, history)| self.facts.add_history(&key, history));
+        self.add_current(current);
+        Ok(keys)
+    }
+
+    pub(super) async fn complete<T>(
+        &mut self,
+        conclude: impl Fn(&Facts) -> Result<T, Needs>,
+    ) -> Result<T, Error> {
         loop {
             match conclude(&self.facts) {
                 Ok(result) => return Ok(result),

@@ -1,11 +1,14 @@
 //! The operations of a [`Notary`] on a ledger.
 
+mod advisories;
 mod attempt;
 mod authenticate;
 mod change;
+mod exceptions;
 mod files;
 mod handle;
 mod histories;
+mod import;
 mod inspect;
 mod list;
 mod lookup;
@@ -20,6 +23,7 @@ mod write;
 
 pub use authenticate::{Authentication, Endorsement, Finding, Requirements};
 pub use handle::Notary;
+pub use import::{AdvisoryState, ImportOptions, Imported};
 pub use inspect::Inspection;
 pub use list::{Filter, ListedRecord, Records};
 pub use lookup::Lookup;
@@ -51,6 +55,9 @@ mod tests {
             notary.attached_sbom(&inspection).await?;
             notary.list(Filter::default()).await?.next_page().await?;
             notary.migrate(false).await?;
+            notary.import(&[], ImportOptions::default()).await?;
+            notary.withdraw_advisory("", "").await?;
+            notary.exceptions().await?;
             notary
                 .retract(&notary.plan_retraction(&Retractable::Transaction(Default::default())).await?, "")
                 .await?;

@@ -6,14 +6,16 @@ use std::path::PathBuf;
 use quorate_client::files::read_list;
 use quorate_keys::registry::SBOM;
 
+use super::advisories::range_of;
 use super::change::Change;
 use super::handle::Notary;
 use super::write::{Operation, Recorded};
 use crate::artifact::{Artifact, Kind};
-use crate::error::Error;
+use crate::error::{AdvisoryError, Error};
 use crate::identity::Identity;
 use crate::observer::Notice;
 use crate::record::{Record, Status};
+use crate::rule::AdvisoryRange;
 use crate::source::{Artifacts, ParsedSbom, blocking, parse_sbom};
 use crate::stored_file::StoredFile;
 
@@ -24,6 +26,13 @@ pub struct Claim {
     pub signer: String,
     /// Metadata, as names and values. These replace existing attributes with the same name.
     pub attributes: Vec<(String, String)>,
+}
+
+impl Claim {
+    /// The range that withdrawing an artifact with this claim would state; `None` if the artifact would get a record.
+    pub fn range_of(&self, artifact: &Artifact, status: Status) -> Result<Option<AdvisoryRange>, Error> {
+        Ok(range_of(artifact, status, self)?)
+    }
 }
 
 /// Options for [`Notary::notarize`].
@@ -62,6 +71,11 @@ impl Notary {
         sboms: &[PathBuf],
     ) -> Result<Recorded, Error> {
         let Claim { signer, attributes } = &options.claim;
+        let is_range =
+            |it: &&Artifact| matches!(range_of(it, Status::Untrusted, &Claim::default()), Ok(Some(_)));
+        if let Some(range) = artifacts.distinct().iter().find(is_range) {
+            return Err(AdvisoryError::RangeNotTrustable(range.name.clone()).into());
+        }
         let sboms: Vec<_> = options.sbom.iter().chain(sboms).collect();
         let mut artifacts = artifacts.clone();
         let mut with_sbom = attributes.clone();
@@ -109,6 +123,9 @@ impl Notary {
     /// Records that artifacts must not be used, whether or not they were notarized. Existing names and metadata are kept.
     ///
     /// Each identity of a component gets a record, because another SBOM may give only one of them.
+    ///
+    /// A package whose version is a [range](crate::PackageRange) gets no record, but an advisory: see [`Recorded::ranges`]. So does
+    /// every package if the claim has the attribute [`Record::ADVISORY`].
     pub async fn untrust(&self, artifacts: &Artifacts, claim: &Claim) -> Result<Recorded, Error> {
         self.change_status(artifacts, Status::Untrusted, claim).await
     }
@@ -130,9 +147,17 @@ impl Notary {
             }
             None => Record::new(artifact, status, &claim.signer, &claim.attributes).to_bytes(),
         };
+        let mut ranges = Vec::new();
+        for artifact in artifacts.distinct() {
+            ranges.extend(range_of(artifact, status, claim)?.map(|range| (artifact.clone(), range)));
+        }
         let mut artifacts = artifacts.clone();
+        artifacts.remove(&ranges.iter().map(|(artifact, _)| artifact.sha256).collect());
         artifacts.extend(artifacts.all().iter().flat_map(other_identities).collect());
-        self.write(artifacts, Change::Record { status, encode: &encode, retrust: false }.into()).await
+        let mut recorded =
+            self.write(artifacts, Change::Record { status, encode: &encode, retrust: false }.into()).await?;
+        self.state_ranges(ranges, &mut recorded).await?;
+        Ok(recorded)
     }
 
     /// Writes SBOMs to the ledger, and returns the metadata by which a record names them. The record is written afterwards, so a
@@ -171,9 +196,11 @@ impl Notary {
     }
 }
 
-/// An artifact for each further identity of a component that can have a record.
+/// An artifact for each further identity of a component that can have a record, except its source package.
 fn other_identities(component: &Artifact) -> impl Iterator<Item = Artifact> {
-    let others = component.aliases.iter().filter(|alias| alias.key() != Some(component.sha256));
+    let is_other =
+        |alias: &&Identity| alias.key() != Some(component.sha256) && !component.is_built_from(alias);
+    let others = component.aliases.iter().filter(is_other);
     others.filter(|_| component.kind == Kind::Component).filter_map(|alias| match alias {
         Identity::Digest(digest) => Some(Artifact::new(component.name.clone(), Kind::Component, *digest)),
         Identity::Package(package) => Some(Artifact::from_package(package.clone(), Kind::Component)),

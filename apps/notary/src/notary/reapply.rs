@@ -8,13 +8,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_client::{Error as ClientError, Hash, LogIndex, Precondition, Transaction};
 
+use super::advisories::{Additions, batches};
 use super::change::Change;
 use super::handle::Notary;
+use super::lookup::Lookup;
 use super::retrust::RetrustPolicy;
 use crate::artifact::Artifact;
 use crate::error::Error;
 use crate::record::{Record, Status};
-use crate::rule::{Contents, Document, LostArtifact, LostFacts, Origin, Profile, Review};
+use crate::rule::{AdvisoryRange, Contents, Document, LostArtifact, LostFacts, Origin, Profile, Review};
 use crate::verdict::{Outcome, Verdict};
 
 /// The artifacts that are examined, or whose records are deleted, at a time.
@@ -28,6 +30,10 @@ pub struct Reapplied {
     pub withdrawn: Vec<Withdrawn>,
     /// The artifacts whose records are deleted, because the lost history had ended one of their approvals.
     pub unapproved: Vec<Hash>,
+    /// The version ranges that are in force again.
+    pub ranges: Vec<AdvisoryRange>,
+    /// The number of exceptions that are ended, because the lost history had ended or changed them.
+    pub ended_exceptions: usize,
     /// Whether the ledger requires `--retrust` again.
     pub requires_retrust: bool,
     /// What cannot be reapplied without the risk of conferring trust. Each is a sentence for the administrator.
@@ -51,7 +57,11 @@ pub struct Withdrawn {
 impl Reapplied {
     /// Whether it changes nothing in the ledger.
     pub const fn writes_nothing(&self) -> bool {
-        self.withdrawn.is_empty() && self.unapproved.is_empty() && !self.requires_retrust
+        self.withdrawn.is_empty()
+            && self.unapproved.is_empty()
+            && self.ranges.is_empty()
+            && self.ended_exceptions == 0
+            && !self.requires_retrust
     }
 }
 
@@ -60,6 +70,12 @@ impl Notary {
     /// the other withdrawals will cover.
     pub async fn reapply(&self, lost: &LostFacts, dry_run: bool) -> Result<Reapplied, Error> {
         let mut done = Reapplied::default();
+        for batch in batches(&lost.ranges.ranges) {
+            done.ranges.extend(self.restate(batch, dry_run).await?);
+        }
+        for keys in lost.ranges.exceptions.chunks(BATCH) {
+            done.ended_exceptions += self.end_inherited(keys, lost.cut_off, dry_run).await?;
+        }
         // The lost withdrawals come first. Most other refusals follow from them, and then need no record of their own.
         let withdrawn: Vec<_> = lost.artifacts.iter().filter(|it| it.withdrawal.is_some()).collect();
         for batch in withdrawn.chunks(BATCH) {
@@ -107,6 +123,39 @@ impl Notary {
         };
         done.manual.extend(lost.unattributed.iter().map(unattributed));
         Ok(done)
+    }
+
+    /// Returns the ranges that were not in force.
+    async fn restate(&self, ranges: &[AdvisoryRange], dry_run: bool) -> Result<Vec<AdvisoryRange>, Error> {
+        let keys: BTreeSet<_> =
+            ranges.iter().map(|it| AdvisoryRange::key(it.range.package()).to_string()).collect();
+        let keys = Vec::from_iter(keys);
+        let now = or_absent(Lookup::new(self).quiet().complete(|facts| facts.ranges(&keys)).await, dry_run)?;
+        // The date matters, because it decides which imports can lift a range.
+        let identity =
+            |it: &AdvisoryRange| (it.advisory.clone(), it.range.clone(), it.status.word(), it.modified);
+        let mut in_force: BTreeSet<_> =
+            now.iter().flatten().filter(|it| it.lifted_at.is_none()).map(|it| identity(&it.stated)).collect();
+        let missing: Vec<_> = ranges.iter().filter(|it| in_force.insert(identity(it))).cloned().collect();
+        if !dry_run && !missing.is_empty() {
+            self.commit_indexed(&Additions::of(&missing)).await?;
+        }
+        Ok(missing)
+    }
+
+    /// Deletes those of these exceptions that were granted before the cut-off, and returns their number.
+    async fn end_inherited(&self, keys: &[String], cut_off: LogIndex, dry_run: bool) -> Result<usize, Error> {
+        let current = or_absent(self.read_current(keys, &()).await, dry_run)?.unwrap_or_default();
+        let inherited = current
+            .entries
+            .into_iter()
+            .filter(|(_, it)| it.value.as_ref().is_some_and(|it| it.index < cut_off));
+        let deletions = inherited.fold(Transaction::new(), |transaction, (key, _)| transaction.delete(key));
+        let count = deletions.len();
+        if !dry_run && count > 0 {
+            self.ledger.commit(deletions).await?;
+        }
+        Ok(count)
     }
 
     /// Each artifact is looked up without the aliases of the lost history, as a later check would.

@@ -8,7 +8,8 @@ use std::collections::BTreeSet;
 use futures::TryStreamExt as _;
 use quorate_client::{LogIndex, LogRecord, Micros, Precondition, PutOptions, Transaction, TransactionRecord};
 use quorate_keys::registry::{
-    ATTESTATION, ATTESTATION_DOCUMENT, EXPLICIT_RETRUST, RETRACTION_REASON, RETRACTIONS, SBOM, SEAL,
+    ADVISORY, ATTESTATION, ATTESTATION_DOCUMENT, EXCEPTION, EXPLICIT_RETRUST, RANGE, RETRACTION_REASON,
+    RETRACTIONS, SBOM, SEAL,
 };
 
 use super::handle::Notary;
@@ -57,7 +58,7 @@ pub struct RetractedCounts {
     pub transactions: usize,
     /// Trusted records, each of which is an approval, with the SBOMs and aliases that they name.
     pub approvals: usize,
-    /// Records that are untrusted or unsupported.
+    /// Records that are untrusted or unsupported, and writes of version ranges.
     pub withdrawals: usize,
     /// Attestations, and SBOMs that are retracted one by one.
     pub documents: usize,
@@ -90,7 +91,9 @@ impl RetractionPlan {
             let is_repaired = Slot::parse(key).is_some()
                 || [ATTESTATION, ATTESTATION_DOCUMENT, SBOM].iter().any(|it| key.starts_with(it.prefix()))
                 || key == EXPLICIT_RETRUST.prefix();
-            if !is_repaired && key != RETRACTIONS.prefix() {
+            // Earlier releases read none of these, and writing a decision again would make it lift later ranges.
+            let is_advisory = [RANGE, ADVISORY, EXCEPTION].iter().any(|it| key.starts_with(it.prefix()));
+            if !is_repaired && !is_advisory && key != RETRACTIONS.prefix() {
                 continue;
             }
             is_relevant = true;
@@ -100,6 +103,7 @@ impl RetractionPlan {
             let count = match record {
                 Some(record) if record.status == crate::Status::Trusted => &mut self.removed.approvals,
                 Some(_) => &mut self.removed.withdrawals,
+                None if key.starts_with(RANGE.prefix()) => &mut self.removed.withdrawals,
                 None if key.starts_with(ATTESTATION.prefix()) => &mut self.removed.documents,
                 None => &mut self.removed.other_writes,
             };

@@ -24,7 +24,7 @@ use crate::artifact::{Artifact, Kind};
 use crate::error::Error;
 use crate::observer::{Notice, Progress, Stage};
 use crate::record::Status;
-use crate::rule::Slot;
+use crate::rule::{AdvisoryRange, Slot};
 use crate::source::{Artifacts, blocking};
 
 /// One of the conflicting writers succeeds in each round, so this is also the number of them that can be served at once.
@@ -45,7 +45,9 @@ pub struct Recorded {
     pub time: Option<Micros>,
     /// The checkpoint that proves the last transaction.
     pub checkpoint: Option<Arc<CertifiedCheckpoint>>,
-    places: BTreeMap<Hash, (LogIndex, Revision)>,
+    /// The version ranges that were written. Their artifacts have no record.
+    pub ranges: Vec<AdvisoryRange>,
+    pub(super) places: BTreeMap<Hash, (LogIndex, Revision)>,
 }
 
 /// What an operation writes, and how.
@@ -181,7 +183,16 @@ impl Notary {
 impl Recorded {
     fn new(artifacts: Artifacts, status: Status) -> Self {
         let (size, places) = (TreeSize::default(), BTreeMap::new());
-        Self { artifacts, status, transactions: 0, size, time: None, checkpoint: None, places }
+        Self {
+            artifacts,
+            status,
+            transactions: 0,
+            size,
+            time: None,
+            checkpoint: None,
+            ranges: Vec::new(),
+            places,
+        }
     }
 
     /// Adds what a transaction wrote, and saves its receipts.
@@ -198,14 +209,8 @@ impl Recorded {
                 keys.push(sha256.to_string());
             }
         }
-        self.transactions += 1;
-        self.size = self.size.max(committed.size);
-        self.time = self.time.max(Some(committed.time));
         let receipt = receipt_dir.and_then(|_| committed.receipt());
-        let newer = |old: &Arc<CertifiedCheckpoint>| old.checkpoint().size < committed.size;
-        if self.checkpoint.as_ref().is_none_or(newer) {
-            self.checkpoint = committed.checkpoint;
-        }
+        self.add_transaction(committed);
         let (Some(directory), Some(receipt)) = (receipt_dir, receipt) else {
             return Ok(());
         };
@@ -215,6 +220,15 @@ impl Recorded {
             return Err(Error::Internal(format!("only {saved} of {expected} receipts were saved")));
         }
         Ok(())
+    }
+
+    pub(super) fn add_transaction(&mut self, committed: Committed) {
+        self.transactions += 1;
+        self.size = self.size.max(committed.size);
+        self.time = self.time.max(Some(committed.time));
+        if self.checkpoint.as_ref().is_none_or(|old| old.checkpoint().size < committed.size) {
+            self.checkpoint = committed.checkpoint;
+        }
     }
 
     /// The log index and revision of the record that was written for an artifact.

@@ -4,7 +4,9 @@ use bytes::Bytes;
 use quorate_core::hash::{Hash, sha256};
 use quorate_core::position::{LogIndex, Revision};
 
+use super::advisory::AdvisoryRange;
 use super::judge::Withdrawal;
+use super::ranges::{Cover, RangeMatch};
 use super::record_state::{RecordState, Removal};
 use super::slot::Slot;
 use super::view::View;
@@ -26,7 +28,9 @@ pub struct Assessment {
     pub recorded_as: Option<String>,
     /// The identity whose record decided the verdict, unless that is the artifact's own record.
     pub withdrawn_as: Option<Identity>,
-    /// The key of the record that decided the verdict.
+    /// The id of the advisory, if a version range decided the verdict.
+    pub advisory: Option<String>,
+    /// The key of the record that decided the verdict. For a version range, it is the key of the package that is covered.
     pub key: Hash,
     /// The latest write of that key that counts, if there is one.
     pub written: Option<(LogIndex, Revision)>,
@@ -39,8 +43,8 @@ pub struct Assessment {
     pub free_form_values: Vec<Bytes>,
     /// The SHA-256 of the value that was assessed.
     pub(crate) value_sha256: Option<Hash>,
-    /// A retraction that cannot be read, if that is the cause of the verdict.
-    unreadable_retraction: Option<LogIndex>,
+    /// The transaction of a retraction or a version range that cannot be read, if that is the cause of the verdict.
+    unreadable: Option<LogIndex>,
 }
 
 impl View {
@@ -97,20 +101,57 @@ impl Assessment {
             claimed_signer: signer.map(str::to_owned),
             recorded_as: record.map(|record| record.status_name().to_owned()),
             withdrawn_as: None,
+            advisory: None,
             key,
             written: state.and_then(|state| state.written),
             decided_at: decided.map(|decided| decided.index),
             stated_reason: state.and_then(|state| state.record()?.reason()).map(str::to_owned),
             free_form_values: state.map(RecordState::free_form_values).unwrap_or_default().to_vec(),
             value_sha256: current.and_then(|decided| decided.value.as_ref()).map(|value| sha256(&[value])),
-            unreadable_retraction,
+            unreadable: unreadable_retraction,
         }
+    }
+
+    /// Explains a withdrawal that a version range causes.
+    pub(super) fn of_cover(
+        artifact: &Artifact,
+        Withdrawal { identity, verdict, .. }: &Withdrawal,
+        cover: &Cover,
+    ) -> Self {
+        let mut assessment = Self::new(identity.key().unwrap_or(artifact.sha256), *verdict, None);
+        assessment.withdrawn_as = Some(identity.clone());
+        if let Some((package, index)) = cover.unreadable.first().filter(|_| *verdict == Verdict::Invalid) {
+            let key = AdvisoryRange::key(package);
+            assessment.reason = format!(
+                "as {identity}: the version ranges that transaction {index} wrote to {key} cannot be read"
+            );
+            assessment.unreadable = Some(*index);
+        } else if let Some(RangeMatch { stated, index, is_incomparable, .. }) = cover.decisive() {
+            let AdvisoryRange { advisory, range, reason, .. } = stated;
+            let doubt = if *is_incomparable { ", with which its version cannot be compared" } else { "" };
+            assessment.reason = format!(
+                "as {identity}: advisory {advisory} covers {}{doubt}",
+                abbreviate(&range.to_string())
+            );
+            assessment.advisory = Some(advisory.clone());
+            assessment.decided_at = Some(*index);
+            assessment.stated_reason = Some(reason.clone()).filter(|reason| !reason.is_empty());
+        }
+        assessment
     }
 
     /// The command that lifts this verdict, if it is a withdrawal.
     pub fn lift_command(&self) -> Option<String> {
-        if let Some(index) = self.unreadable_retraction {
-            return Some(format!("quorate retract --transaction {index}"));
+        // Retracting the transaction of a range would also remove the others that were imported with it.
+        match (self.unreadable, &self.withdrawn_as, &self.advisory) {
+            (Some(_), Some(package), _) => {
+                return Some(format!("quorate retract {} --erased", quote(&package.to_string())));
+            }
+            (Some(index), None, _) => return Some(format!("quorate retract --transaction {index}")),
+            (None, _, Some(advisory)) => {
+                return Some(format!("quorate advisory withdraw {}", quote(advisory)));
+            }
+            (None, _, None) => {}
         }
         self.verdict.is_withdrawn().then(|| format!("quorate notarize hash:{} --retrust", self.key))
     }
@@ -133,6 +174,21 @@ impl Assessment {
             self.reason = format!("written by {}, not by {required}", author.unwrap_or("an unknown signer"));
         }
     }
+}
+
+/// A feed can list thousands of versions.
+fn abbreviate(range: &str) -> String {
+    const MAX_CHARS: usize = 200;
+    range
+        .char_indices()
+        .nth(MAX_CHARS)
+        .map_or_else(|| range.to_owned(), |(end, _)| format!("{}...", &range[..end]))
+}
+
+/// Makes a writer's text one word for a shell.
+fn quote(text: &str) -> String {
+    let is_plain = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.:/@%+".contains(&byte));
+    if is_plain { text.to_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
 }
 
 fn absence(verdict: Verdict, removal: Option<Removal>) -> String {

@@ -8,10 +8,12 @@ use quorate_core::position::LogIndex;
 use quorate_keys::registry::{ATTESTATION, ATTESTATION_DOCUMENT, RETRACTIONS};
 use serde::Deserialize;
 
+use super::advisory::{AdvisoryRange, Exception, StatedRange};
 use super::history::{Content, Write};
 use super::judge::{Judgement, Search};
 use super::parsed_file::{FileContent, ParsedFile};
 use super::profile::{Components, Contents, Document, Origin, Profile};
+use super::ranges::Ranges;
 use super::retraction::{Fact, Retractions};
 use super::review::Review;
 use super::slot::Slot;
@@ -26,7 +28,8 @@ pub struct Facts {
     view: View,
     retractions: Option<Retractions>,
     /// Histories cannot be interpreted until the retractions are known.
-    waiting: Vec<(Slot, Vec<Write>)>,
+    waiting: Vec<(String, Vec<Write>)>,
+    ranges: Ranges,
     /// The SHA-256 of each attestation that the index has ever listed, by subject.
     attestations: BTreeMap<String, Vec<Hash>>,
     /// The histories of the keys of that index.
@@ -65,14 +68,17 @@ impl Needs {
 impl Facts {
     /// Adds all writes of a key, oldest first. The list is empty if the key was never written.
     pub fn add_history(&mut self, key: &str, history: Vec<Write>) {
-        match Slot::parse(key) {
-            Some(slot) => self.waiting.push((slot, history)),
-            None if key == RETRACTIONS.prefix() => self.retractions = Some(Retractions::new(&history)),
-            None => drop(self.references.insert(key.to_owned(), history)),
+        if key == RETRACTIONS.prefix() {
+            self.retractions = Some(Retractions::new(&history));
+        } else {
+            self.waiting.push((key.to_owned(), history));
         }
-        if let Some(retractions) = &self.retractions {
-            for (slot, history) in self.waiting.drain(..) {
-                self.view.insert_history(slot, &history, retractions);
+        let Some(retractions) = &self.retractions else { return };
+        for (key, history) in self.waiting.drain(..) {
+            match Slot::parse(&key) {
+                Some(slot) => self.view.insert_history(slot, &history, retractions),
+                None if Ranges::owns(&key) => self.ranges.insert(key, &history, retractions),
+                None => drop(self.references.insert(key, history)),
             }
         }
     }
@@ -135,6 +141,43 @@ impl Facts {
         examination.needs.or(profiles)
     }
 
+    /// The ranges under these [keys](AdvisoryRange::key), including those that are lifted.
+    pub fn ranges(&self, keys: &[String]) -> Result<Vec<StatedRange>, Needs> {
+        self.ranges_of(keys, None)
+    }
+
+    /// The ranges of an advisory, including those that are lifted. It misses those that were stated only by a principal that may not
+    /// write privileged keys; [`Facts::ranges`] finds them.
+    pub fn advisory(&self, id: &str) -> Result<Vec<StatedRange>, Needs> {
+        self.with_ranges(|ranges, needs| ranges.advisory(id, &[], needs).ranges)
+    }
+
+    /// The exceptions under these keys that are in force.
+    pub fn exceptions(&self, keys: &[String]) -> Result<Vec<Exception>, Needs> {
+        self.with_ranges(|ranges, needs| {
+            keys.iter().filter_map(|key| ranges.exception(key.clone(), needs)).cloned().collect()
+        })
+    }
+
+    pub(crate) fn ranges_of(
+        &self,
+        keys: &[String],
+        advisory: Option<&str>,
+    ) -> Result<Vec<StatedRange>, Needs> {
+        self.with_ranges(|ranges, needs| {
+            keys.iter().flat_map(|key| ranges.stated(key.clone(), advisory, needs)).collect()
+        })
+    }
+
+    pub(super) fn with_ranges<T>(
+        &self,
+        conclude: impl FnOnce(&Ranges, &mut BTreeSet<String>) -> T,
+    ) -> Result<T, Needs> {
+        let mut needs = self.needs();
+        let result = conclude(&self.ranges, &mut needs.keys);
+        needs.or(result)
+    }
+
     fn needs(&self) -> Needs {
         let mut needs = Needs::default();
         needs.keys.extend(self.retractions.is_none().then(|| RETRACTIONS.prefix().to_owned()));
@@ -142,8 +185,17 @@ impl Facts {
     }
 
     fn search(&self, artifact: &Artifact, needs: &mut Needs) -> Search<'_> {
-        let search = self.view.search(artifact);
+        // The digest of a component is only the claim of an SBOM, so it cannot select an exception.
+        let exempt: Vec<_> =
+            artifact.content_digests().filter(|_| artifact.kind != Kind::Component).collect();
+        self.search_with(artifact, &exempt, needs)
+    }
+
+    /// `exempt` has the digests whose exceptions apply.
+    fn search_with(&self, artifact: &Artifact, exempt: &[Hash], needs: &mut Needs) -> Search<'_> {
+        let mut search = self.view.search(artifact);
         needs.keys.extend(search.missing.iter().map(Slot::to_string));
+        search.add_cover(self.ranges.cover(&search.packages(), exempt, &mut needs.keys));
         search
     }
 
@@ -184,11 +236,37 @@ impl Examination<'_> {
                 };
             }
             documents.extend(subjects.iter().flat_map(|subject| self.attested(subject)));
+            documents.extend(search.cover.unreadable.iter().map(|(package, index)| Document {
+                origin: Origin::Erased,
+                key: AdvisoryRange::key(package).to_string(),
+                index: *index,
+                contents: Contents::Lost("cannot be read, and may have been a version range".to_owned()),
+            }));
+            documents.iter_mut().for_each(|document| self.apply_exceptions(artifact, &mut document.contents));
             documents.sort_by_key(|document| document.index);
         }
         let review = self.needs.keys.is_empty().then(|| facts.view.review(artifact, &search))?;
         let unhashed = other_digests.and_then(|digests| digests.clone().err());
         Some(Profile { review, identities, documents, unhashed })
+    }
+
+    /// Gives an artifact its own reviews of the components from which it is exempt. Others that share the SBOM keep theirs.
+    fn apply_exceptions(&mut self, artifact: &Artifact, contents: &mut Contents) {
+        let Contents::Sbom(shared) = contents else { return };
+        let exempt: Vec<_> = artifact.content_digests().collect();
+        let mut own = None;
+        for (position, review) in
+            shared.reviews.iter().enumerate().filter(|(_, it)| !it.advisories.is_empty())
+        {
+            let search = self.facts.search_with(&review.artifact, &exempt, &mut self.needs);
+            if search.cover.matches.iter().any(|it| it.exception.is_some()) {
+                own.get_or_insert_with(|| shared.reviews.clone())[position] =
+                    self.facts.view.review(&review.artifact, &search);
+            }
+        }
+        if let Some(reviews) = own {
+            *shared = Arc::new(Components { reviews, unnamed: shared.unnamed.clone() });
+        }
     }
 
     /// The SBOMs that the records of an identity name, and the erased values that may have named more.

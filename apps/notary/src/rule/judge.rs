@@ -8,11 +8,13 @@ use std::collections::BTreeSet;
 use quorate_core::hash::Hash;
 
 use super::aliases::{Aliases, deduplicate};
+use super::ranges::Cover;
 use super::record_state::RecordState;
 use super::slot::Slot;
 use super::view::View;
 use crate::artifact::{Artifact, Kind};
 use crate::identity::Identity;
+use crate::package::Package;
 use crate::record::Record;
 use crate::verdict::{Outcome, Verdict};
 
@@ -30,10 +32,17 @@ pub struct Judgement {
 pub struct Withdrawal {
     /// The identity.
     pub identity: Identity,
-    /// The key of its record, or of its alias entry if that is unreadable.
+    /// The key of its record. If a version range covers it, or its alias entry is unreadable, the key of that entry.
     pub slot: Slot,
     /// The verdict for that key.
     pub verdict: Verdict,
+}
+
+impl Withdrawal {
+    /// Whether a version range is the cause.
+    pub fn is_by_range(&self) -> bool {
+        matches!(self.slot, Slot::Name(_)) && self.verdict != Verdict::Invalid
+    }
 }
 
 impl Judgement {
@@ -49,7 +58,8 @@ impl Judgement {
 }
 
 impl View {
-    /// Applies the rule to an artifact, or returns the keys that must be read first.
+    /// Applies the rule to the records of an artifact, or returns the keys that must be read first. It ignores version ranges, so
+    /// use [`Facts`](super::Facts) for a verdict.
     pub fn judge(&self, artifact: &Artifact) -> Result<Judgement, Vec<Slot>> {
         let search = self.search(artifact);
         if search.missing.is_empty() { Ok(search.judgement) } else { Err(search.missing) }
@@ -93,6 +103,11 @@ pub(super) struct Search<'a> {
     subjects: Vec<Identity>,
     /// The alias entries that are unreadable.
     pub(super) damaged: Vec<Slot>,
+    /// The packages among the identities that were checked.
+    packages: Vec<Package>,
+    pub(super) cover: Cover,
+    /// Whether the withdrawal comes from `cover`.
+    pub(super) is_covered: bool,
     pub(super) judgement: Judgement,
 }
 
@@ -106,6 +121,9 @@ impl<'a> Search<'a> {
             records: [own_key].into(),
             subjects: Vec::new(),
             damaged: Vec::new(),
+            packages: Vec::new(),
+            cover: Cover::default(),
+            is_covered: false,
             judgement,
         }
     }
@@ -122,6 +140,22 @@ impl<'a> Search<'a> {
         identities.extend(implied);
         deduplicate(&mut identities);
         identities
+    }
+
+    /// The packages to which version ranges apply. A stored URL has lost its epoch, so it gives way to the same URL with one.
+    pub(super) fn packages(&self) -> Vec<Package> {
+        let is_vaguer = |package: &Package| self.packages.iter().any(|other| other.adds_epoch_to(package));
+        self.packages.iter().filter(|package| !is_vaguer(package)).cloned().collect()
+    }
+
+    pub(super) fn add_cover(&mut self, cover: Cover) {
+        let by_range = cover.decisive().map(|it| (&it.package, Verdict::from(it.stated.status)));
+        let unreadable = cover.unreadable.first().map(|(package, _)| (package, Verdict::Invalid));
+        for (package, verdict) in by_range.into_iter().chain(unreadable) {
+            let identity = Identity::Package(package.clone());
+            self.is_covered |= self.withdraw(&identity, Slot::aliases_of(&identity), verdict);
+        }
+        self.cover = cover;
     }
 
     fn own_record(&mut self) {
@@ -168,6 +202,9 @@ impl<'a> Search<'a> {
     /// Checks the record of an identity, and the records of its other spellings.
     fn check(&mut self, identity: &Identity) {
         self.check_record(identity);
+        if let Identity::Package(package) = identity {
+            self.packages.push(package.clone());
+        }
         for other in self.aliases(identity).into_iter().flat_map(|entry| &entry.refers_to) {
             let applies = match (identity, other) {
                 (Identity::Package(package), Identity::Package(other)) => package.matches(other),
@@ -190,11 +227,14 @@ impl<'a> Search<'a> {
         }
     }
 
-    fn withdraw(&mut self, identity: &Identity, slot: Slot, verdict: Verdict) {
+    /// Returns whether this is now the most severe withdrawal.
+    fn withdraw(&mut self, identity: &Identity, slot: Slot, verdict: Verdict) -> bool {
         let worst = self.judgement.withdrawal.as_ref().map_or(Outcome::Passed, |it| it.verdict.outcome());
-        if verdict.outcome() > worst {
+        let is_worse = verdict.outcome() > worst;
+        if is_worse {
             self.judgement.withdrawal = Some(Withdrawal { identity: identity.clone(), slot, verdict });
         }
+        is_worse
     }
 
     fn record(&mut self, key: Hash) -> Option<&'a RecordState> {

@@ -14,6 +14,7 @@ use quorate_keys::registry::{ATTESTATION, ATTESTATION_DOCUMENT, EXPLICIT_RETRUST
 use super::aliases::{Aliases, deduplicate};
 use super::facts::{Facts, Needs};
 use super::history::{Content, Write};
+use super::lost_ranges::{LostRanges, TouchedRanges};
 use super::parsed_file::ParsedFile;
 use super::profile::Profile;
 use super::retraction::{Retraction, Retractions};
@@ -53,6 +54,7 @@ pub trait LostLog {
 pub struct LostFacts {
     pub(crate) cut_off: LogIndex,
     pub(crate) artifacts: Vec<LostArtifact>,
+    pub(crate) ranges: LostRanges,
     /// Whether the ledger was made to require `--retrust`.
     pub(crate) requires_retrust: bool,
     /// The keys whose lost writes may have caused refusals, but name no artifact by its SHA-256.
@@ -77,6 +79,7 @@ struct Survey {
     /// In a ledger without any record, a key that looks like that of an artifact is the user's own.
     has_records: bool,
     touched: BTreeSet<Hash>,
+    ranges: TouchedRanges,
     withdrawals: BTreeMap<Hash, (Status, LogIndex)>,
     deleted: BTreeSet<Hash>,
     requires_retrust: bool,
@@ -91,13 +94,28 @@ impl LostFacts {
         let mut survey = Survey::default();
         log.read(&mut |logged| survey.add(logged, cut_off))?;
         survey.add_retracted(log)?;
-        let Survey { has_records, touched, withdrawals, deleted, requires_retrust, unattributed, .. } =
-            survey;
+        let Survey {
+            has_records,
+            touched,
+            mut ranges,
+            withdrawals,
+            deleted,
+            requires_retrust,
+            mut unattributed,
+            ..
+        } = survey;
+        if ranges.has_decisions() {
+            log.read(&mut |logged| {
+                ranges.add_decided(&logged.operation.key, logged.content.map(|(value, _)| &**value))
+            })?;
+        }
+        let mut facts = Facts::default();
+        let ranges = complete(log, &mut facts, |facts| ranges.conclude(facts, cut_off))?;
+        unattributed.extend(ranges.unreadable.iter().cloned());
         if !has_records {
-            return Ok(Self { cut_off, requires_retrust, unattributed, ..Self::default() });
+            return Ok(Self { cut_off, ranges, requires_retrust, unattributed, artifacts: Vec::new() });
         }
         let bare: Vec<_> = touched.into_iter().map(Artifact::from_hash).collect();
-        let mut facts = Facts::default();
         complete(log, &mut facts, |facts| facts.judge(&bare))?;
         let artifacts: Vec<_> =
             bare.iter().map(|artifact| facts.with_stored_aliases(artifact.sha256)).collect();
@@ -109,7 +127,7 @@ impl LostFacts {
             profile,
         };
         let artifacts = artifacts.into_iter().zip(profiles).map(lost).collect();
-        Ok(Self { cut_off, artifacts, requires_retrust, unattributed })
+        Ok(Self { cut_off, artifacts, ranges, requires_retrust, unattributed })
     }
 }
 
@@ -155,6 +173,7 @@ impl Survey {
 
     /// Notes the artifact about which a key states facts.
     fn touch(&mut self, key: &str) {
+        self.ranges.touch(key);
         match (Slot::parse(key), key.strip_prefix(ATTESTATION.prefix())) {
             (Some(Slot::Record(digest) | Slot::Digest(digest)), _) => drop(self.touched.insert(digest)),
             (_, Some(rest)) => {

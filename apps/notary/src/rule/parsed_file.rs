@@ -3,6 +3,8 @@
 use quorate_core::hash::sha256;
 
 use crate::artifact::Artifact;
+#[cfg(feature = "sbom")]
+use crate::sbom::{Sbom, SbomError};
 use crate::stored_file::StoredFile;
 
 /// A stored file that has been read. Parsing is separate from [`Facts`](super::Facts), so that it can run on another thread.
@@ -12,12 +14,21 @@ pub struct ParsedFile {
     pub(super) content: FileContent,
 }
 
+/// What a stored file means for a verdict.
 #[derive(Debug)]
-#[cfg_attr(not(feature = "sbom"), expect(dead_code, reason = "nothing can be parsed without the feature"))]
-pub(super) enum FileContent {
-    Sbom { components: Vec<Artifact>, unnamed: Vec<String> },
+pub enum FileContent {
+    /// An SBOM.
+    Sbom {
+        /// Its components, followed by its [subject](Artifact::sbom_subject) if it identifies one.
+        components: Vec<Artifact>,
+        /// Describes each component that has no name, package URL or SHA-256.
+        unnamed: Vec<String>,
+    },
+    /// An attestation of this other predicate type.
     Other(String),
+    /// The file is intact, but cannot be parsed, for this reason.
     Unparsable(String),
+    /// The file was changed or deleted.
     Changed,
 }
 
@@ -26,6 +37,11 @@ impl ParsedFile {
     pub fn new(file: StoredFile, bytes: &[u8]) -> Self {
         let is_intact = sha256(&[bytes]).to_string() == file.sha256;
         let content = if is_intact { parse(&file, bytes) } else { FileContent::Changed };
+        Self { file, content }
+    }
+
+    /// For a caller that has indexed the file before. A verdict then covers only the components that the caller supplies.
+    pub const fn from_index(file: StoredFile, content: FileContent) -> Self {
         Self { file, content }
     }
 }
@@ -38,31 +54,39 @@ pub fn is_of_type(predicate_type: &str, wanted: &str) -> bool {
 }
 
 #[cfg(feature = "sbom")]
-fn parse(file: &StoredFile, bytes: &[u8]) -> FileContent {
-    const SBOM_TYPES: [&str; 4] = [
-        "https://cyclonedx.org/bom",
-        "https://cyclonedx.org/schema",
-        "https://spdx.dev/Document",
-        "https://syft.dev/bom",
-    ];
-    if file.prefix == quorate_keys::registry::ATTESTATION_DOCUMENT.directory() {
-        let Some(kind) = crate::sbom::predicate_type(bytes) else {
-            return FileContent::Unparsable("is not an in-toto attestation".to_owned());
-        };
-        if !SBOM_TYPES.iter().any(|wanted| is_of_type(&kind, wanted)) {
-            return FileContent::Other(kind);
-        }
-    }
-    match crate::sbom::Sbom::parse(bytes) {
-        Ok(crate::sbom::Sbom { mut components, subject, unnamed, .. }) => {
-            if !subject.is_empty() {
-                let name = format!("the SBOM {}", file.sha256);
-                components.push(Artifact { aliases: subject, ..Artifact::sbom_subject(&name) });
+impl FileContent {
+    /// Interprets an intact file. `sbom` parses it as an SBOM, and is not called for an attestation of another type.
+    pub fn of(file: &StoredFile, bytes: &[u8], sbom: impl FnOnce() -> Result<Sbom, SbomError>) -> Self {
+        const SBOM_TYPES: [&str; 4] = [
+            "https://cyclonedx.org/bom",
+            "https://cyclonedx.org/schema",
+            "https://spdx.dev/Document",
+            "https://syft.dev/bom",
+        ];
+        if file.prefix == quorate_keys::registry::ATTESTATION_DOCUMENT.directory() {
+            let Some(kind) = crate::sbom::predicate_type(bytes) else {
+                return Self::Unparsable("is not an in-toto attestation".to_owned());
+            };
+            if !SBOM_TYPES.iter().any(|wanted| is_of_type(&kind, wanted)) {
+                return Self::Other(kind);
             }
-            FileContent::Sbom { components, unnamed }
         }
-        Err(error) => FileContent::Unparsable(format!("cannot be read as an SBOM: {error}")),
+        match sbom() {
+            Ok(Sbom { mut components, subject, unnamed, .. }) => {
+                if !subject.is_empty() {
+                    let name = format!("the SBOM {}", file.sha256);
+                    components.push(Artifact { aliases: subject, ..Artifact::sbom_subject(&name) });
+                }
+                Self::Sbom { components, unnamed }
+            }
+            Err(error) => Self::Unparsable(format!("cannot be read as an SBOM: {error}")),
+        }
     }
+}
+
+#[cfg(feature = "sbom")]
+fn parse(file: &StoredFile, bytes: &[u8]) -> FileContent {
+    FileContent::of(file, bytes, || Sbom::parse(bytes))
 }
 
 #[cfg(not(feature = "sbom"))]

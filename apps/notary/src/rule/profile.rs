@@ -5,6 +5,7 @@ use std::sync::Arc;
 use quorate_core::hash::Hash;
 use quorate_core::position::LogIndex;
 
+use super::ranges::RangeMatch;
 use super::retraction::{Fact, StatedFact};
 use super::review::Review;
 use crate::identity::Identity;
@@ -81,6 +82,8 @@ pub struct Concern {
     pub component: Option<String>,
     /// The key of the record that untrusts the component.
     pub key: Option<Hash>,
+    /// The id of the advisory, if a version range untrusts the component.
+    pub advisory: Option<String>,
     /// The verdict of the component, or [`Verdict::Invalid`] for a document.
     pub verdict: Verdict,
     /// A description for users. It quotes the ledger, so escape it before displaying it.
@@ -88,6 +91,15 @@ pub struct Concern {
 }
 
 impl Profile {
+    /// The advisories that cover the artifact or one of its components, including those from which it is exempt.
+    pub fn advisories(&self) -> impl Iterator<Item = &RangeMatch> {
+        let components = self.documents.iter().flat_map(|document| match &document.contents {
+            Contents::Sbom(components) => components.reviews.as_slice(),
+            Contents::Other(_) | Contents::Unparsable(_) | Contents::Lost(_) => &[],
+        });
+        [&self.review].into_iter().chain(components).flat_map(|review| &review.advisories)
+    }
+
     /// The untrusted components, each once, and the documents that cannot be read.
     pub fn concerns(&self) -> Vec<Concern> {
         let mut concerns = Vec::from_iter(self.unhashed.clone().map(Concern::unreadable));
@@ -111,7 +123,7 @@ impl Profile {
 
 impl Concern {
     const fn unreadable(description: String) -> Self {
-        Self { component: None, key: None, verdict: Verdict::Invalid, description }
+        Self { component: None, key: None, advisory: None, verdict: Verdict::Invalid, description }
     }
 
     fn of_component(review: &Review) -> Self {
@@ -122,6 +134,7 @@ impl Concern {
             key: Some(assessment.key),
             verdict,
             description: format!("{} is {} ({})", review.role(), verdict.word(), assessment.reason),
+            advisory: assessment.advisory.clone(),
         }
     }
 }

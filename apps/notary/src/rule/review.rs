@@ -4,6 +4,7 @@ use quorate_core::position::Micros;
 
 use super::assessment::Assessment;
 use super::judge::Search;
+use super::ranges::RangeMatch;
 use super::record_state::TrustedRecord;
 use super::view::View;
 use crate::artifact::Artifact;
@@ -20,6 +21,8 @@ pub struct Review {
     pub own: Assessment,
     /// The most severe withdrawal under another identity.
     pub withdrawal: Option<Assessment>,
+    /// The advisories whose ranges cover it, including those from which it is exempt.
+    pub advisories: Vec<RangeMatch>,
     /// What its history adds.
     pub background: Background,
 }
@@ -56,7 +59,11 @@ impl View {
         Review {
             artifact: artifact.clone(),
             own: self.assess_own(artifact, search.judgement.own),
-            withdrawal: withdrawal.map(|withdrawal| self.assess_withdrawal(artifact, withdrawal)),
+            withdrawal: withdrawal.map(|withdrawal| match search.is_covered {
+                true => Assessment::of_cover(artifact, withdrawal, &search.cover),
+                false => self.assess_withdrawal(artifact, withdrawal),
+            }),
+            advisories: search.cover.matches.clone(),
             background: self.background(artifact, search),
         }
     }

@@ -22,7 +22,7 @@ pub enum Slot {
 impl Slot {
     /// The key of the alias entry that lists the records to which an identity refers.
     pub fn aliases_of(identity: &Identity) -> Self {
-        let name = |name: &str| Self::Name(sha256(&[b"quorate name v1\n", name.as_bytes()]));
+        let name = |name: &str| Self::Name(name_hash(name));
         match identity {
             Identity::Digest(digest) => Self::Digest(*digest),
             Identity::Package(package) => name(&package.index_name()),
@@ -57,6 +57,10 @@ impl Slot {
             Self::Name(_) => NAME_ALIAS,
         }
     }
+}
+
+pub(super) fn name_hash(name: &str) -> Hash {
+    sha256(&[b"quorate name v1\n", name.as_bytes()])
 }
 
 impl fmt::Display for Slot {

@@ -79,6 +79,7 @@ struct LedgerDocument {
     erased: BTreeMap<String, usize>,
     withdrawn: Vec<Withdrawal>,
     unapproved: Vec<String>,
+    ended_exceptions: usize,
     requires_retrust: bool,
     signers: Vec<String>,
     lost_documents: usize,
@@ -221,6 +222,11 @@ impl Document {
 
 impl From<LedgerChanges> for LedgerDocument {
     fn from(changes: LedgerChanges) -> Self {
+        let ranges = changes.artifacts.ranges.into_iter().map(|it| Withdrawal {
+            name: it.range.to_string(),
+            status: it.status.word(),
+            reason: format!("the advisory {} covered it", it.advisory),
+        });
         let withdrawn = changes.artifacts.withdrawn.into_iter();
         Self {
             ledger: changes.ledger,
@@ -229,8 +235,10 @@ impl From<LedgerChanges> for LedgerDocument {
             erased: changes.erased,
             withdrawn: withdrawn
                 .map(|it| Withdrawal { name: it.artifact.name, status: it.status.word(), reason: it.reason })
+                .chain(ranges)
                 .collect(),
             unapproved: changes.artifacts.unapproved.iter().map(ToString::to_string).collect(),
+            ended_exceptions: changes.artifacts.ended_exceptions,
             requires_retrust: changes.artifacts.requires_retrust,
             signers: changes.signers,
             lost_documents: changes.artifacts.lost_documents,
@@ -253,6 +261,12 @@ impl LedgerDocument {
             self.unapproved.iter().map(|key| format!("delete the record of {key}, whose approval had ended")),
         );
         add_some(lines, self.signers.iter().cloned());
+        if self.ended_exceptions > 0 {
+            lines.push(format!(
+                "  end {} that had been ended or changed",
+                text::count(self.ended_exceptions, "exception")
+            ));
+        }
         if self.requires_retrust {
             lines.push("  require --retrust".to_owned());
         }

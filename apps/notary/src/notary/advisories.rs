@@ -1,0 +1,266 @@
+//! States, lists and lifts the version ranges of advisories.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_client::{Committed, Error as ClientError, PutOptions, Query, Transaction};
+use quorate_core::hash::sha256;
+use quorate_keys::registry::RANGE;
+
+use super::handle::{BATCH, Notary};
+use super::histories::PAGE;
+use super::lookup::Lookup;
+use super::notarize::Claim;
+use super::write::Recorded;
+use crate::artifact::{Artifact, Kind};
+use crate::error::{AdvisoryError, Error};
+use crate::identity::Identity;
+use crate::observer::Notice;
+use crate::package::{Package, PackageRange};
+use crate::record::{Record, Status};
+use crate::rule::{AdvisoryRange, Decision, Lifts, StatedRange};
+
+const MAX_ID_BYTES: usize = 128;
+/// A transaction takes no further range once it has this many bytes of them. Its index repeats them.
+const MAX_BYTES: usize = 512 << 10;
+
+/// The ranges that one transaction adds, by ledger key.
+#[derive(Default)]
+pub(super) struct Additions<'a>(BTreeMap<String, Vec<&'a AdvisoryRange>>);
+
+impl<'a> Additions<'a> {
+    pub(super) fn of(ranges: impl IntoIterator<Item = &'a AdvisoryRange>) -> Self {
+        let mut additions = Self::default();
+        for stated in ranges {
+            additions
+                .0
+                .entry(AdvisoryRange::key(stated.range.package()).to_string())
+                .or_default()
+                .push(stated);
+        }
+        additions
+    }
+
+    /// Each value holds only what it adds, so writers need neither read these keys nor conflict on them.
+    pub(super) fn transaction(&self) -> Transaction {
+        let options = PutOptions::new().content_type(Record::CONTENT_TYPE).amendment();
+        self.0.values().fold(Transaction::new(), |transaction, ranges| {
+            transaction.put_reserved(
+                AdvisoryRange::key(ranges[0].range.package()),
+                encode(ranges),
+                options.clone(),
+            )
+        })
+    }
+}
+
+impl Notary {
+    /// The ranges that an advisory has ever had, oldest first. It is empty if the ledger does not know the id.
+    pub async fn advisory(&self, id: &str) -> Result<Vec<StatedRange>, Error> {
+        self.find_advisory(&mut Lookup::new(self).quiet(), id).await
+    }
+
+    /// Passes all ranges of the ledger to `each`, a page at a time, including those that are lifted.
+    pub async fn ranges(&self, each: impl FnMut(Vec<StatedRange>)) -> Result<(), Error> {
+        self.scan_ranges(None, each).await
+    }
+
+    /// The ranges that name a package, at any version, including those that are lifted.
+    pub async fn ranges_of(&self, package: &Package) -> Result<Vec<StatedRange>, Error> {
+        let keys = [AdvisoryRange::key(package).to_string()];
+        let mut ranges = Lookup::new(self).quiet().complete(|facts| facts.ranges(&keys)).await?;
+        ranges.retain(|it| package.matches_any_version(it.stated.range.package()));
+        Ok(ranges)
+    }
+
+    /// Lifts all ranges of an advisory, and returns them. If none is in force, it writes nothing. It confers no trust, and needs the
+    /// right to lift.
+    pub async fn withdraw_advisory(&self, id: &str, reason: &str) -> Result<Vec<StatedRange>, Error> {
+        let mut lookup = Lookup::new(self).quiet();
+        let mut ranges = self.find_advisory(&mut lookup, id).await?;
+        ranges.retain(|it| it.lifted_at.is_none());
+        // A principal that may not write the index can have added ranges elsewhere.
+        if ranges.is_empty() {
+            self.scan_ranges(Some(id), |page| {
+                ranges.extend(page.into_iter().filter(|it| it.lifted_at.is_none()))
+            })
+            .await?;
+        }
+        let Some(last) = ranges.iter().map(|it| it.index.get()).max() else { return Ok(ranges) };
+        let read = lookup.checkpoint.map_or(0, |it| it.checkpoint().size.get());
+        let decision = Decision {
+            advisory: id.to_owned(),
+            lifts: Lifts::Before(read.max(last + 1)),
+            reason: reason.to_owned(),
+            ..Decision::default()
+        };
+        let committed = self.commit_lift(put_decision(Transaction::new(), &decision), id).await?;
+        ranges.iter_mut().for_each(|it| it.lifted_at = Some(committed.index));
+        Ok(ranges)
+    }
+
+    pub(super) async fn commit_lift(&self, transaction: Transaction, id: &str) -> Result<Committed, Error> {
+        match self.ledger.commit(transaction).await {
+            Err(error) if error.is_sealed() => Err(AdvisoryError::LiftDenied(id.to_owned()).into()),
+            result => Ok(result?),
+        }
+    }
+
+    async fn find_advisory(&self, lookup: &mut Lookup, id: &str) -> Result<Vec<StatedRange>, Error> {
+        let mut ranges = lookup.complete(|facts| facts.advisory(id)).await?;
+        if ranges.is_empty() {
+            self.scan_ranges(Some(id), |page| ranges.extend(page)).await?;
+        }
+        ranges.sort_by_key(|it| it.index);
+        Ok(ranges)
+    }
+
+    async fn scan_ranges(
+        &self,
+        id: Option<&str>,
+        mut each: impl FnMut(Vec<StatedRange>),
+    ) -> Result<(), Error> {
+        let query = Query::Prefix(RANGE.prefix().into());
+        let mut scan = self.ledger.scan(query, self.read_options).with_absent().page_size(PAGE);
+        while let Some(page) = scan.next_page().await? {
+            let mut lookup = Lookup::new(self).quiet();
+            let keys = lookup.add_scanned(page).await?;
+            each(lookup.complete(|facts| facts.ranges_of(&keys, id)).await?);
+        }
+        Ok(())
+    }
+
+    /// Writes ranges that were typed by hand. They are written even if they are in force, so that they depend on no other
+    /// principal's write, which could be retracted.
+    pub(super) async fn state_ranges(
+        &self,
+        ranges: Vec<(Artifact, AdvisoryRange)>,
+        recorded: &mut Recorded,
+    ) -> Result<(), Error> {
+        let is_first = !ranges.is_empty() && self.has_no_ranges().await?;
+        let (artifacts, ranges): (Vec<_>, Vec<_>) = ranges.into_iter().unzip();
+        let total = recorded.places.len() + ranges.len();
+        let mut digests = artifacts.iter().map(|artifact| artifact.sha256);
+        for batch in batches(&ranges) {
+            let additions = Additions::of(batch);
+            let incomplete =
+                |error| Error::Incomplete { recorded: recorded.places.len(), total, source: Box::new(error) };
+            let committed = self.commit_indexed(&additions).await.map_err(incomplete)?;
+            let revisions: BTreeMap<_, _> = additions.0.keys().zip(committed.revisions.clone()).collect();
+            for (stated, digest) in batch.iter().zip(&mut digests) {
+                let revision = revisions[&AdvisoryRange::key(stated.range.package()).to_string()];
+                recorded.places.insert(digest, (committed.index, revision));
+            }
+            recorded.add_transaction(committed);
+        }
+        recorded.artifacts.extend(artifacts);
+        recorded.ranges = ranges;
+        if is_first {
+            recorded.artifacts.notify(&*self.observer, Notice::FirstRange);
+        }
+        Ok(())
+    }
+
+    /// Commits ranges together with the index that leads from their ids to them.
+    pub(super) async fn commit_indexed(&self, additions: &Additions<'_>) -> Result<Committed, Error> {
+        let mut by_id = BTreeMap::<&str, BTreeSet<&PackageRange>>::new();
+        for stated in additions.0.values().flatten() {
+            by_id.entry(&stated.advisory).or_default().insert(&stated.range);
+        }
+        let indexed = by_id.into_iter().fold(additions.transaction(), |transaction, (id, ranges)| {
+            let ranges = ranges.into_iter().cloned().collect();
+            put_decision(transaction, &Decision { advisory: id.to_owned(), ranges, ..Decision::default() })
+        });
+        Ok(match self.ledger.commit(indexed).await {
+            // A login in a hardened cluster can untrust, but cannot write a privileged key.
+            Err(error) if error.needs_signature() => self.ledger.commit(additions.transaction()).await?,
+            result => result?,
+        })
+    }
+
+    /// The role `writer` cannot find out, and gets no notice.
+    pub(super) async fn has_no_ranges(&self) -> Result<bool, Error> {
+        let scan = self.ledger.scan(Query::Prefix(RANGE.prefix().into()), self.read_options);
+        match scan.with_absent().keys_only().page_size(1).next_page().await {
+            Err(ClientError::Denied { .. }) => Ok(false),
+            page => Ok(page?.is_none_or(|page| page.entries.is_empty())),
+        }
+    }
+}
+
+/// The range that withdrawing an artifact states, unless it is withdrawn by a record of its own.
+pub(super) fn range_of(
+    artifact: &Artifact,
+    status: Status,
+    claim: &Claim,
+) -> Result<Option<AdvisoryRange>, AdvisoryError> {
+    let attribute =
+        |name| claim.attributes.iter().rev().find(|(it, _)| it == name).map(|(_, value)| value.as_str());
+    let (Kind::Package, Identity::Package(package)) = (artifact.kind, artifact.identity()) else {
+        return Ok(None);
+    };
+    let id = attribute(Record::ADVISORY);
+    let range = match (package.range()?, id) {
+        (Some(range), _) => range,
+        (None, Some(_)) => PackageRange::new(&package, package.version())?,
+        (None, None) => return Ok(None),
+    };
+    let advisory = id.map_or_else(|| default_id(&range, status), str::to_owned);
+    check_id(&advisory)?;
+    let reason =
+        attribute(Record::REASON).unwrap_or_default().chars().take(AdvisoryRange::MAX_REASON_CHARS).collect();
+    let stated = AdvisoryRange { advisory, range, status, modified: None, reason };
+    check_stored_form(std::slice::from_ref(&stated), 0)?;
+    Ok(Some(stated))
+}
+
+fn default_id(range: &PackageRange, status: Status) -> String {
+    let hash = sha256(&[status.word().as_bytes(), &encode(range)]).to_string();
+    format!("RANGE-{}", &hash[..12])
+}
+
+/// An id appears in the commands that messages suggest, so it holds nothing that a shell interprets.
+pub(super) fn check_id(id: &str) -> Result<(), AdvisoryError> {
+    let is_plain = id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.:/".contains(&byte));
+    let is_valid =
+        is_plain && id.len() <= MAX_ID_BYTES && id.starts_with(|c: char| c.is_ascii_alphanumeric());
+    if is_valid { Ok(()) } else { Err(AdvisoryError::InvalidId(id.chars().take(MAX_ID_BYTES).collect())) }
+}
+
+/// Splits ranges into transactions.
+pub(super) fn batches(ranges: &[AdvisoryRange]) -> impl Iterator<Item = &[AdvisoryRange]> {
+    let mut rest = ranges;
+    std::iter::from_fn(move || {
+        let mut bytes = 0;
+        let fits = |stated: &&AdvisoryRange| {
+            let has_room = bytes < MAX_BYTES;
+            bytes += encode(stated).len();
+            has_room
+        };
+        let count = rest.iter().take(BATCH).take_while(fits).count();
+        rest.split_off(..count).filter(|batch| !batch.is_empty())
+    })
+}
+
+/// Returns the size of the stored form. A value that readers reject would make every version of the package invalid.
+pub(super) fn check_stored_form(
+    ranges: &[AdvisoryRange],
+    other_bytes: usize,
+) -> Result<usize, AdvisoryError> {
+    let value = encode(&ranges);
+    if ranges.len() > AdvisoryError::MAX_RANGES || value.len() + other_bytes > AdvisoryError::MAX_BYTES {
+        return Err(AdvisoryError::TooLarge);
+    }
+    match AdvisoryRange::read_all(&value) {
+        Some(read) if read == ranges => Ok(value.len() + other_bytes),
+        _ => Err(AdvisoryError::NotStorable),
+    }
+}
+
+pub(super) fn put_decision(transaction: Transaction, decision: &Decision) -> Transaction {
+    let options = PutOptions::new().content_type(Record::CONTENT_TYPE);
+    transaction.put_reserved(Decision::key(&decision.advisory), encode(decision), options)
+}
+
+pub(super) fn encode(value: &impl serde::Serialize) -> Vec<u8> {
+    serde_json::to_vec(value).expect("an advisory contains only strings and numbers")
+}

@@ -1,0 +1,99 @@
+//! Version ranges, their lifts and exceptions. The gate's model test covers their sequences.
+
+use quorate_client::{Micros, Transaction};
+use quorate_notary::rule::AdvisoryRange;
+use quorate_notary::{AdvisoryError, Error, NotarizeOptions, Notice, Package, Retractable, Verdict};
+
+use crate::support::Fixture;
+
+fn sbom(purl: &str, sha256: &str) -> String {
+    format!(
+        r#"{{"bomFormat":"CycloneDX","specVersion":"1.6","components":[
+            {{"name":"c","purl":"{purl}","hashes":[{{"alg":"SHA-256","content":"{sha256}"}}]}}]}}"#
+    )
+}
+
+fn tomorrow() -> Micros {
+    Micros::new(quorate_time::clock::now().get() + 86_400_000_000)
+}
+
+#[tokio::test]
+async fn a_range_covers_later_records_until_it_is_withdrawn_and_confers_no_trust() {
+    let fixture = Fixture::new().await;
+    let first = fixture.untrust("pkg:npm/x@<1.2.0").await;
+    assert!(first.artifacts.notices().contains(&Notice::FirstRange));
+    assert!(!fixture.untrust("pkg:npm/y@*").await.artifacts.notices().contains(&Notice::FirstRange));
+
+    let later = fixture.notarize("pkg:npm/x@1.1.0").await;
+    assert!(
+        matches!(later.artifacts.notices(), [Notice::StillWithdrawn { withdrawal, .. }] if withdrawal.is_by_range())
+    );
+    let packages = "pkg:npm/x@1.1.0 pkg:npm/x@1.0.0 pkg:npm/x@latest pkg:npm/x@1.2.0 pkg:npm/@a/x@1.0.0";
+    let [trusted, untrusted, unknown] = [Verdict::Trusted, Verdict::Untrusted, Verdict::Unknown];
+    assert_eq!(fixture.verdicts(packages).await, [untrusted, untrusted, untrusted, unknown, unknown]);
+
+    let lifting = fixture
+        .notarize_with("pkg:npm/x@<1.2.0", NotarizeOptions { retrust: true, ..Default::default() })
+        .await;
+    assert!(matches!(lifting, Err(Error::Advisory(AdvisoryError::RangeNotTrustable(_)))));
+    let id = &first.ranges[0].advisory;
+    assert_eq!(fixture.notary.withdraw_advisory(id, "false alarm").await.unwrap().len(), 1);
+    assert!(fixture.notary.withdraw_advisory(id, "again").await.unwrap().is_empty());
+    assert_eq!(fixture.verdicts(packages).await, [trusted, unknown, unknown, unknown, unknown]);
+    fixture.untrust("pkg:npm/x@<1.2.0").await;
+    assert_eq!(fixture.verdicts("pkg:npm/x@1.1.0").await, [untrusted]);
+}
+
+#[tokio::test]
+async fn a_stored_url_that_lost_its_epoch_does_not_refuse_a_fixed_package() {
+    let fixture = Fixture::new().await;
+    fixture.write("fixed.json", &sbom("pkg:rpm/almalinux/ssl@3.0.7-27?epoch=1", &"ab".repeat(32)));
+    fixture.notarize("sbom://fixed.json").await;
+    fixture.untrust("pkg:rpm/almalinux/ssl@<1:3.0.7-25").await;
+    assert_eq!(fixture.verdicts("sbom://fixed.json").await, [Verdict::Trusted]);
+}
+
+#[tokio::test]
+async fn an_exception_reaches_neither_another_artifact_nor_a_component_that_claims_the_digest() {
+    let fixture = Fixture::new().await;
+    fixture.write("exempt", "exempt");
+    fixture.write("other", "other");
+    fixture.write("sbom.json", &sbom("pkg:npm/x@1.0.0", &fixture.key("exempt").await));
+    fixture.notarize_with("exempt other", fixture.attaching("sbom.json")).await.unwrap();
+    let id = fixture.untrust("pkg:npm/x@*").await.ranges.remove(0).advisory;
+    let artifacts = fixture.hash("exempt other").await;
+    let exempt = &artifacts.all()[0];
+    let concerns = async || {
+        let profiles = fixture.notary.examine(artifacts.all()).await.unwrap();
+        profiles.iter().map(|it| it.concerns().len()).collect::<Vec<_>>()
+    };
+
+    let unrelated = fixture.notary.exempt(exempt, "OTHER-1", tomorrow(), "not reachable").await;
+    assert!(matches!(unrelated, Err(Error::Advisory(AdvisoryError::NotCovered { .. }))));
+    let exception = fixture.notary.exempt(exempt, &id, tomorrow(), "not reachable").await.unwrap();
+    assert_eq!(fixture.notary.exceptions().await.unwrap(), [exception]);
+    assert_eq!(concerns().await, [0, 1]);
+
+    assert!(fixture.notary.end_exception(exempt.sha256, &id).await.unwrap());
+    assert_eq!(concerns().await, [1, 1]);
+}
+
+#[tokio::test]
+async fn an_unreadable_range_refuses_its_package_until_that_is_retracted() {
+    let fixture = Fixture::new().await;
+    fixture.untrust("pkg:npm/x@<1.0.0").await;
+    let key = AdvisoryRange::key(&Package::parse("pkg:npm/x").unwrap()).to_string();
+    fixture.commit(Transaction::new().put(key.clone(), "from a later release")).await;
+    fixture.commit(Transaction::new().delete(key)).await;
+    assert_eq!(fixture.verdicts("pkg:npm/x@2.0.0").await, [Verdict::Invalid]);
+
+    let package = fixture.hash("pkg:npm/x@2.0.0").await.all()[0].clone();
+    let review = fixture.notary.review(std::slice::from_ref(&package)).await.unwrap().remove(0);
+    assert_eq!(review.decisive().lift_command().unwrap(), "quorate retract pkg:npm/x@2.0.0 --erased");
+    let plan = fixture.notary.plan_retraction(&Retractable::Erased(package)).await.unwrap();
+    fixture.notary.retract(&plan, "").await.unwrap();
+    assert_eq!(
+        fixture.verdicts("pkg:npm/x@0.9.0 pkg:npm/x@2.0.0").await,
+        [Verdict::Untrusted, Verdict::Unknown]
+    );
+}
