@@ -1,4 +1,4 @@
-//! A package together with a range of its versions. `docs/ranges.md` describes the syntax, and `quorate-versions` implements it.
+//! A package together with a range of its versions. `quorate-versions` implements the syntax in `docs/version-ranges.md`.
 //!
 //! Contract: the package's spelling and the `vers` string are stored, and they hold the whole meaning. A version that cannot be
 //! compared is never outside a range.
