@@ -81,6 +81,9 @@ help-all:
 	@echo '  make scale           Measure many ledgers, distant nodes and many keys against their targets (needs root; BEFORE=OLD_BINARY)'
 	@echo '  make audit-figures   Measure the overhead of an auditor'
 	@echo '  make backup-figures  Measure the lag of a continuous backup under 1,000 writes a second'
+	@echo '  make advisory-figures  Measure the import of 250,000 advisories, and the check of an SBOM beside osv-scanner'
+	@echo '  make impact-figures  Measure an impact query over 10,000 SBOMs, with and without 250,000 advisories'
+	@echo '  make version-references  Compare the order of versions with dpkg, rpm and published test data (CONTRIBUTING.md)'
 	@echo '  make sick-nodes      Measure how one degraded node affects the cluster (needs root; docs/fault-testing.md)'
 
 # Building
@@ -433,7 +436,7 @@ drills: build build-all
 
 # Measuring
 
-.PHONY: bench compare compare-rekor compare-go gate-figures event-figures curves scale audit-figures backup-figures sick-nodes
+.PHONY: bench compare compare-rekor compare-go gate-figures event-figures curves scale audit-figures backup-figures advisory-figures impact-figures sick-nodes
 bench: setup
 	cargo bench --locked -p quorate-core -p quorate-ledger --benches
 
@@ -467,6 +470,17 @@ audit-figures: build
 
 backup-figures: build
 	tests/compare/backup --quorate $(QUORATE)
+
+advisory-figures: build
+	tests/compare/advisories --quorate $(QUORATE)
+
+impact-figures: build
+	tests/compare/impact --quorate $(QUORATE)
+
+# OSV_SCALIBR and VERS_SPEC name checkouts of google/osv-scalibr and package-url/vers-spec.
+.PHONY: version-references
+version-references:
+	QUORATE_TEST_VERSIONS=10000 cargo test --locked -p quorate-versions --test rules -- --include-ignored --nocapture --test-threads 1
 
 sick-nodes: build-tools
 	$(JEPSEN) sick
