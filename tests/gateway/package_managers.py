@@ -4,7 +4,8 @@ import os
 
 from harness import ROOT, require
 
-SPEC = """Name: {name}
+# Each test package NAME is built from the source package NAME-source.
+SPEC = """Name: {name}-source
 Version: {version}
 Release: 1
 Summary: A test package
@@ -12,10 +13,14 @@ License: MIT
 BuildArch: noarch
 %description
 A test package.
+%package -n {name}
+Summary: A test package
+%description -n {name}
+A test package.
 %install
 mkdir -p %{{buildroot}}/opt
 echo {name} >%{{buildroot}}/opt/{name}
-%files
+%files -n {name}
 /opt/{name}
 """
 
@@ -86,7 +91,7 @@ class Apt(PackageManager):
             directory.mkdir(parents=True, exist_ok=True)
         (tree / "opt" / name).write_text(f"{name} from {repository}")
         fields = f"Package: {name}\nVersion: 1.0\nArchitecture: all\nMaintainer: Test <test@example.org>\n"
-        (tree / "DEBIAN/control").write_text(f"{fields}Description: a test package\n")
+        (tree / "DEBIAN/control").write_text(f"{fields}Source: {name}-source\nDescription: a test package\n")
         self.work.sh(f"dpkg-deb --root-owner-group -Zgzip --build {tree} {pool}")
         return pool / f"{name}_1.0_all.deb"
 

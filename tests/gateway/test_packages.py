@@ -14,9 +14,9 @@ from package_managers import Apt, Dnf
 @pytest.mark.parametrize("kind", [Apt, Dnf])
 def test_each_repository_has_its_policy(work, kind):
     manager, port = kind(work), free_port()
-    files = {name: manager.build(name) for name in ["app", "lib"]}
+    files = {name: manager.build(name) for name in ["app", "lib", "tool"]}
     manager.build("gap", "distribution")
-    local = manager.build("extra", "unpublished")
+    local, part = manager.build("extra", "unpublished"), manager.build("part", "unpublished")
     work.start(f"python3 -m http.server {port} --bind 127.0.0.1 --directory {manager.dir}/ours")
     eventually(lambda: http("GET", f"http://127.0.0.1:{port}").ok)
     source, main = manager.publish(uri=f"http://127.0.0.1:{port}")
@@ -27,7 +27,7 @@ def test_each_repository_has_its_policy(work, kind):
     manager.configure((main, ""), (distribution, 'mode = "report"'))
     assert 'fails the rule "unknown"' in manager.install("app", refused=True)
     assert "no rule matches its repository, local" in manager.install(local, refused=True)
-    assert len(work.json(f"quorate notarize {source}")["artifacts"]) == 2
+    assert len(work.json(f"quorate notarize {source}")["artifacts"]) == 3
     assert "report only" in manager.install("app gap")
     manager.remove("app gap")
 
@@ -39,6 +39,13 @@ def test_each_repository_has_its_policy(work, kind):
     work.sh(f"quorate untrust '{manager.purl.format('extra')}'")
     assert "untrusted" in manager.install(local, refused=True)
     work.sh(f"quorate untrust '{manager.purl.format('app')}'; quorate authenticate {files['app']}", 4)
+
+    # A source package covers a file by its metadata, and a local one by its header. The range of gap does not cover it below.
+    named = manager.purl.partition("@")[0].format
+    ranges = f"'{named('part-source')}@>=0.9|<1.1' '{named('gap-source')}@<0.9'"
+    work.sh(f"quorate untrust '{manager.purl.format('tool-source')}' {ranges}")
+    work.sh(f"quorate authenticate {files['tool']}", 4)
+    assert "part-source" in manager.install(part, refused=True)
 
     manager.configure(("*", '[approvals]\nauthors = ["nobody"]'))
     manager.install("gap", refused=True, variables="QUORATE_LEDGER=other")

@@ -97,6 +97,32 @@ impl Artifact {
         Self { aliases: vec![Identity::Package(package)], ..artifact }
     }
 
+    /// Creates the artifact for a package URL, with the source package that its qualifiers name as an alias. Returns `None` if
+    /// `url` is not a package URL.
+    pub fn from_url(url: &str) -> Option<Self> {
+        let package = Package::parse(url)?;
+        let source = package.source_in_argument(url);
+        Some(Self::from_package(package, Kind::Package).built_from(source))
+    }
+
+    pub(crate) fn built_from(mut self, source: Option<Package>) -> Self {
+        self.aliases.extend(source.map(Identity::Package));
+        self
+    }
+
+    /// Whether an alias names the source package from which the artifact was built. Other binary packages share that name, so
+    /// withdrawing the artifact must not withdraw it.
+    pub fn is_built_from(&self, alias: &Identity) -> bool {
+        let Identity::Package(source) = alias else { return false };
+        let recorded = self.metadata.get(PURL).and_then(|url| Identity::parse(url));
+        let mut own = recorded.into_iter().chain([self.identity()]).chain(self.aliases.iter().cloned());
+        let binary = own.find_map(|identity| match identity {
+            Identity::Package(package) if package.distribution().is_some() => Some(package),
+            _ => None,
+        });
+        binary.is_some_and(|binary| source.can_be_source_of(&binary))
+    }
+
     /// Stands for what an SBOM describes. Its key never has a record, so only its aliases count.
     pub fn sbom_subject(sbom: &str) -> Self {
         Self::new(format!("the subject of {sbom}"), Kind::Component, sha256(&[SUBJECT]))

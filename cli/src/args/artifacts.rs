@@ -22,7 +22,7 @@ pub(crate) struct ArtifactArgs {
     /// apt://DIR         each package of an apt suite or Packages file, by its metadata; DIR may be a URL
     /// yum://DIR         each package of a yum repository, by its metadata; DIR may be a URL
     /// pkg:TYPE/NAME@V   a package, by its package URL
-    /// hash:HEX          a SHA-256 hash
+    /// hash:HEX          a SHA-256 hash; also HEX, sha256:HEX or IMAGE@sha256:HEX
     #[arg(value_name = "ARTIFACT", verbatim_doc_comment, required_unless_present_any = ["git", "hashes"])]
     artifacts: Vec<OsString>,
 

@@ -1,12 +1,13 @@
-//! What a gate reads from its administrator and from apt.
+//! What a gate reads from its administrator and from package managers.
 
 use quorate_gate::packages::apt::Transaction;
+use quorate_gate::packages::source_rpm;
 use quorate_gate::{Enforcement, GatePolicy};
 
 use crate::target::Target;
 
-pub(crate) fn targets() -> [Target; 2] {
-    [policies(), apt_transactions()]
+pub(crate) fn targets() -> [Target; 3] {
+    [policies(), apt_transactions(), rpm_headers()]
 }
 
 /// No policy leaves enforcement unless it has the key for that.
@@ -33,6 +34,23 @@ fn apt_transactions() -> Target {
         let actions = text.split_once("\n\n").expect("it has a header").1.lines();
         let has_no_file = |line: &&str| line.ends_with(" **REMOVE**") || line.ends_with(" **CONFIGURE**");
         assert!(transaction.into_files().len() >= actions.filter(|line| !has_no_file(line)).count());
+        true
+    })
+}
+
+/// The name of a source RPM is a complete string of the file.
+fn rpm_headers() -> Target {
+    let words = |words: [u32; 4]| words.map(u32::to_be_bytes).concat();
+    let header =
+        |tag, data: &[u8], size| [&words([0x8ead_e801, 0, 1, size]), &words([tag, 6, 0, 1]), data].concat();
+    let seed = [vec![0; 96], header(1000, b"a\0padded", 2), header(1044, b"a-1-1.src.rpm\0", 14)].concat();
+    Target::new("rpm-header", [seed], |input| {
+        let Ok(name) = source_rpm(input) else { return false };
+        assert!(
+            name.is_empty()
+                || String::from_utf8_lossy(input).contains(&format!("{name}\0"))
+                || !name.is_ascii()
+        );
         true
     })
 }

@@ -2,8 +2,15 @@
 
 use std::path::PathBuf;
 
+use futures::{StreamExt as _, TryStreamExt as _};
+use quorate_client::files::FileError;
 use quorate_notary::{Artifacts, Error, Identity, Package, Source, SourceError};
 use serde::Deserialize;
+
+use super::source;
+
+/// How many files are asked for their source package at once. For a Debian package, that starts a process.
+const CONCURRENT_READS: usize = 8;
 
 /// Stands for the repository of a file that was named directly.
 pub(super) const LOCAL: &str = "local";
@@ -28,7 +35,8 @@ pub struct PackageFile {
     pub repositories: Vec<String>,
 }
 
-/// Hashes package files. Each also gets its package URL as an identity, so an untrust of the URL stops a file that has no record.
+/// Hashes package files. Each also gets its package URL and that of its source package as identities, so an untrust of either stops
+/// a file that has no record. Debian packages need `dpkg-deb`.
 pub async fn hash(files: &[&PackageFile]) -> Result<Artifacts, Error> {
     // A directory would yield several artifacts, and the names would no longer line up.
     if let Some(file) = files.iter().find(|file| file.path.is_dir()) {
@@ -36,10 +44,23 @@ pub async fn hash(files: &[&PackageFile]) -> Result<Artifacts, Error> {
     }
     let sources: Vec<_> = files.iter().map(|file| Source::Path(file.path.clone())).collect();
     let mut artifacts = Artifacts::hash(sources).await?.all().to_vec();
-    for (artifact, PackageFile { kind, name, version, .. }) in artifacts.iter_mut().zip(files) {
+    let reads: Vec<_> = files.iter().map(|file| read_source(file.path.clone())).collect();
+    let stated: Vec<_> = futures::stream::iter(reads).buffered(CONCURRENT_READS).try_collect().await?;
+    for ((artifact, PackageFile { kind, name, version, .. }), stated) in
+        artifacts.iter_mut().zip(files).zip(stated)
+    {
         let package = Package::of_distribution(kind, name, version)
             .ok_or_else(|| SourceError::InvalidPackage(format!("pkg:{kind}/{name}@{version}")))?;
-        artifact.aliases.push(Identity::Package(package));
+        let source = package.source(&stated);
+        artifact.aliases.extend([package].into_iter().chain(source).map(Identity::Package));
     }
     Ok(artifacts.into())
+}
+
+async fn read_source(path: PathBuf) -> Result<String, FileError> {
+    let failed = FileError::io("find the source package of", path.clone());
+    tokio::task::spawn_blocking(move || source::read(&path))
+        .await
+        .unwrap_or_else(|error| Err(error.into()))
+        .map_err(failed)
 }

@@ -6,7 +6,10 @@
 
 mod matching;
 mod name;
+mod range;
+mod source;
 mod url;
 mod version;
 
+pub use range::{Coverage, PackageRange, RangeError};
 pub use url::Package;

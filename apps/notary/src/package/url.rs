@@ -86,6 +86,20 @@ impl Package {
         &self.version
     }
 
+    /// Whether this is `other` with the qualifier `epoch`, which `other` lacks.
+    pub(crate) fn adds_epoch_to(&self, other: &Self) -> bool {
+        self.epoch.is_some() && *other == Self { epoch: None, ..self.clone() }
+    }
+
+    /// The spelling with the `epoch` qualifier, which `Display` omits although comparisons use it.
+    pub fn url_with_epoch(&self) -> String {
+        let mut url = self.to_string();
+        if let Some(epoch) = self.epoch {
+            url.insert_str(url.find('#').unwrap_or(url.len()), &format!("?epoch={epoch}"));
+        }
+        url
+    }
+
     /// The key of the package's record.
     pub fn key(&self) -> Hash {
         sha256(&[b"quorate package v1\n", self.to_string().as_bytes()])

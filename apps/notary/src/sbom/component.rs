@@ -36,8 +36,10 @@ pub(super) struct Component {
     pub(super) repositories: Vec<String>,
     /// Whether the SBOM gives it the type of a container image.
     pub(super) is_container: bool,
-    /// As `name: value`. Only those of an image are used, so parsers may skip the others.
+    /// As `name: value`. Only those of an image and those that name a source package are used, so parsers may skip the others.
     pub(super) properties: Vec<String>,
+    /// What SPDX says in prose about its origin.
+    pub(super) source_info: Vec<String>,
 }
 
 /// An external reference of CycloneDX.

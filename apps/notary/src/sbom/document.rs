@@ -5,10 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::text;
 
+use super::component::Component;
 use super::error::SbomError;
 use super::{aliases, detect};
 use crate::artifact::Artifact;
 use crate::identity::Identity;
+use crate::package::Package;
+
+type AliasesOf = fn(&Component, Option<Package>) -> Vec<Identity>;
 
 /// The components of a software bill of materials.
 #[derive(Debug)]
@@ -26,18 +30,27 @@ pub struct Sbom {
 impl Sbom {
     /// Parses CycloneDX, SPDX or the package list of a scanner, also inside attestations. Signatures are not verified.
     pub fn parse(bytes: &[u8]) -> Result<Self, SbomError> {
+        Self::read(bytes, aliases::of)
+    }
+
+    /// Like [`Sbom::parse`], but a source package is not an alias of its binary packages. A verdict must not use this.
+    pub fn parse_without_sources(bytes: &[u8]) -> Result<Self, SbomError> {
+        Self::read(bytes, aliases::without_sources)
+    }
+
+    fn read(bytes: &[u8], aliases_of: AliasesOf) -> Result<Self, SbomError> {
         let listings = detect::read(&text::read(bytes)?)?;
         let format = listings.first().ok_or(SbomError::NoAttestedSbom)?.format;
         let mut subject: Vec<_> = listings
             .iter()
             .flat_map(|it| &it.subjects)
-            .flat_map(|it| aliases::of(it, it.package(&it.purl)))
+            .flat_map(|it| aliases_of(it, it.package(&it.purl)))
             .collect();
         deduplicate(&mut subject);
         let (mut components, mut unnamed, mut places) = (Vec::<Artifact>::new(), Vec::new(), BTreeMap::new());
         for (position, component) in (1_usize..).zip(listings.iter().flat_map(|it| &it.components)) {
             let package = component.package(&component.purl);
-            let aliases = aliases::of(component, package.clone());
+            let aliases = aliases_of(component, package.clone());
             let artifact = match component.artifact(package)? {
                 Some(artifact) => artifact,
                 None => {

@@ -13,6 +13,7 @@ use super::component::{Component, ExternalReference, is_container};
 use super::error::SbomError;
 use super::lenient::{List, Many, each};
 use super::listing::{Listing, described_in};
+use super::sources::TRIVY_PROPERTY;
 use super::spdx3;
 
 #[derive(Deserialize)]
@@ -60,12 +61,13 @@ struct Element {
     other_id: Option<Value>,
     primary_package_purpose: Option<Value>,
     download_location: Option<Value>,
+    source_info: Option<Value>,
     package_url: Option<Value>,
     omnibor_id: Boxed<Value>,
     swhid: Boxed<Value>,
     external_references: Boxed<Link>,
     evidence: Boxed<Evidence>,
-    // These three make up most of a scanner's output, and are parsed only for images.
+    // These three make up most of a scanner's output, and are parsed only if they can hold an identity.
     properties: Option<Box<RawValue>>,
     annotations: Option<Box<RawValue>>,
     attribution_texts: Option<Box<RawValue>>,
@@ -189,6 +191,7 @@ fn component(element: Element) -> Result<Component, SbomError> {
         hashes: each(element.hashes).map(|hash| (hash.algorithm, hash.content)).collect(),
         references,
         downloads: string(element.download_location).into_iter().collect(),
+        source_info: string(element.source_info).into_iter().collect(),
         is_container: string(element.primary_package_purpose)
             .or(element.kind)
             .is_some_and(|it| is_container(&it)),
@@ -201,9 +204,8 @@ fn component(element: Element) -> Result<Component, SbomError> {
             hashes: objects(link.hashes).filter_map(|it| string(it.alg).zip(string(it.content))).collect(),
         });
     }
-    if component.is_image() {
-        for list in [element.properties, element.annotations, element.attribution_texts].into_iter().flatten()
-        {
+    for list in [element.properties, element.annotations, element.attribution_texts].into_iter().flatten() {
+        if component.is_image() || list.get().contains(TRIVY_PROPERTY) {
             let Many::<Property> { strings, objects } = serde_json::from_str(list.get())?;
             let parts = objects.into_iter().map(|it| [it.name, it.value].into_iter().filter_map(string));
             let joined = parts.map(|parts| parts.collect::<Vec<_>>().join(": "));

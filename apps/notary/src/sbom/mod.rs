@@ -8,6 +8,7 @@
 mod aliases;
 mod attested;
 mod component;
+mod dependencies;
 mod detect;
 mod document;
 mod error;
@@ -16,6 +17,7 @@ mod json;
 mod lenient;
 mod listing;
 mod scanners;
+mod sources;
 mod spdx3;
 mod tag_value;
 mod terms;
@@ -25,5 +27,6 @@ mod xml;
 mod yaml;
 
 pub(crate) use attested::predicate_type;
+pub use dependencies::Dependencies;
 pub use document::Sbom;
 pub use error::SbomError;

@@ -2,11 +2,13 @@
 //! package URLs, one on each line.
 
 use serde::Deserialize;
+use serde_json::Value;
 
 use super::component::Component;
 use super::error::SbomError;
 use super::lenient::{List, Members, each};
 use super::listing::Listing;
+use super::sources::TRIVY_PROPERTY;
 use crate::package::Package;
 
 #[derive(Deserialize)]
@@ -80,6 +82,10 @@ struct TrivyPackage {
     identifier: TrivyIdentifier,
     /// As `algorithm:HEX`.
     digest: String,
+    src_name: Value,
+    src_epoch: Value,
+    src_version: Value,
+    src_release: Value,
 }
 
 #[derive(Default, Deserialize)]
@@ -111,6 +117,33 @@ impl Image {
     }
 }
 
+impl TrivyPackage {
+    fn component(self) -> Component {
+        let Self { name, version, identifier, digest, src_name, src_epoch, src_version, src_release } = self;
+        let source =
+            [("Name", src_name), ("Epoch", src_epoch), ("Version", src_version), ("Release", src_release)];
+        // Trivy writes the same fields as properties in CycloneDX.
+        let properties = source.into_iter().filter_map(|(field, value)| match value {
+            Value::String(text) => Some(format!("{TRIVY_PROPERTY}{field}: {text}")),
+            Value::Number(number) => Some(format!("{TRIVY_PROPERTY}{field}: {number}")),
+            _ => None,
+        });
+        Component {
+            other_id: identifier.uid,
+            name,
+            version,
+            purl: identifier.purl,
+            hashes: digest
+                .split_once(':')
+                .map(|(name, hex)| (name.to_owned(), hex.to_owned()))
+                .into_iter()
+                .collect(),
+            properties: properties.collect(),
+            ..Component::default()
+        }
+    }
+}
+
 /// Reads the output of `syft -o syft-json`.
 pub(super) fn syft(text: &str) -> Result<Listing, SbomError> {
     let document: SyftDocument = serde_json::from_str(text)?;
@@ -138,20 +171,7 @@ pub(super) fn trivy(text: &str) -> Result<Listing, SbomError> {
     let report: TrivyReport = serde_json::from_str(text)?;
     let packages =
         each(report.results).filter(|it| it.class.ends_with("-pkgs")).flat_map(|it| each(it.packages));
-    let components: Vec<_> = packages
-        .map(|TrivyPackage { name, version, identifier, digest }| Component {
-            other_id: identifier.uid,
-            name,
-            version,
-            purl: identifier.purl,
-            hashes: digest
-                .split_once(':')
-                .map(|(name, hex)| (name.to_owned(), hex.to_owned()))
-                .into_iter()
-                .collect(),
-            ..Component::default()
-        })
-        .collect();
+    let components: Vec<_> = packages.map(TrivyPackage::component).collect();
     if components.is_empty() {
         return Err(SbomError::NoPackageList);
     }

@@ -53,6 +53,7 @@ impl<'a> Reader<'a> {
             name: self.single(node, Property::Name, "name")?.unwrap_or_default(),
             version: self.single(node, Property::Version, "software_packageVersion")?.unwrap_or_default(),
             downloads: self.texts(node, Property::DownloadLocation)?,
+            source_info: self.texts(node, Property::SourceInfo)?,
             is_container: self.names(node, Property::Purpose)?.iter().any(|it| is_container(it)),
             ..Component::default()
         };

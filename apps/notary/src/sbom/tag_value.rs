@@ -34,6 +34,7 @@ pub(super) fn read(text: &str) -> Result<Listing, SbomError> {
             }
             ("ExternalRef", [_, _, locator, ..], Some(last)) => last.references.push((*locator).to_owned()),
             ("PackageDownloadLocation", _, Some(last)) => last.downloads.push(value),
+            ("PackageSourceInfo", _, Some(last)) => last.source_info.push(value),
             ("PrimaryPackagePurpose", _, Some(last)) => last.is_container = is_container(&value),
             ("PackageAttributionText", _, Some(last)) => last.properties.push(value),
             ("PackageChecksum" | "FileChecksum", _, Some(last)) => {

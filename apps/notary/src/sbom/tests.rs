@@ -263,6 +263,46 @@ fn images_commits_and_names_are_aliases_where_they_name_the_component() {
 }
 
 #[test]
+fn a_source_package_is_an_alias_and_changes_no_key() {
+    let sources = |text: &str| -> Vec<String> {
+        let components = parse(text).components;
+        let sources =
+            components.iter().flat_map(|it| it.aliases.iter().filter(|alias| it.is_built_from(alias)));
+        sources.map(Identity::to_string).collect()
+    };
+    for (binary, source) in [
+        ("deb/debian/a@1-1?upstream=S", "deb/debian/s@1-1"),
+        ("deb/debian/a@1-1?epoch=2&upstream=s", "deb/debian/s@2:1-1"),
+        ("deb/debian/a@2:1-1+b1?upstream=a%401-1", "deb/debian/a@1-1"),
+        ("deb/debian/a@1-1+b1?source=s&sourceversion=1-1", "deb/debian/s@1-1"),
+        ("rpm/rhel/a@1-1.el9?epoch=2&upstream=S-x-1-1.el9.src.rpm", "rpm/rhel/S-x@2:1-1.el9"),
+        ("rpm/rhel/a@7-1.el9?epoch=2&sourcerpm=s-1-1.el9.nosrc.rpm", "rpm/rhel/s@1-1.el9"),
+        ("apk/alpine/a@1-r1?upstream=s", "apk/alpine/s@1-r1"),
+        ("rpm/rhel/a@1-1?epoch=2&upstream=a-1-1.src.rpm", ""),
+        ("rpm/rhel/a@1-1?upstream=(none)", ""),
+        ("npm/a@1?upstream=s", ""),
+    ] {
+        let expected = Vec::from_iter((!source.is_empty()).then(|| format!("pkg:{source}")));
+        assert_eq!(sources(&format!("pkg:{binary}")), expected, "{binary}");
+    }
+    // Trivy states the source of every package. Here, it is renamed for one of them.
+    let rename = |text: &str| {
+        let before = [r#"SrcName","value":""#, r#""SrcName":""#, "built package from: "];
+        before
+            .iter()
+            .fold(text.to_owned(), |text, it| text.replace(&format!("{it}libdemo1"), &format!("{it}demo")))
+    };
+    let xml = r#"<bom><components><component><purl>pkg:deb/debian/a@1:2.3-4+b1</purl><properties>
+        <property name="aquasecurity:trivy:SrcName">demo</property></properties></component></components></bom>"#;
+    let spdx3 = r#"{"@graph": [{"software_packageUrl": "pkg:deb/debian/a@1",
+        "software_sourceInfo": "built package from: demo 1:2.3-4+b1"}]}"#;
+    for text in [7, 8, 9, 10, 12].map(|number| OF_IMAGE[number]).into_iter().chain([xml, spdx3]) {
+        assert_eq!(sources(&rename(text)), ["pkg:deb/debian/demo@1:2.3-4+b1"], "{text}");
+        assert_eq!(names(&rename(text)), names(text));
+    }
+}
+
+#[test]
 fn the_subject_is_not_a_component_but_its_identities_are_kept() {
     let image_id = parse(OF_IMAGE[10]).subject;
     assert!(matches!(image_id[..], [Identity::Digest(_)]));

@@ -9,6 +9,7 @@ use quick_xml::events::{BytesStart, Event};
 use super::component::{Component, ExternalReference, is_container};
 use super::error::SbomError;
 use super::listing::Listing;
+use super::sources::TRIVY_PROPERTY;
 
 /// What an open element is. The numbers are places in the list of components.
 #[derive(Clone, Copy)]
@@ -122,8 +123,12 @@ impl Bom {
             (Some(Open::Identity(place)), b"concludedValue") => {
                 Open::Field(place, |it, _, text| it.references.push(text))
             }
-            (Some(Open::Properties(place)), b"property") if self.components[place].is_image() => {
-                self.components[place].properties.push(attribute(element, "name").unwrap_or_default() + ": ");
+            (Some(Open::Properties(place)), b"property") => {
+                let name = attribute(element, "name").unwrap_or_default();
+                if !self.components[place].is_image() && !name.starts_with(TRIVY_PROPERTY) {
+                    return Ok(Open::Other);
+                }
+                self.components[place].properties.push(name + ": ");
                 Open::Field(place, |it, _, text| {
                     it.properties.last_mut().into_iter().for_each(|it| *it += &text)
                 })

@@ -16,6 +16,7 @@ use crate::error::{Error, SourceError};
 use crate::hash_list;
 use crate::identity::Identity;
 use crate::observer::{Notice, Skipped};
+use crate::package::Package;
 
 /// What was found, in the order of the arguments; within a directory, in the order of the names' bytes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -66,13 +67,8 @@ pub(crate) fn collect(sources: &[Source], excluded: &[String]) -> Result<Collect
             Source::Repository(place) => {
                 collected.found.extend(place.read(&mut collected.warnings)?.into_iter().map(Found::Ready));
             }
-            Source::Package(package) => {
-                let artifact = Artifact::from_package(package.clone(), Kind::Package);
-                if package.version.is_empty() {
-                    collected.warnings.push(Notice::UnversionedPackage(artifact.name.clone()));
-                }
-                collected.found.push(Found::Ready(artifact));
-            }
+            Source::Package(package) => collected.package(package, None),
+            Source::BuiltPackage { package, source } => collected.package(package, Some(source)),
             Source::Components(path) => collected.components(path)?,
             Source::HashList(path) => {
                 let listed = hash_list::parse(&read_list(path)?)
@@ -178,6 +174,14 @@ impl Collected {
             }
         }
         Ok(())
+    }
+
+    fn package(&mut self, package: &Package, source: Option<&Package>) {
+        let artifact = Artifact::from_package(package.clone(), Kind::Package).built_from(source.cloned());
+        if package.version.is_empty() {
+            self.warnings.push(Notice::UnversionedPackage(artifact.name.clone()));
+        }
+        self.found.push(Found::Ready(artifact));
     }
 
     fn components(&mut self, path: &Path) -> Result<(), Error> {

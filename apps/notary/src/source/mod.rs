@@ -19,6 +19,7 @@ pub(crate) use digest::{OTHER_DIGEST_LENGTHS, blocking, other_digests};
 #[cfg(feature = "images")]
 pub use image::{ImagePlace, Layers, PullSecret, RegistryImage};
 pub use parse::Source;
+pub(crate) use parse::printed_digest;
 #[cfg(feature = "repositories")]
 pub use repository::RepositoryPlace;
 pub use unchecked::Unchecked;

@@ -11,6 +11,7 @@ use super::image::ImagePlace;
 #[cfg(feature = "repositories")]
 use super::repository::RepositoryPlace;
 use crate::error::{Error, SourceError};
+use crate::hash_list;
 use crate::package::Package;
 
 /// A description of where to find artifacts.
@@ -42,6 +43,13 @@ pub enum Source {
     Repository(RepositoryPlace),
     /// A package that is identified by its URL.
     Package(Package),
+    /// A package whose URL also names its source package, as in `?upstream=openssl`.
+    BuiltPackage {
+        /// The binary package.
+        package: Package,
+        /// The source package. An untrust of it applies to the binary package, but not the reverse.
+        source: Package,
+    },
     /// The components of an SBOM.
     Components(PathBuf),
 }
@@ -52,6 +60,9 @@ const HASH: &str = "hash:";
 impl Source {
     /// Reads an argument: `hash:HEX`, `SCHEME://…`, `pkg:…`, or a path. A path that begins like one of the others is
     /// written with `./` before it.
+    ///
+    /// Unless a file has that name, a digest can also be written as other tools print it: `HEX`, `sha256:HEX`,
+    /// `IMAGE@sha256:HEX`, or a line of `sha256sum`.
     pub fn parse(argument: impl AsRef<OsStr>) -> Result<Self, Error> {
         let argument = argument.as_ref();
         let Some(text) = argument.to_str() else {
@@ -75,9 +86,13 @@ impl Source {
 
     fn parse_other(text: &str) -> Result<Self, Error> {
         if text.starts_with("pkg:") && !Path::new(text).exists() {
-            return Package::parse(text)
-                .map(Self::Package)
-                .ok_or_else(|| SourceError::InvalidPackage(text.to_owned()).into());
+            let package = Package::parse_with_range(text)
+                .map_err(|problem| SourceError::InvalidRange { text: text.to_owned(), problem })?
+                .ok_or_else(|| SourceError::InvalidPackage(text.to_owned()))?;
+            return Ok(match package.source_in_argument(text) {
+                Some(source) => Self::BuiltPackage { package, source },
+                None => Self::Package(package),
+            });
         }
         match text.split_once("://") {
             Some((scheme @ ("dir" | "sbom" | "oci" | "apt" | "yum"), "")) => {
@@ -95,7 +110,10 @@ impl Source {
             _ if let Some(place) = ImagePlace::parse(text) => Ok(Self::Image(place)),
             #[cfg(not(feature = "images"))]
             Some(("docker" | "podman" | "oci" | "registry", _)) => Err(Error::FeatureDisabled("images")),
-            _ => Ok(Self::Path(text.into())),
+            _ => match printed_digest(text).filter(|_| Path::new(text).symlink_metadata().is_err()) {
+                Some(digest) => Ok(Self::Hash(digest?)),
+                None => Ok(Self::Path(text.into())),
+            },
         }
     }
 
@@ -110,6 +128,21 @@ impl Source {
         }
         Ok(Self::Commits { repository, revision: revision.to_owned(), all })
     }
+}
+
+/// Reads a SHA-256 as other tools print it. Returns `None` for any other text, and an error if `sha256:` announces a digest that is
+/// abbreviated or malformed.
+pub(crate) fn printed_digest(text: &str) -> Option<Result<Hash, SourceError>> {
+    // `./name` is always a path, and several lines cannot stand for one artifact.
+    if text.starts_with(['.', '/']) || text.trim().contains('\n') {
+        return None;
+    }
+    if let Ok([listed]) = hash_list::parse(text.trim().as_bytes()).as_deref() {
+        return Some(Ok(listed.sha256));
+    }
+    let pinned = text.trim().rsplit('@').next()?.to_ascii_lowercase();
+    let digest = Hash::from_hex(pinned.strip_prefix("sha256:")?);
+    Some(digest.map_err(|source| SourceError::InvalidHash { text: text.to_owned(), source }))
 }
 
 /// Tells the path from the revision, which is HEAD if there is none.
@@ -166,6 +199,31 @@ mod tests {
         assert_eq!(parse(&format!("hash:{}", "AB".repeat(32))).unwrap(), Source::Hash(Hash::new([0xab; 32])));
         assert_eq!(parse("git://.@HEAD").unwrap(), commits(".", "HEAD", false));
         assert_eq!(parse("./hash:x").unwrap(), Source::Path("./hash:x".into()));
+    }
+
+    #[test]
+    fn a_digest_can_be_written_as_other_tools_print_it() {
+        let hex = "aB".repeat(32);
+        for form in [
+            "HEX",
+            "sha256:HEX",
+            "SHA256:HEX",
+            "registry.example:5000/app:1@sha256:HEX",
+            "docker-pullable://app@sha256:HEX",
+            "HEX  dist/app@1.tar\n",
+            "SHA256 (app.tar) = HEX",
+        ] {
+            assert_eq!(
+                parse(&form.replace("HEX", &hex)).unwrap(),
+                Source::Hash(Hash::new([0xab; 32])),
+                "{form}"
+            );
+        }
+        for path in ["./HEX", "./app@sha256:HEX", "blobs/HEX", "HEX.tar", "HEX  a\nHEX  b"] {
+            let path = path.replace("HEX", &hex);
+            assert_eq!(parse(&path).unwrap(), Source::Path(path.into()));
+        }
+        parse("sha256:abababababab").unwrap_err();
     }
 
     #[test]

@@ -4,8 +4,11 @@
 #![expect(clippy::disallowed_methods, reason = "tests write keys as other clients would")]
 
 mod accumulation;
+mod advisories;
 mod components;
 mod directories;
 mod history;
+mod package_ranges;
+mod sources;
 mod support;
 mod untrust;

@@ -89,6 +89,7 @@ pub(super) fn packages(index: &mut dyn BufRead) -> io::Result<Vec<Artifact>> {
             let target = match field.trim_start_matches('\u{feff}').to_ascii_lowercase().as_str() {
                 "package" => &mut listed.name,
                 "version" => &mut listed.version,
+                "source" => &mut listed.source,
                 "filename" => &mut listed.file,
                 "size" => &mut listed.size,
                 "sha256" => &mut listed.sha256,

@@ -14,6 +14,8 @@ pub(super) struct Listed {
     pub(super) name: String,
     /// With the epoch and the release.
     pub(super) version: String,
+    /// The `Source` field, or the name of the source RPM.
+    pub(super) source: String,
     pub(super) file: String,
     pub(super) size: String,
     pub(super) sha256: String,
@@ -22,7 +24,7 @@ pub(super) struct Listed {
 impl Listed {
     /// `kind` is the type of the package URL.
     pub(super) fn into_artifact(self, kind: &str) -> io::Result<Artifact> {
-        let Self { name, version, file, size, sha256 } = self;
+        let Self { name, version, source, file, size, sha256 } = self;
         let Some(package) = Package::of_distribution(kind, &name, &version) else {
             return Err(io::Error::other("an entry has no package name or no version"));
         };
@@ -30,11 +32,13 @@ impl Listed {
             return Err(io::Error::other(format!("{name} {version} is listed without a SHA-256")));
         };
         let file = file.rsplit('/').next().filter(|file| !file.is_empty()).unwrap_or(&name);
-        Ok(Artifact {
+        let source = package.source(&source);
+        let artifact = Artifact {
             size: size.parse().unwrap_or_default(),
             metadata: [(PURL.to_owned(), package.to_string())].into(),
             aliases: vec![Identity::Package(package)],
             ..Artifact::new(file.to_owned(), Kind::Component, sha256)
-        })
+        };
+        Ok(artifact.built_from(source))
     }
 }

@@ -54,13 +54,14 @@ fn entries(xml: &mut dyn BufRead, name: &[u8], kind: &str) -> io::Result<Vec<Lis
                     _ => {}
                 }
             }
-            Event::Text(part) if depth == 3 => text.push_str(&String::from_utf8_lossy(&part)),
+            Event::Text(part) if matches!(depth, 3 | 4) => text.push_str(&String::from_utf8_lossy(&part)),
             Event::End(element) => {
                 match (depth, element.name().as_ref(), &mut open) {
                     (1, ..) => return Ok(found),
                     (2, ..) => found.extend(open.take()),
                     (3, b"name", Some(listed)) => text.trim().clone_into(&mut listed.name),
                     (3, b"checksum", Some(listed)) if is_sha256 => text.trim().clone_into(&mut listed.sha256),
+                    (4, b"rpm:sourcerpm", Some(listed)) => text.trim().clone_into(&mut listed.source),
                     _ => {}
                 }
                 depth = depth.saturating_sub(1);
