@@ -30,7 +30,7 @@ const (
 	Unsupported Verdict = "unsupported"
 	// Unknown means that the artifact has no record.
 	Unknown Verdict = "unknown"
-	// Invalid means that a record, an alias entry or a retraction is unreadable. It may have been a reason to refuse the artifact.
+	// Invalid means that a record, an alias entry, a range or a retraction is unreadable. It may have been a reason to refuse.
 	Invalid Verdict = "invalid"
 	// OtherAuthor means that the record does not meet a [Requirement].
 	OtherAuthor Verdict = "other_author"
@@ -94,7 +94,7 @@ func SignedBy(keyIDs ...string) Requirement {
 
 // Authenticate returns the record of a trusted artifact. Any other verdict is a [*VerdictError], so an artifact may be used only if
 // the error is nil. A proof that is older than [quorate.WithMaxAge] allows fails verification. It does not check the components in
-// the artifact's SBOMs.
+// the artifact's SBOMs, and returns [ErrCannotDecide] if the verdict depends on a version range.
 func Authenticate(ctx context.Context, ledger *quorate.Ledger, digest Digest, requirements ...Requirement) (*Record, error) {
 	s, err := authenticate(ctx, ledger, digest, requirements)
 	if err != nil {
@@ -130,6 +130,9 @@ func authenticate(ctx context.Context, ledger *quorate.Ledger, digest Digest, re
 	}
 	s, err := v.judge(ctx, digest)
 	if err != nil {
+		return nil, err
+	}
+	if err := s.checkRanges(ctx); err != nil {
 		return nil, err
 	}
 	own := s.own.verdict()

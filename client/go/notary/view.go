@@ -97,6 +97,24 @@ func (v *view) interpret(ctx context.Context, keys []string) error {
 	return nil
 }
 
+// readHistories reads those of these keys that the view lacks.
+func (v *view) readHistories(ctx context.Context, keys []string) (err error) {
+	isRead := func(key string) bool {
+		_, ok := v.histories[key]
+		return ok
+	}
+	keys = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(keys))), isRead)
+	if err := v.readCurrent(ctx, keys); err != nil {
+		return err
+	}
+	for _, key := range keys {
+		if v.histories[key], err = v.readHistory(ctx, v.current[key]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // readHistory returns the writes of a key up to this state, oldest first.
 func (v *view) readHistory(ctx context.Context, current quorate.Entry) (history []quorate.Version, err error) {
 	switch {

@@ -90,6 +90,13 @@ func (u URL) Matches(untrusted URL) bool {
 	return name.index() == otherName.index() && name.isCoveredBy(otherName, version.major()) && version.matches(otherVersion)
 }
 
+// MatchesAnyVersion reports whether an untrust of the other URL would apply to this one if both had the same version.
+func (u URL) MatchesAnyVersion(other URL) bool {
+	name, version := u.normalize()
+	otherName, _ := other.normalize()
+	return name.index() == otherName.index() && name.isCoveredBy(otherName, version.major())
+}
+
 // ImageDigest returns the hex digits of a pkg:oci or pkg:docker URL whose version is a SHA-256 digest, or "".
 func (u URL) ImageDigest() string {
 	kind, _, _ := strings.Cut(u.path, "/")
