@@ -172,8 +172,10 @@ paths:
   /ledgers/{ledger}/untrust:
     post:
       operationId: untrust
-      summary: Record up to 500 artifacts as untrusted
-      description: Repeating the request adds another record with the same effect.
+      summary: Record up to 500 artifacts or version ranges as untrusted
+      description: |
+        A package URL can have a version range in place of its version, such as `pkg:npm/demo@>=1.0.0|<1.2.0`. A malformed range has
+        status 400. Repeating the request adds another record with the same effect.
       parameters:
         - $ref: "#/components/parameters/ledger"
       requestBody:
@@ -189,6 +191,11 @@ paths:
                 signer: {type: string, description: A claim that is recorded and not verified.}
                 metadata: {type: object, additionalProperties: {type: string}}
                 reason: {type: string, description: Why the status is given. It is stored in each record.}
+                advisory:
+                  description: The id under which the packages are untrusted. Without it, each range gets an id that begins with RANGE-.
+                  type: string
+                  nullable: true
+                  pattern: "^[A-Za-z0-9][A-Za-z0-9_.:/-]{0,127}$"
       responses:
         "200": {$ref: "#/components/responses/Recorded"}
         default: {$ref: "#/components/responses/Problem"}
@@ -407,9 +414,13 @@ components:
         application/json:
           schema:
             type: object
-            required: [artifacts, warnings, checkpoint]
+            required: [artifacts, ranges, warnings, checkpoint]
             properties:
               artifacts: {type: array, items: {$ref: "#/components/schemas/ArtifactStatus"}}
+              ranges:
+                description: The version ranges that were untrusted, each with the id of its advisory.
+                type: array
+                items: {type: object, required: [advisory, range], properties: {advisory: {type: string}, range: {type: string}}}
               warnings: {type: array, items: {type: string}}
               checkpoint: {$ref: "#/components/schemas/Checkpoint"}
   schemas:
@@ -524,7 +535,7 @@ components:
         required: [id]
         properties:
           id:
-            description: sha256:HEX, or a package URL.
+            description: sha256:HEX, or a package URL. For untrust, its version can be a range.
             type: string
             pattern: "^(sha256:[0-9a-fA-F]{64}|pkg:[a-z][a-z0-9.-]*/[A-Za-z0-9][!-~]*)$"
             example: pkg:pypi/demo@1.0
@@ -536,7 +547,8 @@ components:
         name: {type: string}
         sha256: {type: string}
         status: {type: string, enum: [trusted, untrusted, unsupported, unknown, invalid, other_signer, other_author, no_sbom]}
-        index: {type: string, nullable: true, description: The transaction that wrote the deciding record.}
+        index: {type: string, nullable: true, description: The transaction that wrote the deciding record or range.}
+        advisory: {type: string, nullable: true, description: The id of the advisory whose version range decided the status.}
         reason: {type: string}
         component_of: {type: string, nullable: true}
         concerns: {type: array, items: {$ref: "#/components/schemas/Concern"}, description: Only in the result of authenticate.}
@@ -547,6 +559,7 @@ components:
       properties:
         component: {type: string, nullable: true, description: The name of the component; null for a document.}
         sha256: {type: string, nullable: true, description: The key of the record that untrusts the component.}
+        advisory: {type: string, nullable: true, description: The id of the advisory whose version range covers the component.}
         status: {type: string, enum: [untrusted, invalid]}
         description: {type: string}
     Decision:

@@ -138,10 +138,10 @@ def test_schemathesis_finds_nothing(work, api, pytestconfig):
     work.sh(f"quorate sigstore --log default create --url {api.gateway.url} --out log")
     run = f"schemathesis run {api.gateway.url}/v1/openapi.yaml --header 'Authorization: Bearer {api.key}'"
     run += " --checks all --seed 1 --suppress-health-check all"
-    # A schema cannot say which strings are valid gate policies.
+    # A schema cannot say which strings are valid gate policies or version ranges.
     settings = """
         [[operations]]
-        include-operation-id = "gate"
+        include-operation-id = ["gate", "notarize", "untrust"]
         checks.positive_data_acceptance.expected-statuses = ["2xx", "400", "401", "403", "404"]
     """
     work.write("schemathesis.toml", settings.encode())

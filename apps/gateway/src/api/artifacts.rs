@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use quorate_client::Hash;
+use quorate_client::{Hash, LogIndex};
 use quorate_notary::rule::Concern;
 use quorate_notary::{
-    Artifact, Artifacts, Claim, Finding, Kind, Notary, Notice, Package, Record, Recorded, Requirements,
-    Status,
+    AdvisoryError, Artifact, Artifacts, Assessment, Claim, Finding, Kind, Notary, Notice, PackageRange,
+    Record, Recorded, Requirements, Status,
 };
 use quorate_sigstore::{Log, Search, SignerId};
 use serde::Deserialize;
@@ -42,6 +42,7 @@ struct RecordBody {
     #[serde(default)]
     reason: String,
     retrust: Option<bool>,
+    advisory: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -74,7 +75,7 @@ pub(super) fn identify(artifacts: Vec<Object<Named>>, limit: usize) -> Result<Ve
         let artifact = match id.strip_prefix("sha256:").and_then(sha256) {
             Some(digest) if name.is_empty() => Some(Artifact::from_hash(digest)),
             Some(digest) => Some(Artifact::new(name, Kind::Hash, digest)),
-            None => Package::parse(&id).map(|package| Artifact::from_package(package, Kind::Package)),
+            None => Artifact::from_url(&id),
         };
         artifact.ok_or_else(|| {
             Problem::invalid(format!("artifacts[{position}].id: expected sha256:HEX or a package URL"))
@@ -90,12 +91,30 @@ fn claim(signer: String, mut metadata: BTreeMap<String, String>, reason: String)
     Claim { signer, attributes: Vec::from_iter(metadata) }
 }
 
+/// Spells each version range as the version of its URL, because an artifact keeps no `vers` qualifier.
+fn check_ranges(artifacts: &mut [Object<Named>], status: Status) -> Result<(), Problem> {
+    for (position, Object(Named { id, .. })) in artifacts.iter_mut().enumerate() {
+        let problem = match (PackageRange::parse(id), status) {
+            (Ok(None), _) | (Err(_), Status::Trusted) => continue,
+            (Ok(Some(_)), Status::Trusted) => AdvisoryError::RangeNotTrustable(id.clone()),
+            (Ok(Some(range)), _) => {
+                *id = range.to_string();
+                continue;
+            }
+            (Err(error), _) => error.into(),
+        };
+        return Err(Problem::invalid(format!("artifacts[{position}].id: {problem}")));
+    }
+    Ok(())
+}
+
 /// Each record has its own copy of the claim, so their total size is checked as they are built.
 fn records(
-    artifacts: Vec<Object<Named>>,
+    mut artifacts: Vec<Object<Named>>,
     status: Status,
     claim: &Claim,
 ) -> Result<Vec<(Artifact, Vec<u8>)>, Problem> {
+    check_ranges(&mut artifacts, status)?;
     let (mut records, mut bytes) = (Vec::new(), 0);
     for artifact in identify(artifacts, MAX_RECORDED)? {
         let record = Record::new(&artifact, status, &claim.signer, &claim.attributes).to_bytes();
@@ -111,18 +130,23 @@ fn records(
 }
 
 pub(super) async fn notarize(call: Call) -> Result<Document, Problem> {
-    let RecordBody { artifacts, signer, metadata, reason, retrust } = call.body_within(MAX_RECORD_BYTES)?;
+    let RecordBody { artifacts, signer, metadata, reason, retrust, advisory: None } =
+        call.body_within(MAX_RECORD_BYTES)?
+    else {
+        return Err(Problem::invalid("body: advisory applies only to untrust"));
+    };
     let records = records(artifacts, Status::Trusted, &claim(signer, metadata, reason))?;
     let notary = Notary::new(call.ledger.clone());
     Ok(recorded(&notary.notarize_encoded(records, retrust == Some(true), call.idempotency_key()?).await?))
 }
 
 pub(super) async fn untrust(call: Call) -> Result<Document, Problem> {
-    let RecordBody { artifacts, signer, metadata, reason, retrust: None } =
+    let RecordBody { artifacts, signer, mut metadata, reason, retrust: None, advisory } =
         call.body_within(MAX_RECORD_BYTES)?
     else {
         return Err(Problem::invalid("body: retrust applies only to notarize"));
     };
+    metadata.extend(advisory.map(|id| (Record::ADVISORY.to_owned(), id)));
     let claim = claim(signer, metadata, reason);
     let artifacts: Vec<_> =
         records(artifacts, Status::Untrusted, &claim)?.into_iter().map(|(artifact, _)| artifact).collect();
@@ -147,11 +171,19 @@ fn recorded(recorded: &Recorded) -> Document {
         Notice::WrittenUnchecked(_) => {
             Some("this key cannot read records, so an untrust may have been lifted".to_owned())
         }
+        Notice::FirstRange => Some(
+            "this is the first version range in the ledger, and gates of earlier releases do not see ranges: add \
+             requires = [\"ranges\"] to their policies, so that they fail closed"
+                .to_owned(),
+        ),
         // The others are about files, SBOMs and repositories.
         _ => None,
     });
+    let ranges =
+        recorded.ranges.iter().map(|it| json!({"advisory": it.advisory, "range": it.range.to_string()}));
     Document(json!({
         "artifacts": artifacts.collect::<Json>(),
+        "ranges": ranges.collect::<Json>(),
         "warnings": warnings.collect::<Json>(),
         "checkpoint": checkpoint(recorded.checkpoint.as_deref()),
     }))
@@ -184,17 +216,27 @@ fn finding(Finding { artifact, assessment, component_of, concerns, .. }: &Findin
         "name": artifact.name,
         "sha256": artifact.key(),
         "status": assessment.verdict.word(),
-        "index": assessment.written.map(|(index, _)| index.to_string()),
+        "index": deciding_index(assessment).map(|index| index.to_string()),
+        "advisory": assessment.advisory,
         "reason": assessment.reason,
         "component_of": component_of,
         "concerns": concerns.iter().map(concern).collect::<Json>(),
     })
 }
 
-fn concern(Concern { component, key, verdict, description, .. }: &Concern) -> Json {
+/// A version range has no record of the artifact, so the transaction is the one that stated the range.
+fn deciding_index(assessment: &Assessment) -> Option<LogIndex> {
+    match assessment.advisory {
+        Some(_) => assessment.decided_at,
+        None => assessment.written.map(|(index, _)| index),
+    }
+}
+
+fn concern(Concern { component, key, advisory, verdict, description, .. }: &Concern) -> Json {
     json!({
         "component": component,
         "sha256": key.map(|key| key.to_string()),
+        "advisory": advisory,
         "status": verdict.word(),
         "description": description,
     })

@@ -8,5 +8,6 @@ mod harness;
 mod limits;
 mod mock;
 mod otlp;
+mod ranges;
 mod rekor;
 mod routing;
