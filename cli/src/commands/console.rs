@@ -22,7 +22,8 @@ use crate::session::{client_builder, online};
 #[command(after_help = "\
 Serves the console on this machine and prints its URL. The browser verifies every response against
 your trust policy. The console reads with your permissions and cannot write. Its URL contains a
-secret, so do not share it. Press Ctrl-C to stop.
+secret, so do not share it. Press Ctrl-C to stop. To show what an advisory affects, the console
+updates the local copy of the ledger that `quorate impact` uses.
 
 With --export, the page and your policy are written to a single file that you can host on your site,
 or sign and distribute. That file contains no secret and can read only public data.

@@ -27,16 +27,18 @@ export function check(context: Context): Child {
   const results = h('div', { class: 'stack', id: 'results', 'aria-live': 'polite' })
   let running = new AbortController()
   context.signal.addEventListener('abort', () => running.abort())
-  const show = (hash: string | null, work: (context: Context) => Promise<Child>) => {
+  const show = (params: Record<string, string>, work: (context: Context) => Promise<Child>) => {
     running.abort()
     running = new AbortController()
-    history.replaceState(null, '', address(context.ledger.name, 'check', { sha256: hash ?? '' }))
+    history.replaceState(null, '', address(context.ledger.name, 'check', params))
     fill(results, later(work({ ...context, signal: running.signal })))
     results.scrollIntoView({ block: 'nearest' })
   }
   const showText = (text: string) =>
-    show(text.trim().startsWith('pkg:') ? null : parseHash(text), (context) => checkText(context, text))
-  const given = context.params.get('sha256')
+    show(text.trim().startsWith('pkg:') ? { package: text.trim() } : { sha256: parseHash(text) ?? '' }, (context) =>
+      checkText(context, text),
+    )
+  const given = context.params.get('package') ?? context.params.get('sha256')
   const text = h('textarea', { rows: '1', required: true, ...VERBATIM }, given)
   text.addEventListener('keydown', (event) => {
     if (event.key !== 'Enter' || event.shiftKey) return
@@ -48,7 +50,7 @@ export function check(context: Context): Child {
     heading('Check an artifact', 'See who vouches for an artifact, and since when. Your browser verifies the result.'),
     dropZone(context.signal, (files) => {
       text.value = ''
-      show(null, (context) => checkFiles(context, files))
+      show({}, (context) => checkFiles(context, files))
     }),
     form(
       () => showText(text.value),

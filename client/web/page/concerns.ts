@@ -1,18 +1,19 @@
 /** Shows what an artifact's SBOMs and attestations hold against it, and what a gate would decide. */
 
 import type { Concern, GateDecision, Verdict } from '../src/index.js'
-import { link } from './context.js'
+import { checkLink } from './causes.js'
 import { type Child, code, h, muted, name, p } from './dom.js'
 import { capital, list, number, sentence } from './parts.js'
 
 /** An SBOM can list thousands of untrusted components. */
 const SHOWN = 20
 
-function describe(ledger: string, { description, statedReason, sha256 }: Concern): Child {
+function describe(ledger: string, { description, statedReason, sha256, advisory, withdrawnAs }: Concern): Child {
+  const identity = (advisory && withdrawnAs) ?? sha256
   return p(
     `${capital(description)}.`,
     statedReason && [' Stated reason: ', name(statedReason), '.'],
-    sha256 && [' ', link(ledger, 'check', { sha256 }, 'Check the component')],
+    identity && [' ', checkLink(ledger, identity, 'Check the component')],
   )
 }
 

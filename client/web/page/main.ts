@@ -20,13 +20,17 @@ import {
   storage,
 } from './context.js'
 import { byId, type Child, code, fill, h, heading, muted, row, saveButton } from './dom.js'
+import { impact } from './impact.js'
+import { incidents } from './incidents.js'
 import { byLedgerName, capital, card, hostOf, replicaName, sentence } from './parts.js'
 import { search } from './search.js'
 import { source, trust } from './trust.js'
 
 const VIEWS = new Map<string, (context: Context) => Child>(
-  Object.entries({ check, browse, key, transaction, search, cluster, trust }),
+  Object.entries({ check, incidents, impact, browse, key, transaction, search, cluster, trust }),
 )
+/** The section of each view that has none of its own. */
+const SECTIONS: Record<string, string> = { impact: 'incidents', key: 'browse', transaction: 'browse' }
 const SECRET = 'quorate secret'
 
 /** Takes the secret of `quorate console` out of the address, so that links can be passed on. */
@@ -92,7 +96,7 @@ function route({ config, client }: App) {
   const listed = client.policy.ledgers.filter((name) => !name.startsWith('_'))
   const ledger = params.get('ledger') ?? config.ledger ?? (listed.includes('default') ? 'default' : (listed[0] ?? 'default'))
   const view = VIEWS.has(named) ? named : 'check'
-  return { view, section: ['key', 'transaction'].includes(view) ? 'browse' : view, ledger, params }
+  return { view, section: SECTIONS[view] ?? view, ledger, params }
 }
 
 /** Gives a function that brings it up to date with the address. */
@@ -125,7 +129,7 @@ function start(app: App): void {
     shown.abort()
     shown = new AbortController()
     const { view, section, ledger, params } = route(app)
-    const sections = app.relay ? ['check', 'browse', 'search', 'cluster', 'trust'] : ['check', 'trust']
+    const sections = app.relay ? ['check', 'incidents', 'browse', 'search', 'cluster', 'trust'] : ['check', 'trust']
     document.title = `${capital(view)} · Quorate`
     fill(
       byId('sections'),

@@ -1,9 +1,11 @@
 /** Says what is proven about an artifact, or by a receipt. */
 
 import { toText } from '../src/bytes.js'
+import { RANGES } from '../src/incidents.js'
 import { type ArtifactRecord, type Receipt, recordOf, type Verdict } from '../src/index.js'
 import { type Objection, objectionTo } from '../src/objection.js'
 import { assess } from '../src/record.js'
+import { abbreviate, advisoryTable } from './causes.js'
 import { concernList, gateDecision } from './concerns.js'
 import { link } from './context.js'
 import { type Child, code, facts, h, muted, name, p, table } from './dom.js'
@@ -44,6 +46,17 @@ function recordFacts(record: ArtifactRecord | null): [string, Child][] {
   ]
 }
 
+/** The verdict rests on a key that lists version ranges, so later writes of that key change nothing. */
+const isByRange = ({ entry }: Verdict) => toText(entry.key)?.startsWith(RANGES) ?? false
+
+function rangeStatement({ status, reason, advisory, transaction }: Verdict, named: Child, ledger: string): Child {
+  const place = ['the ledger ', name(ledger)]
+  if (advisory === null || !transaction) return ['The status of ', named, ' in ', place, ` is ${status} (${reason})`]
+  const who = transaction.author ? name(transaction.author) : 'Somebody'
+  const stated = [who, ' recorded the advisory ', name(abbreviate(advisory)), ' in ', place, ' on ', time(transaction.time)]
+  return [stated, ', and it still marks ', named, ` as ${status}`]
+}
+
 function statement({ status, reason, withdrawnAs, record, entry, transaction }: Verdict, named: Child, ledger: string): Child {
   const place = ['the ledger ', name(ledger)]
   const subject = withdrawnAs ? [named, ', under the identity ', code(withdrawnAs), ','] : named
@@ -62,7 +75,7 @@ function statement({ status, reason, withdrawnAs, record, entry, transaction }: 
   return [who, did, ' in ', place, ' on ', time(transaction.time), ', and that still stands']
 }
 
-function headline(verdict: Verdict): [Tone, title: string] {
+export function headline(verdict: Verdict): [Tone, title: string] {
   const objection = objectionTo(verdict)
   if (objection) return OBJECTIONS[objection]
   return [verdict.status === 'trusted' ? 'good' : TONES[verdict.status], capital(verdict.status)]
@@ -70,12 +83,16 @@ function headline(verdict: Verdict): [Tone, title: string] {
 
 export function verdictCard(ledger: string, verdict: Verdict, subject: Child, caveat?: Child): HTMLElement {
   const { sha256, record, entry, transaction, checkpoint, gate } = verdict
-  const isIgnored = transaction && transaction.index !== entry.index
+  const byRange = isByRange(verdict)
+  const isIgnored = !byRange && transaction && transaction.index !== entry.index
   const key = toText(entry.key)
   return card(
     ...headline(verdict),
     concernList(ledger, verdict),
-    lead(statement(verdict, subject, ledger), `: proven by the signatures of ${signers(checkpoint)}.`),
+    lead(
+      (byRange ? rangeStatement : statement)(verdict, subject, ledger),
+      `: proven by the signatures of ${signers(checkpoint)}.`,
+    ),
     isIgnored &&
       muted(
         'The newest write, ',
@@ -83,6 +100,7 @@ export function verdictCard(ledger: string, verdict: Verdict, subject: Child, ca
         ', does not count: it was retracted, or it is an amendment, which lifts nothing.',
       ),
     caveat && muted(caveat),
+    advisoryTable(ledger, verdict.causes),
     facts(
       ['Default gate', gateDecision(gate)],
       ['SHA-256', code(sha256)],
@@ -92,6 +110,7 @@ export function verdictCard(ledger: string, verdict: Verdict, subject: Child, ca
       ['As of', time(checkpoint.time)],
     ),
     objectionTo(verdict) && muted('The proof below covers only the artifact’s own record, not its components and documents.'),
+    byRange && muted('The proof below covers only what was written to the key of the range, not that the range is in force.'),
     proofOf(verdict, sha256.slice(0, 12), record ? `hash:${key}` : `--key ${key}`),
   )
 }

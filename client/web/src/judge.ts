@@ -3,7 +3,7 @@
 import { toBase64, toHex } from './bytes.js'
 import type { Status } from './record.js'
 import type { Session } from './session.js'
-import type { Concern, Entry, GateDecision, Proof, StoredFile } from './types.js'
+import type { Cause, Checkpoint, Concern, Entry, GateDecision, Proof, RangePage, StoredFile, Withdrawal } from './types.js'
 import { type Question, Verifier } from './verifier.js'
 
 /** All that counts for one artifact. */
@@ -11,8 +11,10 @@ export interface Examination {
   status: Status
   reason: string
   withdrawnAs: string | null
+  advisory: string | null
   /** The key that decided the status, its latest write that counts, and the record if that write is one. */
   basis: { slot: string; index: number | null; value: Uint8Array | null }
+  causes: Cause[]
   concerns: Concern[]
   gate: GateDecision
   sboms: StoredFile[]
@@ -26,6 +28,9 @@ export const keyOf = (identity: string): string => Verifier.shared().offline({ a
 
 /** The reads for one decision. Their results stay in an instance of the verifier, so no key is read twice. */
 export class Lookup {
+  /** The checkpoint of the latest read that a conclusion needed. */
+  checkpoint: Checkpoint | undefined
+
   private constructor(
     private readonly session: Session,
     private readonly ledger: string,
@@ -50,6 +55,16 @@ export class Lookup {
     return this.conclude({ ask: 'examine', identities: [identity], otherDigests })
   }
 
+  /** The version ranges under some keys, or of one package. With only an advisory, those that its index leads to. */
+  ranges(wanted: Pick<Question, 'rangeKeys' | 'identities' | 'advisory'>): Promise<Pick<RangePage, 'items' | 'skipped'>> {
+    return this.conclude({ ask: 'ranges', ...wanted })
+  }
+
+  /** Those of the identities whose own record is withdrawn. */
+  withdrawals(identities: string[]): Promise<Withdrawal[]> {
+    return this.conclude({ ask: 'withdrawals', identities })
+  }
+
   private async conclude<T>(question: Question): Promise<T> {
     for (;;) {
       const step = this.verifier.offline<{ found: T } | { reads: number[] }>(question)
@@ -62,8 +77,9 @@ export class Lookup {
   private async drain(queue: number[]): Promise<void> {
     try {
       for (let index = queue.pop(); index !== undefined; ) {
-        const { last } = await this.session.read<{ last: boolean }>(this.ledger, { ask: 'lookupRead', index }, this.verifier)
-        if (last) index = queue.pop()
+        const read = await this.session.read<{ last: boolean }>(this.ledger, { ask: 'lookupRead', index }, this.verifier)
+        this.checkpoint = read.checkpoint
+        if (read.last) index = queue.pop()
       }
     } finally {
       // After a failure there is no verdict, so the others need not continue.

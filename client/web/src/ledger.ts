@@ -3,11 +3,24 @@
 import { type Bytes, toBase64, toBytes } from './bytes.js'
 import { type Comparison, compare } from './compare.js'
 import { QuorateError } from './error.js'
+import { listRanges, listWithdrawals, type RangeQuery } from './incidents.js'
 import { keyOf, Lookup, otherDigestsOf } from './judge.js'
 import { type ArtifactRecord, recordOf, type Status } from './record.js'
 import { type Hits, type Query, Search } from './search.js'
 import type { Session } from './session.js'
-import type { Concern, Entry, GateDecision, Page, Proof, Revision, StoredFile, Transaction } from './types.js'
+import type {
+  Cause,
+  Concern,
+  Entry,
+  GateDecision,
+  Page,
+  Proof,
+  RangePage,
+  Revision,
+  StoredFile,
+  Transaction,
+  Withdrawal,
+} from './types.js'
 import { sha256 } from './verifier.js'
 
 /** What a ledger says about an artifact now. */
@@ -18,11 +31,15 @@ export interface Verdict extends Proof {
   reason: string
   /** The untrusted components and unreadable documents. They do not change the status. */
   concerns: Concern[]
+  /** Every untrust and advisory that applies to it or to one of its components, including those from which it is exempt. */
+  causes: Cause[]
   gate: GateDecision
   /** The attached SBOMs that count, oldest first. */
   sboms: StoredFile[]
   /** The other identity of the artifact that decided the status. The fields below and the proof are then about that one. */
   withdrawnAs: string | null
+  /** The id of the advisory, if a version range decided the status. `transaction` then stated that range, and `record` is `null`. */
+  advisory: string | null
   /** The record that counts. */
   record: ArtifactRecord | null
   /** What the key holds now. That may be a write that does not count: an amendment that lifts nothing, or a retracted one. */
@@ -108,6 +125,16 @@ export class Ledger {
     // Any key will do: the answer has a size that includes every acknowledged write.
     const { checkpoint } = await this.get('0'.repeat(64))
     yield* new Search(this.session, this.name, query).run(checkpoint.size)
+  }
+
+  /** The version ranges of advisories, including those that are lifted, in no particular order. */
+  ranges(query: RangeQuery = {}): AsyncGenerator<RangePage, void> {
+    return listRanges(this.session, this.name, query)
+  }
+
+  /** The artifacts and package versions that are untrusted or unsupported by their own record, in no particular order. */
+  withdrawals(): AsyncGenerator<Page<Withdrawal>, void> {
+    return listWithdrawals(this.session, this.name)
   }
 
   compareReplicas(): Promise<Comparison> {

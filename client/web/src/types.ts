@@ -107,13 +107,70 @@ export interface Receipt extends Proof {
 export interface Concern {
   /** The name of the untrusted component; `null` if an SBOM or an attestation cannot be read. */
   component: string | null
-  /** The key of the record that untrusts the component. */
+  /** The key of the record that untrusts the component, or of the package that a version range covers. */
   sha256: string | null
+  /** The id of the advisory, if a version range untrusts the component. */
+  advisory: string | null
+  /** The identity under which the component is untrusted, unless that is its own record. */
+  withdrawnAs: string | null
   /** The status of the component, or `invalid` for a document. */
   status: 'untrusted' | 'invalid'
   description: string
   /** The reason that the author of the untrust gave. */
   statedReason: string | null
+}
+
+/** A record or a version range that withdraws trust from an artifact or from one of its components. Its texts quote the ledger. */
+export interface Cause {
+  /** The name of the component; `null` for the artifact itself. */
+  component: string | null
+  /** The package URL or `hash:HEX` under which it applies. That can be a source package. */
+  identity: string
+  /** The id of the advisory and its range; `null` for the record of one version or digest. */
+  advisory: string | null
+  range: string | null
+  status: 'untrusted' | 'unsupported' | 'invalid'
+  /** The reason that its author gave; may be empty. */
+  reason: string
+  /** The transaction that recorded it. */
+  index: number | null
+  /** Whether the range applies only because the version cannot be compared with it. */
+  incomparable: boolean
+  /** If there is one, the advisory does not count against this artifact until it expires. */
+  exception: { expires: Date; reason: string; index: number } | null
+}
+
+/** Versions of one package that an advisory withdraws. Its texts quote the ledger. */
+export interface AdvisoryRange {
+  advisory: string
+  /** A package URL with the range in place of its version. */
+  range: string
+  status: 'untrusted' | 'unsupported'
+  /** May be empty. */
+  reason: string
+  /** The transaction that stated it. */
+  index: number
+  /** The transaction that lifted it; `null` if it is in force. */
+  liftedAt: number | null
+}
+
+export interface RangePage extends Page<AdvisoryRange> {
+  /** The values that state no range, by key. Unless it is retracted, an erased or malformed one makes its packages invalid. */
+  skipped: { slot: string; index: number }[]
+  /** How many keys the search has covered so far. A key holds the ranges of one package name. */
+  searched: number
+}
+
+/** An artifact or a package version whose own record withdraws it. Its texts quote the ledger. */
+export interface Withdrawal {
+  /** A package URL, or `hash:HEX`. */
+  identity: string
+  /** The name in the record; `null` if that was removed, which lifts nothing. */
+  name: string | null
+  status: Cause['status']
+  /** May be empty. */
+  reason: string
+  index: number | null
 }
 
 /** What a gate with the default policy decides. */

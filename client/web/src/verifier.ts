@@ -19,6 +19,8 @@ export interface Question {
   values?: boolean
   identities?: string[]
   otherDigests?: string[]
+  rangeKeys?: string[]
+  advisory?: string
 }
 
 /** Makes a call at one replica. */
@@ -88,7 +90,7 @@ function loadSync(): WebAssembly.Module {
 
 function revive(name: string, value: unknown): unknown {
   if ((name === 'key' || name === 'value') && typeof value === 'string') return fromBase64(value)
-  return name === 'time' && typeof value === 'number' ? new Date(value) : value
+  return (name === 'time' || name === 'expires') && typeof value === 'number' ? new Date(value) : value
 }
 
 /** An instance of the module. It remembers one listing, one lookup and one hash, and nothing else. */

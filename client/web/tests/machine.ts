@@ -22,6 +22,7 @@ const env: NodeJS.ProcessEnv = {
   PATH: `${dirname(binary)}:${process.env.PATH}`,
   QUORATE_CONFIG: join(folder, 'contexts.toml'),
   QUORATE_TRUST_DIR: join(folder, 'trust'),
+  XDG_CACHE_HOME: join(folder, 'cache'),
   QUORATE_TIMEOUT: '60s',
 }
 

@@ -2,6 +2,7 @@
 
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
 use quorate_client::{Error, Relay};
 
 use crate::web::{TEXT, response};
@@ -21,9 +22,16 @@ pub(crate) trait Host: Send + Sync + 'static {
 
     /// Relays with an API key or a token from now on; with an empty text, as nobody.
     fn sign_in(&self, secret: &str) -> impl Future<Output = Result<(), Refusal>> + Send;
+
+    /// Answers an impact query. It copies a whole ledger, so a console that serves the public refuses.
+    fn impact(&self, _request: &[u8]) -> impl Future<Output = Result<Bytes, Refusal>> + Send {
+        let why = "this console is shared and keeps no copy of the ledger: run `quorate console` or `quorate impact` on your machine";
+        std::future::ready(Err(Refusal::forbidden(why)))
+    }
 }
 
 /// Why a request is not answered, in words for the page's reader.
+#[derive(Clone)]
 pub(crate) struct Refusal {
     status: StatusCode,
     message: String,

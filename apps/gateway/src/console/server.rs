@@ -75,6 +75,7 @@ pub(crate) fn routes<H: Host>(host: H, guard: Guard) -> Router {
         .route("/console/config.json", permitted("/console/config.json", get(config)))
         .route("/console/relay", permitted("/console/relay", get(replicas)))
         .prefix(CALL_PREFIX, permitted("/console/relay/<call>", post(call)))
+        .route("/console/impact", permitted("/console/impact", post(impact)))
         .route("/console/session", permitted("/console/session", post(session)));
     for file in &FILES {
         let send = get(move |headers: HeaderMap| send_file(file, headers));
@@ -131,6 +132,10 @@ async fn call<H: Host>(
     let bytes =
         server.unsent.hold(bytes).ok_or_else(|| Refusal::new(StatusCode::SERVICE_UNAVAILABLE, busy))?;
     Ok(response("application/x-protobuf", bytes))
+}
+
+async fn impact<H: Host>(State(server): State<Arc<Server<H>>>, body: Body) -> Result<Response, Refusal> {
+    Ok(response(JSON, server.host.impact(&read(body).await?).await?))
 }
 
 async fn session<H: Host>(State(server): State<Arc<Server<H>>>, body: Body) -> Result<Response, Refusal> {

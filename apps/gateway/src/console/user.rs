@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use axum::http::header::AUTHORIZATION;
 use axum::http::{HeaderMap, StatusCode};
+use bytes::Bytes;
 use prost::Message as _;
 use quorate_client::{ApiKey, Client, ClientBuilder, Hash, Policy, ReadOptions, Relay};
 use quorate_core::access::{ANONYMOUS, CredentialRecord, credential_key};
@@ -16,6 +17,7 @@ use tokio::sync::watch;
 use super::error::ConsoleError;
 use super::guard::Guard;
 use super::host::{FILE_ROUTE, Host, Refusal};
+use super::impact::Searches;
 use super::server;
 
 struct User {
@@ -27,6 +29,7 @@ struct User {
     ledger: Option<LedgerName>,
     /// The client, and as whom the page has signed it in.
     session: watch::Sender<(Client, Option<String>)>,
+    searches: Searches,
 }
 
 /// Serves on the loopback address until the process ends. Gives the address to open.
@@ -45,6 +48,7 @@ pub async fn serve_for_user(
         policy: client.policy(),
         ledger,
         session: watch::Sender::new((client, None)),
+        searches: Searches::default(),
     };
     let address = server::spawn((Ipv4Addr::LOCALHOST, port).into(), Guard::default(), user).await?;
     // Not a cookie: browsers send those to every port of a host, so to other users' programs too.
@@ -108,6 +112,12 @@ impl Host for User {
             key => self.with_key(key).await?,
         };
         self.session.send_replace((client, Some(principal)));
+        self.searches.clear().await;
         Ok(())
+    }
+
+    async fn impact(&self, request: &[u8]) -> Result<Bytes, Refusal> {
+        let client = self.session.borrow().0.clone();
+        self.searches.answer(client, request).await
     }
 }

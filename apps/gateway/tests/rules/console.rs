@@ -25,7 +25,7 @@ async fn every_response_has_the_security_headers() {
             ],
         ),
         (302, vec!["GET /", "POST /console"]),
-        (403, vec!["POST /console/session"]),
+        (403, vec!["POST /console/session", "POST /console/impact"]),
         (
             404,
             vec![
@@ -80,9 +80,13 @@ async fn the_console_of_a_user_serves_only_its_files_without_the_secret() {
     let address = serve_for_user(MemoryCluster::new().builder(), 0, None).await.unwrap();
     let (url, secret) = address.split_once("#secret=").unwrap();
     assert_eq!(send(http().get(url)).await.status, 200);
-    for (method, path) in
-        [("GET", "config.json"), ("GET", "relay"), ("POST", "relay/Status"), ("POST", "session")]
-    {
+    for (method, path) in [
+        ("GET", "config.json"),
+        ("GET", "relay"),
+        ("POST", "relay/Status"),
+        ("POST", "session"),
+        ("POST", "impact"),
+    ] {
         let request = || http().request(method.parse().unwrap(), format!("{url}{path}"));
         assert_eq!(send(request()).await.status, 401, "{path}");
         assert_eq!(send(request().bearer_auth("guess")).await.status, 401, "{path}");

@@ -39,6 +39,10 @@ pub(crate) struct Question {
     pub(crate) values: bool,
     /// Each is `hash:HEX` or a package URL.
     pub(crate) identities: Vec<String>,
+    /// Ledger keys that list version ranges.
+    pub(crate) range_keys: Vec<String>,
+    /// The id of an advisory.
+    pub(crate) advisory: Option<String>,
     /// The digests of a file under other algorithms than SHA-256, in hex.
     pub(crate) other_digests: Vec<String>,
 }

@@ -11,7 +11,7 @@ use crate::exchange::{Exchange, Outcome, Stop};
 use crate::lookup::Lookup;
 use crate::reads::Cursor;
 use crate::shapes::{self, base64, object};
-use crate::{cluster, convictions, offline, reads, records};
+use crate::{cluster, convictions, incidents, offline, reads, records};
 
 /// A listing, a lookup and a file that is hashed each have an instance of the module to themselves.
 #[derive(Default)]
@@ -76,6 +76,8 @@ impl Instance {
             "key" => records::key(exchange),
             "statuses" => records::statuses(exchange, &mut self.lookup),
             "examine" => records::examine(exchange, &mut self.lookup),
+            "ranges" => incidents::ranges(exchange, &mut self.lookup),
+            "withdrawals" => incidents::withdrawals(exchange, &mut self.lookup),
             "lookupGet" => self.lookup.get(exchange),
             "lookupRead" => self.lookup.read(exchange),
             "get" => Ok(reads::get(exchange)?.1),

@@ -9,6 +9,7 @@ mod cluster;
 mod convictions;
 mod exchange;
 mod exports;
+mod incidents;
 mod lookup;
 mod offline;
 mod reads;

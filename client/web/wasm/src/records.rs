@@ -1,11 +1,12 @@
 //! Interprets records with `quorate-notary`, and evaluates the default gate policy with `quorate-gate`. All reads are verified.
 
 use quorate_gate::{Enforcement, GatePolicy, Refusal, Support, evaluate};
-use quorate_notary::rule::{Concern, Contents, Facts, Judgement, Origin, Profile, Slot};
-use quorate_notary::{Artifact, Assessment, Identity, Kind, Record, Size, StoredFile, Verdict};
+use quorate_notary::rule::{AdvisoryRange, Concern, Contents, Facts, Judgement, Origin, Profile, Slot};
+use quorate_notary::{Artifact, Assessment, Identity, Record, Size, StoredFile, Verdict};
 use serde_json::Value;
 
 use crate::exchange::{Exchange, Outcome, Stop};
+use crate::incidents::causes;
 use crate::lookup::Lookup;
 use crate::shapes::{base64, object};
 
@@ -53,7 +54,9 @@ pub(crate) fn examine(exchange: &Exchange, lookup: &mut Lookup) -> Outcome<Value
         status: assessment.verdict.word(),
         reason: assessment.reason.as_str(),
         withdrawnAs: assessment.withdrawn_as.as_ref().map(Identity::to_string),
-        basis: basis(assessment, &judgement, lookup),
+        advisory: assessment.advisory.as_deref(),
+        basis: range_basis(&profile).unwrap_or_else(|| basis(assessment, &judgement, lookup)),
+        causes: causes(&profile),
         concerns: concerns(&profile),
         gate: object! {
             passes: decision.passes(Enforcement::Enforce),
@@ -63,14 +66,25 @@ pub(crate) fn examine(exchange: &Exchange, lookup: &mut Lookup) -> Outcome<Value
     }})
 }
 
-fn artifact(identity: &str) -> Outcome<Artifact> {
+pub(crate) fn artifact(identity: &str) -> Outcome<Artifact> {
     match Identity::parse(identity) {
         Some(Identity::Digest(digest)) => Ok(Artifact::from_hash(digest)),
-        Some(Identity::Package(package)) => Ok(Artifact::from_package(package, Kind::Package)),
-        Some(Identity::Commit(_)) | None => {
-            Err(Stop::input("this is not a package URL: expected pkg:TYPE/NAME@VERSION"))
-        }
+        _ => Artifact::from_url(identity)
+            .ok_or_else(|| Stop::input("this is not a package URL: expected pkg:TYPE/NAME@VERSION")),
     }
+}
+
+/// The write that stated the deciding version range, or that may have stated one and cannot be read.
+fn range_basis(profile: &Profile) -> Option<Value> {
+    let assessment = profile.review.decisive();
+    let Some(Identity::Package(package)) = &assessment.withdrawn_as else { return None };
+    let key = AdvisoryRange::key(package).to_string();
+    let index = match (&assessment.advisory, assessment.verdict) {
+        (Some(_), _) => assessment.decided_at?,
+        (None, Verdict::Invalid) => profile.documents.iter().find(|document| document.key == key)?.index,
+        (None, _) => return None,
+    };
+    Some(object! {slot: key, index: index.get(), value: Value::Null})
 }
 
 /// The write on which an assessment is based. It is not always the newest write of its key.
@@ -95,10 +109,13 @@ fn concerns(profile: &Profile) -> Value {
         }
     }
     let describe = |concern: Concern| {
-        let untrust = untrusts.iter().find(|untrust| Some(untrust.key) == concern.key);
+        let untrust =
+            untrusts.iter().find(|it| Some(it.key) == concern.key && it.advisory == concern.advisory);
         object! {
             component: concern.component,
             sha256: concern.key.map(|key| key.to_string()),
+            advisory: concern.advisory,
+            withdrawnAs: untrust.and_then(|untrust| untrust.withdrawn_as.as_ref()).map(Identity::to_string),
             status: concern.verdict.word(),
             description: concern.description,
             statedReason: untrust.and_then(|untrust| untrust.stated_reason.as_deref())
