@@ -1,7 +1,9 @@
-//! Derives the tables `documents` and `sbom_components` from the SBOMs and attestations in the ledger.
+//! Derives the tables `documents` and `sbom_components`, and the rows of the index, from the SBOMs and attestations in the ledger.
 //!
 //! A document is stored in parts under `PREFIX/SHA256/NUMBER`, and is named `PREFIX/SHA256` here. Its rows depend only on the
 //! current values of those keys, so they are replaced whenever one of them is written or erased.
+
+use std::collections::BTreeSet;
 
 use quorate_keys::registry::{ATTESTATION_DOCUMENT, SBOM};
 use quorate_notary::{Artifact, Identity, Package, Sbom, StoredFile};
@@ -10,15 +12,18 @@ use sha2::{Digest as _, Sha256};
 use crate::cell::Cell;
 use crate::database::Database;
 use crate::error::Error;
+use crate::index::{Indexed, Writer};
 use crate::rows::Row;
 use crate::schema::{DOCUMENTS, SBOM_COMPONENTS};
 
-pub(crate) const PREFIXES: [&str; 2] = [SBOM.prefix(), ATTESTATION_DOCUMENT.prefix()];
+const PREFIXES: [&str; 2] = [SBOM.prefix(), ATTESTATION_DOCUMENT.prefix()];
 
 /// The rows of one document.
 pub(crate) struct Derived {
     pub(crate) document: Row,
     pub(crate) components: Vec<Row>,
+    /// `None` if the document is not intact.
+    pub(crate) indexed: Option<Indexed>,
 }
 
 /// The document of which a key is a part.
@@ -28,28 +33,71 @@ pub(crate) fn document_of(key: &str) -> Option<&str> {
     (digest.len() == 64).then_some(document)
 }
 
+/// The location of a document of this size.
+pub(crate) fn stored_file(document: &str, size: usize) -> Option<StoredFile> {
+    [SBOM, ATTESTATION_DOCUMENT].into_iter().find_map(|family| {
+        let sha256 = document.strip_prefix(family.prefix())?.to_owned();
+        Some(StoredFile { prefix: family.directory(), sha256, size })
+    })
+}
+
+/// The documents of which a part was ever written.
+pub(crate) async fn names(database: &mut Database) -> Result<BTreeSet<String>, Error> {
+    let mut names = BTreeSet::new();
+    let mut visit = |row: Row| {
+        names.extend(row[0].as_str().and_then(document_of).map(str::to_owned));
+        Ok(())
+    };
+    for prefix in PREFIXES {
+        // `0` follows `/`, with which a prefix ends.
+        let range = [Cell::text(prefix), Cell::Text(prefix.replace('/', "0"))];
+        database
+            .for_each("SELECT key FROM operations WHERE key >= $1 AND key < $2", &range, &mut visit)
+            .await?;
+    }
+    Ok(names)
+}
+
 /// Replaces the rows of a document. Must be called in a transaction.
-pub(crate) async fn refresh(database: &mut Database, document: &str) -> Result<(), Error> {
+pub(crate) async fn refresh(
+    database: &mut Database,
+    index: &mut Writer,
+    document: &str,
+) -> Result<(), Error> {
     let derived = derive(database, document).await?;
     for table in [&DOCUMENTS, &SBOM_COMPONENTS] {
         let statement = format!("DELETE FROM {} WHERE document = $1", table.name);
         database.run_each(&statement, &[vec![Cell::text(document)]]).await?;
     }
     database.insert(&DOCUMENTS, &[derived.document]).await?;
-    database.insert(&SBOM_COMPONENTS, &derived.components).await
+    database.insert(&SBOM_COMPONENTS, &derived.components).await?;
+    index.replace(database, document, derived.indexed).await
 }
 
 pub(crate) async fn derive(database: &mut Database, document: &str) -> Result<Derived, Error> {
     let bytes = assemble(database, document).await?;
     // Most attestations are not SBOMs.
-    let sbom = bytes.as_deref().and_then(|bytes| Sbom::parse(bytes).ok());
-    let format = sbom.as_ref().map(|sbom| Cell::text(sbom.format));
+    let parsed = bytes.as_deref().map(Sbom::parse);
+    let sbom = parsed.as_ref().and_then(|parsed| parsed.as_ref().ok());
+    // The format of `sbom_components` has no rows for source packages, which are a second package URL of a component.
+    let has_two_urls =
+        |it: &Artifact| it.aliases.iter().filter(|it| matches!(it, Identity::Package(_))).count() > 1;
+    let may_have_sources = sbom.is_some_and(|sbom| sbom.components.iter().any(has_two_urls));
+    let binaries =
+        bytes.as_deref().filter(|_| may_have_sources).and_then(|it| Sbom::parse_without_sources(it).ok());
+    let sbom = binaries.as_ref().or(sbom);
+    let format = sbom.map(|sbom| Cell::text(sbom.format));
     let components = sbom.iter().flat_map(|sbom| &sbom.components).flat_map(component_cells).enumerate();
     let row = |(position, cells): (usize, [Cell; 5])| {
         [Cell::text(document), Cell::number(position)].into_iter().chain(cells).collect()
     };
+    let components = components.map(row).collect();
+    let index = |(bytes, parsed): (&[u8], _)| {
+        Some(Indexed::new(document, &stored_file(document, bytes.len())?, bytes, parsed))
+    };
     Ok(Derived {
-        components: components.map(row).collect(),
+        components,
+        indexed: bytes.as_deref().zip(parsed).and_then(index),
         document: vec![Cell::text(document), Cell::Integer(bytes.is_some().into()), format.into()],
     })
 }
@@ -94,6 +142,6 @@ fn component_cells(component: &Artifact) -> Vec<[Cell; 5]> {
 }
 
 /// A coarse name that all spellings of a package share. It is truncated to fit into an entry of a PostgreSQL index.
-pub(crate) fn index_name(package: &Package) -> String {
+fn index_name(package: &Package) -> String {
     package.index_name().chars().take(200).collect()
 }

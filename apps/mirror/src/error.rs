@@ -1,8 +1,7 @@
 //! Errors of a copy.
 
-use quorate_audit::Loss;
 use quorate_client::files::FileError;
-use quorate_client::{LogIndex, TreeSize};
+use quorate_client::{LogIndex, Loss, TreeSize};
 
 /// Why a copy could not be opened, updated, verified or queried.
 #[derive(Debug, thiserror::Error)]

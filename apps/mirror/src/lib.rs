@@ -5,6 +5,7 @@
 //! * [`Mirror::verify`] trusts nothing in the database. It derives every row again from the bytes that the ledger hashes, and
 //!   compares the resulting roots with a certified checkpoint.
 //! * [`Mirror::snapshot`] updates the copy, and then holds it at that checkpoint for queries.
+//! * [`Snapshot::impact`] lists the artifacts that a package, a range or an advisory affects.
 //!
 //! One table, `operations`, holds every write, and the tables that users query are views of it. An index on it therefore serves
 //! all of them, and an erasure has one row to clear. `docs/sql.md` describes the columns.
@@ -16,8 +17,9 @@ mod cell;
 mod database;
 mod documents;
 mod error;
+mod impact;
+mod index;
 mod json;
-mod links;
 mod loss;
 mod mirror;
 mod rows;
@@ -30,6 +32,7 @@ mod where_used;
 
 pub use cell::Cell;
 pub use error::Error;
+pub use impact::{Affected, Cause, Exemption, Finding, Impact, ListedIn, Subject, SubjectError, Unreadable};
 pub use mirror::{Mirror, Target};
 pub use snapshot::Snapshot;
 pub use update::Updated;

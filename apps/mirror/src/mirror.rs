@@ -1,6 +1,6 @@
 //! Opens a copy.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use crate::database::{Database, Postgres, Sqlite};
 use crate::error::Error;
@@ -19,6 +19,20 @@ pub enum Target {
         /// The name of the schema.
         schema: String,
     },
+}
+
+impl Target {
+    /// The SQLite file for a ledger in a directory of copies.
+    #[must_use]
+    pub fn in_directory(directory: &Path, origin: &str) -> Self {
+        Self::Sqlite(directory.join(format!("{}.sqlite", Self::file_stem(origin))))
+    }
+
+    /// The start of the file names for an origin or a cluster. Neither contains a plus sign, so two ledgers never share a file.
+    #[must_use]
+    pub fn file_stem(origin: &str) -> String {
+        origin.replace('/', "+")
+    }
 }
 
 /// An open copy of one ledger. After an error or a cancelled call, drop it and open it again.

@@ -104,8 +104,38 @@ pub(crate) const SBOM_COMPONENTS: Table = Table {
     primary_key: "document, position",
 };
 
+/// The tables from here on belong to the [index](crate::index), which has a format of its own.
+pub(crate) const INDEX_STATUS: Table =
+    Table { name: "index_status", columns: &[("format", Integer), ("size", Integer)], primary_key: "format" };
+
+pub(crate) const OUTLINES: Table = Table {
+    name: "sbom_outlines",
+    columns: &[
+        ("document", Text),
+        ("kind", Integer),
+        ("size", Integer),
+        ("components", Blob),
+        ("ancestors", Text),
+    ],
+    primary_key: "document",
+};
+
+pub(crate) const IDENTITIES: Table =
+    Table { name: "sbom_identities", columns: &[("id", Blob), ("definition", Text)], primary_key: "id" };
+
+pub(crate) const TERMS: Table =
+    Table { name: "sbom_terms", columns: &[("term", Integer), ("id", Blob)], primary_key: "term, id" };
+
 /// Selects the puts whose value is absent although the copy holds no erasure for them.
 pub(crate) const IS_UNACCOUNTED: &str = "operation = 'put' AND salt IS NULL AND erased_at IS NULL";
+
+/// Selects the keys that an impact query reads for every artifact: records, alias entries of digests, and the index of attestations.
+pub(crate) const IS_ABOUT_ARTIFACT: &str =
+    "(length(key) = 64 OR substr(key, 1, 14) = 'notary/digest/' OR substr(key, 1, 12) = 'attestation/')";
+
+/// The columns of `operations` from which a history is read, besides `log_index`.
+pub(crate) const HISTORY_COLUMNS: &str =
+    "key, revision, operation, erased_at, superseded_at, expires_at, encoded_attributes, value, value_bytes";
 
 impl Table {
     pub(crate) fn column_list(&self) -> String {
@@ -136,6 +166,18 @@ impl Dialect {
         [tables.join("\n"), indexes.join("\n"), views.join("\n")].join("\n")
     }
 
+    /// The statements that index `operations` for impact queries. To find one row of that table, SQLite reads every row on the way
+    /// in full, and those can be parts of SBOMs. With these indexes, it does not use the table at all.
+    pub(crate) fn index_histories(self) -> String {
+        match self {
+            Self::Sqlite => format!(
+                "CREATE INDEX IF NOT EXISTS operations_of_artifacts ON operations ({HISTORY_COLUMNS}) WHERE {IS_ABOUT_ARTIFACT}; \
+                 CREATE INDEX IF NOT EXISTS operations_expiring ON operations (key, revision) WHERE expires_at IS NOT NULL;"
+            ),
+            Self::Postgres => String::new(),
+        }
+    }
+
     /// The expression of the generated column `operations.json`.
     pub(crate) const fn json_column(self) -> &'static str {
         match self {
@@ -144,10 +186,12 @@ impl Dialect {
         }
     }
 
-    fn create_table(self, table: &Table) -> String {
+    pub(crate) fn create_table(self, table: &Table) -> String {
         let mut columns: Vec<_> =
             table.columns.iter().map(|(name, kind)| format!("{name} {}", self.type_name(*kind))).collect();
         let (json, storage, options) = match self {
+            // Without a rowid, SQLite would store these long rows in the inner pages of its tree too.
+            Self::Sqlite if table.name == OUTLINES.name => ("TEXT", "VIRTUAL", ""),
             Self::Sqlite => ("TEXT", "VIRTUAL", " WITHOUT ROWID"),
             Self::Postgres => ("jsonb", "STORED", ""),
         };

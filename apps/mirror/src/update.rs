@@ -20,6 +20,7 @@ use tokio::task::JoinSet;
 use crate::cell::Cell;
 use crate::documents::{self, document_of};
 use crate::error::Error;
+use crate::index::{self, Writer};
 use crate::mirror::Mirror;
 use crate::rows::{self, Row, Transaction};
 use crate::schema::{IS_UNACCOUNTED, LOG, OPERATIONS};
@@ -80,6 +81,12 @@ impl Mirror {
         progress: &dyn Fn(u64, u64),
     ) -> Result<Updated, Error> {
         let mut status = self.status_or_create().await?;
+        if !index::is_current(&mut self.database, status.tree.size()).await? {
+            self.database.begin_write().await?;
+            index::rebuild(&mut self.database, status.tree.size()).await?;
+            self.database.run("COMMIT").await?;
+            status = Status::read(&mut self.database).await?;
+        }
         let (mut operations, mut waiting_for, mut attempts) = (0, None, 0);
         let checkpoint = loop {
             let checkpoint = ledger.current_checkpoint(ReadOptions::new().linearizable()).await?;
@@ -130,13 +137,13 @@ impl Mirror {
         // Dropping the set cancels the reader.
         let mut reader = JoinSet::new();
         reader.spawn(read(ledger.clone(), status.tree.size().next_index(), goal.size.next_index(), sender));
-        let mut operations = 0;
+        let (mut operations, mut index) = (0, Writer::default());
         while let Some(batch) = batches.recv().await {
             status.tree.extend(batch.hashes.iter().copied());
             status.origin.clone_from(&goal.origin);
             status.checkpoint = (status.tree.size() == goal.size).then(|| certified.note().to_string());
             status.needs_purge |= !batch.erased.by_key.is_empty() || !batch.erased.by_key_bytes.is_empty();
-            self.write(&batch, status).await?;
+            self.write(&batch, status, &mut index).await?;
             operations += batch.operations.len() as u64;
             progress(status.tree.size().get(), goal.size.get());
         }
@@ -146,7 +153,7 @@ impl Mirror {
         Ok(operations)
     }
 
-    async fn write(&mut self, batch: &Batch, status: &Status) -> Result<(), Error> {
+    async fn write(&mut self, batch: &Batch, status: &Status, index: &mut Writer) -> Result<(), Error> {
         let database = &mut self.database;
         let contents = &OPERATIONS.columns[OPERATIONS.position("salt")..];
         let clear: String = contents.iter().map(|(column, _)| format!(", {column} = NULL")).collect();
@@ -165,8 +172,9 @@ impl Mirror {
             }
         }
         for document in &batch.documents {
-            documents::refresh(database, document).await?;
+            documents::refresh(database, index, document).await?;
         }
+        index.finish(database, status.tree.size()).await?;
         status.write(database).await?;
         database.run("COMMIT").await
     }

@@ -7,11 +7,10 @@
 //!    what those bytes yield.
 //! 3. `superseded_at` and `erased_at` follow from later operations, a value is absent exactly if it was erased, and the newest writes
 //!    hash to the state root.
-//! 4. The SBOM tables are what the stored documents yield.
+//! 4. The SBOM tables and their index are what the stored documents yield.
 //!
 //! The views are compared with their definitions. All steps read one snapshot, and stream it.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use quorate_client::{
@@ -25,8 +24,9 @@ use quorate_core::tree::Frontier;
 
 use crate::cell::Cell;
 use crate::database::Database;
-use crate::documents::{self, PREFIXES, document_of};
+use crate::documents;
 use crate::error::Error;
+use crate::index::{self, Audit};
 use crate::mirror::Mirror;
 use crate::rows::{self, Row, Transaction};
 use crate::schema::{DOCUMENTS, LOG, OPERATIONS, SBOM_COMPONENTS, Table};
@@ -68,7 +68,7 @@ impl Mirror {
         if check_keys(database).await? != log.state_root {
             return Err(modified("the current values do not lead to the state root"));
         }
-        check_documents(database).await?;
+        check_documents(database, status.tree.size()).await?;
         database.run("ROLLBACK").await?;
         let (size, log_root) = (status.tree.size(), status.tree.root());
         Ok(Verified { size, log_root, state_root: log.state_root, operations, checkpoint })
@@ -330,23 +330,17 @@ async fn check_keys(database: &mut Database) -> Result<Hash, Error> {
     Ok(state.finish().unwrap_or(Hash::ZERO))
 }
 
-async fn check_documents(database: &mut Database) -> Result<(), Error> {
-    let mut names = BTreeSet::new();
-    let mut visit = |row: Row| {
-        names.extend(row[0].as_str().and_then(document_of).map(str::to_owned));
-        Ok(())
-    };
-    for prefix in PREFIXES {
-        // `0` follows `/`, with which a prefix ends.
-        let range = [Cell::text(prefix), Cell::Text(prefix.replace('/', "0"))];
-        database
-            .for_each("SELECT key FROM operations WHERE key >= $1 AND key < $2", &range, &mut visit)
-            .await?;
-    }
+async fn check_documents(database: &mut Database, size: TreeSize) -> Result<(), Error> {
+    let names = documents::names(database).await?;
+    // An index that is not current is built again before it is used.
+    let mut audit = index::is_current(database, size).await?.then(Audit::default);
     let mut components = 0;
     for name in &names {
         let derived = documents::derive(database, name).await?;
         components += derived.components.len();
+        if let Some((audit, indexed)) = audit.as_mut().zip(derived.indexed) {
+            audit.add(database, indexed).await?;
+        }
         for (table, order, expected) in [
             (&DOCUMENTS, "document", vec![derived.document]),
             (&SBOM_COMPONENTS, "position", derived.components),
@@ -369,5 +363,6 @@ async fn check_documents(database: &mut Database) -> Result<(), Error> {
             return Err(modified(format!("a row was added to {table}")));
         }
     }
-    Ok(())
+    let Some(audit) = audit else { return Ok(()) };
+    audit.finish(database).await
 }

@@ -1,21 +1,18 @@
-//! Finds the artifacts whose SBOMs list a package.
+//! Finds the artifacts whose SBOMs list a package. It is a plainer view of an [impact query](crate::impact).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use quorate_client::{Hash, LogIndex};
-use quorate_keys::registry::SBOM;
-use quorate_notary::Package;
+use quorate_notary::{Identity, Package};
 
-use crate::cell::Cell;
-use crate::documents::index_name;
 use crate::error::Error;
-use crate::links::Links;
+use crate::impact::{Affected, Finding, Scope, Subject};
 use crate::snapshot::Snapshot;
 
 /// The component to look for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PackageQuery {
-    /// Every spelling of a package URL that an untrust would apply to. Without a version, every version.
+    /// Every spelling of a package URL that an untrust would apply to. The version may be a range; without one, every version.
     Url(Package),
     /// A component with this SHA-256.
     Digest(Hash),
@@ -75,16 +72,16 @@ impl PackageQuery {
         let name = path.unwrap_or(text).rsplit(['/', ':']).next().filter(|name| !name.is_empty())?;
         Some(Self::Name { name: name.to_owned(), version: version.map(str::to_owned) })
     }
+}
 
-    fn matches(&self, purl: Option<&str>, version: Option<&str>) -> bool {
-        match self {
-            Self::Url(wanted) => purl.and_then(Package::parse).is_some_and(|package| {
-                // A component without a version may be the one in question.
-                let any_version = wanted.version().is_empty() || package.version().is_empty();
-                if any_version { package.matches_any_version(wanted) } else { package.matches(wanted) }
-            }),
-            Self::Name { version: Some(wanted), .. } => version.is_none_or(|version| version == wanted),
-            Self::Name { version: None, .. } | Self::Digest(_) => true,
+impl From<PackageQuery> for Subject {
+    fn from(query: PackageQuery) -> Self {
+        match query {
+            PackageQuery::Url(package) => {
+                package.range().ok().flatten().map_or(Self::Package(package), Self::Range)
+            }
+            PackageQuery::Digest(digest) => Self::Identity(Identity::Digest(digest)),
+            PackageQuery::Name { name, version } => Self::Name { name, version },
         }
     }
 }
@@ -95,85 +92,37 @@ impl Snapshot {
     /// # Errors
     /// [`Error`] if the database fails.
     pub async fn where_used(&mut self, query: &PackageQuery) -> Result<Uses, Error> {
-        let links = Links::read(&mut self.database).await?;
-        let mut found = Vec::new();
-        for (document, component) in self.components(query).await? {
-            for (artifact, index) in links.artifacts_of(&document) {
-                let (name, status) = self.record(artifact).await?;
-                found.push(Usage {
-                    name,
-                    artifact: artifact.clone(),
-                    status,
-                    component: component.clone(),
-                    document: document.clone(),
-                    index: *index,
-                });
-            }
-        }
-        self.name_images(&mut found).await?;
-        found.sort();
-
-        let intact = "SELECT document, sbom_format FROM documents WHERE is_intact = 1";
-        let intact = self.database.rows(intact, &[]).await?;
-        let formats: BTreeMap<_, _> = intact.iter().map(|row| (row[0].as_str(), row[1].as_str())).collect();
-        let mut uses = Uses { found, searched: 0, unreadable: Vec::new() };
-        for document in links.documents() {
-            match formats.get(&Some(document)) {
-                Some(Some(_)) => uses.searched += 1,
-                // Most attestations are not SBOMs.
-                Some(None) if !document.starts_with(SBOM.prefix()) => {}
-                _ => uses.unreadable.push(document.to_owned()),
-            }
-        }
-        Ok(uses)
+        self.uses(query.clone().into()).await
     }
 
-    /// Each matching component, as its document and its package URL or name.
-    async fn components(&mut self, query: &PackageQuery) -> Result<BTreeSet<(String, String)>, Error> {
-        let (condition, parameter) = match query {
-            PackageQuery::Url(package) => ("index_name = $1", index_name(package)),
-            PackageQuery::Digest(digest) => ("sha256 = $1", digest.to_string()),
-            PackageQuery::Name { name, .. } => ("lower(name) = lower($1)", name.clone()),
+    /// Like [`Snapshot::where_used`], for any subject.
+    ///
+    /// # Errors
+    /// [`Error`] if the database fails.
+    pub async fn uses(&mut self, subject: Subject) -> Result<Uses, Error> {
+        let impact = self.search(&[subject], Scope::Listings).await?;
+        let usage = |artifact: &Affected, finding: &Finding| {
+            let listed_in = finding.listed_in.clone()?;
+            Some(Usage {
+                name: artifact.name.clone(),
+                artifact: listed_in.subject,
+                status: artifact.status.map(str::to_owned),
+                component: finding.component.clone()?,
+                document: listed_in.document,
+                index: LogIndex::new(listed_in.index),
+            })
         };
-        let select = format!("SELECT document, name, version, purl FROM sbom_components WHERE {condition}");
-        let rows = self.database.rows(&select, &[Cell::text(&parameter)]).await?;
-        Ok(rows.iter().filter_map(|row| matching_component(query, row)).collect())
+        let found = impact
+            .artifacts
+            .iter()
+            .flat_map(|it| it.findings.iter().filter_map(|finding| usage(it, finding)));
+        let unreadable = impact.unreadable.iter().filter_map(|it| it.document.clone());
+        Ok(Uses {
+            found: Vec::from_iter(found.collect::<BTreeSet<_>>()),
+            searched: impact.searched as u64,
+            unreadable: Vec::from_iter(unreadable.collect::<BTreeSet<_>>()),
+        })
     }
-
-    /// The name and the status in an artifact's current record.
-    async fn record(&mut self, artifact: &str) -> Result<(Option<String>, Option<String>), Error> {
-        let select = "SELECT name, status FROM artifacts WHERE sha256 = $1";
-        let rows = self.database.rows(select, &[Cell::text(artifact)]).await?;
-        Ok(rows.first().map(|row| (owned(&row[0]), owned(&row[1]))).unwrap_or_default())
-    }
-
-    /// An attestation names an image by its manifest, whereas its record is stored under its configuration.
-    async fn name_images(&mut self, found: &mut [Usage]) -> Result<(), Error> {
-        if found.iter().all(|usage| usage.name.is_some()) {
-            return Ok(());
-        }
-        let images = self
-            .database
-            .rows("SELECT manifest, name, status FROM artifacts WHERE manifest IS NOT NULL", &[])
-            .await?;
-        let images: BTreeMap<_, _> = images.iter().map(|row| (row[0].as_str(), row)).collect();
-        for usage in found.iter_mut().filter(|usage| usage.name.is_none()) {
-            let record =
-                images.get(&Some(usage.artifact.as_str())).map(|row| (owned(&row[1]), owned(&row[2])));
-            (usage.name, usage.status) = record.unwrap_or_default();
-        }
-        Ok(())
-    }
-}
-
-fn owned(cell: &Cell) -> Option<String> {
-    cell.as_str().map(str::to_owned)
-}
-
-fn matching_component(query: &PackageQuery, row: &[Cell]) -> Option<(String, String)> {
-    let [document, name, version, purl] = row else { return None };
-    let component = owned(purl).or_else(|| owned(name))?;
-    query.matches(purl.as_str(), version.as_str()).then_some((owned(document)?, component))
 }
 
 #[cfg(test)]

@@ -42,11 +42,15 @@ impl Database {
 
     /// Whether the tables have been created.
     pub(crate) async fn has_copy(&mut self) -> Result<bool, Error> {
+        self.has_table("copy_status").await
+    }
+
+    pub(crate) async fn has_table(&mut self, name: &'static str) -> Result<bool, Error> {
         let query = match self {
-            Self::Sqlite(_) => "SELECT name FROM sqlite_schema WHERE name = 'copy_status'",
-            Self::Postgres(_) => "SELECT 1::bigint WHERE to_regclass('copy_status') IS NOT NULL",
+            Self::Sqlite(_) => format!("SELECT name FROM sqlite_schema WHERE name = '{name}'"),
+            Self::Postgres(_) => format!("SELECT 1::bigint WHERE to_regclass('{name}') IS NOT NULL"),
         };
-        Ok(!self.rows(query, &[]).await?.is_empty())
+        Ok(!self.rows(&query, &[]).await?.is_empty())
     }
 
     /// Creates the tables. Must be called in a transaction.

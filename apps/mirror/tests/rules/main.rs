@@ -2,6 +2,7 @@
 #![expect(clippy::unwrap_used, reason = "the helpers of tests")]
 #![expect(clippy::disallowed_methods, reason = "tests write arbitrary keys")]
 
+mod impact;
 mod queries;
 mod sample;
 mod verification;

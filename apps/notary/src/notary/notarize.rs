@@ -31,7 +31,7 @@ pub struct Claim {
 impl Claim {
     /// The range that withdrawing an artifact with this claim would state; `None` if the artifact would get a record.
     pub fn range_of(&self, artifact: &Artifact, status: Status) -> Result<Option<AdvisoryRange>, Error> {
-        Ok(range_of(artifact, status, self)?)
+        Ok(range_of(artifact, status, &self.attributes)?)
     }
 }
 
@@ -71,9 +71,7 @@ impl Notary {
         sboms: &[PathBuf],
     ) -> Result<Recorded, Error> {
         let Claim { signer, attributes } = &options.claim;
-        let is_range =
-            |it: &&Artifact| matches!(range_of(it, Status::Untrusted, &Claim::default()), Ok(Some(_)));
-        if let Some(range) = artifacts.distinct().iter().find(is_range) {
+        if let Some(range) = artifacts.distinct().iter().find(|it| is_range(it)) {
             return Err(AdvisoryError::RangeNotTrustable(range.name.clone()).into());
         }
         let sboms: Vec<_> = options.sbom.iter().chain(sboms).collect();
@@ -149,7 +147,7 @@ impl Notary {
         };
         let mut ranges = Vec::new();
         for artifact in artifacts.distinct() {
-            ranges.extend(range_of(artifact, status, claim)?.map(|range| (artifact.clone(), range)));
+            ranges.extend(claim.range_of(artifact, status)?.map(|range| (artifact.clone(), range)));
         }
         let mut artifacts = artifacts.clone();
         artifacts.remove(&ranges.iter().map(|(artifact, _)| artifact.sha256).collect());
@@ -194,6 +192,15 @@ impl Notary {
         }
         Ok(attributes)
     }
+}
+
+/// A comma alone does not count, because some ecosystems, such as Homebrew, have versions that contain one.
+fn is_range(artifact: &Artifact) -> bool {
+    let (Kind::Package, Identity::Package(mut package)) = (artifact.kind, artifact.identity()) else {
+        return false;
+    };
+    package.version = package.version.replace(',', ".");
+    !matches!(package.range(), Ok(None))
 }
 
 /// An artifact for each further identity of a component that can have a record, except its source package.

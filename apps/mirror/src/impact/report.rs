@@ -1,0 +1,132 @@
+//! The result of an impact query. It is serialised as the JSON output of `quorate impact`, so numbers are written as strings.
+//!
+//! Names, paths and reasons quote the ledger. Escape them before displaying them.
+
+use std::collections::BTreeSet;
+use std::fmt::Display;
+
+use serde::{Serialize, Serializer};
+
+/// What some subjects affect, as of the checkpoint of the [`Snapshot`](crate::Snapshot).
+#[derive(Debug, Clone, Default, Serialize)]
+#[non_exhaustive]
+pub struct Impact {
+    /// The affected artifacts, sorted by name.
+    pub artifacts: Vec<Affected>,
+    /// The documents that could not be searched. They may list a subject, and gates refuse their artifacts.
+    pub unreadable: Vec<Unreadable>,
+    /// The number of SBOMs that were searched.
+    #[serde(serialize_with = "decimal")]
+    pub searched: usize,
+    /// The number of notarized artifacts that have no SBOM, other than packages. Nothing is known about what they contain.
+    #[serde(serialize_with = "decimal")]
+    pub without_sbom: usize,
+    /// The positions of the subjects that affect nothing.
+    #[serde(skip)]
+    pub unmatched: BTreeSet<usize>,
+}
+
+/// An artifact that is a subject, or contains one.
+#[derive(Debug, Clone, Serialize)]
+#[non_exhaustive]
+pub struct Affected {
+    /// The name in its record; `None` if it has only an attestation.
+    pub name: Option<String>,
+    /// The key of its record, or the subject of its attestations, in hex.
+    pub digest: String,
+    /// The kind in its record.
+    pub kind: Option<String>,
+    /// The status in its own record, unless that was removed.
+    pub status: Option<&'static str>,
+    /// Whether any of the findings stops it.
+    pub stopped: bool,
+    /// Its other SHA-256 digests in hex, such as those of an image's manifests and indexes.
+    pub other_digests: Vec<String>,
+    /// At least one. A component has one for each SBOM that lists it.
+    pub findings: Vec<Finding>,
+}
+
+/// One way in which an artifact is affected.
+#[derive(Debug, Clone, Serialize)]
+#[non_exhaustive]
+pub struct Finding {
+    /// The package URL of the component, or else its name; `None` if the artifact itself is affected.
+    pub component: Option<String>,
+    /// The identity that matched, unless it is `component`: a source package, a digest or a stored alias.
+    pub matched_as: Option<String>,
+    /// The components through which the artifact contains it, outermost first. It is empty for a direct dependency, and if the
+    /// SBOM states no relationships.
+    pub path: Vec<String>,
+    /// The SBOM that lists the component.
+    pub listed_in: Option<ListedIn>,
+    /// The verdict for the component within this artifact, or `exempt` if only an exception keeps it from being withdrawn.
+    pub status: &'static str,
+    /// Whether that verdict is `untrusted`, `invalid` or `unsupported`, all of which the default gate policy refuses.
+    pub stopped: bool,
+    /// Whether it matches only because its version is missing or cannot be compared.
+    pub incomparable: bool,
+    /// The untrusts and advisories that apply to it.
+    pub causes: Vec<Cause>,
+}
+
+/// Where an SBOM is stored, and how it belongs to an artifact.
+#[derive(Debug, Clone, Serialize)]
+#[non_exhaustive]
+pub struct ListedIn {
+    /// `sbom/SHA256` or `attestation-document/SHA256`.
+    pub document: String,
+    /// The digest in hex for which the document was stored. An attestation names an image by its manifest or index.
+    pub subject: String,
+    /// The transaction that linked the document to that digest.
+    #[serde(serialize_with = "decimal")]
+    pub index: u64,
+}
+
+/// A record or a range that withdraws trust.
+#[derive(Debug, Clone, Serialize)]
+#[non_exhaustive]
+pub struct Cause {
+    /// The id of the advisory; `None` for the record of one version or digest.
+    pub advisory: Option<String>,
+    /// The range or the identity that is withdrawn.
+    pub withdrawn: String,
+    /// `untrusted`, `unsupported` or `invalid`.
+    pub status: &'static str,
+    /// The reason that its author gave.
+    pub reason: Option<String>,
+    /// The transaction that recorded it, in decimal.
+    pub index: Option<String>,
+    /// The exception that exempts this artifact from the advisory.
+    pub exception: Option<Exemption>,
+}
+
+/// An exception that is in force.
+#[derive(Debug, Clone, Serialize)]
+#[non_exhaustive]
+pub struct Exemption {
+    /// When it ends, in RFC 3339.
+    pub expires: String,
+    /// The reason that its author gave.
+    pub reason: String,
+    /// The transaction that recorded it.
+    #[serde(serialize_with = "decimal")]
+    pub index: u64,
+}
+
+/// A document of an artifact that could not be searched.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[non_exhaustive]
+pub struct Unreadable {
+    /// The name in the artifact's record.
+    pub name: Option<String>,
+    /// The digest of the artifact.
+    pub digest: String,
+    /// As [`ListedIn::document`]; `None` if an erased value may have named an SBOM.
+    pub document: Option<String>,
+    /// A sentence that names the document and the problem.
+    pub problem: String,
+}
+
+fn decimal<S: Serializer>(number: &impl Display, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_str(number)
+}

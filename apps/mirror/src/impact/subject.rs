@@ -1,0 +1,214 @@
+//! What an impact query asks about, and whether an artifact or a component is that.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use quorate_client::Hash;
+use quorate_notary::rule::Profile;
+use quorate_notary::{Assessment, Coverage, Identity, Package, PackageRange, RangeError, Review};
+
+use crate::index::Term;
+
+/// Something whose impact is wanted.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Subject {
+    /// Exactly what an untrust of this identity applies to.
+    Identity(Identity),
+    /// A package in any spelling, and every version if it has none. A component without a version may be the one in question, so
+    /// it matches as incomparable.
+    Package(Package),
+    /// The versions in a range, whether or not the ledger holds it.
+    Range(PackageRange),
+    /// The ranges that are in force under this id.
+    Advisory(String),
+    /// A package of any ecosystem with this name, ignoring ASCII case.
+    Name {
+        /// The name, without its namespace.
+        name: String,
+        /// The exact version, or `None` for every version.
+        version: Option<String>,
+    },
+}
+
+/// Why a text names no subject.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum SubjectError {
+    /// The version range is invalid.
+    #[error(transparent)]
+    Range(#[from] RangeError),
+    /// The text is empty, or begins like a package URL or a digest and is not one.
+    #[error("{0:?} is not a package URL, a SHA-256 digest or an advisory id")]
+    Invalid(String),
+}
+
+impl Subject {
+    /// Reads a package URL with a version, a range or neither; `hash:HEX`, `[IMAGE@]sha256:HEX` or 64 hex digits; or an advisory id.
+    ///
+    /// # Errors
+    /// [`SubjectError`] for an invalid URL, range or digest.
+    pub fn parse(text: &str) -> Result<Self, SubjectError> {
+        let text = text.trim();
+        let lowercase = text.to_ascii_lowercase();
+        let digest = |hex| Hash::from_hex(hex).ok().map(|digest| Self::Identity(Identity::Digest(digest)));
+        let subject = if lowercase.starts_with("pkg:") {
+            PackageRange::parse(text)?.map(Self::Range).or_else(|| Package::parse(text).map(Self::Package))
+        } else if let Some(hex) = lowercase.strip_prefix("hash:").or(lowercase.split("sha256:").nth(1)) {
+            digest(hex)
+        } else {
+            digest(&lowercase).or_else(|| (!text.is_empty()).then(|| Self::Advisory(text.to_owned())))
+        };
+        subject.ok_or_else(|| SubjectError::Invalid(text.to_owned()))
+    }
+
+    /// The package that it names, if any. That of a range has no version.
+    #[must_use]
+    pub fn package(&self) -> Option<&Package> {
+        match self {
+            Self::Identity(Identity::Package(package)) | Self::Package(package) => Some(package),
+            Self::Range(range) => Some(range.package()),
+            Self::Identity(_) | Self::Advisory(_) | Self::Name { .. } => None,
+        }
+    }
+
+    fn terms(&self) -> Vec<Term> {
+        match self {
+            Self::Identity(identity) => Term::of(identity),
+            Self::Package(package) => Term::of(&Identity::Package(package.clone())),
+            Self::Range(range) => Term::of(&Identity::Package(range.package().clone())),
+            Self::Name { name, .. } => vec![Term::of_name(name)],
+            Self::Advisory(_) => Vec::new(),
+        }
+    }
+
+    fn coverage(&self, identity: &Identity) -> Coverage {
+        let inside = |is_inside| if is_inside { Coverage::Inside } else { Coverage::Outside };
+        match (self, identity) {
+            (Self::Range(range), Identity::Package(package)) => range.coverage(package),
+            (Self::Name { name, version }, Identity::Package(package)) => {
+                let is_version = |it: &String| package.version().is_empty() || it == package.version();
+                inside(package.name().eq_ignore_ascii_case(name) && version.as_ref().is_none_or(is_version))
+            }
+            (Self::Package(wanted), Identity::Package(package)) if wanted.version().is_empty() => {
+                inside(package.matches_any_version(wanted))
+            }
+            (Self::Package(wanted), Identity::Package(package))
+                if package.version().is_empty() && package.matches_any_version(wanted) =>
+            {
+                Coverage::Incomparable
+            }
+            (Self::Package(wanted) | Self::Identity(Identity::Package(wanted)), _) => {
+                inside(match identity {
+                    Identity::Package(package) => package.matches(wanted),
+                    Identity::Digest(digest) => wanted.digest() == Some(*digest),
+                    Identity::Commit(id) => wanted.commit_id().is_some_and(|it| it.eq_ignore_ascii_case(id)),
+                })
+            }
+            (Self::Identity(Identity::Digest(digest)), _) => inside(identity.key() == Some(*digest)),
+            (Self::Identity(commit), _) => inside(commit == identity),
+            _ => Coverage::Outside,
+        }
+    }
+}
+
+/// As it can be typed.
+impl fmt::Display for Subject {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Identity(identity) => identity.fmt(f),
+            Self::Package(package) => package.fmt(f),
+            Self::Range(range) => range.fmt(f),
+            Self::Advisory(name) | Self::Name { name, version: None } => name.fmt(f),
+            Self::Name { name, version: Some(version) } => write!(f, "{name}@{version}"),
+        }
+    }
+}
+
+/// The subjects of one query. Without any, everything that is withdrawn matches.
+pub(super) struct Selection<'a> {
+    pub(super) subjects: &'a [Subject],
+    /// Both maps lead to positions in `subjects`.
+    by_term: BTreeMap<Term, Vec<usize>>,
+    by_advisory: BTreeMap<&'a str, Vec<usize>>,
+}
+
+/// Why something belongs to a selection.
+#[derive(Debug)]
+pub(super) struct Match {
+    /// `None` if its own record or name matched.
+    pub(super) identity: Option<Identity>,
+    pub(super) is_incomparable: bool,
+    /// The positions of all subjects that it matches.
+    pub(super) subjects: Vec<usize>,
+}
+
+impl<'a> Selection<'a> {
+    pub(super) fn new(subjects: &'a [Subject]) -> Self {
+        let mut selection = Self { subjects, by_term: BTreeMap::new(), by_advisory: BTreeMap::new() };
+        for (position, subject) in subjects.iter().enumerate() {
+            if let Subject::Advisory(id) = subject {
+                selection.by_advisory.entry(id).or_default().push(position);
+            }
+            subject
+                .terms()
+                .into_iter()
+                .for_each(|term| selection.by_term.entry(term).or_default().push(position));
+        }
+        selection
+    }
+
+    pub(super) fn terms(&self) -> impl Iterator<Item = Term> {
+        self.by_term.keys().copied()
+    }
+
+    /// Whether any range in the ledger may matter. The index from an advisory to its packages is not complete, because a builder
+    /// cannot write it.
+    pub(super) fn needs_ranges(&self) -> bool {
+        self.subjects.is_empty() || !self.by_advisory.is_empty()
+    }
+
+    /// Describes the first certain match, or else an incomparable one.
+    pub(super) fn find(&self, Profile { review, identities, .. }: &Profile) -> Option<Match> {
+        let (mut found, mut subjects) = (Vec::new(), Vec::new());
+        for identity in identities.iter().filter(|_| !self.by_term.is_empty()) {
+            for position in
+                Term::with_name(identity).iter().filter_map(|term| self.by_term.get(term)).flatten()
+            {
+                let coverage = self.subjects[*position].coverage(identity);
+                if coverage.is_covered() {
+                    found.push((coverage == Coverage::Incomparable, Some(identity.clone())));
+                    subjects.push(*position);
+                }
+            }
+        }
+        // A file in an SBOM has a name, but no package URL.
+        let own_name = &review.artifact.name;
+        for position in self.by_term.get(&Term::of_name(own_name)).into_iter().flatten() {
+            if matches!(&self.subjects[*position], Subject::Name { name, .. } if name.eq_ignore_ascii_case(own_name))
+            {
+                found.push((false, None));
+                subjects.push(*position);
+            }
+        }
+        for range in &review.advisories {
+            let named = self.by_advisory.get(range.stated.advisory.as_str());
+            if named.is_some() || self.subjects.is_empty() {
+                found.push((range.is_incomparable, Some(Identity::Package(range.package.clone()))));
+                subjects.extend(named.into_iter().flatten());
+            }
+        }
+        if self.subjects.is_empty() {
+            found.extend(withdrawn_records(review).map(|it| (false, it.withdrawn_as.clone())));
+        }
+        let (is_incomparable, identity) =
+            found.into_iter().min_by_key(|(is_incomparable, _)| *is_incomparable)?;
+        Some(Match { identity, is_incomparable, subjects })
+    }
+}
+
+/// The withdrawals that a record or a damaged key causes, as opposed to a range.
+pub(super) fn withdrawn_records(review: &Review) -> impl Iterator<Item = &Assessment> {
+    let all = [&review.own].into_iter().chain(&review.withdrawal);
+    all.filter(|it| it.verdict.is_withdrawn() && it.advisory.is_none())
+}
