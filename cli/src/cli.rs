@@ -8,11 +8,11 @@ use quorate_context::variables::Variable;
 
 use crate::args::{Global, without_empty_variables};
 use crate::commands::{
-    access, append, attest, audit, authenticate, backup, bench, certificates, checkpoint, completions,
-    console, context, delete, doctor, erase, events, evidence, explain, export, gate, gateway, get,
-    hardening, health, history, import, init, inspect, ledger, list, login, manual, member, metrics, mirror,
-    notarize, notary, plan, policy, put, retract, scan, signer, sigstore, sql, status, tx, untrust, verify,
-    watch, where_used,
+    access, advisory, append, attest, audit, authenticate, backup, bench, certificates, checkpoint,
+    completions, console, context, delete, doctor, erase, events, evidence, explain, export, gate, gateway,
+    get, hardening, health, history, impact, import, init, inspect, ledger, list, login, manual, member,
+    metrics, mirror, notarize, notary, plan, policy, put, retract, scan, signer, sigstore, sql, status, tx,
+    untrust, verify, watch, where_used,
 };
 #[cfg(feature = "server")]
 use crate::commands::{dev, downgrade, join, recover, server};
@@ -83,11 +83,13 @@ enum Command {
     Untrust(untrust::Args),
     #[command(about = "Record that artifacts are no longer maintained")]
     Unsupport(untrust::Args),
+    Advisory(advisory::Args),
     Retract(retract::Args),
     Explain(explain::Args),
     Inspect(inspect::Args),
     List(list::Args),
     WhereUsed(where_used::Args),
+    Impact(impact::Args),
     Notary(notary::Args),
     Attest(attest::Args),
     Sigstore(sigstore::Args),
@@ -168,11 +170,13 @@ impl Cli {
             Command::Authenticate(args) => authenticate::run(global, args),
             Command::Untrust(args) => untrust::untrust(global, args),
             Command::Unsupport(args) => untrust::unsupport(global, args),
+            Command::Advisory(args) => advisory::run(global, args),
             Command::Retract(args) => retract::run(global, args),
             Command::Explain(args) => explain::run(global, args),
             Command::Inspect(args) => inspect::run(global, args),
             Command::List(args) => list::run(global, args),
             Command::WhereUsed(args) => where_used::run(global, args),
+            Command::Impact(args) => impact::run(global, args),
             Command::Notary(args) => notary::run(global, args),
             Command::Attest(args) => attest::run(global, args),
             Command::Sigstore(args) => sigstore::run(global, args),

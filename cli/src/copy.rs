@@ -11,7 +11,7 @@ use crate::error::{CliError, Exit};
 use crate::output::{json, text};
 use crate::session::Session;
 
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Clone, Default, clap::Args)]
 pub(crate) struct LocalCopy {
     /// SQLite file that holds the copy [default: a file for each ledger in ~/.cache/quorate/sql]
     #[arg(long, value_name = "FILE")]
@@ -27,13 +27,17 @@ impl LocalCopy {
         let latest = session.ledger.checkpoint(CheckpointOptions::latest()).await?;
         let directory = quorate_context::default_copies_dir()?;
         warn_of_predecessors(session, &directory).await?;
-        Ok(Target::Sqlite(directory.join(format!("{}.sqlite", file_name(&latest.checkpoint().origin)))))
+        Ok(Target::in_directory(&directory, &latest.checkpoint().origin))
     }
-}
 
-/// An origin never contains a plus sign, so two ledgers never share a file.
-fn file_name(origin: &str) -> String {
-    origin.replace('/', "+")
+    /// The file that the user has named, or the default one for this origin if it exists.
+    pub(crate) fn kept(&self, origin: &str) -> Option<PathBuf> {
+        let default = || match Target::in_directory(&quorate_context::default_copies_dir().ok()?, origin) {
+            Target::Sqlite(file) if file.is_file() => Some(file),
+            _ => None,
+        };
+        self.database.clone().or_else(default)
+    }
 }
 
 /// Erasures no longer reach the copies of a cluster that was replaced by a restore. They are not deleted here, because they may be
@@ -41,13 +45,13 @@ fn file_name(origin: &str) -> String {
 async fn warn_of_predecessors(session: &Session, directory: &Path) -> Result<(), CliError> {
     let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
     let files = entries.filter_map(|entry| entry.file_name().into_string().ok());
-    let own = file_name(session.client.cluster().as_str());
+    let own = Target::file_stem(session.client.cluster().as_str());
     let others: Vec<_> = files.filter(|file| file.ends_with(".sqlite") && !file.starts_with(&own)).collect();
     if others.is_empty() {
         return Ok(());
     }
     for cluster in session.client.restore().await?.iter().flat_map(|record| &record.previous) {
-        let prefix = format!("{}+", file_name(cluster));
+        let prefix = format!("{}+", Target::file_stem(cluster));
         if others.iter().any(|file| file.starts_with(&prefix)) {
             session.output.warn(&format!(
                 "this cluster was restored from {cluster}, whose cached copies are no longer updated and keep values that are erased \

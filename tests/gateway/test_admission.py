@@ -135,10 +135,13 @@ def test_pods_that_predate_the_gate_are_rechecked_by_the_digest_that_they_run(wo
     assert [it["spec"]["template"]["spec"]["containers"][0]["image"] for it in kubernetes.items(replica_sets)] == [tag]
 
     assert f"untrusted {team}/" not in admission.listing()
-    work.sh(f"quorate untrust {LIBRARY}")
+    work.sh("quorate untrust 'pkg:npm/left-pad@>=1.0.0,<2.0.0' --advisory DEMO-1")
+    assert "DEMO-1" in admission.refuses(team, pod(running))
     (event,) = eventually(lambda: kubernetes.events(team, "ImageUntrusted"))
     assert event["involvedObject"]["name"] == name and LIBRARY in event["message"]
     assert f"untrusted {team}/{name} app: {running} fails" in admission.listing()
+    gateway = f"--admission {admission.url} --admission-cacert {kubernetes.certificate}"
+    assert [it["pod"] for it in work.json(f"quorate impact DEMO-1 {gateway}")["pods"]["containers"]] == [name]
     series = f'quorate_gateway_flagged_pods{{pod_namespace="{team}",verdict="untrusted"}}'
     assert f"{series} 1" in admission.metrics()
     assert "deletionTimestamp" not in kubernetes.call("GET", path).json()["metadata"]

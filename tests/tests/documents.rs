@@ -136,6 +136,7 @@ const RUN_ELSEWHERE: &[(&str, &str)] = &[
     ("docs/fault-testing.md", "jepsen/tests/integration/short.rs"),
     ("docs/tutorial.md", "tests/tests/tutorial.rs"),
     ("docs/verdicts.md", "tests/tests/verdicts.rs"),
+    ("docs/incidents.md", "tests/tests/incidents.rs"),
 ];
 
 fn targets(makefile: &str) -> BTreeSet<&str> {

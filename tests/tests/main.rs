@@ -63,6 +63,7 @@ mod frozen;
 mod hardened;
 mod images;
 mod import;
+mod incidents;
 mod leadership;
 mod life;
 mod membership;

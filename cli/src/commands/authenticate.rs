@@ -142,6 +142,9 @@ struct Answer {
     /// The other identity whose record decided the status.
     #[serde(skip_serializing_if = "Option::is_none")]
     withdrawn_as: Option<String>,
+    /// The advisory whose range decided the status.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    advisory: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     concerns: Vec<Concern>,
 }
@@ -292,6 +295,7 @@ fn entry(row: &Finding, args: &Args) -> Answer {
         recorded_as: assessment.recorded_as.clone(),
         component_of: row.component_of.clone(),
         withdrawn_as: assessment.withdrawn_as.as_ref().map(ToString::to_string),
+        advisory: assessment.advisory.clone(),
         concerns: row.concerns.iter().map(Concern::of).collect(),
     }
 }
@@ -399,6 +403,7 @@ mod tests {
                 recorded_as: None,
                 component_of: None,
                 withdrawn_as: None,
+                advisory: None,
                 concerns: Vec::new(),
             }],
             unchecked: Vec::new(),

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use quorate_gate::{Gate, GatePolicy};
 use quorate_notary::rule::Profile;
-use quorate_notary::{Artifact, Notary};
+use quorate_notary::{Artifact, Notary, PackageRange};
 
 use crate::args::{Global, hash_named};
 use crate::error::{CliError, Exit};
@@ -17,6 +17,7 @@ use crate::session::online;
 mod authors;
 mod chain;
 mod layout;
+mod ranges;
 
 use authors::Authors;
 use chain::{Context, Document};
@@ -27,6 +28,8 @@ use chain::{Context, Document};
 Shows the artifact's identities, who notarized it, its SBOMs and attestations, and every untrust that
 applies to it or to one of its components: who recorded it, when and why. It then names the rules
 that refuse the artifact, and the commands with which a notary or an administrator can lift them.
+Advisories are shown with their ranges, also if the artifact is exempt from them. A package URL with
+a version range stands for the versions in it that the ledger knows.
 
 The command writes nothing, and exits with code 0 even if the artifact is refused. To stop a script,
 use `quorate authenticate --gate`.
@@ -52,10 +55,14 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let policy = args.gate.as_deref().map(GatePolicy::read).transpose()?.unwrap_or_default();
     check_settings(global, &policy)?;
     online(global, async |session| {
-        let artifacts = hash_named(&args.artifact, &args.exclude, session.output).await?;
         let enforcement = policy.enforcement(false);
         // Without a directory, the gate neither saves nor reuses results for an outage.
         let gate = Gate::new(&session.client, policy, &session.ledger_name, None);
+        // `hash_named` reports an invalid range.
+        let artifacts = match PackageRange::parse(&args.artifact.to_string_lossy()) {
+            Ok(Some(range)) => ranges::known_versions(&session.for_ledger(gate.ledger()), &range).await?,
+            _ => hash_named(&args.artifact, &args.exclude, session.output).await?,
+        };
         let report = gate.check(&artifacts).await;
         if let Some(failure) = report.failure {
             return Err(failure.into());

@@ -8,6 +8,7 @@
 //! than 0, when what they found is wrong.
 
 pub(crate) mod access;
+pub(crate) mod advisory;
 pub(crate) mod append;
 pub(crate) mod attest;
 pub(crate) mod audit;
@@ -36,6 +37,7 @@ pub(crate) mod get;
 pub(crate) mod hardening;
 pub(crate) mod health;
 pub(crate) mod history;
+pub(crate) mod impact;
 pub(crate) mod import;
 pub(crate) mod init;
 pub(crate) mod inspect;

@@ -62,7 +62,7 @@ pub(crate) struct Args {
 
 /// The documents `notarization` and `retraction`.
 #[derive(Debug, Serialize)]
-struct Document {
+struct Document<T> {
     ledger: String,
     /// The status that was recorded.
     status: &'static str,
@@ -74,6 +74,8 @@ struct Document {
     checkpoint: Option<Checkpoint>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<String>,
+    #[serde(flatten)]
+    additions: T,
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
@@ -90,17 +92,18 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         if let Some(directory) = &args.receipt_dir {
             membership::save_in(session, directory).await;
         }
-        report(session, &recorded, &options.claim, args.receipt_dir.as_deref(), watch.elapsed())
+        report(session, &recorded, &options.claim, args.receipt_dir.as_deref(), watch.elapsed(), ())
     })
 }
 
-/// Prints the result of `notarize`, `untrust` or `unsupport`.
+/// Prints the result of `notarize`, `untrust` or `unsupport`. The fields of `additions` become part of the document.
 pub(super) fn report(
     session: &Session,
     recorded: &Recorded,
     claim: &Claim,
     receipt_dir: Option<&Path>,
     elapsed: Duration,
+    additions: impl Serialize,
 ) -> Result<Exit, CliError> {
     let Recorded { artifacts, status, .. } = recorded;
     let (kind, done) = match status {
@@ -131,6 +134,7 @@ pub(super) fn report(
         seconds: time::seconds_exact(elapsed),
         checkpoint: checkpoint.map(Checkpoint::of),
         warnings: warnings(artifacts),
+        additions,
     };
     session.output.result(kind, &document, |document| {
         let all = text::count(artifacts.all().len(), "artifact");
@@ -148,7 +152,7 @@ pub(super) fn report(
     })
 }
 
-fn table(document: &Document) -> String {
+fn table<T>(document: &Document<T>) -> String {
     if document.artifacts.len() > LISTED {
         return String::new();
     }
@@ -182,6 +186,7 @@ mod tests {
             seconds: "0.213".into(),
             checkpoint: Some(checkpoint()),
             warnings: Vec::new(),
+            additions: (),
         };
         let expected = format!(
             r#"{{"schema": 1,"kind": "notarization","ledger": "default","status": "trusted","artifacts": [{ARTIFACT}],"distinct": "1","transactions": "1","size": "26","seconds": "0.213","checkpoint": {{{CHECKPOINT}}}}}"#

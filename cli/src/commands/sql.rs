@@ -7,6 +7,7 @@ use std::io::Read as _;
 use quorate_mirror::{Error, Mirror, Target, Verified};
 
 use self::results::RowFormat;
+pub(super) use self::results::csv_line;
 use crate::args::Global;
 use crate::copy::{self, LocalCopy};
 use crate::error::{CliError, Exit};

@@ -1,12 +1,23 @@
-//! `quorate untrust` and `quorate unsupport`: record another status for artifacts.
+//! `quorate untrust` and `quorate unsupport`: record another status for artifacts, and show what that stops.
 
-use quorate_notary::{Artifacts, Claim, Error, Notary, Recorded};
+use quorate_context::variables::DEFAULT_LEDGER;
+use quorate_mirror::Mirror;
+use quorate_notary::rule::AdvisoryRange;
+use quorate_notary::{Artifacts, Claim, Record, Status};
 use quorate_time::clock::Stopwatch;
+use serde::Serialize;
 
-use super::notarize::report;
+use super::notarize::{LISTED, report};
 use crate::args::{ArtifactArgs, Global, RecordArgs};
+use crate::copy::{self, LocalCopy};
 use crate::error::{CliError, Exit};
-use crate::session::online;
+use crate::output::impact::{Document, component, short_digest};
+use crate::output::{Table, text};
+use crate::session::{Session, online};
+
+mod effect;
+
+use effect::Request;
 
 /// Record that artifacts must no longer be relied on
 #[derive(Debug, clap::Args)]
@@ -17,33 +28,154 @@ metadata are unchanged. The artifacts do not need to have been notarized.
 The status applies however the artifact is identified later: as another file with the same content,
 another spelling of a package URL, or another digest of an image. Deleting the record does not
 restore trust; use `quorate notarize --retrust` for that. The role builder can neither record nor
-lift this status.")]
+lift this status.
+
+A package URL may have a version range (docs/version-ranges.md), which also covers versions that are recorded
+later. A range belongs to an advisory, and `quorate advisory withdraw ID` lifts it.
+
+After the write, the command prints what it stops, if that takes at most a few seconds to find out.
+It warns if nothing in the ledger matches. `quorate impact` prints the complete report.
+
+  quorate untrust release.tar.gz --reason 'leaks the token'
+  quorate untrust 'pkg:npm/left-pad@>=1.1.0,<1.2.0' --dry-run
+  quorate untrust 'pkg:deb/debian/xz-utils@>=5.6.0,<5.6.2' --advisory CVE-2024-3094")]
 pub(crate) struct Args {
     #[command(flatten)]
     artifacts: ArtifactArgs,
 
     #[command(flatten)]
     record: RecordArgs,
+
+    /// Record the packages under this advisory, so that one command lifts them all and an artifact can be exempted [default for
+    /// a range: an ID that is derived from it]
+    #[arg(long, value_name = "ID")]
+    advisory: Option<String>,
+
+    /// Print what this would stop, and write nothing
+    #[arg(long)]
+    dry_run: bool,
+
+    #[command(flatten)]
+    copy: LocalCopy,
+}
+
+/// What the document `retraction` has besides the fields of a `notarization`.
+#[derive(Debug, Serialize)]
+struct Additions {
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    ranges: Vec<Range>,
+    /// `None` if it is not known.
+    impact: Option<Document>,
+}
+
+#[derive(Debug, Serialize)]
+struct Range {
+    advisory: String,
+    range: String,
+    lift: String,
 }
 
 pub(crate) fn untrust(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    run(global, args, Notary::untrust)
+    online(global, async |session| run(session, args, Status::Untrusted).await)
 }
 
 pub(crate) fn unsupport(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    run(global, args, Notary::unsupport)
+    online(global, async |session| run(session, args, Status::Unsupported).await)
 }
 
-fn run(
-    global: &Global,
-    args: &Args,
-    record: impl AsyncFn(&Notary, &Artifacts, &Claim) -> Result<Recorded, Error>,
-) -> Result<Exit, CliError> {
-    online(global, async |session| {
-        let watch = Stopwatch::start();
-        let artifacts = args.artifacts.hash(session.output).await?;
-        let claim = args.record.claim();
-        let recorded = record(&session.notary(), &artifacts, &claim).await?;
-        report(session, &recorded, &claim, None, watch.elapsed())
-    })
+async fn run(session: &Session, args: &Args, status: Status) -> Result<Exit, CliError> {
+    let watch = Stopwatch::start();
+    let artifacts = args.artifacts.hash(session.output).await?;
+    let mut claim = args.record.claim();
+    claim.attributes.extend(args.advisory.clone().map(|id| (Record::ADVISORY.to_owned(), id)));
+    let request = Request::new(&artifacts, status, &claim)?;
+    if args.advisory.is_some() && request.has_records() {
+        session.output.warn(
+            "--advisory applies only to package URLs; the other artifacts get a record that `quorate notarize --retrust` lifts",
+        );
+    }
+    if args.dry_run {
+        return dry_run(session, args, request).await;
+    }
+    let recorded = record(session, &artifacts, status, &claim).await?;
+    let elapsed = watch.elapsed();
+    let ranges = recorded.ranges.iter().map(|range| Range::of(range, &session.ledger_name)).collect();
+    let mut additions = Additions { ranges, impact: None };
+    // People see at once that the write has succeeded, whereas a document has to wait for all of its fields.
+    if !session.output.is_document() {
+        report(session, &recorded, &claim, None, elapsed, ())?;
+        session.output.text(&advisories(&additions.ranges))?;
+    }
+    additions.impact = request.after_write(session, &args.copy).await;
+    if session.output.is_document() {
+        report(session, &recorded, &claim, None, elapsed, &additions)?;
+    } else if let Some(document) = &additions.impact {
+        // The write has succeeded, so a reader that has left since is no failure.
+        session.output.text(&stops(document, "stops", LISTED)).ok();
+    }
+    additions.impact.iter().for_each(|document| document.warn(session.output));
+    Ok(Exit::Done)
+}
+
+async fn record(
+    session: &Session,
+    artifacts: &Artifacts,
+    status: Status,
+    claim: &Claim,
+) -> Result<quorate_notary::Recorded, quorate_notary::Error> {
+    let notary = session.notary();
+    if status == Status::Untrusted {
+        notary.untrust(artifacts, claim).await
+    } else {
+        notary.unsupport(artifacts, claim).await
+    }
+}
+
+async fn dry_run(session: &Session, args: &Args, request: Request) -> Result<Exit, CliError> {
+    let mirror = Mirror::open(&args.copy.target(session).await?).await?;
+    let document = request.before_write(session, copy::snapshot(session, mirror).await?).await?;
+    session.output.result("impact", &document, |document| stops(document, "would stop", usize::MAX))?;
+    document.warn(session.output);
+    session.output.hint("nothing was written; to record it, leave out --dry-run");
+    Ok(Exit::Done)
+}
+
+impl Range {
+    fn of(AdvisoryRange { advisory, range, .. }: &AdvisoryRange, ledger: &str) -> Self {
+        let option = if ledger == DEFAULT_LEDGER { String::new() } else { format!(" --ledger {ledger}") };
+        let lift = format!("quorate advisory withdraw {}{option}", text::shell_word(advisory));
+        Self { advisory: advisory.clone(), range: range.to_string(), lift }
+    }
+}
+
+/// One line for each advisory.
+fn advisories(ranges: &[Range]) -> String {
+    let line = |ranges: &[Range]| {
+        let Range { advisory, range, lift } = &ranges[0];
+        let covered = if ranges.len() == 1 { text::line(range) } else { text::count(ranges.len(), "range") };
+        format!("the advisory {advisory} covers {covered}; `{lift}` lifts it\n")
+    };
+    ranges.chunk_by(|one, next| one.advisory == next.advisory).map(line).collect()
+}
+
+fn stops(document: &Document, verb: &str, limit: usize) -> String {
+    let artifacts = &document.impact.artifacts;
+    let stopped: Vec<_> = artifacts.iter().filter(|artifact| artifact.stopped).collect();
+    let mut table = Table::new(["ARTIFACT", "DIGEST", "COMPONENT"]);
+    for artifact in stopped.iter().take(limit) {
+        let mut components: Vec<_> =
+            artifact.findings.iter().filter(|it| it.stopped).map(component).collect();
+        components.sort();
+        components.dedup();
+        for component in components.iter().take(limit) {
+            table.row([artifact.name.as_deref().unwrap_or("-"), short_digest(artifact), component]);
+        }
+    }
+    let exempt = match artifacts.len() - stopped.len() {
+        0 => String::new(),
+        exempt => format!(", besides {} with an exception", text::thousands(exempt)),
+    };
+    let more = if stopped.len() > limit { "; `quorate impact` lists all of them" } else { "" };
+    let (count, ledger) = (text::count(stopped.len(), "artifact"), &document.ledger);
+    format!("in the ledger {ledger}, this {verb} {count}{exempt}{more}\n{table}{}\n", document.coverage())
 }

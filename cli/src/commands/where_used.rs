@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_client::Hash;
-use quorate_mirror::{Mirror, PackageQuery, Usage};
-use quorate_notary::Verdict;
+use quorate_mirror::{Mirror, PackageQuery, Subject, Usage};
 use quorate_notary::rule::Profile;
+use quorate_notary::{PackageRange, Verdict};
 use serde::Serialize;
 
 use crate::args::Global;
@@ -21,13 +21,14 @@ use crate::session::{Session, online};
 Searches every SBOM that was attached with `notarize --sbom` or stored with `attest`, unless it is
 retracted, through the verified copy that `quorate sql` keeps. A package URL matches the spellings
 of other tools too, and every version if it has none. Exits with code 4 if no artifact contains the
-package, or 1 if none was found but an SBOM could not be searched.
+package, or 1 if none was found but an SBOM could not be searched. `quorate impact` also shows the
+path to each component.
 
   quorate where-used pkg:maven/org.apache.logging.log4j/log4j-core@2.14.1
-  quorate where-used pkg:npm/left-pad
+  quorate where-used 'pkg:npm/left-pad@<1.2.0'
   quorate where-used openssl")]
 pub(crate) struct Args {
-    /// A package URL, NAME, NAME@VERSION or hash:HEX
+    /// A package URL, which may have a version range; NAME, NAME@VERSION or hash:HEX
     package: String,
 
     #[command(flatten)]
@@ -91,14 +92,23 @@ impl Artifact {
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    let query = PackageQuery::parse(&args.package).ok_or_else(|| {
-        let next = "write pkg:TYPE/NAME@VERSION, a name, or hash: and 64 hex digits";
-        CliError::usage(format!("{:?} does not name a package", args.package), next)
+    let range = PackageRange::parse(&args.package).map_err(|error| {
+        CliError::usage(
+            error,
+            "correct the range and keep it in quotes; docs/version-ranges.md lists the forms",
+        )
     })?;
+    let subject = range
+        .map(Subject::Range)
+        .or_else(|| PackageQuery::parse(&args.package).map(Subject::from))
+        .ok_or_else(|| {
+            let next = "write pkg:TYPE/NAME@VERSION, a name, or hash: and 64 hex digits";
+            CliError::usage(format!("{:?} does not name a package", args.package), next)
+        })?;
     online(global, async |session| {
         let mirror = Mirror::open(&args.copy.target(session).await?).await?;
         let mut snapshot = copy::snapshot(session, mirror).await?;
-        let uses = snapshot.where_used(&query).await?;
+        let uses = snapshot.uses(subject).await?;
         let checkpoint = &snapshot.updated.checkpoint;
         for document in &uses.unreadable {
             session.output.warn(&format!(

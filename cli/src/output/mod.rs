@@ -6,6 +6,7 @@
 
 #[cfg(test)]
 pub(crate) mod golden;
+pub(crate) mod impact;
 pub(crate) mod json;
 pub(crate) mod listing;
 pub(crate) mod notary;

@@ -31,6 +31,8 @@ pub(super) struct Finding {
     pub(super) container: String,
     pub(super) gate: String,
     pub(super) image: String,
+    /// The digests that were checked, in hex. `quorate impact` finds the image's record by them.
+    pub(super) digests: Vec<String>,
     /// At least one, the most severe first.
     pub(super) refusals: Vec<Refusal>,
 }

@@ -81,6 +81,13 @@ struct Content {
     unread: Option<Refusal>,
 }
 
+impl Content {
+    fn hex_digests(&self) -> Vec<String> {
+        let all = self.artifacts.iter().map(|artifact| &artifact.sha256).chain(&self.digests);
+        all.map(Hash::to_string).collect()
+    }
+}
+
 pub(super) struct Monitor {
     pub(super) gates: BTreeMap<String, ImageGate>,
     pub(super) api: Api,
@@ -187,11 +194,27 @@ impl Monitor {
                 let unread = self.contents.borrow().get(&key).and_then(|it| it.unread.clone());
                 let refusals: Vec<_> =
                     refusals.get(&key).into_iter().flatten().cloned().chain(unread).collect();
+                let digests = self
+                    .contents
+                    .borrow()
+                    .get(&key)
+                    .filter(|_| !refusals.is_empty())
+                    .map(Content::hex_digests);
                 let ImageKey { gate, namespace, reference: image, .. } = key;
                 let (uid, pod, container) =
                     (pod.metadata.uid.clone(), pod.metadata.name.clone(), container.to_owned());
                 if !refusals.is_empty() {
-                    containers.push(Finding { namespace, pod, uid, container, gate, image, refusals });
+                    let digests = digests.unwrap_or_default();
+                    containers.push(Finding {
+                        namespace,
+                        pod,
+                        uid,
+                        container,
+                        gate,
+                        image,
+                        digests,
+                        refusals,
+                    });
                 }
             });
             refusals.retain(|key, _| self.contents.borrow().contains_key(key));

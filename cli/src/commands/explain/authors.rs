@@ -52,10 +52,14 @@ impl Authors {
             indexes.extend(review.background.records.iter().map(|record| record.index));
             indexes.extend(documents.iter().map(|document| document.index));
             let reviews = [review].into_iter().chain(documents.iter().flat_map(components));
+            for covered in reviews.clone().flat_map(|review| &review.advisories) {
+                indexes
+                    .extend([covered.index].into_iter().chain(covered.exception.as_ref().map(|it| it.index)));
+            }
             for withdrawal in reviews.flat_map(withdrawals) {
                 let Some(index) = withdrawal.decided_at else { continue };
                 indexes.insert(index);
-                if withdrawal.stated_reason.is_none() {
+                if withdrawal.stated_reason.is_none() && withdrawal.advisory.is_none() {
                     without_reason.insert((withdrawal.key, index));
                 }
             }

@@ -2,13 +2,13 @@
 
 use quorate_context::variables::DEFAULT_LEDGER;
 use quorate_gate::{Decision, Enforcement, Refusal};
-use quorate_notary::rule::{self, Profile};
+use quorate_notary::rule::{self, Exception, Profile, RangeMatch};
 use quorate_notary::{Assessment, Outcome, Verdict};
 use serde::Serialize;
 
 use super::authors::{Authors, Authorship, components, withdrawals};
 use crate::output::json::Checkpoint;
-use crate::output::{profile, text};
+use crate::output::{profile, text, time};
 
 #[derive(Debug, Serialize)]
 pub(super) struct Document {
@@ -31,6 +31,8 @@ pub(super) struct Explanation {
     pub(super) approvals: Vec<Authorship>,
     pub(super) documents: Vec<StoredDocument>,
     pub(super) withdrawals: Vec<Withdrawal>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) advisories: Vec<Advisory>,
     pub(super) refusals: Vec<Refusal>,
 }
 
@@ -49,6 +51,9 @@ pub(super) struct Withdrawal {
     /// The SHA-256 of each SBOM that lists the component.
     pub(super) listed_in: Vec<String>,
     pub(super) withdrawn_as: Option<String>,
+    /// Set if the range of an advisory withdraws it, and not a record.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) advisory: Option<String>,
     /// The key of the record.
     pub(super) sha256: String,
     pub(super) status: &'static str,
@@ -61,6 +66,33 @@ pub(super) struct Withdrawal {
     /// Whether a record states this status. Otherwise, the description says what happened.
     #[serde(skip)]
     pub(super) is_stated: bool,
+}
+
+/// An advisory that covers the artifact or a component. Unlike a withdrawal, it is listed even if something else is decisive.
+#[derive(Debug, Serialize)]
+pub(super) struct Advisory {
+    pub(super) id: String,
+    /// `None` if it covers the artifact itself.
+    pub(super) component: Option<String>,
+    pub(super) listed_in: Vec<String>,
+    /// The identity that is covered, which may be a source package.
+    pub(super) package: String,
+    pub(super) range: String,
+    pub(super) incomparable: bool,
+    pub(super) status: &'static str,
+    pub(super) recorded: Option<Authorship>,
+    pub(super) reason: Option<String>,
+    pub(super) exception: Option<Exemption>,
+    pub(super) lift: String,
+    #[serde(skip)]
+    pub(super) outcome: Outcome,
+}
+
+#[derive(Debug, Serialize)]
+pub(super) struct Exemption {
+    pub(super) expires: String,
+    pub(super) reason: String,
+    pub(super) recorded: Option<Authorship>,
 }
 
 /// What the explanations of all artifacts share.
@@ -91,6 +123,7 @@ impl Context<'_> {
             approvals: review.background.records.iter().filter_map(|it| self.authors.of(it.index)).collect(),
             documents: profile.documents.iter().map(stored).collect(),
             withdrawals: self.withdrawals(profile),
+            advisories: self.advisories(profile),
             refusals: decision.refusals.clone(),
         }
     }
@@ -115,11 +148,53 @@ impl Context<'_> {
         all
     }
 
+    /// Those that cover the artifact, and then those that cover its components, each once.
+    fn advisories(&self, profile: &Profile) -> Vec<Advisory> {
+        let mut all: Vec<_> = profile.review.advisories.iter().map(|it| self.advisory(it, None)).collect();
+        for document in &profile.documents {
+            let sbom = profile::Document::of(document).sha256;
+            for review in components(document) {
+                for new in review.advisories.iter().map(|it| self.advisory(it, Some(&review.artifact.name))) {
+                    let known = all.iter().position(|it| it.component == new.component && it.id == new.id);
+                    let position = known.unwrap_or(all.len());
+                    all.extend(known.is_none().then_some(new));
+                    let listed_in = &mut all[position].listed_in;
+                    listed_in.extend(sbom.clone().filter(|sbom| !listed_in.contains(sbom)));
+                }
+            }
+        }
+        all
+    }
+
+    fn advisory(&self, covered: &RangeMatch, component: Option<&str>) -> Advisory {
+        let stated = &covered.stated;
+        let exemption = |it: &Exception| Exemption {
+            expires: time::rfc3339(it.expires),
+            reason: it.reason.clone(),
+            recorded: self.authors.of(it.index),
+        };
+        Advisory {
+            id: stated.advisory.clone(),
+            component: component.map(str::to_owned),
+            listed_in: Vec::new(),
+            package: covered.package.to_string(),
+            range: stated.range.to_string(),
+            incomparable: covered.is_incomparable,
+            status: stated.status.word(),
+            recorded: self.authors.of(covered.index),
+            reason: Some(stated.reason.clone()).filter(|reason| !reason.is_empty()),
+            exception: covered.exception.as_ref().map(exemption),
+            lift: self.in_ledger(format!("quorate advisory withdraw {}", text::shell_word(&stated.advisory))),
+            outcome: Verdict::from(stated.status).outcome(),
+        }
+    }
+
     fn withdrawal(&self, assessment: &Assessment, component: Option<&str>) -> Withdrawal {
         Withdrawal {
             component: component.map(str::to_owned),
             listed_in: Vec::new(),
             withdrawn_as: assessment.withdrawn_as.as_ref().map(ToString::to_string),
+            advisory: assessment.advisory.clone(),
             sha256: assessment.key.to_string(),
             status: assessment.verdict.word(),
             description: assessment.reason.clone(),
@@ -171,6 +246,7 @@ mod tests {
             component: some("lib"),
             listed_in: vec!["01".into()],
             withdrawn_as: None,
+            advisory: None,
             sha256: "02".into(),
             status: "untrusted",
             description: "d".into(),
@@ -189,6 +265,7 @@ mod tests {
             approvals: vec![authorship],
             documents: vec![StoredDocument { document, stored: None, retract: "r".into() }],
             withdrawals: vec![withdrawal],
+            advisories: Vec::new(),
             refusals: Vec::new(),
         };
         let artifacts = vec![explanation];

@@ -7,7 +7,7 @@ use quorate_gate::{Refusal, Rule};
 use quorate_notary::Verdict;
 
 use super::authors::Authorship;
-use super::chain::{Document, Explanation, StoredDocument, Withdrawal};
+use super::chain::{Advisory, Document, Explanation, StoredDocument, Withdrawal};
 use crate::output::{notary, text};
 
 const WIDTH: usize = 100;
@@ -53,7 +53,12 @@ impl Page {
             );
         }
         explanation.documents.iter().for_each(|stored| page.document(stored));
-        explanation.withdrawals.iter().for_each(|withdrawal| page.withdrawal(withdrawal));
+        explanation
+            .withdrawals
+            .iter()
+            .filter(|it| it.advisory.is_none())
+            .for_each(|withdrawal| page.withdrawal(withdrawal));
+        explanation.advisories.iter().for_each(|advisory| page.advisory(advisory));
         explanation.refusals.iter().for_each(|refusal| page.refusal(refusal));
         page.remedies(explanation);
         page
@@ -72,7 +77,7 @@ impl Page {
 
     fn withdrawal(&mut self, withdrawal: &Withdrawal) {
         self.0.push('\n');
-        self.field(withdrawal.status, &subject(withdrawal));
+        self.field(withdrawal.status, &subject(withdrawal.component.as_ref()));
         self.list("  listed in", withdrawal.listed_in.iter().map(|sbom| format!("SBOM {sbom}")));
         self.list("  as", withdrawal.withdrawn_as.clone());
         if !withdrawal.is_stated {
@@ -86,6 +91,29 @@ impl Page {
         }
     }
 
+    fn advisory(&mut self, advisory: &Advisory) {
+        self.0.push('\n');
+        let label = if advisory.exception.is_some() { "exempt" } else { advisory.status };
+        self.field(label, &subject(advisory.component.as_ref()));
+        self.list("  listed in", advisory.listed_in.iter().map(|sbom| format!("SBOM {sbom}")));
+        self.list(
+            "  as",
+            Some(advisory.package.clone()).filter(|it| Some(it) != advisory.component.as_ref()),
+        );
+        self.field("  advisory", &advisory.id);
+        let doubt = if advisory.incomparable { ", with which its version cannot be compared" } else { "" };
+        self.field("  range", &format!("{}{doubt}", advisory.range));
+        self.list("  recorded", advisory.recorded.iter().map(describe));
+        self.list("  reason", advisory.reason.iter().map(|reason| format!("\"{reason}\"")));
+        if let Some(exception) = &advisory.exception {
+            self.field(
+                "  exception",
+                &format!("until {}: \"{}\"", seconds(&exception.expires), exception.reason),
+            );
+            self.list("  granted", exception.recorded.iter().map(describe));
+        }
+    }
+
     fn refusal(&mut self, Refusal { rule, reason, next, .. }: &Refusal) {
         self.0.push('\n');
         self.field("failed rule", &format!("{}: {reason}", rule.word()));
@@ -96,17 +124,24 @@ impl Page {
     }
 
     /// Lists only the commands that bear on a refusal. The policy may allow some of what the page shows.
-    fn remedies(&mut self, Explanation { documents, withdrawals, refusals, .. }: &Explanation) {
+    fn remedies(&mut self, Explanation { documents, withdrawals, advisories, refusals, .. }: &Explanation) {
         let checks_documents = refusals.iter().any(|it| it.rule == Rule::Components);
-        let is_refused = |withdrawal: &&Withdrawal| {
-            (withdrawal.component.is_none() || checks_documents)
-                && refusals.iter().any(|it| it.outcome == withdrawal.outcome)
+        let is_refused = |component: &Option<String>, outcome| {
+            (component.is_none() || checks_documents) && refusals.iter().any(|it| it.outcome == outcome)
         };
-        let refused: Vec<_> = withdrawals.iter().filter(is_refused).collect();
+        let refused: Vec<_> = withdrawals.iter().filter(|it| is_refused(&it.component, it.outcome)).collect();
         let mut remedies = Vec::new();
-        for withdrawal in &refused {
-            let condition = format!("If {} is safe to use, lift its status:", subject(withdrawal));
+        for withdrawal in refused.iter().filter(|it| it.advisory.is_none()) {
+            let condition =
+                format!("If {} is safe to use, lift its status:", subject(withdrawal.component.as_ref()));
             remedies.extend(withdrawal.lift.as_ref().map(|command| (condition, command)));
+        }
+        for advisory in
+            advisories.iter().filter(|it| it.exception.is_none() && is_refused(&it.component, it.outcome))
+        {
+            let condition = "If the advisory does not apply to this artifact, see `quorate advisory exempt --help`. \
+                If it is wrong, lift it for all artifacts:";
+            remedies.push((condition.to_owned(), &advisory.lift));
         }
         for StoredDocument { document, retract, .. } in documents.iter().filter(|_| checks_documents) {
             let is_listed = |sha256| refused.iter().any(|it| it.listed_in.contains(sha256));
@@ -177,16 +212,21 @@ impl Page {
     }
 }
 
-fn subject(withdrawal: &Withdrawal) -> String {
-    withdrawal
-        .component
-        .as_ref()
-        .map_or_else(|| "the artifact".to_owned(), |name| format!("the component {name}"))
+fn subject(component: Option<&String>) -> String {
+    component.map_or_else(|| "the artifact".to_owned(), |name| format!("the component {name}"))
 }
 
 fn describe(Authorship { index, time, author, signed_by }: &Authorship) -> String {
-    let seconds = time.split_once('.').map_or_else(|| time.clone(), |(seconds, _)| format!("{seconds}Z"));
-    format!("{seconds}, index {index}, by {}", notary::author(author.as_deref(), signed_by.as_deref()))
+    format!(
+        "{}, index {index}, by {}",
+        seconds(time),
+        notary::author(author.as_deref(), signed_by.as_deref())
+    )
+}
+
+/// A time in RFC 3339 without its fraction of a second.
+fn seconds(time: &str) -> String {
+    time.split_once('.').map_or_else(|| time.to_owned(), |(seconds, _)| format!("{seconds}Z"))
 }
 
 #[cfg(test)]

@@ -115,7 +115,7 @@ fn plain(cell: &Cell) -> Cow<'_, str> {
 }
 
 /// Text is always quoted, which distinguishes it from NULL and keeps it in one cell where the list separator is a semicolon.
-fn csv_line(cells: &[Cell]) -> String {
+pub(crate) fn csv_line(cells: &[Cell]) -> String {
     let field = |cell: &Cell| match cell {
         Cell::Text(text) => format!("\"{}\"", spreadsheet::escape(text).replace('"', "\"\"")),
         cell => plain(cell).into_owned(),

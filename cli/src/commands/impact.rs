@@ -1,0 +1,199 @@
+//! `quorate impact`: the artifacts and running Pods that an untrust or an advisory affects.
+
+use quorate_mirror::{Cell, Mirror, Snapshot, Subject};
+
+use super::sql::csv_line;
+use crate::args::Global;
+use crate::copy::{self, LocalCopy};
+use crate::error::{CliError, Exit};
+use crate::output::impact::{Document, table};
+use crate::output::{Table, text};
+use crate::session::{Session, online};
+
+pub(super) mod near;
+mod pods;
+
+/// List the artifacts that untrusts and advisories affect, with the path to each component
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Without a subject, lists what is affected by any untrust or advisory that is in force. A subject does
+not have to be untrusted: the column STATUS shows whether it is. A package URL without a version
+stands for all versions.
+
+The command searches every SBOM through the verified copy that `quorate sql` keeps, so the result is
+complete as of the checkpoint that it names. It also counts the artifacts that have no SBOM. It exits
+with code 0 whether or not anything is affected, and with code 4 for an unknown advisory.
+
+  quorate impact
+  quorate impact 'pkg:maven/org.apache.logging.log4j/log4j-core@>=2.0,<2.15'
+  quorate impact MAL-2026-1 --format csv > affected.csv
+  quorate impact --admission https://admission.example:8443")]
+pub(crate) struct Args {
+    /// A package URL with a version or a range, a SHA-256 digest, or the ID of an advisory
+    #[arg(value_name = "SUBJECT")]
+    subjects: Vec<String>,
+
+    /// Print only the rows, as CSV; overrides --output
+    #[arg(long, value_name = "FORMAT")]
+    format: Option<RowFormat>,
+
+    #[command(flatten)]
+    gateway: pods::Gateway,
+
+    #[command(flatten)]
+    copy: LocalCopy,
+}
+
+#[derive(Debug, Clone, Copy, clap::ValueEnum)]
+enum RowFormat {
+    Csv,
+}
+
+const COLUMNS: [&str; 15] = [
+    "artifact",
+    "digest",
+    "status",
+    "component",
+    "matched_as",
+    "path",
+    "incomparable",
+    "document",
+    "advisory",
+    "withdrawn",
+    "reason",
+    "exempt_until",
+    "pods",
+    "ledger",
+    "checkpoint_size",
+];
+
+pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
+    let next = "write pkg:TYPE/NAME@VERSION, a range in quotes (docs/version-ranges.md), sha256:HEX or the ID of an advisory";
+    let parse = |text: &String| Subject::parse(text).map_err(|error| CliError::usage(error, next));
+    let subjects = args.subjects.iter().map(parse).collect::<Result<Vec<_>, _>>()?;
+    let gateway = args.gateway.client(global.timeout)?;
+    online(global, async |session| {
+        let mirror = Mirror::open(&args.copy.target(session).await?).await?;
+        let mut snapshot = copy::snapshot(session, mirror).await?;
+        let impact = snapshot.impact(&subjects).await?;
+        let unmatched: Vec<_> = impact.unmatched.iter().map(|position| &subjects[*position]).collect();
+        require_advisories(session, &mut snapshot, &unmatched).await?;
+        let mut document = Document::new(&session.ledger_name, impact, &snapshot.updated.checkpoint);
+        document.warnings = near::warnings(&session.ledger_name, &mut snapshot, &unmatched).await?;
+        // The artifacts are worth printing even if the gateway is down.
+        let mut result = Ok(Exit::Done);
+        if let Some(gateway) = gateway {
+            result = gateway.add_pods(&mut document, &subjects).await.map(|()| Exit::Done);
+        }
+        match args.format {
+            Some(RowFormat::Csv) => {
+                session.output.text(&csv(&document, snapshot.updated.checkpoint.checkpoint().size.get()))?
+            }
+            None => drop(session.output.result("impact", &document, layout)?),
+        }
+        document.warn(session.output);
+        if args.format.is_some() {
+            session.output.hint(&summary(&document));
+        }
+        result
+    })
+}
+
+/// A mistyped id must not look like an advisory that affects nothing.
+async fn require_advisories(
+    session: &Session,
+    snapshot: &mut Snapshot,
+    subjects: &[&Subject],
+) -> Result<(), CliError> {
+    for subject in subjects {
+        if let Subject::Advisory(id) = subject
+            && !snapshot.has_advisory(id).await?
+        {
+            return Err(CliError::not_found(
+                format!("the ledger {} has no advisory {id:?}", session.ledger_name),
+                "`quorate advisory list` shows the IDs; name a package as pkg:TYPE/NAME, or search with `quorate where-used NAME`",
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn layout(document: &Document) -> String {
+    let mut pods = Table::new(["NAMESPACE", "POD", "CONTAINER", "IMAGE"]);
+    for it in document.pods.iter().flat_map(|pods| &pods.containers) {
+        pods.row([&it.namespace, &it.pod, &it.container, &it.image]);
+    }
+    let tables = [table(&document.impact.artifacts), pods.to_string()];
+    let tables: Vec<_> = tables.into_iter().filter(|table| !table.is_empty()).collect();
+    format!("{}{}\n", tables.join("\n"), summary(document))
+}
+
+fn summary(document: &Document) -> String {
+    let artifacts = &document.impact.artifacts;
+    let stopped = text::thousands(artifacts.iter().filter(|artifact| artifact.stopped).count());
+    let pods = document.pods.as_ref().map(|pods| {
+        let time = pods.checked_at.as_deref().map_or_else(|| "never".to_owned(), text::line);
+        format!("; {} (last complete check: {time})", text::count(pods.containers.len(), "running container"))
+    });
+    let affected = text::count(artifacts.len(), "artifact");
+    format!("{affected} affected, {stopped} stopped{}\n{}", pods.unwrap_or_default(), document.coverage())
+}
+
+/// One row for each cause of each finding, and one for each document that could not be read.
+fn csv(document: &Document, size: u64) -> String {
+    let size = size.to_string();
+    let line = |cells: &[&str]| {
+        csv_line(&Vec::from_iter(
+            cells.iter().map(|it| if it.is_empty() { Cell::Null } else { Cell::Text((*it).to_owned()) }),
+        ))
+    };
+    let row = |cells: [&str; 13]| line(&[&cells[..], &[&document.ledger, &size]].concat());
+    let mut lines = line(&COLUMNS);
+    for artifact in &document.impact.artifacts {
+        let running = document
+            .pods
+            .iter()
+            .flat_map(|pods| &pods.containers)
+            .filter(|it| it.artifacts.contains(&artifact.digest));
+        let pods = running.map(|it| format!("{}/{}", it.namespace, it.pod)).collect::<Vec<_>>().join(" ");
+        for finding in &artifact.findings {
+            for cause in finding.causes.iter().map(Some).chain(finding.causes.is_empty().then_some(None)) {
+                lines.push_str(&row([
+                    artifact.name.as_deref().unwrap_or_default(),
+                    &artifact.digest,
+                    finding.status,
+                    finding.component.as_deref().unwrap_or_default(),
+                    finding.matched_as.as_deref().unwrap_or_default(),
+                    &finding.path.join(" > "),
+                    if finding.incomparable { "true" } else { "false" },
+                    finding.listed_in.as_ref().map_or("", |it| &it.document),
+                    cause.and_then(|it| it.advisory.as_deref()).unwrap_or_default(),
+                    cause.map_or("", |it| &it.withdrawn),
+                    cause.and_then(|it| it.reason.as_deref()).unwrap_or_default(),
+                    cause.and_then(|it| it.exception.as_ref()).map_or("", |it| &it.expires),
+                    &pods,
+                ]));
+            }
+        }
+    }
+    for it in &document.impact.unreadable {
+        let (name, stored) =
+            (it.name.as_deref().unwrap_or_default(), it.document.as_deref().unwrap_or_default());
+        lines.push_str(&row([
+            name,
+            &it.digest,
+            "unreadable",
+            "",
+            "",
+            "",
+            "",
+            stored,
+            "",
+            "",
+            &it.problem,
+            "",
+            "",
+        ]));
+    }
+    lines
+}

@@ -1,0 +1,109 @@
+//! Asks an admission gateway which running Pods have an affected image.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use quorate_client::files::read_list;
+use quorate_mirror::Subject;
+use quorate_notary::Identity;
+use reqwest::{Certificate, Client, Url};
+
+use crate::error::CliError;
+use crate::output::impact::{Container, Document, Pods};
+
+const PATH: &str = "admission/pods.json";
+const MAX_LISTING_BYTES: usize = 256 << 20;
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Gateway {
+    /// Also list the running Pods that the admission gateway at this URL has flagged (docs/admission.md)
+    #[arg(long, value_name = "URL")]
+    admission: Option<Url>,
+
+    /// CA certificate of the admission gateway [default: the system's CAs]
+    #[arg(long, value_name = "FILE", requires = "admission")]
+    admission_cacert: Option<PathBuf>,
+}
+
+pub(super) struct Connection {
+    client: Client,
+    url: String,
+}
+
+impl Gateway {
+    /// `None` if no gateway was given.
+    pub(super) fn client(&self, timeout: Duration) -> Result<Option<Connection>, CliError> {
+        let Some(base) = &self.admission else { return Ok(None) };
+        let mut builder = quorate_http::client().timeout(timeout);
+        if let Some(path) = &self.admission_cacert {
+            let invalid = |error: &dyn std::error::Error| {
+                CliError::usage(format!("{}: {error}", path.display()), "give --admission-cacert a PEM file")
+            };
+            let parsed =
+                quorate_http::tls::certificates(&read_list(path)?).map_err(|error| invalid(&error))?;
+            let roots: Result<Vec<_>, _> = parsed.iter().map(|der| Certificate::from_der(der)).collect();
+            builder = builder.tls_certs_only(roots.map_err(|error| invalid(&error))?);
+        } else if base.scheme() == "http" {
+            // A machine without CA certificates can still use `kubectl proxy`.
+            builder = builder.tls_certs_only([]);
+        }
+        let client = builder.build().map_err(|error| CliError::other(quorate_http::causes(&error)))?;
+        Ok(Some(Connection { client, url: format!("{}/{PATH}", base.as_str().trim_end_matches('/')) }))
+    }
+}
+
+impl Connection {
+    pub(super) async fn add_pods(
+        &self,
+        document: &mut Document,
+        subjects: &[Subject],
+    ) -> Result<(), CliError> {
+        let mut pods = self.listing().await.map_err(|problem| {
+            let next = "check --admission; docs/admission.md shows how to reach a gateway in a cluster";
+            CliError::failed(format!("the running Pods are not listed: {problem}"), next)
+        })?;
+        let mut by_digest = BTreeMap::<&str, Vec<&String>>::new();
+        for artifact in &document.impact.artifacts {
+            for digest in artifact.other_digests.iter().chain([&artifact.digest]) {
+                by_digest.entry(digest).or_default().push(&artifact.digest);
+            }
+        }
+        // An image that was never notarized is not among the artifacts, but can be untrusted and running.
+        let is_subject = |hex: &str| {
+            Identity::parse(&format!("hash:{hex}"))
+                .is_some_and(|it| subjects.contains(&Subject::Identity(it)))
+        };
+        pods.containers.retain_mut(|container| {
+            let affected = digests(container).filter_map(|digest| by_digest.get(digest)).flatten();
+            container.artifacts =
+                affected.collect::<BTreeSet<_>>().into_iter().map(|it| (*it).clone()).collect();
+            let is_withdrawn =
+                container.refusals.iter().any(|it| matches!(&*it.verdict, "untrusted" | "unsupported"));
+            !container.artifacts.is_empty()
+                || digests(container).any(is_subject)
+                || (subjects.is_empty() && is_withdrawn)
+        });
+        if pods.checked_at.is_none() {
+            document.warnings.push(
+                "the admission gateway has not completed a check yet, so Pods may be missing".to_owned(),
+            );
+        }
+        document.pods = Some(pods);
+        Ok(())
+    }
+
+    async fn listing(&self) -> Result<Pods, String> {
+        let failed = |error: reqwest::Error| quorate_http::causes(&error);
+        let response =
+            self.client.get(&self.url).send().await.and_then(|it| it.error_for_status()).map_err(failed)?;
+        let body = quorate_http::read_body(response, MAX_LISTING_BYTES).await.map_err(failed)?;
+        let listing = body.and_then(|body| serde_json::from_slice(&body).ok());
+        listing.ok_or_else(|| "the response is not the listing of an admission gateway".to_owned())
+    }
+}
+
+fn digests(container: &Container) -> impl Iterator<Item = &str> {
+    let pinned = container.image.rsplit_once("sha256:").map(|(_, hex)| hex);
+    container.digests.iter().map(String::as_str).chain(pinned)
+}
