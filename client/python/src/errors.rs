@@ -37,6 +37,7 @@ pub(crate) fn notary_to_python(py: Python<'_>, error: NotaryError) -> PyErr {
             "this package does not read container images: name one by its digest, as hash:HEX",
         ),
         NotaryError::Source(_)
+        | NotaryError::Advisory(_)
         | NotaryError::Git(_)
         | NotaryError::Image(_)
         | NotaryError::Repository { .. }

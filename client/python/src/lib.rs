@@ -39,7 +39,7 @@ mod _native {
         settings::{default_ledger, saved_context, variable},
         streams::Stream,
         transaction::Transaction,
-        verdicts::{authenticate, notarize, review},
+        verdicts::{authenticate, notarize, review, withdraw},
     };
 
     #[pymodule_export]

@@ -7,7 +7,8 @@ use pyo3::prelude::*;
 use quorate_client::Hash;
 use quorate_notary::rule::Concern;
 use quorate_notary::{
-    Artifact, Artifacts, Error, Finding, Notary, Notice, Requirements, Review, Source, Verdict,
+    Artifact, Artifacts, Claim, Error, Finding, Notary, Notice, Record, Requirements, Review, Source, Status,
+    Verdict,
 };
 
 use crate::calls::Call;
@@ -41,12 +42,19 @@ pub(crate) fn authenticate(
             result.findings.into_iter().map(|Finding { artifact, assessment, concerns, .. }| {
                 let concerns: Vec<_> = concerns.into_iter().map(concern).collect();
                 let sha256 = Some(artifact.key());
-                (artifact.name, sha256, assessment.verdict.word(), assessment.reason, concerns)
+                (
+                    artifact.name,
+                    sha256,
+                    assessment.verdict.word(),
+                    assessment.reason,
+                    concerns,
+                    assessment.advisory,
+                )
             });
         let unchecked = result
             .unchecked
             .into_iter()
-            .map(|it| (it.path.display().to_string(), None, "unchecked", it.reason, Vec::new()));
+            .map(|it| (it.path.display().to_string(), None, "unchecked", it.reason, Vec::new(), None));
         Ok((passed, checked.chain(unchecked).collect::<Vec<_>>()))
     };
     Ok(Call::raising(work, notary_to_python))
@@ -58,9 +66,39 @@ pub(crate) async fn hash(names: &[OsString]) -> Result<Artifacts, Error> {
     Artifacts::hash(sources).await
 }
 
-fn concern(concern: Concern) -> (Option<String>, Option<String>, &'static str, String) {
-    let Concern { component, key, verdict, description, .. } = concern;
-    (component, key.map(|key| key.to_string()), verdict.word(), description)
+fn concern(concern: Concern) -> (Option<String>, Option<String>, &'static str, String, Option<String>) {
+    let Concern { component, key, verdict, description, advisory, .. } = concern;
+    (component, key.map(|key| key.to_string()), verdict.word(), description, advisory)
+}
+
+/// Records artifacts as untrusted or as unsupported. The result is their names, the ids of the advisories that state their version
+/// ranges, and warnings.
+#[pyfunction]
+pub(crate) fn withdraw(
+    py: Python<'_>,
+    ledger: &Ledger,
+    names: Vec<OsString>,
+    is_untrust: bool,
+    reason: Option<String>,
+    advisory: Option<String>,
+) -> PyResult<Call> {
+    let notary = Notary::new(ledger.open(py)?);
+    let attributes = [(Record::REASON, reason), (Record::ADVISORY, advisory)];
+    let attributes = attributes.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)));
+    let claim = Claim { attributes: attributes.collect(), ..Claim::default() };
+    let work = async move {
+        let artifacts = hash(&names).await?;
+        let recorded = if is_untrust {
+            notary.untrust(&artifacts, &claim).await?
+        } else {
+            notary.unsupport(&artifacts, &claim).await?
+        };
+        let names: Vec<_> = recorded.artifacts.distinct().iter().map(|it| it.name.clone()).collect();
+        let advisories: Vec<_> = recorded.ranges.into_iter().map(|it| it.advisory).collect();
+        let warnings: Vec<_> = recorded.artifacts.notices().iter().filter_map(warning).collect();
+        Ok((names, advisories, warnings))
+    };
+    Ok(Call::raising(work, notary_to_python))
 }
 
 /// Applies the rule to the artifact with this key, for `ImmudbWrapper`. The result is the transaction of the last write that
@@ -121,6 +159,9 @@ fn artifact(key: &str, commit: Option<&Commit>) -> PyResult<Artifact> {
 
 fn warning(notice: &Notice) -> Option<String> {
     match notice {
+        Notice::UntrustLifted { name, was, now: Status::Unsupported } => {
+            Some(format!("{name} was {}, and is now only unsupported", was.word()))
+        }
         Notice::UntrustLifted { name, was, .. } => Some(format!(
             "{name} was {}, and is now recorded as trusted; pass retrust=True if that is intended",
             was.word()
@@ -135,6 +176,14 @@ fn warning(notice: &Notice) -> Option<String> {
         )),
         Notice::WrittenUnchecked(_) => Some(
             "a record was replaced without checking for an untrust: that needs the role notary".to_owned(),
+        ),
+        Notice::UnversionedPackage(name) => {
+            Some(format!("{name} has no version, so it covers no numbered version; write {name}@* for all of them"))
+        }
+        Notice::FirstRange => Some(
+            "this is the ledger's first version range, and clients of earlier releases do not see ranges: add \
+             requires = [\"ranges\"] to each gate policy, which makes their gates refuse everything"
+                .to_owned(),
         ),
         _ => None,
     }

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import pytest
 import quorate
 from quorate import _git
-from quorate.notary import ImmudbWrapper, authenticate
+from quorate.notary import ImmudbWrapper, authenticate, unsupport, untrust
 
 from tests.test_notary import git, repository
 
@@ -64,6 +64,20 @@ def test_a_result_is_true_only_if_it_passed(ledger: quorate.Ledger, tmp_path: Pa
         authenticate(ledger, tmp_path / "gone")
     with pytest.raises(ValueError, match="images"):
         authenticate(ledger, f"oci://{tmp_path}")
+
+
+def test_a_range_is_recorded_and_findings_name_its_advisory(
+    ledger: quorate.Ledger, cluster: Cluster, caplog: pytest.LogCaptureFixture
+) -> None:
+    cluster.run("notarize", "pkg:npm/a@0.9.0", "--ledger", ledger.name)
+    assert untrust(ledger, "pkg:npm/a@>=1.0.0|<1.2.0", reason="backdoor", advisory="INC-7").advisories == ("INC-7",)
+    assert 'requires = ["ranges"]' in caplog.text
+    (old,) = unsupport(ledger, "pkg:npm/a@<1.0.0").advisories
+    findings = authenticate(ledger, "pkg:npm/a@0.9.0", "pkg:npm/a@1.1.0", "pkg:npm/a@1.2.0").findings
+    expected = [("unsupported", old), ("untrusted", "INC-7"), ("unknown", None)]
+    assert [(finding.status, finding.advisory) for finding in findings] == expected
+    with pytest.raises(ValueError, match="id of an advisory"):
+        untrust(ledger, "pkg:npm/a@*", advisory="not an id")
 
 
 def test_a_repeated_build_does_not_lift_an_untrust_silently(

@@ -20,11 +20,13 @@ class Concern:
     component: Optional[str]
     """The name of the component; ``None`` for a document."""
     sha256: Optional[str]
-    """The key of the record that untrusts the component."""
+    """The key of the record that untrusts the component, or of the package that a version range covers."""
     status: str
     """``untrusted`` or ``invalid``."""
     description: str
     """An explanation. It quotes the ledger, so escape it before displaying it."""
+    advisory: Optional[str] = None
+    """The id of the advisory, if one of its version ranges decided the status."""
 
 
 @dataclass(frozen=True)
@@ -40,6 +42,8 @@ class Finding:
     """An explanation; may be empty. It quotes the ledger, so escape it before displaying it."""
     concerns: tuple[Concern, ...] = ()
     """By default a gate refuses the artifact for these. They fail `authenticate` only with ``components=True``."""
+    advisory: Optional[str] = None
+    """The id of the advisory, if one of its version ranges decided the status."""
 
 
 @dataclass(frozen=True)
@@ -91,8 +95,8 @@ def authentication(answer: "AuthenticationAnswer") -> Authentication:
     """Convert the result of that call."""
     passed, rows = answer
     findings = (
-        Finding(name, sha256, status, reason, tuple(Concern(*concern) for concern in concerns))
-        for name, sha256, status, reason, concerns in rows
+        Finding(name, sha256, status, reason, tuple(Concern(*concern) for concern in concerns), advisory)
+        for name, sha256, status, reason, concerns, advisory in rows
     )
     return Authentication(passed, tuple(findings))
 

@@ -13,6 +13,7 @@ from quorate._shapes import (
     Saved,
     Settings,
     TransactionAnswer,
+    WithdrawalAnswer,
 )
 
 __all__ = [
@@ -154,6 +155,9 @@ def review(ledger: Ledger, key: str, commit: Commit | None) -> Call[tuple[int | 
 def notarize(
     ledger: Ledger, values: list[tuple[str, bytes]], commit: Commit | None, retrust: bool, idempotency_key: bytes
 ) -> Call[tuple[int, int, int, list[str]]]: ...
+def withdraw(
+    ledger: Ledger, names: list[str], is_untrust: bool, reason: str | None, advisory: str | None
+) -> Call[WithdrawalAnswer]: ...
 def before_fork() -> None: ...
 def after_fork() -> None: ...
 def variable(name: str) -> str | None: ...

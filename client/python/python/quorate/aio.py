@@ -40,8 +40,9 @@ from quorate._values import (
     reading,
     to_bytes,
 )
+from quorate._withdraw import Withdrawal, withdrawal, withdrawing
 
-__all__ = ["Client", "Ledger", "authenticate", "check_gate"]
+__all__ = ["Client", "Ledger", "authenticate", "check_gate", "unsupport", "untrust"]
 
 _T = TypeVar("_T")
 
@@ -203,6 +204,22 @@ async def authenticate(
 async def check_gate(ledger: Ledger, *artifacts: PathLike, policy: Union[GatePolicy, PathLike]) -> GateResult:
     """As `quorate.notary.check_gate`."""
     return gate_result(await checking_gate(ledger._native, artifacts, policy).start())  # noqa: SLF001
+
+
+async def untrust(
+    ledger: Ledger, *artifacts: PathLike, reason: Optional[str] = None, advisory: Optional[str] = None
+) -> Withdrawal:
+    """As `quorate.notary.untrust`."""
+    call = withdrawing(ledger._native, artifacts, reason, advisory, is_untrust=True)  # noqa: SLF001
+    return withdrawal(await call.start())
+
+
+async def unsupport(
+    ledger: Ledger, *artifacts: PathLike, reason: Optional[str] = None, advisory: Optional[str] = None
+) -> Withdrawal:
+    """As `quorate.notary.unsupport`."""
+    call = withdrawing(ledger._native, artifacts, reason, advisory, is_untrust=False)  # noqa: SLF001
+    return withdrawal(await call.start())
 
 
 class _Items(AsyncIterator[_T]):

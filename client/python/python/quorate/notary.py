@@ -21,7 +21,7 @@ What is not set is taken from the settings of `quorate.Client`.
 True
 
 `quorate authenticate` and `quorate untrust` know the same records. For package URLs, SBOMs and directories, use
-`authenticate`. To evaluate a gate policy, use `check_gate`.
+`authenticate` and `untrust`. To evaluate a gate policy, use `check_gate`.
 """
 
 import contextlib
@@ -54,6 +54,7 @@ from quorate._gate import Decision, GatePolicy, GateResult, Refusal, check_gate
 from quorate._settings import PathLike, variable
 from quorate._transaction import Transaction
 from quorate._values import Entry, Text, to_bytes
+from quorate._withdraw import Withdrawal, unsupport, untrust
 
 __all__ = [
     "Authentication",
@@ -64,8 +65,11 @@ __all__ = [
     "GateResult",
     "ImmudbWrapper",
     "Refusal",
+    "Withdrawal",
     "authenticate",
     "check_gate",
+    "unsupport",
+    "untrust",
 ]
 
 Answer = dict[str, Any]
