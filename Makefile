@@ -471,6 +471,7 @@ audit-figures: build
 backup-figures: build
 	tests/compare/backup --quorate $(QUORATE)
 
+# Takes about twenty minutes, most of them in osv-scanner.
 advisory-figures: build
 	tests/compare/advisories --quorate $(QUORATE)
 

@@ -17,6 +17,7 @@ mod history;
 mod import;
 mod membership;
 mod node;
+mod osv;
 mod otlp;
 mod peer;
 mod range;
@@ -37,7 +38,7 @@ static TARGET: LazyLock<Target> = LazyLock::new(|| {
         .chain(gate::targets())
         .chain(otlp::targets())
         .chain(range::targets())
-        .chain([membership::target()])
+        .chain([membership::target(), osv::target()])
         .chain(import::targets());
     let mut all = pure.chain([blocks::target(), backup::target(), snapshot::target(), peer::target()]);
     let name = std::env::var("FUZZ_TARGET").unwrap_or_default();

@@ -1,0 +1,165 @@
+//! Converts the `affected` packages of a record into ranges.
+//!
+//! Contract: nothing is dropped silently. Whatever is not represented exactly is listed in `flaws` or `limitations`, and then the
+//! record must not lift anything.
+
+use std::collections::BTreeSet;
+use std::ops::Bound::Unbounded;
+
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use quorate_notary::{Coverage, Package, PackageRange};
+use serde_json::Value;
+
+use crate::ecosystem;
+use crate::events::{self, RangeFault};
+use crate::record::{Record, elements, strings};
+
+#[derive(Default)]
+pub(crate) struct Affected {
+    pub(crate) ranges: BTreeSet<PackageRange>,
+    /// The ecosystems of the selected entries, with their releases.
+    pub(crate) ecosystems: BTreeSet<String>,
+    /// Whether the record has entries, but none in the selected ecosystems.
+    pub(crate) is_elsewhere: bool,
+    /// Mistakes in the record.
+    pub(crate) flaws: Vec<String>,
+    /// Valid statements that a ledger can only approximate.
+    pub(crate) limitations: Vec<String>,
+}
+
+impl Affected {
+    /// Reads the entries in the ecosystems of `selection`, or all if that is empty.
+    pub(crate) fn read(record: &Record, selection: &[String]) -> Self {
+        let mut affected = Self::default();
+        let value = serde_json::from_str(&record.affected).unwrap_or_default();
+        let entries = elements(&value, "affected", &mut affected.flaws);
+        if entries.is_empty() {
+            affected.flaws.push("it lists no `affected` package".to_owned());
+        }
+        affected.is_elsewhere = !entries.is_empty();
+        for entry in entries {
+            let name = entry["package"]["ecosystem"].as_str();
+            if name.is_none_or(|name| ecosystem::is_selected(name, selection)) {
+                affected.is_elsewhere = false;
+                affected.ecosystems.extend(name.map(str::to_owned));
+                affected.add_entry(entry, record.is_malware);
+            }
+        }
+        affected.flaws.dedup();
+        affected.limitations.dedup();
+        // The packages of a withdrawn record only help to find its ranges in the ledger.
+        if record.is_withdrawn {
+            affected.ecosystems.clear();
+            affected.flaws.clear();
+            affected.limitations.clear();
+        }
+        affected
+    }
+
+    fn add_entry(&mut self, entry: &Value, is_malware: bool) {
+        let ranges = elements(&entry["ranges"], "ranges", &mut self.flaws);
+        let Some(package) = self.package(&entry["package"], ranges) else { return };
+        let versions = strings(&entry["versions"], "versions", &mut self.flaws);
+        if ranges.is_empty() && versions.is_empty() {
+            self.approximate(
+                &package,
+                RangeFault::Invalid("it has no `ranges` or `versions`".to_owned()),
+                is_malware,
+            );
+        }
+        let mut intervals = Vec::new();
+        for range in ranges {
+            match events::ranges(&package, range) {
+                Ok(ranges) if ranges.is_empty() && versions.is_empty() && is_malware => {
+                    self.approximate(
+                        &package,
+                        RangeFault::Invalid("it contains no version".to_owned()),
+                        false,
+                    );
+                }
+                Ok(ranges) => intervals.extend(ranges),
+                // OSV lists the releases that a range of commits contains.
+                Err(RangeFault::Unordered) if is_git(range) && !versions.is_empty() => {}
+                Err(RangeFault::Unordered) if !is_open_ended(range) && !versions.is_empty() => {
+                    self.limitations.push(format!(
+                        "the versions of {package} cannot be ordered, so only the listed ones are blocked"
+                    ));
+                }
+                Err(fault) => self.approximate(
+                    &package,
+                    fault,
+                    is_malware && (versions.is_empty() || is_open_ended(range)),
+                ),
+            }
+        }
+        // Feeds repeat the versions that their intervals contain, and extend that list with every release.
+        let listed: Vec<_> =
+            versions.iter().map(String::as_str).filter(|it| !is_inside(&package, it, &intervals)).collect();
+        if !listed.is_empty() {
+            match PackageRange::list(&package, &listed) {
+                Ok(list) => intervals.push(list),
+                Err(error) => self.approximate(&package, RangeFault::Invalid(error.to_string()), is_malware),
+            }
+        }
+        self.ranges.extend(intervals);
+    }
+
+    /// The ecosystem and the name are required, so they take precedence over the optional URL.
+    fn package(&mut self, package: &Value, ranges: &[Value]) -> Option<Package> {
+        let [ecosystem, name, url] =
+            ["ecosystem", "name", "purl"].map(|field| package[field].as_str().unwrap_or_default());
+        let all_versions =
+            |url| PackageRange::interval(&Package::parse(url)?, false, Unbounded, Unbounded).ok();
+        let found =
+            ecosystem::package(ecosystem, name).or_else(|| Some(all_versions(url)?.package().clone()));
+        if found.is_none() {
+            if (package.is_null() || ecosystem.eq_ignore_ascii_case("git")) && ranges.iter().any(is_git) {
+                self.limitations
+                    .push("an entry names a git repository and no package, so it blocks nothing".to_owned());
+            } else {
+                self.flaws.push(format!(
+                    "the package {name:?} in the ecosystem {ecosystem:?} has no package URL; add a `purl`"
+                ));
+            }
+        }
+        found
+    }
+
+    /// Reports versions that cannot be determined, and blocks all in their place if `blocks_all` is set.
+    fn approximate(&mut self, package: &Package, fault: RangeFault, blocks_all: bool) {
+        let all = PackageRange::interval(package, false, Unbounded, Unbounded).ok().filter(|_| blocks_all);
+        let effect = if all.is_some() {
+            "all its versions are blocked"
+        } else {
+            "only its listed `versions` are blocked, if any"
+        };
+        let (list, cause) = match fault {
+            RangeFault::Invalid(why) => (&mut self.flaws, format!("is invalid ({why})")),
+            RangeFault::Unordered if all.is_some() => (&mut self.limitations, "cannot be ordered".to_owned()),
+            RangeFault::Unordered => (&mut self.flaws, "cannot be ordered".to_owned()),
+        };
+        list.push(format!("a range of {package} {cause}, so {effect}"));
+        self.ranges.extend(all);
+    }
+}
+
+fn is_git(range: &Value) -> bool {
+    range["type"].as_str().is_some_and(|kind| kind.eq_ignore_ascii_case("git"))
+}
+
+/// Whether the range also covers future releases, which no list of versions can.
+fn is_open_ended(range: &Value) -> bool {
+    let count = |name: &str| {
+        range["events"].as_array().into_iter().flatten().filter(|it| it.get(name).is_some()).count()
+    };
+    count("introduced") > count("fixed") + count("last_affected")
+}
+
+fn is_inside(package: &Package, version: &str, intervals: &[PackageRange]) -> bool {
+    let url = || format!("{package}@{}", utf8_percent_encode(version, NON_ALPHANUMERIC));
+    // A version cannot be appended to a subpath.
+    !intervals.is_empty()
+        && !package.to_string().contains('#')
+        && Package::parse(&url())
+            .is_some_and(|it| intervals.iter().any(|range| range.coverage(&it) == Coverage::Inside))
+}
