@@ -1,12 +1,9 @@
 //! Runs sequences, and compares the real verdicts with the model's after every step.
 
-use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::ops::RangeInclusive;
 
-use proptest::prelude::*;
-use proptest::test_runner::{RngSeed, TestError, TestRunner};
 use quorate_gate::{Decision, Enforcement, Gate, GatePolicy, Rule};
 use quorate_keys::registry::SBOM;
 use quorate_notary::{Artifacts, Notary, Outcome, Requirements};
@@ -15,6 +12,7 @@ use super::generate::sequence;
 use super::model::Model;
 use super::operation::{Execution, Operation, Step};
 use super::permissions;
+use super::runner::{Coverage, Modelled, explore, seed};
 use super::universe::{Actor, Key, Level, PARTIES, SIGNERS, VIEWS, View};
 use super::world::{LEDGER, World};
 
@@ -23,10 +21,6 @@ const DEFAULT_CASES: u32 = 24;
 const DEFAULT_SEED: u64 = 4;
 /// The artifacts whose approvals are counted.
 const APPROVED: [View; 2] = [View::File, View::Amd64Copy];
-
-/// How often each situation arose.
-#[derive(Debug, Default)]
-struct Coverage(BTreeMap<String, usize>);
 
 /// One sequence in progress.
 struct Run<'a> {
@@ -46,89 +40,41 @@ struct Run<'a> {
 
 #[test]
 fn a_refusal_stays_until_an_entitled_principal_lifts_it() {
-    let seed = variable("QUORATE_MODEL_SEED", DEFAULT_SEED);
-    let config = ProptestConfig {
-        cases: variable("QUORATE_MODEL_CASES", DEFAULT_CASES),
-        rng_seed: RngSeed::Fixed(seed),
-        failure_persistence: None,
-        max_shrink_iters: 0,
-        ..ProptestConfig::default()
-    };
-    let coverage = RefCell::new(Coverage::default());
-    let result = TestRunner::new(config).run(&(any::<bool>(), sequence()), |(is_hardened, steps)| {
-        run(is_hardened, &steps, &mut coverage.borrow_mut())
-            .map_err(|(_, problem)| TestCaseError::fail(problem))
-    });
-    match result {
-        Ok(()) => {
-            coverage.borrow().assert_sufficient();
-            if seed == DEFAULT_SEED {
-                coverage.borrow().assert_complete();
-            }
-        }
-        Err(TestError::Fail(problem, (is_hardened, steps))) => {
-            eprintln!("QUORATE_MODEL_SEED={seed} fails, and the sequence is being shrunk: {problem}");
-            panic!("QUORATE_MODEL_SEED={seed}, hardened: {is_hardened}\n{}", shrink(is_hardened, steps));
-        }
-        Err(TestError::Abort(problem)) => panic!("{problem}"),
+    let coverage = explore(sequence(), DEFAULT_SEED, DEFAULT_CASES);
+    coverage.assert_at_least(&[
+        ("admissions", 500),
+        ("refusals for a withdrawal", 100),
+        ("refusals for a component", 100),
+        ("refusals for a lost fact", 100),
+        ("lifts", 10),
+        ("denied writes to a withdrawn record", 5),
+        ("reports of an untrusted component", 5),
+        ("approvals by several parties", 10),
+    ]);
+    assert!(coverage.of("uncertain verdicts") * 10 < coverage.of("verdicts"), "too many uncertain verdicts");
+    // A few sequences cover everything only by chance, so a change of the generator may need another default seed.
+    if seed(DEFAULT_SEED) == DEFAULT_SEED {
+        coverage.assert_complete();
     }
 }
 
-/// Checks one sequence in a hardened cluster.
-pub(super) fn assert_holds(steps: &[Step]) {
-    if let Err((number, problem)) = run(true, steps, &mut Coverage::default()) {
-        panic!("after step {number}: {problem}");
+impl Modelled for Operation {
+    fn retracted_step(&mut self) -> Option<&mut usize> {
+        let (Self::RetractAuthor(step) | Self::RetractTransactions(step)) = self else { return None };
+        Some(step)
     }
-}
 
-pub(super) fn variable<T: std::str::FromStr<Err: Debug>>(name: &str, default: T) -> T {
-    std::env::var(name).map_or(default, |text| text.parse().expect(name))
-}
-
-/// Removes steps while the sequence still fails, and describes what remains. Unlike the shrinking of proptest, this does not aim the
-/// other steps again.
-fn shrink(is_hardened: bool, mut steps: Vec<Step>) -> String {
-    let failure = |steps: &[Step]| run(is_hardened, steps, &mut Coverage::default()).err();
-    let Some((last, mut problem)) = failure(&steps) else { return format!("it failed only once: {steps:?}") };
-    steps.truncate(last + 1);
-    for removed in (0..last).rev() {
-        let Some(mut shorter) = without(&steps, removed) else { continue };
-        if let Some((last, found)) = failure(&shorter) {
-            shorter.truncate(last + 1);
-            (steps, problem) = (shorter, found);
-        }
-    }
-    let lines =
-        steps.iter().enumerate().map(|(number, Step(actor, it))| format!("{number}: {actor:?} {it:?}\n"));
-    lines.chain([problem]).collect()
-}
-
-/// Returns `None` if a retraction refers to that step.
-fn without(steps: &[Step], removed: usize) -> Option<Vec<Step>> {
-    let mut steps = steps.to_vec();
-    steps.get(removed)?;
-    steps.remove(removed);
-    for Step(_, operation) in &mut steps {
-        if let Operation::RetractAuthor(step) | Operation::RetractTransactions(step) = operation {
-            if *step == removed {
-                return None;
-            }
-            *step -= usize::from(*step > removed);
-        }
-    }
-    Some(steps)
-}
-
-/// The error has the number of the step that failed.
-fn run(is_hardened: bool, steps: &[Step], coverage: &mut Coverage) -> Result<(), (usize, String)> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    runtime.block_on(async {
+    async fn check(
+        is_hardened: bool,
+        steps: &[Step],
+        coverage: &mut Coverage,
+    ) -> Result<(), (usize, String)> {
         let mut run = Run::new(is_hardened, coverage).await;
         for (number, step) in steps.iter().enumerate() {
             run.step(step).await.map_err(|problem| (number, problem))?;
         }
         Ok(())
-    })
+    }
 }
 
 impl<'a> Run<'a> {
@@ -280,7 +226,7 @@ impl<'a> Run<'a> {
     }
 }
 
-fn refusal(decision: &Decision) -> Level {
+pub(super) fn refusal(decision: &Decision) -> Level {
     match (decision.passes(Enforcement::Enforce), decision.passes(Enforcement::BreakGlass)) {
         (true, _) => Level::Trusted,
         (false, true) => Level::Unsupported,
@@ -299,35 +245,4 @@ fn expect<T: PartialOrd + Debug>(
         return Ok(());
     }
     Err(format!("{view:?}: the {what} is {found:?}, but the model expects {expected:?}\n{details:?}"))
-}
-
-impl Coverage {
-    fn count(&mut self, situation: &str, has_arisen: bool) {
-        *self.0.entry(situation.to_owned()).or_default() += usize::from(has_arisen);
-    }
-
-    /// Otherwise the test could pass because nothing was ever refused, or because the model is never certain.
-    fn assert_sufficient(&self) {
-        println!("{self:#?}");
-        let minimums = [
-            ("admissions", 500),
-            ("refusals for a withdrawal", 100),
-            ("refusals for a component", 100),
-            ("refusals for a lost fact", 100),
-            ("lifts", 10),
-            ("denied writes to a withdrawn record", 5),
-            ("reports of an untrusted component", 5),
-            ("approvals by several parties", 10),
-        ];
-        for (situation, minimum) in minimums {
-            assert!(self.0[situation] >= minimum, "too few {situation}");
-        }
-        assert!(self.0["uncertain verdicts"] * 10 < self.0["verdicts"], "too many uncertain verdicts");
-    }
-
-    /// A few sequences cover everything only by chance, so a change of the generator may need another default seed.
-    fn assert_complete(&self) {
-        let missing: Vec<_> = self.0.iter().filter(|(_, count)| **count == 0).collect();
-        assert!(missing.is_empty(), "never covered: {missing:?}");
-    }
 }

@@ -24,8 +24,27 @@ struct Event<F> {
 pub(super) struct Journal<F> {
     /// In the order of their steps.
     events: Vec<Event<F>>,
-    /// Pairs of a retracted step and the step that retracted it.
-    retractions: Vec<(usize, usize)>,
+    /// A retraction cancels the events that a step owns.
+    pub(super) retractions: Retractions,
+}
+
+/// Pairs of a retracted step and the step that retracted it.
+#[derive(Debug, Default)]
+pub(super) struct Retractions(Vec<(usize, usize)>);
+
+impl Retractions {
+    /// Retracts a step, until `by` is retracted in turn.
+    pub(super) fn add(&mut self, step: usize, by: usize) {
+        self.0.push((step, by));
+    }
+
+    pub(super) const fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(super) fn covers(&self, step: usize) -> bool {
+        self.0.iter().any(|(retracted, by)| *retracted == step && !self.covers(*by))
+    }
 }
 
 impl Effect {
@@ -41,7 +60,7 @@ impl Effect {
 
 impl<F> Default for Journal<F> {
     fn default() -> Self {
-        Self { events: Vec::new(), retractions: Vec::new() }
+        Self { events: Vec::new(), retractions: Retractions::default() }
     }
 }
 
@@ -50,19 +69,6 @@ impl<F: Copy> Journal<F> {
     pub(super) fn insert(&mut self, step: usize, owner: Option<usize>, effect: Effect, fact: F) {
         let position = self.events.partition_point(|event| event.step <= step);
         self.events.insert(position, Event { step, owner, effect, fact });
-    }
-
-    /// Cancels the events that a step owns, until `by` is retracted in turn.
-    pub(super) fn retract(&mut self, step: usize, by: usize) {
-        self.retractions.push((step, by));
-    }
-
-    pub(super) const fn has_retractions(&self) -> bool {
-        !self.retractions.is_empty()
-    }
-
-    fn is_retracted(&self, step: usize) -> bool {
-        self.retractions.iter().any(|(retracted, by)| *retracted == step && !self.is_retracted(*by))
     }
 
     /// The selected facts on which a step had this effect, even if it is retracted.
@@ -75,7 +81,7 @@ impl<F: Copy> Journal<F> {
     pub(super) fn read(&self, uncertain: Effect) -> impl Iterator<Item = (usize, F, bool)> {
         self.events
             .iter()
-            .filter(|event| !event.owner.is_some_and(|owner| self.is_retracted(owner)))
+            .filter(|event| !event.owner.is_some_and(|owner| self.retractions.covers(owner)))
             .filter(move |event| [Effect::Add, Effect::Remove, uncertain].contains(&event.effect))
             .map(|event| (event.step, event.fact, matches!(event.effect, Effect::Add | Effect::MayAdd)))
     }

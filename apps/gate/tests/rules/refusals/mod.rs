@@ -6,8 +6,11 @@
 //! To add an operation, add a variant to `Operation`. The compiler then asks for an arm in `World::execute`, `Model::apply` and
 //! `permissions::permits`. Give it a weight in `generate::operation`.
 //!
+//! Version ranges, advisories and exceptions have their own operations and model, in `advisories`.
+//!
 //! `QUORATE_MODEL_CASES` sets the number of sequences, and `QUORATE_MODEL_SEED` selects other ones.
 
+mod advisories;
 mod check;
 mod content;
 mod generate;
@@ -17,5 +20,6 @@ mod operation;
 mod permissions;
 mod regressions;
 mod restore;
+mod runner;
 mod universe;
 mod world;

@@ -116,7 +116,7 @@ impl Model {
             Operation::Delete(Key::Aliases(_)) => {}
             Operation::Delete(key) => self.push(Add, Damaged(key)),
             Operation::Erase(key, _) => self.erase(key, before.erased.unwrap()),
-            Operation::Migrate => self.migrate(Add.certain_if(!self.journal.has_retractions())),
+            Operation::Migrate => self.migrate(Add.certain_if(self.journal.retractions.is_empty())),
             Operation::RequireRetrust(is_on) => self.push(if is_on { Add } else { Remove }, RequiresRetrust),
             Operation::Seal(name) => self.push(Add, Sealed(name)),
             Operation::Unseal(name) => self.push(Remove, Sealed(name)),
@@ -231,7 +231,12 @@ impl Model {
             self.journal.insert(writer, owner, Add, Reset(name));
         }
         if let (Key::Record(name) | Key::Aliases(name), false) = (key, is_last) {
-            self.journal.insert(now, owner, Add.certain_if(!self.journal.has_retractions()), Erased(name));
+            self.journal.insert(
+                now,
+                owner,
+                Add.certain_if(self.journal.retractions.is_empty()),
+                Erased(name),
+            );
         }
         for fact in self.journal.facts_of(writer, Add, Fact::is_stated_by_notarizing) {
             self.journal.insert(now, owner, MayRemove, fact);
@@ -240,7 +245,7 @@ impl Model {
 
     fn retract(&mut self, steps: Vec<usize>) {
         for step in steps {
-            self.journal.retract(step, self.now());
+            self.journal.retractions.add(step, self.now());
             // What an earlier retraction has restored may outlast that retraction.
             self.push_all(MayAdd, self.journal.facts_of(step, MayAdd, |fact| !fact.is_link()));
             self.push_all(MayAdd, self.journal.facts_of(step, Remove, Fact::is_written_once));

@@ -60,7 +60,7 @@ pub(super) enum Age {
 }
 
 #[derive(Debug, Clone)]
-pub(super) struct Step(pub(super) Actor, pub(super) Operation);
+pub(super) struct Step<O = Operation>(pub(super) Actor, pub(super) O);
 
 /// What the key of an operation held before it. This comes from raw reads, and involves no verdict.
 #[derive(Debug, Clone, Copy, Default)]
@@ -100,11 +100,6 @@ impl Operation {
             | Self::Erase(key, _) => Some(key),
             _ => None,
         }
-    }
-
-    /// The name of its variant.
-    pub(super) fn kind(&self) -> String {
-        format!("{self:?}").chars().take_while(char::is_ascii_alphabetic).collect()
     }
 }
 

@@ -1,8 +1,8 @@
 //! Sequences that are too rare for a short random run. The model checks them in the same way.
 
-use super::check::assert_holds;
 use super::operation::Operation::*;
 use super::operation::{Age, Step, Value};
+use super::runner::assert_holds;
 use super::universe::Actor::{Administrator, Builder, Eraser, Leader, Notary, Thief, Writer};
 use super::universe::Level::{Trusted, Unsupported, Untrusted};
 use super::universe::{Key, Name, Sbom, View};

@@ -2,23 +2,25 @@
 
 use std::cell::Cell;
 use std::convert::Infallible;
+use std::fmt::Debug;
 
 use futures::TryStreamExt as _;
 use proptest::prelude::*;
-use proptest::test_runner::{RngSeed, TestRunner};
 use quorate_client::{LogIndex, LogRecord, OpKind, Transaction, TransactionRecord};
 use quorate_core::entry::Operation;
 use quorate_gate::{Enforcement, Gate, GatePolicy};
-use quorate_notary::Notary;
 use quorate_notary::rule::{LoggedOperation, LostFacts, LostLog};
+use quorate_notary::{Artifact, Artifacts, Notary};
 
-use super::check::variable;
+use super::advisories;
 use super::generate::sequence;
 use super::operation::Step;
+use super::runner::runner;
 use super::universe::{Actor, VIEWS};
 use super::world::{LEDGER, World};
 
 const DEFAULT_CASES: u32 = 24;
+const ADVISORY_CASES: u32 = 2;
 /// The first refuses only for adverse facts. Under the last, any fact that is stored again could confer trust.
 const POLICIES: [&str; 4] = [
     "unknown = 'allow'",
@@ -66,35 +68,59 @@ impl LostLog for Source {
 
 #[test]
 fn a_restore_loses_no_refusal_silently_and_reapplying_confers_no_trust() {
-    let config = ProptestConfig {
-        cases: variable("QUORATE_MODEL_CASES", DEFAULT_CASES),
-        rng_seed: RngSeed::Fixed(variable("QUORATE_MODEL_SEED", 1)),
-        failure_persistence: None,
-        max_shrink_iters: 0,
-        ..ProptestConfig::default()
-    };
+    let regained = count_regained(sequence(), DEFAULT_CASES, async |steps| {
+        let mut world = World::new(false).await;
+        for step in steps {
+            world.step(step).await;
+        }
+        let artifacts = VIEWS.map(|view| world.files.artifact(view)).to_vec();
+        (world, artifacts)
+    });
+    assert!(regained >= 50, "the restores lost only {regained} refusals");
+}
+
+#[test]
+fn a_restore_loses_no_range_and_reapplying_lifts_none() {
+    let regained = count_regained(advisories::sequence(), ADVISORY_CASES, advisories::perform);
+    assert!(regained >= 10, "the restores lost only {regained} refusals");
+}
+
+/// Checks random restores, and returns the number of refusals that were lost and reapplied. `perform` returns a world after some
+/// steps, and the artifacts to check in it.
+fn count_regained<O: Debug>(
+    sequences: impl Strategy<Value = Vec<Step<O>>>,
+    cases: u32,
+    perform: impl AsyncFn(&[Step<O>]) -> (World, Vec<Artifact>),
+) -> usize {
     let regained = Cell::new(0);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    let result = TestRunner::new(config).run(&(sequence(), 0_usize..100), |(steps, percent)| {
+    let result = runner(1, cases).run(&(sequences, 0_usize..100), |(steps, percent)| {
         let kept = steps.len() * percent / 100;
-        let checked = runtime.block_on(check(&steps, kept));
-        regained.set(
-            regained.get()
-                + checked.map_err(|problem| TestCaseError::fail(format!("{kept} steps kept: {problem}")))?,
-        );
+        let checked = runtime.block_on(restore(&steps, kept, &perform));
+        let failure = |problem| TestCaseError::fail(format!("{kept} steps kept: {problem}"));
+        regained.set(regained.get() + checked.map_err(failure)?);
         Ok(())
     });
     result.unwrap();
-    assert!(regained.get() >= 50, "the restores lost only {} refusals", regained.get());
+    regained.get()
 }
 
-/// Returns the number of refusals that were lost and reapplied.
-async fn check(steps: &[Step], kept: usize) -> Result<usize, String> {
-    let old = run(steps).await;
-    let restored = run(&steps[..kept]).await;
-    let cut_off = log(&restored).await.last().and_then(|last| last.index.next()).unwrap_or_default();
-    let source = Source { transactions: log(&old).await, cut_off };
-    let before = refusals(&restored).await;
+/// Checks the restore that keeps the first steps, and returns the number of refusals that were lost and reapplied.
+pub(super) async fn restore<O>(
+    steps: &[Step<O>],
+    kept: usize,
+    perform: impl AsyncFn(&[Step<O>]) -> (World, Vec<Artifact>),
+) -> Result<usize, String> {
+    let (old, _) = perform(steps).await;
+    let (mut restored, artifacts) = perform(&steps[..kept]).await;
+    restored.catch_up(&old);
+    check(&old, &restored, &artifacts.into()).await
+}
+
+async fn check(old: &World, restored: &World, artifacts: &Artifacts) -> Result<usize, String> {
+    let cut_off = log(restored).await.last().and_then(|last| last.index.next()).unwrap_or_default();
+    let source = Source { transactions: log(old).await, cut_off };
+    let before = refusals(restored, artifacts).await;
 
     let ledger = restored.clients[&Actor::Administrator].ledger(LEDGER);
     for transaction in source.transactions.iter().filter(|it| it.index >= cut_off) {
@@ -105,9 +131,9 @@ async fn check(steps: &[Step], kept: usize) -> Result<usize, String> {
     }
     let Ok(lost) = LostFacts::read(&source);
     let notary = Notary::new(ledger);
-    let size = log(&restored).await.len();
+    let size = log(restored).await.len();
     let planned = notary.reapply(&lost, true).await.unwrap();
-    assert_eq!(log(&restored).await.len(), size, "a dry run wrote something");
+    assert_eq!(log(restored).await.len(), size, "a dry run wrote something");
     let reapplied = notary.reapply(&lost, false).await.unwrap();
     assert_eq!(planned.writes_nothing(), reapplied.writes_nothing());
     let repeated = notary.reapply(&lost, false).await.unwrap();
@@ -115,9 +141,11 @@ async fn check(steps: &[Step], kept: usize) -> Result<usize, String> {
         return Err(format!("a repetition wrote {repeated:?}"));
     }
 
-    let after = refusals(&restored).await;
+    let after = refusals(restored, artifacts).await;
     let mut regained = 0;
-    for (((what, then), (_, before)), (_, after)) in refusals(&old).await.into_iter().zip(before).zip(after) {
+    for (((what, then), (_, before)), (_, after)) in
+        refusals(old, artifacts).await.into_iter().zip(before).zip(after)
+    {
         if before && !after {
             return Err(format!("reapplying conferred trust: {what}"));
         }
@@ -129,30 +157,22 @@ async fn check(steps: &[Step], kept: usize) -> Result<usize, String> {
     Ok(regained)
 }
 
-async fn run(steps: &[Step]) -> World {
-    let mut world = World::new(false).await;
-    for step in steps {
-        world.step(step).await;
-    }
-    world
-}
-
 async fn log(world: &World) -> Vec<TransactionRecord> {
     let leaves = world.client.ledger(LEDGER).transactions(LogIndex::default(), None, true);
     let transaction = |leaf| if let LogRecord::Transaction(it) = leaf { Some(it) } else { None };
     leaves.try_collect::<Vec<_>>().await.unwrap().into_iter().filter_map(transaction).collect()
 }
 
-/// Whether each view is refused, under each policy, with and without break-glass.
-async fn refusals(world: &World) -> Vec<(String, bool)> {
+/// Whether each artifact is refused, under each policy, with and without break-glass.
+async fn refusals(world: &World, artifacts: &Artifacts) -> Vec<(String, bool)> {
     let mut all = Vec::new();
     for policy in POLICIES {
         let gate = Gate::new(&world.client, GatePolicy::parse(policy).unwrap(), LEDGER, None);
-        let report = gate.check(&VIEWS.map(|view| world.files.artifact(view)).to_vec().into()).await;
+        let report = gate.check(artifacts).await;
         assert!(report.failure.is_none(), "{:?}", report.failure);
-        for (view, decision) in VIEWS.iter().zip(&report.decisions) {
+        for decision in &report.decisions {
             for mode in [Enforcement::Enforce, Enforcement::BreakGlass] {
-                all.push((format!("{view:?} under {policy:?}, {mode:?}"), !decision.passes(mode)));
+                all.push((format!("{} under {policy:?}, {mode:?}", decision.name), !decision.passes(mode)));
             }
         }
     }

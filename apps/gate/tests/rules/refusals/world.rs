@@ -33,7 +33,7 @@ pub(super) const LEDGER: &str = "default";
 /// Long, so that a busy machine causes no failure.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-type Attempt = Result<(), Box<dyn Error>>;
+pub(super) type Attempt = Result<(), Box<dyn Error>>;
 
 pub(super) struct World {
     pub(super) files: Files,
@@ -89,7 +89,7 @@ impl World {
 
     /// Returns `None` if there is nothing to act on, such as a value to delete.
     pub(super) async fn step(&mut self, Step(actor, operation): &Step) -> Option<Execution> {
-        self.steps.push((*actor, Vec::new()));
+        self.begin(*actor);
         let before = self.before(operation).await;
         let result = self.execute(*actor, operation, before).await;
         let written = self.read_log().await;
@@ -97,7 +97,32 @@ impl World {
         Some(Execution { before, result, written })
     }
 
-    async fn execute(&mut self, actor: Actor, operation: &Operation, before: Before) -> Option<Attempt> {
+    /// Starts a step, which [`Self::read_log`] ends.
+    pub(super) fn begin(&mut self, actor: Actor) {
+        self.steps.push((actor, Vec::new()));
+    }
+
+    /// The block time after this duration.
+    pub(super) fn after(&self, duration: Duration) -> Micros {
+        Micros::new(clock::now().get() + u64::try_from((self.advanced + duration).as_micros()).unwrap())
+    }
+
+    pub(super) fn advance(&mut self, by: Duration) {
+        self.cluster.advance(by);
+        self.advanced += by;
+    }
+
+    /// Moves block time forward to that of a world that has performed more steps.
+    pub(super) fn catch_up(&mut self, later: &Self) {
+        self.advance(later.advanced - self.advanced);
+    }
+
+    pub(super) async fn execute(
+        &mut self,
+        actor: Actor,
+        operation: &Operation,
+        before: Before,
+    ) -> Option<Attempt> {
         let client = self.clients[&actor].clone();
         let ledger = client.ledger(LEDGER);
         let notary = Notary::new(ledger.clone());
@@ -119,7 +144,7 @@ impl World {
             Operation::Delete(_) if !before.has_value => return None,
             Operation::Delete(key) => commit(&ledger, Transaction::new().delete(key.in_ledger())).await,
             Operation::Erase(key, age) => {
-                let (write, _) = self.select(key, age).await?;
+                let (write, _) = self.select(key.in_ledger(), age).await?;
                 commit(&ledger, Transaction::new().erase(key.in_ledger(), write.revision)).await
             }
             Operation::Retention => self.retention(&ledger).await,
@@ -178,7 +203,7 @@ impl World {
             erased: None,
         };
         if let Operation::Erase(_, age) = operation
-            && let Some((write, is_last)) = self.select(key, *age).await
+            && let Some((write, is_last)) = self.select(key.in_ledger(), *age).await
         {
             let writer =
                 self.steps.iter().position(|(_, own)| own.iter().any(|(index, _)| *index == write.index));
@@ -188,9 +213,8 @@ impl World {
     }
 
     /// A value that is not erased yet, and whether it is the last one of its key.
-    async fn select(&self, key: Key, age: Age) -> Option<(HistoryEntry, bool)> {
-        let mut puts =
-            self.client.ledger(LEDGER).history(key.in_ledger()).oldest_first().all().await.unwrap();
+    pub(super) async fn select(&self, key: quorate_keys::Key, age: Age) -> Option<(HistoryEntry, bool)> {
+        let mut puts = self.client.ledger(LEDGER).history(key).oldest_first().all().await.unwrap();
         puts.retain(|write| write.kind == OpKind::Put);
         let last = puts.len().checked_sub(1)?;
         let position = if matches!(age, Age::Newest) { last } else { 0 };
@@ -198,7 +222,7 @@ impl World {
     }
 
     /// Notes the transactions of the last step, and returns their keys.
-    async fn read_log(&mut self) -> Vec<String> {
+    pub(super) async fn read_log(&mut self) -> Vec<String> {
         let mut keys = Vec::new();
         let ledger = self.client.ledger(LEDGER);
         let mut log = ledger.transactions(self.unread, None, false);
@@ -240,10 +264,8 @@ impl World {
             ledger.get(key.in_ledger(), ReadOptions::new()).await?.value.filter(|_| key.document().is_some());
         let bytes = current.map_or_else(|| value.bytes(key), |current| current.value.to_vec());
         let lifetime = Duration::from_secs(10);
-        let expiry = clock::now().get() + u64::try_from((self.advanced + lifetime).as_micros())?;
-        put(ledger, key, bytes, PutOptions::new().expires_at(Micros::new(expiry))).await?;
-        self.cluster.advance(lifetime);
-        self.advanced += lifetime;
+        put(ledger, key, bytes, PutOptions::new().expires_at(self.after(lifetime))).await?;
+        self.advance(lifetime);
         Ok(())
     }
 
@@ -299,7 +321,7 @@ fn rule(key: &KeyPair) -> Rule {
     Rule::key(&PublicKey::from_der(&key.subject_public_key_info()).unwrap())
 }
 
-async fn commit(ledger: &Ledger, transaction: Transaction) -> Attempt {
+pub(super) async fn commit(ledger: &Ledger, transaction: Transaction) -> Attempt {
     ledger.commit(transaction).await?;
     Ok(())
 }
