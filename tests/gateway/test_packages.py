@@ -40,7 +40,8 @@ def test_each_repository_has_its_policy(work, kind):
     assert "untrusted" in manager.install(local, refused=True)
     work.sh(f"quorate untrust '{manager.purl.format('app')}'; quorate authenticate {files['app']}", 4)
 
-    # A source package covers a file by its metadata, and a local one by its header. The range of gap does not cover it below.
+    # A source package covers a file by its metadata, and a local one by its header.
+    # The range of gap does not cover it below.
     named = manager.purl.partition("@")[0].format
     ranges = f"'{named('part-source')}@>=0.9|<1.1' '{named('gap-source')}@<0.9'"
     work.sh(f"quorate untrust '{manager.purl.format('tool-source')}' {ranges}")

@@ -11,6 +11,8 @@ use crate::decision::{Decision, Refusal, Rule};
 use crate::policy::{Action, ApprovalRule, AttestationRule, Components, GatePolicy};
 use crate::support::{Attested, Support};
 
+const EXPLAIN_ADVISORY: &str = "`quorate advisory show ID` shows why";
+
 /// Decides on one artifact. `support` can only help it to pass, so the default is safe if the policy asks for no approvals
 /// or attestations, and refuses otherwise.
 pub fn evaluate(policy: &GatePolicy, profile: &Profile, support: &Support) -> Decision {
@@ -44,7 +46,11 @@ pub(crate) fn needs_profile(review: &Review) -> bool {
 /// The refusals that no approval can outweigh. They stand even if the rest of the facts cannot be read.
 pub(crate) fn adverse_facts(policy: &GatePolicy, review: &Review, profile: Option<&Profile>) -> Vec<Refusal> {
     let name = &review.artifact.name;
-    let explain = format!("`quorate explain hash:{}` shows why", review.artifact.sha256);
+    // A digest without a record does not lead to the package URL that a range covers.
+    let explain = match review.decisive().advisory {
+        Some(_) => EXPLAIN_ADVISORY.to_owned(),
+        None => format!("`quorate explain hash:{}` shows why", review.artifact.sha256),
+    };
     if review.artifact.kind == Kind::Component {
         return Vec::from_iter(component_refusal(policy, name, review, None));
     }
@@ -124,7 +130,7 @@ fn component_refusal(
         let reason = format!("{} is {} ({reason})", review.role(), verdict.word());
         let explain = match (explain, advisory) {
             (Some(explain), _) => explain.to_owned(),
-            (None, Some(_)) => "`quorate advisory show ID` shows why".to_owned(),
+            (None, Some(_)) => EXPLAIN_ADVISORY.to_owned(),
             (None, None) => format!("`quorate explain hash:{key}` shows why"),
         };
         let refusal =

@@ -103,7 +103,7 @@ fn source_error(error: &SourceError) -> CliError {
         SourceError::InvalidRevision(_) => "name a commit, a branch, a tag, or a range such as v1.0..v1.1",
         SourceError::InvalidPackage(_) => "write pkg:TYPE/NAME@VERSION, such as pkg:pypi/six@1.16.0",
         SourceError::InvalidRange { .. } => {
-            "correct the range and keep it in quotes; docs/ranges.md lists the forms"
+            "correct the range and keep it in quotes; docs/version-ranges.md lists the forms"
         }
         SourceError::MissingPath(scheme) => &format!("write {scheme}://PATH"),
         SourceError::NothingFound(_) => {

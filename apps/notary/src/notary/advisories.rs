@@ -9,7 +9,6 @@ use quorate_keys::registry::RANGE;
 use super::handle::{BATCH, Notary};
 use super::histories::PAGE;
 use super::lookup::Lookup;
-use super::notarize::Claim;
 use super::write::Recorded;
 use crate::artifact::{Artifact, Kind};
 use crate::error::{AdvisoryError, Error};
@@ -191,10 +190,10 @@ impl Notary {
 pub(super) fn range_of(
     artifact: &Artifact,
     status: Status,
-    claim: &Claim,
+    attributes: &[(String, String)],
 ) -> Result<Option<AdvisoryRange>, AdvisoryError> {
     let attribute =
-        |name| claim.attributes.iter().rev().find(|(it, _)| it == name).map(|(_, value)| value.as_str());
+        |name| attributes.iter().rev().find(|(it, _)| it == name).map(|(_, value)| value.as_str());
     let (Kind::Package, Identity::Package(package)) = (artifact.kind, artifact.identity()) else {
         return Ok(None);
     };

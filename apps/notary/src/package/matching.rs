@@ -14,6 +14,11 @@ impl Package {
         self.normalized().0.index()
     }
 
+    /// Equal for any two URLs that can match. It tells apart the many scoped packages with one index name, such as `@*/core`.
+    pub(crate) fn scope(&self) -> String {
+        self.normalized().0.scope()
+    }
+
     /// Whether an untrust of `untrusted` applies to this package.
     ///
     /// The relation is reflexive but not symmetric: a URL without a subpath covers every subpath. An epoch or a distribution
@@ -139,6 +144,7 @@ mod tests {
                     let recorded = Package::parse(&other.to_string()).unwrap();
                     assert!(package.matches(&recorded), "{url} and {recorded}");
                     assert_eq!(package.index_name(), recorded.index_name());
+                    assert_eq!(package.scope(), recorded.scope());
                 }
             }
         }

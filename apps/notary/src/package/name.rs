@@ -111,6 +111,16 @@ impl Name {
         self.name.split(separators).filter(|word| !word.is_empty()).collect::<Vec<_>>().join("-")
     }
 
+    /// In these ecosystems, the empty namespace is a namespace like any other.
+    fn has_strict_namespace(&self) -> bool {
+        matches!(self.ecosystem.as_str(), "npm" | "hex")
+    }
+
+    /// The namespace if it must be equal for two names to match, and otherwise nothing.
+    pub(super) fn scope(&self) -> String {
+        if self.has_strict_namespace() { self.plain_namespace() } else { String::new() }
+    }
+
     fn shares_namespace(&self, other: &Self) -> bool {
         let [ours, theirs] = [self, other].map(Self::plain_namespace);
         let is_derived = |base: &str, derivative: &str| {
@@ -118,8 +128,7 @@ impl Name {
         };
         ours == theirs
             || match self.ecosystem.as_str() {
-                // In these ecosystems, the empty namespace is a namespace like any other.
-                "npm" | "hex" => false,
+                _ if self.has_strict_namespace() => false,
                 "oci" => (self.is_oci && ours.is_empty()) || (other.is_oci && theirs.is_empty()),
                 _ if ours.is_empty() || theirs.is_empty() => true,
                 "deb" => is_derived(&ours, &theirs) || is_derived(&theirs, &ours),

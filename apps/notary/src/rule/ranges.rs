@@ -55,7 +55,8 @@ pub(crate) struct AdvisoryFacts {
 
 #[derive(Debug, Default)]
 struct RangeList {
-    ranges: Vec<(AdvisoryRange, LogIndex)>,
+    /// By [scope](Package::scope), oldest first.
+    ranges: BTreeMap<String, Vec<(AdvisoryRange, LogIndex)>>,
     unreadable: Option<LogIndex>,
 }
 
@@ -69,7 +70,10 @@ impl RangeList {
                 Content::Erased { at } => *at,
                 Content::Put { value, .. } => match AdvisoryRange::read_all(value) {
                     Some(ranges) => {
-                        list.ranges.extend(ranges.into_iter().map(|range| (range, write.index)));
+                        for stated in ranges {
+                            let scope = stated.range.package().scope();
+                            list.ranges.entry(scope).or_default().push((stated, write.index));
+                        }
                         continue;
                     }
                     None => write.index,
@@ -120,7 +124,10 @@ impl Ranges {
                 continue;
             };
             cover.unreadable.extend(list.unreadable.map(|index| (package.clone(), index)));
-            for (stated, index) in &list.ranges {
+            if list.ranges.is_empty() {
+                continue;
+            }
+            for (stated, index) in list.ranges.get(&package.scope()).into_iter().flatten() {
                 let coverage = stated.range.coverage(package);
                 if coverage == Coverage::Outside || self.lifted_at(stated, *index, needs).is_some() {
                     continue;
@@ -150,7 +157,8 @@ impl Ranges {
         advisory: Option<&str>,
         needs: &mut BTreeSet<String>,
     ) -> Vec<StatedRange> {
-        let ranges = known(&self.lists, key, needs).into_iter().flat_map(|list| &list.ranges);
+        let ranges =
+            known(&self.lists, key, needs).into_iter().flat_map(|list| list.ranges.values().flatten());
         let wanted = ranges.filter(|(stated, _)| advisory.is_none_or(|id| stated.advisory == id));
         let state = |(stated, index): &(AdvisoryRange, LogIndex)| StatedRange {
             stated: stated.clone(),

@@ -45,6 +45,15 @@ async fn a_range_covers_later_records_until_it_is_withdrawn_and_confers_no_trust
 }
 
 #[tokio::test]
+async fn a_version_with_a_comma_can_be_notarized_and_untrusted() {
+    let fixture = Fixture::new().await;
+    fixture.notarize("pkg:brew/x@1.2,345").await;
+    assert_eq!(fixture.verdicts("pkg:brew/x@1.2,345").await, [Verdict::Trusted]);
+    fixture.untrust("pkg:brew/x@1.2,345").await;
+    assert_eq!(fixture.verdicts("pkg:brew/x@1.2,345").await, [Verdict::Untrusted]);
+}
+
+#[tokio::test]
 async fn a_stored_url_that_lost_its_epoch_does_not_refuse_a_fixed_package() {
     let fixture = Fixture::new().await;
     fixture.write("fixed.json", &sbom("pkg:rpm/almalinux/ssl@3.0.7-27?epoch=1", &"ab".repeat(32)));
