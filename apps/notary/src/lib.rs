@@ -63,9 +63,10 @@ pub use verdict::{Outcome, Verdict};
 pub use {
     error::{AdvisoryError, Error, GitError, ImageError, SourceError},
     notary::{
-        AdvisoryState, ImportOptions, Imported, Authentication, Claim, Endorsement, Filter, Finding, Inspection, ListedRecord, Lookup, Migration,
-        NotarizeOptions, Notary, Reapplied, Recorded, Records, Requirements, Retractable, Retracted,
-        RetractedCounts, RetractionPlan, RetrustPolicy, Withdrawn, receipt_file,
+        AdvisoryState, Authentication, Claim, Endorsement, Filter, Finding, ImportOptions, Imported,
+        Inspection, ListedRecord, Lookup, Migration, NotarizeOptions, Notary, Reapplied, Recorded, Records,
+        Requirements, Retractable, Retracted, RetractedCounts, RetractionPlan, RetrustPolicy, Withdrawn,
+        receipt_file,
     },
     observer::{Notice, Observer, Skipped, Stage},
     rule::{Advisory, AdvisoryChange},
