@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use quorate_client::TreeSize;
 use quorate_keys::registry::{ATTESTATION_DOCUMENT, SBOM};
 use quorate_notary::{Artifact, Identity, Package, Sbom, StoredFile};
 use sha2::{Digest as _, Sha256};
@@ -12,7 +13,7 @@ use sha2::{Digest as _, Sha256};
 use crate::cell::Cell;
 use crate::database::Database;
 use crate::error::Error;
-use crate::index::{Indexed, Writer};
+use crate::index::{self, Indexed, Writer};
 use crate::rows::Row;
 use crate::schema::{DOCUMENTS, SBOM_COMPONENTS};
 
@@ -72,6 +73,17 @@ pub(crate) async fn refresh(
     database.insert(&DOCUMENTS, &[derived.document]).await?;
     database.insert(&SBOM_COMPONENTS, &derived.components).await?;
     index.replace(database, document, derived.indexed).await
+}
+
+/// Builds the index again from the documents in the copy. Must be called in a transaction.
+pub(crate) async fn rebuild_index(database: &mut Database, size: TreeSize) -> Result<(), Error> {
+    index::reset(database).await?;
+    let mut writer = Writer::default();
+    for document in names(database).await? {
+        let indexed = derive(database, &document).await?.indexed;
+        writer.replace(database, &document, indexed).await?;
+    }
+    writer.finish(database, size).await
 }
 
 pub(crate) async fn derive(database: &mut Database, document: &str) -> Result<Derived, Error> {

@@ -83,7 +83,7 @@ impl Mirror {
         let mut status = self.status_or_create().await?;
         if !index::is_current(&mut self.database, status.tree.size()).await? {
             self.database.begin_write().await?;
-            index::rebuild(&mut self.database, status.tree.size()).await?;
+            documents::rebuild_index(&mut self.database, status.tree.size()).await?;
             self.database.run("COMMIT").await?;
             status = Status::read(&mut self.database).await?;
         }

@@ -11,5 +11,5 @@ mod store;
 mod term;
 
 pub(crate) use outline::{DocumentKind, Indexed, Outline};
-pub(crate) use store::{Audit, Writer, components, is_current, outlines, rebuild};
+pub(crate) use store::{Audit, Writer, components, is_current, outlines, reset};
 pub(crate) use term::Term;

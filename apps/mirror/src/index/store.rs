@@ -10,7 +10,6 @@ use super::outline::{Indexed, Outline, read_definition, read_entries, terms};
 use super::term::Term;
 use crate::cell::Cell;
 use crate::database::Database;
-use crate::documents;
 use crate::error::Error;
 use crate::rows::Row;
 use crate::schema::{IDENTITIES, INDEX_STATUS, OUTLINES, TERMS};
@@ -39,8 +38,8 @@ fn status(size: TreeSize) -> Row {
     vec![Cell::Integer(INDEX_FORMAT), Cell::number(size.get())]
 }
 
-/// Builds the index from the documents in the copy. Must be called in a transaction.
-pub(crate) async fn rebuild(database: &mut Database, size: TreeSize) -> Result<(), Error> {
+/// Replaces the index with empty tables. Must be called in a transaction.
+pub(crate) async fn reset(database: &mut Database) -> Result<(), Error> {
     // An earlier release may have erased a document whose components the old tables still hold.
     if database.has_table(INDEX_STATUS.name).await? {
         database.run("UPDATE copy_status SET needs_purge = 1").await?;
@@ -49,13 +48,7 @@ pub(crate) async fn rebuild(database: &mut Database, size: TreeSize) -> Result<(
         let create = database.dialect().create_table(&table);
         database.run(&format!("DROP TABLE IF EXISTS {}; {create}", table.name)).await?;
     }
-    database.run(&database.dialect().index_histories()).await?;
-    let mut writer = Writer::default();
-    for document in documents::names(database).await? {
-        let indexed = documents::derive(database, &document).await?.indexed;
-        writer.replace(database, &document, indexed).await?;
-    }
-    writer.finish(database, size).await
+    database.run(&database.dialect().index_histories()).await
 }
 
 impl Writer {

@@ -6,8 +6,7 @@ use quorate_notary::{Assessment, Identity, Package, Review};
 use serde_json::Value;
 
 use crate::exchange::{Exchange, Outcome, Stop};
-use crate::lookup::Lookup;
-use crate::records::artifact;
+use crate::lookup::{Lookup, artifact};
 use crate::shapes::{millis, object};
 
 /// Returns the ranges of a package, of some keys, or that the index of an advisory leads to; or the pending reads.

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use quorate_core::entry::OpKind;
 use quorate_core::position::Revision;
-use quorate_notary::StoredFile;
 use quorate_notary::rule::{Content, Facts, Needs, ParsedFile, Write};
+use quorate_notary::{Artifact, Identity, StoredFile};
 use quorate_verifier::{Entry, HistoryEntry, KeyState};
 use serde_json::Value;
 
@@ -194,4 +194,13 @@ fn past_write(entry: &HistoryEntry, is_current: bool) -> Write {
         None => Content::Delete,
     };
     Write { index: entry.index, revision: entry.revision, time: entry.time, content }
+}
+
+/// The artifact that a question names.
+pub(crate) fn artifact(identity: &str) -> Outcome<Artifact> {
+    match Identity::parse(identity) {
+        Some(Identity::Digest(digest)) => Ok(Artifact::from_hash(digest)),
+        _ => Artifact::from_url(identity)
+            .ok_or_else(|| Stop::input("this is not a package URL: expected pkg:TYPE/NAME@VERSION")),
+    }
 }

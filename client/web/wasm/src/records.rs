@@ -2,12 +2,12 @@
 
 use quorate_gate::{Enforcement, GatePolicy, Refusal, Support, evaluate};
 use quorate_notary::rule::{AdvisoryRange, Concern, Contents, Facts, Judgement, Origin, Profile, Slot};
-use quorate_notary::{Artifact, Assessment, Identity, Record, Size, StoredFile, Verdict};
+use quorate_notary::{Assessment, Identity, Record, Size, StoredFile, Verdict};
 use serde_json::Value;
 
-use crate::exchange::{Exchange, Outcome, Stop};
+use crate::exchange::{Exchange, Outcome};
 use crate::incidents::causes;
-use crate::lookup::Lookup;
+use crate::lookup::{Lookup, artifact};
 use crate::shapes::{base64, object};
 
 /// Takes the key and, if there is one, the value. Returns the `Assessment` of `client/web/src/record.ts`.
@@ -64,14 +64,6 @@ pub(crate) fn examine(exchange: &Exchange, lookup: &mut Lookup) -> Outcome<Value
         },
         sboms: attached_sboms(&profile, &lookup.files)
     }})
-}
-
-pub(crate) fn artifact(identity: &str) -> Outcome<Artifact> {
-    match Identity::parse(identity) {
-        Some(Identity::Digest(digest)) => Ok(Artifact::from_hash(digest)),
-        _ => Artifact::from_url(identity)
-            .ok_or_else(|| Stop::input("this is not a package URL: expected pkg:TYPE/NAME@VERSION")),
-    }
 }
 
 /// The write that stated the deciding version range, or that may have stated one and cannot be read.
