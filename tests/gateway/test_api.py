@@ -142,7 +142,7 @@ def test_schemathesis_finds_nothing(work, api, pytestconfig):
     settings = """
         [[operations]]
         include-operation-id = ["gate", "notarize", "untrust"]
-        checks.positive_data_acceptance.expected-statuses = ["2xx", "400", "401", "403", "404"]
+        checks.positive_data_acceptance.expected-statuses = ["2xx", "400", "401", "403", "404", "409"]
     """
     work.write("schemathesis.toml", settings.encode())
     work.sh(f"{run} --phases examples,coverage")

@@ -194,17 +194,17 @@ pub(super) fn range_of(
 ) -> Result<Option<AdvisoryRange>, AdvisoryError> {
     let attribute =
         |name| attributes.iter().rev().find(|(it, _)| it == name).map(|(_, value)| value.as_str());
+    let id = attribute(Record::ADVISORY);
+    id.map(check_id).transpose()?;
     let (Kind::Package, Identity::Package(package)) = (artifact.kind, artifact.identity()) else {
         return Ok(None);
     };
-    let id = attribute(Record::ADVISORY);
     let range = match (package.range()?, id) {
         (Some(range), _) => range,
         (None, Some(_)) => PackageRange::new(&package, package.version())?,
         (None, None) => return Ok(None),
     };
     let advisory = id.map_or_else(|| default_id(&range, status), str::to_owned);
-    check_id(&advisory)?;
     let reason =
         attribute(Record::REASON).unwrap_or_default().chars().take(AdvisoryRange::MAX_REASON_CHARS).collect();
     let stated = AdvisoryRange { advisory, range, status, modified: None, reason };
