@@ -15,6 +15,7 @@ mod images;
 mod kubernetes;
 mod mirror;
 mod monitor;
+mod reader;
 mod secrets;
 mod service;
 mod webhook;

@@ -330,7 +330,7 @@ impl Content {
                 Err(Refusal::new(Rule::Failed, reference, reason, next))
             }
             (Some(_), Some(id)) => Ok(vec![Artifact::new(reference.clone(), Kind::Image, id)]),
-            (Some(gate), None) => match gate.read(reference, &secrets, &mut resolved).await {
+            (Some(gate), None) => match gate.reader.read(reference, &secrets, &mut resolved).await {
                 Ok(found) => Ok(found.artifacts),
                 Err(error) => Err(unreadable(reference, &error)),
             },

@@ -105,7 +105,7 @@ impl Call<'_> {
 
     async fn pin_one(&self, kind: &str, image: &ImageUse<'_>, secrets: &PullSecrets<'_>) -> Option<Value> {
         let tag = RegistryImage::parse(image.reference).ok().filter(|it| it.digest().is_none())?;
-        let digest = timeout_at(self.deadline, self.images.resolve(&tag, secrets)).await.ok()?.ok()?;
+        let digest = timeout_at(self.deadline, self.images.reader.resolve(&tag, secrets)).await.ok()?.ok()?;
         let path = format!("{}{}", spec_pointer(kind), image.pointer());
         Some(json!({"op": "replace", "path": path, "value": format!("{}@sha256:{digest}", image.reference)}))
     }
