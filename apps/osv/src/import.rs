@@ -112,7 +112,8 @@ async fn consider(notary: &Notary, batch: Batch, candidates: &mut Candidates<'_>
         let mut is_followed = state.modified.is_some();
         // Selected releases accumulate, until a withdrawal lets the user choose again.
         if is_followed && !state.ecosystems.is_empty() && candidates.selection.limits(record) {
-            is_followed = notary.advisory(&record.id).await?.iter().any(|range| range.lifted_at.is_none());
+            let ranges = notary.indexed_advisory(&record.id).await?;
+            is_followed = ranges.iter().any(|range| range.lifted_at.is_none());
         }
         candidates.add(record, is_followed.then_some(state.ecosystems.as_slice()));
     }

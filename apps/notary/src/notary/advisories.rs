@@ -9,6 +9,7 @@ use quorate_keys::registry::RANGE;
 use super::handle::{BATCH, Notary};
 use super::histories::PAGE;
 use super::lookup::Lookup;
+use super::replay::transaction_key;
 use super::write::Recorded;
 use crate::artifact::{Artifact, Kind};
 use crate::error::{AdvisoryError, Error};
@@ -54,13 +55,20 @@ impl<'a> Additions<'a> {
 
 impl Notary {
     /// The ranges that an advisory has ever had, oldest first. It is empty if the ledger does not know the id.
+    ///
+    /// This reads all ranges of the ledger, because a principal that may not write the advisory's index can add one to any package.
     pub async fn advisory(&self, id: &str) -> Result<Vec<StatedRange>, Error> {
-        self.find_advisory(&mut Lookup::new(self).quiet(), id).await
+        Ok(self.scan_advisory(id).await?.0)
+    }
+
+    /// The ranges of an advisory in the packages that its index names. Unlike [`Notary::advisory`], this takes only a few reads.
+    pub async fn indexed_advisory(&self, id: &str) -> Result<Vec<StatedRange>, Error> {
+        Lookup::new(self).quiet().complete(|facts| facts.advisory(id)).await
     }
 
     /// Passes all ranges of the ledger to `each`, a page at a time, including those that are lifted.
     pub async fn ranges(&self, each: impl FnMut(Vec<StatedRange>)) -> Result<(), Error> {
-        self.scan_ranges(None, each).await
+        self.scan_ranges(None, each).await.map(drop)
     }
 
     /// The ranges that name a package, at any version, including those that are lifted.
@@ -71,21 +79,15 @@ impl Notary {
         Ok(ranges)
     }
 
-    /// Lifts all ranges of an advisory, and returns them. If none is in force, it writes nothing. It confers no trust, and needs the
-    /// right to lift.
-    pub async fn withdraw_advisory(&self, id: &str, reason: &str) -> Result<Vec<StatedRange>, Error> {
-        let mut lookup = Lookup::new(self).quiet();
-        let mut ranges = self.find_advisory(&mut lookup, id).await?;
-        ranges.retain(|it| it.lifted_at.is_none());
-        // A principal that may not write the index can have added ranges elsewhere.
+    /// Lifts all ranges of an advisory, and returns them, or `None` if the ledger does not know the id. If none is in force, it
+    /// writes nothing. It confers no trust, and needs the right to lift.
+    pub async fn withdraw_advisory(&self, id: &str, reason: &str) -> Result<Option<Vec<StatedRange>>, Error> {
+        let (mut ranges, read) = self.scan_advisory(id).await?;
         if ranges.is_empty() {
-            self.scan_ranges(Some(id), |page| {
-                ranges.extend(page.into_iter().filter(|it| it.lifted_at.is_none()))
-            })
-            .await?;
+            return Ok(None);
         }
-        let Some(last) = ranges.iter().map(|it| it.index.get()).max() else { return Ok(ranges) };
-        let read = lookup.checkpoint.map_or(0, |it| it.checkpoint().size.get());
+        ranges.retain(|it| it.lifted_at.is_none());
+        let Some(last) = ranges.last().map(|it| it.index.get()) else { return Ok(Some(ranges)) };
         let decision = Decision {
             advisory: id.to_owned(),
             lifts: Lifts::Before(read.max(last + 1)),
@@ -94,7 +96,7 @@ impl Notary {
         };
         let committed = self.commit_lift(put_decision(Transaction::new(), &decision), id).await?;
         ranges.iter_mut().for_each(|it| it.lifted_at = Some(committed.index));
-        Ok(ranges)
+        Ok(Some(ranges))
     }
 
     pub(super) async fn commit_lift(&self, transaction: Transaction, id: &str) -> Result<Committed, Error> {
@@ -104,28 +106,30 @@ impl Notary {
         }
     }
 
-    async fn find_advisory(&self, lookup: &mut Lookup, id: &str) -> Result<Vec<StatedRange>, Error> {
-        let mut ranges = lookup.complete(|facts| facts.advisory(id)).await?;
-        if ranges.is_empty() {
-            self.scan_ranges(Some(id), |page| ranges.extend(page)).await?;
-        }
+    /// The ranges of an advisory, oldest first, and the log size up to which they are complete.
+    async fn scan_advisory(&self, id: &str) -> Result<(Vec<StatedRange>, u64), Error> {
+        let mut ranges = Vec::new();
+        let read = self.scan_ranges(Some(id), |page| ranges.extend(page)).await?;
         ranges.sort_by_key(|it| it.index);
-        Ok(ranges)
+        Ok((ranges, read))
     }
 
+    /// Returns the log size up to which it has passed every range; 0 if reads are not verified.
     async fn scan_ranges(
         &self,
         id: Option<&str>,
         mut each: impl FnMut(Vec<StatedRange>),
-    ) -> Result<(), Error> {
+    ) -> Result<u64, Error> {
         let query = Query::Prefix(RANGE.prefix().into());
         let mut scan = self.ledger.scan(query, self.read_options).with_absent().page_size(PAGE);
+        let mut read = None;
         while let Some(page) = scan.next_page().await? {
+            read.get_or_insert(page.checkpoint.as_ref().map_or(0, |it| it.checkpoint().size.get()));
             let mut lookup = Lookup::new(self).quiet();
             let keys = lookup.add_scanned(page).await?;
             each(lookup.complete(|facts| facts.ranges_of(&keys, id)).await?);
         }
-        Ok(())
+        Ok(read.unwrap_or(0))
     }
 
     /// Writes ranges that were typed by hand. They are written even if they are in force, so that they depend on no other
@@ -134,16 +138,24 @@ impl Notary {
         &self,
         ranges: Vec<(Artifact, AdvisoryRange)>,
         recorded: &mut Recorded,
+        idempotency_key: Option<&[u8]>,
     ) -> Result<(), Error> {
-        let is_first = !ranges.is_empty() && self.has_no_ranges().await?;
+        let mut is_first = !ranges.is_empty() && self.has_no_ranges().await?;
         let (artifacts, ranges): (Vec<_>, Vec<_>) = ranges.into_iter().unzip();
         let total = recorded.places.len() + ranges.len();
         let mut digests = artifacts.iter().map(|artifact| artifact.sha256);
-        for batch in batches(&ranges) {
+        for (number, batch) in batches(&ranges).enumerate() {
             let additions = Additions::of(batch);
+            let key = idempotency_key.map(|key| transaction_key(key, recorded.places.len()));
             let incomplete =
                 |error| Error::Incomplete { recorded: recorded.places.len(), total, source: Box::new(error) };
-            let committed = self.commit_indexed(&additions).await.map_err(incomplete)?;
+            let committed = self.commit_indexed(&additions, key.as_deref()).await.map_err(incomplete)?;
+            if number == 0 && committed.known && key.is_some() {
+                is_first = match self.before(committed.index) {
+                    Some(earlier) => earlier.has_no_ranges().await?,
+                    None => true,
+                };
+            }
             let revisions: BTreeMap<_, _> = additions.0.keys().zip(committed.revisions.clone()).collect();
             for (stated, digest) in batch.iter().zip(&mut digests) {
                 let revision = revisions[&AdvisoryRange::key(stated.range.package()).to_string()];
@@ -160,7 +172,11 @@ impl Notary {
     }
 
     /// Commits ranges together with the index that leads from their ids to them.
-    pub(super) async fn commit_indexed(&self, additions: &Additions<'_>) -> Result<Committed, Error> {
+    pub(super) async fn commit_indexed(
+        &self,
+        additions: &Additions<'_>,
+        idempotency_key: Option<&[u8]>,
+    ) -> Result<Committed, Error> {
         let mut by_id = BTreeMap::<&str, BTreeSet<&PackageRange>>::new();
         for stated in additions.0.values().flatten() {
             by_id.entry(&stated.advisory).or_default().insert(&stated.range);
@@ -169,9 +185,16 @@ impl Notary {
             let ranges = ranges.into_iter().cloned().collect();
             put_decision(transaction, &Decision { advisory: id.to_owned(), ranges, ..Decision::default() })
         });
-        Ok(match self.ledger.commit(indexed).await {
-            // A login in a hardened cluster can untrust, but cannot write a privileged key.
-            Err(error) if error.needs_signature() => self.ledger.commit(additions.transaction()).await?,
+        let commit = |transaction| {
+            self.ledger.commit(idempotency_key.into_iter().fold(transaction, Transaction::idempotency_key))
+        };
+        Ok(match commit(indexed).await {
+            // A login in a hardened cluster can untrust, but cannot write a privileged key. Its repetition has no index either.
+            Err(error)
+                if error.needs_signature() || matches!(error, ClientError::IdempotencyKeyReused { .. }) =>
+            {
+                commit(additions.transaction()).await?
+            }
             result => result?,
         })
     }

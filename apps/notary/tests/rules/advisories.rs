@@ -37,11 +37,29 @@ async fn a_range_covers_later_records_until_it_is_withdrawn_and_confers_no_trust
         .await;
     assert!(matches!(lifting, Err(Error::Advisory(AdvisoryError::RangeNotTrustable(_)))));
     let id = &first.ranges[0].advisory;
-    assert_eq!(fixture.notary.withdraw_advisory(id, "false alarm").await.unwrap().len(), 1);
-    assert!(fixture.notary.withdraw_advisory(id, "again").await.unwrap().is_empty());
+    assert_eq!(fixture.notary.withdraw_advisory(id, "false alarm").await.unwrap().unwrap().len(), 1);
+    assert_eq!(fixture.notary.withdraw_advisory(id, "again").await.unwrap(), Some(Vec::new()));
+    assert_eq!(fixture.notary.withdraw_advisory("OTHER", "typo").await.unwrap(), None);
     assert_eq!(fixture.verdicts(packages).await, [trusted, unknown, unknown, unknown, unknown]);
     fixture.untrust("pkg:npm/x@<1.2.0").await;
     assert_eq!(fixture.verdicts("pkg:npm/x@1.1.0").await, [untrusted]);
+}
+
+#[tokio::test]
+async fn an_advisory_includes_the_ranges_that_its_index_does_not_name() {
+    let fixture = Fixture::new().await;
+    let indexed = fixture.untrust("pkg:npm/x@<1.2.0").await.ranges.remove(0);
+    let id = &indexed.advisory;
+    // A builder writes only the key of the package.
+    let added = serde_json::to_string(&[&indexed]).unwrap().replace("pkg:npm/x", "pkg:npm/y");
+    let key = AdvisoryRange::key(&Package::parse("pkg:npm/y").unwrap()).to_string();
+    fixture.commit(Transaction::new().put(key, added)).await;
+    assert_eq!(fixture.verdicts("pkg:npm/y@1.0.0").await, [Verdict::Untrusted]);
+
+    assert_eq!(fixture.notary.indexed_advisory(id).await.unwrap().len(), 1);
+    assert_eq!(fixture.notary.advisory(id).await.unwrap().len(), 2);
+    assert_eq!(fixture.notary.withdraw_advisory(id, "wrong").await.unwrap().unwrap().len(), 2);
+    assert_eq!(fixture.verdicts("pkg:npm/x@1.0.0 pkg:npm/y@1.0.0").await, [Verdict::Unknown; 2]);
 }
 
 #[tokio::test]

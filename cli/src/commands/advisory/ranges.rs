@@ -104,10 +104,8 @@ pub(super) async fn show(session: &Session, id: &str) -> Result<Exit, CliError> 
 }
 
 pub(super) async fn withdraw(session: &Session, id: &str, reason: &str) -> Result<Exit, CliError> {
-    let ranges = distinct(session.notary().withdraw_advisory(id, reason).await?);
-    if ranges.is_empty() {
-        known_ranges(session, id).await?;
-    }
+    let lifted = session.notary().withdraw_advisory(id, reason).await?;
+    let ranges = distinct(lifted.ok_or_else(|| unknown_advisory(session, id))?);
     let document = Document { ledger: &session.ledger_name, advisory: id, ranges, tail: None };
     session.output.result("advisory_withdrawal", &document, |Document { ledger, ranges, .. }| {
         let id = text::line(id);
@@ -125,12 +123,16 @@ pub(super) async fn withdraw(session: &Session, id: &str, reason: &str) -> Resul
 async fn known_ranges(session: &Session, id: &str) -> Result<Vec<StatedRange>, CliError> {
     let ranges = session.notary().advisory(id).await?;
     if ranges.is_empty() {
-        return Err(CliError::not_found(
-            format!("the ledger {} has no range of the advisory {}", session.ledger_name, text::line(id)),
-            "check --ledger; `quorate advisory list PACKAGE` shows the IDs, which may differ from the CVE",
-        ));
+        return Err(unknown_advisory(session, id));
     }
     Ok(ranges)
+}
+
+fn unknown_advisory(session: &Session, id: &str) -> CliError {
+    CliError::not_found(
+        format!("the ledger {} has no range of the advisory {}", session.ledger_name, text::line(id)),
+        "check --ledger; `quorate advisory list PACKAGE` shows the IDs, which may differ from the CVE",
+    )
 }
 
 /// A range selects every version of its package, so the list has all that could overlap it.
