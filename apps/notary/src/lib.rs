@@ -40,6 +40,7 @@ mod record;
 pub mod rule;
 #[cfg(feature = "sbom")]
 mod sbom;
+mod shell;
 #[cfg(feature = "client")]
 mod source;
 mod stored_file;
@@ -53,6 +54,7 @@ pub use record::{Record, Size, Status};
 pub use rule::{Assessment, Background, Review, TrustedRecord};
 #[cfg(feature = "sbom")]
 pub use sbom::{Dependencies, Sbom, SbomError};
+pub use shell::shell_word;
 #[cfg(feature = "repositories")]
 pub use source::RepositoryPlace;
 #[cfg(feature = "images")]

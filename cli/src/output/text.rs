@@ -4,6 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_client::{CertifiedCheckpoint, KeyState};
 pub(crate) use quorate_core::display::{count, key, line, lines, shorten, thousands};
+pub(crate) use quorate_notary::shell_word;
 
 /// `certified at size 26 by node/1, node/2`.
 pub(crate) fn certified_by(certified: &CertifiedCheckpoint) -> String {
@@ -51,26 +52,4 @@ pub(crate) fn base64(bytes: &[u8]) -> String {
 /// What is said when a limit has cut a list off.
 pub(crate) fn cut_off(shown: usize, thing: &str) -> String {
     format!("only {} shown, and there are more: raise --limit, or leave it out for all", count(shown, thing))
-}
-
-/// A word for the shell.
-pub(crate) fn shell_word(word: &str) -> String {
-    let is_plain = |c: char| c.is_alphanumeric() || "/._-+:@%,".contains(c);
-    if !word.is_empty() && word.chars().all(is_plain) {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', r"'\''"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_word_for_the_shell_is_quoted_where_it_must_be() {
-        assert_eq!(shell_word("cluster/node-1"), "cluster/node-1");
-        assert_eq!(shell_word("my cluster"), "'my cluster'");
-        assert_eq!(shell_word("it's $HOME"), r"'it'\''s $HOME'");
-        assert_eq!(shell_word(""), "''");
-    }
 }

@@ -9,7 +9,7 @@ use quorate_notary::{Assessment, Identity, Kind, Review, Status};
 use quorate_time::rfc3339;
 
 use super::report::{Affected, Cause, Exemption, Finding, Impact, ListedIn, Unreadable};
-use super::subject::{Match, Selection, withdrawn_records};
+use super::subject::{Match, Selection};
 use super::survey::{Summary, Survey};
 use crate::index::Outline;
 
@@ -172,7 +172,8 @@ fn finding(review: &Review, matched: &Match) -> Finding {
         status: if is_exempt { "exempt" } else { verdict.word() },
         stopped: verdict.is_withdrawn(),
         incomparable: matched.is_incomparable,
-        causes: withdrawn_records(review)
+        causes: review
+            .withdrawn_records()
             .map(|it| of_record(review, it))
             .chain(review.advisories.iter().map(of_range))
             .collect(),

@@ -5,7 +5,7 @@ use std::fmt;
 
 use quorate_client::Hash;
 use quorate_notary::rule::Profile;
-use quorate_notary::{Assessment, Coverage, Identity, Package, PackageRange, RangeError, Review};
+use quorate_notary::{Coverage, Identity, Package, PackageRange, RangeError, Review};
 
 use crate::index::Term;
 
@@ -199,16 +199,10 @@ impl<'a> Selection<'a> {
             }
         }
         if self.subjects.is_empty() {
-            found.extend(withdrawn_records(review).map(|it| (false, it.withdrawn_as.clone())));
+            found.extend(review.withdrawn_records().map(|it| (false, it.withdrawn_as.clone())));
         }
         let (is_incomparable, identity) =
             found.into_iter().min_by_key(|(is_incomparable, _)| *is_incomparable)?;
         Some(Match { identity, is_incomparable, subjects })
     }
-}
-
-/// The withdrawals that a record or a damaged key causes, as opposed to a range.
-pub(super) fn withdrawn_records(review: &Review) -> impl Iterator<Item = &Assessment> {
-    let all = [&review.own].into_iter().chain(&review.withdrawal);
-    all.filter(|it| it.verdict.is_withdrawn() && it.advisory.is_none())
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures::{StreamExt as _, TryStreamExt as _};
 use quorate_client::{
     CertifiedCheckpoint, Entry, HistoryEntry, KeyState, LogIndex, OpKind, OperationRecord, Query, Revision,
-    Value,
+    ScanPage, Value,
 };
 use quorate_keys::Family;
 use quorate_keys::registry::{ADVISORY, DIGEST_ALIAS, NAME_ALIAS, RANGE, RETRACTIONS};
@@ -31,6 +31,15 @@ pub(super) struct Current {
     pub(super) entries: BTreeMap<String, Entry>,
     /// The newest checkpoint of any read; `None` if reads were not verified.
     pub(super) checkpoint: Option<Arc<CertifiedCheckpoint>>,
+}
+
+impl Current {
+    /// Adds a page of a scan. A key that is not UTF-8 is left out, because no rule reads one.
+    pub(super) fn add_page(&mut self, page: ScanPage) {
+        let named = |entry: Entry| Some((str::from_utf8(&entry.key).ok()?.to_owned(), entry));
+        self.entries.extend(page.entries.into_iter().filter_map(named));
+        self.checkpoint = newest(self.checkpoint.take(), page.checkpoint);
+    }
 }
 
 /// The part of a history that has been read, newest first, and the transaction of the write before it.
@@ -125,9 +134,7 @@ impl Notary {
             if page.checkpoint.is_none() || count >= limit {
                 return Ok(None);
             }
-            let named = |entry: Entry| Some((str::from_utf8(&entry.key).ok()?.to_owned(), entry));
-            all.entries.extend(page.entries.into_iter().filter_map(named));
-            all.checkpoint = newest(all.checkpoint, page.checkpoint);
+            all.add_page(page);
         }
         Ok(Some(all))
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures::{StreamExt as _, TryStreamExt as _};
-use quorate_client::{Bytes, CertifiedCheckpoint, Entry, Hash, Query, Revision, ScanPage, Value};
+use quorate_client::{Bytes, CertifiedCheckpoint, Hash, Query, Revision, ScanPage, Value};
 use quorate_keys::registry::ATTESTATION;
 
 use super::handle::Notary;
@@ -125,8 +125,9 @@ impl Lookup {
         let artifacts = reviews.iter().map(|review| &review.artifact);
         let is_new = |it: &&Artifact| it.kind == Kind::File && !self.other_digests.contains_key(&it.sha256);
         let files: Vec<Artifact> = artifacts.clone().filter(is_new).cloned().collect();
-        let scans: usize =
-            artifacts.filter(|it| it.kind != Kind::Component).map(|it| 1 + it.aliases.len()).sum();
+        // A webhook keeps its decisions on images until something that it read changes, so it must not read the whole index.
+        let scanned = artifacts.filter(|it| !matches!(it.kind, Kind::Component | Kind::Image));
+        let scans: usize = scanned.map(|it| 1 + it.aliases.len()).sum();
         if self.index.is_none() && (!files.is_empty() || scans >= MIN_LISTED_KEYS) {
             let bytes: u64 = files.iter().map(|file| file.size).sum();
             let hashing = usize::try_from(bytes / BYTES_PER_LISTED_KEY).unwrap_or(usize::MAX / 2);
@@ -161,11 +162,8 @@ impl Lookup {
 
     /// Adds the keys of a page of a scan, so that they are not read again, and returns them.
     pub(super) async fn add_scanned(&mut self, page: ScanPage) -> Result<Vec<String>, Error> {
-        let named = |entry: Entry| Some((str::from_utf8(&entry.key).ok()?.to_owned(), entry));
-        let current = Current {
-            entries: page.entries.into_iter().filter_map(named).collect(),
-            checkpoint: page.checkpoint,
-        };
+        let mut current = Current::default();
+        current.add_page(page);
         let histories = self.notary.read_histories(&current, |_, _| false).await?;
         let keys = histories.keys().cloned().collect();
         histories.into_iter().for_each(|(key, history)| self.facts.add_history(&key, history));

@@ -13,6 +13,7 @@ use super::view::View;
 use crate::artifact::Artifact;
 use crate::identity::Identity;
 use crate::record::Record;
+use crate::shell::shell_word;
 use crate::verdict::Verdict;
 
 /// A verdict and the record on which it is based.
@@ -145,11 +146,11 @@ impl Assessment {
         // Retracting the transaction of a range would also remove the others that were imported with it.
         match (self.unreadable, &self.withdrawn_as, &self.advisory) {
             (Some(_), Some(package), _) => {
-                return Some(format!("quorate retract {} --erased", quote(&package.to_string())));
+                return Some(format!("quorate retract {} --erased", shell_word(&package.to_string())));
             }
             (Some(index), None, _) => return Some(format!("quorate retract --transaction {index}")),
             (None, _, Some(advisory)) => {
-                return Some(format!("quorate advisory withdraw {}", quote(advisory)));
+                return Some(format!("quorate advisory withdraw {}", shell_word(advisory)));
             }
             (None, _, None) => {}
         }
@@ -183,12 +184,6 @@ fn abbreviate(range: &str) -> String {
         .char_indices()
         .nth(MAX_CHARS)
         .map_or_else(|| range.to_owned(), |(end, _)| format!("{}...", &range[..end]))
-}
-
-/// Makes a writer's text one word for a shell.
-fn quote(text: &str) -> String {
-    let is_plain = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.:/@%+".contains(&byte));
-    if is_plain { text.to_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
 }
 
 fn absence(verdict: Verdict, removal: Option<Removal>) -> String {

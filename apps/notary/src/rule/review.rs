@@ -50,6 +50,12 @@ impl Review {
     pub fn is_untrusted(&self) -> bool {
         self.decisive().verdict.outcome() == Outcome::Untrusted
     }
+
+    /// The withdrawals that a record or a damaged key causes, as opposed to a range.
+    pub fn withdrawn_records(&self) -> impl Iterator<Item = &Assessment> {
+        let all = [&self.own].into_iter().chain(&self.withdrawal);
+        all.filter(|it| it.verdict.is_withdrawn() && it.advisory.is_none())
+    }
 }
 
 impl View {

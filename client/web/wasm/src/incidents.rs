@@ -73,7 +73,7 @@ pub(crate) fn withdrawals(exchange: &Exchange, lookup: &mut Lookup) -> Outcome<V
         Err(reads) => return Ok(object! {reads: reads}),
     };
     let describe = |review: &Review| {
-        let own = withdrawn_records(review).find(|it| it.key == review.artifact.sha256)?;
+        let own = review.withdrawn_records().find(|it| it.key == review.artifact.sha256)?;
         Some(object! {
             identity: identity_of(own),
             name: own.recorded_as.as_deref(),
@@ -95,18 +95,13 @@ pub(crate) fn causes(profile: &Profile) -> Value {
     }
     let mut causes = Vec::new();
     for (component, review) in reviews {
-        causes.extend(withdrawn_records(review).map(|assessment| record_cause(component, assessment)));
+        causes.extend(review.withdrawn_records().map(|assessment| record_cause(component, assessment)));
         causes.extend(review.advisories.iter().map(|found| range_cause(component, found)));
     }
     // Several SBOMs can list the same component.
     let mut seen = std::collections::BTreeSet::new();
     causes.retain(|cause| seen.insert(cause.to_string()));
     causes.into()
-}
-
-fn withdrawn_records(review: &Review) -> impl Iterator<Item = &Assessment> {
-    let all = [&review.own].into_iter().chain(&review.withdrawal);
-    all.filter(|it| it.verdict.is_withdrawn() && it.advisory.is_none())
 }
 
 /// A package is named by its URL, so that a query finds its other spellings. The name in a record counts only if it leads to its key.
