@@ -46,7 +46,9 @@ def test_each_repository_has_its_policy(work, kind):
     ranges = f"'{named('part-source')}@>=0.9|<1.1' '{named('gap-source')}@<0.9'"
     work.sh(f"quorate untrust '{manager.purl.format('tool-source')}' {ranges}")
     work.sh(f"quorate authenticate {files['tool']}", 4)
-    assert "part-source" in manager.install(part, refused=True)
+    output = manager.install(part, refused=True)
+    assert "part-source" in output
+    assert "`quorate advisory show RANGE-" in output
 
     manager.configure(("*", '[approvals]\nauthors = ["nobody"]'))
     manager.install("gap", refused=True, variables="QUORATE_LEDGER=other")

@@ -4,14 +4,12 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use quorate_notary::rule::{Contents, Document, Origin, Profile, is_of_type};
-use quorate_notary::{Assessment, Kind, Outcome, Review};
+use quorate_notary::{Assessment, Kind, Outcome, Review, shell_word};
 
 use crate::approvals::{count_parties, names_manifest};
 use crate::decision::{Decision, Refusal, Rule};
 use crate::policy::{Action, ApprovalRule, AttestationRule, Components, GatePolicy};
 use crate::support::{Attested, Support};
-
-const EXPLAIN_ADVISORY: &str = "`quorate advisory show ID` shows why";
 
 /// Decides on one artifact. `support` can only help it to pass, so the default is safe if the policy asks for no approvals
 /// or attestations, and refuses otherwise.
@@ -47,8 +45,8 @@ pub(crate) fn needs_profile(review: &Review) -> bool {
 pub(crate) fn adverse_facts(policy: &GatePolicy, review: &Review, profile: Option<&Profile>) -> Vec<Refusal> {
     let name = &review.artifact.name;
     // A digest without a record does not lead to the package URL that a range covers.
-    let explain = match review.decisive().advisory {
-        Some(_) => EXPLAIN_ADVISORY.to_owned(),
+    let explain = match &review.decisive().advisory {
+        Some(id) => explain_advisory(id),
         None => format!("`quorate explain hash:{}` shows why", review.artifact.sha256),
     };
     if review.artifact.kind == Kind::Component {
@@ -70,6 +68,10 @@ pub(crate) fn adverse_facts(policy: &GatePolicy, review: &Review, profile: Optio
         refusals.extend(document_refusals(policy, profile, &explain));
     }
     refusals
+}
+
+fn explain_advisory(id: &str) -> String {
+    format!("`quorate advisory show {}` shows why", shell_word(id))
 }
 
 /// The most severe assessment that the policy refuses, other than the mere absence of a record.
@@ -130,7 +132,7 @@ fn component_refusal(
         let reason = format!("{} is {} ({reason})", review.role(), verdict.word());
         let explain = match (explain, advisory) {
             (Some(explain), _) => explain.to_owned(),
-            (None, Some(_)) => EXPLAIN_ADVISORY.to_owned(),
+            (None, Some(id)) => explain_advisory(id),
             (None, None) => format!("`quorate explain hash:{key}` shows why"),
         };
         let refusal =
