@@ -12,6 +12,7 @@ use quorate_core::name::LedgerName;
 use quorate_core::note::SignedNote;
 use quorate_core::policy::Policy;
 use quorate_core::position::TreeSize;
+use quorate_core::state_tree::Query;
 use quorate_proto::convert::CheckpointParts;
 use quorate_proto::v1;
 use quorate_verifier::registry::{self, LedgerRecord};
@@ -19,6 +20,7 @@ use quorate_verifier::registry::{self, LedgerRecord};
 use crate::client::Client;
 use crate::error::{ConfigError, Distrust, Error};
 use crate::options::{ReadLimits, ReadOptions};
+use crate::read_set::ReadSet;
 use crate::session::{Accepted, LedgerState, Session};
 use crate::transport::Replica;
 
@@ -28,6 +30,7 @@ pub struct Ledger {
     client: Client,
     name: Arc<str>,
     pub(crate) limits: ReadLimits,
+    reads: Option<ReadSet>,
     /// The state that the last call used.
     state: Arc<Mutex<Option<Arc<LedgerState>>>>,
 }
@@ -40,6 +43,7 @@ impl Client {
             client: self.clone(),
             name: name.into().into(),
             limits: ReadLimits::default(),
+            reads: None,
             state: Arc::default(),
         }
     }
@@ -107,6 +111,19 @@ impl Ledger {
     #[must_use]
     pub const fn client(&self) -> &Client {
         &self.client
+    }
+
+    /// Returns a handle that adds everything that is read through it, or through a handle derived from it, to `reads`.
+    #[must_use]
+    pub fn recording(&self, reads: &ReadSet) -> Self {
+        Self { reads: Some(reads.clone()), ..self.clone() }
+    }
+
+    /// Every call whose result a later write can change reports here what it asks for.
+    pub(crate) fn record_read(&self, query: impl FnOnce() -> Query) {
+        if let Some(reads) = &self.reads {
+            reads.add(query());
+        }
     }
 
     /// What is known of this ledger, for the present replicas.

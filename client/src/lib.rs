@@ -101,6 +101,7 @@ mod membership;
 mod options;
 mod policy_files;
 mod random;
+mod read_set;
 mod routing;
 mod session;
 mod shared_gets;
@@ -137,6 +138,7 @@ pub use quorate_time::{to_micros, to_system_time};
 pub use quorate_verifier::{
     Anchor, MembershipFile, MembershipFileError, ReceiptRefusal, Signers, UnknownSigners,
 };
+pub use read_set::ReadSet;
 pub use transaction::{PutOptions, Transaction, Wait};
 pub use trust::{Attempt, FileTrust, ForkGuard, MemoryTrust, ReadOnlyTrust, Swap, TrustStore};
 pub use values::{

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorate_core::answer::Reading;
+use quorate_core::state_tree::Query;
 use quorate_proto::v1;
 use quorate_verifier::{self as verify, AsOfIndex};
 
@@ -37,6 +38,7 @@ impl Ledger {
         key: impl AsRef<[u8]>,
         options: ReadOptions,
     ) -> Result<Read<Option<Value>>, Error> {
+        self.record_read(|| Query::Key(key.as_ref().to_vec()));
         let session = self.begin(options.timeout).await?;
         let request = get_request(&session, key.as_ref(), options)?;
         let state = Arc::clone(&session.state);
@@ -77,6 +79,7 @@ impl Ledger {
 
     /// Reads a key, and returns the proofs too.
     pub(super) async fn proven_get(&self, key: &[u8], options: ReadOptions) -> Result<ProvenGet, Error> {
+        self.record_read(|| Query::Key(key.to_vec()));
         let session = self.begin(options.timeout).await?;
         let request = get_request(&session, key, options)?;
         self.proven_answer(session, request, options).await
@@ -134,6 +137,7 @@ impl Ledger {
         let mut session = self.begin(options.timeout).await?;
         for (index, key) in keys.iter().enumerate() {
             check_key(|| format!("keys[{index}]"), key.as_ref())?;
+            self.record_read(|| Query::Key(key.as_ref().to_vec()));
         }
         let request = v1::GetManyRequest {
             ledger: session.state.name(),

@@ -8,6 +8,7 @@ use futures::stream::{BoxStream, StreamExt as _, TryStreamExt as _, try_unfold};
 use quorate_core::answer::Direction;
 use quorate_core::policy::CertifiedCheckpoint;
 use quorate_core::position::TreeSize;
+use quorate_core::state_tree::Query;
 use quorate_proto::v1;
 use quorate_verifier::{self as verify, HistoryPosition};
 
@@ -46,6 +47,7 @@ pub struct HistoryPage {
 impl Ledger {
     /// Returns the history of a key: every write, the newest first.
     pub fn history(&self, key: impl AsRef<[u8]>) -> History {
+        self.record_read(|| Query::Key(key.as_ref().to_vec()));
         History {
             ledger: self.clone(),
             key: Bytes::copy_from_slice(key.as_ref()),

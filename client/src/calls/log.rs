@@ -8,6 +8,7 @@ use std::sync::Arc;
 use futures::StreamExt as _;
 use futures::stream::{BoxStream, try_unfold};
 use quorate_core::position::{LogIndex, TreeSize};
+use quorate_core::state_tree::Query;
 use quorate_proto::convert::EntryParts;
 use quorate_proto::v1;
 use quorate_time::clock::Deadline;
@@ -76,6 +77,7 @@ impl Ledger {
         contents: bool,
         convert: Convert<T>,
     ) -> BoxStream<'static, Result<T, Error>> {
+        self.record_read(Query::everything);
         let ledger = self.clone();
         let leaves = try_unfold(None, move |reader: Option<LogReader<T>>| {
             let ledger = ledger.clone();

@@ -57,6 +57,7 @@ pub struct ScanPage {
 impl Ledger {
     /// Lists the keys that match a query, with their values.
     pub fn scan(&self, query: Query, options: ReadOptions) -> Scan {
+        self.record_read(|| query.clone());
         Scan {
             ledger: self.clone(),
             query,

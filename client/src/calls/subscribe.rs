@@ -22,6 +22,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use quorate_core::answer::Meta;
 use quorate_core::policy::CertifiedCheckpoint;
 use quorate_core::position::{LogIndex, TreeSize};
+use quorate_core::state_tree::Query;
 use quorate_proto::convert::{EntryParts, path_from_wire};
 use quorate_proto::v1;
 use quorate_service::Backoff;
@@ -70,6 +71,7 @@ impl Ledger {
     /// Subscribes to the transactions from this log index on: first the existing ones, then each new one once it is
     /// certified.
     pub fn subscribe(&self, from: LogIndex) -> Subscription {
+        self.record_read(Query::everything);
         Subscription {
             ledger: self.clone(),
             from,
