@@ -51,6 +51,7 @@ help-all:
 	@echo '  make compat          Open the data, and use the interfaces, of earlier releases (tests/compat)'
 	@echo '  make upgrade-test    Build the previous release from git, and upgrade a cluster from it under load'
 	@echo '  make release-test    Run the cluster tests against the release build'
+	@echo '  make admission-matrix Test the emergency exits of admission while the webhook, a registry or the ledger fails'
 	@echo '  make gateway-long    Test the gateway with two versions of cosign, Fulcio and a timestamp authority'
 	@echo '  make compose-test    Run the steps of deploy/compose/README.md with a private Docker daemon (needs root)'
 	@echo '  make traces-test     Send traces from a build with the otel feature to a real receiver (docs/operations/traces.md)'
@@ -307,7 +308,7 @@ operator:
 
 LONG_TESTS := doc lint-features release-test compat-long upgrade-test fuzz-short wheel-test package-test archive-test compose-test traces-test import kubernetes completeness life rotation hostile \
 	gateway-long second-year network-matrix simulation jepsen
-.PHONY: test-long $(LONG_TESTS) fuzz planted-bugs planted-app-bugs lies conviction-bench drills
+.PHONY: test-long $(LONG_TESTS) fuzz planted-bugs planted-app-bugs lies conviction-bench drills admission-matrix
 KEYS ?= 1000000
 ROTATIONS ?= 12
 ENTRIES ?= 100000
@@ -347,6 +348,9 @@ upgrade-test: build-all
 	tools/build-commit $(PREVIOUS_RELEASE) cli quorate $(PREVIOUS_BINARY)
 	rm -rf $(dir $(PREVIOUS_BINARY))build
 	QUORATE_PREVIOUS_BIN=$(PREVIOUS_BINARY) $(TEST) --test cluster -- --nocapture upgrade::a_rolling_upgrade
+
+admission-matrix: setup-tests build-all
+	tests/gateway/run $(DEBUG)/quorate --capture=no test_admission_exits.py --long
 
 gateway-long: setup-tests build-tools
 	tests/gateway/run $(QUORATE) --long
@@ -450,7 +454,7 @@ compare-go: build
 	tests/compare/go-client --quorate $(QUORATE)
 
 gate-figures: setup-tests build
-	tests/gateway/run $(QUORATE) --capture=no bench_gates.py
+	tests/gateway/run $(QUORATE) --capture=no bench_gates.py bench_admission.py
 
 event-figures: build
 	tests/compare/append --quorate $(QUORATE)

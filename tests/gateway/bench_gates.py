@@ -49,7 +49,8 @@ def test_admission(work, kubernetes):
                 [seconds(lambda it=it: call(it)) for it in images],
             )
             report(f"both webhooks, {name}, known image", [seconds(lambda it=it: call(it)) for it in images])
-            work.sh("quorate put unrelated write")
+            # An erasure discards every cached decision.
+            work.sh(f"quorate put '{name}' x && quorate erase '{name}' --revision 1 --i-understand '{name}'")
             report(f"both webhooks, {name}, evaluated again", [seconds(lambda it=it: call(it)) for it in images])
 
         # The same request in a gated namespace and in another, alternately.

@@ -1,6 +1,7 @@
 """With the cluster down, and with a lying node, no gate lets an unchecked artifact through."""
 
 import os
+import signal
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -126,3 +127,19 @@ def test_a_lying_node_passes_nothing(work, kubernetes):
         lie("forged-root")
         gates.expect("allowed", "unverified")
         eventually(lambda: "quorate_gateway_verification_failures_total 0" not in admission.metrics())
+
+
+def test_break_glass_stops_an_untrust_that_the_last_node_proves(work):
+    work.write("gate.toml", b'mode = "enforce"')
+    work.sh("echo 1 > revoked; echo 2 > unknown; quorate notarize revoked; quorate untrust revoked")
+    last, *others = work.cluster.dev["nodes"]
+    eventually(lambda: work.run(f"quorate authenticate revoked {work.connection(last['endpoint'])}", None).returncode == 4)
+    for node in others:
+        os.kill(node["pid"], signal.SIGSTOP)
+    try:
+        check = f"quorate authenticate --gate gate.toml {work.connection()} --timeout 1s --break-glass INC-8"
+        eventually(lambda: '"unavailable"' in work.sh(f"{check} unknown"))
+        assert 'fails the rule "untrusted"' in work.sh(f"! {check} revoked")
+    finally:
+        for node in others:
+            os.kill(node["pid"], signal.SIGCONT)

@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime};
 use quorate_client::{CertifiedCheckpoint, Client, Distrust, Error as ClientError, Ledger, ReadOptions};
 use quorate_time::clock;
 
+use crate::deadline::Deadline;
 use crate::error::Error;
 use crate::failover::on_any_node;
 
@@ -20,8 +21,9 @@ pub(crate) struct Head {
 
 impl Head {
     /// Makes a linearizable read within the age limit of `ledger`, and then asks all nodes whether they have a newer state.
-    pub(crate) async fn read(client: &Client, ledger: &Ledger) -> Result<Self, Error> {
-        let head = on_any_node(client, || Self::read_once(ledger)).await;
+    pub(crate) async fn read(client: &Client, ledger: &Ledger, deadline: Deadline) -> Result<Self, Error> {
+        // Each attempt is limited, so that the deadline does not turn an earlier false response into an outage.
+        let head = on_any_node(client, || deadline.limit(Self::read_once(ledger))).await;
         head.map_err(|error| name_ledger_if_stale(error, ledger))
     }
 

@@ -12,10 +12,16 @@
 mod approvals;
 #[cfg(feature = "client")]
 pub mod break_glass;
+#[cfg(feature = "client")]
+mod cache;
+#[cfg(feature = "client")]
+mod deadline;
 mod decision;
 #[cfg(feature = "client")]
 mod error;
 mod evaluation;
+#[cfg(feature = "client")]
+mod exempt_images;
 #[cfg(feature = "client")]
 mod failover;
 #[cfg(feature = "client")]
@@ -29,6 +35,8 @@ pub mod packages;
 mod policy;
 #[cfg(feature = "client")]
 mod policy_file;
+#[cfg(feature = "client")]
+mod recent_writes;
 #[cfg(feature = "client")]
 mod restore;
 #[cfg(feature = "client")]

@@ -7,20 +7,30 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::PathBuf;
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use quorate_client::Hash;
 
+/// A result is saved again, and the directory is pruned, at most this many times within the age limit.
+const RENEWALS: u32 = 32;
+
 #[derive(Debug)]
 pub(crate) struct Results {
     /// Belongs to one policy, ledger and cluster.
-    pub(crate) directory: PathBuf,
-    pub(crate) max_age: Duration,
+    directory: PathBuf,
+    max_age: Duration,
+    pruned_at: Mutex<Option<SystemTime>>,
 }
 
 impl Results {
+    pub(crate) const fn new(directory: PathBuf, max_age: Duration) -> Self {
+        Self { directory, max_age, pruned_at: Mutex::new(None) }
+    }
+
     pub(crate) fn allow(&self, artifact: Hash, proven_at: SystemTime) -> io::Result<()> {
-        if self.proven_at(artifact) == Some(proven_at) {
+        // On a busy ledger, each check has a newer proof. Rewriting every file each time would dominate the cost of a check.
+        if self.is_just_before(self.proven_at(artifact), proven_at) {
             return Ok(());
         }
         // The file gets its name only after its time, so that a crash cannot make a result look younger.
@@ -45,12 +55,25 @@ impl Results {
 
     /// Removes the results that are too old to be reused.
     pub(crate) fn prune(&self, now: SystemTime) {
+        {
+            let mut pruned_at = self.pruned_at.lock().unwrap_or_else(PoisonError::into_inner);
+            if self.is_just_before(*pruned_at, now) {
+                return;
+            }
+            *pruned_at = Some(now);
+        }
         for entry in fs::read_dir(&self.directory).into_iter().flatten().flatten() {
             let expired = |time| now.duration_since(time).is_ok_and(|age| age > self.max_age);
             if entry.metadata().and_then(|metadata| metadata.modified()).is_ok_and(expired) {
                 fs::remove_file(entry.path()).ok();
             }
         }
+    }
+
+    fn is_just_before(&self, earlier: Option<SystemTime>, time: SystemTime) -> bool {
+        earlier.is_some_and(|earlier| {
+            time.duration_since(earlier).is_ok_and(|gap| gap < self.max_age / RENEWALS)
+        })
     }
 
     fn proven_at(&self, artifact: Hash) -> Option<SystemTime> {
@@ -74,7 +97,7 @@ mod tests {
     #[test]
     fn a_result_lasts_from_its_proof_until_the_age_limit_or_a_refusal() {
         let home = tempfile::tempdir().unwrap();
-        let results = Results { directory: home.path().join("a/b"), max_age: Duration::from_secs(60) };
+        let results = Results::new(home.path().join("a/b"), Duration::from_secs(60));
         let at = |seconds: u64| SystemTime::UNIX_EPOCH + Duration::from_secs(1_000 + seconds);
         let [old, new] = [1, 2].map(|byte| Hash::new([byte; 32]));
         results.forget(old).unwrap();

@@ -5,6 +5,7 @@ use std::time::Duration;
 use quorate_gate::{Enforcement, Gate, GatePolicy, Rule};
 use quorate_sigstore::Log;
 use serde_json::json;
+use tokio::time::Instant;
 
 use crate::support::{COMPONENT, DEFAULTS, Fixture, artifact, broken_rules, decide, rules};
 
@@ -129,5 +130,25 @@ async fn during_an_outage_only_what_the_same_policy_last_allowed_passes() {
         let report = gate(&impatient, policy).check(&artifact(name)).await;
         assert_eq!(rules(&report.decisions[0]), expected, "{name}: {report:?}");
         assert_eq!(report.decisions[0].is_reused, expected.is_empty(), "{name}");
+    }
+}
+
+#[tokio::test]
+async fn a_cluster_that_is_silent_until_the_deadline_is_an_outage() {
+    let fixture = Fixture::new();
+    let patient = fixture.cluster.builder().timeout(Duration::from_secs(3600)).build().unwrap();
+    let gate =
+        Gate::new(&patient, GatePolicy::parse(DEFAULTS).unwrap(), "default", Some(fixture.directory.path()));
+    fixture.notarize("allowed").await;
+    fixture.notarize("unseen").await;
+    assert_eq!(broken_rules(&gate, "allowed").await, []);
+
+    fixture.cluster.set_available(false);
+    tokio::time::pause();
+    for (name, expected) in [("allowed", &[][..]), ("unseen", &[Rule::Unavailable])] {
+        let deadline = Instant::now() + Duration::from_secs(8);
+        let report = gate.check_until(&artifact(name), deadline).await;
+        assert_eq!(rules(&report.decisions[0]), expected, "{name}: {report:?}");
+        assert!(Instant::now() <= deadline + Duration::from_millis(1));
     }
 }
