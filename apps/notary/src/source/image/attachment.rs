@@ -2,9 +2,10 @@
 //!
 //! Contract: a manifest is an attachment only if no runtime can start it. A `subject`, an `artifactType`, a tag or an annotation
 //! is never enough, because runtimes ignore them. In case of doubt the manifest is treated as an image, and must pass as one.
+//! The one exception is that [`Layers::Skip`] does not read the attestations that an index lists for the platform `unknown`.
 
 use super::documents::{Descriptor, Manifest};
-use super::store::{Part, Reader};
+use super::store::{Layers, Part, Reader};
 use crate::error::ImageError;
 
 const OCI_MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
@@ -18,6 +19,7 @@ pub(super) fn is_attachment(
     entry: &Descriptor,
     manifest: &Manifest,
     is_nested: bool,
+    reading: Layers,
 ) -> Result<bool, ImageError> {
     let os = entry.platform.as_ref().map(|platform| platform.os.as_deref());
     if manifest.manifests.is_some() || os.is_some_and(|os| os != Some("unknown")) {
@@ -32,18 +34,22 @@ pub(super) fn is_attachment(
         return Ok(false);
     }
     let is_selectable = os.is_none() && (is_nested || !entry.tags().is_empty());
+    let mut are_documents = true;
+    // Every layer is looked up, so that a registry is asked for all of them at once.
     for layer in layers {
-        let is_document = match reader.find(&reader.pointer(Part::Layer, layer))? {
+        let is_dispensable = !is_selectable && layer.media_type.as_deref() == Some(IN_TOTO);
+        // No node selects this entry from its index, whatever it contains, and an SBOM can be larger than the image.
+        if is_dispensable && is_nested && reading == Layers::Skip {
+            continue;
+        }
+        are_documents &= match reader.find(&reader.pointer(Part::Layer, layer))? {
             // Some runtimes unpack a layer whatever its media type is.
             Some(blob) => blob.unpacked.is_some_and(|content| !content.is_tar),
             // An archive may list an attestation without containing it. In a registry, a missing layer is an error.
-            None => !is_selectable && layer.media_type.as_deref() == Some(IN_TOTO),
+            None => is_dispensable,
         };
-        if !is_document {
-            return Ok(false);
-        }
     }
-    Ok(true)
+    Ok(are_documents)
 }
 
 /// A referrer of OCI 1.1, as oras, notation and cosign 3 write it. Its layers may be anything, even tar files: runtimes refuse an

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use super::blobs::{Blob, Blobs};
 use super::documents::{Descriptor, Saved};
 use super::listing::Listing;
-use super::manifests::{Layers, images};
-use super::store::{Part, Pointer, Reader, Store};
+use super::manifests::images;
+use super::store::{Layers, Part, Pointer, Reader, Store};
 use crate::artifact::Artifact;
 use crate::error::ImageError;
 
@@ -33,11 +33,11 @@ pub(super) fn read(place: &str, blobs: Blobs, wanted: Option<&str>) -> Result<Ve
     let (mut reader, mut listing) = (Reader { place, store: &mut layout }, Listing::default());
     if let Some(index) = index {
         for top in reader.manifest(INDEX, &index)?.manifests.unwrap_or_default() {
-            listing.add(&mut reader, top)?;
+            listing.add(&mut reader, top, Layers::Verify)?;
         }
     }
     if let Some(top) = skopeo_top {
-        listing.add(&mut reader, top)?;
+        listing.add(&mut reader, top, Layers::Verify)?;
     } else if let Some(manifest) = manifest {
         for saved in reader.json::<Vec<Saved>>(MANIFEST, &manifest)? {
             listing.add_saved(saved);

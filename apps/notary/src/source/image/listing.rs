@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::attachment::is_attachment;
 use super::documents::{Descriptor, Saved};
-use super::store::{Part, Pointer, Reader};
+use super::store::{Layers, Part, Pointer, Reader};
 use crate::error::ImageError;
 
 /// How many indexes may lie above a manifest.
@@ -39,7 +39,12 @@ impl Listing {
     }
 
     /// Adds the images below a manifest or an index.
-    pub(super) fn add(&mut self, reader: &mut Reader, top: Descriptor) -> Result<(), ImageError> {
+    pub(super) fn add(
+        &mut self,
+        reader: &mut Reader,
+        top: Descriptor,
+        layers: Layers,
+    ) -> Result<(), ImageError> {
         let (tags, top_digest) = (top.tags(), top.digest.clone());
         let (mut pending, mut seen) = (vec![(top, 0)], BTreeSet::new());
         while let Some((entry, depth)) = pending.pop() {
@@ -55,7 +60,7 @@ impl Listing {
             }
             let manifest = reader.manifest(&pointer.name, &blob)?;
             // It is not marked as seen, because another entry may list the same manifest for a real platform.
-            if is_attachment(reader, &entry, &manifest, depth > 0)? {
+            if is_attachment(reader, &entry, &manifest, depth > 0, layers)? {
                 continue;
             }
             for child in manifest.manifests.iter().flatten().chain(&manifest.config) {
@@ -85,6 +90,13 @@ impl Listing {
             seen.insert(entry.digest);
         }
         Ok(())
+    }
+
+    /// An artifact stands for all manifests with its configuration, so their layers must be known to be the same.
+    pub(super) fn required(&self, requested: Layers) -> Layers {
+        let configurations: BTreeSet<_> =
+            self.images.iter().map(|image| image.config.name.to_ascii_lowercase()).collect();
+        if configurations.len() < self.images.len() { Layers::Verify } else { requested }
     }
 
     /// The digests of all manifests and indexes from which `digest` can be reached.

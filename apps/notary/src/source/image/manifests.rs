@@ -4,20 +4,10 @@ use std::collections::BTreeSet;
 
 use super::documents::{Configuration, parse_digest};
 use super::listing::{Listed, Listing};
-use super::store::{Pointer, Reader};
+use super::store::{Layers, Pointer, Reader};
 use crate::artifact::{Artifact, Kind};
 use crate::error::ImageError;
 use crate::identity::Identity;
-
-/// Whether the layers of an image are compared with its configuration.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Layers {
-    /// Reads and unpacks every layer.
-    Verify,
-    /// Reads only manifests and configurations. Another manifest can combine a trusted configuration with other layers, so the
-    /// caller must know that the manifest is one whose layers were verified.
-    Skip,
-}
 
 /// The images with a tag or a digest, or all: at least one, and one for each configuration.
 pub(super) fn images(
@@ -26,10 +16,7 @@ pub(super) fn images(
     wanted: Option<&str>,
     layers: Layers,
 ) -> Result<Vec<Artifact>, ImageError> {
-    // An artifact stands for all manifests with its configuration, so their layers must be known to be the same.
-    let configurations: BTreeSet<_> =
-        listing.images.iter().map(|image| image.config.name.to_ascii_lowercase()).collect();
-    let layers = if configurations.len() < listing.images.len() { Layers::Verify } else { layers };
+    let layers = listing.required(layers);
     let place = reader.place;
     let (mut images, mut seen) = (Vec::new(), BTreeSet::new());
     for listed in listing.images.iter().filter(|image| wanted.is_none_or(|name| listing.selects(name, image)))

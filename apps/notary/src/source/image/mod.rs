@@ -25,8 +25,11 @@ mod store;
 mod tests;
 mod zstd;
 
-pub use manifests::Layers;
 pub use place::ImagePlace;
-pub use registry::{PullSecret, RegistryImage};
+pub use registry::{Attachment, Attachments, PullSecret, Registries, RegistryImage, Unread};
+pub use store::Layers;
 #[cfg(feature = "repositories")]
-pub(super) use {compression::unpack, registry::fetch};
+pub(super) use {
+    compression::unpack,
+    registry::{download, fetch},
+};

@@ -8,7 +8,6 @@ use quorate_client::files::FileError;
 
 use super::blobs::Blobs;
 use super::daemon::{Daemon, Export};
-use super::manifests::Layers;
 use super::{layout, registry};
 use crate::artifact::Artifact;
 use crate::error::{Error, ImageError};
@@ -53,9 +52,7 @@ impl ImagePlace {
             Scheme::Daemon(daemon) => Ok(outside_runtime(|| self.read_daemon(daemon))?),
             Scheme::Registry => {
                 let settings = registry::Settings::from_environment();
-                Ok(outside_runtime(|| {
-                    registry::read(&self.written, &self.reference, &settings, Layers::Verify)
-                })?)
+                Ok(outside_runtime(|| registry::read(&self.written, &self.reference, settings))?)
             }
         }
     }

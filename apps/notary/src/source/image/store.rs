@@ -18,6 +18,16 @@ pub(super) enum Part {
     Layer,
 }
 
+/// Whether the layers of an image are compared with its configuration.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Layers {
+    /// Reads and unpacks every layer.
+    Verify,
+    /// Reads only manifests and configurations. Another manifest can combine a trusted configuration with other layers, so the
+    /// caller must know that the manifest is one whose layers were verified.
+    Skip,
+}
+
 /// Unverified content.
 pub(super) trait Store {
     /// The name under which the part with this digest is stored.
@@ -28,6 +38,7 @@ pub(super) trait Store {
 }
 
 /// A name in a store, and what the referring document says about the content.
+#[derive(Clone)]
 pub(super) struct Pointer {
     pub(super) part: Part,
     pub(super) name: String,

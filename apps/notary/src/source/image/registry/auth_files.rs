@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
+use quorate_core::hash::{Hash, sha256};
 use serde::Deserialize;
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
@@ -47,25 +48,31 @@ struct HelperResponse {
 }
 
 /// The credentials in a Kubernetes pull secret. Credential helpers that it names are never run.
-pub struct PullSecret(BTreeMap<String, Entry>);
+pub struct PullSecret {
+    entries: BTreeMap<String, Entry>,
+    fingerprint: Hash,
+}
 
 impl PullSecret {
     /// Parses the content of `.dockerconfigjson`, or of the older `.dockercfg`.
     pub fn parse(json: &[u8]) -> Option<Self> {
         let current = serde_json::from_slice::<AuthFile>(json).ok().and_then(|file| file.auths);
-        current.or_else(|| serde_json::from_slice(json).ok()).map(Self)
+        let entries = current.or_else(|| serde_json::from_slice(json).ok())?;
+        Some(Self { entries, fingerprint: sha256(&[json]) })
+    }
+
+    /// Identifies the content, so that what was obtained with it can be shared among those who have the same secret.
+    pub const fn fingerprint(&self) -> Hash {
+        self.fingerprint
     }
 
     pub(super) fn credential(&self, image: &Reference) -> Option<Credential> {
-        best_match(Some(&self.0), image)?.credential().ok()?
+        best_match(Some(&self.entries), image)?.credential().ok()?
     }
 }
 
 /// Returns the credential from the first file that has one for the repository.
 pub(super) async fn find(settings: &Settings, image: &Reference) -> Result<Option<Credential>, ImageError> {
-    if settings.credential.is_some() {
-        return Ok(settings.credential.clone());
-    }
     for path in &settings.auth_files {
         let Some(file) = read(path)? else { continue };
         let helper = best_match(file.cred_helpers.as_ref(), image).or(file.creds_store.as_ref());

@@ -1,93 +1,221 @@
-//! Fetches manifests and blobs from one repository, and answers the registry's authentication challenges.
+//! Fetches manifests and blobs by one route, and answers the server's authentication challenges.
 //!
-//! Contract: the returned bytes are not verified. Credentials are looked up only after the registry has asked for them.
+//! Contract: the returned bytes are not verified. The credentials of this process are looked up only after the server has asked for
+//! some. A server gets only the credentials that are stored under its own name, and none over an unencrypted network.
+
+use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use http_auth::ChallengeRef;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use reqwest::header::{HeaderMap, HeaderValue, WWW_AUTHENTICATE};
-use reqwest::{StatusCode, Url};
+use reqwest::header::{HeaderMap, HeaderValue, LINK, WWW_AUTHENTICATE};
+use reqwest::{Method, StatusCode, Url};
 use serde_json::Value;
 
+use super::auth_files::{self, PullSecret};
+use super::connections::{Authorization, Connection};
 use super::credential::Credential;
 use super::reference::Reference;
-use super::transport::{Reply, Request, Tls, Transport, is_loopback};
+use super::route::Route;
+use super::settings::Settings;
+use super::transport::{Reply, Request, is_loopback};
 use crate::error::ImageError;
 
 const MANIFEST_TYPES: &str = "application/vnd.oci.image.index.v1+json, application/vnd.oci.image.manifest.v1+json, \
     application/vnd.docker.distribution.manifest.list.v2+json, application/vnd.docker.distribution.manifest.v2+json";
 /// The largest response of a token service, in bytes.
 const MAX_TOKEN: usize = 1 << 20;
+const MAX_PAGES: usize = 50;
 
-/// `C` looks up the credential for the repository.
-pub(super) struct Client<'a, C> {
+pub(super) struct Client<'a> {
     image: &'a Reference,
-    api: Url,
-    transport: Transport,
-    credential: C,
-    has_credential: bool,
-    authorization: Option<HeaderValue>,
+    route: Route,
+    connection: Arc<Connection>,
+    settings: &'a Settings,
+    /// Whether the network can neither read nor change the requests.
+    is_secure: bool,
+    /// Those of the pull secrets, which are tried before that of this process.
+    credentials: Vec<Credential>,
+    authorization: Arc<Authorization>,
 }
 
-impl<'a, C: AsyncFn() -> Result<Option<Credential>, ImageError>> Client<'a, C> {
-    pub(super) async fn connect(image: &'a Reference, tls: Tls, credential: C) -> Self {
-        let (mut api, mut transport) = (image.api.clone(), Transport::new(&image.api, tls));
-        // HTTP is probed first, so that a certificate error is reported instead of causing a fallback. A TLS server responds
-        // to the probe with status 400, or not at all.
-        if is_loopback(&api)
-            && let Ok(plain) = Url::parse(&format!("http://{}/v2/", image.registry))
-            && let Ok(reply) = transport.send(&Request::get(plain.clone())).await
-            && reply.status != StatusCode::BAD_REQUEST
-            && !reply.is_foreign
-        {
-            api = plain;
-        }
-        Self { image, api, transport, credential, has_credential: false, authorization: None }
+impl<'a> Client<'a> {
+    pub(super) fn new(
+        image: &'a Reference,
+        route: Route,
+        connection: Arc<Connection>,
+        settings: &'a Settings,
+        secrets: &[PullSecret],
+    ) -> Self {
+        let is_secure = route.server.api.scheme() == "https" || is_loopback(&route.server.api);
+        let name = route.name();
+        let usable = secrets.iter().filter(|_| is_secure);
+        let (fingerprints, credentials) =
+            usable.filter_map(|secret| Some((secret.fingerprint(), secret.credential(&name)?))).unzip();
+        let authorization = connection.authorization(&route.repository, fingerprints);
+        Self { image, route, connection, settings, is_secure, credentials, authorization }
     }
 
-    /// Requests `manifests/TAG`, `manifests/DIGEST` or `blobs/DIGEST`. Returns `None` if the registry does not have it.
-    pub(super) async fn get(&mut self, name: &str) -> Result<Option<Reply>, ImageError> {
-        let mut request = Request::get(self.api.clone());
-        request.url.set_path(&format!("/v2/{}/{name}", self.image.repository));
-        if name.starts_with("manifests/") {
-            request.accept = MANIFEST_TYPES;
+    pub(super) fn host(&self) -> &str {
+        &self.route.server.host
+    }
+
+    pub(super) const fn can_pull(&self) -> bool {
+        self.route.can_pull
+    }
+
+    pub(super) const fn can_resolve(&self) -> bool {
+        self.route.can_resolve && self.is_secure
+    }
+
+    /// Requests `manifests/TAG`, `manifests/DIGEST` or `blobs/DIGEST`. Returns `None` if the server does not have it.
+    pub(super) async fn get(&self, name: &str) -> Result<Option<Reply>, ImageError> {
+        self.found(self.exchange(Method::GET, self.url(name).await).await?)
+    }
+
+    pub(super) async fn document(&self, name: &str, limit: usize) -> Result<Option<Vec<u8>>, ImageError> {
+        let Some(reply) = self.get(name).await? else { return Ok(None) };
+        reply.body(limit).await.map(Some).map_err(|cause| self.failed(cause))
+    }
+
+    /// Returns the headers of a manifest, which are empty if the server does not support HEAD.
+    pub(super) async fn head(&self, name: &str) -> Result<Option<HeaderMap>, ImageError> {
+        let reply = self.exchange(Method::HEAD, self.url(name).await).await?;
+        if is_unsupported(reply.status) {
+            return Ok(Some(HeaderMap::new()));
         }
-        request.authorization = self.authorization.clone();
-        let mut reply = self.send(&request).await?;
-        // This also renews an expired token. The challenge of another host must not obtain this registry's credentials.
-        if reply.status == StatusCode::UNAUTHORIZED && !reply.is_foreign {
-            self.authorization = Some(self.authorize(&reply.headers).await?);
-            request.authorization = self.authorization.clone();
-            reply = self.send(&request).await?;
+        Ok(self.found(reply)?.map(|reply| reply.headers))
+    }
+
+    /// Reads a list of at most `limit` bytes in all. Returns `None` if the server does not support it.
+    pub(super) async fn pages(&self, name: &str, limit: usize) -> Result<Option<Vec<Vec<u8>>>, ImageError> {
+        let mut url = self.url(name).await;
+        let mut pages: Vec<Vec<u8>> = Vec::new();
+        while pages.len() < MAX_PAGES && pages.iter().map(Vec::len).sum::<usize>() <= limit {
+            let reply = self.exchange(Method::GET, url.clone()).await?;
+            if pages.is_empty() && (is_unsupported(reply.status) || reply.status == StatusCode::NOT_FOUND) {
+                return Ok(None);
+            }
+            let reply =
+                self.found(reply)?.ok_or_else(|| self.failed(format!("a page of {name} is missing")))?;
+            let next = next_page(&reply.headers).map(|link| url.join(link));
+            pages.push(reply.body(limit).await.map_err(|cause| self.failed(cause))?);
+            match next {
+                None => return Ok(Some(pages)),
+                // The request carries the authorization.
+                Some(Ok(next)) if next.origin() == url.origin() => url = next,
+                Some(_) => return Err(self.failed(format!("the next page of {name} is not on the registry"))),
+            }
         }
+        Err(self.failed(format!("{name} has more than {MAX_PAGES} pages or {} MiB", limit >> 20)))
+    }
+
+    async fn url(&self, name: &str) -> Url {
+        let mut url = self.connection.api().await.clone();
+        url.set_path(&format!("{}{}/{name}", url.path(), self.route.repository));
+        if let Some(namespace) = &self.route.namespace {
+            url.query_pairs_mut().append_pair("ns", namespace);
+        }
+        url
+    }
+
+    fn found(&self, reply: Reply) -> Result<Option<Reply>, ImageError> {
         match reply.status {
             StatusCode::OK => Ok(Some(reply)),
             StatusCode::NOT_FOUND => Ok(None),
-            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Err(self.denied()),
             status => Err(self.failed(format!("the registry responded with status {status}"))),
         }
     }
 
-    async fn authorize(&mut self, headers: &HeaderMap) -> Result<HeaderValue, ImageError> {
+    /// Sends a request with the authorization that last worked, and logs in if that is refused.
+    async fn exchange(&self, method: Method, url: Url) -> Result<Reply, ImageError> {
+        let permit = Arc::clone(&self.connection.requests).acquire_owned().await.ok();
+        let mut request = Request { method, ..Request::get(url) };
+        if !request.url.path().contains("/blobs/sha256:") {
+            request.accept = MANIFEST_TYPES;
+        }
+        if self.is_secure {
+            request.headers = &self.route.headers;
+        }
+        request.authorization = self.authorization.lock().await.clone();
+        let mut reply = self.send(&request).await?;
+        if is_denied(&reply) {
+            reply = self.log_in(request, reply).await?;
+        }
+        reply.permit = permit;
+        Ok(reply)
+    }
+
+    /// Repeats a request that was refused with each credential in turn. This also renews an expired token.
+    async fn log_in(&self, mut request: Request<'_>, mut refusal: Reply) -> Result<Reply, ImageError> {
+        let mut current = self.authorization.lock().await;
+        // The challenge of another host must not obtain this registry's credentials.
+        if refusal.is_foreign {
+            return Err(self.denied(request.authorization.is_some()));
+        }
+        if current.is_some() && *current != request.authorization {
+            // A concurrent request has logged in meanwhile.
+            request.authorization = current.clone();
+            drop(current);
+            let reply = self.send(&request).await?;
+            return if is_denied(&reply) {
+                Err(self.denied(!self.credentials.is_empty()))
+            } else {
+                Ok(reply)
+            };
+        }
+        *current = None;
+        // Some registries refuse an expired token with status 403, and without a challenge.
+        if refusal.status == StatusCode::FORBIDDEN && request.authorization.take().is_some() {
+            refusal = self.send(&request).await?;
+            if !is_denied(&refusal) {
+                return Ok(refusal);
+            }
+        }
+        if refusal.status != StatusCode::UNAUTHORIZED || refusal.is_foreign {
+            return Err(self.denied(false));
+        }
+        let mut has_credential = false;
+        for secret in self.credentials.iter().map(Some).chain([None]) {
+            let credential = match secret {
+                None if self.is_secure => auth_files::find(self.settings, &self.route.name()).await?,
+                secret => secret.cloned(),
+            };
+            has_credential |= credential.is_some();
+            let Some(authorization) = self.authorize(&refusal.headers, credential).await? else { continue };
+            request.authorization = Some(authorization);
+            let reply = self.send(&request).await?;
+            if !is_denied(&reply) {
+                *current = request.authorization;
+                return Ok(reply);
+            }
+        }
+        Err(self.denied(has_credential))
+    }
+
+    /// Returns `None` if the credential is refused, or does not fit the challenge.
+    async fn authorize(
+        &self,
+        headers: &HeaderMap,
+        credential: Option<Credential>,
+    ) -> Result<Option<HeaderValue>, ImageError> {
         let values = headers.get_all(WWW_AUTHENTICATE).into_iter().filter_map(|value| value.to_str().ok());
         let challenges: Vec<_> =
             values.filter_map(|value| http_auth::parse_challenges(value).ok()).flatten().collect();
         let offered = |scheme: &str| challenges.iter().find(|one| one.scheme.eq_ignore_ascii_case(scheme));
-        let credential = (self.credential)().await?;
-        self.has_credential = credential.is_some();
         match offered("Bearer") {
             Some(challenge) => self.token(challenge, credential).await,
-            None => offered("Basic").and(credential.as_ref()).and_then(basic).ok_or_else(|| self.denied()),
+            None => Ok(offered("Basic").and(credential.as_ref()).and_then(basic)),
         }
     }
 
     /// Obtains a token that permits pulling from this repository and nothing else, whatever scope the challenge suggests.
     async fn token(
-        &mut self,
+        &self,
         challenge: &ChallengeRef<'_>,
         credential: Option<Credential>,
-    ) -> Result<HeaderValue, ImageError> {
+    ) -> Result<Option<HeaderValue>, ImageError> {
         let parameter = |wanted: &str| {
             let found = challenge.params.iter().find(|(name, _)| name.eq_ignore_ascii_case(wanted));
             found.map(|(_, value)| value.to_unescaped())
@@ -95,7 +223,7 @@ impl<'a, C: AsyncFn() -> Result<Option<Credential>, ImageError>> Client<'a, C> {
         let realm = parameter("realm").and_then(|realm| Url::parse(&realm).ok());
         let realm =
             realm.ok_or_else(|| self.failed("the registry names no valid token service".to_owned()))?;
-        let (service, scope) = (parameter("service"), format!("repository:{}:pull", self.image.repository));
+        let (service, scope) = (parameter("service"), format!("repository:{}:pull", self.route.repository));
         let mut fields = vec![("scope", scope.as_str())];
         fields.extend(service.as_deref().map(|service| ("service", service)));
         let mut request = Request::get(realm);
@@ -115,9 +243,7 @@ impl<'a, C: AsyncFn() -> Result<Option<Credential>, ImageError>> Client<'a, C> {
         match reply.status {
             StatusCode::OK => {}
             // OAuth 2 reports an expired refresh token with status 400.
-            StatusCode::BAD_REQUEST | StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {
-                return Err(self.denied());
-            }
+            StatusCode::BAD_REQUEST | StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => return Ok(None),
             status => return Err(self.failed(format!("the token service responded with status {status}"))),
         }
         let body = reply.body(MAX_TOKEN).await.map_err(|cause| self.failed(cause))?;
@@ -125,24 +251,36 @@ impl<'a, C: AsyncFn() -> Result<Option<Credential>, ImageError>> Client<'a, C> {
         let mut tokens = ["token", "access_token"].into_iter().filter_map(|name| body[name].as_str());
         let header =
             tokens.find(|token| !token.is_empty()).and_then(|token| sensitive(format!("Bearer {token}")));
-        header.ok_or_else(|| self.failed("the token service returned no token".to_owned()))
+        header.map(Some).ok_or_else(|| self.failed("the token service returned no token".to_owned()))
     }
 
-    async fn send(&mut self, request: &Request<'_>) -> Result<Reply, ImageError> {
-        self.transport.send(request).await.map_err(|cause| self.failed(cause))
+    async fn send(&self, request: &Request<'_>) -> Result<Reply, ImageError> {
+        self.connection.send(request).await.map_err(|cause| self.failed(cause))
     }
 
     fn failed(&self, cause: String) -> ImageError {
         ImageError::Registry { image: self.image.to_string(), cause }
     }
 
-    fn denied(&self) -> ImageError {
-        ImageError::Denied {
-            image: self.image.to_string(),
-            registry: self.image.registry.clone(),
-            has_credential: self.has_credential,
-        }
+    fn denied(&self, has_credential: bool) -> ImageError {
+        ImageError::Denied { image: self.image.to_string(), registry: self.host().to_owned(), has_credential }
     }
+}
+
+fn is_denied(reply: &Reply) -> bool {
+    matches!(reply.status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN)
+}
+
+/// The ways in which registries respond to a method or an API that they lack.
+fn is_unsupported(status: StatusCode) -> bool {
+    matches!(status.as_u16(), 400 | 405 | 406 | 501)
+}
+
+/// The target of `Link: <TARGET>; rel="next"`.
+fn next_page(headers: &HeaderMap) -> Option<&str> {
+    let values = headers.get_all(LINK).into_iter().filter_map(|value| value.to_str().ok());
+    let mut links = values.flat_map(|value| value.split('<')).filter_map(|link| link.split_once('>'));
+    links.find(|(_, parameters)| parameters.replace('"', "").contains("rel=next")).map(|(target, _)| target)
 }
 
 fn basic(credential: &Credential) -> Option<HeaderValue> {

@@ -1,28 +1,115 @@
-//! An image in a registry, for callers that read it in steps and bring their own credentials.
+//! The entry point for reading from registries.
 
 use std::fmt;
+use std::path::PathBuf;
 
 use quorate_core::hash::Hash;
+use tokio::runtime::Builder;
 
-use super::super::manifests::Layers;
+use super::super::store::Layers;
 use super::auth_files::PullSecret;
+use super::client::Client;
+use super::connections::Connections;
 use super::reference::Reference;
-use super::repository::{read, resolve};
+use super::referrers::{self, Attachments};
+use super::remote::Remote;
 use super::settings::Settings;
+use super::{mirrors, repository};
 use crate::artifact::Artifact;
 use crate::error::{Error, ImageError};
-use crate::source::digest::{blocking, outside_runtime};
 
 /// A reference to an image in a registry.
-///
-/// Each method tries the given pull secrets in order, and then the credentials of this process.
 #[derive(Debug, Clone)]
 pub struct RegistryImage(Reference);
+
+/// Reads images, and keeps connections and tokens between calls. Use it within one Tokio runtime.
+///
+/// Each method tries the given pull secrets in order, and then the credentials of this process.
+pub struct Registries {
+    settings: Settings,
+    mirrors: Vec<PathBuf>,
+    connections: Connections,
+}
+
+impl Registries {
+    /// Uses the credentials and certificates of Docker and Podman, and no mirrors.
+    pub fn from_environment() -> Self {
+        Self::new(Settings::from_environment())
+    }
+
+    pub(super) fn new(settings: Settings) -> Self {
+        Self { settings, mirrors: Vec::new(), connections: Connections::default() }
+    }
+
+    /// Also reads from mirrors. Each path is a directory of containerd's `hosts.toml` files, or a `registries.conf`.
+    ///
+    /// A mirror then decides what a tag names, so do not notarize or untrust the images that are read this way.
+    #[must_use]
+    pub fn with_mirrors(self, mirrors: Vec<PathBuf>) -> Self {
+        Self { mirrors, ..self }
+    }
+
+    /// The digest of the manifest or index that the reference names now, according to the registry.
+    pub async fn resolve(&self, image: &RegistryImage, secrets: &[PullSecret]) -> Result<Hash, Error> {
+        Ok(self.open(&image.to_string(), &image.0, secrets)?.resolve().await?)
+    }
+
+    /// One artifact for each platform. Unless the layers are verified, only the manifest's digest identifies them.
+    pub async fn read(
+        &self,
+        image: &RegistryImage,
+        secrets: &[PullSecret],
+        layers: Layers,
+    ) -> Result<Vec<Artifact>, Error> {
+        Ok(repository::read(&self.open(&image.to_string(), &image.0, secrets)?, layers).await?)
+    }
+
+    /// The signatures and attestations of an image and of its platforms, as they are stored.
+    pub async fn attachments(
+        &self,
+        image: &RegistryImage,
+        secrets: &[PullSecret],
+    ) -> Result<Attachments, Error> {
+        Ok(referrers::attachments(&self.open(&image.to_string(), &image.0, secrets)?).await?)
+    }
+
+    fn open<'a>(
+        &'a self,
+        place: &'a str,
+        image: &'a Reference,
+        secrets: &[PullSecret],
+    ) -> Result<Remote<'a>, ImageError> {
+        let mut clients = Vec::new();
+        for route in mirrors::routes(&self.mirrors, image)? {
+            let connection = self.connections.to(&route.server, &self.settings)?;
+            clients.push(Client::new(image, route, connection, &self.settings, secrets));
+        }
+        Ok(Remote::new(place, image, clients))
+    }
+}
+
+/// All platforms of an image, with their layers verified. Blocks, and must not be called within a runtime.
+pub(in super::super) fn read(
+    place: &str,
+    reference: &str,
+    settings: Settings,
+) -> Result<Vec<Artifact>, ImageError> {
+    let image = Reference::parse(reference)?;
+    let registries = Registries::new(settings);
+    let remote = registries.open(place, &image, &[])?;
+    let runtime = Builder::new_current_thread().enable_all().build().map_err(|error| remote.failed(error))?;
+    runtime.block_on(repository::read(&remote, Layers::Verify))
+}
 
 impl RegistryImage {
     /// Parses `[HOST[:PORT]/]NAME[:TAG][@sha256:HEX]` by Docker's rules.
     pub fn parse(reference: &str) -> Result<Self, ImageError> {
         Reference::parse(reference).map(Self)
+    }
+
+    /// The host and the optional port of its registry.
+    pub fn registry(&self) -> &str {
+        &self.0.registry
     }
 
     /// The digest in the reference, if it has one.
@@ -36,38 +123,14 @@ impl RegistryImage {
         Self(Reference { digest: Some(digest), tag: None, ..self.0.clone() })
     }
 
-    /// Downloads and hashes the manifest or index that the reference names now.
+    /// Calls [`Registries::resolve`] on new connections.
     pub async fn resolve(&self, secrets: &[PullSecret]) -> Result<Hash, Error> {
-        self.with_credentials(secrets, resolve).await
+        Registries::from_environment().resolve(self, secrets).await
     }
 
-    /// One artifact for each platform. Unless the layers are verified, only the manifest's digest identifies them.
+    /// Calls [`Registries::read`] on new connections.
     pub async fn read(&self, secrets: &[PullSecret], layers: Layers) -> Result<Vec<Artifact>, Error> {
-        self.with_credentials(secrets, move |image, settings| {
-            let reference = image.to_string();
-            read(&reference, &reference, settings, layers)
-        })
-        .await
-    }
-
-    async fn with_credentials<T: Send + 'static>(
-        &self,
-        secrets: &[PullSecret],
-        call: impl Fn(&Reference, &Settings) -> Result<T, ImageError> + Send + 'static,
-    ) -> Result<T, Error> {
-        let image = self.0.clone();
-        let credentials: Vec<_> = secrets.iter().filter_map(|secret| secret.credential(&image)).collect();
-        let attempts = move || {
-            let mut denied = None;
-            for credential in credentials.into_iter().map(Some).chain([None]) {
-                match call(&image, &Settings { credential, ..Settings::from_environment() }) {
-                    Err(error @ ImageError::Denied { .. }) => denied = denied.or(Some(error)),
-                    result => return Ok(result?),
-                }
-            }
-            Err(denied.expect("the last attempt is always made").into())
-        };
-        blocking("reading an image", || outside_runtime(attempts)).await
+        Registries::from_environment().read(self, secrets, layers).await
     }
 }
 

@@ -1,166 +1,188 @@
-//! A repository as a store of images, so that it is verified by the same code as a layout.
+//! Reads an image from a repository, so that it is verified by the same code as a layout.
+//!
+//! That code is sequential, and a registry is slow. So it runs on the parts that have been fetched, and what it misses is fetched
+//! concurrently before it runs again. The time of a read thus depends on the depth of an index, and not on its width.
+//!
+//! Contract: a result counts only if its run missed nothing. A registry could otherwise withhold a platform or a layer from this
+//! check, and serve it to a runtime.
 
 use std::collections::BTreeMap;
-use std::io::Read as _;
+use std::mem::take;
 use std::sync::Arc;
 
+use futures::StreamExt as _;
 use quorate_core::hash::Hash;
-use tokio::runtime::{Builder, Runtime};
 
 use super::super::blobs::Blob;
 use super::super::documents::{Descriptor, IMAGE_NAME, parse_digest};
 use super::super::listing::Listing;
-use super::super::manifests::{Layers, images};
-use super::super::store::{Part, Pointer, Reader, Store};
-use super::auth_files;
-use super::client::Client;
-use super::credential::Credential;
-use super::download::Download;
-use super::reference::Reference;
-use super::settings::Settings;
+use super::super::manifests::images;
+use super::super::store::{Layers, Part, Pointer, Reader, Store};
+use super::download::read_layer;
+use super::remote::{MAX_MANIFEST, Remote, path};
 use crate::artifact::Artifact;
 use crate::error::ImageError;
 
-/// The limit of the distribution specification, in bytes.
-const MAX_MANIFEST: usize = 4 << 20;
 const MAX_CONFIGURATION: usize = 16 << 20;
 /// Limits on the manifests and configurations of one reference.
 const MAX_DOCUMENTS: usize = 1000;
 const MAX_BYTES: usize = 128 << 20;
+/// Enough for the deepest index that a listing accepts.
+const MAX_RUNS: usize = 16;
+pub(super) const CONCURRENT_DOCUMENTS: usize = 16;
+/// Each occupies a thread.
+const CONCURRENT_LAYERS: usize = 4;
 
-/// All platforms of the image that `reference` names. Blocks, and must not be called within a runtime.
-pub(in super::super) fn read(
-    place: &str,
-    reference: &str,
-    settings: &Settings,
-    layers: Layers,
-) -> Result<Vec<Artifact>, ImageError> {
-    open(place, &Reference::parse(reference)?, settings, |mut reader, top| {
-        let mut listing = Listing::default();
-        listing.add(&mut reader, top)?;
-        if listing.images.is_empty() {
-            return Err(reader.malformed("it is an attachment or an empty index, not an image"));
-        }
-        images(&mut reader, &listing, None, layers)
-    })
+/// All platforms of the image that the reference names.
+pub(super) async fn read(remote: &Remote<'_>, layers: Layers) -> Result<Vec<Artifact>, ImageError> {
+    let (mut repository, listing) = Repository::list(remote, layers).await?;
+    repository.fetch(listing.images.iter().map(|image| image.config.clone()).collect()).await?;
+    if listing.required(layers) == Layers::Verify {
+        repository.fetch(listing.images.iter().flat_map(|image| image.layers.clone()).collect()).await?;
+    }
+    repository.run(move |reader| images(reader, &listing, None, layers)).await?
 }
 
-/// The digest of the manifest or index that `image` names. Blocks like [`read`].
-pub(super) fn resolve(image: &Reference, settings: &Settings) -> Result<Hash, ImageError> {
-    open(&image.to_string(), image, settings, |mut reader, top| {
-        Ok(reader.blob(&reader.pointer(Part::Manifest, &top))?.stored)
-    })
+/// The digests of the manifest or index that the reference names, and of those below it that lead to an image.
+pub(super) async fn manifests(remote: &Remote<'_>) -> Result<Vec<Hash>, ImageError> {
+    let (_, listing) = Repository::list(remote, Layers::Skip).await?;
+    let configurations = listing.images.iter().filter_map(|image| image.config.digest.as_deref());
+    let above = configurations.flat_map(|digest| listing.above(&digest.to_ascii_lowercase()));
+    let mut digests: Vec<_> = above.filter_map(parse_digest).collect();
+    digests.sort();
+    digests.dedup();
+    Ok(digests)
 }
 
-fn open<T>(
-    place: &str,
-    image: &Reference,
-    settings: &Settings,
-    work: impl FnOnce(Reader<'_>, Descriptor) -> Result<T, ImageError>,
-) -> Result<T, ImageError> {
-    let runtime = Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| failed(image, error))?;
-    let credential = async || auth_files::find(settings, image).await;
-    let client = runtime.block_on(Client::connect(image, settings.tls(&image.registry)?, credential));
-    let mut repository = Repository {
-        place,
-        image,
-        client,
-        runtime: &runtime,
-        documents: BTreeMap::new(),
-        bytes: 0,
-        layers: BTreeMap::new(),
-    };
-    let top = repository.resolve()?;
-    work(Reader { place, store: &mut repository }, top)
-}
-
-struct Repository<'a, C> {
-    place: &'a str,
-    image: &'a Reference,
-    client: Client<'a, C>,
-    runtime: &'a Runtime,
-    documents: BTreeMap<String, Arc<Blob>>,
-    /// The size of all documents.
+struct Repository<'a> {
+    remote: &'a Remote<'a>,
+    parts: Parts,
+    /// The number and the size of the manifests and configurations.
+    documents: usize,
     bytes: usize,
-    /// Only their digests and sizes are kept.
-    layers: BTreeMap<String, Arc<Blob>>,
 }
 
-impl<C: AsyncFn() -> Result<Option<Credential>, ImageError>> Repository<'_, C> {
-    /// Fetches the document that the reference names. A tag is read once, so it cannot move during the check.
-    fn resolve(&mut self) -> Result<Descriptor, ImageError> {
-        let Reference { digest, tag, .. } = self.image;
-        let selector = digest.map(|digest| format!("sha256:{digest}")).or(tag.clone()).unwrap_or_default();
-        let blob = self.document(&self.name(Part::Manifest, &selector), MAX_MANIFEST)?;
-        let blob = blob.ok_or_else(|| ImageError::NotInRegistry(self.image.to_string()))?;
-        // The reader compares the content with this digest.
-        let mut top = Descriptor::of(digest.unwrap_or(blob.stored));
-        self.documents = [(self.name(Part::Manifest, &top.digest), blob)].into();
-        // Next to a digest, a tag is ignored and must not be recorded.
-        top.annotations = digest.is_none().then(|| [(IMAGE_NAME.to_owned(), self.image.to_string())].into());
-        Ok(top)
-    }
-
-    fn document(&mut self, name: &str, limit: usize) -> Result<Option<Arc<Blob>>, ImageError> {
-        if let Some(known) = self.documents.get(name) {
-            return Ok(Some(Arc::clone(known)));
-        }
-        let Some(reply) = self.runtime.block_on(self.client.get(name))? else { return Ok(None) };
-        let bytes = self.runtime.block_on(reply.body(limit)).map_err(|cause| failed(self.image, cause))?;
-        self.bytes += bytes.len();
-        if self.documents.len() >= MAX_DOCUMENTS || self.bytes > MAX_BYTES {
-            let limit =
-                format!("{MAX_DOCUMENTS} manifests and configurations, or {} MiB of them", MAX_BYTES >> 20);
-            return Err(failed(self.image, format!("it has more than {limit}")));
-        }
-        let blob = Arc::new(Blob::of_document(bytes));
-        self.documents.insert(name.to_owned(), Arc::clone(&blob));
-        Ok(Some(blob))
-    }
-
-    fn layer(&mut self, name: &str, size: u64) -> Result<Option<Arc<Blob>>, ImageError> {
-        if let Some(known) = self.layers.get(name) {
-            return Ok(Some(Arc::clone(known)));
-        }
-        let Some(reply) = self.runtime.block_on(self.client.get(name))? else { return Ok(None) };
-        let mut download = Download::new(self.runtime, reply);
-        // One more byte reveals a layer that is too long.
-        let read = Blob::read(download.by_ref().take(size.saturating_add(1)), size);
-        let blob = read.map_err(|_| match download.failure {
-            Some(cause) => failed(self.image, format!("the download of {name} failed: {cause}")),
-            None => ImageError::Corrupt {
-                place: self.place.to_owned(),
-                problem: format!("{name} does not have the {size} bytes that its manifest states"),
-            },
-        })?;
-        let blob = Arc::new(Blob { json: Vec::new(), ..blob });
-        self.layers.insert(name.to_owned(), Arc::clone(&blob));
-        Ok(Some(blob))
-    }
+#[derive(Default)]
+struct Parts {
+    /// Keyed by whether it is a layer, of which only digests and sizes are kept, and by name.
+    fetched: BTreeMap<(bool, String), Arc<Blob>>,
+    missed: Vec<Pointer>,
 }
 
-impl<C: AsyncFn() -> Result<Option<Credential>, ImageError>> Store for Repository<'_, C> {
+fn key(pointer: &Pointer) -> (bool, String) {
+    (pointer.part == Part::Layer, pointer.name.clone())
+}
+
+impl Store for Parts {
     fn name(&self, part: Part, digest: &str) -> String {
-        format!("{}/{digest}", if part == Part::Manifest { "manifests" } else { "blobs" })
+        path(part, digest)
     }
 
     fn get(&mut self, pointer: &Pointer) -> Result<Option<Arc<Blob>>, ImageError> {
-        let name = &pointer.name;
-        // The name comes from a document, and becomes part of a URL.
-        if name.split_once('/').and_then(|(_, digest)| parse_digest(digest)).is_none() {
-            return Err(failed(self.image, format!("{name:?} is not named by a SHA-256")));
+        let found = self.fetched.get(&key(pointer)).cloned();
+        if found.is_none() {
+            self.missed.push(pointer.clone());
         }
-        let blob = match pointer.part {
-            Part::Manifest => self.document(name, MAX_MANIFEST)?,
-            Part::Configuration => self.document(name, MAX_CONFIGURATION)?,
-            Part::Layer => self.layer(name, pointer.size)?,
-        };
-        // Nothing is skipped: the registry could withhold a platform or a layer from this check and serve it to a runtime.
-        blob.map(Some).ok_or_else(|| failed(self.image, format!("{name} is missing from the registry")))
+        Ok(found)
     }
 }
 
-fn failed(image: &Reference, cause: impl ToString) -> ImageError {
-    ImageError::Registry { image: image.to_string(), cause: cause.to_string() }
+impl<'a> Repository<'a> {
+    async fn list(remote: &'a Remote<'a>, layers: Layers) -> Result<(Self, Listing), ImageError> {
+        let mut repository = Self { remote, parts: Parts::default(), documents: 0, bytes: 0 };
+        let top = repository.fetch_top().await?;
+        // Next to a digest, a tag is ignored and must not be recorded.
+        let name = remote.image.digest.is_none().then(|| remote.image.to_string());
+        for _ in 0..MAX_RUNS {
+            let annotations = name.clone().map(|name| [(IMAGE_NAME.to_owned(), name)].into());
+            let list = move |reader: &mut Reader| {
+                let mut listing = Listing::default();
+                listing.add(reader, Descriptor { annotations, ..Descriptor::of(top) }, layers)?;
+                if listing.images.is_empty() {
+                    return Err(reader.malformed("it is an attachment or an empty index, not an image"));
+                }
+                Ok(listing)
+            };
+            let listing = repository.run(list).await?;
+            let missed = take(&mut repository.parts.missed);
+            if missed.is_empty() {
+                return Ok((repository, listing?));
+            }
+            repository.fetch(missed).await?;
+        }
+        Err(remote.failed("its manifests are nested too deeply"))
+    }
+
+    /// Fetches the document that the reference names. A tag is read once, so it cannot move during the check.
+    async fn fetch_top(&mut self) -> Result<Hash, ImageError> {
+        let remote = self.remote;
+        let bytes = match remote.image.digest {
+            Some(digest) => remote.document(Part::Manifest, digest, MAX_MANIFEST).await?,
+            None => remote.tagged(remote.image.tag.as_deref().unwrap_or_default()).await?,
+        };
+        let blob = Blob::of_document(bytes.ok_or_else(|| remote.absent())?);
+        let digest = blob.stored;
+        self.insert((false, path(Part::Manifest, &format!("sha256:{digest}"))), blob)?;
+        Ok(digest)
+    }
+
+    /// Parsing can take long, so it has a thread of its own.
+    async fn run<T: Send + 'static>(
+        &mut self,
+        work: impl FnOnce(&mut Reader) -> T + Send + 'static,
+    ) -> Result<T, ImageError> {
+        let place = self.remote.place.to_owned();
+        let mut parts = take(&mut self.parts);
+        let task = tokio::task::spawn_blocking(move || {
+            let result = work(&mut Reader { place: &place, store: &mut parts });
+            (parts, result)
+        });
+        let (parts, result) = task.await.map_err(|error| self.remote.failed(error))?;
+        self.parts = parts;
+        Ok(result)
+    }
+
+    async fn fetch(&mut self, pointers: Vec<Pointer>) -> Result<(), ImageError> {
+        let mut wanted: BTreeMap<_, _> = pointers.into_iter().map(|it| (key(&it), it)).collect();
+        wanted.retain(|key, _| !self.parts.fetched.contains_key(key));
+        let has_layers = wanted.values().any(|it| it.part == Part::Layer);
+        let remote = self.remote;
+        let mut fetches = futures::stream::iter(wanted.into_values())
+            .map(|pointer| async move { (key(&pointer), fetch_one(remote, &pointer).await) })
+            .buffer_unordered(if has_layers { CONCURRENT_LAYERS } else { CONCURRENT_DOCUMENTS });
+        while let Some((key, blob)) = fetches.next().await {
+            self.insert(key, blob?)?;
+        }
+        Ok(())
+    }
+
+    fn insert(&mut self, key: (bool, String), blob: Blob) -> Result<(), ImageError> {
+        let (is_layer, _) = key;
+        self.documents += usize::from(!is_layer);
+        self.bytes += blob.json.len();
+        if self.documents > MAX_DOCUMENTS || self.bytes > MAX_BYTES {
+            let limit =
+                format!("{MAX_DOCUMENTS} manifests and configurations, or {} MiB of them", MAX_BYTES >> 20);
+            return Err(self.remote.failed(format!("it has more than {limit}")));
+        }
+        self.parts.fetched.insert(key, Arc::new(blob));
+        Ok(())
+    }
+}
+
+async fn fetch_one(remote: &Remote<'_>, pointer: &Pointer) -> Result<Blob, ImageError> {
+    let Pointer { part, name, digest, size } = pointer;
+    let digest = digest.as_deref().and_then(parse_digest);
+    let digest = digest.ok_or_else(|| remote.failed(format!("{name:?} is not named by a SHA-256")))?;
+    let missing = || remote.failed(format!("{name} is missing from the registry"));
+    if *part != Part::Layer {
+        let limit = if *part == Part::Manifest { MAX_MANIFEST } else { MAX_CONFIGURATION };
+        return remote.document(*part, digest, limit).await?.map(Blob::of_document).ok_or_else(missing);
+    }
+    let reply = remote.blob(digest).await?.ok_or_else(missing)?;
+    let blob = read_layer(reply, *size).await;
+    let blob = blob.map_err(|cause| remote.failed(format!("the download of {name} failed: {cause}")))?;
+    blob.ok_or_else(|| {
+        remote.corrupt(format!("{name} does not have the {size} bytes that its manifest states"))
+    })
 }

@@ -6,14 +6,12 @@ use std::{fs, io};
 
 use reqwest::{Certificate, Identity};
 
-use super::credential::Credential;
+use super::route::Server;
 use super::transport::Tls;
 use crate::error::ImageError;
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(in super::super) struct Settings {
-    /// Replaces the files, if it is set.
-    pub(super) credential: Option<Credential>,
     /// In order of precedence.
     pub(super) auth_files: Vec<PathBuf>,
     /// Each may have a subdirectory for a registry.
@@ -49,37 +47,44 @@ impl Settings {
             Some("/etc/docker/certs.d".into()),
         ];
         Self {
-            credential: None,
             auth_files: [podman, docker].into_iter().chain(defaults).flatten().collect(),
             certificate_directories: directories.into_iter().flatten().collect(),
             path: variable("PATH"),
         }
     }
 
-    /// Reads the registry's authorities (`*.crt`) and the first client certificate (`*.cert`, with `*.key`).
-    pub(super) fn tls(&self, registry: &str) -> Result<Tls, ImageError> {
-        let mut tls = Tls::default();
-        let read = |path: &Path| fs::read(path).map_err(|error| unusable(path, error));
+    /// Reads the server's authorities (`*.crt`) and the first client certificate (`*.cert`, with `*.key`), after those that its
+    /// configuration names.
+    pub(super) fn tls(&self, server: &Server) -> Result<Tls, ImageError> {
+        let mut authorities = server.authorities.clone();
+        let mut identity = server.identity.clone();
         for directory in &self.certificate_directories {
-            for file in files(&directory.join(registry))? {
+            for file in files(&directory.join(&server.host))? {
                 if file.extension().is_some_and(|extension| extension == "crt") {
-                    let roots =
-                        Certificate::from_pem_bundle(&read(&file)?).ok().filter(|all| !all.is_empty());
-                    tls.roots.extend(roots.ok_or_else(|| unusable(&file, "it holds no PEM certificate"))?);
-                } else if file.extension().is_some_and(|extension| extension == "cert")
-                    && tls.identity.is_none()
-                {
-                    let pem = [read(&file)?, read(&file.with_extension("key"))?].join(&b'\n');
-                    let problem = "it and its .key file are not a PEM certificate and a private key";
-                    tls.identity = Some(Identity::from_pem(&pem).map_err(|_| unusable(&file, problem))?);
+                    authorities.push(file);
+                } else if file.extension().is_some_and(|extension| extension == "cert") {
+                    let key = file.with_extension("key");
+                    identity.get_or_insert((file, key));
                 }
             }
+        }
+        let mut tls = Tls::default();
+        let read = |path: &Path| fs::read(path).map_err(|error| unusable(path, error));
+        for file in authorities {
+            let roots = Certificate::from_pem_bundle(&read(&file)?).ok().filter(|all| !all.is_empty());
+            tls.roots.extend(roots.ok_or_else(|| unusable(&file, "it holds no PEM certificate"))?);
+        }
+        if let Some((file, key)) = identity {
+            let pem = if key == file { read(&file)? } else { [read(&file)?, read(&key)?].join(&b'\n') };
+            let problem = "it and its key file are not a PEM certificate and a private key";
+            tls.identity = Some(Identity::from_pem(&pem).map_err(|_| unusable(&file, problem))?);
         }
         Ok(tls)
     }
 }
 
-fn files(directory: &Path) -> Result<Vec<PathBuf>, ImageError> {
+/// The entries of a directory in order, or none if it cannot be read.
+pub(super) fn files(directory: &Path) -> Result<Vec<PathBuf>, ImageError> {
     use io::ErrorKind::{NotADirectory, NotFound, PermissionDenied};
     let listed = fs::read_dir(directory).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
     let mut files: Vec<PathBuf> = match listed {

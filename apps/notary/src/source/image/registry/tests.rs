@@ -17,13 +17,12 @@ use serde_json::{Value, json};
 use super::super::fixture::{
     Fixture, Identities, Image, LAYER, MANIFEST, digest, identities, is_installed, tar, with,
 };
-use super::super::manifests::Layers;
 use super::settings::Settings;
 use crate::artifact::Artifact;
 use crate::error::ImageError;
 
 fn read(place: &str, reference: &str, settings: &Settings) -> Result<Vec<Artifact>, ImageError> {
-    super::repository::read(place, reference, settings, Layers::Verify)
+    super::image::read(place, reference, settings.clone())
 }
 
 /// The user `ci` with the password `secret`.

@@ -1,20 +1,25 @@
 //! HTTP for a registry: TLS, proxies, redirects, retries, and limits on time and size.
 //!
 //! Contract: the secrets of a request are sent only to the origin of its URL. Plain HTTP is used only if the registry and the URL
-//! are both on the loopback interface. Errors name origins, never URLs, whose queries may hold signatures.
+//! are both on the loopback interface, or for a mirror that is configured so. Errors name origins, never URLs, whose queries may
+//! hold signatures.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::net::IpAddr;
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use reqwest::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue, LOCATION, RETRY_AFTER};
-use reqwest::{Certificate, Client, Identity, Response, StatusCode, Url, redirect};
+use reqwest::{Certificate, Client, Identity, Method, Response, StatusCode, Url, redirect};
+use tokio::sync::OwnedSemaphorePermit;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The longest wait for the headers of a response, for the next chunk of a layer, or for the whole body of a document.
 const TIMEOUT: Duration = Duration::from_secs(60);
+/// Shorter than the time after which load balancers usually drop an idle connection without notice.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_REDIRECTS: usize = 5;
 const RETRY_DELAYS: [Duration; 3] =
     [Duration::from_millis(200), Duration::from_secs(1), Duration::from_secs(3)];
@@ -29,16 +34,19 @@ pub(super) struct Tls {
 }
 
 pub(super) struct Request<'a> {
+    pub(super) method: Method,
     pub(super) url: Url,
     pub(super) accept: &'a str,
     pub(super) authorization: Option<HeaderValue>,
+    /// Further headers, which are treated as secrets.
+    pub(super) headers: &'a [(String, String)],
     /// A form to post.
     pub(super) form: Option<String>,
 }
 
 impl Request<'_> {
     pub(super) fn get(url: Url) -> Self {
-        Self { url, accept: "*/*", authorization: None, form: None }
+        Self { method: Method::GET, url, accept: "*/*", authorization: None, headers: &[], form: None }
     }
 }
 
@@ -47,6 +55,8 @@ pub(super) struct Reply {
     pub(super) headers: HeaderMap,
     /// Whether a redirect led to another origin.
     pub(super) is_foreign: bool,
+    /// Counts the request against the limit of its server until the body has been read.
+    pub(super) permit: Option<OwnedSemaphorePermit>,
     origin: String,
     response: Response,
 }
@@ -59,28 +69,40 @@ impl Reply {
 
     /// The whole body, if it has at most `limit` bytes.
     pub(super) async fn body(self, limit: usize) -> Result<Vec<u8>, String> {
-        let Self { origin, response, .. } = self;
+        let Self { origin, response, permit: _permit, .. } = self;
         let body = tokio::time::timeout(TIMEOUT, quorate_http::read_body(response, limit)).await;
         let body = body.map_err(|_| format!("{origin}: a response timed out"))?;
         let body = body.map_err(|error| format!("{origin}: {}", root_cause(error)))?;
-        body.ok_or_else(|| format!("{origin}: a response is larger than {} MiB", limit >> 20))
+        let limit = if limit.is_multiple_of(1 << 20) {
+            format!("{} MiB", limit >> 20)
+        } else {
+            format!("{limit} bytes")
+        };
+        body.ok_or_else(|| format!("{origin}: a response is larger than {limit}"))
     }
 }
 
 pub(super) struct Transport {
     tls: Tls,
     allows_http: bool,
+    /// The URL of a mirror, whose origin may use plain HTTP.
+    mirror: Option<Url>,
     /// Keyed by whether the URL uses TLS, and whether it is on the loopback interface.
-    clients: BTreeMap<(bool, bool), Client>,
+    clients: Mutex<BTreeMap<(bool, bool), Client>>,
 }
 
 impl Transport {
     pub(super) fn new(registry: &Url, tls: Tls) -> Self {
-        Self { tls, allows_http: is_loopback(registry), clients: BTreeMap::new() }
+        Self { tls, allows_http: is_loopback(registry), mirror: None, clients: Mutex::default() }
+    }
+
+    /// This has an effect only if `url` has the scheme `http`.
+    pub(super) fn allowing_http_to(self, url: &Url) -> Self {
+        Self { mirror: Some(url.clone()), ..self }
     }
 
     /// Sends a request, and repeats it while the server reports overload or an internal error.
-    pub(super) async fn send(&mut self, request: &Request<'_>) -> Result<Reply, String> {
+    pub(super) async fn send(&self, request: &Request<'_>) -> Result<Reply, String> {
         let mut delays = RETRY_DELAYS.into_iter();
         loop {
             let reply = self.follow(request).await?;
@@ -94,7 +116,7 @@ impl Transport {
         }
     }
 
-    async fn follow(&mut self, request: &Request<'_>) -> Result<Reply, String> {
+    async fn follow(&self, request: &Request<'_>) -> Result<Reply, String> {
         let (mut url, mut is_foreign) = (request.url.clone(), false);
         for _ in 0..=MAX_REDIRECTS {
             // It stays set, so that another host cannot direct an authenticated request back to the registry.
@@ -107,16 +129,25 @@ impl Transport {
                     .post(url.clone())
                     .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
                     .body(form),
-                None => client.get(url.clone()),
+                None => client.request(request.method.clone(), url.clone()),
             };
             if let Some(authorization) = request.authorization.as_ref().filter(|_| !is_foreign) {
                 builder = builder.header(AUTHORIZATION, authorization);
             }
-            let response =
-                builder.header(ACCEPT, request.accept).send().await.map_err(root_cause).map_err(failed)?;
+            for (name, value) in request.headers.iter().filter(|_| !is_foreign) {
+                builder = builder.header(name, value);
+            }
+            let builder = builder.header(ACCEPT, request.accept);
+            let again = builder.try_clone();
+            let response = match (builder.send().await, again) {
+                // The server may have closed a kept connection just as it was used again.
+                (Err(error), Some(again)) if !error.is_connect() && !error.is_timeout() => again.send().await,
+                (response, _) => response,
+            };
+            let response = response.map_err(root_cause).map_err(failed)?;
             let (status, headers) = (response.status(), response.headers().clone());
             if !status.is_redirection() {
-                return Ok(Reply { status, headers, is_foreign, origin, response });
+                return Ok(Reply { status, headers, is_foreign, permit: None, origin, response });
             }
             let target = headers.get(LOCATION).and_then(|location| url.join(location.to_str().ok()?).ok());
             url = target.ok_or_else(|| failed("a redirect has no valid target".to_owned()))?;
@@ -124,18 +155,21 @@ impl Transport {
         Err(format!("there are more than {MAX_REDIRECTS} redirects"))
     }
 
-    fn client(&mut self, url: &Url) -> Result<&Client, String> {
+    fn client(&self, url: &Url) -> Result<Client, String> {
         let (is_tls, is_local) = (url.scheme() == "https", is_loopback(url));
-        if !(is_tls || (url.scheme() == "http" && is_local && self.allows_http)) {
+        let is_mirror = self.mirror.as_ref().is_some_and(|mirror| mirror.origin() == url.origin());
+        if !(is_tls || is_mirror || (url.scheme() == "http" && is_local && self.allows_http)) {
             return Err("HTTPS is required, except for a registry on the loopback interface".to_owned());
         }
-        let vacant = match self.clients.entry((is_tls, is_local)) {
-            Entry::Occupied(known) => return Ok(known.into_mut()),
+        let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
+        let vacant = match clients.entry((is_tls, is_local)) {
+            Entry::Occupied(known) => return Ok(known.get().clone()),
             Entry::Vacant(vacant) => vacant,
         };
         let mut builder = quorate_http::client()
             .redirect(redirect::Policy::none())
             .connect_timeout(CONNECT_TIMEOUT)
+            .pool_idle_timeout(IDLE_TIMEOUT)
             .read_timeout(TIMEOUT);
         // Without TLS, the machine needs no certificates of authorities.
         builder =
@@ -147,7 +181,7 @@ impl Transport {
         if is_local {
             builder = builder.no_proxy();
         }
-        Ok(vacant.insert(builder.build().map_err(root_cause)?))
+        Ok(vacant.insert(builder.build().map_err(root_cause)?).clone())
     }
 }
 
@@ -175,8 +209,11 @@ mod tests {
             ("https://localhost", "ftp://localhost", false),
             ("https://r.example", "http://r.example", false),
             ("https://r.example", "http://127.0.0.1", false),
+            ("http://mirror.example", "http://mirror.example/token", true),
+            ("http://mirror.example", "http://r.example", false),
         ] {
-            let mut transport = Transport::new(&registry.parse().unwrap(), Tls::default());
+            let api = registry.parse().unwrap();
+            let transport = Transport::new(&api, Tls::default()).allowing_http_to(&api);
             assert_eq!(transport.client(&url.parse().unwrap()).is_ok(), is_allowed, "{registry}, {url}");
         }
     }
