@@ -28,6 +28,7 @@ pub struct GatePolicy {
     pub(crate) unknown_components: Action,
     pub(crate) approvals: Option<ApprovalRule>,
     pub(crate) attestations: Vec<AttestationRule>,
+    pub(crate) exempt_images: Vec<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -90,6 +91,7 @@ impl Default for GatePolicy {
             unknown_components: Action::Allow,
             approvals: None,
             attestations: Vec::new(),
+            exempt_images: Vec::new(),
         }
     }
 }

@@ -10,6 +10,7 @@ use std::time::Duration;
 use quorate_core::name::LedgerName;
 
 use crate::error::ConfigError;
+use crate::exempt_images;
 use crate::policy::{Action, ApprovalRule, AttestationRule, Components, GatePolicy};
 
 /// Nodes sign an idle ledger again only after 10 seconds, and clocks differ.
@@ -39,6 +40,7 @@ impl GatePolicy {
         }
         policy.approvals.iter().try_for_each(ApprovalRule::validate)?;
         policy.attestations.iter().try_for_each(AttestationRule::validate)?;
+        policy.exempt_images.iter().try_for_each(|pattern| exempt_images::validate(pattern))?;
         Ok(policy)
     }
 }
@@ -103,6 +105,15 @@ mod tests {
             ("[approvals]\nkeys = [\"abcd\"]", "64 hex digits"),
             ("[[attestations]]\ntype = \"slsaprovenance\"", "must be a URI"),
             ("[[attestations]]\ntype = \"a:b\"\nsigners = []", "signers is empty"),
+            ("exempt_images = [\"auto\"]", "registry's host"),
+            ("exempt_images = [\"*\"]", "registry's host"),
+            ("exempt_images = [\"r.example*\"]", "registry's host"),
+            ("exempt_images = [\"r.example*/app\"]", "wildcard in its host"),
+            ("exempt_images = [\"r.example/app:1\"]", "tag or a digest"),
+            ("exempt_images = [\"r.example/App\"]", "lowercase"),
+            ("exempt_images = [\"r.example/\"]", "lowercase"),
+            ("exempt_images = [\"index.docker.io/a/b\"]", "as docker.io"),
+            ("exempt_images = [\"docker.io/auto\"]", "docker.io/library/"),
         ] {
             let error = GatePolicy::parse(text).unwrap_err();
             assert!(error.contains(words), "{text}: {error}");

@@ -1,4 +1,4 @@
-//! What a gate reads from its administrator and from package managers.
+//! What a gate reads from its administrator and from package managers, and the metadata of their repositories.
 
 use quorate_gate::packages::apt::Transaction;
 use quorate_gate::packages::source_rpm;
@@ -6,14 +6,15 @@ use quorate_gate::{Enforcement, GatePolicy};
 
 use crate::target::Target;
 
-pub(crate) fn targets() -> [Target; 3] {
-    [policies(), apt_transactions(), rpm_headers()]
+pub(crate) fn targets() -> [Target; 4] {
+    [policies(), apt_transactions(), rpm_headers(), repository_metadata()]
 }
 
 /// No policy leaves enforcement unless it has the key for that.
 fn policies() -> Target {
     let seeds = [
         "mode = \"report\"\nmax_age = \"1h30m\"\nunknown = \"allow\"\n",
+        "exempt_images = [\"docker.io/library/auto\", \"r.example:5000/mesh/*\"]\n",
         "ledger = \"a\"\n[approvals]\ncount = 2\nauthors = [\"ci\", \"qa\"]\n[[attestations]]\ntype = \"a:b\"\n",
     ];
     Target::new("gate-policy", seeds, |input| {
@@ -21,6 +22,7 @@ fn policies() -> Target {
         let Ok(policy) = GatePolicy::parse(&text) else { return false };
         let has_mode = text.contains("mode") || text.contains('\\');
         assert!(has_mode || policy.enforcement(false) == Enforcement::Enforce);
+        assert!(!policy.exempts_repository("a_host_that_no_pattern_can_name/app"));
         true
     })
 }
@@ -53,4 +55,28 @@ fn rpm_headers() -> Target {
         );
         true
     })
+}
+
+fn repository_metadata() -> Target {
+    let (sha256, sha512) = ("ab".repeat(32), "cd".repeat(64));
+    let armour = |label: &str, data: &str| {
+        format!("-----BEGIN PGP {label}-----\nVersion: 1\n\n{data}\n=AAAA\n-----END PGP {label}-----\n")
+    };
+    let release = format!(
+        "Valid-Until: Mon, 04 Jan 2027 09:00:00 UTC\nSHA256:\n {sha256} 1 a/Packages\nSHA512:\n {sha512} 1 Packages.xz\n"
+    );
+    let signature = armour("SIGNATURE", "iAEH");
+    let checksum = format!(r#"<checksum type="sha512">{sha512}</checksum><location href="a/b"/>"#);
+    let seeds = [
+        armour("PUBLIC KEY BLOCK", "mAEH"),
+        format!("-----BEGIN PGP SIGNED MESSAGE-----\nHash: SHA256\n\n{release}- -\n{signature}"),
+        format!("Package: a\nVersion: 1:2-3\nSource: b (1)\nFilename: a.deb\nSize: 7\nSHA256: {sha256}\n"),
+        format!(r#"<repomd><data type="primary">{checksum}</data></repomd>"#),
+        format!(
+            r#"<m><package type="rpm"><name>a</name><version epoch="1" ver="2" rel="3"/>{checksum}</package></m>"#
+        ),
+        release,
+        signature,
+    ];
+    Target::new("repository-metadata", seeds, quorate_notary::fuzz_repository_metadata)
 }
