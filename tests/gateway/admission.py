@@ -9,6 +9,7 @@ import json
 import re
 import secrets
 import shlex
+import subprocess
 
 import requests
 import yaml
@@ -26,6 +27,7 @@ class Kubernetes(Shell):
         self.sh("""openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=server -keyout server.key -out server.crt \
             -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE""")
         self.write("tokens.csv", f"{token},admin,1,system:masters\n".encode())
+        self.write_webhook_credentials()
         self.start(f"""etcd --unsafe-no-fsync --listen-client-urls http://127.0.0.1:{etcd} \
             --advertise-client-urls http://127.0.0.1:{etcd} --listen-peer-urls http://127.0.0.1:{peers}""")
         self.start(f"""kube-apiserver --etcd-servers=http://127.0.0.1:{etcd} --secure-port={port} \
@@ -33,6 +35,7 @@ class Kubernetes(Shell):
             --tls-cert-file=server.crt --tls-private-key-file=server.key --service-account-issuer={self.url} \
             --service-account-key-file=server.key --service-account-signing-key-file=server.key \
             --service-cluster-ip-range=10.98.0.0/24 --token-auth-file=tokens.csv --authorization-mode=RBAC \
+            --admission-control-config-file=admission.json \
             --feature-gates=ImageVolume=true --shutdown-watch-termination-grace-period=1s""")
         self.session = requests.Session()
         self.session.trust_env, self.session.verify = False, str(self.certificate)
@@ -50,6 +53,16 @@ class Kubernetes(Shell):
         )
         self.start("""kube-controller-manager --kubeconfig=kubeconfig --leader-elect=false --secure-port=0 \
             --controllers=deployment,replicaset,serviceaccount""")
+
+    def write_webhook_credentials(self) -> None:
+        """The API server sends its token only to the webhooks at one port."""
+        self.webhook_port, self.webhook_token = free_port(), secrets.token_hex(32)
+        user = {"name": f"127.0.0.1:{self.webhook_port}", "user": {"token": self.webhook_token}}
+        self.write("webhooks.json", {"apiVersion": "v1", "kind": "Config", "users": [user]})
+        version = {"apiVersion": "apiserver.config.k8s.io/v1"}
+        settings = version | {"kind": "WebhookAdmissionConfiguration", "kubeConfigFile": f"{self.dir}/webhooks.json"}
+        plugins = [{"name": f"{it}AdmissionWebhook", "configuration": settings} for it in ["Mutating", "Validating"]]
+        self.write("admission.json", version | {"kind": "AdmissionConfiguration", "plugins": plugins})
 
     def __exit__(self, *_):
         # A graceful shutdown takes long, and nothing needs it.
@@ -98,16 +111,29 @@ def pod(image, **spec):
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {"containers": containers} | spec}
 
 
-class Admission:
-    """Installs the chart with these gate policies, by name."""
+def workloads(image):
+    labels = {"app": "app"}
+    template = {"metadata": {"labels": labels}, "spec": pod(image)["spec"]}
+    selected = {"selector": {"matchLabels": labels}, "template": template}
+    job = {"template": {"spec": template["spec"] | {"restartPolicy": "Never"}}}
+    kinds = [("apps/v1", kind, selected) for kind in ["Deployment", "StatefulSet", "DaemonSet"]]
+    kinds += [("apps/v1", "ReplicaSet", selected | {"replicas": 0}), ("batch/v1", "Job", job)]
+    kinds += [("batch/v1", "CronJob", {"schedule": "0 0 1 1 *", "jobTemplate": {"spec": job}})]
+    kinds += [("v1", "ReplicationController", {"template": template})]
+    return [{"apiVersion": api, "kind": kind, "metadata": {"name": "app"}, "spec": spec} for api, kind, spec in kinds]
 
-    def __init__(self, work, kubernetes, gates, connection=""):
-        self.work, self.kubernetes, self.port = work, kubernetes, free_port()
+
+class Admission:
+    """Installs the chart with these gate policies, by name. The gates in `ports` are served by other gateways."""
+
+    def __init__(self, work, kubernetes, gates, connection="", values=None, ports=None):
+        self.work, self.kubernetes, self.ports, values = work, kubernetes, ports or {}, dict(values or {})
+        self.port = kubernetes.webhook_port if "tokenSecretName" in values else free_port()
         self.namespace, self.dir = kubernetes.namespace(), work.dir / f"admission-{self.port}"
         self.url, self.webhooks = f"https://127.0.0.1:{self.port}", []
         gates = {name: f'ledger = "{work.ledger}"\n{text}' for name, text in gates.items()}
         pem = {it: (kubernetes.dir / f"server.{it}").read_text() for it in ["crt", "key"]}
-        values = {"enabled": True, "gates": gates, "apiKeySecretName": "key", "tlsSecretName": "tls"}
+        values |= {"enabled": True, "gates": gates, "apiKeySecretName": "key", "tlsSecretName": "tls"}
         values |= {"caBundle": pem["crt"], "endpoints": ["https://quorate.ledger.svc:7400"]}
         work.write("values.json", {"mode": "none", "operator": {"install": False}, "admission": values})
         chart = f"{ROOT}/deploy/kubernetes/chart"
@@ -118,15 +144,17 @@ class Admission:
         token = kubernetes.call("POST", f"{account}/token", {"spec": {}}).json()["status"]["token"]
         files = {"tls/tls.crt": pem["crt"], "tls/tls.key": pem["key"]}
         files |= {"account/token": token, "account/ca.crt": pem["crt"], "account/namespace": self.namespace}
+        files |= {"token/token": kubernetes.webhook_token, "listing-token/token": secrets.token_hex(32)}
         files |= {f"gates/{name}": text for name, text in manifests["ConfigMap"]["data"].items()}
         for name, text in files.items():
             (self.dir / name).parent.mkdir(parents=True, exist_ok=True)
             (self.dir / name).touch(0o600)
             (self.dir / name).write_text(text)
         arguments = manifests["Deployment"]["spec"]["template"]["spec"]["containers"][0]["args"]
-        kept = [it.replace("/etc/quorate", str(self.dir)) for it in arguments if it.startswith(("--tls", "--adm"))]
-        self.options = f"""{shlex.join(kept)} {connection or work.reader()} --trust-dir {self.dir}/trust \
+        kept = [it for it in arguments if it.startswith(("--tls", "--adm", "--timeout"))]
+        self.options = f"""{shlex.join(kept).replace("/etc/quorate", str(self.dir))} \
             --kubernetes-url {kubernetes.url} --kubernetes-credentials {self.dir}/account"""
+        self.connection = connection or work.reader()
         self.start()
         self.mistyped = kubernetes.namespace("mistyped")
         gated = kubernetes.namespace(next(iter(gates)))
@@ -148,10 +176,12 @@ class Admission:
 
     def install(self, manifest):
         for webhook in manifest.get("webhooks", []):
-            webhook["clientConfig"]["url"] = self.url + webhook["clientConfig"].pop("service")["path"]
+            path = webhook["clientConfig"].pop("service")["path"]
+            webhook["clientConfig"]["url"] = f"https://127.0.0.1:{self.ports.get(path.split('/')[2], self.port)}{path}"
         if manifest["kind"] == "Deployment":
             manifest["spec"]["replicas"] = 0
-        created = self.kubernetes.create(self.namespace, manifest, "?fieldValidation=Strict")
+        namespace = manifest["metadata"].get("namespace", self.namespace)
+        created = self.kubernetes.create(namespace, manifest, "?fieldValidation=Strict")
         assert created.ok, created.text
         if "webhooks" in manifest:
             self.webhooks.append(f"{collection(None, manifest)}/{manifest['metadata']['name']}")
@@ -169,7 +199,10 @@ class Admission:
             self.kubernetes.label(namespace["metadata"]["name"], "gate", None)
 
     def start(self):
-        self.gateway = self.work.gateway(self.options, self.port)
+        self.gateway = self.launch(self.port, self.connection)
+
+    def launch(self, port: int, connection: str) -> subprocess.Popen[str]:
+        return self.work.gateway(f"{self.options} {connection} --trust-dir {self.dir}/trust-{port}", port)
 
     def stop(self):
         self.gateway.kill()

@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from admission import Admission, pod, pull_secret, refusal
-from harness import eventually, http
+from admission import Admission, Kubernetes, pod, pull_secret, refusal, workloads
+from harness import Workspace, eventually, http
 from signing import push_image
 
 GATES = {"strict": "", "trial": 'mode = "report"'}
@@ -16,18 +16,6 @@ LIBRARY = "pkg:npm/left-pad@1.3.0"
 def admission(work, kubernetes):
     with Admission(work, kubernetes, GATES) as admission:
         yield admission
-
-
-def workloads(image):
-    labels = {"app": "app"}
-    template = {"metadata": {"labels": labels}, "spec": pod(image)["spec"]}
-    selected = {"selector": {"matchLabels": labels}, "template": template}
-    job = {"template": {"spec": template["spec"] | {"restartPolicy": "Never"}}}
-    kinds = [("apps/v1", kind, selected) for kind in ["Deployment", "StatefulSet", "DaemonSet"]]
-    kinds += [("apps/v1", "ReplicaSet", selected | {"replicas": 0}), ("batch/v1", "Job", job)]
-    kinds += [("batch/v1", "CronJob", {"schedule": "0 0 1 1 *", "jobTemplate": {"spec": job}})]
-    kinds += [("v1", "ReplicationController", {"template": template})]
-    return [{"apiVersion": api, "kind": kind, "metadata": {"name": "app"}, "spec": spec} for api, kind, spec in kinds]
 
 
 def test_every_image_of_every_workload_is_pinned_and_checked(work, kubernetes, admission):
@@ -171,3 +159,59 @@ def test_break_glass_leaves_a_trace_and_works_without_the_webhook(work, kubernet
     for namespace in [team, trial]:
         admission.admits(namespace, pod(unknown))
     assert kubernetes.patch(f"/api/v1/namespaces/{other}/pods/{name}", {"metadata": {"labels": {"a": "b"}}}).ok
+
+
+def test_the_documented_installation(work: Workspace, kubernetes: Kubernetes) -> None:
+    """It has tokens and named pull secrets. The checks share it, because an installation takes seconds."""
+    team, other = kubernetes.namespace("strict"), kubernetes.namespace("strict")
+    registry, private = work.registry(), work.registry(private=True)
+    values = {"pullSecrets": {team: ["granted"]}, "tokenSecretName": "a", "listingTokenSecretName": "b"}
+    gates = {"strict": f'exempt_images = ["{registry}/mesh/*"]'}
+    with Admission(work, kubernetes, gates, values=values) as admission:
+        work.sh(f"quorate notarize registry://{push_image(registry, 'app')}")
+        for namespace, name, code in [(team, "other", 403), (other, "granted", 403), (team, "granted", 201)]:
+            admission.admits(namespace, pull_secret(name, private, "ci:secret"))
+            manifest = pod(f"{private}/app:1", imagePullSecrets=[{"name": name}])
+            assert kubernetes.create(namespace, manifest).status_code == code
+        check_updates(admission, team, registry)
+
+        push_image(registry, "mesh/proxy")
+        assert "@sha256:" in admission.admits(other, pod(f"{registry}/mesh/proxy:1")).text
+        admission.admits(other, workloads(f"{registry}/mesh/auto")[1])
+        admission.refuses(other, pod(f"{registry}/mesh/auto"))
+
+        assert admission.request("GET", "/admission/pods").status_code == 401
+        impact = f"quorate impact --admission {admission.url} --admission-cacert {kubernetes.certificate}"
+        assert "--admission-token-file" in work.sh(impact, 1)
+        work.sh(f"{impact} --admission-token-file {admission.dir}/listing-token/token")
+        (admission.dir / "token/token").write_text("a-token-that-the-api-server-lacks")
+        eventually(lambda: "asked for the client to provide credentials" in admission.probe(team).text)
+        assert 'requests_total{interface="admission",code="401"}' in admission.metrics()
+
+
+def check_updates(admission: Admission, team: str, registry: str) -> None:
+    work, kubernetes, tag = admission.work, admission.kubernetes, f"{registry}/app:1"
+    for workload in workloads(tag):
+        admission.admits(team, workload)
+    work.sh(f"quorate untrust registry://{tag}")
+    push_image(registry, "app", content=b"moved")
+
+    def update(path: str, spec: dict[str, object]) -> str:
+        group = "api" if path.startswith("replicationc") else "apis/batch" if "jobs" in path else "apis/apps"
+        response = kubernetes.patch(f"/{group}/v1/namespaces/{team}/{path}", {"spec": spec})
+        assert response.ok, response.text
+        return str(response.headers.get("Warning", ""))
+
+    doomed = "new Pods will be refused"
+    for kind in ["deployments", "jobs"]:
+        assert "stays pinned" in update(f"{kind}/app", {"template": {"spec": pod(tag)["spec"]}})
+    assert doomed in update("daemonsets/app", {"template": {"metadata": {"annotations": {"restartedAt": "now"}}}})
+    for path in ["statefulsets/app", "statefulsets/app/scale", "replicationcontrollers/app/scale"]:
+        assert doomed in update(path, {"replicas": 2})
+        assert not update(path, {"replicas": 0})
+    assert not update("cronjobs/app", {"suspend": True})
+    assert doomed in update("cronjobs/app", {"suspend": False})
+    # Scaling down does not bring in another image.
+    update("statefulsets/app", {"replicas": 2})
+    smuggled = {"replicas": 1, "template": {"spec": pod(push_image(registry, "unknown"))["spec"]}}
+    refusal(kubernetes.patch(f"/apis/apps/v1/namespaces/{team}/statefulsets/app", {"spec": smuggled}))

@@ -23,7 +23,7 @@ def start_component(work, program, *words):
 
 
 class ControlPlane:
-    def __init__(self, work):
+    def __init__(self, work, grace_period=GRACE_PERIOD, toleration=TOLERATION):
         self.token, self.local = secrets.token_hex(16), threading.local()
         self.certificate, self.key = work / "server.crt", work / "server.key"
         run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=authority",
@@ -35,13 +35,18 @@ class ControlPlane:
         self.tls.load_verify_locations(work / "ca.crt")
         (work / "tokens.csv").write_text(f"{self.token},admin,1,system:masters\n")
         self.write_kubeconfig(work)
+        # For the scenario gateway.admission.
+        self.webhook_token = secrets.token_hex(32)
+        user = {"name": "gated-admission.gated.svc:7480", "user": {"token": self.webhook_token}}
+        (work / "webhooks.json").write_text(json.dumps({"apiVersion": "v1", "kind": "Config", "users": [user]}))
+        webhooks = {"apiVersion": "apiserver.config.k8s.io/v1", "kind": "WebhookAdmissionConfiguration", "kubeConfigFile": f"{work}/webhooks.json"}
         # Every Pod of every scenario has to meet the restricted Pod Security Standard.
         (work / "admission.json").write_text(json.dumps({
             "apiVersion": "apiserver.config.k8s.io/v1", "kind": "AdmissionConfiguration",
             "plugins": [{"name": "PodSecurity", "configuration": {
                 "apiVersion": "pod-security.admission.config.k8s.io/v1", "kind": "PodSecurityConfiguration",
                 "defaults": {"enforce": "restricted", "warn": "restricted"},
-            }}],
+            }}, *({"name": f"{kind}AdmissionWebhook", "configuration": webhooks} for kind in ["Mutating", "Validating"])],
         }))
         start_component(work, "etcd", "--data-dir", work / "etcd", "--unsafe-no-fsync",
                         "--heartbeat-interval=500", "--election-timeout=2500")
@@ -51,14 +56,14 @@ class ControlPlane:
             "--service-account-issuer=https://kubernetes.default.svc", f"--service-account-key-file={self.key}",
             f"--service-account-signing-key-file={self.key}", f"--service-cluster-ip-range={SERVICES}",
             f"--token-auth-file={work}/tokens.csv", "--authorization-mode=RBAC", "--enable-priority-and-fairness=false",
-            f"--default-unreachable-toleration-seconds={TOLERATION}", f"--default-not-ready-toleration-seconds={TOLERATION}",
+            f"--default-unreachable-toleration-seconds={toleration}", f"--default-not-ready-toleration-seconds={toleration}",
             f"--admission-control-config-file={work}/admission.json")
         until("the API server is ready", lambda: attempt("kubectl", "get", "--raw", "/readyz").returncode == 0)
         common = [f"--kubeconfig={work}/kubeconfig", "--leader-elect=false", "--secure-port=0"]
         start_component(work, "kube-scheduler", *common)
         start_component(
             work, "kube-controller-manager", *common, f"--root-ca-file={work}/ca.crt", f"--flex-volume-plugin-dir={work}/plugins",
-            f"--node-monitor-grace-period={GRACE_PERIOD}s", "--node-monitor-period=2s", "--node-eviction-rate=5")
+            f"--node-monitor-grace-period={grace_period}s", "--node-monitor-period=2s", "--node-eviction-rate=5")
         until("the controllers run", lambda: self.call("GET", "/api/v1/namespaces/default/serviceaccounts/default"))
 
     def write_kubeconfig(self, work):

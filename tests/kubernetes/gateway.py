@@ -2,8 +2,10 @@
 
 import contextlib, http.client, json, ssl
 
+from addresses import HOST
 from cluster import APP, Cluster
 from commands import attempt, refused, run, until
+from control_plane import PORT
 from documents import MANIFESTS, install_operator, sections
 
 KEY = "/v1/ledgers/default/keys/greeting"
@@ -104,12 +106,23 @@ def admission(world):
     values = values.replace("builds", "default").replace("quorate-key", "gated-key")
     helm = ["helm", "upgrade", "--install", cluster.name, f"{MANIFESTS}/chart", "-n", cluster.namespace, "--skip-crds",
             "--create-namespace", "--set=cluster.origin=example,operator.install=false", "-f", "-"]
+    for namespace in ["shop", cluster.namespace]:
+        run("kubectl", "create", "namespace", namespace)
+    reader = "the-token-of-the-listing"
+    for name, token in [("admission-token", world.api.webhook_token), ("admission-listing-token", reader)]:
+        cluster.kubectl("create", "secret", "generic", name, f"--from-literal=token={token}")
     run(*helm, input=values)
     cluster.ready()
     cluster.kubectl("rollout", "status", "deployment", "gated-admission")
     listing = f"/api/v1/namespaces/{cluster.namespace}/services/https:gated-admission:gateway/proxy/admission/pods"
-    until("the webhook has read the ledger and the Pods", lambda: "check: 2" in attempt("kubectl", "get", "--raw", listing).stdout)
-    run("kubectl", "create", "namespace", "shop")
+
+    def read_listing() -> bytes:
+        with contextlib.closing(http.client.HTTPSConnection(HOST, PORT, context=world.api.tls)) as connection:
+            connection.request("GET", listing, headers={"Authorization": f"Bearer {world.api.token}", "Quorate-Token": reader})
+            return connection.getresponse().read()
+
+    until("the webhook has read the ledger and the Pods", lambda: b"check: 2" in read_listing())
+    refused("logged in", "kubectl", "get", "--raw", listing)
     for namespace in ["shop", cluster.namespace]:
         run("kubectl", "label", "namespace", namespace, "quorate.dev/gate=production")
     # The name is invalid, so that no registry is asked.

@@ -16,7 +16,7 @@ from cluster import Cluster, put_over_http, until
 
 SHIPPED = Path(__file__).resolve().parents[2] / "deploy/monitoring"
 # These need a Kubernetes API server. tests/gateway/test_admission.py checks their names and labels.
-ADMISSION = re.compile(r"quorate_gateway_(admissions|flagged_pods|break_glass|recheck)")
+ADMISSION = re.compile(r'quorate_gateway_(admissions|flagged_pods|break_glass|recheck)|interface="admission"')
 
 
 class Prometheus:

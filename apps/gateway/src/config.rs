@@ -63,6 +63,12 @@ pub struct AdmissionConfig {
     pub credentials: PathBuf,
     /// Namespaces in which everything is admitted, besides `kube-system` and the gateway's own.
     pub exempt: Vec<String>,
+    /// The file with the tokens that the API server may send. Without it, anyone can call the webhooks.
+    pub token_file: Option<PathBuf>,
+    /// The file with the tokens for the listing of Pods. Without it, `token_file` applies.
+    pub listing_token_file: Option<PathBuf>,
+    /// Directories of containerd's `hosts.toml` files, and `registries.conf` files, in order of precedence.
+    pub registry_mirrors: Vec<PathBuf>,
 }
 
 /// Limits on size, rate and time.

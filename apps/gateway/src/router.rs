@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tower::ServiceBuilder;
 
-use crate::admission::Admission;
+use crate::admission::{Admission, authenticate};
 use crate::api::{self, Callers, Logs};
 use crate::config::Config;
 use crate::console::{self, guard::Guard, public::Public};
@@ -79,7 +79,10 @@ pub(crate) fn router(services: Arc<Services>, config: &Config) -> Router {
         |flag, routes: Option<Router>| routes.map_or_else(|| disabled(flag), |it| it.layer(buffer.clone()));
     let api = buffered("--api", services.callers.clone().map(|it| api::routes(it, config.limits.body_bytes)));
     let rekor = buffered("--sigstore-key", services.rekor.clone().map(Rekor::routes));
-    let admission = buffered("--admission", services.admission.clone().map(Admission::routes));
+    let mut admission = buffered("--admission", services.admission.clone().map(Admission::routes));
+    if let Some(state) = services.admission.clone() {
+        admission = admission.layer(map_request_with_state(state, authenticate));
+    }
     let guard = Guard { hosts: config.hosts.clone(), origins: config.allow_origins.clone() };
     let console = match config.console {
         true => console::server::routes(Public::new(&services.anonymous), guard),

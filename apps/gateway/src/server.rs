@@ -7,7 +7,7 @@ use axum::http::StatusCode;
 use quorate_client::ClientBuilder;
 use quorate_net::http::Deadlines;
 use quorate_net::tls::{self, Listener, Security};
-use tokio::task::JoinHandle;
+use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
 use crate::certificate::Certificate;
@@ -69,8 +69,8 @@ impl Gateway {
     /// Serves until `stop` completes, and then finishes the requests that are in progress.
     pub async fn serve(self, stop: impl Future<Output = ()>) {
         let Self { config, listener, certificate, services } = self;
-        // A task of its own, so that a large recheck does not delay new connections.
-        let monitor = services.admission.clone().map(|admission| tokio::spawn(admission.monitor()));
+        let (serving, stopped) = oneshot::channel();
+        let monitor = services.admission.clone().map(|admission| admission.monitor(stopped));
         let stopping = async {
             tokio::select! {
                 () = stop => {}
@@ -85,7 +85,11 @@ impl Gateway {
         let answer = config.limits.request_timeout.saturating_add(Duration::from_secs(1));
         let deadlines = Deadlines { head: IDLE_TIMEOUT, answer, grace: answer, ..Deadlines::default() };
         web::serve(listener, router(Arc::clone(&services), &config), deadlines, stopping).await;
-        monitor.inspect(JoinHandle::abort);
+        drop(serving);
+        // The monitor's timers must not outlive the runtime.
+        if let Some(monitor) = monitor {
+            monitor.await.ok();
+        }
         release_callers(&services, Duration::ZERO).await;
     }
 }

@@ -15,6 +15,18 @@ pub(crate) struct AdmissionArgs {
     #[arg(long, value_name = "NAMESPACE", requires = "admission")]
     pub(crate) admission_exempt: Vec<String>,
 
+    /// Require the API server to send one of the bearer tokens in this file, one on each line; it is reloaded when it changes
+    #[arg(long, value_name = "FILE", requires = "admission")]
+    pub(crate) admission_token_file: Option<PathBuf>,
+
+    /// Require one of the tokens in this file for the listing of Pods [default: the file of --admission-token-file]
+    #[arg(long, value_name = "FILE", requires = "admission")]
+    pub(crate) admission_listing_token_file: Option<PathBuf>,
+
+    /// Read images through the mirrors in this directory of containerd's hosts.toml files, or in this registries.conf; may be repeated
+    #[arg(long, value_name = "PATH", requires = "admission")]
+    pub(crate) registry_mirrors: Vec<PathBuf>,
+
     /// URL of the Kubernetes API server [default: that of the Pod's cluster]
     #[arg(long, value_name = "URL", requires = "admission")]
     kubernetes_url: Option<String>,

@@ -158,6 +158,9 @@ fn admission_config(global: &Global, args: &AdmissionArgs) -> Result<Option<Admi
         let policy = GatePolicy::read(path)?;
         check_settings(global, &policy).map(|()| (name, policy))
     });
+    for path in &args.registry_mirrors {
+        std::fs::metadata(path).map_err(CliError::io("read", path))?;
+    }
     Ok(Some(AdmissionConfig {
         gates: gates.collect::<Result<_, _>>()?,
         default_ledger: global.ledger_name()?.to_string(),
@@ -170,6 +173,9 @@ fn admission_config(global: &Global, args: &AdmissionArgs) -> Result<Option<Admi
         })?,
         credentials: args.kubernetes_credentials.clone(),
         exempt: args.admission_exempt.clone(),
+        token_file: args.admission_token_file.clone(),
+        listing_token_file: args.admission_listing_token_file.clone(),
+        registry_mirrors: args.registry_mirrors.clone(),
     }))
 }
 

@@ -100,8 +100,15 @@ admission:
   clientConfigMapName: ""
   # Namespaces that are never gated, besides kube-system, the release's own, and those in the endpoints.
   exemptNamespaces: []
-  # If it is not empty, pull secrets can be read only in these namespaces. Otherwise, any Secret of the cluster can be read.
+  # The pull secrets that the webhook may read, by namespace, such as {shop: [registry]}; {} grants none.
+  # If this is null and pullSecretNamespaces is empty, the webhook can read any Secret of the cluster.
+  pullSecrets: null
+  # Namespaces in which it may read every Secret.
   pullSecretNamespaces: []
+  # A Secret whose key "token" has the token that the API server must send. Configure the API server first (docs/admission.md).
+  tokenSecretName: ""
+  # The same for the listing of running Pods. Without it, the listing requires the API server's token, if there is one.
+  listingTokenSecretName: ""
   # By default, the chart generates a certificate that is valid for ten years. To bring your own, name a Secret with tls.crt and
   # tls.key for RELEASE-admission.NAMESPACE.svc, and give its authority as PEM or have it injected through an annotation.
   tlsSecretName: ""

@@ -2,34 +2,17 @@
 //!
 //! Contract: a digest only adds refusals. It never admits an image, and no result for it is saved for an outage.
 
-use quorate_client::{Client, Hash};
-use quorate_gate::{Enforcement, Gate, GatePolicy, Refusal, Report};
+use quorate_client::Hash;
+use quorate_gate::{Enforcement, Refusal};
 use quorate_notary::{Artifact, Outcome};
 
-pub(super) struct DigestGate(Gate);
-
-impl DigestGate {
-    pub(super) fn new(client: &Client, policy: GatePolicy, default_ledger: &str) -> Self {
-        Self(Gate::new(client, policy, default_ledger, None))
-    }
-
-    /// Takes the reference and a digest of each image. The decisions are in the same order, and contain only withdrawals.
-    pub(super) async fn check(&self, images: &[(&str, Hash)]) -> Report {
-        let artifact = |(name, digest): &(&str, Hash)| Artifact {
-            name: (*name).to_owned(),
-            ..Artifact::from_hash(*digest)
-        };
-        let artifacts: Vec<_> = images.iter().map(artifact).collect();
-        let mut report = self.0.check(&artifacts.into()).await;
-        for decision in &mut report.decisions {
-            decision.refusals.retain(is_withdrawal);
-        }
-        report
-    }
+/// The artifact that stands for an image of which only a digest is known.
+pub(super) fn by_digest(reference: &str, digest: Hash) -> Artifact {
+    Artifact { name: reference.to_owned(), ..Artifact::from_hash(digest) }
 }
 
 /// A manifest has no record or approvals of its own, so the other rules say nothing about the image.
-fn is_withdrawal(refusal: &Refusal) -> bool {
+pub(super) fn is_withdrawal(refusal: &Refusal) -> bool {
     refusal.stops(Enforcement::BreakGlass) || refusal.outcome == Outcome::Unsupported
 }
 
@@ -37,4 +20,9 @@ fn is_withdrawal(refusal: &Refusal) -> bool {
 pub(super) fn digest_in(reference: &str) -> Option<Hash> {
     let digest = reference.rsplit('@').next()?;
     Hash::from_hex(digest.strip_prefix("sha256:").unwrap_or(digest)).ok()
+}
+
+/// An image ID parses as a name on Docker Hub, but selects any image that the node has.
+pub(super) fn is_image_id(reference: &str) -> bool {
+    !reference.contains('@') && digest_in(reference).is_some()
 }

@@ -1,44 +1,121 @@
 //! Applies one gate to the images of a workload.
 
+use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
+use futures::StreamExt as _;
 use futures::future::join_all;
-use quorate_client::Hash;
-use quorate_gate::{Decision, Gate, Refusal, Report, Rule};
-use quorate_notary::{Artifact, Error, ImageError};
-use tokio::time::{Instant, timeout_at};
+use futures::stream::FuturesUnordered;
+use quorate_client::{Client, Hash};
+use quorate_gate::{Decision, Gate, GatePolicy, Refusal, Report, Rule};
+use quorate_notary::{Artifact, Artifacts, Error, ImageError, RegistryImage};
+use tokio::time::{Instant, sleep, timeout_at};
 
-use super::digests::{DigestGate, digest_in};
+use super::deadlines::Deadlines;
+use super::digests::{by_digest, digest_in, is_image_id, is_withdrawal};
 use super::reader::{Found, ImageReader};
 use super::secrets::PullSecrets;
 use crate::telemetry::Telemetry;
 
+/// Images that take longer to read no longer hold up the ledger. Known ones take no time, and so need only one lookup.
+const PROMPT_READ: Duration = Duration::from_millis(100);
+/// An exempt image in a template is admitted if it cannot be read, so a placeholder is not worth a longer wait.
+const PLACEHOLDER_READ: Duration = Duration::from_secs(2);
+
 pub(super) struct ImageGate {
-    pub(super) gate: Gate,
     pub(super) reader: ImageReader,
-    digests: DigestGate,
+    // Each gate has its own cached and saved results, so that one for an exempt image never admits the same content elsewhere.
+    regular: Gate,
+    exempt: Gate,
+    digests: Gate,
     telemetry: Arc<Telemetry>,
 }
 
+/// What an evaluation is about.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Subject {
+    Image,
+    ExemptImage,
+    /// The [digest](super::digests) of an image that is not read yet. Its decision has only withdrawals.
+    Digest,
+}
+
+/// The check of some images of one request.
+#[derive(Clone, Copy)]
+pub(super) struct Check<'a> {
+    pub(super) gate: &'a ImageGate,
+    pub(super) secrets: &'a PullSecrets<'a>,
+    /// Whether the images are those of a template, whose Pods are checked again.
+    pub(super) is_template: bool,
+    pub(super) deadlines: Deadlines,
+}
+
+pub(super) struct Verdict {
+    pub(super) refusals: Vec<Refusal>,
+    /// Whether an earlier result stood in for the ledger.
+    pub(super) is_reused: bool,
+}
+
+/// The result of asking a registry for one reference.
+struct Read<'a> {
+    reference: &'a str,
+    subject: Subject,
+    digest: Option<Hash>,
+    image: Result<Found, Refusal>,
+}
+
 impl ImageGate {
-    pub(super) fn new(gate: Gate, digests: DigestGate, telemetry: Arc<Telemetry>) -> Self {
-        Self { gate, reader: ImageReader::new(), digests, telemetry }
+    pub(super) fn new(
+        client: &Client,
+        policy: GatePolicy,
+        default_ledger: &str,
+        results: Option<&Path>,
+        reader: ImageReader,
+        telemetry: Arc<Telemetry>,
+    ) -> Self {
+        Self {
+            reader,
+            exempt: Gate::new(client, policy.without_requirements(), default_ledger, results),
+            digests: Gate::new(client, policy.clone(), default_ledger, None),
+            regular: Gate::new(client, policy, default_ledger, results),
+            telemetry,
+        }
+    }
+
+    pub(super) const fn policy(&self) -> &GatePolicy {
+        self.regular.policy()
+    }
+
+    pub(super) fn is_exempt(&self, reference: &str) -> bool {
+        !is_image_id(reference)
+            && repository_of(reference).is_some_and(|it| self.policy().exempts_repository(&it))
+    }
+
+    pub(super) fn subject_of(&self, reference: &str) -> Subject {
+        if self.is_exempt(reference) { Subject::ExemptImage } else { Subject::Image }
     }
 
     /// Applies the gate, and reports a failure to the administrator.
-    pub(super) async fn evaluate(&self, artifacts: Vec<Artifact>) -> Report {
-        self.observe(self.gate.check(&artifacts.into()).await)
-    }
-
-    /// Finds the withdrawals of images of which only a digest is known. Returns `None` if there are no images.
-    pub(super) async fn evaluate_digests(&self, images: &[(&str, Hash)]) -> Option<Report> {
-        if images.is_empty() {
-            return None;
+    pub(super) async fn evaluate(
+        &self,
+        subject: Subject,
+        artifacts: Vec<Artifact>,
+        deadline: Option<Instant>,
+    ) -> Report {
+        let gate = match subject {
+            Subject::Image => &self.regular,
+            Subject::ExemptImage => &self.exempt,
+            Subject::Digest => &self.digests,
+        };
+        let artifacts = Artifacts::from(artifacts);
+        let mut report = match deadline {
+            Some(deadline) => gate.check_until(&artifacts, deadline).await,
+            None => gate.check(&artifacts).await,
+        };
+        if subject == Subject::Digest {
+            report.decisions.iter_mut().for_each(|it| it.refusals.retain(is_withdrawal));
         }
-        Some(self.observe(self.digests.check(images).await))
-    }
-
-    fn observe(&self, report: Report) -> Report {
         if let Some(failure) = &report.failure {
             if failure.rule() == Rule::Unverified {
                 self.telemetry.verification_failure();
@@ -50,51 +127,94 @@ impl ImageGate {
         }
         report
     }
+}
 
-    /// Decides on every platform of these references. Waiting for a registry ends at `deadline`, with a refusal.
-    pub(super) async fn admit(
-        &self,
-        references: &[&str],
-        secrets: &PullSecrets<'_>,
-        deadline: Instant,
-    ) -> Vec<Decision> {
-        let mut digests: Vec<_> = references.iter().map(|it| digest_in(it)).collect();
-        let mut reads = Vec::new();
-        for (reference, digest) in references.iter().zip(&mut digests) {
-            reads.push(timeout_at(deadline, self.reader.read(reference, secrets, digest)));
-        }
-        let reads = join_all(reads).await;
-        let (mut found, mut unread, mut by_digest) = (Vec::new(), Vec::new(), Vec::new());
-        for ((reference, read), digest) in references.iter().zip(reads).zip(digests) {
-            let refusal = match read {
-                Ok(Ok(image)) => {
-                    found.push(image);
-                    continue;
-                }
-                Ok(Err(error)) => unreadable(reference, &error),
-                Err(_) => too_slow(reference, "its registry does not respond"),
+impl Check<'_> {
+    /// Decides on every platform of these references. What is undecided at the deadline is a refusal.
+    pub(super) async fn run(&self, references: &[&str]) -> Verdict {
+        let mut pending: FuturesUnordered<_> = references.iter().map(|it| self.read(it)).collect();
+        let prompt: Vec<_> = pending.by_ref().take_until(sleep(PROMPT_READ)).collect().await;
+        // If the ledger is slow too, the time that a silent registry leaves would not be enough to find an untrust.
+        let awaited = references.iter().filter(|it| !prompt.iter().any(|read| read.reference == **it));
+        let digests = awaited.filter_map(|it| Some(by_digest(it, digest_in(it)?))).collect();
+        let late = async { self.decide(&pending.collect::<Vec<_>>().await).await };
+        let (prompt, late, early) =
+            tokio::join!(self.decide(&prompt), late, self.evaluate(Subject::Digest, digests));
+
+        let is_reused = prompt.iter().chain(&late).any(|it| it.is_reused);
+        let mut refusals: Vec<_> = prompt.into_iter().chain(late).flat_map(|it| it.refusals).collect();
+        for early in early.into_iter().flat_map(|it| it.refusals) {
+            let repeats = |it: &Refusal| {
+                (it.rule, it.outcome) == (early.rule, early.outcome)
+                    && it.artifact.starts_with(&early.artifact)
             };
-            unread.push(Decision::refused(refusal));
-            // A node may have the image already, and break-glass overrides the refusal above.
-            by_digest.extend(digest.map(|digest| (*reference, digest)));
+            if !refusals.iter().any(repeats) {
+                refusals.push(early);
+            }
         }
-        let (mut decisions, withdrawals) =
-            tokio::join!(self.decide(&found, secrets, deadline), self.evaluate_digests(&by_digest));
-        decisions.extend(withdrawals.into_iter().flat_map(|it| it.decisions));
-        decisions.extend(unread);
-        decisions
+        Verdict { refusals, is_reused }
     }
 
-    async fn decide(&self, found: &[Found], secrets: &PullSecrets<'_>, deadline: Instant) -> Vec<Decision> {
-        if found.is_empty() {
+    async fn read<'a>(&self, reference: &'a str) -> Read<'a> {
+        let subject = self.gate.subject_of(reference);
+        let mut deadline = self.deadlines.registry;
+        if self.may_be_placeholder(subject) {
+            deadline = deadline.min(Instant::now() + PLACEHOLDER_READ);
+        }
+        let mut digest = digest_in(reference);
+        let image =
+            match timeout_at(deadline, self.gate.reader.read(reference, self.secrets, &mut digest)).await {
+                Ok(image) => image.map_err(|error| unreadable(reference, &error)),
+                Err(_) => Err(too_slow(reference, "its registry does not respond")),
+            };
+        Read { reference, subject, digest, image }
+    }
+
+    fn may_be_placeholder(&self, subject: Subject) -> bool {
+        self.is_template && subject == Subject::ExemptImage
+    }
+
+    async fn decide(&self, reads: &[Read<'_>]) -> Vec<Decision> {
+        let mut regular = Vec::new();
+        let mut exempt = Vec::new();
+        let mut digests = Vec::new();
+        let mut unread = Vec::new();
+        for Read { reference, subject, digest, image } in reads {
+            match image {
+                Ok(found) if *subject == Subject::ExemptImage => exempt.extend_from_slice(&found.artifacts),
+                Ok(found) => regular.push(found),
+                Err(refusal) => {
+                    // A node may have the image already, and break-glass overrides the refusal.
+                    digests.extend(digest.map(|digest| by_digest(reference, digest)));
+                    if !self.may_be_placeholder(*subject) {
+                        unread.push(Decision::refused(refusal.clone()));
+                    }
+                }
+            }
+        }
+        let (regular, exempt, digests) = tokio::join!(
+            self.decide_with_layers(&regular),
+            self.evaluate(Subject::ExemptImage, exempt),
+            self.evaluate(Subject::Digest, digests),
+        );
+        [regular, exempt, digests, unread].concat()
+    }
+
+    async fn evaluate(&self, subject: Subject, artifacts: Vec<Artifact>) -> Vec<Decision> {
+        if artifacts.is_empty() {
             return Vec::new();
         }
-        let artifacts = found.iter().flat_map(|it| it.artifacts.clone()).collect();
-        let mut decisions = self.evaluate(artifacts).await.decisions;
-        let (mut rest, mut checks) = (decisions.as_mut_slice(), Vec::new());
-        for image in found {
+        self.gate.evaluate(subject, artifacts, Some(self.deadlines.response)).await.decisions
+    }
+
+    async fn decide_with_layers(&self, images: &[&Found]) -> Vec<Decision> {
+        let artifacts = images.iter().flat_map(|it| it.artifacts.clone()).collect();
+        let mut decisions = self.evaluate(Subject::Image, artifacts).await;
+        let mut rest = decisions.as_mut_slice();
+        let mut checks = Vec::new();
+        for image in images {
             let own = rest.split_off_mut(..image.artifacts.len()).expect("a decision for each artifact");
-            checks.push(self.require_layers(image, own, secrets, deadline));
+            checks.push(self.require_layers(image, own));
         }
         join_all(checks).await;
         decisions
@@ -102,13 +222,7 @@ impl ImageGate {
 
     /// Trust belongs to a configuration, and some runtimes do not compare the layers with it. So unless the approvals name the
     /// manifest too, the layers are downloaded and compared here, once for each digest.
-    async fn require_layers(
-        &self,
-        found: &Found,
-        decisions: &mut [Decision],
-        secrets: &PullSecrets<'_>,
-        deadline: Instant,
-    ) {
+    async fn require_layers(&self, found: &Found, decisions: &mut [Decision]) {
         if decisions.iter().all(|it| it.is_manifest_approved) {
             // During an outage, the approvals cannot be read again.
             found.accept_layers();
@@ -118,7 +232,7 @@ impl ImageGate {
             return;
         }
         let name = &found.artifacts[0].name;
-        let check = timeout_at(deadline, self.reader.check_layers(found, secrets));
+        let check = timeout_at(self.deadlines.response, self.gate.reader.check_layers(found, self.secrets));
         decisions[0].refusals.extend(match check.await {
             Ok(result) => result.err().map(|error| unreadable(name, &error)),
             Err(_) => Some(too_slow(
@@ -129,9 +243,17 @@ impl ImageGate {
     }
 }
 
+/// The host and the repository by Docker's rules, such as `docker.io/library/auto` for `auto`.
+fn repository_of(reference: &str) -> Option<String> {
+    let untagged = RegistryImage::parse(reference).ok()?.at(Hash::new([0; 32])).to_string();
+    untagged.split_once('@').map(|(repository, _)| repository.to_owned())
+}
+
 pub(super) fn unreadable(reference: &str, error: &Error) -> Refusal {
     let next = match error {
-        Error::Image(ImageError::Denied { .. }) => "check the name, and the Pod's imagePullSecrets",
+        Error::Image(ImageError::Denied { .. }) => {
+            "check the name, the Pod's imagePullSecrets, and that the webhook may read them"
+        }
         Error::Image(ImageError::Corrupt { .. }) => "do not run it; push it again from its source",
         _ => "check the image's name, and that the webhook can reach its registry",
     };

@@ -14,6 +14,8 @@ use serde::de::DeserializeOwned;
 use crate::telemetry::Telemetry;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
+const CORE: &[&str] = &["api", "v1"];
+const APPS: &[&str] = &["apis", "apps", "v1"];
 
 /// A call to the API server failed, or its credentials are unusable.
 #[derive(Debug, thiserror::Error)]
@@ -78,6 +80,12 @@ impl Api {
         parse(self.request(path, &[], TIMEOUT).await?).await
     }
 
+    /// Reads an object of the group `apps`.
+    pub(super) async fn get_from_apps<T: DeserializeOwned>(&self, path: &[&str]) -> Result<T, ApiError> {
+        let request = self.client().get(self.url(APPS, path)).timeout(TIMEOUT);
+        parse(self.send(request).await?.error_for_status().map_err(ApiError::of)?).await
+    }
+
     /// Starts a GET request, whose body must be complete within `timeout`.
     pub(super) async fn request(
         &self,
@@ -85,14 +93,14 @@ impl Api {
         query: &[(&str, &str)],
         timeout: Duration,
     ) -> Result<Response, ApiError> {
-        let mut url = self.url(path);
+        let mut url = self.url(CORE, path);
         url.query_pairs_mut().extend_pairs(query);
         self.send(self.client().get(url).timeout(timeout)).await?.error_for_status().map_err(ApiError::of)
     }
 
     /// Creates an object, unless one with its name exists.
     pub(super) async fn create(&self, path: &[&str], object: &serde_json::Value) -> Result<(), ApiError> {
-        let request = self.client().post(self.url(path)).header(CONTENT_TYPE, "application/json");
+        let request = self.client().post(self.url(CORE, path)).header(CONTENT_TYPE, "application/json");
         match self.send(request.body(object.to_string()).timeout(TIMEOUT)).await? {
             response if response.status() == StatusCode::CONFLICT => Ok(()),
             response => response.error_for_status().map(drop).map_err(ApiError::of),
@@ -106,10 +114,10 @@ impl Api {
     }
 
     /// Each segment is escaped, because names come from requests.
-    fn url(&self, path: &[&str]) -> Url {
+    fn url(&self, group: &[&str], path: &[&str]) -> Url {
         let mut url = self.url.clone();
         if let Ok(mut segments) = url.path_segments_mut() {
-            segments.pop_if_empty().extend(["api", "v1"]).extend(path);
+            segments.pop_if_empty().extend(group).extend(path);
         }
         url
     }

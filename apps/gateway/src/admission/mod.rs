@@ -3,22 +3,27 @@
 //! | Path | Called by | Effect |
 //! |---|---|---|
 //! | `/admission/GATE/pin` | the mutating webhook | adds the digest to each tag, and never refuses |
-//! | `/admission/GATE/check` | the validating webhook | applies the gate policy |
+//! | `/admission/GATE/check` | the validating webhook | applies the gate policy, and warns if a workload's Pods would be refused |
 //! | `/admission/GATE/break-glass` | the validating webhook | refuses only what is proven untrusted |
 //! | `/admission/pods`, `/admission/pods.json` | administrators | lists the running Pods that fail their policy now |
 //!
 //! Only the validating webhook decides, because it sees the object after every other webhook has changed it.
 
+mod deadlines;
 mod digests;
 mod findings;
+mod flights;
 mod images;
 mod kubernetes;
 mod mirror;
 mod monitor;
 mod reader;
+mod recent;
+mod review;
 mod secrets;
 mod service;
+mod tokens;
 mod webhook;
 mod workload;
 
-pub(crate) use service::Admission;
+pub(crate) use service::{Admission, authenticate};

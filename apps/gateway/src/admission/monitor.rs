@@ -4,22 +4,25 @@
 //! one does not delay the findings.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt as _;
+use futures::future::{OptionFuture, join_all};
 use futures::stream::FuturesUnordered;
 use quorate_client::Hash;
 use quorate_gate::{Refusal, Rule};
-use quorate_notary::{Artifact, Kind};
+use quorate_notary::{Artifact, Kind, RegistryImage};
 use quorate_time::clock;
 use serde::Deserialize;
 use serde_json::json;
-use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
+use tokio::sync::{Semaphore, watch};
+use tokio::time::{Instant, sleep, timeout};
 
-use super::digests::digest_in;
+use super::digests::{by_digest, digest_in, is_image_id};
 use super::findings::{Event, Finding, Findings};
-use super::images::{ImageGate, unreadable};
+use super::images::{ImageGate, Subject, unreadable};
 use super::kubernetes::{Api, ApiError};
 use super::mirror::{Mirror, Object};
 use super::secrets::PullSecrets;
@@ -28,6 +31,8 @@ use super::workload::{ImageUse, PodSpec, list};
 const INTERVAL: Duration = Duration::from_secs(1);
 /// How long a resolved tag or a registry's failure stands.
 const REREAD_AFTER: Duration = Duration::from_secs(60);
+/// Fewer than the reader allows, so that an admission never waits behind the hundreds of images that are read after a start.
+const READS_PER_REGISTRY: usize = 8;
 const EVENTS_IN_FLIGHT: usize = 8;
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -72,6 +77,7 @@ struct ImageKey {
 /// What is known of an image.
 struct Content {
     read_at: Instant,
+    subject: Subject,
     artifacts: Vec<Artifact>,
     /// What is checked in place of the artifacts until the registry provides them.
     digests: BTreeSet<Hash>,
@@ -85,6 +91,25 @@ impl Content {
     fn hex_digests(&self) -> Vec<String> {
         let all = self.artifacts.iter().map(|artifact| &artifact.sha256).chain(&self.digests);
         all.map(Hash::to_string).collect()
+    }
+}
+
+/// The artifacts of one evaluation. Many namespaces run the same image, which is evaluated once.
+#[derive(Default)]
+struct Batch {
+    artifacts: Vec<Artifact>,
+    /// The positions in `artifacts`, by reference and digest.
+    positions: BTreeMap<(String, Option<Hash>), Range<usize>>,
+    users: Vec<(ImageKey, Range<usize>)>,
+}
+
+impl Batch {
+    fn add(&mut self, key: &ImageKey, digest: Option<Hash>, artifacts: &[Artifact]) {
+        let positions = self.positions.entry((key.reference.clone(), digest)).or_insert_with(|| {
+            self.artifacts.extend_from_slice(artifacts);
+            self.artifacts.len() - artifacts.len()..self.artifacts.len()
+        });
+        self.users.push((key.clone(), positions.clone()));
     }
 }
 
@@ -150,6 +175,7 @@ impl Monitor {
 
     async fn read_images(&self) {
         let (mut reading, mut reads) = (BTreeSet::new(), FuturesUnordered::new());
+        let mut queues = BTreeMap::new();
         let mut ticks = tokio::time::interval(INTERVAL);
         loop {
             tokio::select! {
@@ -174,10 +200,17 @@ impl Monitor {
                             .or_insert_with(|| Content::unread(&key, None, None))
                             .resolved;
                     });
-                    reads.push(Content::read(self.gates.get(&key.gate), key.clone(), secrets, resolved));
+                    let gate = self.gates.get(&key.gate);
+                    let queue = gate.and_then(|gate| queue_for(&mut queues, gate, &key.reference));
+                    let read = Content::read(gate, key.clone(), secrets, resolved);
+                    reads.push(async move {
+                        let _permit = OptionFuture::from(queue.map(Semaphore::acquire_owned)).await;
+                        read.await
+                    });
                 }
                 used.insert(key);
             });
+            queues.retain(|_, queue| Arc::strong_count(queue) > 1);
             self.contents.send_modify(|contents| contents.retain(|key, _| used.contains(key)));
         }
     }
@@ -234,34 +267,42 @@ impl Monitor {
         gate: &ImageGate,
         refusals: &mut BTreeMap<ImageKey, Vec<Refusal>>,
     ) -> bool {
-        let (mut images, mut artifacts) = (Vec::new(), Vec::new());
+        // The ledger is asked even if there are no images, so that an outage shows in the time of the last complete check.
+        let mut batches = BTreeMap::from([(Subject::Image, Batch::default())]);
         for (key, content) in self.contents.borrow().iter().filter(|(key, _)| key.gate == name) {
-            images.push((key.clone(), content.artifacts.len(), content.digests.clone()));
-            artifacts.extend_from_slice(&content.artifacts);
+            let batch = batches.entry(content.subject).or_default();
+            if content.subject != Subject::Digest {
+                batch.add(key, content.resolved, &content.artifacts);
+            }
+            for digest in &content.digests {
+                batch.add(key, Some(*digest), &[by_digest(&key.reference, *digest)]);
+            }
         }
-        let mut by_digest = Vec::new();
-        for (key, _, digests) in &images {
-            by_digest.extend(digests.iter().map(|digest| (key.reference.as_str(), *digest)));
+        let mut evaluations = Vec::new();
+        for (subject, batch) in &mut batches {
+            evaluations.push(gate.evaluate(*subject, std::mem::take(&mut batch.artifacts), None));
         }
-        let (report, withdrawals) = tokio::join!(gate.evaluate(artifacts), gate.evaluate_digests(&by_digest));
-        if report.failure.is_some() || withdrawals.as_ref().is_some_and(|it| it.failure.is_some()) {
+        let reports = join_all(evaluations).await;
+        if reports.iter().any(|report| report.failure.is_some()) {
             return false;
         }
-        let mut decisions = report.decisions.into_iter();
-        let mut withdrawals = withdrawals.map(|it| it.decisions).unwrap_or_default().into_iter();
-        for (key, platforms, digests) in images {
-            let own = decisions.by_ref().take(platforms).chain(withdrawals.by_ref().take(digests.len()));
-            let mut found: Vec<_> = own.flat_map(|it| it.refusals).collect();
-            found.sort_by_key(|it| std::cmp::Reverse(it.outcome));
-            refusals.insert(key, found);
+        refusals.retain(|key, _| key.gate != name);
+        for (batch, report) in batches.into_values().zip(reports) {
+            for (key, positions) in batch.users {
+                let found = refusals.entry(key).or_default();
+                found.extend(report.decisions[positions].iter().flat_map(|it| it.refusals.iter().cloned()));
+                found.sort_by_key(|it| std::cmp::Reverse(it.outcome));
+            }
         }
         true
     }
 
     async fn create_events(&self) {
         let mut created = BTreeSet::new();
+        let mut rechecks = self.findings.subscribe();
         loop {
-            sleep(INTERVAL / 4).await;
+            // Break-glass needs its Event even while a silent ledger holds up the recheck.
+            timeout(INTERVAL, rechecks.changed()).await.ok();
             let mut events = self.break_glass_events();
             events.extend(self.findings.borrow().containers.iter().map(Finding::event));
             let current: BTreeSet<_> = events.iter().map(|event| event.name.clone()).collect();
@@ -290,6 +331,18 @@ impl Monitor {
         });
         events.collect()
     }
+}
+
+/// The queue of an image's registry, or `None` if reading the image needs no registry.
+fn queue_for(
+    queues: &mut BTreeMap<String, Arc<Semaphore>>,
+    gate: &ImageGate,
+    reference: &str,
+) -> Option<Arc<Semaphore>> {
+    let source = RegistryImage::parse(reference).ok();
+    let source = source.filter(|it| !gate.reader.knows(it) && !is_image_id(reference))?;
+    let queue = queues.entry(source.registry().to_owned());
+    Some(Arc::clone(queue.or_insert_with(|| Arc::new(Semaphore::new(READS_PER_REGISTRY)))))
 }
 
 async fn create(api: &Api, event: Event) -> Result<String, ApiError> {
@@ -337,7 +390,9 @@ impl Content {
         };
         let content = match artifacts {
             Ok(artifacts) => {
-                Self { read_at: Instant::now(), artifacts, digests: BTreeSet::new(), resolved, unread: None }
+                let subject = gate.map_or(Subject::Image, |gate| gate.subject_of(reference));
+                let digests = BTreeSet::new();
+                Self { read_at: Instant::now(), subject, artifacts, digests, resolved, unread: None }
             }
             Err(refusal) => Self::unread(&key, resolved, Some(refusal)),
         };
@@ -346,6 +401,13 @@ impl Content {
 
     fn unread(key: &ImageKey, resolved: Option<Hash>, unread: Option<Refusal>) -> Self {
         let digests = [digest_in(&key.reference), key.reported, resolved].into_iter().flatten().collect();
-        Self { read_at: Instant::now(), artifacts: Vec::new(), digests, resolved, unread }
+        Self {
+            read_at: Instant::now(),
+            subject: Subject::Digest,
+            artifacts: Vec::new(),
+            digests,
+            resolved,
+            unread,
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! The pull secrets of a Pod. They are read only if a registry has to be asked, and are not kept after the request.
+//! The pull secrets of a Pod. They are read for each request that has to ask a registry.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -2,9 +2,8 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
-use axum::extract::State;
+use axum::extract::{Request, State};
 use axum::handler::Handler as _;
 use axum::http::Uri;
 use axum::response::Response;
@@ -12,13 +11,17 @@ use axum::routing::any;
 use axum::{Extension, Router};
 use bytes::Bytes;
 use quorate_client::Client;
-use quorate_gate::Gate;
-use tokio::time::Instant;
+use quorate_notary::Registries;
+use tokio::runtime::Handle;
+use tokio::sync::oneshot;
+use tokio::task::{JoinHandle, spawn_blocking};
 
-use super::digests::DigestGate;
+use super::deadlines::Deadlines;
 use super::images::ImageGate;
 use super::kubernetes::Api;
 use super::monitor::Monitor;
+use super::reader::ImageReader;
+use super::tokens::Tokens;
 use super::webhook::{Call, Step};
 use crate::config::AdmissionConfig;
 use crate::error::GatewayError;
@@ -26,13 +29,14 @@ use crate::problem::Problem;
 use crate::telemetry::Telemetry;
 use crate::web::{Document, TEXT, response};
 
-/// The API server's default, which it states in the query.
-const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
-const MAX_TIMEOUT: Duration = Duration::from_secs(30);
+const LISTING: &str = "/admission/pods";
+const JSON_LISTING: &str = "/admission/pods.json";
 
 pub(crate) struct Admission {
     /// These namespaces are admitted whatever the webhooks select, so that a gate cannot stop what it needs to recover.
     exempt: BTreeSet<String>,
+    webhook_tokens: Option<Tokens>,
+    listing_tokens: Option<Tokens>,
     monitor: Monitor,
 }
 
@@ -42,35 +46,65 @@ impl Admission {
         config: AdmissionConfig,
         telemetry: &Arc<Telemetry>,
     ) -> Result<Arc<Self>, GatewayError> {
-        let AdmissionConfig { gates, default_ledger, results, api_server, credentials, exempt } = config;
-        let api = Api::new(&api_server, &credentials, Arc::clone(telemetry));
+        let api = Api::new(&config.api_server, &config.credentials, Arc::clone(telemetry));
         let api = api.map_err(|error| GatewayError::Kubernetes(error.to_string()))?;
-        let gates = gates.into_iter().map(|(name, policy)| {
-            let digests = DigestGate::new(client, policy.clone(), &default_ledger);
-            let gate = Gate::new(client, policy, &default_ledger, results.as_deref());
-            (name, ImageGate::new(gate, digests, Arc::clone(telemetry)))
+        let registries = Arc::new(Registries::from_environment().with_mirrors(config.registry_mirrors));
+        let gates = config.gates.into_iter().map(|(name, policy)| {
+            let results = config.results.as_deref();
+            let reader = ImageReader::new(Arc::clone(&registries));
+            let ledger = &config.default_ledger;
+            (name, ImageGate::new(client, policy, ledger, results, reader, Arc::clone(telemetry)))
         });
-        let exempt = exempt.into_iter().chain(["kube-system".to_owned(), api.namespace.clone()]).collect();
-        Ok(Arc::new(Self { exempt, monitor: Monitor::new(gates.collect(), api) }))
+        let always_exempt = ["kube-system".to_owned(), api.namespace.clone()];
+        Ok(Arc::new(Self {
+            exempt: config.exempt.into_iter().chain(always_exempt).collect(),
+            webhook_tokens: config.token_file.as_deref().map(Tokens::load).transpose()?,
+            listing_tokens: config.listing_token_file.as_deref().map(Tokens::load).transpose()?,
+            monitor: Monitor::new(gates.collect(), api),
+        }))
     }
 
-    /// Rechecks the running Pods. Never returns.
-    pub(crate) async fn monitor(self: Arc<Self>) {
-        self.monitor.run().await;
+    /// Rechecks the running Pods until the sender of `stop` is dropped.
+    ///
+    /// The monitor has a thread of its own, because a pass over thousands of Pods would delay the requests of a runtime's worker.
+    pub(crate) fn monitor(self: Arc<Self>, stop: oneshot::Receiver<()>) -> JoinHandle<()> {
+        let runtime = Handle::current();
+        spawn_blocking(move || {
+            runtime.block_on(async {
+                tokio::select! {
+                    biased;
+                    _ = stop => {}
+                    () = Box::pin(self.monitor.run()) => {}
+                }
+            });
+        })
     }
 
     pub(crate) fn routes(self: Arc<Self>) -> Router {
         let unknown = || async { Problem::not_found("expected GET /admission/pods, or a webhook's POST") };
         let webhook = |step: Step| any(unknown).post(review.layer(Extension(step)));
         Router::new()
-            .route("/admission/pods", any(unknown).head(unknown).get(pods))
-            .route("/admission/pods.json", any(unknown).head(unknown).get(pods_json))
+            .route(LISTING, any(unknown).head(unknown).get(pods))
+            .route(JSON_LISTING, any(unknown).head(unknown).get(pods_json))
             .route("/admission/{gate}/pin", webhook(Step::Pin))
             .route("/admission/{gate}/check", webhook(Step::Check))
             .route("/admission/{gate}/break-glass", webhook(Step::BreakGlass))
             .fallback(unknown)
             .with_state(self)
     }
+}
+
+/// Middleware that requires a token, if one is configured for the path.
+pub(crate) async fn authenticate(
+    State(admission): State<Arc<Admission>>,
+    request: Request,
+) -> Result<Request, Problem> {
+    let is_listing = matches!(request.uri().path(), LISTING | JSON_LISTING);
+    let tokens = admission.listing_tokens.as_ref().filter(|_| is_listing);
+    if let Some(tokens) = tokens.or(admission.webhook_tokens.as_ref()) {
+        tokens.require(request.headers(), &admission.monitor.api.telemetry)?;
+    }
+    Ok(request)
 }
 
 async fn pods(State(admission): State<Arc<Admission>>) -> Response {
@@ -87,16 +121,9 @@ async fn review(
     uri: Uri,
     body: Bytes,
 ) -> Result<Document, Problem> {
-    let Admission { exempt, monitor: Monitor { gates, api, .. } } = &*admission;
+    let Admission { exempt, monitor: Monitor { gates, api, .. }, .. } = &*admission;
     let gate_name = uri.path().split('/').nth(2).unwrap_or_default();
     let images = gates.get(gate_name).ok_or_else(|| Problem::not_found("there is no such gate"))?;
-    // The rest of the time is for the cluster, so that the user gets a refusal with its reason and not a timeout.
-    let deadline = Instant::now() + timeout_of(&uri) / 2;
-    Call { step, gate_name, images, api, exempt, deadline }.respond(&body).await.map(Document)
-}
-
-fn timeout_of(uri: &Uri) -> Duration {
-    let stated = uri.query().and_then(|query| query.strip_prefix("timeout="));
-    let stated = stated.and_then(|text| quorate_context::parse_duration(text).ok());
-    stated.unwrap_or(DEFAULT_TIMEOUT).min(MAX_TIMEOUT)
+    let deadlines = Deadlines::of_call(&uri);
+    Call { step, gate_name, images, api, exempt, deadlines }.respond(&body).await.map(Document)
 }

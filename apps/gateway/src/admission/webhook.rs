@@ -1,6 +1,11 @@
-//! Answers an `AdmissionReview` of `admission.k8s.io/v1`.
+//! Responds to one call of a webhook.
+//!
+//! Contract: the response is ready by the call's deadline, whatever the Kubernetes API, a registry or the ledger does. Only the
+//! images that a request adds can refuse it. Those that a workload keeps produce warnings, and its Pods are checked later.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -8,48 +13,28 @@ use futures::future::join_all;
 use quorate_core::display::{line, shorten};
 use quorate_gate::{Enforcement, Refusal, Rule};
 use quorate_notary::RegistryImage;
-use serde::Deserialize;
 use serde_json::{Value, json};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::timeout_at;
 
-use super::images::ImageGate;
+use super::deadlines::Deadlines;
+use super::images::{Check, ImageGate, Verdict};
 use super::kubernetes::Api;
+use super::review::{Change, Request};
 use super::secrets::PullSecrets;
-use super::workload::{ImageUse, PodSpec, spec_pointer};
+use super::workload::{ImageUse, spec_pointer};
 use crate::problem::Problem;
 
 /// A response names at most this many refusals, each in at most this many characters.
 const MAX_REFUSALS: usize = 5;
 const MAX_REFUSAL: usize = 800;
+/// A warning is not worth more of the user's time.
+const WARNING_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Step {
     Pin,
     Check,
     BreakGlass,
-}
-
-#[derive(Deserialize)]
-struct Review {
-    request: Request,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Request {
-    uid: String,
-    kind: Kind,
-    namespace: String,
-    object: Value,
-    #[serde(default)]
-    old_object: Value,
-    #[serde(default)]
-    user_info: Value,
-}
-
-#[derive(Deserialize)]
-struct Kind {
-    kind: String,
 }
 
 /// One call of a webhook.
@@ -59,107 +44,173 @@ pub(super) struct Call<'a> {
     pub(super) images: &'a ImageGate,
     pub(super) api: &'a Api,
     pub(super) exempt: &'a BTreeSet<String>,
-    /// When to stop waiting for a registry.
-    pub(super) deadline: Instant,
+    pub(super) deadlines: Deadlines,
 }
 
 impl Call<'_> {
     pub(super) async fn respond(&self, body: &[u8]) -> Result<Value, Problem> {
-        let malformed =
-            |error| Problem::invalid(format!("expected an AdmissionReview of a workload: {error}"));
-        let Review { request } = serde_json::from_slice(body).map_err(malformed)?;
-        let [spec, old] =
-            [&request.object, &request.old_object].map(|it| PodSpec::of(&request.kind.kind, it));
-        let (spec, old) = (spec.map_err(malformed)?, old.map_err(malformed)?);
-        let uses = spec.images_since(&old);
-        let secrets = PullSecrets::new(self.api, &request.namespace, &spec);
-        let mut response = match self.step {
-            _ if uses.is_empty() || self.exempt.contains(&request.namespace) => json!({"allowed": true}),
-            Step::Pin => self.pin(&request, &uses, &secrets).await,
-            Step::Check | Step::BreakGlass => self.check(&request, &uses, &secrets).await,
-        };
+        let request = Request::parse(body)?;
+        let mut response = json!({"allowed": true});
+        // Only a request to scale can run out of time here, and that is never refused.
+        if !self.exempt.contains(&request.namespace)
+            && let Ok(change) = timeout_at(self.deadlines.registry, request.change(self.api)).await
+        {
+            let change = change?;
+            let secrets = PullSecrets::new(self.api, &request.namespace, &change.spec);
+            response = match self.step {
+                Step::Pin => self.pin(&request, &change, &secrets).await,
+                Step::Check | Step::BreakGlass => self.check(&request, &change, &secrets).await,
+            };
+        }
         response["uid"] = request.uid.into();
         Ok(json!({"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview", "response": response}))
     }
 
     fn enforcement(&self) -> Enforcement {
-        self.images.gate.policy().enforcement(self.step == Step::BreakGlass)
+        self.images.policy().enforcement(self.step == Step::BreakGlass)
     }
 
     /// A tag that cannot be resolved stays as it is, and the check reports why.
-    async fn pin(&self, request: &Request, uses: &[ImageUse<'_>], secrets: &PullSecrets<'_>) -> Value {
+    async fn pin(&self, request: &Request, change: &Change, secrets: &PullSecrets<'_>) -> Value {
+        let mut response = json!({"allowed": true});
         // A controller compares the template of its ReplicaSet or Job with its own. If they differed, it would create more.
-        let owners = request.object["metadata"]["ownerReferences"].as_array();
-        let is_copy = !request.is_pod() && owners.into_iter().flatten().any(|it| it["controller"] == true);
-        if is_copy || self.enforcement() == Enforcement::Report {
-            return json!({"allowed": true});
+        if request.is_copy() || self.enforcement() == Enforcement::Report {
+            return response;
         }
-        let pins: Vec<_> =
-            uses.iter().map(|image| self.pin_one(&request.kind.kind, image, secrets)).collect();
-        let patch: Vec<Value> = join_all(pins).await.into_iter().flatten().collect();
-        if patch.is_empty() {
-            return json!({"allowed": true});
+        let (_, added) = change.spec.kept_and_added(&change.old_spec);
+        let old = change.old_spec.images();
+        let pins = added.iter().map(|image| async {
+            match image.earlier_pin(&old) {
+                Some(pinned) => Some(pinned.to_owned()),
+                None => self.resolve(request, image.reference, secrets).await,
+            }
+        });
+        let pins: Vec<_> = pins.collect();
+        let mut patch = Vec::new();
+        let mut warnings = BTreeSet::new();
+        for (image, pinned) in added.iter().zip(join_all(pins).await) {
+            let Some(pinned) = pinned else { continue };
+            if image.earlier_pin(&old).is_some() {
+                warnings.insert(line(&format!(
+                    "{pinned} stays pinned; to follow a moved tag, name its new digest"
+                )));
+            }
+            let path = format!("{}{}", spec_pointer(request.kind()), image.pointer());
+            patch.push(json!({"op": "replace", "path": path, "value": pinned}));
         }
-        json!({"allowed": true, "patchType": "JSONPatch", "patch": STANDARD.encode(json!(patch).to_string())})
+        if !patch.is_empty() {
+            response["patchType"] = "JSONPatch".into();
+            response["patch"] = STANDARD.encode(json!(patch).to_string()).into();
+        }
+        add_warnings(&mut response, warnings);
+        response
     }
 
-    async fn pin_one(&self, kind: &str, image: &ImageUse<'_>, secrets: &PullSecrets<'_>) -> Option<Value> {
-        let tag = RegistryImage::parse(image.reference).ok().filter(|it| it.digest().is_none())?;
-        let digest = timeout_at(self.deadline, self.images.reader.resolve(&tag, secrets)).await.ok()?.ok()?;
-        let path = format!("{}{}", spec_pointer(kind), image.pointer());
-        Some(json!({"op": "replace", "path": path, "value": format!("{}@sha256:{digest}", image.reference)}))
+    async fn resolve(&self, request: &Request, reference: &str, secrets: &PullSecrets<'_>) -> Option<String> {
+        // An injector finds its placeholder by name.
+        if !request.is_pod() && self.images.is_exempt(reference) {
+            return None;
+        }
+        let tag = RegistryImage::parse(reference).ok().filter(|it| it.digest().is_none())?;
+        let digest = timeout_at(self.deadlines.response, self.images.reader.resolve(&tag, secrets));
+        Some(format!("{reference}@sha256:{}", digest.await.ok()?.ok()?))
     }
 
-    async fn check(&self, request: &Request, uses: &[ImageUse<'_>], secrets: &PullSecrets<'_>) -> Value {
-        let references = Vec::from_iter(uses.iter().map(|it| it.reference).collect::<BTreeSet<_>>());
-        let decisions = self.images.admit(&references, secrets, self.deadline).await;
-        let is_reused = decisions.iter().any(|it| it.is_reused);
-        let mut refusals: Vec<_> = decisions.into_iter().flat_map(|it| it.refusals).collect();
-        let enforcement = self.enforcement();
+    async fn check(&self, request: &Request, change: &Change, secrets: &PullSecrets<'_>) -> Value {
+        let (mut kept, mut added) = change.spec.kept_and_added(&change.old_spec);
+        if change.scales_down {
+            // The mutating webhook may have failed to restore a digest.
+            let old = change.old_spec.images();
+            kept.extend(added.extract_if(.., |image| image.earlier_pin(&old).is_some()));
+        }
+        if request.is_pod() || change.size == 0 {
+            kept.clear();
+        }
+        let (kept, added) = (references(&kept), references(&added));
+        let check =
+            Check { gate: self.images, secrets, is_template: !request.is_pod(), deadlines: self.deadlines };
+        let advice = Check { deadlines: self.deadlines.min(Deadlines::within(WARNING_TIMEOUT)), ..check };
+        let (mut verdict, of_kept) = tokio::join!(check.run(&added), advice.run(&kept));
         // The kubelet resolves a tag later, and could get another image. A template is safe, because its Pods are checked.
-        if refusals.is_empty() && request.is_pod() && enforcement != Enforcement::Report {
-            refusals.extend(references.iter().filter(|it| !it.contains('@')).map(|tag| {
-                let next = "name it by digest, or check the mutating webhook";
+        if verdict.refusals.is_empty() && request.is_pod() && self.enforcement() != Enforcement::Report {
+            verdict.refusals.extend(added.iter().filter(|it| !it.contains('@')).map(|tag| {
+                let next = "name it by digest, or check the mutating webhook and the speed of the registry";
                 Refusal::new(Rule::Unreadable, tag, "its tag was not pinned to a digest", next)
             }));
         }
-        let (stopping, reported): (Vec<_>, Vec<_>) = refusals.iter().partition(|it| it.stops(enforcement));
+        let mut response =
+            if added.is_empty() { json!({"allowed": true}) } else { self.decide(request, change, &verdict) };
+        if response["allowed"] == true {
+            add_warnings(&mut response, self.warnings_about_pods(&of_kept.refusals));
+        }
+        response
+    }
+
+    /// Decides on the images that a request adds.
+    fn decide(&self, request: &Request, change: &Change, verdict: &Verdict) -> Value {
+        let enforcement = self.enforcement();
+        // No outage stops scaling down, and nothing stops scaling to zero.
+        let is_waived = |it: &Refusal| change.scales_down && (change.size == 0 || it.rule.is_failure());
+        let (stopping, reported): (Vec<_>, Vec<_>) =
+            verdict.refusals.iter().partition(|it| it.stops(enforcement) && !is_waived(it));
         let result = match enforcement {
             _ if !stopping.is_empty() => "refused",
-            _ if reported.is_empty() && is_reused => "reused",
+            _ if reported.is_empty() && verdict.is_reused => "reused",
             _ if reported.is_empty() => "allowed",
             Enforcement::BreakGlass => "break_glass",
             Enforcement::Enforce | Enforcement::Report => "reported",
         };
         self.api.telemetry.admission(self.gate_name, result);
-        let lines = summary(if stopping.is_empty() { &reported } else { &stopping });
         let mut response = json!({"allowed": stopping.is_empty(), "auditAnnotations": {"result": result}});
         if !stopping.is_empty() {
-            response["status"] = json!({"code": 403, "reason": "Forbidden", "message": lines.join("\n")});
+            response["status"] =
+                json!({"code": 403, "reason": "Forbidden", "message": summary(stopping).join("\n")});
         } else if !reported.is_empty() {
-            let note = if enforcement == Enforcement::Report { "report only" } else { "break-glass" };
+            let note = match enforcement {
+                Enforcement::Enforce => "scaling down",
+                Enforcement::BreakGlass => "break-glass",
+                Enforcement::Report => "report only",
+            };
+            let lines = summary(reported);
             self.api.telemetry.warn(&line(&format!("{note}: {}: {}", request.describe(), lines.join("; "))));
             response["auditAnnotations"]["refusals"] = lines.join("; ").into();
-            response["warnings"] = lines.iter().map(|it| format!("{note}: {it}")).collect();
+            add_warnings(&mut response, lines.iter().map(|it| format!("{note}: {it}")));
         }
         response
     }
+
+    fn warnings_about_pods(&self, refusals: &[Refusal]) -> Vec<String> {
+        let enforcement = self.enforcement();
+        let is_report = enforcement == Enforcement::Report;
+        let relevant: Vec<_> = refusals.iter().filter(|it| is_report || it.stops(enforcement)).collect();
+        let note = if is_report {
+            "report only"
+        } else if relevant.iter().all(|it| it.rule.is_failure()) {
+            // A Pod's check has more time, and the failure may be over by then.
+            "new Pods may be refused"
+        } else {
+            "new Pods will be refused"
+        };
+        summary(relevant).iter().map(|it| format!("{note}: {it}")).collect()
+    }
 }
 
-impl Request {
-    fn is_pod(&self) -> bool {
-        self.kind.kind == "Pod"
-    }
+fn references<'a>(images: &[ImageUse<'a>]) -> Vec<&'a str> {
+    Vec::from_iter(images.iter().map(|it| it.reference).collect::<BTreeSet<_>>())
+}
 
-    fn describe(&self) -> String {
-        let metadata = &self.object["metadata"];
-        let name = metadata["name"].as_str().or(metadata["generateName"].as_str()).unwrap_or_default();
-        let user = self.user_info["username"].as_str().unwrap_or_default();
-        format!("{} {}/{name} of {user}", self.kind.kind, self.namespace)
+fn add_warnings(response: &mut Value, warnings: impl IntoIterator<Item = String>) {
+    for warning in warnings {
+        match &mut response["warnings"] {
+            Value::Array(earlier) => earlier.push(warning.into()),
+            absent => *absent = json!([warning]),
+        }
     }
 }
 
-fn summary(refusals: &[&Refusal]) -> Vec<String> {
+/// The most severe refusals, as lines.
+fn summary(mut refusals: Vec<&Refusal>) -> Vec<String> {
+    refusals.sort_by_key(|it| (Reverse(it.outcome), &it.artifact));
     let lines = refusals.iter().take(MAX_REFUSALS).map(|it| shorten(&it.to_string(), MAX_REFUSAL));
     let more = refusals.len().saturating_sub(MAX_REFUSALS);
     lines

@@ -66,6 +66,16 @@ pub(super) fn spec_pointer(kind: &str) -> &'static str {
     }
 }
 
+/// The number of Pods that an object of this kind asks for. The chart's match conditions compute the same.
+pub(super) fn size_of(kind: &str, object: &Value) -> u64 {
+    let spec = &object["spec"];
+    if spec["suspend"] == true {
+        return 0;
+    }
+    // A Scale omits a zero.
+    spec["replicas"].as_u64().or(spec["parallelism"].as_u64()).unwrap_or(u64::from(kind != "Scale"))
+}
+
 impl PodSpec {
     /// An object without a template has no images.
     pub(super) fn of(kind: &str, object: &Value) -> Result<Self, serde_json::Error> {
@@ -94,17 +104,25 @@ impl PodSpec {
         images
     }
 
-    /// The images that an update adds or changes. The others are left alone, so that a workload with an untrusted image can
-    /// still be scaled down, relabelled and deleted.
-    pub(super) fn images_since(&self, old: &Self) -> Vec<ImageUse<'_>> {
-        let (old, mut images) = (old.images(), self.images());
-        images
-            .retain(|new| !old.iter().any(|old| ImageUse { position: new.position, ..old.clone() } == *new));
-        images
+    /// The images that an update leaves in their places, and those that it adds or changes.
+    pub(super) fn kept_and_added(&self, old: &Self) -> (Vec<ImageUse<'_>>, Vec<ImageUse<'_>>) {
+        let old = old.images();
+        let is_kept = |new: &ImageUse<'_>| new.predecessors(&old).any(|it| it == new.reference);
+        self.images().into_iter().partition(is_kept)
     }
 }
 
 impl ImageUse<'_> {
+    /// The reference in `old` that is this one with a digest. Applying a manifest again replaces it with the bare tag.
+    pub(super) fn earlier_pin<'a>(&self, old: &[ImageUse<'a>]) -> Option<&'a str> {
+        self.predecessors(old).find(|it| it.split_once('@').is_some_and(|(tag, _)| tag == self.reference))
+    }
+
+    /// The references that the same container or volume has in `old`.
+    fn predecessors<'a>(&self, old: &[ImageUse<'a>]) -> impl Iterator<Item = &'a str> {
+        old.iter().filter(|it| it.list == self.list && it.name == self.name).map(|it| it.reference)
+    }
+
     /// The JSON pointer of the reference, below the specification.
     pub(super) fn pointer(&self) -> String {
         let field = if self.list == "volumes" { "image/reference" } else { "image" };

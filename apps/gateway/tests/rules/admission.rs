@@ -1,25 +1,27 @@
 //! The decisions of admission control, with a mock registry and a mock Kubernetes API.
 
 use std::fs;
+use std::net::SocketAddr;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use quorate_client::Hash;
 use quorate_gate::GatePolicy;
 use quorate_gateway::{AdmissionConfig, Config};
 use quorate_memory::MemoryCluster;
+use quorate_net::tls::files::write_secret;
 use quorate_net::tls::{Credentials, Security, ServerTls};
 use quorate_notary::{Artifact, Artifacts, Claim, Layers, NotarizeOptions, Notary, RegistryImage};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 
-use crate::harness::{Server, config, eventually};
+use crate::harness::{Server, config, eventually, send};
 use crate::mock::Mock;
 
-struct Fixture {
-    gateway: Server,
-    notary: Notary,
-    registry: Mock,
+pub(crate) struct Fixture {
+    pub(crate) gateway: Server,
+    pub(crate) notary: Notary,
+    pub(crate) registry: Mock,
     kubernetes: Mock,
     account: TempDir,
     results: TempDir,
@@ -28,7 +30,12 @@ struct Fixture {
 }
 
 impl Fixture {
-    async fn start() -> Self {
+    pub(crate) async fn start() -> Self {
+        Self::with(|_, _| {}).await
+    }
+
+    /// `adjust` also receives the address of the registry.
+    pub(crate) async fn with(adjust: impl FnOnce(&mut AdmissionConfig, SocketAddr)) -> Self {
         let [own, other] =
             [(); 2].map(|()| rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap());
         let credentials = Credentials::from_pem(&own.cert.pem(), &own.signing_key.serialize_pem()).unwrap();
@@ -40,19 +47,25 @@ impl Fixture {
         let results = tempfile::tempdir().unwrap();
         let gate =
             |name: &str, mode| (name.to_owned(), GatePolicy::parse(&format!("mode = \"{mode}\"")).unwrap());
-        let admission = Some(AdmissionConfig {
+        let mut admission = AdmissionConfig {
             gates: [gate("strict", "enforce"), gate("trial", "report"), gate("pods", "enforce")].into(),
             default_ledger: "default".to_owned(),
             results: Some(results.path().into()),
             api_server: format!("https://{}", kubernetes.address),
             credentials: account.path().into(),
             exempt: vec!["ledger".to_owned()],
-        });
+            token_file: None,
+            listing_token_file: None,
+            registry_mirrors: Vec::new(),
+        };
+        let registry = Mock::start(Security::Plaintext).await;
+        adjust(&mut admission, registry.address);
         let cluster = MemoryCluster::new();
         Self {
-            gateway: Server::start(cluster.builder(), Config { admission, ..config() }).await,
+            gateway: Server::start(cluster.builder(), Config { admission: Some(admission), ..config() })
+                .await,
             notary: Notary::new(cluster.ledger().await),
-            registry: Mock::start(Security::Plaintext).await,
+            registry,
             kubernetes,
             account,
             results,
@@ -61,7 +74,7 @@ impl Fixture {
     }
 
     /// Pushes an image, records this status for it, and returns its reference by digest.
-    async fn image(&self, status: &str) -> String {
+    pub(crate) async fn image(&self, status: &str) -> String {
         let (tag, digest) = self.registry.push(status, status, status);
         let platforms = RegistryImage::parse(&tag).unwrap().read(&[], Layers::Verify).await.unwrap();
         let artifacts = Artifacts::from(platforms);
@@ -73,25 +86,25 @@ impl Fixture {
         format!("{tag}@{digest}")
     }
 
-    async fn review(&self, webhook: &str, request: &Value) -> Value {
+    pub(crate) async fn review(&self, webhook: &str, request: &Value) -> Value {
         self.review_within("30s", webhook, request).await
     }
 
-    async fn review_within(&self, timeout: &str, webhook: &str, request: &Value) -> Value {
+    pub(crate) async fn review_within(&self, timeout: &str, webhook: &str, request: &Value) -> Value {
         let line = format!("POST /admission/{webhook}?timeout={timeout}");
         let review = self.gateway.post(&line, &json!({"request": request})).await.json(200);
         assert_eq!(review["response"]["uid"], request["uid"]);
         review["response"].clone()
     }
 
-    async fn assert_refused(&self, request: &Value, words: &str) {
+    pub(crate) async fn assert_refused(&self, request: &Value, words: &str) {
         let response = self.review("strict/check", request).await;
         assert_eq!(response["allowed"], false);
         assert!(response["status"]["message"].as_str().unwrap().contains(words), "{response}");
     }
 }
 
-fn pod(image: &str) -> Value {
+pub(crate) fn pod(image: &str) -> Value {
     let object =
         json!({"metadata": {"name": "app"}, "spec": {"containers": [{"name": "app", "image": image}]}});
     json!({"uid": "7", "kind": {"kind": "Pod"}, "namespace": "team", "object": object})
@@ -122,7 +135,7 @@ async fn the_decision_depends_on_the_status_the_mode_and_the_webhook() {
 }
 
 /// The digest of `reference` in another repository.
-fn moved(reference: &str, registry: impl std::fmt::Display) -> String {
+pub(crate) fn moved(reference: &str, registry: impl std::fmt::Display) -> String {
     format!("{registry}/moved@{}", reference.split_once('@').unwrap().1)
 }
 
@@ -260,6 +273,70 @@ async fn only_the_webhooks_and_listings_are_served() {
         "invalid_argument",
         "AdmissionReview",
     );
+}
+
+#[tokio::test]
+async fn each_token_opens_only_its_own_paths() {
+    let [old, new, reader] = ["old", "new", "reader"].map(|it| it.repeat(8));
+    let directory = tempfile::tempdir().unwrap();
+    let [webhooks, listing] = ["webhooks", "listing"].map(|it| directory.path().join(it));
+    write_secret(&webhooks, format!("{old}\r\n\n{new}\n").as_bytes()).unwrap();
+    write_secret(&listing, reader.as_bytes()).unwrap();
+    let status = async |fixture: &Fixture, line: &str, header: &str, value: &str| {
+        send(fixture.gateway.request(line).header(header, value)).await.status
+    };
+    for (has_webhook_token, has_listing_token, expected) in [
+        // The statuses of a webhook and of the listing, for no token, the API server's and the reader's. The review is empty.
+        (true, true, [[401, 401], [400, 401], [401, 200]]),
+        (true, false, [[401, 401], [400, 200], [401, 401]]),
+        (false, true, [[400, 401], [400, 401], [400, 200]]),
+    ] {
+        let fixture = Fixture::with(|config, _| {
+            config.token_file = has_webhook_token.then(|| webhooks.clone());
+            config.listing_token_file = has_listing_token.then(|| listing.clone());
+        })
+        .await;
+        for (token, [webhook, list]) in ["", &new, &reader].into_iter().zip(expected) {
+            let bearer = format!("Bearer {token}");
+            assert_eq!(
+                status(&fixture, "POST /admission/strict/pin", "authorization", &bearer).await,
+                webhook
+            );
+            assert_eq!(status(&fixture, "GET /admission/pods", "authorization", &bearer).await, list);
+            assert_eq!(status(&fixture, "GET /admission/pods.json", "quorate-token", token).await, list);
+        }
+        assert_eq!(fixture.gateway.call("GET /livez").await.status, 200);
+    }
+}
+
+#[tokio::test]
+async fn a_running_exempt_image_is_flagged_only_if_it_is_withdrawn() {
+    let fixture = Fixture::with(|config, registry| {
+        let policy = GatePolicy::parse(&format!("exempt_images = ['{registry}/un*']")).unwrap();
+        config.gates.insert("strict".to_owned(), policy);
+    })
+    .await;
+    let mut pods = Vec::new();
+    for name in ["unknown", "untrusted", "other"] {
+        let image = fixture.image(name).await;
+        for namespace in ["a", "b"] {
+            let mut running = pod(&image)["object"].clone();
+            running["metadata"] =
+                json!({"name": name, "namespace": namespace, "uid": format!("{namespace}/{name}")});
+            pods.push(running);
+        }
+    }
+    let namespaces = ["a", "b"]
+        .map(|it| json!({"metadata": {"name": it, "uid": it, "labels": {"quorate.dev/gate": "strict"}}}));
+    fixture.kubernetes.set("/api/v1/pods", json!({"metadata": {}, "items": pods}));
+    fixture.kubernetes.set("/api/v1/namespaces", json!({"metadata": {}, "items": namespaces}));
+    fs::write(fixture.account.path().join("ca.crt"), &fixture.certificate).unwrap();
+    eventually(async || {
+        let listing = fixture.gateway.call("GET /admission/pods").await.text();
+        let flagged = listing.lines().filter_map(|line| Some(line.split_once(" app: ")?.0));
+        flagged.eq(["refused a/other", "untrusted a/untrusted", "refused b/other", "untrusted b/untrusted"])
+    })
+    .await;
 }
 
 #[tokio::test]

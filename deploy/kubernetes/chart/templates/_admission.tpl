@@ -1,6 +1,20 @@
-{{/* The webhook configurations. A namespace with the break-glass label gets webhooks whose failure is ignored. */}}
+{{/* The webhook configurations. A namespace with the break-glass label gets webhooks whose failure is ignored.
+
+The API server abandons a request after 34 seconds, whatever the failure policies say. It calls the mutating webhook up to twice, and
+then one of the validating webhooks, so no request waits longer than 5 + 5 + 15 seconds. That leaves time for other webhooks. */}}
 {{- define "quorate.admissionWebhooks" -}}
 {{- $gates := keys .values.gates | sortAlpha }}
+{{- $changed := include "quorate.specificationChanges" . }}
+{{- $size := dict }}
+{{- range list "object" "oldObject" }}
+{{- $_ := set $size . (include "quorate.workloadSize" .) }}
+{{- end }}
+{{- $down := printf "(request.operation == 'UPDATE' && %s < %s)" $size.object $size.oldObject }}
+{{- /* Scaling and relabelling must work while the webhook is down. That is safe, because a Pod is checked when it is created. */}}
+{{- $checked := printf "%s && !%s" $changed $down }}
+{{- /* This has the rest of the changes, and warns about scaling up. Nobody would read a warning to a ReplicaSet's controller. */}}
+{{- $owned := "(request.kind.kind == 'ReplicaSet' && has(object.metadata.ownerReferences))" }}
+{{- $scaled := printf "request.kind.kind != 'Scale' && %s ? %s : %s > %s && !%s" $changed $down $size.object $size.oldObject $owned }}
 {{- range $kind := list "Mutating" "Validating" }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -11,33 +25,50 @@ metadata:
 webhooks:
   {{- range $gate := $gates }}
   {{- $selected := dict "key" "quorate.dev/gate" "operator" "In" "values" (list $gate) }}
-  {{- $normal := list $selected (dict "key" "quorate.dev/break-glass" "operator" "DoesNotExist") }}
-  {{- $overridden := list $selected (dict "key" "quorate.dev/break-glass" "operator" "Exists") }}
   {{- /* In report mode, not even a failure of the webhook stops a workload. */}}
   {{- $isReport := regexMatch "(?m)^\\s*mode\\s*=\\s*[\"']report[\"']" (get $.values.gates $gate) }}
-  {{- if eq $kind "Mutating" }}
+  {{- if eq $kind "Validating" }}
+  {{- range $step := list "check" "break-glass" }}
+  {{- $override := dict "key" "quorate.dev/break-glass" "operator" (ternary "DoesNotExist" "Exists" (eq $step "check")) }}
+  {{- $webhook := merge (dict "gate" $gate "step" $step "labels" (list $selected $override)) $ }}
+  {{- $enforces := and (eq $step "check") (not $isReport) }}
+  {{- include "quorate.webhook" (merge (dict "enforces" $enforces "seconds" (ternary 15 10 $enforces) "condition" $checked) $webhook) | nindent 2 }}
+  {{- include "quorate.webhook" (merge (dict "scaling" true "seconds" 3 "condition" $scaled) $webhook) | nindent 2 }}
+  {{- end }}
+  {{- else if not $isReport }}
   {{- /* If pinning fails, the validating webhook refuses the Pod and says why. */}}
-  {{- include "quorate.webhook" (merge (dict "gate" $gate "step" "pin" "failure" "Ignore" "labels" (list $selected)) $) | nindent 2 }}
+  {{- include "quorate.webhook" (merge (dict "gate" $gate "step" "pin" "labels" (list $selected) "seconds" 5 "condition" $changed) $) | nindent 2 }}
     reinvocationPolicy: IfNeeded
-  {{- else }}
-  {{- include "quorate.webhook" (merge (dict "gate" $gate "step" "check" "failure" (ternary "Ignore" "Fail" $isReport) "labels" $normal) $) | nindent 2 }}
-  {{- include "quorate.webhook" (merge (dict "gate" $gate "step" "break-glass" "failure" "Ignore" "labels" $overridden) $) | nindent 2 }}
   {{- end }}
   {{- end }}
   {{- if eq $kind "Validating" }}
   {{- /* A mistyped label must not switch the gate off. No gate has this name, so the call fails. */}}
   {{- $other := list (dict "key" "quorate.dev/gate" "operator" "Exists") (dict "key" "quorate.dev/gate" "operator" "NotIn" "values" $gates) }}
-  {{- include "quorate.webhook" (merge (dict "gate" "the-label-of-the-namespace-names-no-defined-gate" "step" "check" "failure" "Fail" "labels" $other) $) | nindent 2 }}
+  {{- $webhook := dict "gate" "the-label-of-the-namespace-names-no-defined-gate" "step" "check" "labels" $other }}
+  {{- include "quorate.webhook" (merge (dict "enforces" true "seconds" 15 "condition" $checked) $webhook $) | nindent 2 }}
   {{- end }}
 {{- end }}
 {{- end }}
 
+{{/* CEL: whether a request creates or changes the specification of a Pod. */}}
+{{- define "quorate.specificationChanges" -}}
+(request.operation == 'CREATE' ||
+(has(object.spec.template) && has(oldObject.spec.template) ? object.spec.template != oldObject.spec.template :
+has(object.spec.jobTemplate) ? object.spec.jobTemplate != oldObject.spec.jobTemplate : object.spec != oldObject.spec))
+{{- end }}
+
+{{/* CEL: the number of Pods that the named object asks for. The gateway computes the same in workload.rs. */}}
+{{- define "quorate.workloadSize" -}}
+(has({{ . }}.spec.suspend) && {{ . }}.spec.suspend ? 0 : has({{ . }}.spec.replicas) ? {{ . }}.spec.replicas :
+has({{ . }}.spec.parallelism) ? {{ . }}.spec.parallelism : request.kind.kind == 'Scale' ? 0 : 1)
+{{- end }}
+
 {{- define "quorate.webhook" -}}
-- name: {{ .step }}.{{ .gate }}.quorate.dev
+- name: {{ if .scaling }}scaling.{{ end }}{{ .step }}.{{ .gate }}.quorate.dev
   admissionReviewVersions: [v1]
   sideEffects: None
-  timeoutSeconds: 25
-  failurePolicy: {{ .failure }}
+  timeoutSeconds: {{ .seconds }}
+  failurePolicy: {{ if .enforces }}Fail{{ else }}Ignore{{ end }}
   clientConfig:
     service: {name: {{ .name }}, namespace: {{ quote .namespace }}, port: 7480, path: /admission/{{ .gate }}/{{ .step -}} }
     {{- with .authority }}
@@ -46,14 +77,17 @@ webhooks:
   namespaceSelector:
     matchExpressions: {{ append .labels (dict "key" "kubernetes.io/metadata.name" "operator" "NotIn" "values" .exempt) | toJson }}
   rules:
+    {{- if .scaling }}
+    - {apiGroups: [""], apiVersions: [v1], operations: [UPDATE], resources: [replicationcontrollers, replicationcontrollers/scale]}
+    - {apiGroups: [apps], apiVersions: [v1], operations: [UPDATE], resources: [deployments, replicasets, statefulsets]}
+    - {apiGroups: [apps], apiVersions: [v1], operations: [UPDATE], resources: [deployments/scale, replicasets/scale, statefulsets/scale]}
+    - {apiGroups: [batch], apiVersions: [v1], operations: [UPDATE], resources: [jobs, cronjobs]}
+    {{- else }}
     - {apiGroups: [""], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [pods, pods/ephemeralcontainers, replicationcontrollers]}
     - {apiGroups: [apps], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [deployments, replicasets, statefulsets, daemonsets]}
     - {apiGroups: [batch], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [jobs, cronjobs]}
-  # Scaling, relabelling and removing finalizers must work even while the webhook is down.
+    {{- end }}
   matchConditions:
-    - name: the-pod-specification-is-new
-      expression: >-
-        request.operation == 'CREATE' ||
-        (has(object.spec.template) && has(oldObject.spec.template) ? object.spec.template != oldObject.spec.template :
-        has(object.spec.jobTemplate) ? object.spec.jobTemplate != oldObject.spec.jobTemplate : object.spec != oldObject.spec)
+    - name: {{ if .scaling }}the-workload-is-scaled{{ else }}the-pod-specification-is-new{{ end }}
+      expression: {{ replace "\n" " " .condition | quote }}
 {{- end }}

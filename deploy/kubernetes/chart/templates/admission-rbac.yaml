@@ -19,6 +19,9 @@ metadata:
 rules:
   - {apiGroups: [""], resources: [pods, namespaces], verbs: [list, watch]}
   - {apiGroups: [""], resources: [events], verbs: [create]}
+  # A request to scale a workload does not contain its images.
+  - {apiGroups: [""], resources: [replicationcontrollers], verbs: [get]}
+  - {apiGroups: [apps], resources: [deployments, replicasets, statefulsets], verbs: [get]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -26,6 +29,30 @@ metadata:
   name: {{ $global }}
 subjects: {{ $subjects }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $global }}}
+{{- range $namespace, $names := .Values.admission.pullSecrets }}
+{{- /* To Kubernetes, a rule without names covers every Secret. */}}
+{{- if not $names }}
+{{- fail (printf "admission.pullSecrets.%s is empty: list the names of its pull secrets, or remove it" $namespace) }}
+{{- end }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: {{ $global }}-named-pull-secrets
+  namespace: {{ quote $namespace }}
+rules:
+  - {apiGroups: [""], resources: [secrets], resourceNames: {{ toJson $names }}, verbs: [get]}
+  - {apiGroups: [""], resources: [serviceaccounts], verbs: [get]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: {{ $global }}-named-pull-secrets
+  namespace: {{ quote $namespace }}
+subjects: {{ $subjects }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $global }}-named-pull-secrets}
+{{- end }}
+{{- if or .Values.admission.pullSecretNamespaces (not (kindIs "map" .Values.admission.pullSecrets)) }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -44,5 +71,6 @@ metadata:
   {{- end }}
 subjects: {{ $subjects }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $global }}-pull-secrets}
+{{- end }}
 {{- end }}
 {{- end }}

@@ -30,6 +30,13 @@
 {{- end }}
 {{- end }}
 {{- $exempt = uniq $exempt }}
+{{- $tokens := dict }}
+{{- with $admission.tokenSecretName }}
+{{- $_ := set $tokens "token" . }}
+{{- end }}
+{{- with $admission.listingTokenSecretName }}
+{{- $_ := set $tokens "listing-token" . }}
+{{- end }}
 {{- $authority := $admission.caBundle | b64enc }}
 {{- $tls := dict }}
 {{- if not $admission.tlsSecretName }}
@@ -119,6 +126,9 @@ spec:
             {{- range $exempt }}
             - {{ printf "--admission-exempt=%s" . | quote }}
             {{- end }}
+            {{- range $kind, $_ := $tokens }}
+            - --admission-{{ $kind }}-file=/etc/quorate/{{ $kind }}/token
+            {{- end }}
             {{- range $admission.args }}
             - {{ quote . }}
             {{- end }}
@@ -137,7 +147,7 @@ spec:
           readinessProbe: {httpGet: {scheme: HTTPS, path: /livez, port: gateway}, timeoutSeconds: 5, periodSeconds: 2}
           volumeMounts:
             - {name: home, mountPath: /var/lib/quorate}
-            {{- range list "client" "gates" "key" "tls" }}
+            {{- range concat (list "client" "gates" "key" "tls") (keys $tokens | sortAlpha) }}
             - {name: {{ . }}, mountPath: /etc/quorate/{{ . -}} }
             {{- end }}
             {{- range $admission.volumeMounts }}
@@ -154,6 +164,9 @@ spec:
         - {name: gates, configMap: {name: {{ $name }}}}
         - {name: key, secret: {secretName: {{ required "set admission.apiKeySecretName" $admission.apiKeySecretName | quote }}, defaultMode: 288}} # 0440
         - {name: tls, secret: {secretName: {{ $admission.tlsSecretName | default $name | quote }}, defaultMode: 288}}
+        {{- range $kind, $secret := $tokens }}
+        - {name: {{ $kind }}, secret: {secretName: {{ quote $secret }}, defaultMode: 288}}
+        {{- end }}
         {{- range $admission.volumes }}
         - {{ toJson . }}
         {{- end }}
