@@ -5,7 +5,7 @@ use std::fmt;
 
 use quorate_client::Hash;
 use quorate_notary::rule::Profile;
-use quorate_notary::{Coverage, Identity, Package, PackageRange, RangeError, Review};
+use quorate_notary::{Coverage, Identity, Package, PackageRange, RangeError};
 
 use crate::index::Term;
 
