@@ -122,6 +122,32 @@ def test_a_package_of_uncertain_origin_needs_every_policy_that_could_apply(work)
     assert 'fails the rule "unknown"' in apt.install(cached, refused=True)
 
 
+@pytest.mark.parametrize("kind", [Apt, Dnf])
+def test_no_fault_of_the_gate_stops_a_removal(work, kind):
+    manager = kind(work)
+    for name in ["app", "lib"]:
+        manager.build(name)
+    manager.publish()
+    manager.install("lib")
+    etc = manager.gate / "etc"
+    (etc / "quorate-gate/repositories.toml").write_text("[[repository]]\ngates =")
+    (etc / "quorate-gate/contexts.toml").write_text("[")
+    # Other hooks can call the commands directly.
+    work.sh(f"printf 'VERSION 3\\n\\n' | {manager.command} gate apt --repositories missing")
+    work.sh(f"echo [] | {manager.command} gate packages --repositories missing")
+
+    (manager.gate / "usr/libexec/quorate-gate/quorate").unlink()
+    if kind is Apt:
+        manager.install("app lib-", refused=True)
+        work.sh(f"{manager.program} purge lib")
+    else:
+        (etc / "dnf/plugins/quorate.conf").write_text("[main]\nenabled = ye\n")
+        assert "Quorate cannot check" in manager.install("app", refused=True)
+        (etc / "dnf/plugins/quorate.conf").write_text("[main\n")
+        manager.remove("lib")
+    assert manager.installed() == []
+
+
 def test_a_broken_dnf_plugin_stops_installations_but_not_removals(work):
     dnf = Dnf(work)
     for name in ["app", "lib"]:

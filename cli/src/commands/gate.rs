@@ -42,30 +42,31 @@ struct Options {
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let (Command::Apt(options) | Command::Packages(options)) = &args.command;
+    let mut checks = Checks::new(&options.break_glass);
     let input = read_list(Path::new("-"))?;
-    let mut repositories = Repositories::read(&options.repositories)?;
-    let files = match args.command {
-        Command::Apt(_) => apt_files(&input, &mut repositories).map_err(CliError::other)?,
-        Command::Packages(_) => serde_json::from_slice(&input).map_err(|error| {
-            CliError::usage(format!("stdin: {error}"), "`quorate gate packages --help` describes the input")
-        })?,
-    };
-    let (mut checks, mut by_policy) = (Checks::new(&options.break_glass), BTreeMap::<_, Vec<_>>::new());
-    for file in &files {
-        match repositories.policies(file) {
-            Ok(paths) => paths.into_iter().for_each(|path| by_policy.entry(path).or_default().push(file)),
-            Err(refusal) => checks.refuse(Decision::refused(refusal)),
-        }
-    }
-    let policies = by_policy.keys().map(|path| GatePolicy::read(path)).collect::<Result<Vec<_>, _>>()?;
-    // Removing packages, or installing unchecked ones, needs no connection settings.
-    if !by_policy.is_empty() {
-        with_session(global, async |session| {
-            for (policy, files) in policies.into_iter().zip(by_policy.values()) {
-                checks.check(global, session, policy, &hash(files).await?).await?;
+    // A transaction that installs nothing reads no configuration, so that no mistake in it can stop a removal.
+    let read_repositories = || Repositories::read(&options.repositories);
+    match args.command {
+        Command::Apt(_) => {
+            let transaction =
+                apt::Transaction::parse(&String::from_utf8_lossy(&input)).map_err(CliError::other)?;
+            if !transaction.is_empty() {
+                let mut repositories = read_repositories()?;
+                let files = apt_files(transaction, &mut repositories).map_err(CliError::other)?;
+                check(global, &repositories, &files, &mut checks)?;
             }
-            Ok(())
-        })?;
+        }
+        Command::Packages(_) => {
+            let files: Vec<PackageFile> = serde_json::from_slice(&input).map_err(|error| {
+                CliError::usage(
+                    format!("stdin: {error}"),
+                    "`quorate gate packages --help` describes the input",
+                )
+            })?;
+            if !files.is_empty() {
+                check(global, &read_repositories()?, &files, &mut checks)?;
+            }
+        }
     }
     if checks.is_empty() && !global.output().is_document() {
         Ok(Exit::Done)
@@ -74,8 +75,36 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     }
 }
 
-fn apt_files(input: &[u8], repositories: &mut Repositories) -> Result<Vec<PackageFile>, apt::AptError> {
-    let transaction = apt::Transaction::parse(&String::from_utf8_lossy(input))?;
+fn check(
+    global: &Global,
+    repositories: &Repositories,
+    files: &[PackageFile],
+    checks: &mut Checks,
+) -> Result<(), CliError> {
+    let mut by_policy = BTreeMap::<_, Vec<_>>::new();
+    for file in files {
+        match repositories.policies(file) {
+            Ok(paths) => paths.into_iter().for_each(|path| by_policy.entry(path).or_default().push(file)),
+            Err(refusal) => checks.refuse(Decision::refused(refusal)),
+        }
+    }
+    let policies = by_policy.keys().map(|path| GatePolicy::read(path)).collect::<Result<Vec<_>, _>>()?;
+    // Unchecked packages need no connection settings.
+    if by_policy.is_empty() {
+        return Ok(());
+    }
+    with_session(global, async |session| {
+        for (policy, files) in policies.into_iter().zip(by_policy.values()) {
+            checks.check(global, session, policy, &hash(files).await?).await?;
+        }
+        Ok(())
+    })
+}
+
+fn apt_files(
+    transaction: apt::Transaction,
+    repositories: &mut Repositories,
+) -> Result<Vec<PackageFile>, apt::AptError> {
     if let Some(architecture) = transaction.architecture() {
         repositories.set_architecture(architecture);
     }

@@ -86,6 +86,11 @@ impl Transaction {
         Ok(Self { options: options.collect(), files })
     }
 
+    /// Whether it only removes or configures packages.
+    pub fn is_empty(&self) -> bool {
+        self.files.is_empty()
+    }
+
     /// The native architecture of the system, which apt substitutes for `$(ARCH)`.
     pub fn architecture(&self) -> Option<&str> {
         self.option("APT::Architecture")
