@@ -1,36 +1,32 @@
 //! Reads images from their registries, and keeps what it has read.
 //!
-//! A digest fixes an image's content, so what was read is kept by digest. A tag is resolved on every use.
+//! A digest fixes an image's content, so what was read is kept by repository and digest. A tag is resolved on every use. A caller
+//! may give up at any time: the read continues, and the next request finds its result.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
-use futures::FutureExt as _;
-use futures::future::{BoxFuture, Shared};
 use quorate_client::Hash;
-use quorate_notary::{Artifact, Error, Layers, RegistryImage};
-use tokio::sync::Semaphore;
+use quorate_notary::{Artifact, Error, Layers, Registries, RegistryImage};
 
+use super::flights::Flights;
+use super::recent::Recent;
 use super::secrets::PullSecrets;
 
-/// When there are more, all are forgotten and read again as they are needed.
 const MAX_IMAGES: usize = 20_000;
-/// Each call to a registry occupies two threads.
-const REGISTRY_CALLS: usize = 32;
-const LAYER_DOWNLOADS: usize = 2;
-
-/// The comparison of an image's layers with its configuration, which continues after a request has given up.
-type LayerCheck = Shared<BoxFuture<'static, Result<(), Arc<Error>>>>;
 
 pub(super) struct ImageReader {
-    images: Mutex<BTreeMap<Hash, Arc<Image>>>,
-    calls: Arc<Semaphore>,
-    downloads: Arc<Semaphore>,
+    registries: Arc<Registries>,
+    images: Arc<Mutex<Recent<Arc<Image>>>>,
+    tags: Flights<Hash>,
+    reads: Flights<Arc<Image>>,
+    downloads: Flights<()>,
 }
 
 struct Image {
     platforms: Vec<Artifact>,
-    layers: Mutex<Option<LayerCheck>>,
+    are_layers_accepted: AtomicBool,
 }
 
 /// An image that has been read for one reference.
@@ -45,14 +41,25 @@ pub(super) struct Found {
 impl Found {
     /// Records that the layers need no comparison, because the approvals name every manifest.
     pub(super) fn accept_layers(&self) {
-        *lock(&self.image.layers) = Some(futures::future::ready(Ok(())).boxed().shared());
+        self.image.are_layers_accepted.store(true, Ordering::Relaxed);
     }
 }
 
 impl ImageReader {
-    pub(super) fn new() -> Self {
-        let [calls, downloads] = [REGISTRY_CALLS, LAYER_DOWNLOADS].map(|it| Arc::new(Semaphore::new(it)));
-        Self { images: Mutex::default(), calls, downloads }
+    pub(super) fn new(registries: Arc<Registries>) -> Self {
+        Self {
+            registries,
+            images: Arc::new(Mutex::new(Recent::new(MAX_IMAGES))),
+            tags: Flights::new(32, Duration::from_secs(20)),
+            reads: Flights::new(16, Duration::from_secs(120)),
+            downloads: Flights::new(2, Duration::from_secs(3600)),
+        }
+    }
+
+    /// Whether reading this reference needs no registry.
+    pub(super) fn knows(&self, source: &RegistryImage) -> bool {
+        let mut images = self.images.lock().unwrap_or_else(PoisonError::into_inner);
+        source.digest().is_some_and(|digest| images.get(&source.at(digest).to_string()).is_some())
     }
 
     /// The digest that a reference names now.
@@ -60,12 +67,17 @@ impl ImageReader {
         &self,
         source: &RegistryImage,
         secrets: &PullSecrets<'_>,
-    ) -> Result<Hash, Error> {
+    ) -> Result<Hash, Arc<Error>> {
         if let Some(digest) = source.digest() {
             return Ok(digest);
         }
-        let (source, secrets) = (source.clone(), secrets.get().await);
-        limited(Arc::clone(&self.calls), async move { source.resolve(&secrets).await }).await
+        let secrets = secrets.get().await;
+        let work = {
+            let (registries, source, secrets) =
+                (Arc::clone(&self.registries), source.clone(), Arc::clone(&secrets));
+            async move { registries.resolve(&source, &secrets).await }
+        };
+        self.tags.join(source, &secrets, work).await
     }
 
     /// Reads the manifests and configurations of a reference, but not its layers. `resolved` is set as soon as the digest is
@@ -75,26 +87,12 @@ impl ImageReader {
         reference: &str,
         secrets: &PullSecrets<'_>,
         resolved: &mut Option<Hash>,
-    ) -> Result<Found, Error> {
-        let source = RegistryImage::parse(reference)?;
+    ) -> Result<Found, Arc<Error>> {
+        let source = RegistryImage::parse(reference).map_err(Error::from)?;
         let digest = self.resolve(&source, secrets).await?;
         *resolved = Some(digest);
-        let (source, known) = (source.at(digest), lock(&self.images).get(&digest).cloned());
-        let image = match known {
-            Some(image) => image,
-            None => {
-                let (source, secrets) = (source.clone(), secrets.get().await);
-                let read = async move { source.read(&secrets, Layers::Skip).await };
-                let platforms = limited(Arc::clone(&self.calls), read).await?;
-                let mut images = lock(&self.images);
-                if images.len() >= MAX_IMAGES {
-                    images.clear();
-                }
-                Arc::clone(
-                    images.entry(digest).or_insert(Arc::new(Image { platforms, layers: Mutex::default() })),
-                )
-            }
-        };
+        let source = source.at(digest);
+        let image = self.image(&source, secrets).await?;
         let named = |artifact: &Artifact| {
             let platform = artifact.metadata.get("image.platform").filter(|_| image.platforms.len() > 1);
             let name = platform.map_or_else(|| reference.to_owned(), |it| format!("{reference} ({it})"));
@@ -104,42 +102,52 @@ impl ImageReader {
         Ok(Found { source, image, artifacts })
     }
 
-    /// Compares the layers with the configurations, once for each digest.
+    async fn image(
+        &self,
+        source: &RegistryImage,
+        secrets: &PullSecrets<'_>,
+    ) -> Result<Arc<Image>, Arc<Error>> {
+        let known = self.images.lock().unwrap_or_else(PoisonError::into_inner).get(&source.to_string());
+        if let Some(image) = known {
+            return Ok(image);
+        }
+        let secrets = secrets.get().await;
+        let work = {
+            let (registries, source, secrets) =
+                (Arc::clone(&self.registries), source.clone(), Arc::clone(&secrets));
+            let images = Arc::clone(&self.images);
+            async move {
+                let platforms = registries.read(&source, &secrets, Layers::Skip).await?;
+                let image = Arc::new(Image { platforms, are_layers_accepted: AtomicBool::new(false) });
+                Ok(images
+                    .lock()
+                    .unwrap_or_else(PoisonError::into_inner)
+                    .get_or_insert(source.to_string(), image))
+            }
+        };
+        self.reads.join(source, &secrets, work).await
+    }
+
+    /// Compares the layers with the configurations, once for each image.
     pub(super) async fn check_layers(
         &self,
         found: &Found,
         secrets: &PullSecrets<'_>,
     ) -> Result<(), Arc<Error>> {
-        // Another request may have other credentials or another registry, so a failure is not remembered.
-        let is_usable = |check: &LayerCheck| check.peek().is_none_or(Result::is_ok);
-        let started = lock(&found.image.layers).clone().filter(is_usable);
-        if let Some(check) = started {
-            return check.await;
+        if found.image.are_layers_accepted.load(Ordering::Relaxed) {
+            return Ok(());
         }
-        let (source, secrets) = (found.source.clone(), secrets.get().await);
-        let read = async move { source.read(&secrets, Layers::Verify).await.map(drop) };
-        let check =
-            limited(Arc::clone(&self.downloads), read).map(|it| it.map_err(Arc::new)).boxed().shared();
-        let check = {
-            let mut slot = lock(&found.image.layers);
-            slot.take_if(|check| !is_usable(check));
-            slot.get_or_insert(check).clone()
+        let secrets = secrets.get().await;
+        let work = {
+            let (registries, source, secrets) =
+                (Arc::clone(&self.registries), found.source.clone(), Arc::clone(&secrets));
+            let image = Arc::clone(&found.image);
+            async move {
+                registries.read(&source, &secrets, Layers::Verify).await?;
+                image.are_layers_accepted.store(true, Ordering::Relaxed);
+                Ok(())
+            }
         };
-        tokio::spawn(check.clone());
-        check.await
+        self.downloads.join(&found.source, &secrets, work).await
     }
-}
-
-/// Runs `work` when a permit is free, and holds that until its threads have ended, even if the caller gives up.
-async fn limited<T: Send + 'static>(
-    permits: Arc<Semaphore>,
-    work: impl Future<Output = Result<T, Error>> + Send + 'static,
-) -> Result<T, Error> {
-    let permit = permits.acquire_owned().await;
-    let task = tokio::spawn(work.inspect(move |_| drop(permit)));
-    task.await.map_err(|error| Error::Internal(error.to_string()))?
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

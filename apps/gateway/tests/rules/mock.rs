@@ -12,6 +12,7 @@ use quorate_core::hash::sha256;
 use quorate_net::http::{Deadlines, serve_with};
 use quorate_net::tls::{self, Security};
 use serde_json::json;
+use tokio::sync::RwLock;
 
 const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
 
@@ -19,12 +20,21 @@ const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
 pub(crate) struct Mock {
     pub(crate) address: SocketAddr,
     bodies: Arc<Mutex<BTreeMap<String, String>>>,
+    /// The paths that have been requested.
+    pub(crate) paths: Arc<Mutex<Vec<String>>>,
+    /// Responses wait while this is locked for writing.
+    pub(crate) pause: Arc<RwLock<()>>,
 }
 
 impl Mock {
     pub(crate) async fn start(security: Security) -> Self {
         let listener = tls::listen("mock", "127.0.0.1:0", security, tls::Limits::default()).await.unwrap();
-        let mock = Self { address: listener.local_addr(), bodies: Arc::default() };
+        let mock = Self {
+            address: listener.local_addr(),
+            bodies: Arc::default(),
+            paths: Arc::default(),
+            pause: Arc::default(),
+        };
         mock.set("/v2/", "{}");
         let shared = mock.clone();
         let deadlines = Deadlines::default();
@@ -64,6 +74,8 @@ impl Mock {
         if uri.query().is_some_and(|query| query.contains("watch=true")) {
             return pending().await;
         }
+        self.paths.lock().unwrap().push(uri.path().to_owned());
+        drop(self.pause.read().await);
         let body = self.bodies.lock().unwrap().get(uri.path()).cloned();
         let response = Response::builder().status(if body.is_some() { 200 } else { 404 });
         response.header("content-type", MANIFEST).body(body.unwrap_or_default().into()).unwrap()
