@@ -27,6 +27,7 @@
 //! ```
 
 mod args;
+mod attached;
 mod cli;
 #[cfg(not(feature = "server"))]
 mod client_only;

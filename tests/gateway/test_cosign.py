@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
-from harness import Cluster, Workspace, eventually, require
+from harness import Cluster, Workspace, eventually, http, require
 from signing import Cosign, Log, push_image, sha256
 
 PREDICATE = "--predicate predicate.json --type https://example.org/review/v1"
@@ -56,6 +56,41 @@ def test_images(work, log, cosign):
     assert "https://example.org/review/v1" in work.sh(f"quorate inspect registry://{registry}/app:1 {log.flag}")
     work.sh(f"quorate untrust registry://{image}")
     log.authenticate(f"hash:{image[-64:]}", "image.json", 20)
+
+
+def test_attachments_are_fetched_from_the_registry(work: Workspace, log: Log, cosign: Cosign) -> None:
+    registry = work.registry()
+    image, other = push_image(registry, "app"), push_image(registry, "app", "other", b"other")
+    attest = f"quorate attest registry://{registry}/app:1 {log.flag}"
+    assert "has no signatures or attestations" in work.run(attest, 4).stderr
+    work.write("predicate.json", {"ok": True})
+    work.sh(f"{cosign.program} generate-key-pair --output-key-prefix stranger")
+    legacy = "--yes --new-bundle-format=false --use-signing-config=false --tlog-upload=false"
+    work.sh(f"{cosign.program} attest {image} {legacy} --key stranger.key {PREDICATE}")
+    assert "no attestation of an accepted signer" in work.run(attest, 10).stderr
+
+    cosign.sign(f"sign {image}")
+    work.sh(f"{cosign.program} attest {image} {legacy} --key cosign.key {PREDICATE}")
+    work.sh(f"{cosign.program} sign {image} {legacy} --key cosign.key")
+    stored = work.json(attest)
+    assert {it["predicate_type"]: it["log_entry"] is not None for it in stored["attestations"]} == {
+        "https://sigstore.dev/cosign/sign/v1": True,
+        "https://example.org/review/v1": False,
+    }
+    reasons = " ".join(it["reason"] for it in stored["skipped"])
+    assert len(stored["skipped"]) == 2 and "no registered or given key" in reasons and "without a statement" in reasons
+    assert work.json(attest) == stored
+    assert len(work.json(f"{attest} --key stranger.pub")["attestations"]) == 1
+    assert "https://example.org/review/v1" in work.sh(f"quorate inspect registry://{image} {log.flag}")
+    log.authenticate(f"registry://{image}", f"registry://{image}")
+    log.authenticate(f"registry://{other}", f"registry://{image}", 21)
+
+    # Genuine attestations are copied to an image that they are not about.
+    url = f"http://{registry}/v2/app/manifests"
+    kind = "application/vnd.oci.image.index.v1+json"
+    referrers = http("GET", f"{url}/sha256-{image[-64:]}", headers={"Accept": kind}).content
+    http("PUT", f"{url}/sha256-{other[-64:]}", data=referrers, headers={"Content-Type": kind}).raise_for_status()
+    assert "is about another artifact" in work.run(f"quorate attest registry://{other} {log.flag}", 10).stderr
 
 
 def test_a_rotated_key_belongs_to_the_same_party(work, log, cosign):

@@ -1,28 +1,39 @@
 //! `quorate attest`: stores in-toto attestations.
 
+mod registry;
+
 use std::path::PathBuf;
 
 use quorate_sigstore::{Attestations, Document, read_public_key};
 use serde::Serialize;
 
+use self::registry::{Selection, Skipped};
 use crate::args::{Global, LogArgs, read_file};
+use crate::attached::image_in;
 use crate::error::{CliError, Exit};
 use crate::output::sigstore::{self, AttestationRow};
 use crate::output::text;
 use crate::session::online;
+
+const NO_KEYS: &str = "give the signer's public key with --key, or use a principal that may read the log";
 
 /// Store in-toto attestations, such as provenance, SBOMs and VEX statements
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Stores each document under the digest of each of its subjects. A signed document must verify with a
 key given here, a key registered in the Sigstore log, or its own certificate. If any document does
-not, nothing is stored. An attestation does not make an artifact trusted.
+not, nothing is stored. An attestation does not make an artifact trusted. A bundle of another Sigstore
+instance counts once its signer is registered with `quorate sigstore allow --trusted-root`.
 
+With registry://IMAGE, fetches what is attached to the image and to its platforms. It stores the
+documents that a registered signer or a given key signed for that image, and reports the others.
+
+  quorate attest registry://registry.example.org/app:1.0
   quorate attest provenance.sigstore.json
   quorate attest build.intoto.jsonl --key builder.pub
   quorate inspect release.tar.gz --save-attestations attestations/")]
 pub(crate) struct Args {
-    /// An in-toto statement, a DSSE envelope, a Sigstore bundle, or JSON Lines of these; - for stdin
+    /// An in-toto statement, a DSSE envelope, a Sigstore bundle, or JSON Lines of these; - for stdin; or registry://IMAGE
     #[arg(value_name = "FILE", required = true)]
     files: Vec<PathBuf>,
 
@@ -39,6 +50,7 @@ pub(crate) struct Args {
 struct Stored {
     ledger: String,
     attestations: Vec<AttestationRow>,
+    skipped: Vec<Skipped>,
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
@@ -47,25 +59,42 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         .iter()
         .map(|path| read_file(path, |file| read_public_key(&file)))
         .collect::<Result<Vec<_>, _>>()?;
-    let files =
-        args.files.iter().map(|path| read_file(path, Document::parse_all)).collect::<Result<Vec<_>, _>>()?;
+    let mut files = Vec::new();
+    let mut images = Vec::new();
+    for path in &args.files {
+        match image_in(path)? {
+            Some(image) => images.push(image),
+            None => files.push((path, read_file(path, Document::parse_all)?)),
+        }
+    }
     online(global, async |session| {
         let log = args.log.open_if_readable(&session.client).await?;
         // Without any key to try, a failure does not show that the document was altered.
         let no_keys = log.as_ref().err().filter(|_| keys.is_empty()).map(ToString::to_string);
-        let (store, mut verified) = (Attestations::open(session.ledger.clone(), log.ok()).await?, Vec::new());
-        for (path, documents) in args.files.iter().zip(files) {
+        if let Some((reason, image)) = no_keys.as_ref().zip(images.first()) {
+            return Err(CliError::usage(
+                format!("the signers of {image} cannot be checked: {reason}"),
+                NO_KEYS,
+            ));
+        }
+        let store = Attestations::with_registry(session.ledger.clone(), log.ok()).await?;
+        let mut selection = Selection::default();
+        for (path, documents) in files {
             for document in documents {
-                verified.push(store.verify(document, &keys).await.map_err(|error| match &no_keys {
-                    Some(reason) => CliError::usage(
-                        format!("{}: {error}; {reason}", path.display()),
-                        "give the signer's public key with --key, or use a principal that may read the log",
-                    ),
-                    None => CliError::in_file(path)(error),
+                selection.attestations.push(store.verify(document, &keys).await.map_err(|error| {
+                    match &no_keys {
+                        Some(reason) => {
+                            CliError::usage(format!("{}: {error}; {reason}", path.display()), NO_KEYS)
+                        }
+                        None => CliError::in_file(path)(error),
+                    }
                 })?);
             }
         }
-        for attestation in &verified {
+        for image in &images {
+            selection.add_image(session, &store, image, &keys).await?;
+        }
+        for attestation in &selection.attestations {
             store.store(attestation).await?;
             if attestation.is_entry_lost {
                 session.output.warn(&format!(
@@ -76,14 +105,23 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         }
         let stored = Stored {
             ledger: session.ledger_name.clone(),
-            attestations: verified.iter().map(Into::into).collect(),
+            attestations: selection.attestations.iter().map(Into::into).collect(),
+            skipped: selection.skipped,
         };
-        session.output.result("attestations", &stored, |Stored { ledger, attestations }| {
-            format!(
-                "{}stored {} in ledger {ledger}\n",
-                sigstore::attestations(attestations),
-                text::count(attestations.len(), "attestation")
-            )
-        })
+        let exit =
+            session.output.result("attestations", &stored, |Stored { ledger, attestations, .. }| {
+                format!(
+                    "{}stored {} in ledger {ledger}\n",
+                    sigstore::attestations(attestations),
+                    text::count(attestations.len(), "attestation")
+                )
+            })?;
+        if selection.is_incomplete {
+            session
+                .output
+                .warn("some attachments could not be read, so attestations may be missing; try again");
+            return Ok(Exit::Error);
+        }
+        Ok(exit)
     })
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use quorate_client::Hash;
 use quorate_gate::GatePolicy;
 use quorate_notary::{Authentication, Finding, Outcome, Requirements, Verdict, receipt_file};
-use quorate_sigstore::{Bundle, VerifiedBundle};
+use quorate_sigstore::{Bundle, CheckedBundle};
 use quorate_time::clock::Stopwatch;
 use serde::Serialize;
 
@@ -15,12 +15,12 @@ use super::notarize::LISTED;
 use crate::args::{ArtifactArgs, Global, LogArgs, parse_key_id, read_file};
 use crate::error::{CliError, Exit};
 use crate::gate::{BreakGlassArgs, Checks, with_session};
-use crate::membership;
 use crate::output::json::{self, Checkpoint};
 use crate::output::notary::warnings;
 use crate::output::profile::Concern;
 use crate::output::{Table, text, time};
 use crate::session::{Session, online};
+use crate::{attached, membership};
 
 /// Unlike a gate, this command only warns about a restore, so it does not wait long to find out.
 const RESTORE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -74,8 +74,9 @@ pub(crate) struct Args {
     #[arg(long, value_name = "KEY_ID", value_delimiter = ',', value_parser = parse_key_id, conflicts_with = "no_verify")]
     signed_by: Vec<Hash>,
 
-    /// Require a signature in this Sigstore bundle instead of a record. It must be in the log, and neither the artifact nor the
-    /// signer may be untrusted; may be repeated
+    /// Require a signature in this Sigstore bundle instead of a record. It must be in the log or be proven by its signer's trusted
+    /// root, and neither the artifact nor the signer may be untrusted. registry://IMAGE takes the bundles that are
+    /// attached to an image; may be repeated
     #[arg(long, value_name = "FILE", conflicts_with = "no_verify")]
     bundle: Vec<PathBuf>,
 
@@ -205,14 +206,27 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     })
 }
 
-async fn verify_bundles(session: &Session, args: &Args) -> Result<Vec<VerifiedBundle>, CliError> {
-    let (log, mut verified) = (args.log.open(&session.client).await?, Vec::new());
+async fn verify_bundles(session: &Session, args: &Args) -> Result<Vec<CheckedBundle>, CliError> {
+    let registry = args.log.registry(&session.client).await?;
+    let mut verified = Vec::new();
     for path in &args.bundle {
+        if let Some(image) = attached::image_in(path)? {
+            // Anyone who can push to the repository can attach something, so a bad attachment must not stop the good ones.
+            for layer in attached::fetch(session, &image).await?.documents {
+                let bundle = Bundle::from_layer(&layer.media_type, &layer.bytes, &layer.annotations);
+                match async { registry.verify_bundle(&bundle?).await }.await {
+                    Ok(bundle) => verified.push(bundle),
+                    Err(quorate_sigstore::Error::Client(error)) => return Err(error.into()),
+                    Err(error) => attached::warn_skipped(session, &image, &layer.origin, &error.to_string()),
+                }
+            }
+            continue;
+        }
         for bundle in read_file(path, |file| Bundle::parse_all(&file))? {
-            match log.verify_bundle(&bundle).await {
-                // An image can also carry its vendor's signatures. They count for nothing here.
-                Err(error @ quorate_sigstore::Error::NotLogged(_)) => {
-                    session.output.warn(&format!("{}: {error}", path.display()))
+            match registry.verify_bundle(&bundle).await {
+                // An image can also carry the signatures of parties that are not registered. They count for nothing here.
+                Err(error @ quorate_sigstore::Error::SignerRefused(_)) => {
+                    session.output.warn(&text::line(&format!("{}: {error}", path.display())))
                 }
                 Err(error @ quorate_sigstore::Error::Lost(_)) => {
                     session.output.warn(&format!("{}: {error}; sign the artifact again", path.display()))
