@@ -28,6 +28,9 @@ pub enum Error {
     /// A signature or a proof in the input is wrong.
     #[error("{0}")]
     Unverified(&'static str),
+    /// A trusted root does not vouch for a bundle, for this reason.
+    #[error("the bundle does not verify against the trusted root: {0}")]
+    NotProven(String),
     /// The ledger with this name does not exist, or holds no log.
     #[error("there is no Sigstore log in ledger {0}")]
     NoLog(String),

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::bundle::{Bundle, Content};
 use super::envelope::Envelope;
-use super::json;
 use super::statement::Statement;
+use super::{json, published};
 use crate::error::Error;
 
 const WHAT: &str = "attestation";
@@ -37,11 +37,19 @@ pub struct Document {
 
 impl Document {
     /// Parses a file that holds one document, or several as JSON Lines.
+    ///
+    /// The responses of GitHub's and npm's APIs, PEP 740 files and envelopes with a `cert` are converted to bundles.
     pub fn parse_all(file: Vec<u8>) -> Result<Vec<Self>, Error> {
-        match json::split(WHAT, &restore(&file))?.as_slice() {
-            [_] => Ok(vec![Self::parse(file)?]),
-            values => values.iter().map(|value| Self::parse(value.to_vec())).collect(),
+        let (text, mut documents) = (restore(&file), Vec::new());
+        let values = json::split(WHAT, &text)?;
+        for value in &values {
+            match published::bundles(value)? {
+                Some(bundles) => documents.extend(bundles),
+                None if values.len() == 1 => return Ok(vec![Self::parse(file)?]),
+                None => documents.push(value.to_vec()),
+            }
         }
+        documents.into_iter().map(Self::parse).collect()
     }
 
     pub(crate) fn parse(bytes: Vec<u8>) -> Result<Self, Error> {
@@ -73,7 +81,7 @@ impl Document {
         Ok(Self { bytes, statement, envelope, bundle })
     }
 
-    /// The document exactly as it was given.
+    /// The document exactly as it was given, or the bundle to which it was converted.
     pub fn bytes(&self) -> &[u8] {
         &self.bytes
     }

@@ -45,6 +45,27 @@ pub(crate) fn integer<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64,
         .ok_or_else(|| D::Error::custom("expected an integer"))
 }
 
+/// An optional field that reads as absent if it is malformed.
+///
+/// Stored bundles must stay readable, and missing evidence proves nothing.
+pub(crate) fn if_well_formed<'de, D: Deserializer<'de>, T: DeserializeOwned>(
+    deserializer: D,
+) -> Result<Option<T>, D::Error> {
+    Ok(serde_json::from_value(serde_json::Value::deserialize(deserializer)?).ok())
+}
+
+/// An [`integer`] that reads as absent if it is malformed.
+pub(crate) fn optional_integer<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u64>, D::Error> {
+    Ok(integer(serde_json::Value::deserialize(deserializer)?).ok())
+}
+
+/// A list, for which `null` means empty.
+pub(crate) fn nullable<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
+    deserializer: D,
+) -> Result<Vec<T>, D::Error> {
+    Ok(Option::deserialize(deserializer)?.unwrap_or_default())
+}
+
 pub(crate) fn parse<T: DeserializeOwned>(what: &'static str, json: &[u8]) -> Result<T, Error> {
     serde_json::from_slice(json).map_err(|error| Error::invalid(what, error))
 }

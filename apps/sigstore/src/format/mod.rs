@@ -5,4 +5,6 @@ pub(crate) mod document;
 pub(crate) mod entry;
 pub(crate) mod envelope;
 pub(crate) mod json;
+mod layer;
+mod published;
 pub(crate) mod statement;

@@ -9,7 +9,7 @@ use super::json;
 use crate::error::Error;
 
 const WHAT: &str = "in-toto statement";
-const PAYLOAD_TYPE: &str = "application/vnd.in-toto+json";
+pub(super) const PAYLOAD_TYPE: &str = "application/vnd.in-toto+json";
 const MAX_PREDICATE_TYPE: usize = 2_048;
 
 /// The digests under which statements are stored, with their lengths in hex digits. Only SHA-256 has 64 digits.
