@@ -36,6 +36,14 @@ pub enum Error {
         /// What is wrong with it.
         problem: String,
     },
+    /// The metadata of a package repository has no valid signature by a key of the keyring, or has expired.
+    #[error("{file} cannot be verified: {problem}")]
+    RepositorySignature {
+        /// The path, or the URL without its credentials.
+        file: String,
+        /// What is wrong with it.
+        problem: String,
+    },
     /// The signature of a transaction could not be verified.
     #[error(transparent)]
     Authorship(#[from] AuthorshipError),
@@ -224,6 +232,9 @@ pub enum SourceError {
         /// The parse error.
         source: crate::sbom::SbomError,
     },
+    /// A keyring is malformed, or `gpgv` cannot be run.
+    #[error("{0}")]
+    Keyring(String),
     /// A list of hashes is malformed.
     #[error("{}: {source}", path.display())]
     HashList {

@@ -58,6 +58,8 @@ pub enum Notice {
     EmptySbom(PathBuf),
     /// The `Release` file of an apt repository lists an index in this directory, but the repository does not have it.
     MissingIndex(String),
+    /// The metadata of this package repository was read without a keyring, so its signature is not verified.
+    UnverifiedRepository(String),
     /// This many components were not notarized because they have a record already, or are untrusted.
     ComponentsKept(usize),
     /// One of the components that were kept is not trusted.

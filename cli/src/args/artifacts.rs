@@ -4,7 +4,7 @@ use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 
 use quorate_client::Hash;
-use quorate_notary::{Artifacts, Claim, Record, Source};
+use quorate_notary::{Artifacts, Claim, Keyring, Record, Source};
 
 use crate::error::CliError;
 use crate::output::Output;
@@ -41,6 +41,10 @@ pub(crate) struct ArtifactArgs {
     /// Exclude files and subdirectories by name (.git), path (dist/tmp) or pattern (*.log); may be repeated
     #[arg(long, value_name = "NAME")]
     exclude: Vec<String>,
+
+    /// Require that the metadata of apt:// and yum:// is signed by an OpenPGP key in this file, armoured or binary; may be repeated
+    #[arg(long, value_name = "FILE")]
+    keyring: Vec<PathBuf>,
 }
 
 impl ArtifactArgs {
@@ -51,7 +55,26 @@ impl ArtifactArgs {
             sources.push(Source::range(self.repo.clone(), range)?);
         }
         sources.extend(self.hashes.iter().cloned().map(Source::HashList));
+        if !self.keyring.is_empty() {
+            self.require_signatures(&mut sources)?;
+        }
         Ok(Artifacts::hash_with(sources, &self.exclude, &Reporter::new(output)).await?)
+    }
+
+    fn require_signatures(&self, sources: &mut [Source]) -> Result<(), CliError> {
+        if !sources.iter().any(|source| matches!(source, Source::Repository(_))) {
+            return Err(CliError::usage(
+                "--keyring verifies only the metadata of package repositories, and none is named",
+                "name one as apt://DIR or yum://DIR, or omit --keyring",
+            ));
+        }
+        let keyring = Keyring::read(&self.keyring)?;
+        for source in sources {
+            if let Source::Repository(place) = source {
+                *source = Source::SignedRepository(place.clone(), keyring.clone());
+            }
+        }
+        Ok(())
     }
 }
 

@@ -38,6 +38,7 @@ An SBOM adds to those that were attached earlier. `quorate retract` removes a wr
   quorate notarize --git v1.0..v1.1
   quorate notarize docker://app:1.0 --sbom app.cdx.json
   quorate notarize sbom://app.cdx.json
+  quorate notarize apt:///srv/debian/dists/stable --keyring archive-key.asc
   sha256sum app | quorate notarize --hashes -")]
 pub(crate) struct Args {
     #[command(flatten)]

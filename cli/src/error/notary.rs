@@ -20,6 +20,10 @@ impl From<Error> for CliError {
                 error,
                 "name a suite as apt://DIR/dists/SUITE, or a yum repository as yum://DIR; DIR may be an https URL",
             ),
+            Error::RepositorySignature { .. } => Self::unverified(
+                error,
+                "check that --keyring has the publisher's current key, and that the mirror is complete and up to date",
+            ),
             Error::Receipt { .. } => {
                 Self::unverified(error, "`quorate policy show` shows whose signatures are required")
             }
@@ -120,6 +124,9 @@ fn source_error(error: &SourceError) -> CliError {
         SourceError::EmptySbom(_) => "check what the tool that generated it scanned",
         SourceError::Sbom { .. } => {
             "give CycloneDX as JSON or XML, or SPDX as JSON, YAML or tag-value; it may be inside an attestation"
+        }
+        SourceError::Keyring(_) => {
+            "--keyring takes public keys as `gpg --export` writes them, and needs gpgv (the package gpgv or gnupg2)"
         }
         SourceError::HashList { .. } => {
             "write the list with `sha256sum FILE... > LIST`: an artifact is known by its SHA-256 alone"

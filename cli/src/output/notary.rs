@@ -82,6 +82,10 @@ fn message(notice: &Notice) -> String {
         Notice::MissingIndex(directory) => {
             format!("the repository has no index in {}, so its packages are left out", text::line(directory))
         }
+        Notice::UnverifiedRepository(place) => format!(
+            "the signature of the metadata in {} is not verified; pass the repository's public key with --keyring FILE",
+            text::line(place)
+        ),
         Notice::ComponentsKept(count) => {
             format!("already recorded, and left unchanged: {}", text::count(*count, "component"))
         }

@@ -41,6 +41,7 @@ pub(crate) fn notary_to_python(py: Python<'_>, error: NotaryError) -> PyErr {
         | NotaryError::Git(_)
         | NotaryError::Image(_)
         | NotaryError::Repository { .. }
+        | NotaryError::RepositorySignature { .. }
         | NotaryError::NoSuchDocument { .. }
         | NotaryError::SbomWithoutSubject => PyValueError::new_err(message),
         NotaryError::UnknownLeaf(_) | NotaryError::Internal(_) => plain("QuorateError"),

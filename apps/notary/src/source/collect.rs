@@ -65,7 +65,13 @@ pub(crate) fn collect(sources: &[Source], excluded: &[String]) -> Result<Collect
             Source::Image(place) => collected.found.extend(place.read()?.into_iter().map(Found::Ready)),
             #[cfg(feature = "repositories")]
             Source::Repository(place) => {
-                collected.found.extend(place.read(&mut collected.warnings)?.into_iter().map(Found::Ready));
+                let packages = place.read(None, &mut collected.warnings)?;
+                collected.found.extend(packages.into_iter().map(Found::Ready));
+            }
+            #[cfg(feature = "repositories")]
+            Source::SignedRepository(place, keyring) => {
+                let packages = place.read(Some(keyring), &mut collected.warnings)?;
+                collected.found.extend(packages.into_iter().map(Found::Ready));
             }
             Source::Package(package) => collected.package(package, None),
             Source::BuiltPackage { package, source } => collected.package(package, Some(source)),

@@ -17,9 +17,11 @@ pub use artifacts::Artifacts;
 pub use collect::{ParsedSbom, parse_sbom};
 pub(crate) use digest::{OTHER_DIGEST_LENGTHS, blocking, other_digests};
 #[cfg(feature = "images")]
-pub use image::{ImagePlace, Layers, PullSecret, RegistryImage};
+pub use image::{Attachment, Attachments, ImagePlace, Layers, PullSecret, Registries, RegistryImage, Unread};
 pub use parse::Source;
 pub(crate) use parse::printed_digest;
+#[cfg(feature = "fuzzing")]
+pub use repository::fuzz_repository_metadata;
 #[cfg(feature = "repositories")]
-pub use repository::RepositoryPlace;
+pub use repository::{Keyring, RepositoryPlace};
 pub use unchecked::Unchecked;

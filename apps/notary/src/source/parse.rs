@@ -9,7 +9,7 @@ use super::git;
 #[cfg(feature = "images")]
 use super::image::ImagePlace;
 #[cfg(feature = "repositories")]
-use super::repository::RepositoryPlace;
+use super::repository::{Keyring, RepositoryPlace};
 use crate::error::{Error, SourceError};
 use crate::hash_list;
 use crate::package::Package;
@@ -41,6 +41,9 @@ pub enum Source {
     /// The packages that an apt or yum repository lists.
     #[cfg(feature = "repositories")]
     Repository(RepositoryPlace),
+    /// The same, from metadata that must be signed by a key of the keyring. Reading it needs `gpgv`.
+    #[cfg(feature = "repositories")]
+    SignedRepository(RepositoryPlace, Keyring),
     /// A package that is identified by its URL.
     Package(Package),
     /// A package whose URL also names its source package, as in `?upstream=openssl`.

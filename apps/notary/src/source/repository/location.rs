@@ -1,14 +1,16 @@
-//! Reads the metadata files of a repository from a directory or over HTTPS.
+//! Reads the files of a repository from a directory or over HTTPS.
 
+use std::fs::File;
 use std::io::{self, BufRead, BufReader, ErrorKind, Read as _};
 use std::path::{Path, PathBuf};
 
+use percent_encoding::percent_decode_str;
 use quorate_client::files::read_list;
-use quorate_core::hash::{Hash, sha256};
 use reqwest::Url;
 
+use super::checksum::Checksum;
 use crate::error::Error;
-use crate::source::image::{fetch, unpack};
+use crate::source::image::{download, fetch, unpack};
 
 /// The limits for one file, as it is stored and after decompression.
 const MAX_STORED: usize = 256 << 20;
@@ -49,6 +51,54 @@ impl Location {
         })
     }
 
+    /// The components of the absolute path.
+    pub(super) fn names(&self) -> Vec<String> {
+        match self {
+            Self::Path(path) => {
+                absolute(path).iter().skip(1).map(|it| it.to_string_lossy().into_owned()).collect()
+            }
+            Self::Url(url) => {
+                let names = url.path().split('/').filter(|it| !it.is_empty());
+                names.map(|it| percent_decode_str(it).decode_utf8_lossy().into_owned()).collect()
+            }
+        }
+    }
+
+    /// This location without the last `levels` of its [names](Self::names).
+    pub(super) fn up(&self, levels: usize) -> Self {
+        (0..levels).fold(self.clone(), |location, _| match location {
+            Self::Path(path) => {
+                let mut path = absolute(&path);
+                path.pop();
+                Self::Path(path)
+            }
+            Self::Url(mut url) => {
+                if let Ok(mut segments) = url.path_segments_mut() {
+                    segments.pop_if_empty().pop();
+                }
+                Self::Url(url)
+            }
+        })
+    }
+
+    /// Passes a file of any size to `each`, in pieces. Returns whether it exists.
+    pub(super) fn stream(
+        &self,
+        each: &mut (dyn FnMut(&[u8]) -> Result<(), String> + Send),
+    ) -> Result<bool, Error> {
+        let path = match self {
+            Self::Url(url) => return download(url, each).map_err(|cause| self.error(cause)),
+            Self::Path(path) if !path.is_file() => return Ok(false),
+            Self::Path(path) => path,
+        };
+        let mut file = File::open(path).map_err(|error| self.error(error))?;
+        let mut piece = vec![0; 256 << 10];
+        while let length @ 1.. = file.read(&mut piece).map_err(|error| self.error(error))? {
+            each(&piece[..length]).map_err(|problem| self.error(problem))?;
+        }
+        Ok(true)
+    }
+
     /// Returns `None` if the file does not exist.
     pub(super) fn read(&self) -> Result<Option<Vec<u8>>, Error> {
         match self {
@@ -66,12 +116,10 @@ impl Location {
     pub(super) fn parse_with<T>(
         &self,
         stored: &[u8],
-        expected: Option<Hash>,
+        expected: Option<Checksum>,
         parse: impl FnOnce(&mut dyn BufRead) -> io::Result<T>,
     ) -> Result<T, Error> {
-        if expected.is_some_and(|expected| expected != sha256(&[stored])) {
-            return Err(self.error("its SHA-256 is not the one that the repository lists"));
-        }
+        expected.map_or(Ok(()), |it| it.check(stored)).map_err(|problem| self.error(problem))?;
         let unpacked = unpack(stored).map_err(|error| self.error(error))?;
         let mut reader = BufReader::new(unpacked.take(MAX_UNPACKED));
         let parsed = parse(&mut reader);
@@ -82,10 +130,23 @@ impl Location {
     }
 
     pub(super) fn error(&self, problem: impl ToString) -> Error {
-        let file = match self {
+        Error::Repository { file: self.shown(), problem: problem.to_string() }
+    }
+
+    pub(super) fn unverified(&self, problem: impl ToString) -> Error {
+        Error::RepositorySignature { file: self.shown(), problem: problem.to_string() }
+    }
+
+    /// The path, or the URL without its credentials.
+    pub(super) fn shown(&self) -> String {
+        match self {
             Self::Path(path) => path.display().to_string(),
             Self::Url(url) => format!("{}{}", url.origin().ascii_serialization(), url.path()),
-        };
-        Error::Repository { file, problem: problem.to_string() }
+        }
     }
+}
+
+/// Links are not resolved, because `dists/stable` is usually one.
+fn absolute(path: &Path) -> PathBuf {
+    std::path::absolute(path).unwrap_or_else(|_| path.to_owned())
 }

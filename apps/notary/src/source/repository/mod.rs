@@ -1,15 +1,26 @@
 //! The packages of an apt or yum repository, as its metadata lists them.
 //!
-//! No package is downloaded: each digest is the one that the metadata states. An index must match the checksum in `Release` or
-//! `repomd.xml`, but their signatures are not verified. Packages are [components](crate::Kind::Component), so notarizing a
-//! repository again never lifts an untrust.
+//! With a [`Keyring`], every digest follows from a signature: only the signed bytes of `Release` or `repomd.xml` are parsed, and each
+//! index must match the checksum that they list. Without one, a notice says that the metadata is not verified.
+//!
+//! A package is downloaded only if the metadata has no SHA-256 for it, and it must then match its SHA-512. Packages are
+//! [components](crate::Kind::Component), so notarizing a repository again never lifts an untrust.
 
 mod apt;
+mod checksum;
+#[cfg(feature = "fuzzing")]
+mod fuzz;
+mod keyring;
 mod listed;
 mod location;
+mod openpgp;
 mod place;
+mod release;
 #[cfg(test)]
 mod tests;
 mod yum;
 
+#[cfg(feature = "fuzzing")]
+pub use fuzz::fuzz_repository_metadata;
+pub use keyring::Keyring;
 pub use place::RepositoryPlace;

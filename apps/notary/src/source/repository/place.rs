@@ -1,5 +1,6 @@
 //! Where a repository is, as it is named on the command line.
 
+use super::keyring::Keyring;
 use super::location::Location;
 use super::{apt, yum};
 use crate::artifact::Artifact;
@@ -16,13 +17,18 @@ pub enum RepositoryPlace {
 }
 
 impl RepositoryPlace {
-    pub(crate) fn read(&self, notices: &mut Vec<Notice>) -> Result<Vec<Artifact>, Error> {
+    pub(crate) fn read(
+        &self,
+        keyring: Option<&Keyring>,
+        notices: &mut Vec<Notice>,
+    ) -> Result<Vec<Artifact>, Error> {
         let (Self::Apt(text) | Self::Yum(text)) = self;
         let location = Location::parse(text);
         let packages = match self {
-            Self::Apt(_) => apt::read(&location, notices)?,
-            Self::Yum(_) => yum::read(&location)?,
+            Self::Apt(_) => apt::read(&location, keyring, notices)?,
+            Self::Yum(_) => yum::read(&location, keyring)?,
         };
+        notices.extend(keyring.is_none().then(|| Notice::UnverifiedRepository(location.shown())));
         if packages.is_empty() { Err(location.error("it lists no package")) } else { Ok(packages) }
     }
 }

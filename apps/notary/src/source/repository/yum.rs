@@ -5,38 +5,51 @@ use std::io::{self, BufRead};
 use quick_xml::Reader;
 use quick_xml::escape::unescape;
 use quick_xml::events::{BytesStart, Event};
-use quorate_core::hash::Hash;
 
-use super::listed::Listed;
+use super::checksum::Checksum;
+use super::keyring::Keyring;
+use super::listed::{Fields, Listed, artifacts};
 use super::location::Location;
 use crate::artifact::Artifact;
 use crate::error::Error;
 
-pub(super) fn read(place: &Location) -> Result<Vec<Artifact>, Error> {
+pub(super) fn read(place: &Location, keyring: Option<&Keyring>) -> Result<Vec<Artifact>, Error> {
     let repomd = place.join("repodata/repomd.xml")?;
     let stored = repomd.read()?;
     let stored = stored.ok_or_else(|| repomd.error("it does not exist; name the repository's baseurl"))?;
-    let listed = repomd.parse_with(&stored, None, |xml| entries(xml, b"data", "primary"))?;
-    let Some(Listed { file, sha256, .. }) = listed.first() else {
-        return Err(repomd.error("it lists no primary index"));
-    };
-    let checksum = Hash::from_hex(&sha256.to_ascii_lowercase());
-    let checksum = checksum.map_err(|_| repomd.error("it lists the primary index without a SHA-256"))?;
-    let index = place.join(file)?;
+    if let Some(keyring) = keyring {
+        let file = place.join("repodata/repomd.xml.asc")?;
+        let signatures = file.read()?.ok_or_else(|| file.unverified("it does not exist"))?;
+        keyring.verify(&file, &signatures, &stored)?;
+    }
+    let (path, checksum) = repomd.parse_with(&stored, None, primary)?;
+    let index = place.join(&path)?;
     let stored = index.read()?.ok_or_else(|| index.error("it does not exist"))?;
-    index.parse_with(&stored, Some(checksum), packages)
+    artifacts(index.parse_with(&stored, Some(checksum), packages)?, |path| place.join(path))
 }
 
-pub(super) fn packages(index: &mut dyn BufRead) -> io::Result<Vec<Artifact>> {
-    entries(index, b"package", "rpm")?.into_iter().map(|listed| listed.into_artifact("rpm")).collect()
+/// The path and the checksum of the primary index.
+pub(super) fn primary(repomd: &mut dyn BufRead) -> io::Result<(String, Checksum)> {
+    let Some(Fields { file, sha256, sha512, .. }) = entries(repomd, b"data", "primary")?.into_iter().next()
+    else {
+        return Err(io::Error::other("it lists no primary index"));
+    };
+    let Some(checksum) = Checksum::parse(&sha256, &sha512) else {
+        return Err(io::Error::other("it lists the primary index without a SHA-256 or SHA-512"));
+    };
+    Ok((file, checksum))
+}
+
+pub(super) fn packages(index: &mut dyn BufRead) -> io::Result<Vec<Listed>> {
+    entries(index, b"package", "rpm")?.into_iter().map(|fields| fields.validate("rpm")).collect()
 }
 
 /// The children of the root element that have this name and `type`. Both documents describe a file with the same elements.
-fn entries(xml: &mut dyn BufRead, name: &[u8], kind: &str) -> io::Result<Vec<Listed>> {
+fn entries(xml: &mut dyn BufRead, name: &[u8], kind: &str) -> io::Result<Vec<Fields>> {
     let mut reader = Reader::from_reader(xml);
     reader.config_mut().expand_empty_elements = true;
-    let (mut found, mut open, mut depth) = (Vec::new(), None::<Listed>, 0_usize);
-    let (mut buffer, mut text, mut is_sha256) = (Vec::new(), String::new(), false);
+    let (mut found, mut open, mut depth) = (Vec::new(), None::<Fields>, 0_usize);
+    let (mut buffer, mut text, mut algorithm) = (Vec::new(), String::new(), String::new());
     loop {
         buffer.clear();
         match reader.read_event_into(&mut buffer).map_err(io::Error::other)? {
@@ -45,12 +58,12 @@ fn entries(xml: &mut dyn BufRead, name: &[u8], kind: &str) -> io::Result<Vec<Lis
                 text.clear();
                 match (depth, element.name().as_ref(), &mut open) {
                     (2, own, _) if own == name && attribute(&element, "type")? == kind => {
-                        open = Some(Listed::default());
+                        open = Some(Fields::default());
                     }
                     (3, b"version", Some(listed)) => listed.version = version(&element)?,
                     (3, b"location", Some(listed)) => listed.file = attribute(&element, "href")?,
                     (3, b"size", Some(listed)) => listed.size = attribute(&element, "package")?,
-                    (3, b"checksum", _) => is_sha256 = attribute(&element, "type")? == "sha256",
+                    (3, b"checksum", _) => algorithm = attribute(&element, "type")?,
                     _ => {}
                 }
             }
@@ -60,7 +73,11 @@ fn entries(xml: &mut dyn BufRead, name: &[u8], kind: &str) -> io::Result<Vec<Lis
                     (1, ..) => return Ok(found),
                     (2, ..) => found.extend(open.take()),
                     (3, b"name", Some(listed)) => text.trim().clone_into(&mut listed.name),
-                    (3, b"checksum", Some(listed)) if is_sha256 => text.trim().clone_into(&mut listed.sha256),
+                    (3, b"checksum", Some(listed)) => match algorithm.as_str() {
+                        "sha256" => text.trim().clone_into(&mut listed.sha256),
+                        "sha512" => text.trim().clone_into(&mut listed.sha512),
+                        _ => {}
+                    },
                     (4, b"rpm:sourcerpm", Some(listed)) => text.trim().clone_into(&mut listed.source),
                     _ => {}
                 }
