@@ -3,8 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_client::{
-    Bytes, Committed, Error as ClientError, Hash, LogIndex, OpKind, Precondition, PutOptions, Revision,
-    Transaction,
+    Bytes, Committed, Error as ClientError, Hash, Precondition, PutOptions, Revision, Transaction,
 };
 use quorate_keys::registry::{RETRACTIONS, SEAL};
 
@@ -16,7 +15,7 @@ use crate::artifact::Artifact;
 use crate::error::Error;
 use crate::observer::Notice;
 use crate::record::{Record, Status};
-use crate::rule::{Retraction, Slot, Withdrawal};
+use crate::rule::{Judgement, Retraction, Slot, View, Withdrawal};
 
 /// A draft, and its transaction unless it had nothing to write.
 pub(super) type Done = (Draft, Option<Committed>);
@@ -40,17 +39,67 @@ struct Basis {
 }
 
 impl Notary {
-    /// Reads the keys of the artifacts, and commits one transaction for as many of them as fit.
+    /// Reads the keys of the artifacts, and commits one transaction for as many of them as fit. If the idempotency key shows that
+    /// this transaction was committed before, it returns the result of that time.
     pub(super) async fn attempt(
         &self,
         artifacts: &[Artifact],
         change: &Change<'_>,
         mode: Mode<'_>,
     ) -> Result<Done, Error> {
+        let result = self.commit_draft(artifacts, change, mode).await;
+        let Some(key) = mode.idempotency_key else { return result };
+        // The first request has changed the ledger, so a repetition usually has other seals and amendments, or is refused.
+        let first = match &result {
+            Ok((_, Some(committed))) if committed.known => Some(committed.index),
+            Err(Error::Client(ClientError::IdempotencyKeyReused { index })) => Some(*index),
+            Err(Error::RetrustRequired { .. } | Error::LiftDenied { .. }) => self.committed_with(key).await?,
+            _ => None,
+        };
+        let Some(index) = first else { return result };
+        let mut draft = match self.before(index) {
+            Some(earlier) => earlier.draft(artifacts, change, mode).await?.0,
+            None => change.draft(View::default(), artifacts),
+        };
+        match result {
+            Ok((same, committed)) => Ok((Draft { notices: draft.notices, ..same }, committed)),
+            Err(error) => {
+                let committed = self.resend(index, key, &mut draft).await?.ok_or(error)?;
+                Ok((draft, Some(committed)))
+            }
+        }
+    }
+
+    /// Also returns what the ledger says about each artifact, and the state of the keys apart from their seals.
+    async fn draft(
+        &self,
+        artifacts: &[Artifact],
+        change: &Change<'_>,
+        mode: Mode<'_>,
+    ) -> Result<(Draft, Vec<Judgement>, Basis), Error> {
         let mut lookup = Lookup::new(self).quiet().shallow_if(change.is_routine());
         let judgements = if mode.can_read { lookup.judge(artifacts).await? } else { Vec::new() };
         let Lookup { facts, revisions, replaced, .. } = lookup;
         let mut draft = change.draft(facts.into_view(), artifacts);
+        if change.status() == Status::Trusted {
+            let covered = artifacts.iter().zip(&judgements).take(draft.artifacts).filter_map(
+                |(artifact, judgement)| {
+                    let withdrawal = judgement.withdrawal.clone().filter(Withdrawal::is_by_range)?;
+                    Some(Notice::StillWithdrawn { name: artifact.name.clone(), withdrawal })
+                },
+            );
+            draft.notices.extend(covered);
+        }
+        Ok((draft, judgements, Basis { revisions, replaceable: replaced, sealed: BTreeSet::new() }))
+    }
+
+    async fn commit_draft(
+        &self,
+        artifacts: &[Artifact],
+        change: &Change<'_>,
+        mode: Mode<'_>,
+    ) -> Result<Done, Error> {
+        let (draft, judgements, mut basis) = self.draft(artifacts, change, mode).await?;
         // The untrust may be newer than the check in `admit`.
         if !draft.writes.is_empty()
             && !change.retrusts()
@@ -59,53 +108,19 @@ impl Notary {
         {
             return Err(refusal);
         }
-        if change.status() == Status::Trusted {
-            let covered =
-                artifacts.iter().zip(judgements).take(draft.artifacts).filter_map(|(artifact, judgement)| {
-                    let withdrawal = judgement.withdrawal.filter(Withdrawal::is_by_range)?;
-                    Some(Notice::StillWithdrawn { name: artifact.name.clone(), withdrawal })
-                });
-            draft.notices.extend(covered);
-        }
-        let recorded = draft.seals.keys().map(Hash::to_string).filter(|key| revisions.contains_key(key));
-        let sealed = self.sealed(recorded).await?;
-        let transaction =
-            draft.transaction(&Basis { revisions, replaceable: replaced, sealed }, change, mode);
+        let recorded =
+            draft.seals.keys().map(Hash::to_string).filter(|key| basis.revisions.contains_key(key));
+        basis.sealed = self.sealed(recorded).await?;
+        let transaction = draft.transaction(&basis, change, mode);
         if transaction.is_empty() {
             return Ok((draft, None));
         }
-        let committed = match (self.ledger.commit(transaction).await, mode.idempotency_key) {
-            (Err(ClientError::IdempotencyKeyReused { index }), Some(key)) => {
-                self.repeat(&mut draft, index, key).await
-            }
-            (result, _) => result,
-        };
-        if let Ok(first) = &committed
-            && first.known
-            && mode.idempotency_key.is_some()
-            && mode.can_read
-        {
-            draft.notices = self.notices_of(first.index, artifacts, change).await?;
-        }
-        match (committed, draft.lifts.values().next()) {
+        match (self.ledger.commit(transaction).await, draft.lifts.values().next()) {
             (Err(error), Some(name)) if error.is_sealed() || error.needs_amendment() => {
                 Err(Error::LiftDenied { name: name.clone(), others: draft.lifts.len() - 1 })
             }
             (result, _) => Ok((draft, Some(result?))),
         }
-    }
-
-    /// The notices of the request that committed a transaction. Those of a repetition would describe a write that was not made.
-    async fn notices_of(
-        &self,
-        index: LogIndex,
-        artifacts: &[Artifact],
-        change: &Change<'_>,
-    ) -> Result<Vec<Notice>, Error> {
-        let before = self.read_options.at(index.previous().unwrap_or_default());
-        let mut lookup = Lookup::new(&self.clone().with_read_options(before)).quiet();
-        lookup.judge(artifacts).await?;
-        Ok(change.draft(lookup.facts.into_view(), artifacts).notices)
     }
 
     /// Those of these keys that are sealed.
@@ -115,41 +130,6 @@ impl Notary {
         // Nodes ignore the expiry and the erasure of a seal.
         let present = entries.filter(|(_, entry)| entry.state != quorate_client::KeyState::Deleted);
         Ok(present.filter_map(|(seal, _)| Some(seal.strip_prefix(SEAL.prefix())?.to_owned())).collect())
-    }
-
-    /// A caller repeated a request that had been committed. The ledger has changed by that, so this attempt has other seals and
-    /// amendments. If it has the same records, the first transaction is sent again, to get its result.
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "the keys are those of a transaction that this crate built"
-    )]
-    async fn repeat(&self, draft: &mut Draft, index: LogIndex, key: &[u8]) -> Result<Committed, ClientError> {
-        let mut transaction = Transaction::new().idempotency_key(key);
-        let mut written = BTreeMap::new();
-        for operation in self.ledger.transaction(index).await?.operations {
-            match operation.value {
-                Some(value) => {
-                    let mut options = PutOptions::new();
-                    if let Some(content_type) = value.content_type() {
-                        options = options.content_type(content_type);
-                    }
-                    if value.is_amendment() {
-                        options = options.amendment();
-                    }
-                    let slot = str::from_utf8(&operation.key).ok().and_then(Slot::parse);
-                    written.extend(slot.map(|slot| (slot, value.value.to_vec())));
-                    transaction = transaction.put_with(operation.key, value.value, options);
-                }
-                None if operation.kind == OpKind::Delete => transaction = transaction.delete(operation.key),
-                None => return Err(ClientError::IdempotencyKeyReused { index }),
-            }
-        }
-        let is_record = |(slot, _): &(&Slot, &Vec<u8>)| matches!(slot, Slot::Record(_));
-        if !written.iter().filter(is_record).eq(draft.writes.iter().filter(is_record)) {
-            return Err(ClientError::IdempotencyKeyReused { index });
-        }
-        draft.writes = written;
-        self.ledger.commit(transaction).await
     }
 }
 

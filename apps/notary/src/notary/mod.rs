@@ -16,6 +16,7 @@ mod migrate;
 mod notarize;
 mod reapply;
 mod receipts;
+mod replay;
 mod retract;
 mod retrust;
 mod review;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use quorate_client::files::read_list;
+use quorate_core::hash::sha256;
 use quorate_keys::registry::SBOM;
 
 use super::advisories::range_of;
@@ -11,7 +12,7 @@ use super::change::Change;
 use super::handle::Notary;
 use super::write::{Operation, Recorded};
 use crate::artifact::{Artifact, Kind};
-use crate::error::{AdvisoryError, Error};
+use crate::error::Error;
 use crate::identity::Identity;
 use crate::observer::Notice;
 use crate::record::{Record, Status};
@@ -71,9 +72,6 @@ impl Notary {
         sboms: &[PathBuf],
     ) -> Result<Recorded, Error> {
         let Claim { signer, attributes } = &options.claim;
-        if let Some(range) = artifacts.distinct().iter().find(|it| is_range(it)) {
-            return Err(AdvisoryError::RangeNotTrustable(range.name.clone()).into());
-        }
         let sboms: Vec<_> = options.sbom.iter().chain(sboms).collect();
         let mut artifacts = artifacts.clone();
         let mut with_sbom = attributes.clone();
@@ -125,12 +123,24 @@ impl Notary {
     /// A package whose version is a [range](crate::PackageRange) gets no record, but an advisory: see [`Recorded::ranges`]. So does
     /// every package if the claim has the attribute [`Record::ADVISORY`].
     pub async fn untrust(&self, artifacts: &Artifacts, claim: &Claim) -> Result<Recorded, Error> {
-        self.change_status(artifacts, Status::Untrusted, claim).await
+        self.change_status(artifacts, Status::Untrusted, claim, None).await
+    }
+
+    /// Like [`Notary::untrust`]. Repeating the call with the same `idempotency_key` returns the first result and writes nothing.
+    pub async fn untrust_once(
+        &self,
+        artifacts: &Artifacts,
+        claim: &Claim,
+        idempotency_key: &[u8],
+    ) -> Result<Recorded, Error> {
+        // An untrust must not fail because the caller has used the key for another kind of write, such as the approval itself.
+        let key = sha256(&[b"untrust\n", idempotency_key]);
+        self.change_status(artifacts, Status::Untrusted, claim, Some(key.as_bytes())).await
     }
 
     /// Like [`Notary::untrust`], but records that the artifacts are no longer maintained.
     pub async fn unsupport(&self, artifacts: &Artifacts, claim: &Claim) -> Result<Recorded, Error> {
-        self.change_status(artifacts, Status::Unsupported, claim).await
+        self.change_status(artifacts, Status::Unsupported, claim, None).await
     }
 
     async fn change_status(
@@ -138,6 +148,7 @@ impl Notary {
         artifacts: &Artifacts,
         status: Status,
         claim: &Claim,
+        idempotency_key: Option<&[u8]>,
     ) -> Result<Recorded, Error> {
         let encode = |artifact: &Artifact, current: Option<Record>| match current {
             Some(record) => {
@@ -152,9 +163,9 @@ impl Notary {
         let mut artifacts = artifacts.clone();
         artifacts.remove(&ranges.iter().map(|(artifact, _)| artifact.sha256).collect());
         artifacts.extend(artifacts.all().iter().flat_map(other_identities).collect());
-        let mut recorded =
-            self.write(artifacts, Change::Record { status, encode: &encode, retrust: false }.into()).await?;
-        self.state_ranges(ranges, &mut recorded).await?;
+        let change = Change::Record { status, encode: &encode, retrust: false };
+        let mut recorded = self.write(artifacts, Operation { idempotency_key, ..change.into() }).await?;
+        self.state_ranges(ranges, &mut recorded, idempotency_key).await?;
         Ok(recorded)
     }
 
@@ -192,15 +203,6 @@ impl Notary {
         }
         Ok(attributes)
     }
-}
-
-/// A comma alone does not count, because some ecosystems, such as Homebrew, have versions that contain one.
-fn is_range(artifact: &Artifact) -> bool {
-    let (Kind::Package, Identity::Package(mut package)) = (artifact.kind, artifact.identity()) else {
-        return false;
-    };
-    package.version = package.version.replace(',', ".");
-    !matches!(package.range(), Ok(None))
 }
 
 /// An artifact for each further identity of a component that can have a record, except its source package.

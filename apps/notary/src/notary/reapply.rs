@@ -138,7 +138,7 @@ impl Notary {
             now.iter().flatten().filter(|it| it.lifted_at.is_none()).map(|it| identity(&it.stated)).collect();
         let missing: Vec<_> = ranges.iter().filter(|it| in_force.insert(identity(it))).cloned().collect();
         if !dry_run && !missing.is_empty() {
-            self.commit_indexed(&Additions::of(&missing)).await?;
+            self.commit_indexed(&Additions::of(&missing), None).await?;
         }
         Ok(missing)
     }

@@ -19,9 +19,11 @@ use super::change::{Change, Draft};
 use super::handle::{BATCH, IN_FLIGHT, Notary};
 use super::lookup::Lookup;
 use super::receipts::save_receipts;
+use super::replay::transaction_key;
 use super::retrust::RetrustPolicy;
 use crate::artifact::{Artifact, Kind};
-use crate::error::Error;
+use crate::error::{AdvisoryError, Error};
+use crate::identity::Identity;
 use crate::observer::{Notice, Progress, Stage};
 use crate::record::Status;
 use crate::rule::{AdvisoryRange, Slot};
@@ -47,6 +49,8 @@ pub struct Recorded {
     pub checkpoint: Option<Arc<CertifiedCheckpoint>>,
     /// The version ranges that were written. Their artifacts have no record.
     pub ranges: Vec<AdvisoryRange>,
+    /// How many of the transactions an earlier attempt had committed.
+    known: usize,
     pub(super) places: BTreeMap<Hash, (LogIndex, Revision)>,
 }
 
@@ -54,7 +58,7 @@ pub struct Recorded {
 pub(super) struct Operation<'a> {
     pub(super) change: Change<'a>,
     pub(super) receipt_dir: Option<&'a Path>,
-    /// Applies to the first transaction.
+    /// Each transaction gets a key that is derived from it.
     pub(super) idempotency_key: Option<&'a [u8]>,
 }
 
@@ -72,14 +76,23 @@ impl Notary {
         operation: Operation<'_>,
     ) -> Result<Recorded, Error> {
         let (all, status) = (artifacts.distinct().to_vec(), operation.change.status());
-        let can_read = self.admit(&all, &operation.change).await?;
+        let can_read = match (self.admit(&all, &operation.change).await, operation.idempotency_key) {
+            // A repetition lifts nothing. Each attempt enforces the policy again before it writes.
+            (Err(Error::RetrustRequired { .. }), Some(key)) if self.committed_with(key).await?.is_some() => {
+                true
+            }
+            (result, _) => result?,
+        };
         if let Some(directory) = operation.receipt_dir {
             create_directory(directory)?;
         }
         let progress = Progress::start(&*self.observer, Stage::Writing(status), all.len());
         let (mut recorded, mut kept) = (Recorded::new(artifacts, status), BTreeSet::new());
-        let batches: Vec<_> =
-            all.chunks(BATCH).map(|batch| self.write_batch(batch, &operation, can_read)).collect();
+        let batches: Vec<_> = all
+            .chunks(BATCH)
+            .enumerate()
+            .map(|(number, batch)| self.write_batch(batch, number * BATCH, &operation, can_read))
+            .collect();
         let mut batches = futures::stream::iter(batches).buffered(IN_FLIGHT);
         while let Some((done, mut result)) = batches.next().await {
             for (draft, committed) in done {
@@ -113,9 +126,14 @@ impl Notary {
         Ok(recorded)
     }
 
-    /// Enforces the ledger's retrust policy before anything is written. Returns whether the caller may read the ledger: the role
-    /// `writer` may not, but it can notarize.
+    /// Refuses to trust a version range, and enforces the ledger's retrust policy, before anything is written. Returns whether the
+    /// caller may read the ledger: the role `writer` may not, but it can notarize.
     pub(super) async fn admit(&self, artifacts: &[Artifact], change: &Change<'_>) -> Result<bool, Error> {
+        if change.status() == Status::Trusted
+            && let Some(range) = artifacts.iter().find(|it| is_range(it))
+        {
+            return Err(AdvisoryError::RangeNotTrustable(range.name.clone()).into());
+        }
         if !change.can_lift_untrust() {
             return Ok(true);
         }
@@ -139,10 +157,11 @@ impl Notary {
         }
     }
 
-    /// Returns the transactions that were committed even if a later one fails.
+    /// Returns the transactions that were committed even if a later one fails. `position` is that of the batch in the operation.
     async fn write_batch(
         &self,
         mut artifacts: &[Artifact],
+        mut position: usize,
         operation: &Operation<'_>,
         can_read: bool,
     ) -> (Vec<Done>, Result<(), Error>) {
@@ -152,11 +171,12 @@ impl Notary {
         while !artifacts.is_empty() {
             // An untrust only amends, so it cannot undo a concurrent write, and no other writer may hold it up.
             let is_unconditional = conflicts == MAX_CONFLICTS && !operation.change.can_lift_untrust();
-            let idempotency_key = operation.idempotency_key.filter(|_| done.is_empty());
-            let mode = Mode { can_read, only_amends, is_unconditional, idempotency_key };
+            let key = operation.idempotency_key.map(|key| transaction_key(key, position));
+            let mode = Mode { can_read, only_amends, is_unconditional, idempotency_key: key.as_deref() };
             match self.attempt(artifacts, &operation.change, mode).await {
                 Ok((draft, committed)) => {
                     artifacts = &artifacts[draft.artifacts..];
+                    position += draft.artifacts;
                     done.push((draft, committed));
                 }
                 Err(Error::Client(error))
@@ -180,6 +200,15 @@ impl Notary {
     }
 }
 
+/// A comma alone does not count, because some ecosystems, such as Homebrew, have versions that contain one.
+fn is_range(artifact: &Artifact) -> bool {
+    let (Kind::Package, Identity::Package(mut package)) = (artifact.kind, artifact.identity()) else {
+        return false;
+    };
+    package.version = package.version.replace(',', ".");
+    !matches!(package.range(), Ok(None))
+}
+
 impl Recorded {
     fn new(artifacts: Artifacts, status: Status) -> Self {
         let (size, places) = (TreeSize::default(), BTreeMap::new());
@@ -191,6 +220,7 @@ impl Recorded {
             time: None,
             checkpoint: None,
             ranges: Vec::new(),
+            known: 0,
             places,
         }
     }
@@ -224,11 +254,17 @@ impl Recorded {
 
     pub(super) fn add_transaction(&mut self, committed: Committed) {
         self.transactions += 1;
+        self.known += usize::from(committed.known);
         self.size = self.size.max(committed.size);
         self.time = self.time.max(Some(committed.time));
         if self.checkpoint.as_ref().is_none_or(|old| old.checkpoint().size < committed.size) {
             self.checkpoint = committed.checkpoint;
         }
+    }
+
+    /// Whether an earlier attempt with the same idempotency key had committed everything. The status may have changed since.
+    pub const fn is_replay(&self) -> bool {
+        self.transactions > 0 && self.known == self.transactions
     }
 
     /// The log index and revision of the record that was written for an artifact.
