@@ -5,6 +5,7 @@ info:
   description: |
     The gateway executes each request with the caller's API key, and verifies the cluster's proofs before it responds.
     Callers trust the gateway. Indexes, sizes and revisions are strings of digits. Responses may gain new fields.
+    An optional field that is null is unset, and so is an empty query parameter.
   license: {name: Apache-2.0}
 servers:
   - url: /v1
@@ -27,7 +28,7 @@ paths:
         - name: cursor
           in: query
           description: The next_cursor of the previous page. Repeat the other parameters.
-          schema: {type: string, pattern: '^[0-9]{1,18}\.([0-9a-fA-F]{2})+$'}
+          schema: {type: string, pattern: '^([0-9]{1,18}\.([0-9a-fA-F]{2})+)?$'}
       responses:
         "200": {$ref: "#/components/responses/Page"}
         default: {$ref: "#/components/responses/Problem"}
@@ -41,16 +42,35 @@ paths:
       description: A key without a value gives status 404, with the reason never_written, deleted, expired or erased.
       parameters:
         - $ref: "#/components/parameters/at"
+        - $ref: "#/components/parameters/ifMatch"
+        - $ref: "#/components/parameters/ifNoneMatch"
       responses:
         "200":
           description: The value.
+          headers: {ETag: {$ref: "#/components/headers/ETag"}}
           content: {application/json: {schema: {$ref: "#/components/schemas/Item"}}}
+        "304": {$ref: "#/components/responses/NotModified"}
         default: {$ref: "#/components/responses/Problem"}
+    head:
+      operationId: head
+      summary: Read the ETag of a key without its value
+      parameters:
+        - $ref: "#/components/parameters/at"
+        - $ref: "#/components/parameters/ifMatch"
+        - $ref: "#/components/parameters/ifNoneMatch"
+      responses:
+        "200":
+          description: The key has a value.
+          headers: {ETag: {$ref: "#/components/headers/ETag"}}
+        "304": {$ref: "#/components/responses/NotModified"}
+        default: {description: The status that GET would have.}
     put:
       operationId: put
       summary: Write a key
       parameters:
         - $ref: "#/components/parameters/idempotencyKey"
+        - $ref: "#/components/parameters/ifMatch"
+        - $ref: "#/components/parameters/ifNoneMatch"
       requestBody:
         required: true
         content:
@@ -62,7 +82,7 @@ paths:
               required: [value]
               properties:
                 value: {$ref: "#/components/schemas/Value"}
-                content_type: {type: string}
+                content_type: {type: string, nullable: true}
                 attributes: {$ref: "#/components/schemas/Attributes"}
                 expires_at: {type: string, format: date-time, nullable: true}
       responses:
@@ -73,6 +93,8 @@ paths:
       summary: Delete a key, keeping its history
       parameters:
         - $ref: "#/components/parameters/idempotencyKey"
+        - $ref: "#/components/parameters/ifMatch"
+        - $ref: "#/components/parameters/ifNoneMatch"
       responses:
         "200": {$ref: "#/components/responses/Committed"}
         default: {$ref: "#/components/responses/Problem"}
@@ -108,7 +130,7 @@ paths:
               required: [writes]
               properties:
                 writes: {type: array, minItems: 1, items: {$ref: "#/components/schemas/Write"}}
-                preconditions: {type: array, items: {$ref: "#/components/schemas/Precondition"}}
+                preconditions: {type: array, nullable: true, items: {$ref: "#/components/schemas/Precondition"}}
       responses:
         "200": {$ref: "#/components/responses/Committed"}
         default: {$ref: "#/components/responses/Problem"}
@@ -162,9 +184,9 @@ paths:
               required: [artifacts]
               properties:
                 artifacts: {$ref: "#/components/schemas/Artifacts"}
-                signer: {type: string, description: A claim that is recorded and not verified.}
-                metadata: {type: object, additionalProperties: {type: string}}
-                reason: {type: string, description: Why the status is given. It is stored in each record.}
+                signer: {type: string, nullable: true, description: A claim that is recorded and not verified.}
+                metadata: {type: object, nullable: true, additionalProperties: {type: string}}
+                reason: {type: string, nullable: true, description: Why the status is given. It is stored in each record.}
                 retrust: {type: boolean, nullable: true, description: Lifts an untrust deliberately.}
       responses:
         "200": {$ref: "#/components/responses/Recorded"}
@@ -175,9 +197,10 @@ paths:
       summary: Record up to 500 artifacts or version ranges as untrusted
       description: |
         A package URL can have a version range in place of its version, such as `pkg:npm/demo@>=1.0.0|<1.2.0`. A malformed range has
-        status 400. Repeating the request adds another record with the same effect.
+        status 400.
       parameters:
         - $ref: "#/components/parameters/ledger"
+        - $ref: "#/components/parameters/idempotencyKey"
       requestBody:
         required: true
         content:
@@ -188,14 +211,14 @@ paths:
               required: [artifacts]
               properties:
                 artifacts: {$ref: "#/components/schemas/Artifacts"}
-                signer: {type: string, description: A claim that is recorded and not verified.}
-                metadata: {type: object, additionalProperties: {type: string}}
-                reason: {type: string, description: Why the status is given. It is stored in each record.}
+                signer: {type: string, nullable: true, description: A claim that is recorded and not verified.}
+                metadata: {type: object, nullable: true, additionalProperties: {type: string}}
+                reason: {type: string, nullable: true, description: Why the status is given. It is stored in each record.}
                 advisory:
                   description: The id under which the packages are untrusted. Without it, each range gets an id that begins with RANGE-.
                   type: string
                   nullable: true
-                  pattern: "^[A-Za-z0-9][A-Za-z0-9_.:/-]{0,127}$"
+                  pattern: "^([A-Za-z0-9][A-Za-z0-9_.:/-]{0,127})?$"
       responses:
         "200": {$ref: "#/components/responses/Recorded"}
         default: {$ref: "#/components/responses/Problem"}
@@ -220,10 +243,11 @@ paths:
                 signed_by:
                   description: The IDs of signing keys, one of which must have signed each record.
                   type: array
+                  nullable: true
                   items: {type: string, pattern: "^[0-9a-fA-F]{64}$"}
-                components: {type: boolean, description: Also checks the components of all attached and attested SBOMs.}
-                allow_unknown_components: {type: boolean}
-                allow_unsupported_components: {type: boolean}
+                components: {type: boolean, nullable: true, description: Also checks the components of all attached and attested SBOMs.}
+                allow_unknown_components: {type: boolean, nullable: true}
+                allow_unsupported_components: {type: boolean, nullable: true}
       responses:
         "200":
           description: The check ran. Use the artifacts only if `passed` is true.
@@ -298,17 +322,90 @@ paths:
                   entries: {type: array, items: {$ref: "#/components/schemas/LogEntry"}}
                   next_cursor: {type: string, nullable: true}
         default: {$ref: "#/components/responses/Problem"}
+  /ledgers/{ledger}/attestations:
+    post:
+      operationId: storeAttestations
+      summary: Verify and store up to 100 in-toto attestations
+      description: If one of them fails verification, nothing is stored. Repeating the request writes nothing.
+      parameters:
+        - $ref: "#/components/parameters/ledger"
+        - $ref: "#/components/parameters/log"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [document]
+              properties:
+                document: {$ref: "#/components/schemas/Value"}
+                keys:
+                  description: Public keys in PEM, one of which must have signed each attestation. By default, the registered keys are tried.
+                  type: array
+                  nullable: true
+                  maxItems: 16
+                  items: {type: string}
+      responses:
+        "200":
+          description: The attestations are certified.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [attestations, warnings]
+                properties:
+                  attestations: {type: array, items: {$ref: "#/components/schemas/Attestation"}}
+                  warnings: {type: array, items: {type: string}}
+        default: {$ref: "#/components/responses/Problem"}
+  /ledgers/{ledger}/attestations/{subject}:
+    get:
+      operationId: listAttestations
+      summary: List all attestations of an artifact, oldest first
+      parameters:
+        - $ref: "#/components/parameters/ledger"
+        - $ref: "#/components/parameters/subject"
+        - $ref: "#/components/parameters/log"
+      responses:
+        "200":
+          description: The list is proven complete, and each attestation has been verified again.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [attestations, invalid, warnings]
+                properties:
+                  attestations: {type: array, items: {$ref: "#/components/schemas/Attestation"}}
+                  invalid: {type: array, items: {$ref: "#/components/schemas/InvalidAttestation"}}
+                  warnings: {type: array, items: {type: string}}
+        default: {$ref: "#/components/responses/Problem"}
+  /ledgers/{ledger}/attestations/{subject}/{sha256}:
+    get:
+      operationId: getAttestation
+      summary: Fetch the document of an attestation
+      parameters:
+        - $ref: "#/components/parameters/ledger"
+        - $ref: "#/components/parameters/subject"
+        - {name: sha256, in: path, required: true, schema: {type: string, pattern: "^[0-9a-fA-F]{64}$"}}
+        - $ref: "#/components/parameters/log"
+      responses:
+        "200":
+          description: The stored bytes of an in-toto statement, a DSSE envelope or a Sigstore bundle.
+          content: {application/json: {schema: {type: object}}}
+        default: {$ref: "#/components/responses/Problem"}
   /logs:
     post:
       operationId: exportLogs
       summary: Append OpenTelemetry log records as events
       description: |
         OTLP/HTTP, whose specification defines the messages. The body can be compressed with gzip. The response is encoded like the
-        request, and has status 200 only when the records are certified. A repeated request is stored again.
+        request, and has status 200 only when the records are certified. A repeated request is stored again, unless it has an
+        Idempotency-Key.
       externalDocs: {url: "https://opentelemetry.io/docs/specs/otlp/#otlphttp"}
       parameters:
         - {name: Quorate-Ledger, in: header, schema: {type: string, default: default}, example: default}
         - {name: Quorate-Stream, in: header, schema: {type: string, default: default}, example: app}
+        - $ref: "#/components/parameters/idempotencyKey"
       requestBody:
         required: true
         content:
@@ -360,18 +457,50 @@ components:
       name: index
       in: path
       required: true
-      description: A log index, or a time for the last transaction at or before it.
+      description: A log index, or an RFC 3339 time for the last transaction at or before it.
       example: "0"
-      schema: {$ref: "#/components/schemas/Position"}
-    at: {name: at, in: query, description: Reads as of this log index or commit time., schema: {$ref: "#/components/schemas/Position"}}
-    cursor: {name: cursor, in: query, description: The next_cursor of the previous page., schema: {$ref: "#/components/schemas/Decimal"}}
-    limit: {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
+      schema: {type: string, pattern: "^([0-9]{1,18}|[0-9]{4}-[0-9]{2}-[0-9]{2}[Tt ][0-9:.]+([Zz]|[+ -][0-9:]+))$"}
+    at:
+      name: at
+      in: query
+      description: Reads as of this log index or RFC 3339 commit time.
+      schema: {type: string, pattern: "^([0-9]{1,18}|[0-9]{4}-[0-9]{2}-[0-9]{2}[Tt ][0-9:.]+([Zz]|[+ -][0-9:]+))?$"}
+    cursor: {name: cursor, in: query, description: The next_cursor of the previous page., schema: {type: string, pattern: "^[0-9]{0,18}$"}}
+    limit: {name: limit, in: query, description: 0 means the default., schema: {type: integer, minimum: 0, maximum: 1000, default: 100}}
+    subject:
+      name: subject
+      in: path
+      required: true
+      description: The digest of the artifact, such as sha256:HEX, sha512:HEX or gitCommit:HEX.
+      schema: {type: string, pattern: "^[A-Za-z0-9]+:[0-9a-fA-F]{40,128}$"}
+    log:
+      name: log
+      in: query
+      description: The ledger that holds the signers and the Sigstore log. Without it, the ledger sigstore is used if it has any.
+      schema: {type: string, pattern: "^([a-z0-9][a-z0-9._-]{0,63}|_system|_audit)?$"}
+    ifMatch:
+      name: If-Match
+      in: header
+      description: The request has status 412 and no effect unless the key has a value with one of these ETags. * matches any value.
+      example: "*"
+      schema: {type: string}
+    ifNoneMatch:
+      name: If-None-Match
+      in: header
+      description: If the key has a value with one of these ETags, a read has status 304 and a write 412. * matches any value.
+      example: '"1-5d41402a"'
+      schema: {type: string}
     idempotencyKey:
       name: Idempotency-Key
       in: header
       description: For ten minutes, repeating the request with this key returns the first result, at any gateway.
       schema: {type: string, pattern: "^[!-~]{1,64}$"}
+  headers:
+    ETag: {description: Identifies the value of a key. It is opaque., schema: {type: string}}
   responses:
+    NotModified:
+      description: The value has one of the ETags in If-None-Match.
+      headers: {ETag: {$ref: "#/components/headers/ETag"}}
     Problem:
       description: An error, as RFC 9457 describes.
       content:
@@ -384,6 +513,7 @@ components:
               status: {type: integer}
               reason: {type: string, description: A stable name for the cause.}
               detail: {type: string}
+              field: {type: string, description: "The parameter, header or path in the body that caused it, such as writes[1].put.value."}
     Page:
       description: A page. It is the last one if next_cursor is null.
       content:
@@ -396,7 +526,8 @@ components:
               next_cursor: {type: string, nullable: true}
               checkpoint: {$ref: "#/components/schemas/Checkpoint"}
     Committed:
-      description: The transaction is certified.
+      description: The transaction is certified. Only the response to PUT has an ETag.
+      headers: {ETag: {$ref: "#/components/headers/ETag"}}
       content:
         application/json:
           schema:
@@ -414,7 +545,7 @@ components:
         application/json:
           schema:
             type: object
-            required: [artifacts, ranges, warnings, checkpoint]
+            required: [artifacts, ranges, warnings, replayed, checkpoint]
             properties:
               artifacts: {type: array, items: {$ref: "#/components/schemas/ArtifactStatus"}}
               ranges:
@@ -422,13 +553,10 @@ components:
                 type: array
                 items: {type: object, required: [advisory, range], properties: {advisory: {type: string}, range: {type: string}}}
               warnings: {type: array, items: {type: string}}
+              replayed: {type: boolean, description: Whether this is the result of an earlier attempt. The status may have changed since.}
               checkpoint: {$ref: "#/components/schemas/Checkpoint"}
   schemas:
     Decimal: {type: string, pattern: "^[0-9]{1,18}$"}
-    Position:
-      anyOf:
-        - $ref: "#/components/schemas/Decimal"
-        - {type: string, format: date-time}
     Base64:
       type: string
       pattern: "^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/]{4}|[A-Za-z0-9+/]{2}[AEIMQUYcgkosw048]=|[A-Za-z0-9+/][AQgw]==)$"
@@ -439,7 +567,7 @@ components:
         - {type: object, additionalProperties: false, required: [utf8], properties: {utf8: {type: string, minLength: 1}}}
         - {type: object, additionalProperties: false, required: [base64], properties: {base64: {$ref: "#/components/schemas/Base64"}}}
     Value:
-      description: Up to 4 MiB, unless the cluster has another limit.
+      description: Text or bytes. The value of a key has up to 4 MiB, unless the cluster has another limit.
       oneOf:
         - {type: string}
         - {type: object, additionalProperties: false, required: [utf8], properties: {utf8: {type: string}}}
@@ -457,6 +585,7 @@ components:
         base64: {type: string, format: byte}
     Attributes:
       type: array
+      nullable: true
       items:
         type: object
         additionalProperties: false
@@ -478,7 +607,7 @@ components:
           properties:
             key: {$ref: "#/components/schemas/Key"}
             value: {$ref: "#/components/schemas/Value"}
-            content_type: {type: string}
+            content_type: {type: string, nullable: true}
             attributes: {$ref: "#/components/schemas/Attributes"}
             expires_at: {type: string, format: date-time, nullable: true}
     Precondition:
@@ -539,7 +668,7 @@ components:
             type: string
             pattern: "^(sha256:[0-9a-fA-F]{64}|pkg:[a-z][a-z0-9.-]*/[A-Za-z0-9][!-~]*)$"
             example: pkg:pypi/demo@1.0
-          name: {type: string, description: The name under which a digest is recorded. A package is named by its URL.}
+          name: {type: string, nullable: true, description: The name under which a digest is recorded. A package is named by its URL.}
     ArtifactStatus:
       type: object
       required: [name, sha256, status, index]
@@ -592,14 +721,38 @@ components:
         time: {type: string, format: date-time}
         type: {type: string, enum: [hashedrekord, dsse]}
         digest: {type: string}
-        signers:
-          type: array
-          items:
-            type: object
-            required: [key_id, identity, issuer, status, names]
-            properties:
-              key_id: {type: string}
-              identity: {type: string, nullable: true}
-              issuer: {type: string, nullable: true}
-              status: {type: string, enum: [registered, unregistered, untrusted]}
-              names: {type: array, items: {type: string}}
+        signers: {type: array, items: {$ref: "#/components/schemas/Signer"}}
+    Signer:
+      description: The names in a certificate are proven only if the status is registered.
+      type: object
+      required: [key_id, identity, issuer, status, names]
+      properties:
+        key_id: {type: string}
+        identity: {type: string, nullable: true}
+        issuer: {type: string, nullable: true}
+        source_repository: {type: string, nullable: true}
+        source_ref: {type: string, nullable: true}
+        status:
+          description: For an attestation, it is unknown if the caller may not read the ledger that holds the signers.
+          type: string
+          enum: [registered, unregistered, untrusted, unknown]
+        names: {type: array, items: {type: string}}
+    Attestation:
+      type: object
+      required: [sha256, format, predicate_type, subjects, signers, log_entry, signed_at]
+      properties:
+        sha256: {type: string, description: The SHA-256 of the stored document.}
+        format: {type: string, enum: [statement, dsse, bundle]}
+        predicate_type: {type: string}
+        subjects: {type: array, items: {type: string}, description: Digests in hex.}
+        signers: {type: array, items: {$ref: "#/components/schemas/Signer"}, description: Empty if the document is unsigned.}
+        log_entry: {type: string, nullable: true, description: The index in this cluster's Sigstore log.}
+        signed_at: {type: string, format: date-time, nullable: true, description: The time that a trusted root proves.}
+    InvalidAttestation:
+      description: An attestation that was stored, but is missing or fails verification now. By default, a gate refuses the artifact for it.
+      type: object
+      required: [key, index, reason]
+      properties:
+        key: {type: string}
+        index: {$ref: "#/components/schemas/Decimal"}
+        reason: {type: string}

@@ -1,9 +1,11 @@
 """The JSON API. The gateways run with an operator certificate, so any use of their own identity would show."""
 
+import json
+
 import pytest
 
-from harness import ROOT, eventually, http, require
-from signing import b64, sha256
+from harness import ROOT, Workspace, eventually, http, require
+from signing import Key, b64, sha256, statement
 
 
 class Caller:
@@ -125,6 +127,36 @@ def test_a_builder_cannot_lift_and_a_repeated_lift_writes_once(work, api):
     assert "was untrusted" in notarize_twice(api, "lifts")[0]
     assert api("GET", key)["revision"] == "5"
 
+    api("POST", "untrust", app)
+    work.sh("quorate notary settings --retrust explicit")
+    assert notarize_twice(builder, "creates") == []
+    assert builder("POST", "notarize", app, 409, {"Idempotency-Key": "new"})["reason"] == "retrust_required"
+
+
+def test_conditions_and_attestations_use_the_callers_rights(work: Workspace, api: Caller) -> None:
+    reader, writer = Caller(work, api.gateway, "reader"), Caller(work, api.gateway, "writer")
+    value = {"value": "v"}
+    created = http("PUT", f"{api.base}/keys/k", json=value, headers={"Authorization": f"Bearer {writer.key}"})
+    unchanged = {"If-Match": created.headers["ETag"]}
+    writer("PUT", "keys/k", value, headers=unchanged)
+    writer("PUT", "keys/k", value, 412, unchanged)
+    reader("PUT", "keys/k", value, 403, unchanged)
+
+    envelope = json.dumps(Key(work, "builder").envelope(statement(b"app")))
+    body = {"document": envelope, "keys": [work.read("builder.pub").decode()]}
+    listing = f"attestations/sha256:{sha256(b'app')}"
+    reader("POST", "attestations", body, 403)
+    # Another test may have created it. If it does not exist, there are certainly no signers.
+    work.sh("quorate ledger create sigstore || true")
+    stored = api("POST", "attestations", body)
+    assert stored["attestations"][0]["signers"][0]["status"] == "unknown"
+    assert "lacks the role reader" in stored["warnings"][0]
+    assert api("GET", listing)["attestations"] == stored["attestations"]
+    work.sh(f"quorate access grant {reader.name} --role reader --ledger sigstore")
+    assert reader("GET", listing)["attestations"][0]["signers"][0]["status"] == "unregistered"
+    writer("GET", listing, status=403)
+    api("GET", listing, status=403, log="sigstore")
+
 
 def test_java(work, api):
     work.write("app", b"app")
@@ -138,11 +170,15 @@ def test_schemathesis_finds_nothing(work, api, pytestconfig):
     work.sh(f"quorate sigstore --log default create --url {api.gateway.url} --out log")
     run = f"schemathesis run {api.gateway.url}/v1/openapi.yaml --header 'Authorization: Bearer {api.key}'"
     run += " --checks all --seed 1 --suppress-health-check all"
-    # A schema cannot say which strings are valid gate policies or version ranges.
+    # A schema cannot say which strings are valid gate policies, version ranges or attestations.
     settings = """
         [[operations]]
-        include-operation-id = ["gate", "notarize", "untrust"]
+        include-operation-id = ["gate", "notarize", "untrust", "storeAttestations"]
         checks.positive_data_acceptance.expected-statuses = ["2xx", "400", "401", "403", "404", "409"]
+
+        [[operations]]
+        include-path = "/ledgers/{ledger}/keys/{key}"
+        checks.positive_data_acceptance.expected-statuses = ["2xx", "304", "401", "403", "404", "409", "412"]
     """
     work.write("schemathesis.toml", settings.encode())
     work.sh(f"{run} --phases examples,coverage")

@@ -1,5 +1,7 @@
 //! Errors as problem details (RFC 9457). The member `reason` is stable, and uses the words of the command line.
 
+use std::fmt::Display;
+
 use axum::Extension;
 use axum::http::StatusCode;
 use axum::http::header::{self, HeaderMap, HeaderName, HeaderValue};
@@ -24,6 +26,8 @@ pub(crate) struct Problem {
     status: StatusCode,
     reason: String,
     pub(crate) detail: String,
+    /// The member of the body, the parameter or the header that caused it.
+    field: Option<String>,
     headers: Vec<(HeaderName, HeaderValue)>,
 }
 
@@ -33,6 +37,7 @@ impl Problem {
             status,
             reason: reason.to_owned(),
             detail: shorten(&detail.to_string(), MAX_DETAIL),
+            field: None,
             headers: Vec::new(),
         };
         match status {
@@ -48,6 +53,21 @@ impl Problem {
 
     pub(crate) fn invalid(detail: impl ToString) -> Self {
         Self::new(StatusCode::BAD_REQUEST, "invalid_argument", detail)
+    }
+
+    /// A field of the body is named by its path, such as `writes[1].put.value`.
+    pub(crate) fn invalid_field(field: impl AsRef<str>, problem: impl Display) -> Self {
+        Self::invalid(format!("{}: {problem}", field.as_ref())).about(field)
+    }
+
+    pub(crate) fn about(self, field: impl AsRef<str>) -> Self {
+        Self { field: Some(shorten(field.as_ref(), MAX_DETAIL)).filter(|it| !it.is_empty()), ..self }
+    }
+
+    /// For a body that is only the part at `path` of the request that the cluster saw.
+    pub(crate) fn relative_to(self, path: &str) -> Self {
+        let strip = |text: &str| text.strip_prefix(path).unwrap_or(text).to_owned();
+        Self { detail: strip(&self.detail), field: self.field.as_deref().map(strip), ..self }
     }
 
     pub(crate) fn not_found(detail: impl ToString) -> Self {
@@ -82,6 +102,10 @@ impl Problem {
         self.reason == UNVERIFIED
     }
 
+    pub(crate) fn is_invalid(&self) -> bool {
+        self.status == StatusCode::BAD_REQUEST
+    }
+
     pub(crate) fn is_server_error(&self) -> bool {
         self.status.is_server_error()
     }
@@ -97,8 +121,11 @@ impl Problem {
 /// The response carries the problem as an extension, so that the router can report it.
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
-        let Self { status, reason, detail, headers } = self.clone();
-        let body = json!({"title": status.canonical_reason(), "status": status.as_u16(), "reason": reason, "detail": detail});
+        let Self { status, reason, detail, field, headers } = self.clone();
+        let mut body = json!({"title": status.canonical_reason(), "status": status.as_u16(), "reason": reason, "detail": detail});
+        if let Some(field) = field {
+            body["field"] = field.into();
+        }
         let body = response("application/problem+json", format!("{body}\n"));
         (status, HeaderMap::from_iter(headers), Extension(self), body).into_response()
     }
@@ -132,9 +159,9 @@ impl From<ClientError> for Problem {
             ClientError::Frozen { .. } => (StatusCode::CONFLICT, "ledger_frozen"),
             ClientError::IdempotencyKeyReused { .. } => (StatusCode::CONFLICT, "idempotency_key_reused"),
             ClientError::InvalidArgument { field, message } if message.starts_with(field) => {
-                return Self::invalid(message);
+                return Self::invalid(message).about(field);
             }
-            ClientError::InvalidArgument { .. } => return Self::invalid(error),
+            ClientError::InvalidArgument { field, message } => return Self::invalid_field(field, message),
             ClientError::NotFound { reason, .. } if reason.is_empty() => return Self::not_found(error),
             ClientError::NotFound { reason, .. } => (StatusCode::NOT_FOUND, reason.as_str()),
             ClientError::Denied { .. } => match error.denial().unwrap_or_default() {
@@ -147,7 +174,15 @@ impl From<ClientError> for Problem {
                 (StatusCode::INTERNAL_SERVER_ERROR, "failed")
             }
         };
-        Self::new(status, reason, &error)
+        let problem = Self::new(status, reason, &error);
+        match &error {
+            ClientError::Rejected(why) => match why.precondition {
+                Some(failed) => problem.about(format!("preconditions[{}]", failed.number)),
+                None => problem,
+            },
+            ClientError::IdempotencyKeyReused { .. } => problem.about("Idempotency-Key"),
+            _ => problem,
+        }
     }
 }
 
@@ -178,6 +213,7 @@ impl From<&SigstoreError> for Problem {
             SigstoreError::File(_) | SigstoreError::RotatedMeanwhile => Self::failed(error),
             SigstoreError::Invalid { .. }
             | SigstoreError::Unverified(_)
+            | SigstoreError::NotProven(_)
             | SigstoreError::NotLogged(_)
             | SigstoreError::Lost(_) => Self::invalid(error),
             SigstoreError::NoLog(_) => Self::not_found(error),

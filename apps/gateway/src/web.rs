@@ -2,7 +2,8 @@
 
 use axum::Router;
 use axum::body::{Body, to_bytes};
-use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
+use axum::http::StatusCode;
+use axum::http::header::{CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
 use axum::response::{IntoResponse, Response};
 use axum::routing::MethodRouter;
 use http_body_util::Full;
@@ -50,7 +51,11 @@ pub(crate) async fn serve(
         let router = router.clone();
         async move {
             let Ok(response) = router.oneshot(request).await;
-            let (head, body) = response.into_parts();
+            let (mut head, body) = response.into_parts();
+            // The router adds the length 0, but here the header may only state that of the unchanged representation.
+            if head.status == StatusCode::NOT_MODIFIED {
+                head.headers.remove(CONTENT_LENGTH);
+            }
             // Every body is a single buffer, so this neither fails nor copies, and the buffer keeps its share of a budget.
             Response::from_parts(head, Full::new(to_bytes(body, usize::MAX).await.unwrap_or_default()))
         }

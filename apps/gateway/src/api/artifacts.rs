@@ -1,18 +1,20 @@
 //! Notarizes and authenticates artifacts. Callers name them by digest or package URL, so the gateway never opens a file or a URL.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 
 use quorate_client::{Hash, LogIndex};
 use quorate_notary::rule::Concern;
 use quorate_notary::{
-    AdvisoryError, Artifact, Artifacts, Assessment, Claim, Finding, Kind, Notary, Notice, PackageRange,
-    Record, Recorded, Requirements, Status,
+    AdvisoryError, Artifact, Artifacts, Assessment, Claim, Error as NotaryError, Finding, Kind, Notary,
+    Notice, Package, PackageRange, Record, Recorded, Requirements, Status,
 };
 use quorate_sigstore::{Log, Search, SignerId};
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
-use super::input::{Call, Object};
+use super::body::{Object, nonzero};
+use super::input::Call;
 use super::output::checkpoint;
 use crate::problem::Problem;
 use crate::web::Document;
@@ -27,20 +29,16 @@ pub(super) const MAX_AUTHENTICATE_BYTES: usize = 8 << 20;
 #[serde(deny_unknown_fields)]
 pub(super) struct Named {
     id: String,
-    #[serde(default)]
-    name: String,
+    name: Option<String>,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct RecordBody {
     artifacts: Vec<Object<Named>>,
-    #[serde(default)]
-    signer: String,
-    #[serde(default)]
-    metadata: BTreeMap<String, String>,
-    #[serde(default)]
-    reason: String,
+    signer: Option<String>,
+    metadata: Option<BTreeMap<String, String>>,
+    reason: Option<String>,
     retrust: Option<bool>,
     advisory: Option<String>,
 }
@@ -49,16 +47,13 @@ struct RecordBody {
 #[serde(deny_unknown_fields)]
 struct AuthenticateBody {
     artifacts: Vec<Object<Named>>,
+    /// An empty `signer` or `author` is not unset, because that would drop the requirement.
     signer: Option<String>,
     author: Option<String>,
-    #[serde(default)]
-    signed_by: Vec<String>,
-    #[serde(default)]
-    components: bool,
-    #[serde(default)]
-    allow_unknown_components: bool,
-    #[serde(default)]
-    allow_unsupported_components: bool,
+    signed_by: Option<Vec<String>>,
+    components: Option<bool>,
+    allow_unknown_components: Option<bool>,
+    allow_unsupported_components: Option<bool>,
 }
 
 fn sha256(hex: &str) -> Option<Hash> {
@@ -67,43 +62,49 @@ fn sha256(hex: &str) -> Option<Hash> {
 
 pub(super) fn identify(artifacts: Vec<Object<Named>>, limit: usize) -> Result<Vec<Artifact>, Problem> {
     if !(1..=limit).contains(&artifacts.len()) {
-        return Err(Problem::invalid(format!(
-            "artifacts: expected 1 to {limit}; send more in several requests"
-        )));
+        return Err(Problem::invalid_field(
+            "artifacts",
+            format!("expected 1 to {limit}; send more in several requests"),
+        ));
     }
     let each = artifacts.into_iter().enumerate().map(|(position, Object(Named { id, name }))| {
-        let artifact = match id.strip_prefix("sha256:").and_then(sha256) {
-            Some(digest) if name.is_empty() => Some(Artifact::from_hash(digest)),
-            Some(digest) => Some(Artifact::new(name, Kind::Hash, digest)),
-            None => Artifact::from_url(&id),
+        let artifact = match (id.strip_prefix("sha256:").and_then(sha256), nonzero(name)) {
+            (Some(digest), None) => Some(Artifact::from_hash(digest)),
+            (Some(digest), Some(name)) => Some(Artifact::new(name, Kind::Hash, digest)),
+            (None, _) => Artifact::from_url(&id),
         };
-        artifact.ok_or_else(|| {
-            Problem::invalid(format!("artifacts[{position}].id: expected sha256:HEX or a package URL"))
-        })
+        artifact.ok_or_else(|| invalid_id(position, "expected sha256:HEX or a package URL"))
     });
     each.collect()
 }
 
-fn claim(signer: String, mut metadata: BTreeMap<String, String>, reason: String) -> Claim {
-    if !reason.is_empty() {
-        metadata.insert(Record::REASON.to_owned(), reason);
-    }
-    Claim { signer, attributes: Vec::from_iter(metadata) }
+fn invalid_id(position: usize, problem: impl Display) -> Problem {
+    Problem::invalid_field(format!("artifacts[{position}].id"), problem)
 }
 
-/// Spells each version range as the version of its URL, because an artifact keeps no `vers` qualifier.
-fn check_ranges(artifacts: &mut [Object<Named>], status: Status) -> Result<(), Problem> {
+impl RecordBody {
+    fn claim(&self) -> Claim {
+        let mut metadata = self.metadata.clone().unwrap_or_default();
+        for (name, value) in [(Record::REASON, &self.reason), (Record::ADVISORY, &self.advisory)] {
+            metadata.extend(nonzero(value.clone()).map(|value| (name.to_owned(), value)));
+        }
+        Claim { signer: self.signer.clone().unwrap_or_default(), attributes: Vec::from_iter(metadata) }
+    }
+}
+
+/// Spells each `vers` qualifier as the version of its URL, because an artifact keeps no qualifiers. The notary decides what a range
+/// may be used for.
+fn spell_ranges(artifacts: &mut [Object<Named>], status: Status) -> Result<(), Problem> {
     for (position, Object(Named { id, .. })) in artifacts.iter_mut().enumerate() {
-        let problem = match (PackageRange::parse(id), status) {
-            (Ok(None), _) | (Err(_), Status::Trusted) => continue,
-            (Ok(Some(_)), Status::Trusted) => AdvisoryError::RangeNotTrustable(id.clone()),
-            (Ok(Some(range)), _) => {
-                *id = range.to_string();
-                continue;
+        match PackageRange::parse(id) {
+            Ok(Some(range)) if Package::parse(id).is_some_and(|it| it.version().is_empty()) => {
+                *id = range.to_string()
             }
-            (Err(error), _) => error.into(),
-        };
-        return Err(Problem::invalid(format!("artifacts[{position}].id: {problem}")));
+            Err(error) if status != Status::Trusted => {
+                return Err(invalid_id(position, AdvisoryError::from(error)));
+            }
+            _ => {}
+        }
     }
     Ok(())
 }
@@ -114,7 +115,7 @@ fn records(
     status: Status,
     claim: &Claim,
 ) -> Result<Vec<(Artifact, Vec<u8>)>, Problem> {
-    check_ranges(&mut artifacts, status)?;
+    spell_ranges(&mut artifacts, status)?;
     let (mut records, mut bytes) = (Vec::new(), 0);
     for artifact in identify(artifacts, MAX_RECORDED)? {
         let record = Record::new(&artifact, status, &claim.signer, &claim.attributes).to_bytes();
@@ -122,7 +123,8 @@ fn records(
         if bytes > MAX_RECORD_BYTES {
             return Err(Problem::too_large(format!(
                 "the records exceed {MAX_RECORD_BYTES} bytes; send fewer artifacts at a time"
-            )));
+            ))
+            .about("artifacts"));
         }
         records.push((artifact, record));
     }
@@ -130,27 +132,44 @@ fn records(
 }
 
 pub(super) async fn notarize(call: Call) -> Result<Document, Problem> {
-    let RecordBody { artifacts, signer, metadata, reason, retrust, advisory: None } =
-        call.body_within(MAX_RECORD_BYTES)?
-    else {
-        return Err(Problem::invalid("body: advisory applies only to untrust"));
-    };
-    let records = records(artifacts, Status::Trusted, &claim(signer, metadata, reason))?;
+    let body: RecordBody = call.body_within(MAX_RECORD_BYTES)?;
+    if nonzero(body.advisory.as_deref()).is_some() {
+        return Err(Problem::invalid_field("advisory", "it applies only to untrust"));
+    }
+    let claim = body.claim();
+    let records = records(body.artifacts, Status::Trusted, &claim)?;
+    let names: Vec<_> = records.iter().map(|(artifact, _)| artifact.name.clone()).collect();
     let notary = Notary::new(call.ledger.clone());
-    Ok(recorded(&notary.notarize_encoded(records, retrust == Some(true), call.idempotency_key()?).await?))
+    let result = notary.notarize_encoded(records, body.retrust == Some(true), call.idempotency_key()?).await;
+    Ok(recorded(&result.map_err(|error| locate(&error, &names))?))
 }
 
 pub(super) async fn untrust(call: Call) -> Result<Document, Problem> {
-    let RecordBody { artifacts, signer, mut metadata, reason, retrust: None, advisory } =
-        call.body_within(MAX_RECORD_BYTES)?
-    else {
-        return Err(Problem::invalid("body: retrust applies only to notarize"));
+    let body: RecordBody = call.body_within(MAX_RECORD_BYTES)?;
+    if body.retrust == Some(true) {
+        return Err(Problem::invalid_field("retrust", "it applies only to notarize"));
+    }
+    let claim = body.claim();
+    let records = records(body.artifacts, Status::Untrusted, &claim)?;
+    let artifacts = Artifacts::from(records.into_iter().map(|(artifact, _)| artifact).collect::<Vec<_>>());
+    let notary = Notary::new(call.ledger.clone());
+    let result = match call.idempotency_key()? {
+        Some(key) => notary.untrust_once(&artifacts, &claim, key).await,
+        None => notary.untrust(&artifacts, &claim).await,
     };
-    metadata.extend(advisory.map(|id| (Record::ADVISORY.to_owned(), id)));
-    let claim = claim(signer, metadata, reason);
-    let artifacts: Vec<_> =
-        records(artifacts, Status::Untrusted, &claim)?.into_iter().map(|(artifact, _)| artifact).collect();
-    Ok(recorded(&Notary::new(call.ledger.clone()).untrust(&artifacts.into(), &claim).await?))
+    Ok(recorded(&result.map_err(|error| locate(&error, &[]))?))
+}
+
+/// Names the field that an error of the notary is about. `names` are those of the request's artifacts.
+fn locate(error: &NotaryError, names: &[String]) -> Problem {
+    match error {
+        NotaryError::Advisory(AdvisoryError::InvalidId(_)) => Problem::invalid_field("advisory", error),
+        NotaryError::Advisory(AdvisoryError::RangeNotTrustable(name)) => names
+            .iter()
+            .position(|it| it == name)
+            .map_or_else(|| error.into(), |position| invalid_id(position, error)),
+        _ => error.into(),
+    }
 }
 
 fn recorded(recorded: &Recorded) -> Document {
@@ -185,21 +204,25 @@ fn recorded(recorded: &Recorded) -> Document {
         "artifacts": artifacts.collect::<Json>(),
         "ranges": ranges.collect::<Json>(),
         "warnings": warnings.collect::<Json>(),
+        "replayed": recorded.is_replay(),
         "checkpoint": checkpoint(recorded.checkpoint.as_deref()),
     }))
 }
 
 pub(super) async fn authenticate(call: Call) -> Result<Document, Problem> {
     let body: AuthenticateBody = call.body_within(MAX_AUTHENTICATE_BYTES)?;
-    let signed_by = body.signed_by.iter().map(|id| sha256(id)).collect::<Option<_>>();
+    let signed_by = body.signed_by.iter().flatten().enumerate().map(|(position, id)| {
+        sha256(id).ok_or_else(|| {
+            Problem::invalid_field(format!("signed_by[{position}]"), "expected a key ID of 64 hex digits")
+        })
+    });
     let requirements = Requirements {
         signer: body.signer,
         author: body.author,
-        signed_by: signed_by
-            .ok_or_else(|| Problem::invalid("signed_by: expected key IDs of 64 hex digits"))?,
-        components: body.components,
-        allow_unknown_components: body.allow_unknown_components,
-        allow_unsupported_components: body.allow_unsupported_components,
+        signed_by: signed_by.collect::<Result<_, _>>()?,
+        components: body.components == Some(true),
+        allow_unknown_components: body.allow_unknown_components == Some(true),
+        allow_unsupported_components: body.allow_unsupported_components == Some(true),
     };
     let artifacts = Artifacts::from(identify(body.artifacts, MAX_AUTHENTICATED)?);
     let result = Notary::new(call.ledger.clone()).authenticate(&artifacts, &requirements).await?;
@@ -249,8 +272,8 @@ pub(super) async fn signatures(call: Call) -> Result<Document, Problem> {
         Some(("identity", name)) => Some(Search::Signer(SignerId::identity(name))),
         _ => None,
     };
-    let search =
-        search.ok_or_else(|| Problem::invalid("query: expected digest:HEX, key:ID or identity:NAME"))?;
+    let search = search
+        .ok_or_else(|| Problem::invalid_field("query", "expected digest:HEX, key:ID or identity:NAME"))?;
     let (before, limit) = (call.index("cursor")?.unwrap_or(u64::MAX), usize::from(call.limit()?));
     let entries = Log::open(call.ledger.clone()).await?.search_page(&search, before, limit).await?;
     let next = entries.get(limit - 1).map(|oldest| oldest.index.to_string());

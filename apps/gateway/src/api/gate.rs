@@ -6,7 +6,8 @@ use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
 use super::artifacts::{MAX_AUTHENTICATE_BYTES, MAX_AUTHENTICATED, Named, identify};
-use super::input::{Call, Object};
+use super::body::Object;
+use super::input::Call;
 use super::output::checkpoint;
 use crate::problem::Problem;
 use crate::web::Document;
@@ -54,19 +55,21 @@ pub(super) async fn check(call: Call) -> Result<Document, Problem> {
 
 fn check_size(policy: &str, artifacts: &[Artifact]) -> Result<(), Problem> {
     if policy.len() > MAX_POLICY_BYTES {
-        return Err(Problem::too_large(format!("policy: expected at most {MAX_POLICY_BYTES} bytes")));
+        return Err(
+            Problem::too_large(format!("policy: expected at most {MAX_POLICY_BYTES} bytes")).about("policy")
+        );
     }
     let count: usize = artifacts.iter().map(|artifact| artifact.name.len().div_ceil(NAME_BYTES)).sum();
     if count.saturating_mul(policy.len()) > MAX_PRODUCT {
         return Err(Problem::too_large(
             "artifacts: too many for a policy of this size; send them in several requests, or use shorter names",
-        ));
+        ).about("artifacts"));
     }
     Ok(())
 }
 
 fn parse_policy(text: &str, ledger: &str) -> Result<GatePolicy, Problem> {
-    let invalid = |problem: String| Problem::invalid(format!("policy: {}", problem.trim_end()));
+    let invalid = |problem: String| Problem::invalid_field("policy", problem.trim_end());
     let policy = GatePolicy::parse(text).map_err(invalid)?;
     match policy.ledger() {
         Some(named) if named != ledger => {

@@ -1,22 +1,25 @@
 //! Receives OpenTelemetry logs (OTLP/HTTP) and appends them as events. A request succeeds only when its records are certified.
 //!
-//! A repeated request is stored again. OTLP has no request ID, and one derived from the body would leave a permanent hash of erasable
-//! events in the log.
+//! A repeated request is stored again, unless it has an `Idempotency-Key`. OTLP has no request ID, and one derived from the body would
+//! leave a permanent hash of erasable events in the log.
 
 use std::sync::Arc;
 
 use axum::extract::State;
 use axum::http::header::{CONTENT_ENCODING, CONTENT_TYPE};
-use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::http::{HeaderMap, Method, StatusCode, Uri};
 use axum::response::Response;
 use bytes::Bytes;
 use quorate_client::{EventStream, Ledger, PutOptions, Transaction};
 use quorate_core::entry::MAX_OPS;
+use quorate_core::hash::sha256;
 use quorate_events::MAX_EVENT_BYTES;
 use quorate_events::otlp::{self, Converted, Encoding, RequestError};
 use tokio::sync::Semaphore;
 
 use super::callers::Callers;
+use super::conditions::reject_conditions;
+use super::input::idempotency_key;
 use crate::budget::Budget;
 use crate::problem::Problem;
 use crate::web::{JSON, response};
@@ -45,12 +48,14 @@ pub(super) async fn export(
         ));
     }
     let ledger = logs.callers.client(&headers)?.ledger(name(&headers, "quorate-ledger")?);
+    reject_conditions(&Method::POST, &headers)?;
+    let key = idempotency_key(&headers)?;
     let stream = EventStream::new(name(&headers, "quorate-stream")?)?;
     let encoding = Logs::encoding(&headers)
         .ok_or_else(|| unsupported("Content-Type: expected application/x-protobuf or application/json"))?;
     let Converted { json, lengths, rejected } = logs.convert(&headers, body.clone(), encoding).await?;
     let busy = || Problem::overloaded("too many records are waiting for the cluster; try again later");
-    commit(&ledger, &stream, logs.events.hold(json).ok_or_else(busy)?, lengths).await?;
+    commit(&ledger, &stream, logs.events.hold(json).ok_or_else(busy)?, lengths, key).await?;
     Ok(response(encoding.media_type(), otlp::success(encoding, rejected)))
 }
 
@@ -101,6 +106,7 @@ async fn commit(
     stream: &EventStream,
     mut json: Bytes,
     lengths: Vec<usize>,
+    idempotency_key: Option<&[u8]>,
 ) -> Result<(), Problem> {
     let (mut lengths, mut committed) = (lengths.into_iter().peekable(), 0);
     while lengths.peek().is_some() {
@@ -112,12 +118,18 @@ async fn commit(
             events.push(json.split_to(length));
         }
         let options = PutOptions::new().content_type(JSON);
-        match ledger.append_with(stream.name(), events, options, Transaction::new()).await {
+        // Each transaction of the request needs its own key.
+        let key = idempotency_key
+            .map(|key| sha256(&[format!("log record {committed}\n").as_bytes(), key]).to_string());
+        let transaction = key.into_iter().fold(Transaction::new(), Transaction::idempotency_key);
+        match ledger.append_with(stream.name(), events, options, transaction).await {
             Ok(appended) => committed += appended.keys.len(),
             Err(error) => {
                 let mut problem = Problem::from(error);
-                problem.detail =
-                    problem.detail.replace(": repeat the request with the same idempotency key", "");
+                if idempotency_key.is_none() {
+                    problem.detail =
+                        problem.detail.replace(": repeat the request with the same idempotency key", "");
+                }
                 if committed > 0 {
                     problem.detail = format!("after {committed} records were committed: {}", problem.detail);
                 }
@@ -130,7 +142,7 @@ async fn commit(
 
 fn name<'a>(headers: &'a HeaderMap, header: &str) -> Result<&'a str, Problem> {
     let value = headers.get(header).map_or(Ok("default"), |value| str::from_utf8(value.as_bytes()));
-    value.map_err(|_| Problem::invalid(format!("{header}: expected UTF-8")))
+    value.map_err(|_| Problem::invalid_field(header, "expected UTF-8"))
 }
 
 fn unsupported(detail: &str) -> Problem {

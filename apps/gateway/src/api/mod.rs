@@ -1,7 +1,10 @@
 //! The JSON API, which `openapi.yaml` describes. Each request is executed with its caller's own API key.
 
 mod artifacts;
+mod attestations;
+mod body;
 mod callers;
+mod conditions;
 mod gate;
 mod input;
 mod logs;

@@ -1,7 +1,8 @@
 //! Reads keys, histories and transactions. A cursor holds the whole position, so any gateway can serve the next page.
 
 use axum::http::StatusCode;
-use axum::response::Response;
+use axum::http::header::CACHE_CONTROL;
+use axum::response::{IntoResponse as _, Response};
 use chrono::DateTime;
 use quorate_client::{Entry, KeyState, LogIndex, Micros, OpKind, Query, Read};
 use quorate_core::answer::KeyRange;
@@ -9,6 +10,7 @@ use quorate_time::clock;
 use quorate_time::rfc3339;
 use serde_json::{Value as Json, json};
 
+use super::conditions::{ETag, IF_NONE_MATCH, precondition_failed};
 use super::input::{Call, as_of, decimal};
 use super::output::{checkpoint, item};
 use crate::problem::Problem;
@@ -55,11 +57,13 @@ async fn transaction_index(call: &Call) -> Result<LogIndex, Problem> {
     match Position::parse(&String::from_utf8_lossy(&call.target)) {
         Some(Position::Index(index)) => Ok(LogIndex::new(index)),
         Some(Position::Time(time)) => Ok(call.ledger.transaction_index_at(time).await?),
-        None => Err(Problem::invalid(format!("index: expected {POSITION}"))),
+        None => Err(Problem::invalid_field("index", format!("expected {POSITION}"))),
     }
 }
 
-pub(super) async fn get(call: Call) -> Result<Document, Problem> {
+/// Conditions are tested only after a verified read, because a value can expire or be erased without a new revision.
+pub(super) async fn get(call: Call) -> Result<Response, Problem> {
+    let conditions = call.conditions()?;
     let key = call.target.as_slice();
     let (at, expiry_time) = read_position(&call, None).await?;
     let read = expiry_time.into_iter().fold(call.ledger.get(key, as_of(at)).await?, Read::at_time);
@@ -76,14 +80,25 @@ pub(super) async fn get(call: Call) -> Result<Document, Problem> {
             format!("the key has no value, as proven at size {}", read.size),
         ));
     };
+    let tag = ETag::new(value.revision, read.checkpoint.as_deref());
+    match conditions.failed_header(Some(&tag)) {
+        Some(IF_NONE_MATCH) => {
+            return Ok((StatusCode::NOT_MODIFIED, tag.header(), [(CACHE_CONTROL, "no-store")]).into_response());
+        }
+        Some(header) => return Err(precondition_failed(header)),
+        None => {}
+    }
     let mut body = item(key, OpKind::Put, value.index, value.revision, Some(value));
     body["checkpoint"] = checkpoint(read.checkpoint.as_deref());
-    Ok(Document(body))
+    Ok((tag.header(), Document(body)).into_response())
 }
 
 pub(super) async fn scan(call: Call) -> Result<Document, Problem> {
     let limit = call.limit()?;
-    let reverse = call.parameter("reverse", "true or false", |text| text.parse().ok())?.unwrap_or(false);
+    // Python's HTTP libraries send `True`.
+    let reverse = call
+        .parameter("reverse", "true or false", |text| text.to_ascii_lowercase().parse().ok())?
+        .unwrap_or(false);
     let cursor = call.parameter("cursor", "the next_cursor of the previous page", |text| {
         let (index, key) = text.split_once('.')?;
         Some((decimal(index)?, hex::decode(key).ok().filter(|key| !key.is_empty())?))
@@ -94,7 +109,7 @@ pub(super) async fn scan(call: Call) -> Result<Document, Problem> {
     let query = match cursor {
         None => Query::Prefix(first),
         Some((_, key)) if key.strip_prefix(prefix).is_none_or(<[u8]>::is_empty) => {
-            return Err(Problem::not_found("the cursor belongs to a scan of another prefix"));
+            return Err(Problem::not_found("the cursor belongs to a scan of another prefix").about("cursor"));
         }
         Some((_, key)) if reverse => Query::Range { first, end: Some(key) },
         Some((_, key)) => Query::Range { first: key, end },

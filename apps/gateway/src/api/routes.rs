@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use axum::Router;
 use axum::handler::Handler as _;
+use axum::{Extension, Router};
 
 use super::callers::Callers;
-use super::input::parameters;
+use super::input::{Conditional, parameters};
 use super::logs::{self, Logs};
-use super::{artifacts, gate, reads, writes};
+use super::{artifacts, attestations, gate, reads, writes};
 use crate::problem::{Problem, allow};
 use crate::web::{RouterExt as _, response};
 
@@ -21,12 +21,14 @@ pub(crate) fn routes(callers: Arc<Callers>, body_bytes: usize) -> Router {
     let get = reads::get.layer(parameters(&["at"]));
     let history = reads::history.layer(parameters(&["at", "limit", "cursor"]));
     let signatures = artifacts::signatures.layer(parameters(&["limit", "cursor"]));
+    let store_attestations = attestations::store.layer(parameters(&["log"]));
+    let read_attestations = attestations::read.layer(parameters(&["log"]));
     let key = allow("GET, HEAD, PUT, DELETE").get(get).put(writes::put).delete(writes::delete);
     Router::new()
         .route("/v1/openapi.yaml", unknown.always().get(|| async { response("application/yaml", OPENAPI) }))
         .route("/v1/logs", allow("POST").post(logs::export).with_state(logs))
         .route("/v1/ledgers/{ledger}/keys", allow("GET, HEAD").get(scan))
-        .prefix("/v1/ledgers/{ledger}/keys/", key)
+        .prefix("/v1/ledgers/{ledger}/keys/", key.layer(Extension(Conditional)))
         .prefix("/v1/ledgers/{ledger}/history/", allow("GET, HEAD").get(history))
         .route("/v1/ledgers/{ledger}/transactions", allow("POST").post(writes::transaction))
         .prefix("/v1/ledgers/{ledger}/transactions/", allow("GET, HEAD").get(reads::transaction))
@@ -36,6 +38,8 @@ pub(crate) fn routes(callers: Arc<Callers>, body_bytes: usize) -> Router {
         .route("/v1/ledgers/{ledger}/authenticate", allow("POST").post(artifacts::authenticate))
         .route("/v1/ledgers/{ledger}/gate", allow("POST").post(gate::check))
         .prefix("/v1/ledgers/{ledger}/signatures/", allow("GET, HEAD").get(signatures))
+        .route("/v1/ledgers/{ledger}/attestations", allow("POST").post(store_attestations))
+        .prefix("/v1/ledgers/{ledger}/attestations/", allow("GET, HEAD").get(read_attestations))
         .fallback_service(unknown.always())
         .with_state(callers)
 }

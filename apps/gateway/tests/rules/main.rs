@@ -2,7 +2,13 @@
 #![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
 mod admission;
+mod admission_exits;
+mod admission_registries;
 mod api;
+mod api_attestations;
+mod api_conditions;
+mod api_fields;
+mod api_replay;
 mod console;
 mod harness;
 mod limits;

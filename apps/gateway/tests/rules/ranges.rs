@@ -69,10 +69,19 @@ async fn a_request_with_a_bad_range_writes_nothing() {
         ("POST untrust", "pkg:generic/demo@<2", None, "artifacts[1].id"),
         ("POST untrust", "pkg:npm/demo@<2.0.0", Some("two words"), "id of an advisory"),
         ("POST notarize", "pkg:npm/demo@<2.0.0", None, "cannot be trusted"),
+        ("POST notarize", "pkg:npm/demo?vers=vers:npm/%3C1.2.0", None, "cannot be trusted"),
         ("POST notarize", "pkg:npm/demo@2.0.0", Some("ACME-1"), "only to untrust"),
     ] {
         let request = json!({"artifacts": [{"id": exact}, {"id": id}], "advisory": advisory});
         gateway.post(line, &request).await.assert_problem(400, "invalid_argument", words);
         assert_eq!(authenticate(&gateway, exact).await["status"], "unknown", "{id}");
     }
+}
+
+#[tokio::test]
+async fn a_version_with_a_comma_can_be_notarized() {
+    let gateway = Server::api(&MemoryCluster::new()).await;
+    let id = "pkg:brew/x@1.2,345";
+    assert_eq!(gateway.post("POST notarize", &body(id)).await.json(200)["artifacts"][0]["name"], id);
+    assert_eq!(authenticate(&gateway, id).await["status"], "trusted");
 }
