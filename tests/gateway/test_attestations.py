@@ -68,3 +68,26 @@ def test_a_writer_cannot_forge_an_attestation(work, log):
     assert "another artifact" in found["warnings"][0] and "verifies" in found["warnings"][1]
     work.sh(f"quorate put attestation-document/{good}/0 --file bad.json")
     assert "was changed" in work.sh(f"quorate inspect {sha256(b'good')} {log.flag}", 4)
+
+
+def test_an_outside_signer_needs_no_log(work, log):
+    vendor = Key(work, "vendor")
+    work.write("app.json", vendor.envelope(statement(b"app")))
+    flag = f"--log {work.ledger}-vendors"
+    sigstore = f"quorate sigstore {flag}"
+    root = "log/trusted_root.json"
+    assert "no Sigstore log" in work.sh(f"{sigstore} allow vendor --key vendor.pub", 1)
+    assert "earlier releases" in work.sh(f"{sigstore} allow vendor --key vendor.pub --trusted-root {root}")
+    rule = f"ci --identity 'https://git/*' --issuer https://git --trusted-root {root}"
+    signers = work.json(f"{sigstore} allow {rule}")
+    assert [it["root"] for it in signers["registered"]] == [1, 1]
+    assert [it["services"] for it in signers["roots"]] == [[log.url]]
+    assert "nothing has changed" in work.sh(f"{sigstore} update-root {root}")
+    narrow = f"{sigstore} rotate {rule} --source-ref refs/heads/main"
+    assert "without the source" in work.sh(narrow)
+    assert len(work.json(f"{narrow} --replace")["registered"]) == 2
+
+    # The key verifies the envelope, but the rule admits only what its root proves.
+    (stored,) = work.json(f"quorate attest app.json {flag}")["attestations"]
+    assert stored["signers"][0]["status"] == "unregistered"
+    assert [it["digest"] for it in work.json(f"{sigstore} untrust --key vendor")["artifacts"]] == [sha256(b"app")]

@@ -1,6 +1,8 @@
 //! Counts the distinct parties that have approved an artifact since it was last untrusted.
 //!
-//! An approval is a trusted record by a listed principal or signing key, or a logged signature by a listed Sigstore signer.
+//! An approval is a trusted record by a listed principal or signing key, or a signature by a listed Sigstore signer that is in the
+//! log or proven by the signer's trusted root.
+//!
 //! Approvals that share a name or a key count once, so one party cannot meet the count by writing twice, by being listed under
 //! two of its names, or by rotating its key.
 
@@ -33,7 +35,7 @@ impl ApprovalRule {
         let records = background.records.iter();
         let by_records =
             records.filter_map(|it| self.by_record(artifact, it, support.writers.get(&it.index)?));
-        let is_recent = |it: &&Signature| background.reset_at.is_none_or(|reset| it.logged_at > reset);
+        let is_recent = |it: &&Signature| background.reset_at.is_none_or(|reset| it.counts_from > reset);
         let recent = support.signatures.iter().filter(is_recent);
         by_records.chain(recent.filter_map(|signature| self.by_signature(signature))).collect()
     }

@@ -208,12 +208,11 @@ impl Requirements<'_> {
         (!self.support.attestations.iter().any(counts)).then(|| {
             let by = signers.as_ref().map(|it| format!(" signed by {}", it.join(" or "))).unwrap_or_default();
             let reason = format!("it has no attestation of type {predicate_type}{by}");
-            Refusal::new(
-                Rule::Attestations,
-                &self.review.artifact.name,
-                reason,
-                "store one with `quorate attest`",
-            )
+            let mut next = "store one with `quorate attest`".to_owned();
+            if self.support.attestations.iter().any(|it| is_of_type(&it.predicate_type, predicate_type)) {
+                next.push_str("; `quorate inspect` shows why the signers of the stored ones do not count");
+            }
+            Refusal::new(Rule::Attestations, &self.review.artifact.name, reason, next)
         })
     }
 }

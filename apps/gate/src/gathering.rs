@@ -8,7 +8,7 @@ use quorate_core::hash::sha256;
 use quorate_notary::authorship::{signer_of, value_in};
 use quorate_notary::rule::Profile;
 use quorate_notary::{Artifact, Lookup, Notary, Review, TrustedRecord};
-use quorate_sigstore::{Attestation, Attestations, Log, Standing};
+use quorate_sigstore::{Attestation, Attestations, SignerRegistry, Standing};
 
 use crate::decision::Decision;
 use crate::error::Error;
@@ -107,47 +107,48 @@ impl Gathering<'_> {
         if digests.is_empty() {
             return Ok(Vec::new());
         }
-        let log = match self.log {
-            Some(ledger) => Some(Log::open(ledger.clone()).await?),
+        let registry = match self.log {
+            Some(ledger) => Some(SignerRegistry::open(ledger.clone()).await?),
             None => None,
         };
-        let store = Attestations::open(self.ledger.clone(), log.clone()).await?;
-        let log = log.as_ref().filter(|_| self.policy.needs_signatures());
+        let store = Attestations::with_registry(self.ledger.clone(), registry.clone()).await?;
+        let registry = registry.as_ref().filter(|_| self.policy.needs_signatures());
         let artifacts = reviews.iter().zip(digests);
         let reads: Vec<_> =
-            artifacts.map(|(it, digests)| read_signed(&store, log, &it.artifact, digests)).collect();
+            artifacts.map(|(it, digests)| read_signed(&store, registry, &it.artifact, digests)).collect();
         futures::stream::iter(reads).buffered(ARTIFACTS_IN_FLIGHT).try_collect().await
     }
 }
 
+/// `approvers` is given if signatures can be approvals.
 async fn read_signed(
     store: &Attestations,
-    log: Option<&Log>,
+    approvers: Option<&SignerRegistry>,
     artifact: &Artifact,
     digests: &[String],
 ) -> Result<Support, Error> {
     let mut support = Support::default();
-    let mut add_signatures = |signers: &[quorate_sigstore::Signer], logged_at, covers_manifest| {
-        let signature = |signer| Signature { signer: Signer::from(signer), logged_at, covers_manifest };
+    let mut add_signatures = |signers: &[quorate_sigstore::Signer], counts_from, covers_manifest| {
+        let signature = |signer| Signature { signer: Signer::from(signer), counts_from, covers_manifest };
         support.signatures.extend(signers.iter().map(signature));
     };
     // One that does not verify speaks for nothing. What it says against the artifact is in the profile.
     let verified: Vec<Attestation> =
         store.list(digests).await?.into_iter().flat_map(|it| it.verified).collect();
-    if let Some(log) = log {
+    if let Some(log) = approvers.and_then(SignerRegistry::log) {
         for logged in log.first_signatures(artifact).await? {
             let covers_manifest = artifact.manifests.iter().any(|it| it.as_bytes() == logged.entry.digest());
             add_signatures(&logged.signers, logged.time, covers_manifest);
         }
-        for attestation in &verified {
-            let statement = attestation.document.statement();
-            if let Some(logged_at) =
-                attestation.logged_at.filter(|_| statement.predicate_type == COSIGN_SIGNATURE)
-            {
-                let covers_manifest =
-                    artifact.manifests.iter().any(|it| statement.subjects.contains(&it.to_string()));
-                add_signatures(&attestation.signers, logged_at, covers_manifest);
-            }
+    }
+    for attestation in verified.iter().filter(|_| approvers.is_some()) {
+        let statement = attestation.document.statement();
+        if statement.predicate_type == COSIGN_SIGNATURE
+            && let Some((signers, counts_from)) = attestation.approval(&verified)
+        {
+            let covers_manifest =
+                artifact.manifests.iter().any(|it| statement.subjects.contains(&it.to_string()));
+            add_signatures(&signers, counts_from, covers_manifest);
         }
     }
     let attested = |attestation: &Attestation| Attested {

@@ -22,12 +22,12 @@ pub(crate) struct Writer {
     pub(crate) signing_key: Option<(String, Hash)>,
 }
 
-/// A signature of the artifact in the Sigstore log.
+/// A signature of the artifact in the Sigstore log, or one that a trusted root proves.
 #[derive(Debug, Clone)]
 pub(crate) struct Signature {
     pub(crate) signer: Signer,
-    /// When it was first submitted, in any encoding.
-    pub(crate) logged_at: Micros,
+    /// When it was first submitted to the log, in any encoding. For an outside signature, a time before which it was not made.
+    pub(crate) counts_from: Micros,
     pub(crate) covers_manifest: bool,
 }
 

@@ -19,16 +19,20 @@ use crate::format::document::{Document, Format};
 use crate::format::envelope::MAX_SIGNATURES;
 use crate::format::json::{self, Base64};
 use crate::log::handle::{Log, write_at};
+use crate::log::signers::SignerRegistry;
 use crate::signer::credential::Credential;
-use crate::signer::registry::{Rule, Signers};
+use crate::signer::outside::OutsideSignature;
+use crate::signer::registry::Signers;
 use crate::signer::report::Signer;
+use crate::signer::rule::Rule;
 
 const SUBJECTS_PER_TRANSACTION: usize = 500;
+pub(crate) const GONE: Error = Error::Unverified("it was deleted or erased, or has expired");
 
 /// The attestations in one ledger.
 #[derive(Debug, Clone)]
 pub struct Attestations {
-    ledger: Ledger,
+    pub(crate) ledger: Ledger,
     log: Option<Log>,
     signers: Signers,
 }
@@ -50,6 +54,16 @@ pub struct Attestation {
     pub logged_at: Option<Micros>,
     /// Whether its entry was lost in a restore, so that it counts as a document that was never logged.
     pub is_entry_lost: bool,
+    /// For a bundle of another Sigstore instance, the latest time at which a signer's trusted root proves that it existed.
+    pub signed_at: Option<Micros>,
+    /// Its signatures under the rules with a trusted root.
+    outside: Vec<OutsideSignature>,
+}
+
+/// A stored document, with the keys that its reference names. Nothing about it has been verified except its hash.
+pub(crate) struct Stored {
+    pub(crate) document: Document,
+    pub(crate) keys: Vec<PublicKey>,
 }
 
 /// An attestation that the ledger lists for a subject.
@@ -73,14 +87,54 @@ struct Reference {
     keys: BTreeSet<Base64>,
 }
 
+impl Attestation {
+    /// The signers that the log or a trusted root vouches for, and the time from which their signatures count as an approval.
+    ///
+    /// `all` are the attestations of the same artifact. If one of them has the same signature in another bundle, the earlier time
+    /// applies to both, so that an approval cannot be renewed by moving it to another log or certificate.
+    pub fn approval(&self, all: &[Self]) -> Option<(Vec<Signer>, Micros)> {
+        let own_time = self.approved_from()?;
+        let ids = self.signature_ids();
+        let copies = all
+            .iter()
+            .filter(|other| other.approved_from().is_some() && !other.signature_ids().is_disjoint(&ids));
+        let time = copies.filter_map(Self::approved_from).fold(own_time, Micros::min);
+        let signers = match self.logged_at {
+            Some(_) => self.signers.clone(),
+            None => self.proven().map(|it| it.signer.clone()).collect(),
+        };
+        Some((signers, time))
+    }
+
+    fn proven(&self) -> impl Iterator<Item = &OutsideSignature> {
+        self.outside.iter().filter(|it| it.signed_at.is_some())
+    }
+
+    fn approved_from(&self) -> Option<Micros> {
+        self.logged_at.or_else(|| self.proven().map(OutsideSignature::not_before).min())
+    }
+
+    fn signature_ids(&self) -> BTreeSet<Hash> {
+        let signatures = self.document.envelope.iter().flat_map(|it| it.signatures().unwrap_or_default());
+        let ids =
+            signatures.flat_map(|it| self.signers.iter().map(|by| by.credential.key().signature_id(&it.0)));
+        ids.collect()
+    }
+}
+
 impl Attestations {
     /// Reads the signers of `log`. Without a log, every signer is unregistered.
     pub async fn open(ledger: Ledger, log: Option<Log>) -> Result<Self, Error> {
-        let signers = match &log {
-            Some(log) => log.signers().await?,
+        Self::with_registry(ledger, log.map(SignerRegistry::from)).await
+    }
+
+    /// Like [`Self::open`], for signers that need not have a log.
+    pub async fn with_registry(ledger: Ledger, registry: Option<SignerRegistry>) -> Result<Self, Error> {
+        let signers = match &registry {
+            Some(registry) => registry.signers().await?,
             None => Signers::default(),
         };
-        Ok(Self { ledger, log, signers })
+        Ok(Self { ledger, log: registry.and_then(|it| it.log().cloned()), signers })
     }
 
     /// Verifies a document. If `keys` are given, one of them must have signed it. Otherwise, the registered keys are tried.
@@ -99,7 +153,7 @@ impl Attestations {
             .ok_or(Error::Unverified("the attestation is not signed with a given key"))
     }
 
-    /// `stored_at` stands in for the time of signing, unless the document is in the log.
+    /// `stored_at` stands in for the time of signing, unless the document is in the log or a trusted root proves it.
     async fn verify_at(
         &self,
         document: Document,
@@ -119,6 +173,8 @@ impl Attestations {
                         log_entry: Some(entry.index),
                         logged_at: Some(logged_at),
                         is_entry_lost,
+                        signed_at: None,
+                        outside: Vec::new(),
                     });
                 }
                 Err(Error::NotLogged(_)) => {}
@@ -126,8 +182,28 @@ impl Attestations {
                 Err(error) => return Err(error),
             }
         }
-        let signers = self.signers.assess(&valid_signers(&document, keys)?, stored_at);
-        Ok(Attestation { sha256, document, signers, log_entry: None, logged_at: None, is_entry_lost })
+        let mut signers = self.signers.assess(&valid_signers(&document, keys)?, stored_at);
+        let mut outside = Vec::new();
+        // A lost entry stays lost, even if a rule has this log's own trusted root.
+        if let Some(bundle) = document.bundle.as_ref().filter(|_| !is_entry_lost) {
+            for signer in &mut signers {
+                if let Some(signature) = self.signers.assess_outside(bundle, &signer.credential, stored_at) {
+                    signer.standing = signature.combined_with(signer.standing.clone());
+                    outside.push(signature);
+                }
+            }
+        }
+        let signed_at = outside.iter().filter_map(|it| it.signed_at).max();
+        Ok(Attestation {
+            sha256,
+            document,
+            signers,
+            log_entry: None,
+            logged_at: None,
+            is_entry_lost,
+            signed_at,
+            outside,
+        })
     }
 
     /// Stores an attestation under each of its subjects. Repeating this writes nothing, so the original time stands.
@@ -195,7 +271,7 @@ impl Attestations {
                 let Some(index) = entry.written.map(|it| it.index).filter(|_| is_new) else { continue };
                 let verified = match entry.value {
                     Some(_) => self.load(subject, &document, index).await,
-                    None => Err(Error::Unverified("it was deleted or erased, or has expired")),
+                    None => Err(GONE),
                 };
                 if let Err(Error::Client(error)) = verified {
                     return Err(error.into());
@@ -208,22 +284,35 @@ impl Attestations {
         Ok(found)
     }
 
-    async fn load(&self, subject: &str, document: &str, index: LogIndex) -> Result<Attestation, Error> {
-        Hash::from_hex(document).map_err(|error| Error::invalid("attestation key", error))?;
+    pub(crate) async fn load(
+        &self,
+        subject: &str,
+        document: &str,
+        index: LogIndex,
+    ) -> Result<Attestation, Error> {
+        require_hash(document)?;
         let (value, time) = write_at(&self.ledger, &prefix(subject).join(document), index).await?;
-        let Reference { size, keys, .. } = json::parse("attestation reference", &value.value)?;
-        let file = StoredFile { prefix: ATTESTATION_DOCUMENT.directory(), sha256: document.to_owned(), size };
-        let bytes = file.fetch(&self.ledger, ReadOptions::new()).await?;
-        let document = Document::parse(
-            bytes.ok_or(Error::Unverified("the stored document is missing or was changed"))?,
-        )?;
+        let Stored { document, keys } = self.fetch(document, &value.value).await?;
         if !document.statement.subjects.contains(subject) {
             return Err(Error::Unverified("the stored document is about another artifact"));
         }
-        let keys: Vec<_> =
-            keys.iter().take(MAX_SIGNATURES).filter_map(|der| PublicKey::from_der(&der.0).ok()).collect();
         self.verify_at(document, &keys, time).await
     }
+
+    /// Reads the document with this SHA-256, given the value of a key that lists it.
+    pub(crate) async fn fetch(&self, document: &str, reference: &[u8]) -> Result<Stored, Error> {
+        require_hash(document)?;
+        let Reference { size, keys, .. } = json::parse("attestation reference", reference)?;
+        let file = StoredFile { prefix: ATTESTATION_DOCUMENT.directory(), sha256: document.to_owned(), size };
+        let bytes = file.fetch(&self.ledger, ReadOptions::new()).await?;
+        let bytes = bytes.ok_or(Error::Unverified("the stored document is missing or was changed"))?;
+        let keys = keys.iter().take(MAX_SIGNATURES).filter_map(|der| PublicKey::from_der(&der.0).ok());
+        Ok(Stored { document: Document::parse(bytes)?, keys: keys.collect() })
+    }
+}
+
+fn require_hash(document: &str) -> Result<(), Error> {
+    Hash::from_hex(document).map(drop).map_err(|error| Error::invalid("attestation key", error))
 }
 
 fn prefix(subject: &str) -> Key {

@@ -5,10 +5,11 @@
 //!
 //! | To do this | use this |
 //! |---|---|
-//! | create a log, manage its signers, search it, read its tiles | [`Log`] |
+//! | register and untrust signers, with or without a log | [`SignerRegistry`] |
+//! | create a log, search it, read its tiles | [`Log`] |
 //! | replace its key | [`Rotation`] |
 //! | append entries | [`Sequencer`] |
-//! | check artifacts against bundles | [`Log::verify_bundle`], [`authenticate()`] |
+//! | check artifacts against bundles | [`SignerRegistry::verify_bundle`], [`authenticate()`] |
 //! | store and list attestations | [`Attestations`] |
 //! | recompute a log and its index | [`Replay`] |
 
@@ -17,17 +18,20 @@
 mod attestation;
 mod authenticate;
 mod error;
+mod exposure;
 mod format;
 mod log;
 mod rehash;
 mod signer;
+mod trust;
 
 #[cfg(test)]
 mod tests;
 
 pub use attestation::{Attestation, Attestations, ListedAttestation};
-pub use authenticate::authenticate;
+pub use authenticate::{CheckedBundle, authenticate};
 pub use error::Error;
+pub use exposure::{Exposure, SignedArtifact};
 pub use format::bundle::Bundle;
 pub use format::document::{Document, Format};
 pub use format::entry::{Entry, Submission};
@@ -39,10 +43,16 @@ pub use log::rotation::{Rotated, Rotation};
 pub use log::search::{LoggedEntry, Search};
 pub use log::sequencer::{Inclusion, Sequencer};
 pub use log::setup::Setup;
+pub use log::signers::SignerRegistry;
 pub use log::succession::ClosedLog;
 pub use log::verify::VerifiedBundle;
 pub use quorate_signature::{PublicKey, SecretKey};
 pub use quorate_time::rfc3339;
 pub use signer::credential::{Credential, SignerId, read_public_key};
-pub use signer::registry::{Rule, Signers, Standing, matches_wildcard};
+pub use signer::pattern::matches_wildcard;
+pub use signer::registry::{Signers, Standing};
 pub use signer::report::Signer;
+pub use signer::roots::RootSummary;
+pub use signer::rule::{RootId, Rule};
+pub use trust::proof::Proof;
+pub use trust::root::TrustedRoot;

@@ -5,13 +5,13 @@ use std::path::{Path, PathBuf};
 use quorate_client::files::read_list;
 use quorate_client::{Client, Hash};
 use quorate_core::name::LedgerName;
-use quorate_sigstore::{Error, Log, SignerId, read_public_key};
+use quorate_sigstore::{Error, Log, SignerId, SignerRegistry, read_public_key};
 
 use crate::error::CliError;
 
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct LogArgs {
-    /// Ledger that holds the Sigstore log [default: sigstore]
+    /// Ledger that holds the Sigstore log and its signers [default: sigstore]
     #[arg(long, global = true, value_name = "LEDGER", value_parser = LedgerName::new)]
     log: Option<LedgerName>,
 }
@@ -25,10 +25,17 @@ impl LogArgs {
         Log::open(client.ledger(self.ledger())).await
     }
 
+    pub(crate) async fn registry(&self, client: &Client) -> Result<SignerRegistry, Error> {
+        SignerRegistry::open(client.ledger(self.ledger())).await
+    }
+
     /// For commands that also work without a log, unless one was named. The inner error says why there is none to use.
-    pub(crate) async fn open_if_readable(&self, client: &Client) -> Result<Result<Log, Error>, Error> {
+    pub(crate) async fn open_if_readable(
+        &self,
+        client: &Client,
+    ) -> Result<Result<SignerRegistry, Error>, Error> {
         use quorate_client::Error::{Config, Denied, TrustStore};
-        match self.open(client).await {
+        match self.registry(client).await {
             Err(
                 reason @ (Error::NoLog(_)
                 | Error::Damaged(_)
@@ -46,19 +53,19 @@ pub(crate) struct SignerArgs {
     #[arg(long, value_name = "KEY")]
     key: Option<PathBuf>,
 
-    /// The signer's email address or URI, as in its certificates
+    /// The signer's email address, URI or username, as in its certificates
     #[arg(long, value_name = "NAME")]
     identity: Option<String>,
 }
 
 impl SignerArgs {
-    pub(crate) async fn resolve(&self, log: &Log) -> Result<SignerId, CliError> {
+    pub(crate) async fn resolve(&self, registry: &SignerRegistry) -> Result<SignerId, CliError> {
         let Some(key) = &self.key else {
             let identity =
-                self.identity.as_deref().filter(|name| name.contains(['@', ':']) && !name.contains('*'));
+                self.identity.as_deref().filter(|name| name.contains(['@', ':', '!']) && !name.contains('*'));
             return identity.map(SignerId::identity).ok_or_else(|| {
                 CliError::usage(
-                    "--identity takes one email address or URI, not a pattern or a name",
+                    "--identity takes one email address, URI or USER!DOMAIN, not a pattern or a name",
                     "`quorate sigstore remove NAME` withdraws a whole pattern",
                 )
             });
@@ -67,7 +74,7 @@ impl SignerArgs {
         if let Ok(id) = Hash::from_hex(&text.trim_start_matches("key:").to_ascii_lowercase()) {
             return Ok(SignerId::key(id));
         }
-        let registered = match log.signers().await?.rules_of(&text).as_slice() {
+        let registered = match registry.signers().await?.rules_of(&text).as_slice() {
             [] => None,
             [rule] => rule.public_key(),
             _ => {

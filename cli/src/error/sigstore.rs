@@ -20,10 +20,14 @@ impl From<Error> for CliError {
                 error,
                 "check that the file is unchanged, and that you named the right key and log",
             ),
+            Error::NotProven(_) => Self::unverified(
+                error,
+                "check that the file is unchanged, and that the trusted root is the current one of the signer's Sigstore instance",
+            ),
             Error::NoLog(_) => Self::message(
                 Exit::Error,
                 error,
-                "`quorate sigstore create` creates one; --log names another ledger",
+                "`quorate sigstore create` creates one, `quorate sigstore allow --trusted-root` needs none, and --log names another ledger",
             ),
             Error::NotLogged(_) => Self::not_found(
                 error,

@@ -14,6 +14,7 @@ pub(crate) struct AttestationRow {
     subjects: Vec<String>,
     signers: Vec<Signer>,
     log_entry: Option<String>,
+    signed_at: Option<String>,
 }
 
 impl From<&Attestation> for AttestationRow {
@@ -26,6 +27,7 @@ impl From<&Attestation> for AttestationRow {
             subjects: statement.subjects.iter().cloned().collect(),
             signers: attestation.signers.clone(),
             log_entry: attestation.log_entry.map(|index| index.to_string()),
+            signed_at: attestation.signed_at.map(time::rfc3339),
         }
     }
 }

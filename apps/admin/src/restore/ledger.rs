@@ -9,7 +9,7 @@ use quorate_core::seal::is_amendment;
 use quorate_keys::registry::SIGSTORE_SIGNERS;
 use quorate_notary::rule::LostFacts;
 use quorate_notary::{Notary, Reapplied};
-use quorate_sigstore::{Error as SigstoreError, Log, Signers};
+use quorate_sigstore::{Error as SigstoreError, SignerRegistry, Signers};
 
 use super::error::ReconcileError;
 use super::source::SourceLedger;
@@ -132,20 +132,20 @@ impl LostLedger {
         if self.signers.len() < 2 {
             return Ok(());
         }
-        match Log::open(ledger).await {
-            Ok(log) => {
-                changes.signers = log.signers().await?.restrict_as(&self.signers);
+        match SignerRegistry::open(ledger).await {
+            Ok(registry) => {
+                changes.signers = registry.signers().await?.restrict_as(&self.signers);
                 if !dry_run && !changes.signers.is_empty() {
                     let restrict = |signers: &mut Signers| {
                         signers.restrict_as(&self.signers);
                         Ok(())
                     };
-                    log.change_signers(restrict).await?;
+                    registry.change_signers(restrict).await?;
                 }
             }
             Err(SigstoreError::NoLog(_)) if Signers::default().restrict_as(&self.signers).is_empty() => {}
             Err(SigstoreError::NoLog(_)) => changes.manual.push(
-                "its Sigstore log was lost, and had untrusted signers: create the log, then repeat this command".to_owned(),
+                "its Sigstore log was lost, and had untrusted signers: create the log or register a signer, then repeat this command".to_owned(),
             ),
             Err(error) => return Err(error.into()),
         }

@@ -11,7 +11,7 @@ pub(crate) mod rotation;
 pub(crate) mod search;
 pub(crate) mod sequencer;
 pub(crate) mod setup;
-mod signers;
+pub(crate) mod signers;
 pub(crate) mod succession;
 mod tiles;
 pub(crate) mod verify;

@@ -21,6 +21,7 @@ use super::succession::Succession;
 use crate::error::Error;
 use crate::format::entry::Entry;
 use crate::signer::registry::Signers;
+use crate::signer::report::Signer;
 
 /// The state of a log after the transactions that have been checked.
 #[derive(Debug, Clone, Default)]
@@ -92,15 +93,14 @@ impl Replay {
     fn check_entry(&self, body: &[u8], transaction: &TransactionRecord) -> Result<Entry, Error> {
         let entry = Entry::parse(body)?;
         entry.verify_digest_signature()?;
-        match self
-            .signers
-            .assess(entry.credentials(), transaction.time)
-            .iter()
-            .find(|it| it.standing.names().is_empty())
-        {
-            Some(signer) => Err(Error::SignerRefused(format!("it is signed by {signer}"))),
-            None => Ok(entry),
+        for credential in entry.credentials() {
+            let standing = self.signers.standing_on_admission(credential, transaction.time);
+            if standing.names().is_empty() {
+                let signer = Signer { credential: credential.clone(), standing };
+                return Err(Error::SignerRefused(format!("it is signed by {signer}")));
+            }
         }
+        Ok(entry)
     }
 }
 

@@ -19,7 +19,7 @@ use super::layout::{self, written_once};
 use crate::error::Error;
 use crate::format::entry::Entry;
 use crate::rehash::rehash;
-use crate::signer::credential::{Credential, SignerId};
+use crate::signer::credential::SignerId;
 use crate::signer::registry::Signers;
 use crate::signer::report::Signer;
 
@@ -60,9 +60,7 @@ impl Search {
     fn matches(&self, entry: &Entry) -> bool {
         match self {
             Self::Digest(digest) => entry.digest() == digest,
-            Self::Signer(signer) => {
-                entry.credentials().iter().flat_map(Credential::ids).any(|id| id == *signer)
-            }
+            Self::Signer(signer) => entry.credentials().iter().any(|it| it.is(signer)),
         }
     }
 }

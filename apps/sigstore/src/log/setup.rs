@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use quorate_client::files::{create_directory, read_text, write_secret};
-use quorate_client::{Client, Ledger, Precondition, PutOptions, Transaction};
+use quorate_client::{Client, Precondition, PutOptions, Transaction};
 use quorate_core::tree::Frontier;
 use quorate_signature::SecretKey;
 
@@ -15,10 +15,9 @@ use super::client_files::{self, ClientFiles};
 use super::descriptor::Descriptor;
 use super::handle::Log;
 use super::layout;
+use super::signers::{create_ledger, has_signers, with_empty_signers};
 use super::succession::Succession;
 use crate::error::Error;
-use crate::format::json::encode;
-use crate::signer::registry::Signers;
 
 /// The parameters of a new log.
 #[derive(Debug, Clone, Default)]
@@ -46,7 +45,7 @@ impl Setup {
         let files =
             ClientFiles::read(&self.directory, self.trusted_root.as_ref(), self.signing_config.as_ref())?;
         let log = match Log::open(client.ledger(ledger)).await {
-            Err(Error::NoLog(_)) => self.create(client, client.ledger(ledger)).await?,
+            Err(Error::NoLog(_)) => self.create(client, ledger).await?,
             opened => opened?,
         };
         // The port and path may change, because the origin is only the host name.
@@ -63,7 +62,7 @@ impl Setup {
         Ok(log)
     }
 
-    async fn create(&self, client: &Client, ledger: Ledger) -> Result<Log, Error> {
+    async fn create(&self, client: &Client, ledger: &str) -> Result<Log, Error> {
         let path = self.directory.join(Self::KEY);
         let invalid = |error| Error::invalid(Self::KEY, error);
         let exists = path.exists();
@@ -83,19 +82,19 @@ impl Setup {
             let problem = "it may be the key of a log that was lost in the restore; choose a new directory";
             return Err(Error::invalid(Self::KEY, problem));
         }
-        if matches!(ledger.policy().await, Err(quorate_client::Error::NotFound { .. })) {
-            client.create_ledger(ledger.name()).await?;
-        }
+        let ledger = create_ledger(client, ledger).await?;
         let mut transaction = Transaction::new();
-        for (key, value) in [
-            (layout::DESCRIPTOR, descriptor.encode()),
-            (layout::HEAD, layout::encode_head(&Frontier::new())),
-            (layout::SIGNERS, encode(&Signers::default())),
-        ] {
+        for (key, value) in
+            [(layout::DESCRIPTOR, descriptor.encode()), (layout::HEAD, layout::encode_head(&Frontier::new()))]
+        {
             let unwritten = Precondition::at_revision(key.clone(), 0);
             transaction = transaction.put_reserved(key, value, PutOptions::new()).precondition(unwritten);
         }
-        let committed = ledger.commit(transaction.seal(layout::SIGNERS)).await?;
+        // Outside signers can be registered before there is a log.
+        if !has_signers(&ledger).await? {
+            transaction = with_empty_signers(transaction);
+        }
+        let committed = ledger.commit(transaction).await?;
         Ok(Log { ledger, opened: Succession::new(descriptor, committed.index), cut_off_time: Arc::default() })
     }
 }

@@ -4,7 +4,7 @@
 //! so every reader uses the newest value that is not an amendment, and every change starts from that value.
 
 use futures::TryStreamExt as _;
-use quorate_client::{Ledger, Precondition, PutOptions, Read, ReadOptions, Transaction, Value};
+use quorate_client::{Client, Ledger, Precondition, PutOptions, Read, ReadOptions, Transaction, Value};
 use quorate_core::seal::seal_key;
 
 use super::handle::Log;
@@ -20,7 +20,42 @@ pub(super) struct StoredSigners {
     pub(super) revision: u64,
 }
 
-impl Log {
+/// The signers in a ledger, with their log if there is one. Verifying the bundles of other Sigstore instances needs no log.
+#[derive(Debug, Clone)]
+pub struct SignerRegistry {
+    ledger: Ledger,
+    log: Option<Log>,
+}
+
+impl From<Log> for SignerRegistry {
+    fn from(log: Log) -> Self {
+        Self { ledger: log.ledger.clone(), log: Some(log) }
+    }
+}
+
+impl SignerRegistry {
+    /// Opens the signers in a ledger, or fails with [`Error::NoLog`] if it has neither signers nor a log.
+    pub async fn open(ledger: Ledger) -> Result<Self, Error> {
+        match Log::open(ledger.clone()).await {
+            Err(Error::NoLog(_)) if has_signers(&ledger).await? => Ok(Self { ledger, log: None }),
+            opened => opened.map(Self::from),
+        }
+    }
+
+    /// Creates the ledger and an empty list of signers, unless they exist. A log can be [added](crate::Setup) later.
+    pub async fn create(client: &Client, ledger: &str) -> Result<Self, Error> {
+        let ledger = create_ledger(client, ledger).await?;
+        match ledger.commit(with_empty_signers(Transaction::new())).await {
+            Err(error) if !is_conflict(&error) => Err(error.into()),
+            _ => Self::open(ledger).await,
+        }
+    }
+
+    /// The log, if the ledger had one when this was opened.
+    pub const fn log(&self) -> Option<&Log> {
+        self.log.as_ref()
+    }
+
     /// The current rules and untrusts. Verdicts depend on them, so the read has an [age limit](Ledger::for_verdicts).
     pub async fn signers(&self) -> Result<Signers, Error> {
         Ok(StoredSigners::read(&self.ledger.for_verdicts()).await?.signers)
@@ -34,16 +69,55 @@ impl Log {
         loop {
             let StoredSigners { mut signers, revision } = StoredSigners::read(&self.ledger).await?;
             change(&mut signers)?;
-            let transaction = Transaction::new()
-                .put_reserved(layout::SIGNERS, json::encode(&signers), PutOptions::new())
-                .seal(layout::SIGNERS)
-                .precondition(Precondition::at_revision(layout::SIGNERS, revision));
-            match self.ledger.commit(transaction).await {
+            match self.ledger.commit(with_signers(Transaction::new(), &signers, revision)).await {
                 Ok(_) => return Ok(signers),
                 Err(error) if is_conflict(&error) => {}
                 Err(error) => return Err(error.into()),
             }
         }
+    }
+}
+
+/// Whether the key of the signers was ever written.
+pub(super) async fn has_signers(ledger: &Ledger) -> Result<bool, Error> {
+    match ledger.get(layout::SIGNERS, ReadOptions::new()).await {
+        Err(quorate_client::Error::NotFound { .. }) => Ok(false),
+        read => Ok(read?.written.is_some()),
+    }
+}
+
+/// Creates a ledger unless it exists.
+pub(super) async fn create_ledger(client: &Client, name: &str) -> Result<Ledger, Error> {
+    let ledger = client.ledger(name);
+    if matches!(ledger.policy().await, Err(quorate_client::Error::NotFound { .. })) {
+        client.create_ledger(name).await?;
+    }
+    Ok(ledger)
+}
+
+pub(super) fn with_empty_signers(transaction: Transaction) -> Transaction {
+    with_signers(transaction, &Signers::default(), 0)
+}
+
+fn with_signers(transaction: Transaction, signers: &Signers, replaced_revision: u64) -> Transaction {
+    transaction
+        .put_reserved(layout::SIGNERS, json::encode(signers), PutOptions::new())
+        .seal(layout::SIGNERS)
+        .precondition(Precondition::at_revision(layout::SIGNERS, replaced_revision))
+}
+
+impl Log {
+    /// See [`SignerRegistry::signers`].
+    pub async fn signers(&self) -> Result<Signers, Error> {
+        SignerRegistry::from(self.clone()).signers().await
+    }
+
+    /// See [`SignerRegistry::change_signers`].
+    pub async fn change_signers(
+        &self,
+        change: impl Fn(&mut Signers) -> Result<(), Error>,
+    ) -> Result<Signers, Error> {
+        SignerRegistry::from(self.clone()).change_signers(change).await
     }
 
     /// Whether the signers are sealed. Those of a log that only earlier releases have written are not.

@@ -6,9 +6,10 @@ use quorate_client::Micros;
 use quorate_signature::PublicKey;
 use rustls_pki_types::pem::PemObject as _;
 use rustls_pki_types::{CertificateDer, UnixTime};
-use x509_parser::asn1_rs::{FromDer as _, Oid, Utf8String, oid};
+use x509_parser::asn1_rs::{Any, FromDer as _, Oid, Utf8String, oid};
 use x509_parser::prelude::{GeneralName, X509Certificate};
 
+use super::pattern::NameKind;
 use crate::error::Error;
 use crate::format::json::Base64;
 
@@ -17,18 +18,29 @@ const WHAT: &str = "certificate";
 const ISSUER: Oid<'static> = oid!(1.3.6.1.4.1.57264.1.8);
 /// The OIDC issuer as raw bytes, which is all that older Fulcio versions write.
 const LEGACY_ISSUER: Oid<'static> = oid!(1.3.6.1.4.1.57264.1.1);
+/// The type of the alternative name that holds a username.
+const USERNAME: Oid<'static> = oid!(1.3.6.1.4.1.57264.1.7);
+const SOURCE_REPOSITORY: Oid<'static> = oid!(1.3.6.1.4.1.57264.1.12);
+const SOURCE_REF: Oid<'static> = oid!(1.3.6.1.4.1.57264.1.14);
+/// Older Fulcio versions name a source only for GitHub, as raw bytes, and the repository as `OWNER/NAME`.
+const GITHUB_REPOSITORY: Oid<'static> = oid!(1.3.6.1.4.1.57264.1.5);
+const GITHUB_REF: Oid<'static> = oid!(1.3.6.1.4.1.57264.1.6);
+const GITHUB_ISSUER: &str = "https://token.actions.githubusercontent.com";
 const CODE_SIGNING: &[u8] = &oid!(raw 1.3.6.1.5.5.7.3.3);
 
 /// A parsed certificate. Its names are only claims unless it [chains](Self::chains_to) to a registered authority.
 #[derive(Debug, Clone)]
 pub(crate) struct Certificate {
     der: CertificateDer<'static>,
-    /// The first email address or URI among its alternative names. Fulcio writes exactly one.
-    pub(crate) identity: Option<String>,
+    /// The first email address or URI among its alternative names, or else its username. Fulcio writes exactly one name.
+    pub(crate) identity: Option<(NameKind, String)>,
     pub(crate) issuer: Option<String>,
+    /// What was built. For a reusable workflow, this is the caller, whereas the identity names the workflow.
+    pub(crate) source_repository: Option<String>,
+    pub(crate) source_ref: Option<String>,
     pub(crate) is_for_code_signing: bool,
-    not_before_secs: u64,
-    not_after_secs: u64,
+    pub(crate) not_before_secs: u64,
+    pub(crate) not_after_secs: u64,
 }
 
 impl Certificate {
@@ -37,16 +49,21 @@ impl Certificate {
         let key =
             PublicKey::from_der(parsed.public_key().raw).map_err(|error| Error::invalid(WHAT, error))?;
         let names = parsed.subject_alternative_name().map_err(|error| Error::invalid(WHAT, error))?;
-        let identity =
-            names.iter().flat_map(|names| &names.value.general_names).find_map(|name| match name {
-                GeneralName::RFC822Name(name) | GeneralName::URI(name) => Some((*name).to_owned()),
-                _ => None,
-            });
+        let identity = names.and_then(|names| identity_in(&names.value.general_names));
         let extension = |oid| parsed.get_extension_unique(&oid).map_err(|error| Error::invalid(WHAT, error));
         let issuer = match extension(ISSUER)? {
-            Some(found) => Utf8String::from_der(found.value).ok().map(|(_, text)| text.string()),
+            Some(found) => der_string(found.value),
             None => extension(LEGACY_ISSUER)?.and_then(|found| String::from_utf8(found.value.into()).ok()),
         };
+        let source = |current, legacy, legacy_prefix: &str| match extension(current).ok()? {
+            Some(found) => der_string(found.value),
+            None if issuer.as_deref() == Some(GITHUB_ISSUER) => {
+                Some(format!("{legacy_prefix}{}", str::from_utf8(extension(legacy).ok()??.value).ok()?))
+            }
+            None => None,
+        };
+        let source_repository = source(SOURCE_REPOSITORY, GITHUB_REPOSITORY, "https://github.com/");
+        let source_ref = source(SOURCE_REF, GITHUB_REF, "");
         let [not_before_secs, not_after_secs] = [parsed.validity().not_before, parsed.validity().not_after]
             .map(|time| time.timestamp().max(0).unsigned_abs());
         let is_for_code_signing =
@@ -56,6 +73,8 @@ impl Certificate {
                 der: der.to_vec().into(),
                 identity,
                 issuer,
+                source_repository,
+                source_ref,
                 is_for_code_signing,
                 not_before_secs,
                 not_after_secs,
@@ -95,6 +114,25 @@ impl Certificate {
             )
             .map(drop)
     }
+}
+
+fn identity_in(names: &[GeneralName<'_>]) -> Option<(NameKind, String)> {
+    let address = names.iter().find_map(|name| match name {
+        GeneralName::RFC822Name(name) => Some((NameKind::Email, (*name).to_owned())),
+        GeneralName::URI(name) => Some((NameKind::Uri, (*name).to_owned())),
+        _ => None,
+    });
+    let username = |name: &GeneralName<'_>| match name {
+        GeneralName::OtherName(kind, tagged) if *kind == USERNAME => {
+            Some((NameKind::Username, der_string(Any::from_der(tagged).ok()?.1.data)?))
+        }
+        _ => None,
+    };
+    address.or_else(|| names.iter().find_map(username))
+}
+
+fn der_string(der: &[u8]) -> Option<String> {
+    Utf8String::from_der(der).ok().map(|(_, text)| text.string())
 }
 
 /// Reads a PEM file with a root certificate and its intermediates.

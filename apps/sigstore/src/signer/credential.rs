@@ -28,7 +28,7 @@ impl SignerId {
         Self(format!("key:{id}"))
     }
 
-    /// An email address or URI, in any letter case and from any issuer, so that no other spelling escapes an untrust.
+    /// An email address, URI or username, in any letter case and from any issuer, so that no other spelling escapes an untrust.
     pub fn identity(name: &str) -> Self {
         Self(format!("identity:{}", name.trim().to_lowercase()))
     }
@@ -56,14 +56,28 @@ impl Credential {
         &self.key
     }
 
-    /// The email address or URI that the certificate states.
+    /// The email address, URI or username that the certificate states.
     pub fn identity(&self) -> Option<&str> {
-        self.certificate.as_ref()?.identity.as_deref()
+        self.certificate.as_ref()?.identity.as_ref().map(|(_, name)| name.as_str())
     }
 
     /// The OIDC issuer that the certificate states.
     pub fn issuer(&self) -> Option<&str> {
         self.certificate.as_ref()?.issuer.as_deref()
+    }
+
+    /// The repository that the certificate states as the source of the build.
+    pub fn source_repository(&self) -> Option<&str> {
+        self.certificate.as_ref()?.source_repository.as_deref()
+    }
+
+    /// The git ref that the certificate states as the source of the build.
+    pub fn source_ref(&self) -> Option<&str> {
+        self.certificate.as_ref()?.source_ref.as_deref()
+    }
+
+    pub(crate) fn is(&self, signer: &SignerId) -> bool {
+        self.ids().any(|id| id == *signer)
     }
 
     pub(crate) fn ids(&self) -> impl Iterator<Item = SignerId> {

@@ -2,5 +2,9 @@
 
 pub(crate) mod certificate;
 pub(crate) mod credential;
+pub(crate) mod outside;
+pub(crate) mod pattern;
 pub(crate) mod registry;
 pub(crate) mod report;
+pub(crate) mod roots;
+pub(crate) mod rule;

@@ -8,21 +8,20 @@ use std::fmt;
 use std::time::Duration;
 
 use quorate_client::Micros;
-use quorate_core::hash::sha256;
-use quorate_signature::PublicKey;
 use quorate_time::clock::now;
 use quorate_time::rfc3339;
 use serde::{Deserialize, Serialize};
 
-use super::certificate::read_authorities;
 use super::credential::{Credential, SignerId};
+use super::roots::{RootSummary, Roots};
+use super::rule::{Matching, RootId, Rule};
 use crate::error::Error;
-use crate::format::json::Base64;
+use crate::trust::root::TrustedRoot;
 
 /// How far a gateway's clock may differ from that of the certificate authority.
 const SUBMISSION_SKEW: Duration = Duration::from_secs(60);
 /// The same for the ledger's time of an entry. It is wider, so that an entry that was just admitted also verifies.
-const VERIFICATION_SKEW: Duration = Duration::from_secs(300);
+pub(super) const VERIFICATION_SKEW: Duration = Duration::from_secs(300);
 /// Separates the name from the number in the label of a rule.
 const SEPARATOR: char = '#';
 
@@ -33,17 +32,8 @@ pub struct Signers {
     rules: BTreeMap<String, Rule>,
     /// The ledger time, in microseconds, from which each signer's entries are untrusted.
     untrusted: BTreeMap<SignerId, u64>,
-}
-
-/// Admits one key, or the certificates of an authority whose identity matches a pattern.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Rule(Kind);
-
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase", deny_unknown_fields)]
-enum Kind {
-    Key(Base64),
-    Identity { pattern: String, issuer: String, authorities: Vec<Base64> },
+    #[serde(default, skip_serializing_if = "Roots::is_empty")]
+    pub(super) roots: Roots,
 }
 
 /// The status of a signature's signer.
@@ -55,64 +45,6 @@ pub enum Standing {
     Unregistered(Option<String>),
     /// It is untrusted from this time on; zero covers all its signatures.
     Untrusted(Micros),
-}
-
-impl Rule {
-    /// Admits signatures that name this key directly.
-    pub fn key(key: &PublicKey) -> Self {
-        Self(Kind::Key(Base64(key.der().into())))
-    }
-
-    /// Admits certificates from the authorities in a PEM file. In `pattern`, `*` matches any text.
-    pub fn identity(pattern: &str, issuer: &str, chain_pem: &[u8]) -> Result<Self, Error> {
-        if pattern.is_empty() || issuer.is_empty() {
-            return Err(Error::invalid("identity", "neither the pattern nor the issuer may be empty"));
-        }
-        Ok(Self(Kind::Identity {
-            pattern: pattern.into(),
-            issuer: issuer.into(),
-            authorities: read_authorities(chain_pem)?,
-        }))
-    }
-
-    /// The key that it admits, unless it is a rule for certificates.
-    pub fn public_key(&self) -> Option<PublicKey> {
-        match &self.0 {
-            Kind::Key(der) => PublicKey::from_der(&der.0).ok(),
-            Kind::Identity { .. } => None,
-        }
-    }
-
-    /// The certificates (DER) of its authorities. A rule for a key has none.
-    pub fn authorities(&self) -> Vec<&[u8]> {
-        match &self.0 {
-            Kind::Key(_) => Vec::new(),
-            Kind::Identity { authorities, .. } => authorities.iter().map(|der| der.0.as_slice()).collect(),
-        }
-    }
-
-    fn admits(&self, credential: &Credential, time: Micros, skew: Duration) -> Result<bool, webpki::Error> {
-        match (&self.0, &credential.certificate) {
-            // Not within a certificate: anyone can wrap a registered key in one that names another identity.
-            (Kind::Key(der), None) => Ok(der.0 == credential.key().der()),
-            (Kind::Identity { pattern, issuer, authorities }, Some(certificate))
-                if credential.issuer() == Some(issuer)
-                    && credential.identity().is_some_and(|it| matches_wildcard(pattern, it)) =>
-            {
-                certificate.chains_to(authorities, time, skew).map(|()| certificate.is_for_code_signing)
-            }
-            _ => Ok(false),
-        }
-    }
-}
-
-/// Whether a pattern matches the whole text. In the pattern, `*` matches any text and no other character is special.
-pub fn matches_wildcard(pattern: &str, text: &str) -> bool {
-    let mut escaped = pattern.split('*').map(glob::Pattern::escape).collect::<Vec<_>>().join("*");
-    while escaped.contains("**") {
-        escaped = escaped.replace("**", "*");
-    }
-    glob::Pattern::new(&escaped).is_ok_and(|pattern| pattern.matches(text))
 }
 
 impl Signers {
@@ -136,6 +68,21 @@ impl Signers {
         self.untrusted.iter().map(|(signer, since)| (signer, Micros::new(*since)))
     }
 
+    /// The trusted roots that rules refer to.
+    pub fn roots(&self) -> Vec<RootSummary> {
+        self.roots.summaries()
+    }
+
+    /// Stores the documents of a trusted root for a rule that is about to be added, unless the same ones are stored already.
+    pub fn add_root(&mut self, documents: &[TrustedRoot]) -> Result<RootId, Error> {
+        self.roots.add(documents)
+    }
+
+    /// Replaces a trusted root for all rules that refer to it.
+    pub fn update_root(&mut self, root: RootId, documents: &[TrustedRoot]) -> Result<(), Error> {
+        self.roots.replace(root, documents)
+    }
+
     /// Registers a signer with its first rule. It never replaces a different rule, and never lifts an untrust.
     pub fn allow(&mut self, name: &str, rule: &Rule) -> Result<(), Error> {
         if !(1..=64).contains(&name.len())
@@ -145,9 +92,15 @@ impl Signers {
         }
         let existing = self.rules_of(name);
         if !existing.is_empty() && !existing.contains(&rule) {
+            let update = match existing.iter().find_map(|rule| rule.root()) {
+                Some(root) => {
+                    format!("`quorate sigstore update-root FILE --root {root}` updates its trusted root, ")
+                }
+                None => String::new(),
+            };
             let problem = format!(
                 "{name} is in use; `quorate sigstore rotate {name}` gives that signer another key or identity, \
-                 and a different signer needs a different name"
+                 {update}and a different signer needs a different name"
             );
             return Err(Error::invalid("signer name", problem));
         }
@@ -164,11 +117,20 @@ impl Signers {
         self.add(name, rule)
     }
 
+    /// Like [`Self::rotate`], but removes the signer's other rules, so that what only they admitted no longer counts.
+    pub fn replace(&mut self, name: &str, rule: &Rule) -> Result<(), Error> {
+        self.rotate(name, rule)?;
+        self.rules.retain(|label, _| name_in(label) != name);
+        self.rules.insert(name.to_owned(), rule.clone());
+        self.drop_unused_roots();
+        Ok(())
+    }
+
     fn add(&mut self, name: &str, rule: &Rule) -> Result<(), Error> {
-        let signer = match &rule.0 {
-            Kind::Key(der) => SignerId::key(sha256(&[&der.0])),
-            Kind::Identity { pattern, .. } => SignerId::identity(pattern),
-        };
+        if let Some(root) = rule.root() {
+            self.roots.require(root)?;
+        }
+        let signer = rule.signer();
         if self.untrusted.contains_key(&signer) {
             return Err(Error::invalid(
                 "signer",
@@ -194,7 +156,12 @@ impl Signers {
             return Err(Error::invalid("signer name", format!("{name} is not registered")));
         }
         self.rules.retain(|label, _| name_in(label) != name);
+        self.drop_unused_roots();
         Ok(())
+    }
+
+    fn drop_unused_roots(&mut self) {
+        self.roots.retain(&self.rules.values().filter_map(Rule::root).collect());
     }
 
     /// Untrusts the entries of a signer from a time on. Repeating this can only move that time back.
@@ -218,7 +185,8 @@ impl Signers {
             .ok_or_else(|| Error::invalid("signer", format!("{signer} is not untrusted")))
     }
 
-    /// Repeats the untrusts and removals in a sequence of earlier revisions, but nothing that admits a signer. Describes each change.
+    /// Repeats the untrusts and removals in a sequence of earlier revisions, but nothing that admits a signer, and withdraws the
+    /// trusted roots that they replaced. Describes each change.
     pub fn restrict_as(&mut self, revisions: &[Self]) -> Vec<String> {
         let mut changes = Vec::new();
         for (before, after) in revisions.iter().zip(revisions.iter().skip(1)) {
@@ -236,35 +204,56 @@ impl Signers {
                 let removed = self.rules.extract_if(.., |label, own| name_in(label) == name && own == rule);
                 changes.extend(removed.map(|_| format!("remove {rule} from the Sigstore signer {name}")));
             }
+            self.drop_unused_roots();
+            for root in self.roots.withdraw_replaced(&before.roots, &after.roots) {
+                changes.push(format!(
+                    "withdraw trusted root {root} until you repeat `quorate sigstore update-root FILE --root {root}`"
+                ));
+            }
         }
         changes
     }
 
-    /// The status of a signature that the ledger recorded at `time`.
+    /// The status of a signature that the ledger recorded at `time`, under the rules without a trusted root.
     pub fn standing(&self, credential: &Credential, time: Micros) -> Standing {
+        self.standing_with(credential, time, Matching::Strict)
+    }
+
+    /// The same for the auditor, for whom an entry that a gateway of an earlier release admitted is not damage.
+    pub(crate) fn standing_on_admission(&self, credential: &Credential, time: Micros) -> Standing {
+        self.standing_with(credential, time, Matching::Plain)
+    }
+
+    fn standing_with(&self, credential: &Credential, time: Micros, matching: Matching) -> Standing {
         match self.untrusted_since(credential) {
             Some(since) if since <= time => Standing::Untrusted(since),
-            _ => self.registration(credential, time, VERIFICATION_SKEW),
+            _ => self.registration(credential, time, VERIFICATION_SKEW, matching),
         }
     }
 
     /// Decides whether the log accepts a new entry. An untrusted signer is refused whatever the clock says.
     pub(crate) fn admit(&self, credential: &Credential, now: Micros) -> Result<(), Error> {
-        let registration = || self.registration(credential, now, SUBMISSION_SKEW);
+        let registration = || self.registration(credential, now, SUBMISSION_SKEW, Matching::Strict);
         match self.untrusted_since(credential).map_or_else(registration, Standing::Untrusted) {
             Standing::Registered(_) => Ok(()),
             refused => Err(Error::SignerRefused(format!("the signer, {credential}, is {refused}"))),
         }
     }
 
-    fn untrusted_since(&self, credential: &Credential) -> Option<Micros> {
+    pub(super) fn untrusted_since(&self, credential: &Credential) -> Option<Micros> {
         credential.ids().filter_map(|id| self.untrusted.get(&id).copied()).min().map(Micros::new)
     }
 
-    fn registration(&self, credential: &Credential, time: Micros, skew: Duration) -> Standing {
+    fn registration(
+        &self,
+        credential: &Credential,
+        time: Micros,
+        skew: Duration,
+        matching: Matching,
+    ) -> Standing {
         let (mut names, mut problem) = (Vec::new(), None);
         for (name, rule) in self.registrations() {
-            match rule.admits(credential, time, skew) {
+            match rule.admits(credential, time, skew, matching) {
                 Ok(admits) => names.extend(admits.then(|| name.to_owned())),
                 Err(error) => problem = Some(format!("its certificate is not valid for {name}: {error}")),
             }
@@ -303,15 +292,6 @@ impl fmt::Display for Standing {
             Self::Unregistered(Some(problem)) => write!(f, "not registered ({problem})"),
             Self::Untrusted(since) if since.get() == 0 => f.write_str("untrusted"),
             Self::Untrusted(since) => write!(f, "untrusted since {}", rfc3339(*since)),
-        }
-    }
-}
-
-impl fmt::Display for Rule {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.0 {
-            Kind::Key(der) => SignerId::key(sha256(&[&der.0])).fmt(f),
-            Kind::Identity { pattern, issuer, .. } => write!(f, "identity:{pattern} (issuer {issuer})"),
         }
     }
 }

@@ -54,6 +54,8 @@ impl Serialize for Signer {
             "key_id": self.credential.key().id().to_string(),
             "identity": self.credential.identity(),
             "issuer": self.credential.issuer(),
+            "source_repository": self.credential.source_repository(),
+            "source_ref": self.credential.source_ref(),
             "status": self.standing.word(),
             "names": self.standing.names(),
         })

@@ -3,8 +3,14 @@
 #![expect(clippy::disallowed_methods, reason = "tests write keys as other clients would")]
 
 mod attestations;
+mod forms;
+mod instance;
+mod identities;
 mod log;
+mod outside_signers;
 mod repeats;
 mod signers;
 mod successors;
 mod support;
+mod trusted_roots;
+mod vendor;

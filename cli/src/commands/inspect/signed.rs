@@ -6,7 +6,7 @@ use std::path::Path;
 use quorate_client::Micros;
 use quorate_client::files::{create_directory, write_atomically};
 use quorate_notary::Inspection;
-use quorate_sigstore::{Attestations, Error, LoggedEntry, Search};
+use quorate_sigstore::{Attestations, Error, LoggedEntry, Search, SignerRegistry};
 use serde::Serialize;
 
 use crate::args::LogArgs;
@@ -36,14 +36,14 @@ impl Signed {
         let (mut found, digests) = (Self::default(), inspection.digests());
         let (mut listed, mut no_log) = (Vec::new(), None);
         if session.verify && !digests.is_empty() {
-            let log =
+            let registry =
                 log.open_if_readable(&session.client).await?.map_err(|reason| no_log = Some(reason)).ok();
             let lookup = async {
                 for search in digests.iter().filter_map(|digest| Search::digest(digest)) {
-                    let Some(log) = &log else { break };
+                    let Some(log) = registry.as_ref().and_then(SignerRegistry::log) else { break };
                     found.signatures.extend(log.search(&search, times.clone()).await?);
                 }
-                Attestations::open(session.ledger.clone(), log).await?.list(&digests).await
+                Attestations::with_registry(session.ledger.clone(), registry).await?.list(&digests).await
             };
             match lookup.await {
                 // The artifact's records are still worth showing.

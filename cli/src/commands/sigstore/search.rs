@@ -46,7 +46,7 @@ struct Document<'a> {
 pub(super) async fn run(log: &Log, args: &Args, output: Output) -> Result<Exit, CliError> {
     let times = args.times.range()?;
     let entries = match &args.artifact {
-        None => log.search(&Search::Signer(args.signer.resolve(log).await?), times).await?,
+        None => log.search(&Search::Signer(args.signer.resolve(&log.clone().into()).await?), times).await?,
         Some(name) => match name
             .to_string_lossy()
             .rsplit(':')
@@ -60,18 +60,16 @@ pub(super) async fn run(log: &Log, args: &Args, output: Output) -> Result<Exit, 
             }
         },
     };
-    show_entries(&entries, output)?;
+    output.result("sigstore_entries", &Document { entries: &entries }, |_| describe_entries(&entries))?;
     Ok(if entries.is_empty() { Exit::NotFound } else { Exit::Done })
 }
 
-pub(super) fn show_entries(entries: &[LoggedEntry], output: Output) -> Result<Exit, CliError> {
-    output.result("sigstore_entries", &Document { entries }, |_| {
-        format!(
-            "{}{}; the list is proven complete\n",
-            sigstore::entries(entries),
-            text::count(entries.len(), "signature")
-        )
-    })
+pub(super) fn describe_entries(entries: &[LoggedEntry]) -> String {
+    format!(
+        "{}{}; the list is proven complete\n",
+        sigstore::entries(entries),
+        text::count(entries.len(), "signature")
+    )
 }
 
 pub(super) async fn check(log: &Log, args: &CheckArgs, output: Output) -> Result<Exit, CliError> {

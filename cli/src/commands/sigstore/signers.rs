@@ -1,23 +1,37 @@
-//! The subcommands of `quorate sigstore` that register and untrust signers.
+//! The subcommands of `quorate sigstore` that register signers and their trusted roots.
 
+use std::cell::Cell;
 use std::path::PathBuf;
 
-use quorate_client::Micros;
-use quorate_sigstore::{Log, Rule, Search, SignerId, Signers, Standing, read_public_key};
+use quorate_sigstore::{
+    Error, PublicKey, RootId, RootSummary, Rule, SignerRegistry, Signers, Standing, TrustedRoot,
+    read_public_key,
+};
 use serde_json::json;
 
-use super::search::show_entries;
-use crate::args::{SignerArgs, parse_since, read_file};
+use crate::args::{LogArgs, SignerArgs, read_file};
 use crate::error::{CliError, Exit};
 use crate::output::{Output, Table, time};
+use crate::session::Session;
 
-/// Register a key, or certificate identities, that may submit entries
+/// Register a key or certificate identities, for the log or for bundles of another Sigstore instance
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
+Without --trusted-root, the signer may submit entries to the log. With it, the signer's bundles count
+if that root proves them; such a signer cannot submit entries, and needs no log.
+
+The identity of a CI job names its workflow, which other repositories may be able to call. Use
+--source-repository and --source-ref to say what it must have built.
+
 Examples:
   quorate sigstore allow release --key cosign.pub
   quorate sigstore allow ci --ca fulcio.pem --issuer https://gitlab.example.org \\
-      --identity 'https://gitlab.example.org/platform/*@refs/heads/main'")]
+      --identity 'https://gitlab.example.org/platform/*' \\
+      --source-repository 'https://gitlab.example.org/platform/*' --source-ref refs/heads/main
+  quorate sigstore allow vendor --trusted-root trusted_root.json \\
+      --issuer https://token.actions.githubusercontent.com \\
+      --identity 'https://github.com/vendor/tool/.github/workflows/release.yml@refs/tags/*' \\
+      --source-repository https://github.com/vendor/tool")]
 pub(super) struct AllowArgs {
     /// A name for the signer
     name: String,
@@ -39,16 +53,42 @@ pub(super) struct RotateArgs {
 
     #[command(flatten)]
     rule: RuleArgs,
+
+    /// Remove the signer's other rules, for example to narrow one; signatures that only they admitted no longer count
+    #[arg(long)]
+    replace: bool,
+}
+
+/// Replace a trusted root for all signers that use it, after its Sigstore instance has changed its keys
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Stored bundles are verified against the new root from then on, so it must still list the earlier keys
+that they need.
+
+  gh attestation trusted-root | quorate sigstore update-root -")]
+pub(super) struct UpdateRootArgs {
+    /// A trusted_root.json, or JSON Lines of several; - for stdin
+    file: PathBuf,
+
+    /// The number that `quorate sigstore signers` shows for the root [default: the only one]
+    #[arg(long, value_name = "NUMBER")]
+    root: Option<u32>,
 }
 
 #[derive(Debug, clap::Args)]
+#[command(group = clap::ArgGroup::new("authority").args(["ca", "trusted_root"]))]
 struct RuleArgs {
     /// Public key (PEM)
-    #[arg(long, value_name = "FILE", required_unless_present = "identity", conflicts_with_all = ["identity", "issuer", "ca"])]
+    #[arg(
+        long,
+        value_name = "FILE",
+        required_unless_present = "identity",
+        conflicts_with_all = ["identity", "issuer", "ca", "source_repository", "source_ref"]
+    )]
     key: Option<PathBuf>,
 
-    /// Email address or URI in the certificate; * matches any text
-    #[arg(long, value_name = "PATTERN", requires_all = ["issuer", "ca"])]
+    /// Email address, URI or USER!DOMAIN in the certificate; * matches any text, but a workflow and its ref are matched separately
+    #[arg(long, value_name = "PATTERN", requires_all = ["issuer", "authority"])]
     identity: Option<String>,
 
     /// OIDC issuer in the certificate
@@ -58,85 +98,165 @@ struct RuleArgs {
     /// Root and intermediate certificates of the certificate authority (PEM)
     #[arg(long, value_name = "FILE")]
     ca: Option<PathBuf>,
+
+    /// The trusted_root.json of the Sigstore instance that the signer uses, or JSON Lines of several; - for stdin
+    #[arg(long, value_name = "FILE")]
+    trusted_root: Option<PathBuf>,
+
+    /// Require that the certificate names this source repository, such as https://github.com/org/app; * matches any text
+    #[arg(long, value_name = "PATTERN")]
+    source_repository: Option<String>,
+
+    /// Require that the certificate names this source ref, such as refs/heads/main; * matches any text
+    #[arg(long, value_name = "PATTERN")]
+    source_ref: Option<String>,
 }
 
-/// Untrust a key or identity, and list the entries that this affects
-#[derive(Debug, clap::Args)]
-#[command(after_help = "\
-The log refuses new entries from the signer, and `quorate authenticate --bundle` rejects the listed
-ones. cosign itself still accepts them. To retire a key and keep its signatures, use --since 0s.")]
-pub(super) struct UntrustArgs {
-    #[command(flatten)]
-    signer: SignerArgs,
-
-    /// Keep trusting entries logged before this time: 2026-12-01, 2026-12-01T09:30:00+01:00, or 7d for seven days ago
-    #[arg(long, value_name = "TIME", value_parser = parse_since)]
-    since: Option<Micros>,
+/// The options of a rule, with the contents of their files.
+enum Draft<'a> {
+    Local(Rule),
+    OutsideKey(PublicKey, Vec<TrustedRoot>),
+    OutsideIdentity { pattern: &'a str, issuer: &'a str, root: Vec<TrustedRoot> },
 }
 
 impl RuleArgs {
-    fn read(&self) -> Result<Rule, CliError> {
-        match self {
-            Self { key: Some(key), .. } => Ok(Rule::key(&read_file(key, |file| read_public_key(&file))?)),
-            Self { identity: Some(pattern), issuer: Some(issuer), ca: Some(ca), .. } => {
-                read_file(ca, |chain| Rule::identity(pattern, issuer, &chain))
+    fn read(&self) -> Result<Draft<'_>, CliError> {
+        let root = self.trusted_root.as_ref().map(|path| read_file(path, |it| TrustedRoot::parse_all(&it)));
+        let key = self.key.as_ref().map(|path| read_file(path, |file| read_public_key(&file)));
+        let identity = self.identity.as_deref().zip(self.issuer.as_deref());
+        Ok(match (key.transpose()?, identity, root.transpose()?, &self.ca) {
+            (Some(key), _, None, _) => Draft::Local(Rule::key(&key)),
+            (Some(key), _, Some(root), _) => Draft::OutsideKey(key, root),
+            (_, Some((pattern, issuer)), Some(root), _) => Draft::OutsideIdentity { pattern, issuer, root },
+            (_, Some((pattern, issuer)), _, Some(ca)) => {
+                Draft::Local(read_file(ca, |chain| Rule::identity(pattern, issuer, &chain))?)
             }
-            _ => unreachable!("clap requires one of the two forms"),
-        }
+            _ => unreachable!("clap requires one of these forms"),
+        })
+    }
+
+    /// Builds the rule, and stores its trusted root in `signers`.
+    fn build(&self, draft: &Draft<'_>, signers: &mut Signers) -> Result<Rule, Error> {
+        let rule = match draft {
+            Draft::Local(rule) => rule.clone(),
+            Draft::OutsideKey(key, root) => Rule::outside_key(key, signers.add_root(root)?),
+            Draft::OutsideIdentity { pattern, issuer, root } => {
+                Rule::outside_identity(pattern, issuer, signers.add_root(root)?)?
+            }
+        };
+        rule.with_source(self.source_repository.as_deref(), self.source_ref.as_deref())
     }
 }
 
-pub(super) async fn allow(log: &Log, args: &AllowArgs, output: Output) -> Result<Exit, CliError> {
-    let rule = args.rule.read()?;
-    show(&log.change_signers(|signers| signers.allow(&args.name, &rule)).await?, output)
+pub(super) async fn allow(session: &Session, log: &LogArgs, args: &AllowArgs) -> Result<Exit, CliError> {
+    let draft = args.rule.read()?;
+    let change = |signers: &mut Signers| {
+        let rule = args.rule.build(&draft, signers)?;
+        signers.allow(&args.name, &rule)
+    };
+    let registry = match log.registry(&session.client).await {
+        Err(Error::NoLog(ledger)) if args.rule.trusted_root.is_some() => {
+            // An invalid rule must not leave a new ledger behind.
+            change(&mut Signers::default())?;
+            let created = SignerRegistry::create(&session.client, &ledger).await?;
+            session
+                .output
+                .hint(&format!("signers are stored in ledger {ledger}; gates need the role reader there"));
+            created
+        }
+        opened => opened?,
+    };
+    apply(&registry, change, session.output).await
 }
 
-pub(super) async fn rotate(log: &Log, args: &RotateArgs, output: Output) -> Result<Exit, CliError> {
-    let rule = args.rule.read()?;
-    let exit = show(&log.change_signers(|signers| signers.rotate(&args.name, &rule)).await?, output)?;
-    output.hint("earlier keys can still sign; `quorate sigstore untrust --key FILE --since 0s` retires one");
+pub(super) async fn rotate(
+    registry: &SignerRegistry,
+    args: &RotateArgs,
+    output: Output,
+) -> Result<Exit, CliError> {
+    let draft = args.rule.read()?;
+    let change = |signers: &mut Signers| {
+        let rule = args.rule.build(&draft, signers)?;
+        if args.replace { signers.replace(&args.name, &rule) } else { signers.rotate(&args.name, &rule) }
+    };
+    let exit = apply(registry, change, output).await?;
+    if !args.replace {
+        output.hint(
+            "earlier keys can still sign; `quorate sigstore untrust --key FILE --since 0s` retires one",
+        );
+    }
     Ok(exit)
 }
 
-pub(super) async fn untrust(log: &Log, args: &UntrustArgs, output: Output) -> Result<Exit, CliError> {
-    let signer = args.signer.resolve(log).await?;
-    let signers =
-        log.change_signers(|signers| signers.untrust(&signer, args.since.unwrap_or_default())).await?;
-    let names: Vec<&str> = signers
-        .registrations()
-        .filter(|(_, rule)| key_of(rule).as_ref() == Some(&signer))
-        .map(|(name, _)| name)
-        .collect();
-    for name in &names {
-        warn_of_remaining_keys(&signers, name, output);
-    }
-    if names.is_empty() && log.search_page(&Search::Signer(signer.clone()), u64::MAX, 1).await?.is_empty() {
-        output.warn("this signer has no entry in the log and is not a registered key: check that you named the right one");
-    }
-    // An earlier untrust may reach further back.
-    let since =
-        signers.untrusted().find(|(id, _)| **id == signer).map(|(_, since)| since).unwrap_or_default();
-    output.hint(&format!("{signer} is {}", Standing::Untrusted(since)));
-    show_entries(&log.search(&Search::Signer(signer), since..Micros::new(u64::MAX)).await?, output)
+pub(super) async fn update_root(
+    registry: &SignerRegistry,
+    args: &UpdateRootArgs,
+    output: Output,
+) -> Result<Exit, CliError> {
+    let documents = read_file(&args.file, |file| TrustedRoot::parse_all(&file))?;
+    let root = match (args.root, registry.signers().await?.roots().as_slice()) {
+        (Some(number), _) => RootId(number),
+        (None, [only]) => only.root,
+        (None, []) => {
+            let next = "`quorate sigstore allow --trusted-root` registers a signer with one";
+            return Err(CliError::usage("no signer has a trusted root", next));
+        }
+        (None, _) => {
+            let next = "choose one with --root; `quorate sigstore signers` lists them";
+            return Err(CliError::usage("there are several trusted roots", next));
+        }
+    };
+    apply(registry, |signers| signers.update_root(root, &documents), output).await
 }
 
-fn key_of(rule: &Rule) -> Option<SignerId> {
-    rule.public_key().map(|key| SignerId::key(key.id()))
+pub(super) async fn retrust(
+    registry: &SignerRegistry,
+    args: &SignerArgs,
+    output: Output,
+) -> Result<Exit, CliError> {
+    let signer = args.resolve(registry).await?;
+    show(&registry.change_signers(|signers| signers.retrust(&signer)).await?, output)
 }
 
-/// An untrust covers one key, which is not enough if the signer itself is compromised.
-fn warn_of_remaining_keys(signers: &Signers, name: &str, output: Output) {
-    for rule in signers.rules_of(name) {
-        let key = key_of(rule);
-        if !signers.untrusted().any(|(id, _)| Some(id) == key.as_ref()) {
-            output.warn(&format!("{name} can still sign with {rule}"));
+/// Commits a change, shows the result, and warns of the consequences that its author may not expect.
+async fn apply(
+    registry: &SignerRegistry,
+    change: impl Fn(&mut Signers) -> Result<(), Error>,
+    output: Output,
+) -> Result<Exit, CliError> {
+    let replaced = Cell::new(Signers::default());
+    let record_and_change = |signers: &mut Signers| {
+        replaced.set(signers.clone());
+        change(signers)
+    };
+    let after = registry.change_signers(record_and_change).await?;
+    let before = replaced.into_inner();
+    let exit = show(&after, output)?;
+    if after == before {
+        output.hint("nothing has changed");
+    }
+    let is_restricted = |signers: &Signers| signers.rules().values().any(Rule::is_restricted);
+    if is_restricted(&after) && !is_restricted(&before) {
+        output.warn(
+            "earlier releases cannot read signers once one has a trusted root or a source: upgrade every gate, gateway, auditor \
+             and client that uses them, or remove this signer",
+        );
+    }
+    if after.roots().len() > before.roots().len() && !before.roots().is_empty() {
+        output.hint("this trusted root differs from the stored ones; `quorate sigstore update-root` updates each separately");
+    }
+    let is_new = |name: &str, rule: &Rule| !before.rules_of(name).contains(&rule);
+    for (strict_name, strict) in after.registrations() {
+        for (name, loose) in after.registrations().filter(|(_, rule)| rule.is_looser_than(strict)) {
+            if is_new(strict_name, strict) || is_new(name, loose) {
+                output.warn(&format!(
+                    "{name} admits {loose} without the source that {strict_name} requires, which is enough for a policy that lists \
+                     {name} or the identity; `quorate sigstore rotate {name} --replace` replaces its rules"
+                ));
+            }
         }
     }
-}
-
-pub(super) async fn retrust(log: &Log, args: &SignerArgs, output: Output) -> Result<Exit, CliError> {
-    let signer = args.resolve(log).await?;
-    show(&log.change_signers(|signers| signers.retrust(&signer)).await?, output)
+    Ok(exit)
 }
 
 pub(super) fn show(signers: &Signers, output: Output) -> Result<Exit, CliError> {
@@ -145,17 +265,37 @@ pub(super) fn show(signers: &Signers, output: Output) -> Result<Exit, CliError> 
     }
     let registered: Vec<_> = signers
         .registrations()
-        .map(|(name, rule)| json!({"name": name, "signer": rule.to_string()}))
+        .map(|(name, rule)| json!({"name": name, "signer": rule.to_string(), "root": rule.root()}))
         .collect();
     let untrusted: Vec<_> =
         signers.untrusted().map(|(id, since)| json!({"signer": id, "since": time::rfc3339(since)})).collect();
-    output.result("sigstore_signers", &json!({"registered": registered, "untrusted": untrusted}), |_| {
-        let mut table = Table::new(["NAME", "SIGNER"]);
-        signers.registrations().for_each(|(name, rule)| table.row([name, &rule.to_string()]));
-        let mut untrusted = Table::new(["UNTRUSTED SIGNER", "STATUS"]);
-        signers.untrusted().for_each(|(id, since)| {
-            untrusted.row([&id.to_string(), &Standing::Untrusted(since).to_string()])
-        });
-        if signers.untrusted().next().is_some() { format!("{table}\n{untrusted}") } else { table.to_string() }
-    })
+    let roots = signers.roots();
+    let document = json!({"registered": registered, "untrusted": untrusted, "roots": roots});
+    output.result("sigstore_signers", &document, |_| describe(signers, &roots))
+}
+
+fn describe(signers: &Signers, roots: &[RootSummary]) -> String {
+    let mut table = Table::new(["NAME", "SIGNER"]);
+    signers.registrations().for_each(|(name, rule)| table.row([name, &rule.to_string()]));
+    let mut text = table.to_string();
+    if !roots.is_empty() {
+        let mut table = Table::new(["TRUSTED ROOT", "SERVICES"]);
+        for root in roots {
+            let services = if root.withdrawn {
+                "none: it was withdrawn after a restore, and needs `quorate sigstore update-root`".to_owned()
+            } else {
+                Vec::from_iter(root.services.iter().cloned()).join(", ")
+            };
+            table.row([&root.root.to_string(), &services]);
+        }
+        text += &format!("\n{table}");
+    }
+    if signers.untrusted().next().is_some() {
+        let mut table = Table::new(["UNTRUSTED SIGNER", "STATUS"]);
+        for (id, since) in signers.untrusted() {
+            table.row([&id.to_string(), &Standing::Untrusted(since).to_string()]);
+        }
+        text += &format!("\n{table}");
+    }
+    text
 }
