@@ -7,6 +7,7 @@ mod forms;
 mod instance;
 mod identities;
 mod log;
+mod outside_gates;
 mod outside_signers;
 mod repeats;
 mod signers;

@@ -13,14 +13,14 @@ use serde_json::{Value, json};
 use crate::support::{self, ALL_TIMES, Fixture, parse_bundle, replay};
 use crate::vendor::{DAY, ISSUER, Signature, Vendor, WORKFLOW, document, now_secs};
 
-const PROVENANCE: &str = "https://slsa.dev/provenance/v1";
+pub(crate) const PROVENANCE: &str = "https://slsa.dev/provenance/v1";
 const REGISTERED: &str = "registered as vendor";
 
 /// A cluster without a log, in which [`WORKFLOW`] is registered as `vendor`.
-struct Consumer {
-    cluster: MemoryCluster,
-    registry: SignerRegistry,
-    vendor: Vendor,
+pub(crate) struct Consumer {
+    pub(crate) cluster: MemoryCluster,
+    pub(crate) registry: SignerRegistry,
+    pub(crate) vendor: Vendor,
 }
 
 fn digest(name: &str) -> String {
@@ -37,7 +37,7 @@ fn allow(signers: &mut Signers, name: &str, vendor: &Vendor, pattern: &str) {
 }
 
 impl Consumer {
-    async fn new() -> Self {
+    pub(crate) async fn new() -> Self {
         let cluster = MemoryCluster::new();
         let registry = SignerRegistry::create(&cluster.client(), Log::DEFAULT_LEDGER).await.unwrap();
         let consumer = Self { cluster, registry, vendor: Vendor::new() };
@@ -61,7 +61,7 @@ impl Consumer {
         Attestations::with_registry(self.cluster.ledger().await, Some(self.registry.clone())).await.unwrap()
     }
 
-    async fn store(&self, bundle: &Value) {
+    pub(crate) async fn store(&self, bundle: &Value) {
         let store = self.attestations().await;
         store.store(&store.verify(document(bundle), &[]).await.unwrap()).await.unwrap();
     }
