@@ -133,7 +133,9 @@ def test_break_glass_stops_an_untrust_that_the_last_node_proves(work):
     work.write("gate.toml", b'mode = "enforce"')
     work.sh("echo 1 > revoked; echo 2 > unknown; quorate notarize revoked; quorate untrust revoked")
     last, *others = work.cluster.dev["nodes"]
-    eventually(lambda: work.run(f"quorate authenticate revoked {work.connection(last['endpoint'])}", None).returncode == 4)
+    eventually(
+        lambda: work.run(f"quorate authenticate revoked {work.connection(last['endpoint'])}", None).returncode == 4
+    )
     for node in others:
         os.kill(node["pid"], signal.SIGSTOP)
     try:

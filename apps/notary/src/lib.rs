@@ -58,7 +58,9 @@ pub use shell::shell_word;
 #[cfg(feature = "fuzzing")]
 pub use source::fuzz_repository_metadata;
 #[cfg(feature = "images")]
-pub use source::{Attachment, Attachments, ImagePlace, Layers, PullSecret, Registries, RegistryImage, Unread};
+pub use source::{
+    Attachment, Attachments, ImagePlace, Layers, PullSecret, Registries, RegistryImage, Unread,
+};
 #[cfg(feature = "repositories")]
 pub use source::{Keyring, RepositoryPlace};
 pub use stored_file::StoredFile;

@@ -83,7 +83,9 @@ pub(super) async fn get(call: Call) -> Result<Response, Problem> {
     let tag = ETag::new(value.revision, read.checkpoint.as_deref());
     match conditions.failed_header(Some(&tag)) {
         Some(IF_NONE_MATCH) => {
-            return Ok((StatusCode::NOT_MODIFIED, tag.header(), [(CACHE_CONTROL, "no-store")]).into_response());
+            return Ok(
+                (StatusCode::NOT_MODIFIED, tag.header(), [(CACHE_CONTROL, "no-store")]).into_response()
+            );
         }
         Some(header) => return Err(precondition_failed(header)),
         None => {}

@@ -4,8 +4,8 @@
 
 mod attestations;
 mod forms;
-mod instance;
 mod identities;
+mod instance;
 mod log;
 mod outside_gates;
 mod outside_signers;
