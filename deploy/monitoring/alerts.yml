@@ -434,6 +434,15 @@ groups:
           summary: "The gate of a namespace is overridden by break-glass"
           description: "quorate_gateway_break_glass_namespaces: Namespaces whose gate is overridden."
           runbook_url: "https://github.com/quorate/quorate/tree/main/docs/operations/monitoring.md#gates"
+      - alert: QuorateAdmissionCallsRejected
+        expr: |-
+          sum by (job) (increase(quorate_gateway_requests_total{interface="admission",code="401"}[10m])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "The admission webhook rejects a caller's token; if that is the API server, break-glass admits untrusted images"
+          description: "quorate_gateway_requests_total: Requests by interface and HTTP status code."
+          runbook_url: "https://github.com/quorate/quorate/tree/main/docs/operations/monitoring.md#gates"
       - alert: QuoratePodsNotRechecked
         expr: |-
           group by (job) (time() - quorate_gateway_recheck_timestamp_seconds > 60)
