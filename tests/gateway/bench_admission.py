@@ -9,17 +9,20 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from http.client import HTTPSConnection
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from ssl import create_default_context
 
 from admission import Admission, pod
 from harness import eventually, http
-from signing import push_image
+from signing import push_image, sha256
 
 PODS, IMAGES, COMPONENTS = 5000, 500, 200
 # Two lifetimes of a cached decision.
 SECONDS = 130
 ADMISSIONS_PER_SECOND = 20
 PUTS_PER_SECOND, NOTARIZATIONS_PER_SECOND = 90, 9
+REGISTRY_DELAY = 0.35
+ARCHITECTURES = ["amd64", "arm64", "arm", "386", "ppc64le", "s390x", "riscv64", "mips64le"]
 
 
 def ticks(rate, seconds):
@@ -109,3 +112,65 @@ def test_busy_cluster(work, kubernetes):
                 eventually(lambda expected=number * PODS // IMAGES: len(findings()["containers"]) == expected)
                 delays.append(time.perf_counter() - started)
             print(f"untrust to listing: median {statistics.median(delays):.1f} s, maximum {max(delays):.1f} s")
+
+
+def push_attested_index(registry, name):
+    """Pushes `name:1` with an SBOM and provenance for each platform, laid out as BuildKit does."""
+    api, oci = f"http://{registry}/v2/{name}", "application/vnd.oci.image."
+
+    def blob(media_type, content):
+        data = json.dumps(content).encode()
+        location = http("POST", f"{api}/blobs/uploads/").headers["Location"]
+        http("PUT", f"{location}&digest=sha256:{sha256(data)}", data=data).raise_for_status()
+        return {"mediaType": media_type, "digest": f"sha256:{sha256(data)}", "size": len(data)}
+
+    def manifest(kind, tag=None, **fields):
+        data = json.dumps({"schemaVersion": 2, "mediaType": oci + kind} | fields).encode()
+        digest, headers = f"sha256:{sha256(data)}", {"Content-Type": oci + kind}
+        http("PUT", f"{api}/manifests/{tag or digest}", data=data, headers=headers).raise_for_status()
+        return {"mediaType": oci + kind, "digest": digest, "size": len(data)}
+
+    def image(layers, **platform):
+        rootfs = {"type": "layers", "diff_ids": [it["digest"] for it in layers]}
+        config = blob(oci + "config.v1+json", platform | {"rootfs": rootfs})
+        return manifest("manifest.v1+json", config=config, layers=layers) | {"platform": platform}
+
+    parts = []
+    for architecture in ARCHITECTURES:
+        built = image([blob(oci + "layer.v1.tar", architecture)], os="linux", architecture=architecture)
+        documents = [blob("application/vnd.in-toto+json", [it, built]) for it in ["sbom", "provenance"]]
+        notes = {"vnd.docker.reference.type": "attestation-manifest", "vnd.docker.reference.digest": built["digest"]}
+        parts += [built, image(documents, os="unknown", architecture="unknown") | {"annotations": notes}]
+    manifest("index.v1+json", "1", manifests=parts)
+
+
+@contextmanager
+def distant(registry):
+    class Proxy(BaseHTTPRequestHandler):
+        def do_GET(self):
+            time.sleep(REGISTRY_DELAY)
+            response = http(self.command, f"http://{registry}{self.path}", headers=dict(self.headers))
+            self.send_response_only(response.status_code)
+            for header in response.headers.items():
+                self.send_header(*header)
+            self.end_headers()
+            self.wfile.write(response.content)
+
+        def do_HEAD(self):
+            self.do_GET()
+
+    with ThreadingHTTPServer(("127.0.0.1", 0), Proxy) as server:
+        server.socket.listen(128)
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        yield f"127.0.0.1:{server.server_port}"
+        server.shutdown()
+
+
+def test_distant_registry(work, kubernetes):
+    registry = work.registry()
+    push_attested_index(registry, "app")
+    work.sh(f"quorate notarize registry://{registry}/app:1")
+    with Admission(work, kubernetes, {"gate": ""}) as admission, distant(registry) as address:
+        team, started = kubernetes.namespace("gate"), time.perf_counter()
+        admission.admits(team, pod(f"{address}/app:1"))
+        print(f"\ndistant image, admitted at the first attempt: {time.perf_counter() - started:.1f} s")
