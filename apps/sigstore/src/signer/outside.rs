@@ -1,7 +1,7 @@
 //! Decides whether a bundle of another Sigstore instance counts, and for which signers.
 //!
 //! What a trusted root proves counts only for the rules that refer to that root. A proven time decides whether the certificate was
-//! valid, and nothing else, because whoever presents a bundle chooses its proofs. Untrusts are compared with the certificate's own
+//! valid, and nothing else, because the submitter of a bundle chooses its proofs. Untrusts are compared with the certificate's own
 //! period of validity, and with the time at which the ledger stored the bundle.
 
 use std::collections::BTreeMap;

@@ -1,6 +1,6 @@
 //! Wildcard patterns, and the stricter reading of them that identities need.
 //!
-//! Parts of an identity are chosen by whoever can push a branch or name a file. An identity therefore matches only if it does so part
+//! Parts of an identity are chosen by anyone who can push a branch or name a file. An identity therefore matches only if it does so part
 //! by part, and [`matches_identity`] accepts nothing that [`matches_wildcard`] would refuse.
 
 /// Separates the location of a CI workflow from its git ref.
