@@ -95,7 +95,7 @@ def test_busy_cluster(work, kubernetes):
 
         for image in images:
             admit(image)
-        eventually(lambda: findings()["pods"] == PODS)
+        eventually(lambda: int(findings()["pods"]) == PODS)
         with unrelated_writes(work):
             choice, times = random.Random(1).choice, []
             # From the scheduled time, so that a pause counts for every request that it delays.
