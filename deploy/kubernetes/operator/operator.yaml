@@ -100,7 +100,7 @@ spec:
           image: "registry.example/quorate-operator:0.2.0"
           ports:
             - {name: http, containerPort: 8080}
-          livenessProbe: {httpGet: {path: /livez, port: http}, timeoutSeconds: 5}
+          livenessProbe: {httpGet: {path: /livez, port: http}, timeoutSeconds: 5, failureThreshold: 6}
           readinessProbe: {httpGet: {path: /livez, port: http}, timeoutSeconds: 5, periodSeconds: 5}
           resources:
             requests:

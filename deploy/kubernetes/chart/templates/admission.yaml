@@ -44,7 +44,8 @@
 {{- $tls = (lookup "v1" "Secret" $namespace $name).data }}
 {{- if not $tls }}
 {{- $host := printf "%s.%s.svc" $name $namespace }}
-{{- $ca := genCA $name 3650 }}
+{{- /* OpenSSL takes a certificate with the name of its issuer for a self-signed one. */}}
+{{- $ca := genCA (printf "%s-ca" $name) 3650 }}
 {{- $leaf := genSignedCert $name nil (list $host) 3650 $ca }}
 {{- $tls = dict "ca.crt" (b64enc $ca.Cert) "tls.crt" (b64enc $leaf.Cert) "tls.key" (b64enc $leaf.Key) }}
 {{- end }}
@@ -142,7 +143,7 @@ spec:
             {{- end }}
           ports:
             - {name: gateway, containerPort: 7480}
-          livenessProbe: {httpGet: {scheme: HTTPS, path: /livez, port: gateway}, timeoutSeconds: 5}
+          livenessProbe: {httpGet: {scheme: HTTPS, path: /livez, port: gateway}, timeoutSeconds: 5, failureThreshold: 6}
           # Not /readyz: the webhook must stay reachable while the ledger is down, to allow what it has just allowed.
           readinessProbe: {httpGet: {scheme: HTTPS, path: /livez, port: gateway}, timeoutSeconds: 5, periodSeconds: 2}
           volumeMounts:

@@ -94,7 +94,7 @@ spec:
           {{- end }}
           ports:
             - {name: http, containerPort: 8080}
-          livenessProbe: {httpGet: {path: /livez, port: http}, timeoutSeconds: 5}
+          livenessProbe: {httpGet: {path: /livez, port: http}, timeoutSeconds: 5, failureThreshold: 6}
           readinessProbe: {httpGet: {path: /livez, port: http}, timeoutSeconds: 5, periodSeconds: 5}
           resources: {{- toYaml .Values.operator.resources | nindent 12 }}
           {{- include "quorate.containerSecurity" . | nindent 10 }}
