@@ -69,6 +69,7 @@ help-all:
 	@echo '  make planted-app-bugs Plant a bug in each application, and print which of its own tests finds it'
 	@echo '  make fuzz            Fuzz each decoder and verifier with ten million inputs, or for half an hour if it is slow'
 	@echo '  make kubernetes      Test the Kubernetes operator against a real control plane (needs root and micromamba)'
+	@echo '  make kubelet         Install the chart on a real kubelet in a QEMU guest (needs root and micromamba)'
 	@echo '  make completeness    Verify scans and histories of a million keys'
 	@echo '  make import          Import from a real immudb, compare the data, and measure the throughput (docs/import.md)'
 	@echo 'Benchmarks (docs/benchmarking.md):'
@@ -388,6 +389,10 @@ kubernetes: build-tools operator
 	tests/kubernetes/install $(CARGO_TARGET_DIR)/kubernetes
 	QUORATE_NEED_KUBERNETES=1 tests/kubernetes/run
 	QUORATE_OPERATOR_BIN=$(CARGO_TARGET_DIR)/operator/debug/quorate-operator tools/deploy-test $(QUORATE) operator_image
+
+.PHONY: kubelet
+kubelet: build operator
+	QUORATE_OPERATOR_BIN=$(CARGO_TARGET_DIR)/operator/debug/quorate-operator tools/deploy-test $(QUORATE) kubelet
 
 # The test of the same name, with a million keys instead of 4,000.
 completeness: build

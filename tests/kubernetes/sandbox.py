@@ -16,6 +16,7 @@ from kubelet import Kubelet
 from network import Network
 
 ROW = "{:20}{:76}{:>8}{:>8}{:>8}{:>12}"
+SANDBOX = ["setpriv", "--pdeathsig", "KILL", "--", "unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc", "--"]
 
 
 class World:
