@@ -231,7 +231,11 @@ impl Ledger {
     /// the policy may have to be read from `_system`, which is a call like this one.)
     fn update_membership<'a>(&'a self, session: &'a mut Session) -> BoxFuture<'a, Result<bool, Error>> {
         Box::pin(async move {
-            session.state.shared.membership.recheck();
+            let shared = &self.client.shared;
+            shared.membership.recheck();
+            if self.state().await?.membership <= session.state.membership {
+                shared.membership.retry_until(&shared.replicas, session.deadline).await?;
+            }
             let state = self.state().await?;
             if state.membership <= session.state.membership {
                 return Ok(false);

@@ -40,7 +40,7 @@ use crate::trust::{LockWait, TrustStore};
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// The interval after nobody answered.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
-/// How long the cluster may take to answer.
+/// How long the cluster may take to answer, unless a call cannot continue without the answer.
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// The shortest interval between checks on behalf of slow calls, however many there are.
 pub(crate) const SLOW_CALL: Duration = Duration::from_secs(1);
@@ -181,7 +181,8 @@ impl MembershipTracker {
         }
         // A new policy may be the first that can follow changes.
         self.load_once(&mut epochs, replicas).await?;
-        let interval = if self.fetch(&mut epochs, replicas).await? { CHECK_INTERVAL } else { RETRY_INTERVAL };
+        let interval =
+            if self.fetch(&mut epochs, replicas, TIMEOUT).await? { CHECK_INTERVAL } else { RETRY_INTERVAL };
         *self.next_check() = Some(Deadline::after(interval));
         Ok(())
     }
@@ -208,7 +209,7 @@ impl MembershipTracker {
         }
         // The new policy may be the approval that a weaker set lacks, so the changes up to it need only their signatures.
         let mut ahead = KnownEpochs { accepts_weaker_sets: true, ..epochs.clone() };
-        let is_unanswered = ahead.chain.is_some() && matches!(ahead.ask(replicas).await, Ok(false));
+        let is_unanswered = ahead.chain.is_some() && matches!(ahead.ask(replicas, TIMEOUT).await, Ok(false));
         match epochs.replayed(Arc::new(policy.clone()), &ahead.proofs, &self.cluster) {
             Some(new) => {
                 *epochs = new;
@@ -230,17 +231,33 @@ impl MembershipTracker {
             return;
         }
         epochs.polled = Some(Stopwatch::start());
-        if self.fetch(&mut epochs, replicas).await.is_err() {
+        if self.fetch(&mut epochs, replicas, TIMEOUT).await.is_err() {
             // The slow call may be a write that succeeds, so the next call reports the error.
             self.recheck();
         }
         epochs.polled = Some(Stopwatch::start());
     }
 
+    /// If the last check timed out, repeats it with the time that a call has left. A slow link would otherwise hide every change.
+    pub(crate) async fn retry_until(&self, replicas: &Replicas, deadline: Deadline) -> Result<(), Error> {
+        let mut epochs = self.epochs.lock().await;
+        if matches!(epochs.unanswered, Some(Error::Unavailable { .. }))
+            && let Some(remaining) = deadline.remaining()
+        {
+            self.fetch(&mut epochs, replicas, remaining).await?;
+        }
+        Ok(())
+    }
+
     /// Fetches, stores and applies the changes. Returns whether a replica responded.
-    async fn fetch(&self, epochs: &mut KnownEpochs, replicas: &Replicas) -> Result<bool, Error> {
+    async fn fetch(
+        &self,
+        epochs: &mut KnownEpochs,
+        replicas: &Replicas,
+        timeout: Duration,
+    ) -> Result<bool, Error> {
         epochs.set_own_key(replicas.identity().key_id(), &self.cluster);
-        let answered = epochs.ask(replicas).await;
+        let answered = epochs.ask(replicas, timeout).await;
         if epochs.has_news {
             self.save(epochs).await?;
             self.use_newest(epochs, replicas);
@@ -395,12 +412,12 @@ impl KnownEpochs {
     }
 
     /// Asks for changes and verifies them, page by page. Returns whether anybody answered.
-    async fn ask(&mut self, replicas: &Replicas) -> Result<bool, Error> {
+    async fn ask(&mut self, replicas: &Replicas, timeout: Duration) -> Result<bool, Error> {
         let mut from = self.next();
         for _ in 0..MAX_PAGES {
             let request = v1::ListEpochsRequest { from_epoch: from, limit: 0 };
             // Clusters of earlier versions do not know this request; they do not change either.
-            let answered = replicas.call(&request, Deadline::after(TIMEOUT)).await;
+            let answered = replicas.call(&request, Deadline::after(timeout)).await;
             self.unanswered = answered.as_ref().err().cloned();
             let Ok(answered) = answered else {
                 return Ok(false);

@@ -1,7 +1,16 @@
 //! Clients follow to a set that needs fewer signatures only with an administrator's approval, or with a new policy.
 
+use std::{
+    io::{self, Read as _, Write as _},
+    net::{TcpListener, TcpStream},
+    sync::mpsc,
+    thread,
+    time::Duration,
+};
+
 use quorate_core::policy::Policy;
 use quorate_tests::{
+    clock,
     cluster::Cluster,
     shell::{Ran, Shell},
 };
@@ -81,4 +90,43 @@ fn a_cluster_without_tls_shrinks_with_a_new_policy() {
     assert_needs_new_policy(&shell, "--plaintext put k v");
     succeed(&shell, "--plaintext policy export --follow --accept-weaker --ledger _system --out new.policy");
     succeed(&shell.with("QUORATE_POLICY", "new.policy"), "--plaintext put k v");
+}
+
+/// Returns an endpoint that relays to another one, and delays everything that the node sends.
+fn slow_link(endpoint: &str, delay: Duration) -> String {
+    let node = endpoint.trim_start_matches("https://").to_owned();
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let relay = format!("https://{}", listener.local_addr().unwrap());
+    thread::spawn(move || {
+        for mut near in listener.incoming().flatten() {
+            let Ok(mut far) = TcpStream::connect(&node) else { continue };
+            let mut requests = near.try_clone().unwrap();
+            let mut upstream = far.try_clone().unwrap();
+            thread::spawn(move || io::copy(&mut requests, &mut upstream));
+            let (queue, queued) = mpsc::channel();
+            thread::spawn(move || {
+                let mut buffer = vec![0; 1 << 16];
+                while let Ok(length @ 1..) = far.read(&mut buffer) {
+                    queue.send((clock::now() + delay, buffer[..length].to_vec())).ok();
+                }
+            });
+            thread::spawn(move || {
+                queued.into_iter().try_for_each(|(due, bytes)| {
+                    thread::sleep(due.saturating_duration_since(clock::now()));
+                    near.write_all(&bytes)
+                })
+            });
+        }
+    });
+    relay
+}
+
+#[test]
+fn a_client_follows_a_removal_over_a_slow_link() {
+    let cluster = Cluster::start(2);
+    let client = Shell::of(&cluster);
+    remove_leader(&cluster, &client.clone().operator());
+    let relays = cluster.endpoints().into_iter().map(|it| slow_link(&it, Duration::from_millis(1200)));
+    let distant = client.with("QUORATE_ENDPOINTS", relays.collect::<Vec<_>>().join(","));
+    succeed(&distant, "put k v --timeout 60s --trust-dir distant-trust");
 }
