@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use futures::TryStreamExt as _;
-use quorate_client::{Bytes, Error, Ledger, LogIndex, LogRecord, OpKind, ReadSet};
+use quorate_client::{Bytes, Delivery, Error, Ledger, LogIndex, OpKind, ReadSet, TransactionRecord};
 
 /// Beyond this many leaves or keys, evaluating a policy again is cheaper than reading what has changed.
 const CAPACITY: u16 = 10_000;
@@ -40,38 +40,40 @@ impl RecentWrites {
             return;
         }
         let is_read = head.get() - self.end.get() <= u64::from(CAPACITY)
-            && matches!(tokio::time::timeout(READ_TIMEOUT, self.read(ledger)).await, Ok(Ok(())));
+            && matches!(tokio::time::timeout(READ_TIMEOUT, self.read(ledger, head)).await, Ok(Ok(())));
         if !is_read || self.end < head {
             *self = Self::starting_at(head.max(self.end));
         }
     }
 
-    /// Reads to the present end of the log, which spares the checks that are waiting a call of their own.
-    async fn read(&mut self, ledger: &Ledger) -> Result<(), Error> {
-        let mut records = ledger.transactions(self.end, None, false);
-        while let Some(record) = records.try_next().await? {
-            self.push(record);
+    /// A subscription delivers the transactions and their proofs in one round trip, where a listing takes four.
+    async fn read(&mut self, ledger: &Ledger, head: LogIndex) -> Result<(), Error> {
+        let mut deliveries = ledger.subscribe(self.end).without_contents().stream();
+        while let Some(delivery) = deliveries.try_next().await? {
+            match delivery {
+                Delivery::Transaction(transaction) => self.push(transaction),
+                Delivery::UpTo { next, .. } => {
+                    self.end = next.max(self.end);
+                    if self.end >= head {
+                        break;
+                    }
+                }
+            }
         }
         Ok(())
     }
 
-    fn push(&mut self, record: LogRecord) {
-        let index = record.index();
+    fn push(&mut self, transaction: TransactionRecord) {
+        let TransactionRecord { index, op_count, operations, .. } = transaction;
         self.end = LogIndex::new(index.get() + 1);
-        match record {
-            LogRecord::Commit(_) => {}
-            // An erasure also changes what is read by log index, and an operation of a later release could change anything.
-            LogRecord::Transaction(transaction)
-                if u32::try_from(transaction.operations.len()) == Ok(transaction.op_count)
-                    && transaction
-                        .operations
-                        .iter()
-                        .all(|it| matches!(it.kind, OpKind::Put | OpKind::Delete)) =>
-            {
-                self.keys.extend(transaction.operations.into_iter().map(|operation| (index, operation.key)));
-            }
-            _ => *self = Self::starting_at(self.end),
+        // An erasure also changes what is read by log index, and an operation of a later release could change anything.
+        if u32::try_from(operations.len()) != Ok(op_count)
+            || !operations.iter().all(|it| matches!(it.kind, OpKind::Put | OpKind::Delete))
+        {
+            *self = Self::starting_at(self.end);
+            return;
         }
+        self.keys.extend(operations.into_iter().map(|operation| (index, operation.key)));
         let excess = self.keys.len().saturating_sub(CAPACITY.into());
         if let Some((forgotten, _)) = self.keys.drain(..excess).next_back() {
             self.start = LogIndex::new(forgotten.get() + 1);
@@ -81,11 +83,11 @@ impl RecentWrites {
 
 #[cfg(test)]
 mod tests {
-    use quorate_client::{Hash, Micros, OperationRecord, Revision, TransactionRecord};
+    use quorate_client::{Hash, Micros, OperationRecord, Revision};
 
     use super::*;
 
-    fn transaction(index: u64, known: u16, op_count: u32) -> LogRecord {
+    fn transaction(index: u64, known: u16, op_count: u32) -> TransactionRecord {
         let put = OperationRecord {
             position: 0,
             kind: OpKind::Put,
@@ -97,7 +99,7 @@ mod tests {
             value_digest: Hash::new([0; 32]),
             value: None,
         };
-        LogRecord::Transaction(TransactionRecord {
+        TransactionRecord {
             index: LogIndex::new(index),
             time: Micros::new(0),
             not_after: Micros::new(0),
@@ -105,17 +107,15 @@ mod tests {
             author: None,
             op_count,
             operations: vec![put; known.into()],
-        })
+        }
     }
 
     #[test]
     fn nothing_is_unchanged_across_a_write_that_was_forgotten_or_not_understood() {
-        let opaque = LogRecord::Opaque { index: LogIndex::new(1), leaf: Bytes::new() };
         for (second, is_known_since) in [
             (transaction(1, 1, 1), [true, true, true]),
             (transaction(1, CAPACITY, CAPACITY.into()), [false, true, true]),
             (transaction(1, 1, 2), [false, false, true]),
-            (opaque, [false, false, true]),
         ] {
             let mut writes = RecentWrites::default();
             writes.push(transaction(0, 1, 1));
