@@ -14,7 +14,10 @@ use crate::decision::Decision;
 use crate::recent_writes::RecentWrites;
 
 /// A record or an exception can also expire without a write, which this limit covers.
-const LIFETIME: Duration = Duration::from_secs(60);
+pub(crate) const LIFETIME: Duration = Duration::from_secs(60);
+/// A check without a deadline evaluates again from this age on. The webhook's monitor therefore replaces the decisions for running
+/// images before they expire, and admissions do not have to.
+pub(crate) const RENEWAL_AGE: Duration = Duration::from_secs(45);
 
 /// An artifact's fingerprint and name.
 pub(crate) type CacheKey = (Hash, String);
@@ -44,10 +47,17 @@ impl Cache {
     }
 
     /// The decisions that still hold when the logs end at `heads`, in the order of the keys.
-    pub(crate) async fn get(&self, keys: &[CacheKey], heads: &[LogIndex]) -> Vec<Option<Decision>> {
+    pub(crate) async fn get(
+        &self,
+        keys: &[CacheKey],
+        heads: &[LogIndex],
+        max_age: Duration,
+    ) -> Vec<Option<Decision>> {
         let cached: Vec<_> = {
             let decisions = lock(&self.decisions);
-            keys.iter().map(|key| decisions.get(key).filter(|(_, it)| it.is_recent()).cloned()).collect()
+            keys.iter()
+                .map(|key| decisions.get(key).filter(|(_, it)| it.is_younger_than(max_age)).cloned())
+                .collect()
         };
         if cached.iter().all(Option::is_none) {
             return vec![None; keys.len()];
@@ -71,7 +81,7 @@ impl Cache {
 
     pub(crate) fn insert(&self, evaluation: Evaluation, decided: impl Iterator<Item = (CacheKey, Decision)>) {
         let mut decisions = lock(&self.decisions);
-        decisions.retain(|_, (_, evaluation)| evaluation.is_recent());
+        decisions.retain(|_, (_, evaluation)| evaluation.is_younger_than(LIFETIME));
         // Nothing depends on the earlier writes, so they need not be read.
         if decisions.is_empty()
             && let Ok(mut writes) = self.writes.try_lock()
@@ -84,8 +94,8 @@ impl Cache {
 }
 
 impl Evaluation {
-    fn is_recent(&self) -> bool {
-        self.started.elapsed() < LIFETIME
+    fn is_younger_than(&self, age: Duration) -> bool {
+        self.started.elapsed() < age
     }
 
     fn holds(&self, writes: &[RecentWrites]) -> bool {
@@ -166,7 +176,7 @@ mod tests {
         }
 
         async fn has(&self, name: &str) -> bool {
-            self.cache.get(&[key(name)], &self.heads().await).await[0].is_some()
+            self.cache.get(&[key(name)], &self.heads().await, LIFETIME).await[0].is_some()
         }
     }
 
@@ -216,6 +226,20 @@ mod tests {
         fixture.put(0, "unrelated").await;
         let heads = fixture.heads().await;
         fixture.cluster.set_available(false);
-        assert!(fixture.cache.get(&[key("app")], &heads).await[0].is_none());
+        assert!(fixture.cache.get(&[key("app")], &heads, LIFETIME).await[0].is_none());
+    }
+
+    #[tokio::test]
+    async fn a_decision_that_is_due_for_renewal_serves_other_checks_until_it_expires() {
+        let fixture = Fixture::new().await;
+        fixture.insert("app", fixture.evaluate().await);
+        let heads = fixture.heads().await;
+        let has = async |max_age| fixture.cache.get(&[key("app")], &heads, max_age).await[0].is_some();
+        tokio::time::pause();
+        tokio::time::advance(RENEWAL_AGE).await;
+        assert!(!has(RENEWAL_AGE).await);
+        assert!(has(LIFETIME).await);
+        tokio::time::advance(LIFETIME - RENEWAL_AGE).await;
+        assert!(!has(LIFETIME).await);
     }
 }

@@ -12,7 +12,7 @@ use quorate_notary::{Artifact, Artifacts};
 use quorate_time::clock;
 use tokio::time::Instant;
 
-use crate::cache::Cache;
+use crate::cache::{Cache, LIFETIME, RENEWAL_AGE};
 use crate::deadline::Deadline;
 use crate::decision::{Decision, Enforcement, Refusal, Rule};
 use crate::error::Error;
@@ -164,7 +164,8 @@ impl Gate {
             .zip(artifacts)
             .map(|(fingerprint, it)| (*fingerprint, it.name.clone()))
             .collect();
-        let cached = deadline.limit(async { Ok(self.cache.get(&keys, &ends).await) }).await?;
+        let max_age = if deadline == Deadline::NEVER { RENEWAL_AGE } else { LIFETIME };
+        let cached = deadline.limit(async { Ok(self.cache.get(&keys, &ends, max_age).await) }).await?;
         let mut missing = Vec::new();
         for (position, cached) in cached.into_iter().enumerate() {
             match cached {
