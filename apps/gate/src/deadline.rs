@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
 use quorate_client::{Error as ClientError, Outcome};
 use tokio::time::{Instant, timeout_at};
 
@@ -34,18 +36,18 @@ impl Deadline {
     }
 
     /// Cancels `work` at the deadline, and then fails as if the cluster were unavailable.
-    pub(crate) fn limit<T>(
+    pub(crate) fn limit<'a, T: 'a>(
         self,
-        work: impl Future<Output = Result<T, Error>>,
-    ) -> impl Future<Output = Result<T, Error>> {
-        // The futures of an evaluation are nested too deeply for the compiler to lay them out inline.
-        let work = Box::pin(work);
-        async move {
-            let Some(end) = self.0 else { return work.await };
-            timeout_at(end, work).await.unwrap_or_else(|_| {
+        work: impl Future<Output = Result<T, Error>> + Send + 'a,
+    ) -> BoxFuture<'a, Result<T, Error>> {
+        // Without erasing its type, an evaluation is nested too deeply for the recursion limit of a caller's crate.
+        let work = work.boxed();
+        let Some(end) = self.0 else { return work };
+        Box::pin(timeout_at(end, work).map(|result| {
+            result.unwrap_or_else(|_| {
                 let last = "the time for this check ran out".to_owned();
                 Err(ClientError::Unavailable { outcome: Outcome::NotDone, attempts: 1, last }.into())
             })
-        }
+        }))
     }
 }
