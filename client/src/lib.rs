@@ -113,6 +113,7 @@ mod values;
 pub use api_key::{ApiKey, ApiKeyError};
 pub use archive::{ArchiveSource, ArchivedLog};
 pub use builder::ClientBuilder;
+pub use calls::FreezeChange;
 pub use calls::Login;
 pub use calls::{Access, AccessChange, BackupReport, Credential, Grant, Principal, UnnamedCaller};
 pub use calls::{Admin, Frozen, InvitationInfo, Invited, MemberInfo, Members, MovedNode, PeerAddress};

@@ -12,6 +12,7 @@ mod covering;
 mod dropped;
 mod evidence;
 mod failover;
+mod freezes;
 mod freshness;
 mod get;
 mod hardening;
@@ -47,6 +48,7 @@ pub use cluster::{
 };
 pub use continuity::{Continuity, Loss, Seen};
 pub use failover::Failover;
+pub use freezes::FreezeChange;
 pub use health::{ClusterHealth, NodeHealth, NodeState};
 pub use history::{History, HistoryPage};
 pub use leadership::Deposition;

@@ -48,6 +48,9 @@ families! {
     IMPORT: "_import/" "SOURCE", "import", Protected("the import loses its cursor, and cannot resume");
     EVENT: "events/" "STREAM/ID", "events", Routine;
     EVENT_POSITION: "events.positions/" "STREAM/FILE", "events", Protected("the append loses its position, and cannot resume");
+    TRAIL_LINK: "trail/previous" "", "trail", Protected("the ledger no longer commits to its predecessor");
+    TRAIL_ROTATED: "trail/rotated/" "LEDGER", "trail", Protected("none, because only the key counts");
+    TRAIL_ERASED: "trail/erased/" "KEY/LEDGER/INDEX/POSITION/DIGEST", "trail", Protected("that value of a rotated ledger counts as erased");
 }
 
 /// Whether bulk erasure must leave out the values of this key, because an application depends on them.

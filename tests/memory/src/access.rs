@@ -7,6 +7,7 @@ use quorate_core::access::{
     ed25519_key, principal_key,
 };
 use quorate_core::authorship::AuthorKey;
+use quorate_core::frozen::{FreezeRecord, FreezeState, frozen_key};
 use quorate_core::hardening::{AdminKey, HardeningRecord};
 use quorate_core::hash::sha256;
 use quorate_core::name::LedgerName;
@@ -35,6 +36,10 @@ pub(crate) fn close(state: &mut State) {
 pub(crate) fn accept_restore(state: &mut State) {
     let accepted = state.assume_restore();
     write_record(state, RESTORE_KEY, &accepted.encode_to_vec());
+}
+
+pub(crate) fn set_frozen(state: &mut State, ledger: &LedgerName, to: FreezeState, reason: &str) {
+    write_record(state, &frozen_key(ledger), &FreezeRecord::new(ledger, to, reason).encode_to_vec());
 }
 
 fn write_record(state: &mut State, key: &[u8], record: &[u8]) {

@@ -7,9 +7,11 @@ use std::time::Duration;
 
 use quorate_client::{Client, ClientBuilder, Ledger};
 use quorate_core::access::{ANONYMOUS, Role};
+use quorate_core::frozen::FreezeState;
 use quorate_core::name::LedgerName;
 use quorate_core::policy::Policy;
 use quorate_ledger::outcome::RequestOutcome;
+use quorate_trail::names;
 
 use crate::access;
 use crate::ledger::NODES;
@@ -106,6 +108,35 @@ impl MemoryCluster {
         let request = self.state().system_request();
         let outcome = self.state().create_ledger(&name, request);
         assert!(matches!(outcome, RequestOutcome::Committed(_)), "cannot create {name}: {outcome:?}");
+    }
+
+    /// # Panics
+    /// If there is no such ledger, or the cluster is hardened.
+    pub fn freeze(&self, ledger: &str, reason: &str) {
+        access::set_frozen(&mut self.state(), &LedgerName::new(ledger).unwrap(), FreezeState::Frozen, reason);
+    }
+
+    /// # Panics
+    /// As [`Self::freeze`].
+    pub fn thaw(&self, ledger: &str, reason: &str) {
+        access::set_frozen(&mut self.state(), &LedgerName::new(ledger).unwrap(), FreezeState::Thawed, reason);
+    }
+
+    /// Creates the next ledger of a trail, and its control ledger if necessary, and freezes `current`. Returns the name of the new
+    /// ledger. `quorate_trail::complete_rotations` does the rest of a rotation.
+    ///
+    /// # Panics
+    /// As [`Self::freeze`].
+    pub fn cut_over(&self, current: &str) -> String {
+        let (trail, number) = names::split(current);
+        let control = names::control(trail);
+        if !self.state().ledgers.contains_key(&control) {
+            self.create_ledger(&control);
+        }
+        let successor = names::member(trail, number + 1).unwrap();
+        self.create_ledger(&successor);
+        self.freeze(current, &names::rotation_reason(&successor));
+        successor
     }
 
     /// Grants a role on all user ledgers, or in the whole cluster if it is a cluster role. Unlike on a node, a principal does not

@@ -31,6 +31,7 @@ pub(crate) fn unimplemented(what: &str) -> Status {
 pub(crate) fn rejected(rejection: &Rejection) -> Status {
     let (code, reason, detail) = match rejection {
         Rejection::UnknownLedger { .. } => (Code::NotFound, "unknown_ledger", naming("ledger")),
+        Rejection::Frozen { .. } => (Code::FailedPrecondition, "ledger_frozen", naming("ledger")),
         Rejection::TooLate { .. } => (Code::FailedPrecondition, "too_late", naming("not_after")),
         Rejection::TooFarAhead { .. } => (Code::InvalidArgument, "too_far_ahead", naming("not_after")),
         Rejection::Malformed { field, .. } => (Code::InvalidArgument, "malformed", naming(field)),

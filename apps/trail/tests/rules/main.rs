@@ -1,0 +1,5 @@
+//! Trails on an in-memory cluster.
+#![expect(clippy::unwrap_used, reason = "these are tests")]
+
+mod membership;
+mod records;
