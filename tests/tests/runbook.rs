@@ -90,6 +90,9 @@ async fn a_follower_is_started_from_an_older_copy() {
     let follower = cluster.leader(&cluster.client("trust")).await % 3 + 1;
     let data = cluster.path().join(format!("node-{follower}/data"));
     let older = cluster.path().join("older");
+    // If the copy held an unsigned checkpoint, the follower would sign it after a larger one, and be convicted before it is stuck.
+    let signed_by_all = Transaction::new().put("first", "value").min_cosigners(3);
+    cluster.client("trust").ledger("default").commit(signed_by_all).await.unwrap();
     cluster.kill(follower);
     quorate_tests::folder::copy(&data, &older).unwrap();
     cluster.start_node(follower);
