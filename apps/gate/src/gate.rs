@@ -173,24 +173,23 @@ impl Gate {
                 None => missing.push(position),
             }
         }
+        // Concurrent responses are proven consistent with each other only by this.
+        let flush = deadline.limit(async { Ok(self.client.flush().await?) });
+        if missing.is_empty() {
+            return flush.await.map(|()| head);
+        }
         let (evaluation, ledgers) = self.cache.begin(&ends);
-        if !missing.is_empty() {
-            let new: Vec<_> = missing.iter().map(|position| artifacts[*position].clone()).collect();
-            let mut decided: Vec<_> = new.iter().map(Decision::new).collect();
-            let gathering = Gathering { policy: &self.policy, ledger: &ledgers[0], log: ledgers.get(1) };
-            let result = self.run(&gathering, &new, &mut decided, deadline).await;
-            for (position, decision) in missing.iter().zip(decided) {
-                decisions[*position] = decision;
-            }
-            result?;
+        let new: Vec<_> = missing.iter().map(|position| artifacts[*position].clone()).collect();
+        let mut decided: Vec<_> = new.iter().map(Decision::new).collect();
+        let gathering = Gathering { policy: &self.policy, ledger: &ledgers[0], log: ledgers.get(1) };
+        let result = self.run(&gathering, &new, &mut decided, deadline).await;
+        for (position, decision) in missing.iter().zip(decided) {
+            decisions[*position] = decision;
         }
-        // Concurrent responses are proven consistent with each other only now.
-        deadline.limit(async { Ok(self.client.flush().await?) }).await?;
-        if !missing.is_empty() {
-            let decided =
-                missing.iter().map(|position| (keys[*position].clone(), decisions[*position].clone()));
-            self.cache.insert(evaluation, decided);
-        }
+        result?;
+        flush.await?;
+        let decided = missing.iter().map(|position| (keys[*position].clone(), decisions[*position].clone()));
+        self.cache.insert(evaluation, decided);
         Ok(head)
     }
 
