@@ -83,6 +83,9 @@ impl Ledger {
             Error::Unavailable { attempts, last, .. } => {
                 Error::Unavailable { outcome: Outcome::Unknown, attempts, last }
             }
+            error if error.is_dropped() => {
+                Error::Unavailable { outcome: Outcome::Unknown, attempts: 1, last: error.to_string() }
+            }
             error => error,
         })
     }

@@ -150,6 +150,18 @@ impl Progress {
         }
     }
 
+    /// Whether a write found its ledger dropped after an attempt that may have been executed. Nodes recognise no request of a dropped
+    /// ledger, so that refusal leaves the outcome unknown.
+    pub(super) fn note_drop_in_doubt(&mut self, failure: &Failure) -> bool {
+        match failure {
+            Failure::Final(error) if error.is_dropped() && self.outcome == Outcome::Unknown => {
+                self.last = error.to_string();
+                true
+            }
+            _ => false,
+        }
+    }
+
     /// Takes note of a failure. Returns the leader that the replica named. Unless it `is_telling`, the failure is reported
     /// only if there is no other.
     ///

@@ -130,6 +130,9 @@ impl Replicas {
                     next = progress.after_busy_leader(position, message);
                     continue;
                 }
+                Some(Err(failure)) if R::ROUTE == Route::Leader && progress.note_drop_in_doubt(&failure) => {
+                    break;
+                }
                 Some(Err(failure)) => failure,
                 None => {
                     progress.held_back();
