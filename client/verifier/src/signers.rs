@@ -7,9 +7,10 @@
 use std::collections::BTreeSet;
 
 use quorate_core::epochs::EpochChain;
+use quorate_core::key::VerifierKey;
 use quorate_core::name::Origin;
 use quorate_core::note::SignedNote;
-use quorate_core::policy::{CertifiedCheckpoint, Policy, PolicyError};
+use quorate_core::policy::{CertifiedCheckpoint, Policy, PolicyError, PolicyFileError};
 use quorate_core::position::Epoch;
 use quorate_core::receipt::{Receipt, ReceiptError, VerifiedReceipt};
 
@@ -17,6 +18,7 @@ use crate::epoch::follow_epoch;
 use crate::error::Distrust;
 use crate::membership_file::{Anchor, MembershipFile};
 use crate::policies::cluster_of;
+use crate::registry::policy_for_log;
 
 /// A checkpoint is cosigned by nodes that neither the policy nor a proven membership change names. It is **not** verified: the
 /// nodes may be earlier or later members, or an attacker's.
@@ -77,6 +79,19 @@ impl Signers {
             }
         }
         Ok(chain.epoch().is_some())
+    }
+
+    /// The same cosigner sets and anchors for this log alone. The caller must have proven its key.
+    ///
+    /// # Errors
+    /// [`PolicyFileError`] if the key is also that of a cosigner.
+    pub fn for_log(&self, log: &VerifierKey) -> Result<Self, PolicyFileError> {
+        let later = self.later.iter().map(|(epoch, policy)| Ok((*epoch, policy_for_log(policy, log)?)));
+        Ok(Self {
+            later: later.collect::<Result<_, PolicyFileError>>()?,
+            anchors: self.anchors.clone(),
+            ..Self::new(&policy_for_log(&self.given, log)?)
+        })
     }
 
     /// The policy for the cosigner set that certifies a note. Anchors are not considered.
