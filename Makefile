@@ -58,6 +58,8 @@ help-all:
 	@echo '  make life            Take a cluster with a million keys through its whole life cycle (KEYS=20000 for fewer)'
 	@echo '  make second-year     Replace, rotate and restore a cluster with everything attached, in ten orders (ORDERS="3 7" for others)'
 	@echo '  make rotation        Archive and drop 12 ledgers of 100,000 entries, and check that disk use and memory stay flat'
+	@echo '  make trail-rotations Rotate a trail 84 times while writers, the rotation and nodes are killed, then query, erase and export it'
+	@echo '  make follower-model  Test the file follower with 20,000 seeds, and compare the model with the real logrotate'
 	@echo '  make hostile         Send malicious input for ten minutes while a client writes (SECONDS_OF_INPUT=60 for less)'
 	@echo '  make drills          Rehearse every runbook fault and administrative task, and check what the nodes report'
 	@echo '  make lies            Inject each Byzantine fault in docs/trust.md, and print how it is detected'
@@ -82,6 +84,7 @@ help-all:
 	@echo '  make curves          Measure scaling with the number of clients, keys, ledgers and nodes, and with the value size'
 	@echo '  make scale           Measure many ledgers, distant nodes and many keys against their targets (needs root; BEFORE=OLD_BINARY)'
 	@echo '  make audit-figures   Measure the overhead of an auditor'
+	@echo '  make archive-figures Measure the memory and time of archiving 5 million events, and of reading one of them'
 	@echo '  make backup-figures  Measure the lag of a continuous backup under 1,000 writes a second'
 	@echo '  make advisory-figures  Measure the import of 250,000 advisories, and the check of an SBOM beside osv-scanner'
 	@echo '  make impact-figures  Measure an impact query over 10,000 SBOMs, with and without 250,000 advisories'
@@ -308,7 +311,7 @@ operator:
 # make test-long
 
 LONG_TESTS := doc lint-features release-test compat-long upgrade-test fuzz-short wheel-test package-test archive-test compose-test traces-test import kubernetes completeness life rotation hostile \
-	gateway-long second-year network-matrix simulation jepsen
+	gateway-long second-year trail-rotations follower-model network-matrix simulation jepsen
 .PHONY: test-long $(LONG_TESTS) fuzz planted-bugs planted-app-bugs lies conviction-bench drills admission-matrix
 KEYS ?= 1000000
 ROTATIONS ?= 12
@@ -358,6 +361,12 @@ gateway-long: setup-tests build-tools
 
 second-year: setup-tests build-all
 	QUORATE_NO_SKIP=1 QUORATE_SEEDS='$(ORDERS)' tests/gateway/run $(DEBUG)/quorate --capture=no test_second_year.py
+
+follower-model:
+	QUORATE_FOLLOWER_SEEDS=0..20000 $(TEST) --lib -- --include-ignored file::model
+
+trail-rotations: setup-tests build-tools
+	QUORATE_ROTATIONS=84 QUORATE_SEED=$(SEED) tests/gateway/run $(QUORATE) --capture=no test_trail_rotations.py
 
 fuzz-short: setup
 	tests/fuzz/run short
@@ -445,7 +454,7 @@ drills: build build-all
 
 # Measuring
 
-.PHONY: bench compare compare-rekor compare-go gate-figures event-figures curves scale audit-figures backup-figures advisory-figures impact-figures sick-nodes
+.PHONY: bench compare compare-rekor compare-go gate-figures event-figures curves scale audit-figures archive-figures backup-figures advisory-figures impact-figures sick-nodes
 bench: setup
 	cargo bench --locked -p quorate-core -p quorate-ledger --benches
 
@@ -476,6 +485,9 @@ scale: build
 # Takes under four minutes: the write rate beside an auditor, how far the auditor is behind, and its memory.
 audit-figures: build
 	tests/compare/auditor --quorate $(QUORATE)
+
+archive-figures: build
+	tests/compare/archive --quorate $(QUORATE)
 
 backup-figures: build
 	tests/compare/backup --quorate $(QUORATE)

@@ -2,7 +2,7 @@
 
 use std::{
     fs::{self, File},
-    io::{self, Read as _, Write as _},
+    io::{self, BufWriter, Read as _, Write},
     path::{Path, PathBuf},
 };
 
@@ -141,6 +141,30 @@ pub(crate) fn replace(path: &Path, bytes: &[u8]) -> Result<(), ArchiveError> {
     let new = PathBuf::from(new);
     write(&new, bytes)?;
     fs::rename(&new, path).map_err(ArchiveError::io("replace", path))?;
+    sync_parent(path)
+}
+
+/// The same with contents that `fill` writes. The file keeps its permissions.
+pub(crate) fn rewrite(
+    path: &Path,
+    fill: &mut dyn FnMut(&mut dyn Write) -> Result<(), ArchiveError>,
+) -> Result<(), ArchiveError> {
+    let mut new = path.as_os_str().to_owned();
+    new.push(NEW);
+    let new = PathBuf::from(new);
+    // What an interrupted run left may be read-only, or a link.
+    remove(&new)?;
+    let mut write = || {
+        let file = File::create_new(&new).map_err(ArchiveError::io("create", &new))?;
+        if let Ok(old) = fs::metadata(path) {
+            file.set_permissions(old.permissions()).map_err(ArchiveError::io("create", &new))?;
+        }
+        let mut file = BufWriter::new(file);
+        fill(&mut file)?;
+        file.flush().and_then(|()| file.get_ref().sync_all()).map_err(ArchiveError::io("write", &new))?;
+        fs::rename(&new, path).map_err(ArchiveError::io("replace", path))
+    };
+    write().inspect_err(|_| drop(remove(&new)))?;
     sync_parent(path)
 }
 

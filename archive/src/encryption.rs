@@ -11,7 +11,11 @@ use std::{
     sync::Arc,
 };
 
-use age::{DecryptError, Decryptor, Encryptor, IdentityFile, pq, stream::StreamWriter, x25519};
+use age::{
+    DecryptError, Decryptor, Encryptor, IdentityFile, pq,
+    stream::{StreamReader, StreamWriter},
+    x25519,
+};
 
 use crate::error::ArchiveError;
 
@@ -108,11 +112,7 @@ impl Identities {
     }
 
     /// A reader that decrypts the file at `path`. It fails with [`io::ErrorKind::InvalidData`] where the file was changed.
-    pub(crate) fn reader<R: BufRead>(
-        &self,
-        input: R,
-        path: &Path,
-    ) -> Result<impl Read + use<R>, ArchiveError> {
+    pub(crate) fn reader<R: BufRead>(&self, input: R, path: &Path) -> Result<StreamReader<R>, ArchiveError> {
         let identities = self.0.iter().map(|identity| &**identity as &dyn age::Identity);
         Decryptor::new_buffered(input).and_then(|file| file.decrypt(identities)).map_err(
             |error| match error {
@@ -129,6 +129,21 @@ impl Identities {
         let read = self.reader(ciphertext, path)?.read_to_end(&mut plaintext);
         read.map(|_| plaintext).map_err(|error| ArchiveError::file(path, error))
     }
+}
+
+/// The number of recipients in the header of an age file.
+pub(crate) fn count_recipients(file: impl BufRead) -> io::Result<usize> {
+    const MAX_HEADER: u64 = 16 << 20;
+    let mut count = 0;
+    for line in file.take(MAX_HEADER).lines() {
+        match line?.split(' ').collect::<Vec<_>>().as_slice() {
+            ["---", ..] => break,
+            // age adds stanzas that belong to nobody, to keep parsers tolerant.
+            ["->", tag, ..] if !tag.ends_with("-grease") => count += 1,
+            _ => {}
+        }
+    }
+    Ok(count)
 }
 
 impl fmt::Debug for Recipients {

@@ -2,14 +2,14 @@
 
 use std::{
     fs,
-    io::{BufRead, BufReader, ErrorKind},
+    io::{BufRead, BufReader, ErrorKind, Write},
     path::{Path, PathBuf},
 };
 
 use crate::{
     durable,
     error::ArchiveError,
-    storage::{Item, LEDGERS, Storage, UNFINISHED},
+    storage::{Item, LEDGERS, Seekable, Storage, UNFINISHED},
 };
 
 /// A directory that holds an archive, or will hold one.
@@ -48,15 +48,25 @@ impl Storage for Folder {
     }
 
     fn open(&self, name: &str) -> Result<Option<Box<dyn BufRead>>, ArchiveError> {
+        Ok(self.open_seekable(name)?.map(|file| Box::new(BufReader::new(file)) as _))
+    }
+
+    fn open_seekable(&self, name: &str) -> Result<Option<Box<dyn Seekable>>, ArchiveError> {
         let path = self.path(name);
         match fs::metadata(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
             // A pipe or a device could block the reader for ever.
             Ok(found) if !found.is_file() => Err(ArchiveError::file(path, "it is not a regular file")),
-            _ => Ok(Some(Box::new(BufReader::new(
-                fs::File::open(&path).map_err(ArchiveError::io("open", &path))?,
-            )))),
+            _ => Ok(Some(Box::new(fs::File::open(&path).map_err(ArchiveError::io("open", &path))?))),
         }
+    }
+
+    fn rewrite(
+        &self,
+        name: &str,
+        fill: &mut dyn FnMut(&mut dyn Write) -> Result<(), ArchiveError>,
+    ) -> Result<(), ArchiveError> {
+        durable::rewrite(&self.path(name), fill)
     }
 
     fn sync_all(&self) -> Result<(), ArchiveError> {

@@ -42,6 +42,7 @@ mod merge;
 mod new_directory;
 mod reader;
 mod segment;
+mod spilling_tree;
 mod storage;
 mod verify;
 mod writer;
@@ -50,14 +51,14 @@ pub use block::{Block, Transaction};
 pub use encryption::{Identities, KeyError, Recipients};
 pub use error::ArchiveError;
 pub use export::{
-    EXPORT_FORMAT, Export, FrozenLedger, LatestWrite, Lookup, LookupResult, ReceiptLeaf, STATEMENT,
-    STATEMENT_FORMAT, Upload, import, import_with, read_entries,
+    EXPORT_FORMAT, Entries, Export, FrozenLedger, LatestWrite, Lookup, LookupResult, ReceiptLeaf, Removal,
+    STATEMENT, STATEMENT_FORMAT, Upload, import, import_with, open_index, read_entries,
 };
 pub use folder::Folder;
 pub use manifest::{ArchivedLedger, ENCRYPTED_FORMAT, FORMAT, MANIFEST, Manifest, Segment};
 pub use merge::Merge;
 pub use new_directory::{NewDirectory, first_in, work_for};
 pub use reader::Archive;
-pub use storage::{Item, Storage, UNFINISHED};
-pub use verify::{Verified, VerifiedLedger};
+pub use storage::{Item, Seekable, Storage, UNFINISHED};
+pub use verify::{ValuePosition, Verified, VerifiedLedger};
 pub use writer::{LedgerWriter, Published, Writer};

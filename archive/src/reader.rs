@@ -32,10 +32,11 @@ use crate::{
     storage::{self, Item, NEXT, Storage},
 };
 
-/// Blocks per batch, and how many batches may wait. This bounds memory, together with the one segment being
+/// The most blocks and bytes in a batch, and how many batches may wait. This bounds memory, together with the one segment being
 /// read.
 const BATCH_BLOCKS: usize = 64;
-const BATCHES: usize = 8;
+const BATCH_BYTES: usize = 256 << 10;
+const BATCHES: usize = 4;
 
 /// An archive whose manifest was read and whose files are all there. Their contents are not checked yet.
 #[derive(Debug)]
@@ -208,6 +209,7 @@ impl Archive {
     ) -> Result<(), ArchiveError> {
         let mut blocks = Blocks::default();
         let mut batch = Vec::new();
+        let mut batch_bytes = 0;
         let mut changing = ChangingLedger::new(&*self.storage, ledger);
         let end = ledger.checkpoint().size.next_index();
         while blocks.next() < end {
@@ -222,6 +224,7 @@ impl Archive {
             for entry in entries {
                 let index = blocks.next();
                 changing.note(&entry);
+                batch_bytes += entry.encoded_len();
                 let pushed = blocks.push(entry).map_err(|problem| ArchiveError::Entry {
                     path: self.path(&file),
                     ledger: ledger.name.clone(),
@@ -229,8 +232,11 @@ impl Archive {
                     problem: problem.to_string(),
                 });
                 batch.extend(pushed?);
-                if batch.len() >= BATCH_BLOCKS && sender.send(Ok(std::mem::take(&mut batch))).is_err() {
-                    return Ok(());
+                if batch.len() >= BATCH_BLOCKS || (batch_bytes >= BATCH_BYTES && !batch.is_empty()) {
+                    batch_bytes = 0;
+                    if sender.send(Ok(std::mem::take(&mut batch))).is_err() {
+                        return Ok(());
+                    }
                 }
             }
         }

@@ -5,7 +5,7 @@
 
 use std::{
     fmt, fs,
-    io::{BufRead, Cursor},
+    io::{BufRead, Cursor, Read, Seek, Write},
     path::{Path, PathBuf},
 };
 
@@ -23,6 +23,11 @@ pub(crate) const LEDGERS: &str = "ledgers";
 const SEGMENT: &str = ".segment";
 /// What follows the name of a segment that will take the place of the one with that name.
 pub(crate) const NEXT: &str = ".next";
+
+/// A file that is read at any offset.
+pub trait Seekable: Read + Seek + Send {}
+
+impl<T: Read + Seek + Send> Seekable for T {}
 
 /// Storage for one archive.
 ///
@@ -51,6 +56,29 @@ pub trait Storage: fmt::Debug + Send + Sync {
     /// Those of all methods.
     fn open(&self, name: &str) -> Result<Option<Box<dyn BufRead>>, ArchiveError> {
         Ok(self.read(name)?.map(|bytes| Box::new(Cursor::new(bytes)) as _))
+    }
+
+    /// Opens a file like [`Storage::open`], for reading at any offset.
+    ///
+    /// # Errors
+    /// Those of all methods.
+    fn open_seekable(&self, name: &str) -> Result<Option<Box<dyn Seekable>>, ArchiveError> {
+        Ok(self.read(name)?.map(|bytes| Box::new(Cursor::new(bytes)) as _))
+    }
+
+    /// Creates or replaces a file, atomically and durably, with what `fill` writes, which may be too large for memory. The
+    /// caller must hold the lock.
+    ///
+    /// # Errors
+    /// Those of all methods, and that of `fill`. The file is then unchanged.
+    fn rewrite(
+        &self,
+        name: &str,
+        fill: &mut dyn FnMut(&mut dyn Write) -> Result<(), ArchiveError>,
+    ) -> Result<(), ArchiveError> {
+        let mut bytes = Vec::new();
+        fill(&mut bytes)?;
+        self.replace(name, self.read(name)?.as_deref(), &bytes)
     }
 
     /// Writes a new file like [`Storage::write`], from a local file that may be too large for memory.

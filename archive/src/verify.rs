@@ -5,18 +5,19 @@
 //! be missing only if an operation in the log erased it. The archive must have exactly the ledgers that its
 //! `_system` has registered and not dropped, so none can be left out.
 //!
-//! Memory: the newest operation of every key, for one ledger at a time, and one segment.
+//! Memory: the newest operation of every key, for one ledger at a time, and one segment. The verification of an export keeps most
+//! keys in a temporary file instead.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, io, path::Path, sync::Arc};
 
 use quorate_core::{
-    dropped::dropped_key,
+    dropped::DROPPED_PREFIX,
     entry::{OpKind, Operation},
     hash::Hash,
     name::{ClusterOrigin, LedgerName, NameError},
     policy::{CertifiedCheckpoint, Policy},
     position::{Epoch, LogIndex, Micros, Revision, TreeSize},
-    state_tree::{CritTree, StateLeaf, StateLeafError, StateTip, StateTreeError},
+    state_tree::leaf_hash,
     tree::Frontier,
 };
 
@@ -25,10 +26,14 @@ use crate::{
     error::ArchiveError,
     manifest::{ArchivedLedger, MANIFEST},
     reader::Archive,
+    spilling_tree::{SpillingTree, Value},
 };
 
 /// The prefix of the registry's keys; a ledger's name follows.
 const REGISTRY: &[u8] = b"ledgers/";
+
+/// The log index of a transaction, and the position of a put in it.
+pub type ValuePosition = (LogIndex, u32);
 
 /// An archive or export that was verified with a policy. Only [`Archive::verify`] and
 /// [`Export::verify`](crate::Export::verify) make one.
@@ -48,6 +53,8 @@ pub struct VerifiedLedger {
     transactions: u64,
     keys: u64,
     erased: u64,
+    erased_elsewhere: u64,
+    kept_despite: Option<LogIndex>,
     bytes: u64,
 }
 
@@ -102,6 +109,18 @@ impl VerifiedLedger {
     #[must_use]
     pub const fn erased(&self) -> u64 {
         self.erased
+    }
+
+    /// How many of those are missing because the caller [accounted for them](crate::Export::erased_elsewhere).
+    #[must_use]
+    pub const fn erased_elsewhere(&self) -> u64 {
+        self.erased_elsewhere
+    }
+
+    /// The first transaction that erases a value which the export still holds. Always `None` for a backup.
+    #[must_use]
+    pub const fn kept_despite(&self) -> Option<LogIndex> {
+        self.kept_despite
     }
 
     /// Bytes that the ledger takes in storage.
@@ -175,22 +194,31 @@ impl Archive {
 #[derive(Default)]
 pub(crate) struct LedgerReplay {
     log: Frontier,
-    tree: CritTree<StateTip>,
+    tree: SpillingTree,
     time: Micros,
     epoch: Epoch,
     transactions: u64,
     erased: u64,
-    /// Puts whose contents are missing and not erased yet: log index and key.
-    absent: BTreeSet<(LogIndex, Vec<u8>)>,
+    /// The writes without contents, by log index and key: [`UNEXPLAINED`] or [`EXPLAINED`].
+    absent: SpillingTree,
+    unexplained: u64,
+    /// The values that the caller accounts for, and how many of them are missing.
+    accounted_for: Arc<BTreeSet<ValuePosition>>,
+    erased_elsewhere: u64,
+    /// Whether to look for erased values that are still there, for which deletes have to be remembered.
+    finds_kept: bool,
+    kept_despite: Option<LogIndex>,
 }
+
+/// A put that has no contents and is not erased so far.
+const UNEXPLAINED: Value = [1; 17];
+const EXPLAINED: Value = [0; 17];
 
 /// A block or a checkpoint does not follow from the blocks before it.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ReplayError {
     #[error(transparent)]
-    Leaf(#[from] StateLeafError),
-    #[error(transparent)]
-    Tree(#[from] StateTreeError),
+    Spill(#[from] io::Error),
     #[error("its time or epoch is earlier than that of the block before")]
     OutOfOrder,
     #[error("it deletes a key that does not exist")]
@@ -217,6 +245,16 @@ pub(crate) enum ReplayError {
 pub(crate) type LeafProblem = (LogIndex, ReplayError);
 
 impl LedgerReplay {
+    /// A replay that holds only about `held_keys` keys in memory.
+    pub(crate) fn spilling(
+        directory: &Path,
+        held_keys: usize,
+        accounted_for: Arc<BTreeSet<ValuePosition>>,
+    ) -> Self {
+        let [tree, absent] = [(); 2].map(|()| SpillingTree::new(directory.to_owned(), held_keys));
+        Self { tree, absent, accounted_for, finds_kept: true, ..Self::default() }
+    }
+
     pub(crate) fn push(&mut self, block: &Block) -> Result<(), LeafProblem> {
         let commit = block.commit();
         let at = commit.index().unwrap_or(commit.first_index);
@@ -226,10 +264,10 @@ impl LedgerReplay {
         (self.time, self.epoch) = (commit.time, commit.epoch);
         for transaction in block.transactions() {
             self.transactions = self.transactions.saturating_add(1);
-            self.note_contents(transaction);
+            self.note_contents(transaction).map_err(|error| (at, ReplayError::Spill(error)))?;
         }
         self.write(block)?;
-        let root = self.tree.root_hash();
+        let root = self.tree.root();
         if root != commit.state_root {
             return Err((at, ReplayError::StateRoot { computed: root, claimed: commit.state_root }));
         }
@@ -238,61 +276,84 @@ impl LedgerReplay {
     }
 
     /// Collects missing values, and drops those that are erased now.
-    fn note_contents(&mut self, transaction: &Transaction) {
-        for (operation, content) in transaction.operations().iter().zip(transaction.contents()) {
+    fn note_contents(&mut self, transaction: &Transaction) -> io::Result<()> {
+        let index = transaction.index();
+        let write = |index: LogIndex, operation: &Operation| {
+            [&index.get().to_be_bytes()[..], &operation.key[..]].concat()
+        };
+        let mut absent = self.absent.edit()?;
+        for (position, (operation, content)) in
+            (0..).zip(transaction.operations().iter().zip(transaction.contents()))
+        {
             match (operation.kind, operation.prev_index) {
                 (OpKind::Put, _) if content.is_none() => {
-                    self.erased = self.erased.saturating_add(1);
-                    self.absent.insert((transaction.index(), operation.key.clone()));
+                    let is_explained = self.accounted_for.contains(&(index, position));
+                    self.erased += 1;
+                    self.erased_elsewhere += u64::from(is_explained);
+                    self.unexplained += u64::from(!is_explained);
+                    let state = if is_explained { EXPLAINED } else { UNEXPLAINED };
+                    absent.insert(&write(index, operation), Hash::ZERO, state)?;
                 }
-                (OpKind::Erase, Some(erased)) if !self.absent.is_empty() => {
-                    self.absent.remove(&(erased, operation.key.clone()));
+                (OpKind::Delete, _) if self.finds_kept => {
+                    absent.insert(&write(index, operation), Hash::ZERO, EXPLAINED)?;
                 }
+                (OpKind::Erase, Some(erased)) => match absent.get(&write(erased, operation))? {
+                    Some(UNEXPLAINED) => {
+                        absent.insert(&write(erased, operation), Hash::ZERO, EXPLAINED)?;
+                        self.unexplained -= 1;
+                    }
+                    None if self.finds_kept => self.kept_despite = self.kept_despite.or(Some(index)),
+                    _ => {}
+                },
                 _ => {}
             }
         }
+        Ok(())
     }
 
     /// Applies the writes of a block, each after the key's previous write. Branches that they share are hashed
     /// once.
     fn write(&mut self, block: &Block) -> Result<(), LeafProblem> {
-        let mut edit = self.tree.edit();
+        let failed = |error| (block.first(), ReplayError::Spill(error));
+        let mut edit = self.tree.edit().map_err(failed)?;
         for transaction in block.transactions() {
             let index = transaction.index();
             for (operation, bytes) in transaction.operations().iter().zip(transaction.operation_bytes()) {
-                if operation.kind == OpKind::Erase {
+                if edit.is_full() {
                     drop(edit);
-                    let newest = self.tree.get(&operation.key).and_then(|tip| brief(tip.leaf()));
-                    erases(operation, newest).map_err(|problem| (index, problem))?;
-                    edit = self.tree.edit();
-                    continue;
+                    edit = self.tree.edit().map_err(failed)?;
                 }
-                let leaf = StateLeaf::new(index, bytes.to_vec())
-                    .map_err(|error| (index, ReplayError::from(error)))?;
-                let before =
-                    edit.insert(StateTip::new(leaf)).map_err(|error| (index, ReplayError::from(error)))?;
-                let newest = before.as_ref().and_then(|tip| brief(tip.leaf()));
-                follows(operation, newest).map_err(|problem| (index, problem))?;
+                let key = &operation.key;
+                let checked = if operation.kind == OpKind::Erase {
+                    erases(operation, edit.get(key).map_err(failed)?.and_then(brief))
+                } else {
+                    let before = edit.insert(key, leaf_hash(index, bytes), value_of(index, operation));
+                    follows(operation, before.map_err(failed)?.and_then(brief))
+                };
+                checked.map_err(|problem| (index, problem))?;
             }
         }
         Ok(())
     }
 
     /// The ledgers that `_system` has registered and not dropped.
-    fn registered(&self) -> Result<BTreeSet<LedgerName>, ReplayError> {
-        let names = self.tree.iter().filter_map(|tip| tip.leaf().key().strip_prefix(REGISTRY));
-        names
-            .map(|name| {
-                let name = String::from_utf8_lossy(name);
-                LedgerName::new(&name).map_err(|error| ReplayError::Registry(name.to_string(), error))
-            })
-            .filter(|name| !name.as_ref().is_ok_and(|name| self.tree.get(&dropped_key(name)).is_some()))
-            .collect()
+    fn registered(&mut self) -> Result<BTreeSet<LedgerName>, ReplayError> {
+        let mut names = BTreeSet::new();
+        let mut dropped = BTreeSet::new();
+        self.tree.for_each(|key, _| {
+            names.extend(key.strip_prefix(REGISTRY).map(<[u8]>::to_vec));
+            dropped.extend(key.strip_prefix(DROPPED_PREFIX).map(<[u8]>::to_vec));
+        })?;
+        let parse = |name: &Vec<u8>| {
+            let name = String::from_utf8_lossy(name);
+            LedgerName::new(&name).map_err(|error| ReplayError::Registry(name.to_string(), error))
+        };
+        names.difference(&dropped).map(parse).collect()
     }
 
     /// Ends the ledger, if its leaves lead to the checkpoint. `bytes`: what it takes in storage.
     pub(crate) fn finish(
-        self,
+        mut self,
         name: &LedgerName,
         certified: CertifiedCheckpoint,
         bytes: u64,
@@ -306,16 +367,22 @@ impl LedgerReplay {
                 certified_root: checkpoint.root,
             });
         }
-        if let Some((index, _)) = self.absent.first() {
-            return Err(ReplayError::MissingValue(*index));
+        if self.unexplained > 0 {
+            let mut first = None;
+            self.absent.for_each(|write, state| {
+                first = first.or(write.first_chunk::<8>().copied().filter(|_| *state == UNEXPLAINED));
+            })?;
+            return Err(ReplayError::MissingValue(LogIndex::from_be_bytes(first.unwrap_or_default())));
         }
         Ok(VerifiedLedger {
             name: name.clone(),
-            state_root: self.tree.root_hash(),
+            state_root: self.tree.root(),
             time: self.time,
             transactions: self.transactions,
-            keys: u64::try_from(self.tree.len()).unwrap_or(u64::MAX),
+            keys: self.tree.keys(),
             erased: self.erased,
+            erased_elsewhere: self.erased_elsewhere,
+            kept_despite: self.kept_despite,
             bytes,
             certified,
         })
@@ -325,11 +392,17 @@ impl LedgerReplay {
 /// A key's newest write: log index, revision and kind.
 type Newest = (LogIndex, Revision, OpKind);
 
-/// The newest write in a leaf of the tree. Its operation was decoded before.
-fn brief(leaf: &StateLeaf) -> Option<Newest> {
-    let (kind, rest) = leaf.op().split_first()?;
-    let revision = Revision::from_be_bytes(*rest.first_chunk::<8>()?);
-    Some((leaf.index(), revision, OpKind::from_byte(*kind).ok()?))
+/// What the tree holds of a write.
+fn value_of(index: LogIndex, operation: &Operation) -> Value {
+    let mut value = [operation.kind.to_byte(); 17];
+    value[1..9].copy_from_slice(&index.get().to_be_bytes());
+    value[9..].copy_from_slice(&operation.revision.to_be_bytes());
+    value
+}
+
+fn brief([kind, rest @ ..]: Value) -> Option<Newest> {
+    let index = LogIndex::from_be_bytes(*rest.first_chunk()?);
+    Some((index, Revision::from_be_bytes(*rest.last_chunk()?), OpKind::from_byte(kind).ok()?))
 }
 
 /// Checks that an erase names a write that the key has.

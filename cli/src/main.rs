@@ -39,6 +39,7 @@ mod error;
 mod evidence;
 mod gate;
 mod membership;
+mod offline;
 mod output;
 mod process;
 mod renewal;

@@ -4,18 +4,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_admin::backup::Archives;
+use quorate_archive_s3::Location;
 use quorate_client::{ApiKey, Client, ClientBuilder, Error, Ledger, LogIndex, ReadOptions, TrustStore};
 use quorate_context::Context;
 use quorate_context::identity::identify;
 use quorate_core::name::LedgerName;
 use quorate_notary::Notary;
+use quorate_trail::names;
 
 use crate::args::{ArchiveArgs, Global};
 use crate::error::CliError;
 use crate::output::Output;
 use crate::output::notary::Reporter;
 use crate::renewal::{explain_expiry, stay_logged_in};
-use crate::{evidence, process};
+use crate::{evidence, offline, process};
 
 /// How often an idle command lets its client check for membership changes. The client itself asks at most once a minute.
 const MEMBERSHIP_INTERVAL: Duration = Duration::from_secs(15);
@@ -55,13 +57,24 @@ pub(crate) fn reading<T, F>(global: &Global, archives: &ArchiveArgs, command: F)
 where
     F: AsyncFnOnce(&Session) -> Result<T, CliError>,
 {
-    run(global, None, Some(archives.read()?), command)
+    run(global, None, Some((archives.read()?, archives.offline())), command)
 }
+
+/// Runs a command that reads dropped ledgers from these archives.
+pub(crate) fn with_archives<T, F>(global: &Global, archives: Archives, command: F) -> Result<T, CliError>
+where
+    F: AsyncFnOnce(&Session) -> Result<T, CliError>,
+{
+    run(global, None, Some((archives, None)), command)
+}
+
+/// The archives of a session, and the location of the one that it reads without a cluster.
+type ArchiveAccess<'a> = (Archives, Option<&'a Location>);
 
 fn run<T, F>(
     global: &Global,
     key: Option<ApiKey>,
-    archives: Option<Archives>,
+    archives: Option<ArchiveAccess<'_>>,
     command: F,
 ) -> Result<T, CliError>
 where
@@ -146,23 +159,30 @@ impl Session {
     async fn open_as(
         global: &Global,
         key: Option<ApiKey>,
-        archives: Option<Archives>,
+        archives: Option<ArchiveAccess<'_>>,
     ) -> Result<Self, CliError> {
         let settings = global.settings()?;
         let output = global.output();
-        let (builder, trust) = trusting_builder(global, &settings)?;
-        if key.is_none() {
+        let (archives, location) = archives.unzip();
+        let location = location.flatten();
+        let (builder, trust) = match archives.as_ref().zip(location) {
+            Some(archive) => offline::builder(global, &settings, archive)?,
+            None => trusting_builder(global, &settings)?,
+        };
+        if key.is_none() && location.is_none() {
             stay_logged_in(global, &builder).await?;
         }
         let builder = archives.into_iter().fold(builder, ClientBuilder::archives);
         let client = key.into_iter().fold(builder, ClientBuilder::api_key).build()?;
-        tokio::spawn(stay_informed(client.clone()));
+        if !client.is_offline() {
+            tokio::spawn(stay_informed(client.clone()));
+        }
         if global.no_verify {
             output.warn(
                 "--no-verify: responses are shown as one node returns them, without checking their proofs",
             );
         }
-        if settings.plaintext {
+        if settings.plaintext && !client.is_offline() {
             output.hint("connections are not encrypted: others on the network can read them");
         }
         let ledger_name = global.ledger_name()?.to_string();
@@ -182,7 +202,17 @@ impl Session {
     /// Waits until every answer is proven consistent with what was trusted before.
     async fn close(&self) -> Result<(), CliError> {
         self.client.flush().await?;
-        for checkpoint in self.client.first_contacts() {
+        // A trail may have hundreds of ledgers.
+        let is_later = |origin: &str| origin.rsplit('/').next().is_some_and(|name| names::split(name).1 > 1);
+        let mut contacts = self.client.first_contacts();
+        let later = contacts.iter().filter(|checkpoint| is_later(&checkpoint.origin)).count();
+        if later > 1 {
+            contacts.retain(|checkpoint| !is_later(&checkpoint.origin));
+            self.output.hint(&format!(
+                "first contact with {later} ledgers of a trail: trusted because the policy's keys signed them"
+            ));
+        }
+        for checkpoint in contacts {
             self.output.hint(&format!(
                 "first contact with {}: trusted at size {} because the policy's keys signed it; later responses must be \
                  consistent with it",

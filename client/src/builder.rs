@@ -6,6 +6,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_core::dropped::DroppedLedger;
+use quorate_core::note::SignedNote;
 use quorate_core::policy::Policy;
 use quorate_service::Reloading;
 use quorate_verifier::{ClusterPolicyError, cluster_of, one_policy};
@@ -14,7 +16,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use zeroize::Zeroizing;
 
 use crate::api_key::ApiKey;
-use crate::archive::{ArchiveSource, Archives};
+use crate::archive::{ArchiveSource, Archives, Offline};
 use crate::client::Client;
 use crate::credentials::{self, Credentials, Identity, LoadError, Warnings};
 use crate::error::{ConfigError, Error};
@@ -59,6 +61,7 @@ pub struct ClientBuilder {
     warnings: Warnings,
     connector: Option<Connector>,
     archives: Option<Arc<dyn ArchiveSource>>,
+    offline: Option<Offline>,
     plaintext: bool,
     accept_weaker_sets: bool,
     settings: Settings,
@@ -292,13 +295,25 @@ impl ClientBuilder {
         self
     }
 
-    /// Reads dropped ledgers from their archives, with the same proofs. The first read of such a ledger goes through its whole
-    /// archive, which the timeout does not limit, and keeps an index in memory for as long as the client exists.
+    /// Reads dropped ledgers from their archives, with the same proofs. The four archives that were used last stay open. One
+    /// without an index is read completely when it is opened, which the timeout does not limit.
     ///
     /// Default: reads of a dropped ledger fail like its writes ([`Error::is_dropped`]).
     pub fn archives(mut self, source: impl ArchiveSource + 'static) -> Self {
         self.archives = Some(Arc::new(source));
         self
+    }
+
+    /// Reads only this ledger, from its [archive](Self::archives), and contacts no node. It takes the place of
+    /// [`Self::endpoints`]. `checkpoint` must have the ledger's size and root, and is checked against the policy, which must list
+    /// the ledger's log, and against the trust store.
+    ///
+    /// The ledger appears as it was archived: the client cannot learn of later writes or erasures.
+    pub fn offline(mut self, ledger: DroppedLedger, checkpoint: SignedNote) -> Self {
+        self.offline = Some(Offline { ledger, checkpoint });
+        let refuse =
+            |_: &str, _| async { Err::<tokio::net::TcpStream, _>(io::Error::other("the client is offline")) };
+        self.endpoints(["http://offline.invalid:1"]).connect_with(refuse)
     }
 
     /// Builds the client. It connects when it is first used.
@@ -326,6 +341,7 @@ impl ClientBuilder {
         };
         let credentials = Credentials { roots, identity, warnings: self.warnings.clone() };
         let own_key = credentials.identity().key_id();
+        let archives = Archives::new(self.archives, self.offline, self.warnings.clone());
         let dialling = Dialling { credentials, connector: self.connector };
         Ok(Client::new(Shared {
             has_unproven_listing: false.into(),
@@ -341,7 +357,7 @@ impl ClientBuilder {
                 own_key,
                 self.accept_weaker_sets,
             ),
-            archives: Archives::new(self.archives),
+            archives,
             cluster,
             trust,
             settings: self.settings,

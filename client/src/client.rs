@@ -52,6 +52,12 @@ impl Client {
         reported
     }
 
+    /// Whether this client reads [only an archive](crate::ClientBuilder::offline).
+    #[must_use]
+    pub fn is_offline(&self) -> bool {
+        self.shared.archives.offline.is_some()
+    }
+
     /// The origin of the cluster, taken from the policy.
     #[must_use]
     pub fn cluster(&self) -> &ClusterOrigin {
@@ -67,7 +73,7 @@ impl Client {
     /// # Errors
     /// [`Error::Untrusted`] if two answers contradict each other; [`Error::TrustStore`].
     pub async fn flush(&self) -> Result<(), Error> {
-        if let Some(routes) = self.shared.replicas.news() {
+        if let Some(routes) = self.shared.replicas.news().filter(|_| !self.is_offline()) {
             let shared = Arc::clone(&self.shared);
             let store = move || shared.trust.store_routes(shared.cluster.as_ref(), &routes);
             tokio::task::spawn_blocking(store).await.ok();

@@ -299,6 +299,7 @@ pub enum ConfigError {
 const DENIED: &str = "denied";
 
 const DROPPED: &str = "ledger_dropped";
+const MISSING_FROM_ARCHIVE: &str = "archive_lacks_value";
 const SEALED: &str = "sealed";
 const AMENDMENT_REQUIRED: &str = "amendment_required";
 /// The reason with which a hardened cluster rejects an unsigned call.
@@ -310,6 +311,13 @@ impl Error {
     #[must_use]
     pub fn is_dropped(&self) -> bool {
         matches!(self, Self::Rejected(why) if why.reason == DROPPED)
+    }
+
+    /// Whether a read of a key failed because the archive of a dropped ledger lacks a value that the ledger itself does not erase.
+    /// The value may have been erased through the ledger's trail.
+    #[must_use]
+    pub fn is_missing_from_archive(&self) -> bool {
+        self.is_rejection(MISSING_FROM_ARCHIVE)
     }
 
     /// Whether a write was denied because it needs the right to replace or unseal, which the role `builder` lacks.
@@ -339,6 +347,19 @@ impl Error {
     /// Whether the cluster rejected the call for this reason.
     pub(crate) fn is_rejection(&self, reason: &str) -> bool {
         matches!(self, Self::Rejected(rejection) if rejection.reason == reason)
+    }
+
+    pub(crate) fn missing_from_archive(
+        archive: &str,
+        key: &[u8],
+        written: quorate_core::position::LogIndex,
+    ) -> Self {
+        let message = format!(
+            "{archive} lacks the value of {} that was written at log index {written}; it may have been erased through the trail \
+             after the ledger was dropped",
+            quorate_core::display::key(key)
+        );
+        Self::rejected(MISSING_FROM_ARCHIVE, "", message)
     }
 
     pub(crate) fn unreadable_archive(message: String) -> Self {

@@ -129,7 +129,10 @@ impl Ledger {
     /// What is known of this ledger, for the present replicas.
     pub(crate) async fn state(&self) -> Result<Arc<LedgerState>, Error> {
         let shared = &self.client.shared;
-        shared.membership.update(&shared.replicas).await?;
+        match self.client.is_offline() {
+            true => shared.archives.check_available(&self.name)?,
+            false => shared.membership.update(&shared.replicas).await?,
+        }
         let membership = shared.membership.current();
         let last = self.state.lock().unwrap_or_else(PoisonError::into_inner).clone();
         if let Some(state) = last.filter(|state| state.membership >= membership.number) {

@@ -111,7 +111,9 @@ mod trust;
 mod values;
 
 pub use api_key::{ApiKey, ApiKeyError};
-pub use archive::{ArchiveSource, ArchivedLog};
+pub use archive::{
+    ArchiveIndexWriter, ArchiveSource, ArchivedLog, IndexFile, TemporaryFile, check_archive_index,
+};
 pub use builder::ClientBuilder;
 pub use calls::FreezeChange;
 pub use calls::Login;

@@ -120,6 +120,7 @@ impl LedgerState {
             demands: Demands::of(&policy, &shared.cluster),
             notes: NoteCache::new(Arc::clone(&policy)),
             trust,
+            is_archived: AtomicBool::new(shared.archives.offline.is_some()),
             shared,
             origin,
             policy,
@@ -127,7 +128,6 @@ impl LedgerState {
             cross_check: Mutex::default(),
             seen: earlier.map(|earlier| Arc::clone(&earlier.seen)).unwrap_or_default(),
             gets: SharedGets::default(),
-            is_archived: AtomicBool::new(false),
         }
     }
 
@@ -238,10 +238,7 @@ impl Prover for LedgerState {
         let request =
             v1::ConsistencyProofRequest { ledger: self.name(), old_size: old.get(), new_size: new.get() };
         let deadline = Deadline::after(self.shared.settings.timeout);
-        let answered = match self.shared.replicas.call(&request, deadline).await {
-            Err(refusal) if refusal.is_dropped() => self.call_dropped(&request, Some(refusal)).await?,
-            answered => answered?,
-        };
+        let answered = self.call_or_read_archive(&request, deadline).await?;
         let endpoint = answered.replica.endpoint();
         let path = path_from_wire("path", &answered.response.path).or_untrusted(endpoint)?;
         Ok((Arc::clone(endpoint), path))

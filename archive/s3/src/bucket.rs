@@ -2,7 +2,7 @@
 
 use std::{
     fmt, fs,
-    io::{BufRead, BufReader},
+    io::{BufRead, BufReader, BufWriter, Read as _, Seek as _, Write},
     path::PathBuf,
     sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc},
     time::Duration,
@@ -13,7 +13,7 @@ use object_store::{
     aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum},
     path::Path,
 };
-use quorate_archive::{ArchiveError, Item, MANIFEST, Storage, UNFINISHED};
+use quorate_archive::{ArchiveError, Item, MANIFEST, Seekable, Storage, UNFINISHED};
 
 use crate::{
     large::{ObjectReader, PART_BYTES, upload_in_parts},
@@ -175,12 +175,37 @@ impl Storage for Bucket {
         Ok(ObjectReader::open(&self.objects, name)?.map(|reader| Box::new(BufReader::new(reader)) as _))
     }
 
+    fn open_seekable(&self, name: &str) -> Result<Option<Box<dyn Seekable>>, ArchiveError> {
+        Ok(ObjectReader::open(&self.objects, name)?.map(|reader| Box::new(reader) as _))
+    }
+
+    fn rewrite(
+        &self,
+        name: &str,
+        fill: &mut dyn FnMut(&mut dyn Write) -> Result<(), ArchiveError>,
+    ) -> Result<(), ArchiveError> {
+        let directory = std::env::temp_dir();
+        let failed = || ArchiveError::io("use a temporary file (TMPDIR sets its directory)", &directory);
+        let mut out = BufWriter::new(tempfile::tempfile().map_err(failed())?);
+        fill(&mut out)?;
+        let mut file = out.into_inner().map_err(|error| failed()(error.into_error()))?;
+        let size = file.stream_position().map_err(failed())?;
+        file.rewind().map_err(failed())?;
+        if size > PART_BYTES {
+            return upload_in_parts(&self.objects, name, (file, &directory, size), || self.confirm_lease());
+        }
+        let mut bytes = Vec::new();
+        file.read_to_end(&mut bytes).map_err(failed())?;
+        self.replace(name, self.read(name)?.as_deref(), &bytes)
+    }
+
     fn upload(&self, name: &str, from: &std::path::Path) -> Result<(), ArchiveError> {
         let size = fs::metadata(from).map_err(ArchiveError::io("read", from))?.len();
         if size <= PART_BYTES {
             return self.write(name, &fs::read(from).map_err(ArchiveError::io("read", from))?);
         }
-        upload_in_parts(&self.objects, name, (from, size), || self.confirm_lease())
+        let file = fs::File::open(from).map_err(ArchiveError::io("open", from))?;
+        upload_in_parts(&self.objects, name, (file, from, size), || self.confirm_lease())
     }
 
     fn write(&self, name: &str, bytes: &[u8]) -> Result<(), ArchiveError> {

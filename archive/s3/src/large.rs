@@ -2,7 +2,7 @@
 
 use std::{
     fs::File,
-    io::{self, Cursor, Read},
+    io::{self, Read, Seek, SeekFrom},
     path::Path,
 };
 
@@ -11,18 +11,21 @@ use quorate_archive::ArchiveError;
 
 use crate::objects::Objects;
 
-/// The size of a range, and the smallest size of a part. Stores require at least 5 MiB.
+/// The first range after a seek. Ranges double while the object is read in order.
+const FIRST_RANGE: u64 = 128 << 10;
+/// The largest size of a range, and the smallest size of a part. Stores require at least 5 MiB.
 pub(crate) const PART_BYTES: u64 = 8 << 20;
 const MAX_PARTS: u64 = 10_000;
 
-/// Reads an object from its beginning to its end.
+/// Reads an object in ranges.
 pub(crate) struct ObjectReader {
     objects: Objects,
     name: String,
     size: u64,
-    /// Where the next range begins.
-    next: u64,
-    range: Cursor<Vec<u8>>,
+    position: u64,
+    /// The last range that was fetched, and where it begins.
+    range: Vec<u8>,
+    first: u64,
 }
 
 impl ObjectReader {
@@ -38,43 +41,62 @@ impl ObjectReader {
             objects: objects.clone(),
             name: name.to_owned(),
             size,
-            next: 0,
-            range: Cursor::default(),
+            position: 0,
+            range: Vec::new(),
+            first: 0,
         }))
     }
 
     fn fetch(&mut self) -> Result<(), ArchiveError> {
-        let (first, end) = (self.next, self.size.min(self.next.saturating_add(PART_BYTES)));
+        let first = self.position;
+        let held = self.range.len() as u64;
+        let length =
+            if first == self.first + held { (held * 2).clamp(FIRST_RANGE, PART_BYTES) } else { FIRST_RANGE };
+        let end = self.size.min(first.saturating_add(length));
         let got = self.objects.wait("read", &self.name, move |store, object| async move {
             store.get_range(&object, first..end).await
         })?;
-        self.range = Cursor::new(got.map_err(|error| self.objects.failed("read", &self.name, error))?.into());
-        self.next = end;
+        self.range = got.map_err(|error| self.objects.failed("read", &self.name, error))?.into();
+        self.first = first;
         Ok(())
     }
 }
 
 impl Read for ObjectReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        match self.range.read(buffer)? {
-            0 if self.next < self.size && !buffer.is_empty() => {
-                self.fetch().map_err(io::Error::other)?;
-                self.range.read(buffer)
-            }
-            read => Ok(read),
+        if buffer.is_empty() || self.position >= self.size {
+            return Ok(0);
         }
+        if !(self.first..self.first + self.range.len() as u64).contains(&self.position) {
+            self.fetch().map_err(io::Error::other)?;
+        }
+        let within = usize::try_from(self.position - self.first).map_err(io::Error::other)?;
+        let read = self.range.get(within..).unwrap_or_default().read(buffer)?;
+        self.position += read as u64;
+        Ok(read)
     }
 }
 
-/// Uploads a file of `size` bytes. The object appears only if `confirm` succeeds after the last part.
+impl Seek for ObjectReader {
+    fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
+        let position = match to {
+            SeekFrom::Start(offset) => Some(offset),
+            SeekFrom::Current(offset) => self.position.checked_add_signed(offset),
+            SeekFrom::End(offset) => self.size.checked_add_signed(offset),
+        };
+        self.position = position.ok_or(io::ErrorKind::InvalidInput)?;
+        Ok(self.position)
+    }
+}
+
+/// Uploads an open file of `size` bytes, which messages call `from`. The object appears only if `confirm` succeeds after the last part.
 pub(crate) fn upload_in_parts(
     objects: &Objects,
     name: &str,
-    (from, size): (&Path, u64),
+    (mut file, from, size): (File, &Path, u64),
     confirm: impl Fn() -> Result<(), ArchiveError>,
 ) -> Result<(), ArchiveError> {
     let failed = |error| objects.failed("write", name, error);
-    let mut file = File::open(from).map_err(ArchiveError::io("open", from))?;
     let id = objects
         .wait("write", name, |store, object| async move { store.create_multipart(&object).await })?
         .map_err(failed)?;

@@ -127,7 +127,11 @@ impl Objects {
     }
 
     pub(crate) fn failed(&self, action: &'static str, name: &str, error: Error) -> ArchiveError {
-        ArchiveError::io(action, self.path(name))(io::Error::other(whole(&error)))
+        let kind = match error {
+            Error::PermissionDenied { .. } => io::ErrorKind::PermissionDenied,
+            _ => io::ErrorKind::Other,
+        };
+        ArchiveError::io(action, self.path(name))(io::Error::new(kind, whole(&error)))
     }
 
     /// An object with its version.

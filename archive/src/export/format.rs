@@ -18,6 +18,11 @@ pub(crate) const POLICY: &str = "policy";
 pub(crate) const CHECKPOINT: &str = "checkpoint";
 pub(crate) const LEAVES: &str = "leaves.jsonl";
 pub(crate) const ENCRYPTED_LEAVES: &str = "leaves.jsonl.age";
+pub(crate) const OFFSETS: &str = "offsets";
+pub(crate) const KEY_INDEX: &str = "index";
+pub(crate) const ERASURE_PROOFS: &str = "erasures.proof";
+/// What follows the name of a file when it is encrypted.
+pub(crate) const AGE: &str = ".age";
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -129,6 +134,12 @@ pub(crate) fn lines_of(block: &Block) -> impl Iterator<Item = LeafLine> {
 }
 
 impl LeafLine {
+    pub(crate) fn remove_value(&mut self, position: usize) {
+        if let Some(operation) = self.operations.get_mut(position) {
+            operation.wrote = None;
+        }
+    }
+
     pub(crate) fn into_entry(self) -> Result<LogEntry, FieldError> {
         let mut operations = Vec::with_capacity(self.operations.len());
         let mut contents = Vec::with_capacity(self.operations.len());

@@ -1,19 +1,19 @@
-//! The file with the leaves of a ledger, which is the only one in an export that holds keys and values, and so can be encrypted.
+//! The file with the leaves of a ledger, which is the only one in an export that holds values. It can be encrypted, and its index with it.
 
 use std::{
     fs::File,
-    io::{BufRead, BufReader, BufWriter, Read as _, Write},
+    io::{self, BufRead, BufReader, BufWriter, Read as _, Write},
     path::{Path, PathBuf},
 };
 
 use quorate_core::{name::LedgerName, position::LogIndex};
 use quorate_proto::v1::LogEntry;
 
-use super::format::{ENCRYPTED_LEAVES, LEAVES, LeafLine};
+use super::format::{AGE, ENCRYPTED_LEAVES, LEAVES, LeafLine};
 use crate::{
     encryption::{Identities, Recipients},
     error::ArchiveError,
-    storage::Storage,
+    storage::{Seekable, Storage},
 };
 
 /// A bound for one line, far above the largest transaction. Without it, a file that has no line breaks would fill the memory.
@@ -29,10 +29,45 @@ pub(super) fn open(
     if let Some(file) = export.open(&plain)? {
         return Ok((export.path(&plain), file));
     }
-    let missing = || ArchiveError::io("open", export.path(&plain))(std::io::ErrorKind::NotFound.into());
-    let (file, path) = (export.open(&encrypted)?.ok_or_else(missing)?, export.path(&encrypted));
+    let file = export.open(&encrypted)?.ok_or_else(|| missing(export, ledger))?;
+    let path = export.path(&encrypted);
     let reader = identities.reader(file, &path)?;
     Ok((path, Box::new(BufReader::new(reader))))
+}
+
+pub(super) fn missing(export: &dyn Storage, ledger: &LedgerName) -> ArchiveError {
+    ArchiveError::io("open", export.path(&format!("{ledger}/{LEAVES}")))(io::ErrorKind::NotFound.into())
+}
+
+/// An open file, and its path.
+type Opened = (PathBuf, Box<dyn Seekable>);
+
+/// Opens a file of a ledger, or else its encrypted form, for reading at any offset.
+pub(super) fn open_seekable(
+    export: &dyn Storage,
+    ledger: &LedgerName,
+    file: &str,
+    identities: &Identities,
+) -> Result<Option<Opened>, ArchiveError> {
+    let [plain, encrypted] = ["", AGE].map(|ending| format!("{ledger}/{file}{ending}"));
+    if let Some(file) = export.open_seekable(&plain)? {
+        return Ok(Some((export.path(&plain), file)));
+    }
+    let Some(file) = export.open_seekable(&encrypted)? else { return Ok(None) };
+    let path = export.path(&encrypted);
+    let reader = identities.reader(BufReader::new(file), &path)?;
+    Ok(Some((path, Box::new(reader))))
+}
+
+/// Replaces the contents of `line` with the next line, and returns its length, which is 0 at the end.
+pub(super) fn read_line(file: &mut impl BufRead, line: &mut Vec<u8>) -> io::Result<usize> {
+    line.clear();
+    file.by_ref().take(MAX_LINE).read_until(b'\n', line)
+}
+
+pub(super) fn parse(line: &[u8]) -> Result<LogEntry, String> {
+    let line: LeafLine = serde_json::from_slice(line).map_err(|error| error.to_string())?;
+    line.into_entry().map_err(|error| error.to_string())
 }
 
 /// Reads the entries of a ledger in order, and verifies nothing. The iterator should not be used after an error.
@@ -53,12 +88,9 @@ pub fn read_entries(
             index,
             problem,
         };
-        line.clear();
-        Some(match file.by_ref().take(MAX_LINE).read_until(b'\n', &mut line) {
+        Some(match read_line(&mut file, &mut line) {
             Ok(0) => return None,
-            Ok(_) => serde_json::from_slice::<LeafLine>(&line)
-                .map_err(|error| at(error.to_string()))
-                .and_then(|line| line.into_entry().map_err(|error| at(error.to_string()))),
+            Ok(_) => parse(&line).map_err(at),
             Err(error) => Err(unreadable(&path, error)),
         })
     });
@@ -82,15 +114,29 @@ pub(super) fn create(
     fill: impl FnOnce(&mut dyn Write, &Path) -> Result<(), ArchiveError>,
 ) -> Result<(), ArchiveError> {
     let path = directory.join(if recipients.is_some() { ENCRYPTED_LEAVES } else { LEAVES });
-    let failed = || ArchiveError::io("write", &path);
-    let mut file = BufWriter::new(File::create(&path).map_err(ArchiveError::io("create", &path))?);
-    match recipients {
-        None => fill(&mut file, &path)?,
-        Some(recipients) => {
-            let mut encrypted = recipients.writer(&mut file).map_err(failed())?;
-            fill(&mut encrypted, &path)?;
-            encrypted.finish().map_err(failed())?;
-        }
-    }
-    file.flush().and_then(|()| file.get_ref().sync_all()).map_err(failed())
+    create_at(&path, recipients, |out| fill(out, &path))
+}
+
+/// The same for any file.
+pub(super) fn create_at(
+    path: &Path,
+    recipients: Option<&Recipients>,
+    fill: impl FnOnce(&mut dyn Write) -> Result<(), ArchiveError>,
+) -> Result<(), ArchiveError> {
+    let mut file = BufWriter::new(File::create(path).map_err(ArchiveError::io("create", path))?);
+    write_to(&mut file, recipients, path, fill)?;
+    file.flush().and_then(|()| file.get_ref().sync_all()).map_err(ArchiveError::io("write", path))
+}
+
+/// Has `fill` write to `out`, through encryption if there are recipients.
+pub(super) fn write_to(
+    out: &mut dyn Write,
+    recipients: Option<&Recipients>,
+    path: &Path,
+    fill: impl FnOnce(&mut dyn Write) -> Result<(), ArchiveError>,
+) -> Result<(), ArchiveError> {
+    let Some(recipients) = recipients else { return fill(out) };
+    let mut encrypted = recipients.writer(out).map_err(ArchiveError::io("write", path))?;
+    fill(&mut encrypted)?;
+    encrypted.finish().map(drop).map_err(ArchiveError::io("write", path))
 }

@@ -7,6 +7,8 @@
 //! OUT/<ledger>/tile/…                  c2sp.org/tlog-tiles: hashes of all levels, and the leaves
 //! OUT/<ledger>/leaves.jsonl            a line per leaf: the leaf, its operations, what they wrote; bytes in base64
 //! OUT/<ledger>/leaves.jsonl.age        the same, in an encrypted export
+//! OUT/<ledger>/offsets, index          of an archived ledger, for random access; with .age if it is encrypted
+//! OUT/erasures.proof                   of an archived ledger from which values were removed
 //! ```
 //!
 //! Contract: an export is complete or not there. It proves as much as its archive:
@@ -15,18 +17,24 @@
 //! read the tiles, because they follow from the lines.
 
 mod convert;
+mod entries;
 mod format;
 mod frozen_ledger;
 mod leaves_file;
 mod lookup;
+mod random_access;
+mod removal;
 mod tiles;
 mod upload;
 mod verify;
 
 pub use convert::{import, import_with};
+pub use entries::Entries;
 pub use format::EXPORT_FORMAT;
 pub use frozen_ledger::{FrozenLedger, STATEMENT, STATEMENT_FORMAT};
 pub use leaves_file::read_entries;
 pub use lookup::{LatestWrite, Lookup, LookupResult, ReceiptLeaf};
+pub use random_access::open_index;
+pub use removal::Removal;
 pub use upload::Upload;
 pub use verify::Export;

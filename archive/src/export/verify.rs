@@ -2,9 +2,10 @@
 //!
 //! Contract: the same as for an archive ([`Archive::verify`](crate::Archive::verify)); besides, every tile must
 //! follow from the leaves. An export may have any of a cluster's ledgers, and says itself which: a single
-//! ledger is fine.
+//! ledger is fine. Memory is bounded: keys that do not fit go into a temporary file.
 
 use std::{
+    collections::BTreeSet,
     io::{self, BufRead},
     path::{Path, PathBuf},
     sync::Arc,
@@ -18,7 +19,7 @@ use quorate_core::{
 };
 
 use super::{
-    format::{CHECKPOINT, must_read, read_index},
+    format::{AGE, CHECKPOINT, KEY_INDEX, LEAVES, OFFSETS, must_read, read_index},
     leaves_file,
     tiles::Tiles,
 };
@@ -29,8 +30,9 @@ use crate::{
     error::ArchiveError,
     folder::Folder,
     reader::policy_over,
+    spilling_tree::HELD_TIPS,
     storage::Storage,
-    verify::{LedgerReplay, Verified, VerifiedLedger},
+    verify::{LedgerReplay, ReplayError, ValuePosition, Verified, VerifiedLedger},
 };
 
 /// An export whose index was read. Its contents are not checked yet.
@@ -40,7 +42,10 @@ pub struct Export {
     cluster: ClusterOrigin,
     policy: Policy,
     ledgers: Vec<LedgerName>,
-    identities: Identities,
+    pub(super) identities: Identities,
+    erased_elsewhere: Arc<BTreeSet<ValuePosition>>,
+    temporary: PathBuf,
+    held_keys: usize,
 }
 
 impl Export {
@@ -60,7 +65,16 @@ impl Export {
         let (path, index, cluster, policy) = read_index(&*storage)?;
         let names = index.ledgers.iter().map(|name| LedgerName::new(name));
         let ledgers = names.collect::<Result<_, _>>().map_err(|error| ArchiveError::file(path, error))?;
-        Ok(Self { storage, cluster, policy, ledgers, identities: Identities::default() })
+        Ok(Self {
+            storage,
+            cluster,
+            policy,
+            ledgers,
+            identities: Identities::default(),
+            erased_elsewhere: Arc::default(),
+            temporary: std::env::temp_dir(),
+            held_keys: HELD_TIPS,
+        })
     }
 
     /// Sets the keys with which an encrypted export is read.
@@ -69,19 +83,40 @@ impl Export {
         Self { identities, ..self }
     }
 
+    /// Accepts that these values of the archived ledger are missing, although it does not erase them itself. The caller must have
+    /// proof of their erasure.
+    #[must_use]
+    pub fn erased_elsewhere(self, values: BTreeSet<ValuePosition>) -> Self {
+        Self { erased_elsewhere: Arc::new(values), ..self }
+    }
+
+    /// Sets the directory for the temporary files of a verification. Default: that of the system.
+    #[must_use]
+    pub fn spill_to(self, directory: &Path) -> Self {
+        Self { temporary: directory.to_owned(), ..self }
+    }
+
+    /// Sets how many keys a verification holds in memory. Default: 65,536. More are faster if keys are written in random order.
+    #[must_use]
+    pub fn hold_keys(self, keys: usize) -> Self {
+        Self { held_keys: keys, ..self }
+    }
+
     /// Encrypts an export in a directory that is not encrypted yet, in place.
     ///
     /// # Errors
     /// The disk failed.
     pub fn encrypt(&self, recipients: &Recipients) -> Result<(), ArchiveError> {
         for name in &self.ledgers {
-            let directory = self.path(name.as_str());
-            let (plain, mut lines) = leaves_file::open(&*self.storage, name, &self.identities)?;
-            leaves_file::create(&directory, Some(recipients), |encrypted, path| {
-                io::copy(&mut lines, encrypted).map(drop).map_err(ArchiveError::io("write", path))
-            })?;
-            durable::remove(&plain)?;
-            durable::sync_dir(&directory)?;
+            for file in [LEAVES, OFFSETS, KEY_INDEX].map(|file| format!("{name}/{file}")) {
+                let Some(mut plain) = self.storage.open(&file)? else { continue };
+                let path = self.path(&format!("{file}{AGE}"));
+                leaves_file::create_at(&path, Some(recipients), |encrypted| {
+                    io::copy(&mut plain, encrypted).map(drop).map_err(ArchiveError::io("write", &path))
+                })?;
+                durable::remove(&self.path(&file))?;
+            }
+            durable::sync_dir(&self.path(name.as_str()))?;
         }
         Ok(())
     }
@@ -167,7 +202,12 @@ impl Export {
         let (path, entries) = leaves_file::read_entries(&*self.storage, name, &self.identities)?;
         let wrong =
             |problem: String| ArchiveError::Ledger { path: path.clone(), ledger: name.clone(), problem };
-        let (mut blocks, mut state) = (Blocks::default(), LedgerReplay::default());
+        let mut blocks = Blocks::default();
+        let erased = if name.is_system() { Arc::default() } else { Arc::clone(&self.erased_elsewhere) };
+        let mut state = LedgerReplay::spilling(&self.temporary, self.held_keys, erased);
+        let spilling = |error| {
+            ArchiveError::io("use a temporary file (TMPDIR sets its directory)", &self.temporary)(error)
+        };
         let mut tiles = Tiles::compared(Arc::clone(&self.storage), format!("{name}/tile"));
         for entry in entries {
             let (entry, index) = (entry?, blocks.next());
@@ -179,11 +219,14 @@ impl Export {
             };
             tiles.push(&entry.leaf)?;
             let Some(block) = blocks.push(entry).map_err(|error| at(error.to_string()))? else { continue };
-            state.push(&block).map_err(|(index, problem)| ArchiveError::Entry {
-                path: path.clone(),
-                ledger: name.clone(),
-                index,
-                problem: problem.to_string(),
+            state.push(&block).map_err(|(index, problem)| match problem {
+                ReplayError::Spill(error) => spilling(error),
+                problem => ArchiveError::Entry {
+                    path: path.clone(),
+                    ledger: name.clone(),
+                    index,
+                    problem: problem.to_string(),
+                },
             })?;
             each(name, &block);
         }
@@ -197,6 +240,9 @@ impl Export {
             .find(|file| path.ends_with(&file.name))
             .and_then(|file| file.bytes)
             .unwrap_or_default();
-        state.finish(name, certified, bytes).map_err(|error| wrong(error.to_string()))
+        state.finish(name, certified, bytes).map_err(|problem| match problem {
+            ReplayError::Spill(error) => spilling(error),
+            problem => wrong(problem.to_string()),
+        })
     }
 }

@@ -2,6 +2,7 @@
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 mod archive;
+mod archived;
 mod encryption;
 mod epochs;
 mod export;

@@ -13,6 +13,10 @@ pub(crate) struct ArchiveArgs {
     #[arg(long, value_name = "LOCATION")]
     archive: Option<Location>,
 
+    /// Read only the archive, without contacting the cluster; erasures that were made after it was written are not seen
+    #[arg(long, requires = "archive")]
+    offline: bool,
+
     #[command(flatten)]
     identities: IdentityArgs,
 }
@@ -20,6 +24,11 @@ pub(crate) struct ArchiveArgs {
 impl ArchiveArgs {
     pub(crate) fn is_given(&self) -> bool {
         self.archive.is_some() || self.identities.is_given()
+    }
+
+    /// The archive to read without the cluster, if that was asked for.
+    pub(crate) fn offline(&self) -> Option<&Location> {
+        self.archive.as_ref().filter(|_| self.offline)
     }
 
     pub(crate) fn read(&self) -> Result<Archives, CliError> {

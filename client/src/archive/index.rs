@@ -1,40 +1,41 @@
-//! The trees and indexes of an archived ledger, built in one pass over its log.
+//! An archived ledger with its index, which is read from the archive or else built in a temporary file.
 //!
-//! An [`Index`] exists only if the log has the proven final root, its operations lead to the final state root, and it has
-//! every value that was not erased. Values stay with the [`ArchivedLog`], and are verified when they are read.
+//! The index is trusted as little as the entries. Paths, state proofs and [streamed entries](Index::unproven_entry) are verified
+//! by the calls. Everything else is verified here against the final root and state root, because an unproven read relies on it.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::sync::Arc;
+use std::io;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use quorate_core::answer::{AnswerError, LeafProof};
 use quorate_core::dropped::DroppedLedger;
 use quorate_core::entry::{Leaf, OpKind, Operation, ops_root};
-use quorate_core::hash::Hash;
+use quorate_core::hash::{Hash, leaf_hash};
 use quorate_core::position::{LogIndex, TreeSize};
-use quorate_core::state_tree::{MemoryStateTree, StateLeaf};
-use quorate_core::tree::{Frontier, MemoryTree, consistency_path, inclusion_path};
+use quorate_core::proof::inclusion;
+use quorate_core::state_tree::{self, Query};
+use quorate_core::tree::{Frontier, TreeError, consistency_path, inclusion_path};
 use quorate_proto::convert::EntryParts;
 
 use super::source::{ArchiveSource, ArchivedLog};
+use super::tables::Tables;
+use super::writer::ArchiveIndexWriter;
+use crate::credentials::Warnings;
 use crate::error::{Distrust, Error, OrUntrusted as _};
 use crate::transport::Replica;
-
-/// A write: the log index of its transaction, and its key.
-type Write = (LogIndex, Vec<u8>);
 
 pub(crate) struct Index {
     pub(crate) ledger: Arc<DroppedLedger>,
     /// Names the archive in errors.
     pub(crate) replica: Arc<Replica>,
     log: Box<dyn ArchivedLog>,
-    tree: MemoryTree,
-    pub(super) state: MemoryStateTree,
-    /// The log index of each revision of each key.
-    pub(super) writes: BTreeMap<Vec<u8>, Vec<LogIndex>>,
-    /// The first transaction that erased a write.
-    erased: BTreeMap<Write, LogIndex>,
-    /// The newest transaction of each request.
-    pub(super) requests: HashMap<Hash, LogIndex>,
+    source: Mutex<Source>,
+    warnings: Warnings,
+}
+
+enum Source {
+    Stored(Tables),
+    Built(Tables),
+    Missing,
 }
 
 impl std::fmt::Debug for Index {
@@ -43,139 +44,219 @@ impl std::fmt::Debug for Index {
     }
 }
 
-/// What is needed only while the index is built.
-#[derive(Default)]
-struct Pass {
-    newest: BTreeMap<Vec<u8>, StateLeaf>,
-    without_value: BTreeSet<Write>,
-}
-
 impl Index {
-    pub(super) fn open(source: &dyn ArchiveSource, ledger: Arc<DroppedLedger>) -> Result<Self, Error> {
+    pub(super) fn open(
+        source: &dyn ArchiveSource,
+        ledger: Arc<DroppedLedger>,
+        warnings: Warnings,
+    ) -> Result<Self, Error> {
         let (name, location) = (ledger.name(), source.location(&ledger));
         let log = source.open(&ledger).map_err(|error| {
             Error::unreadable_archive(format!(
                 "ledger {name} was dropped, and its archive at {location} cannot be read: {error}"
             ))
         })?;
-        let mut index = Self {
-            ledger,
-            replica: Arc::new(Replica::stand_in(format!("the archive at {location}"))?),
-            log,
-            tree: MemoryTree::new(),
-            state: MemoryStateTree::new(),
-            writes: BTreeMap::new(),
-            erased: BTreeMap::new(),
-            requests: HashMap::new(),
-        };
-        let (mut pass, endpoint) = (Pass::default(), Arc::clone(index.replica.endpoint()));
-        for at in (0..index.size().get()).map(LogIndex::new) {
-            let entry = index.stored(at)?;
-            index.push(entry, &mut pass).or_untrusted(&endpoint)?;
+        let replica = Arc::new(Replica::stand_in(format!("the archive at {location}"))?);
+        let mut index = Self { ledger, replica, log, source: Mutex::new(Source::Missing), warnings };
+        let stored = index.log.index().transpose();
+        match stored.map(|file| Tables::open(file?, index.ledger.root(), index.ledger.commit().state_root)) {
+            Some(Ok(tables)) => index.source = Mutex::new(Source::Stored(tables)),
+            Some(Err(error)) => index.report_damage(&error),
+            None => {}
         }
-        index.finish(pass).or_untrusted(&endpoint)?;
+        // A truncated archive must not appear to work for some keys.
+        index.read(|_| Ok(()))?;
+        index.entry(index.size().last_index().unwrap_or_default())?;
         Ok(index)
     }
 
-    fn push(&mut self, entry: EntryParts, pass: &mut Pass) -> Result<(), Distrust> {
-        let index = self.tree.append(&entry.leaf);
-        let Leaf::Transaction(leaf) = Leaf::decode(&entry.leaf).map_err(AnswerError::from)? else {
-            return Ok(());
-        };
-        if ops_root(&entry.operations) != leaf.ops_root {
-            return Err(AnswerError::OperationsRoot { index }.into());
-        }
-        self.requests.insert(leaf.request_id, index);
-        for (position, bytes) in entry.operations.into_iter().enumerate() {
-            let Operation { kind, key, prev_index, .. } =
-                Operation::decode(&bytes).map_err(AnswerError::from)?;
-            if let (OpKind::Erase, Some(written)) = (kind, prev_index) {
-                self.erased.entry((written, key)).or_insert(index);
-                continue;
-            }
-            if kind == OpKind::Put && entry.contents.get(position).is_none_or(Option::is_none) {
-                pass.without_value.insert((index, key.clone()));
-            }
-            self.writes.entry(key.clone()).or_default().push(index);
-            pass.newest.insert(key, StateLeaf::new(index, bytes).map_err(|_| WRONG_STATE)?);
-        }
-        Ok(())
+    fn report_damage(&self, error: &io::Error) {
+        let archive = self.replica.endpoint();
+        self.warnings
+            .send(&format!("the index of {archive} is unusable, so the whole archive is read: {error}"));
     }
 
-    fn finish(&mut self, pass: Pass) -> Result<(), Distrust> {
-        let (expected, computed) = (self.ledger.root(), self.tree.root());
+    /// Reads from the index, which is built first if it is missing or turns out to be damaged.
+    pub(super) fn read<T>(&self, read: impl Fn(&Tables) -> io::Result<T>) -> Result<T, Error> {
+        let mut source = self.source.lock().unwrap_or_else(PoisonError::into_inner);
+        loop {
+            match &*source {
+                Source::Stored(tables) => match read(tables) {
+                    Err(error) if is_damage(&error) => {
+                        self.report_damage(&error);
+                        *source = Source::Missing;
+                    }
+                    result => return result.map_err(|error| self.unreadable("its index", &error)),
+                },
+                Source::Built(tables) => {
+                    return read(tables).map_err(|error| self.unreadable(TEMPORARY, &error));
+                }
+                Source::Missing => *source = Source::Built(self.build()?),
+            }
+        }
+    }
+
+    fn build(&self) -> Result<Tables, Error> {
+        let failed = |error: io::Error| self.unreadable(TEMPORARY, &error);
+        let temporary = || self.log.temporary_file().map_err(failed);
+        let mut writer = ArchiveIndexWriter::new(temporary()?, temporary()?);
+        let mut log = Frontier::new();
+        for at in (0..self.size().get()).map(LogIndex::new) {
+            let entry = self.stored(at)?;
+            self.check_operations(&entry)?;
+            log.push(leaf_hash(&entry.leaf));
+            writer.push(&entry.leaf, &entry.operations).map_err(failed)?;
+        }
+        let (expected, computed) = (self.ledger.root(), log.root());
         if computed != expected {
-            return Err(Distrust::WrongLeaves { first: LogIndex::default(), expected, computed });
+            return Err(self.distrust(Distrust::WrongLeaves {
+                first: LogIndex::default(),
+                expected,
+                computed,
+            }));
         }
-        if !pass.without_value.iter().all(|write| self.erased.contains_key(write)) {
-            return Err(Distrust::Missing { part: "a value that was not erased" });
-        }
-        self.state = MemoryStateTree::from_sorted(pass.newest.into_values()).map_err(|_| WRONG_STATE)?;
-        if self.state.root() == self.ledger.commit().state_root { Ok(()) } else { Err(WRONG_STATE) }
+        let file = writer.finish().map_err(failed)?;
+        Tables::open(Box::new(file), expected, self.ledger.commit().state_root)
+            .map_err(|error| if is_damage(&error) { self.distrust(WRONG_STATE) } else { failed(error) })
     }
 
     pub(crate) fn size(&self) -> TreeSize {
         self.ledger.size()
     }
 
-    /// The error for an archive that is not what it was when it was indexed.
+    fn distrust(&self, what: Distrust) -> Error {
+        Error::untrusted(self.replica.endpoint(), what)
+    }
+
+    /// The error for an archive that contradicts its index or its log.
     pub(super) fn lacks(&self, part: &'static str) -> Error {
-        Error::untrusted(self.replica.endpoint(), Distrust::Missing { part })
+        self.distrust(Distrust::Missing { part })
+    }
+
+    fn unreadable(&self, part: &str, error: &io::Error) -> Error {
+        Error::unreadable_archive(format!("{} cannot be read: {part}: {error}", self.replica.endpoint()))
     }
 
     fn stored(&self, index: LogIndex) -> Result<EntryParts, Error> {
-        let endpoint = self.replica.endpoint();
-        let entry = self.log.entry(index);
+        if !self.size().contains(index) {
+            return Err(self.beyond_end());
+        }
         let entry =
-            entry.map_err(|error| Error::unreadable_archive(format!("{endpoint}: leaf {index}: {error}")))?;
-        Ok(EntryParts { index, ..EntryParts::try_from(entry).or_untrusted(endpoint)? })
+            self.log.entry(index).map_err(|error| self.unreadable(&format!("leaf {index}"), &error))?;
+        Ok(EntryParts { index, ..EntryParts::try_from(entry).or_untrusted(self.replica.endpoint())? })
     }
 
-    /// An entry, without the values that were erased even if the archive has them.
+    fn check_operations(&self, entry: &EntryParts) -> Result<(), Error> {
+        let matches = match Leaf::decode(&entry.leaf)
+            .map_err(|error| self.distrust(AnswerError::from(error).into()))?
+        {
+            Leaf::Transaction(leaf) => ops_root(&entry.operations) == leaf.ops_root,
+            _ => entry.operations.is_empty(),
+        };
+        if matches {
+            Ok(())
+        } else {
+            Err(self.distrust(AnswerError::OperationsRoot { index: entry.index }.into()))
+        }
+    }
+
+    /// An entry whose leaf and operations are proven. It may hold values that were erased, and no value is verified.
     pub(super) fn entry(&self, index: LogIndex) -> Result<EntryParts, Error> {
-        self.check_index(index)?;
+        let entry = self.stored(index)?;
+        let path = self.path(index, self.size())?;
+        inclusion::verify(&leaf_hash(&entry.leaf), index, self.size(), &path, &self.ledger.root())
+            .map_err(|_| self.lacks("a leaf that leads to the final root"))?;
+        self.check_operations(&entry).map(|()| entry)
+    }
+
+    /// An entry for a caller that verifies it, without the values that were erased even if the archive has them.
+    pub(super) fn unproven_entry(&self, index: LogIndex) -> Result<EntryParts, Error> {
         let mut entry = self.stored(index)?;
         for (operation, contents) in entry.operations.iter().zip(&mut entry.contents) {
-            if self.erased_by(index, key_of(operation)).is_some() {
+            if contents.is_some()
+                && let Some(by) = self.read(|tables| tables.erased_by(index, key_of(operation)))?
+            {
+                self.check_erasure(&self.entry(by)?, index, key_of(operation))?;
                 *contents = None;
             }
         }
         Ok(entry)
     }
 
-    pub(super) fn erased_by(&self, written: LogIndex, key: &[u8]) -> Option<LogIndex> {
-        self.erased.get(&(written, key.to_vec())).copied()
+    /// Checks the index's claim that a proven entry erases a write.
+    pub(super) fn check_erasure(&self, by: &EntryParts, written: LogIndex, key: &[u8]) -> Result<(), Error> {
+        let on_key = by.operations.iter().filter(|operation| key_of(operation) == key);
+        let mut operations = on_key.filter_map(|operation| Operation::decode(operation).ok());
+        match operations
+            .any(|operation| operation.kind == OpKind::Erase && operation.prev_index == Some(written))
+        {
+            true => Ok(()),
+            false => Err(self.lacks("the erasure that its index names")),
+        }
     }
 
-    pub(super) fn check_index(&self, index: LogIndex) -> Result<(), Error> {
-        if self.size().contains(index) { Ok(()) } else { Err(self.beyond_end()) }
+    /// The newest transaction of a request. No index could prove that there is none, so this reads the whole log.
+    pub(super) fn find_request(&self, id: Hash) -> Result<Option<LogIndex>, Error> {
+        let mut log = Frontier::new();
+        let mut found = None;
+        for at in (0..self.size().get()).map(LogIndex::new) {
+            let leaf = self.stored(at)?.leaf;
+            log.push(leaf_hash(&leaf));
+            if matches!(Leaf::decode(&leaf), Ok(Leaf::Transaction(leaf)) if leaf.request_id == id) {
+                found = Some(at);
+            }
+        }
+        if log.root() == self.ledger.root() {
+            Ok(found)
+        } else {
+            Err(self.lacks("leaves that lead to the final root"))
+        }
+    }
+
+    pub(super) fn state_proof(&self, query: &Query) -> Result<Vec<u8>, Error> {
+        self.read(|tables| state_tree::prove(tables, query))
+    }
+
+    /// Checks that a query has exactly this many keys.
+    pub(super) fn check_complete(&self, query: &Query, proof: &[u8], keys: usize) -> Result<(), Error> {
+        match state_tree::verify(&self.ledger.commit().state_root, query, proof) {
+            Ok(answer) if answer.leaves().len() == keys => Ok(()),
+            _ => Err(self.lacks("all keys of the range")),
+        }
     }
 
     pub(super) fn path(&self, index: LogIndex, size: TreeSize) -> Result<Vec<Hash>, Error> {
-        self.check_size(size)?;
-        inclusion_path(&self.tree, index, size).map_err(|_| self.beyond_end())
+        self.prove(size, |tables| inclusion_path(tables, index, size))
     }
 
     pub(super) fn leaf(&self, index: LogIndex, size: TreeSize) -> Result<LeafProof, Error> {
-        Ok(LeafProof { path: self.path(index, size)?, leaf: self.entry(index)?.leaf })
+        Ok(LeafProof { path: self.path(index, size)?, leaf: self.stored(index)?.leaf })
     }
 
     /// Empty if there is nothing to prove.
     pub(crate) fn consistency(&self, old: TreeSize, new: TreeSize) -> Result<Vec<Hash>, Error> {
-        self.check_size(new)?;
-        if old == TreeSize::ZERO || old >= new {
-            return Ok(Vec::new());
-        }
-        consistency_path(&self.tree, old, new).map_err(|_| self.beyond_end())
+        let is_trivial = old == TreeSize::ZERO || old >= new;
+        self.prove(new, |tables| if is_trivial { Ok(Vec::new()) } else { consistency_path(tables, old, new) })
     }
 
     pub(super) fn edge(&self, size: TreeSize) -> Result<Frontier, Error> {
-        self.check_size(size)?;
-        Frontier::read(&self.tree, size).map_err(|_| self.beyond_end())
+        self.prove(size, |tables| Frontier::read(tables, size))
     }
 
-    fn check_size(&self, size: TreeSize) -> Result<(), Error> {
-        if size <= self.size() { Ok(()) } else { Err(self.beyond_end()) }
+    /// Reads from the log tree as it was at a size.
+    fn prove<T>(
+        &self,
+        size: TreeSize,
+        prove: impl Fn(&Tables) -> Result<T, TreeError<io::Error>>,
+    ) -> Result<T, Error> {
+        if size > self.size() {
+            return Err(self.beyond_end());
+        }
+        let proof = self.read(|tables| match prove(tables) {
+            Err(TreeError::Reader { source, .. }) => Err(source),
+            proof => Ok(proof.ok()),
+        });
+        proof?.ok_or_else(|| self.beyond_end())
     }
 
     fn beyond_end(&self) -> Error {
@@ -184,7 +265,13 @@ impl Index {
     }
 }
 
+const TEMPORARY: &str = "the temporary file for its index (TMPDIR sets the directory)";
 const WRONG_STATE: Distrust = Distrust::NotAsked { what: "operations that do not lead to the state root" };
+
+/// Whether the contents of a file are wrong, rather than the disk or the network.
+fn is_damage(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof)
+}
 
 pub(super) fn key_of(operation: &[u8]) -> &[u8] {
     operation.get(Operation::FIXED_LEN..).unwrap_or_default()

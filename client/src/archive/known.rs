@@ -1,33 +1,76 @@
 //! The ledgers that a client has proven to be dropped, and their open archives.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::collections::{BTreeMap, VecDeque};
+use std::fmt;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use quorate_core::dropped::DroppedLedger;
 use quorate_core::name::LedgerName;
-use tokio::sync::OnceCell;
+use quorate_core::note::SignedNote;
 
 use super::index::Index;
 use super::source::ArchiveSource;
+use crate::credentials::Warnings;
 use crate::error::Error;
 
+/// How many archives stay open while no call uses them. Each holds a few files and megabytes.
+const KEPT_OPEN: usize = 4;
+
 /// A drop is final, so nothing here ever becomes stale.
-#[derive(Debug, Default)]
 pub(crate) struct Archives {
     source: Option<Arc<dyn ArchiveSource>>,
+    pub(crate) offline: Option<Offline>,
     known: Mutex<BTreeMap<LedgerName, Arc<Known>>>,
+    /// The archives that were used last, the latest first.
+    recent: Mutex<VecDeque<Arc<Index>>>,
+    warnings: Warnings,
+}
+
+/// The only ledger of a client that has no cluster.
+#[derive(Clone)]
+pub(crate) struct Offline {
+    pub(crate) ledger: DroppedLedger,
+    pub(crate) checkpoint: SignedNote,
 }
 
 /// A ledger whose drop is proven.
 #[derive(Debug)]
 pub(crate) struct Known {
     pub(crate) ledger: Arc<DroppedLedger>,
-    index: OnceCell<Arc<Index>>,
+    /// Locked while the archive is opened.
+    index: tokio::sync::Mutex<Weak<Index>>,
+}
+
+impl fmt::Debug for Archives {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Archives").field("source", &self.source).finish_non_exhaustive()
+    }
 }
 
 impl Archives {
-    pub(crate) fn new(source: Option<Arc<dyn ArchiveSource>>) -> Self {
-        Self { source, known: Mutex::default() }
+    pub(crate) fn new(
+        source: Option<Arc<dyn ArchiveSource>>,
+        offline: Option<Offline>,
+        warnings: Warnings,
+    ) -> Self {
+        let archives = Self { source, offline, known: Mutex::default(), recent: Mutex::default(), warnings };
+        if let Some(offline) = &archives.offline {
+            archives.remember(offline.ledger.clone());
+        }
+        archives
+    }
+
+    /// Refuses a ledger that an offline client cannot read.
+    pub(crate) fn check_available(&self, name: &str) -> Result<(), Error> {
+        match self.offline.as_ref().map(|offline| offline.ledger.name()) {
+            Some(only) if only.as_str() != name => {
+                let message = format!(
+                    "ledger {name} cannot be read offline, because the archive is that of ledger {only}"
+                );
+                Err(Error::rejected("offline", "ledger", message))
+            }
+            _ => Ok(()),
+        }
     }
 
     pub(crate) fn known(&self, name: &LedgerName) -> Option<Arc<Known>> {
@@ -37,19 +80,28 @@ impl Archives {
     pub(crate) fn remember(&self, ledger: DroppedLedger) -> Arc<Known> {
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         let name = ledger.name().clone();
-        let new = || Arc::new(Known { ledger: Arc::new(ledger), index: OnceCell::new() });
+        let new = || Arc::new(Known { ledger: Arc::new(ledger), index: tokio::sync::Mutex::default() });
         Arc::clone(known.entry(name).or_insert_with(new))
     }
 
-    /// Reads the whole archive the first time, however long that takes.
+    /// Reads the whole archive if it has no index, however long that takes.
     pub(crate) async fn open(&self, known: &Known) -> Result<Arc<Index>, Error> {
         let source = self.source.clone().ok_or_else(|| Error::dropped(&known.ledger))?;
-        let ledger = Arc::clone(&known.ledger);
-        known
-            .index
-            .get_or_try_init(|| blocking(move || Index::open(&*source, ledger).map(Arc::new)))
-            .await
-            .cloned()
+        let mut open = known.index.lock().await;
+        let index = match open.upgrade() {
+            Some(index) => index,
+            None => {
+                let ledger = Arc::clone(&known.ledger);
+                let warnings = self.warnings.clone();
+                Arc::new(blocking(move || Index::open(&*source, ledger, warnings)).await?)
+            }
+        };
+        *open = Arc::downgrade(&index);
+        let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
+        recent.retain(|other| !Arc::ptr_eq(other, &index));
+        recent.push_front(Arc::clone(&index));
+        recent.truncate(KEPT_OPEN);
+        Ok(index)
     }
 }
 

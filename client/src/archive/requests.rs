@@ -72,7 +72,7 @@ impl FromArchive for v1::GetRequest {
     fn answer(self, index: Arc<Index>, checkpoint: Checkpoint) -> Result<v1::GetResponse, Error> {
         let mut reader = KeyReader::new(&index, self.options.as_ref())?;
         let (item, is_superseded) = reader.get(&self.key)?;
-        let state_proof = if is_superseded { bytes::Bytes::new() } else { reader.state_proof(&self.key) };
+        let state_proof = if is_superseded { bytes::Bytes::new() } else { reader.state_proof(&self.key)? };
         Ok(v1::GetResponse { checkpoint, state_proof, item, size: index.size().get() })
     }
 }
@@ -87,7 +87,7 @@ impl FromArchive for v1::GetManyRequest {
         let answers = self
             .keys
             .iter()
-            .map(|key| Ok(v1::KeyAnswer { item: reader.get(key)?.0, state_proof: reader.state_proof(key) }));
+            .map(|key| Ok(v1::KeyAnswer { item: reader.get(key)?.0, state_proof: reader.state_proof(key)? }));
         Ok(v1::GetManyResponse {
             checkpoint,
             answers: answers.collect::<Result<_, Error>>()?,
@@ -139,10 +139,10 @@ impl FromArchive for v1::GetTransactionRequest {
                         format!("the archive has no such request of the author {author}"),
                     )
                 };
-                *index.requests.get(&id).ok_or_else(unknown)?
+                index.find_request(id)?.ok_or_else(unknown)?
             }
         };
-        let entry = index.entry(at)?;
+        let entry = index.unproven_entry(at)?;
         if entry.operations.is_empty() {
             let message = format!("the leaf at log index {at} is that of a checkpoint, not of a transaction");
             return Err(not_found("not_a_transaction", message));
@@ -272,7 +272,7 @@ fn messages<M: Send + 'static>(
 fn entries(index: &Index, from: u64, wanted: &Wanted) -> Result<Vec<v1::LogEntry>, Error> {
     let (mut entries, mut bytes) = (Vec::new(), 0);
     for at in (from..wanted.to).map(LogIndex::new) {
-        let mut entry = index.entry(at)?;
+        let mut entry = index.unproven_entry(at)?;
         let matches = |prefix: &bytes::Bytes| {
             entry.operations.iter().any(|operation| key_of(operation).starts_with(prefix))
         };

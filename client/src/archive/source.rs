@@ -28,4 +28,31 @@ pub trait ArchivedLog: Send + Sync {
     /// # Errors
     /// Why the entry cannot be read.
     fn entry(&self, index: LogIndex) -> io::Result<LogEntry>;
+
+    /// Opens the index that an [`ArchiveIndexWriter`](crate::ArchiveIndexWriter) made for this log. Without a usable one, the client
+    /// reads the whole log and builds one. Default: there is none.
+    ///
+    /// # Errors
+    /// Why the index cannot be opened.
+    fn index(&self) -> io::Result<Option<Box<dyn IndexFile>>> {
+        Ok(None)
+    }
+
+    /// Creates an empty file in which the client builds an index. It will hold keys, but no values. Default: one in memory.
+    ///
+    /// # Errors
+    /// Why the file cannot be created.
+    fn temporary_file(&self) -> io::Result<Box<dyn TemporaryFile>> {
+        Ok(Box::new(io::Cursor::new(Vec::new())))
+    }
 }
+
+/// A file that is read at any offset.
+pub trait IndexFile: io::Read + io::Seek + Send {}
+
+impl<T: io::Read + io::Seek + Send> IndexFile for T {}
+
+/// A file that disappears when it is dropped.
+pub trait TemporaryFile: IndexFile + io::Write {}
+
+impl<T: IndexFile + io::Write> TemporaryFile for T {}

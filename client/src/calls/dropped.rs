@@ -10,12 +10,13 @@ use futures::future::BoxFuture;
 use prost::Message as _;
 use quorate_core::dropped::{DropRecord, DroppedLedger, dropped_key};
 use quorate_core::name::LedgerName;
+use quorate_core::note::SignedNote;
 use quorate_core::position::TreeSize;
-use quorate_proto::convert::path_to_wire;
+use quorate_proto::convert::{CheckpointParts, path_to_wire};
 use quorate_proto::v1;
 use quorate_time::clock::Deadline;
 
-use crate::archive::{FromArchive, Index, Known, Needs, blocking};
+use crate::archive::{FromArchive, Index, Known, Needs, Offline, blocking};
 use crate::client::Client;
 use crate::error::{Distrust, Error};
 use crate::ledger::{Ledger, note_of};
@@ -63,11 +64,33 @@ pub(super) fn parse(record: &[u8]) -> Result<DroppedLedger, Error> {
     dropped.ok_or_else(|| wrong("", "the record of a drop is invalid"))
 }
 
+const NOT_FINAL: Distrust =
+    Distrust::NotAsked { what: "a checkpoint that is not the final one of the dropped ledger" };
+
+fn is_final(note: &SignedNote, ledger: &DroppedLedger) -> bool {
+    (note.checkpoint().size, note.checkpoint().root) == (ledger.size(), ledger.root())
+}
+
 fn wrong(ledger: &str, what: &'static str) -> Error {
     Error::untrusted(&"the cluster".into(), Distrust::Registry { ledger: ledger.to_owned(), what })
 }
 
 impl LedgerState {
+    /// Sends a request to the replicas, or answers it from the archive if the ledger was dropped.
+    pub(crate) async fn call_or_read_archive<R: FromArchive>(
+        &self,
+        request: &R,
+        deadline: Deadline,
+    ) -> Result<Answered<R::Response>, Error> {
+        if self.is_archived.load(Ordering::Acquire) {
+            return self.call_dropped(request, None).await;
+        }
+        match self.shared.replicas.call(request, deadline).await {
+            Err(refusal) if refusal.is_dropped() => self.call_dropped(request, Some(refusal)).await,
+            answered => answered,
+        }
+    }
+
     /// Answers a request from the archive, or fails with the proven reason. `refusal` is that of a replica, unless the
     /// drop was proven before.
     pub(crate) fn call_dropped<'a, R: FromArchive>(
@@ -83,9 +106,17 @@ impl LedgerState {
             }
             let index = self.shared.archives.open(&known).await?;
             self.is_archived.store(true, Ordering::Release);
-            let Answered { response: checkpoint, replica } = self.final_checkpoint(&index, &needs).await?;
+            let Answered { response: mut checkpoint, replica } =
+                self.final_checkpoint(&index, &needs).await?;
             let request = request.clone();
-            Ok(Answered { response: blocking(move || request.answer(index, checkpoint)).await?, replica })
+            let response = blocking(move || {
+                if let (Some(proof), Needs::Checkpoint { trusted_size, .. }) = (&mut checkpoint, needs) {
+                    proof.consistency =
+                        path_to_wire(&index.consistency(TreeSize::new(trusted_size), index.size())?);
+                }
+                request.answer(index, checkpoint)
+            });
+            Ok(Answered { response: response.await?, replica })
         })
     }
 
@@ -113,9 +144,20 @@ impl LedgerState {
         needs: &Needs,
     ) -> Result<Answered<Option<v1::CheckpointProof>>, Error> {
         let archive = Arc::clone(&index.replica);
-        let &Needs::Checkpoint { trusted_size, min_cosigners } = needs else {
+        let &Needs::Checkpoint { min_cosigners, .. } = needs else {
             return Ok(Answered { response: None, replica: archive });
         };
+        if let Some(Offline { ledger, checkpoint }) = &self.shared.archives.offline {
+            // Checked here, because a call would ask the cluster for new members if the policy were not met.
+            self.certify(&checkpoint.to_string())
+                .map_err(|error| Error::untrusted(archive.endpoint(), error))?;
+            if !is_final(checkpoint, ledger) {
+                return Err(Error::untrusted(archive.endpoint(), NOT_FINAL));
+            }
+            let commit = ledger.last_leaf().clone();
+            let proof = CheckpointParts { note: checkpoint.to_string(), commit, consistency: Vec::new() };
+            return Ok(Answered { response: Some(proof.into()), replica: archive });
+        }
         let ((witnesses, min_witnesses), timeout) = (self.outside_witnesses(), self.shared.settings.timeout);
         let mut request = v1::GetCheckpointRequest {
             ledger: self.name(),
@@ -135,15 +177,9 @@ impl LedgerState {
             request.min_cosigners = 0;
             answered = replicas.call(&request, deadline).await;
         }
-        let Answered { response: v1::GetCheckpointResponse { mut checkpoint }, replica } = answered?;
-        let is_final = |size, root| (size, root) == (index.size(), index.ledger.root());
-        let note = note_of(checkpoint.as_ref())
-            .filter(|note| is_final(note.checkpoint().size, note.checkpoint().root));
-        let (Some(note), Some(proof)) = (note, &mut checkpoint) else {
-            let what = "a checkpoint that is not the final one of the dropped ledger";
-            return Err(Error::untrusted(replica.endpoint(), Distrust::NotAsked { what }));
-        };
-        proof.consistency = path_to_wire(&index.consistency(TreeSize::new(trusted_size), index.size())?);
+        let Answered { response: v1::GetCheckpointResponse { checkpoint }, replica } = answered?;
+        let note = note_of(checkpoint.as_ref()).filter(|note| is_final(note, &index.ledger));
+        let note = note.ok_or_else(|| Error::untrusted(replica.endpoint(), NOT_FINAL))?;
         let replica = if self.policy.certify(note).is_ok() { archive } else { replica };
         Ok(Answered { response: checkpoint, replica })
     }

@@ -15,6 +15,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::stream::{BoxStream, try_unfold};
@@ -416,7 +417,8 @@ impl FeedReader {
             return Err(Failure::Broken(Error::untrusted(source.replica.endpoint(), old)));
         }
         let stamp = (now.checkpoint().size, now.kth_newest_time());
-        if stamp > self.newest {
+        // An archive has only one checkpoint, however long it takes to read.
+        if stamp > self.newest || source.session.state.is_archived.load(Ordering::Acquire) {
             self.newest = stamp;
             source.stalled = self.asked.stall();
             self.give_up = Deadline::after(self.asked.patience);

@@ -108,8 +108,12 @@ async fn only_the_recorded_log_and_location_are_believed() {
         archive
     };
     distrusted(node, &altered(|content| content.value = "wen".into()), "the archive at /archive").await;
-    distrusted(node, &altered(|content| *content = v1::Content::default()), "a value that was not erased")
-        .await;
+    let without = altered(|content| *content = v1::Content::default());
+    let error = get(node, &without, Arc::new(MemoryTrust::new())).await.unwrap_err();
+    assert!(
+        error.is_missing_from_archive() && error.to_string().contains("the archive at /archive lacks"),
+        "{error}"
+    );
 
     // A client that has seen another history does not accept the archive.
     let trust = Arc::new(MemoryTrust::new());

@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 mod agreement;
+mod archive_index;
 mod commit_stream;
 mod dropped;
 mod epochs;

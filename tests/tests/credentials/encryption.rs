@@ -60,6 +60,9 @@ fn an_encrypted_backup_hides_keys_and_values_loses_erased_ones_and_restores() {
             .stdout
             .contains("secret-value-2")
     );
+    let offline = "get secret-key-2 --raw --archive archived --offline";
+    assert_eq!(ok(&shell, &format!("{offline} --identity two.key")).stdout, "secret-value-2");
+    says(&shell, offline, 2, "no identity was given");
     // Exports hold bytes in base64, so the second pattern is the start of a value.
     let in_the_clear = "-e secret- -e c2VjcmV0";
     sh(&shell, &format!("age -d -i one.key export/default/leaves.jsonl.age | grep {in_the_clear}"));

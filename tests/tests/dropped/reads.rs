@@ -72,7 +72,7 @@ async fn everything(ledger: &Ledger) -> String {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_archive_gives_what_the_nodes_gave() {
     let witness = NaiveWitness::start("witness.example/naive");
-    let cluster = Cluster::start_with(1, |config| config + &witness.settings());
+    let mut cluster = Cluster::start_with(1, |config| config + &witness.settings());
     let rule = format!("witness outside {}\ngroup all 2 node-1 outside\nquorum all\n", witness.vkey);
     let (policy, shell) = (cluster.policy_with(&rule), Shell::of(&cluster).operator());
     let client = cluster.client_by(policy.clone(), "trust");
@@ -111,6 +111,32 @@ async fn the_archive_gives_what_the_nodes_gave() {
     assert_eq!(http::get(cluster.nodes[&1].http, "/old/tile/0/000.p/11").unwrap().status, 410);
     assert_eq!(cluster.size(OLD), 11);
     commands(&cluster, &shell);
+    cluster.kill_all();
+    offline(&cluster, &shell);
+}
+
+fn offline(cluster: &Cluster, shell: &Shell) {
+    let read =
+        |line: &str, code, words| ends(shell, &format!("{line} --archive moved --offline"), code, words);
+    read("get -l old a --raw", 0, "three");
+    read("get -l old never", 4, "later erasures and writes are not seen");
+    read("history -l old b", 0, "two");
+    read("events -l old", 0, "0 events");
+    read("get a", 2, "an archive of old");
+    ends(shell, "get -l old a --offline", 2, "--archive");
+    fs::write(cluster.path().join("moved/old/index"), "damaged").unwrap();
+    read("get -l old a", 0, "so the whole archive is read");
+    ends(shell, "ledger verify moved", 0, "reads will be slow");
+    // An archive of an earlier release.
+    for file in ["index", "offsets"] {
+        fs::remove_file(cluster.path().join("moved/old").join(file)).unwrap();
+    }
+    read("scan -l old", 0, "late");
+    let checkpoint = cluster.path().join("moved/old/checkpoint");
+    let signed = fs::read_to_string(&checkpoint).unwrap();
+    let unsigned: String = signed.split_inclusive('\n').filter(|line| !line.contains("node-1")).collect();
+    fs::write(checkpoint, unsigned).unwrap();
+    read("get -l old a", 10, "");
 }
 
 fn commands(cluster: &Cluster, shell: &Shell) {

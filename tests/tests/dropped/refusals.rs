@@ -1,10 +1,13 @@
 //! Nothing is dropped unless its archive is complete, current and its own.
 
-use std::{fs, path::Path};
+use std::{fs, path::Path, sync::Arc};
 
 use quorate_admin::backup::plan_drop;
-use quorate_client::{Error, ReadOptions, Revision, Transaction};
-use quorate_s3_server::{ACCESS_KEY, SECRET_KEY, Store};
+use quorate_archive::{Export, Removal};
+use quorate_archive_s3::Bucket;
+use quorate_client::{Error, LogIndex, ReadOptions, Revision, Transaction};
+use quorate_core::name::LedgerName;
+use quorate_s3_server::{ACCESS_KEY, BUCKET, SECRET_KEY, Store};
 use quorate_tests::{cluster::Cluster, shell::Shell};
 use rand::{RngCore as _, SeedableRng as _};
 
@@ -121,4 +124,14 @@ async fn a_ledger_is_archived_in_an_object_store_and_read_from_there() {
     done(&shell, &drop_line("s3://backups/archive"));
     ends(&shell, "get -l old last --raw", 0, "value");
     changed(&leaves, truncate, || drop(ends(&shell, "get -l old never", 1, "cannot be read")));
+
+    let bucket = Bucket::at(&store.endpoint, ACCESS_KEY, SECRET_KEY, BUCKET, "archive").unwrap();
+    let export = Export::open_in(Arc::new(bucket)).unwrap();
+    let last = [(LogIndex::new(5), 0)].into();
+    let removal = export.remove_values(&LedgerName::new(OLD).unwrap(), &last, b"", None).unwrap();
+    assert!(matches!(removal, Removal::Done { removed: 1 }), "{removal:?}");
+    ends(&shell, "get -l old last", 1, "may have been erased through the trail");
+    ends(&shell, "history -l old last", 1, "the archive at s3://backups/archive lacks the value");
+    ends(&shell, "tx -l old 5", 0, "last");
+    ends(&shell, &drop_line("s3://backups/archive"), 10, "is missing, and no operation erased it");
 }

@@ -2,21 +2,24 @@
 
 use std::error::Error;
 use std::fmt;
-use std::fs::File;
-use std::io::{self, BufWriter, Read as _, Seek as _, SeekFrom, Write as _};
-use std::sync::{Mutex, PoisonError};
+use std::io;
+use std::sync::{Arc, Mutex, PoisonError};
 
-use prost::Message as _;
-use quorate_archive::{Identities, read_entries};
-use quorate_archive_s3::Location;
-use quorate_client::{ArchiveSource, ArchivedLog, DroppedLedger, LogEntry, LogIndex};
+use quorate_archive::{Entries, Export, Identities, Storage, open_index};
+use quorate_archive_s3::{BucketError, Location};
+use quorate_client::{
+    ArchiveSource, ArchivedLog, DroppedLedger, IndexFile, LogEntry, LogIndex, TemporaryFile,
+};
 use quorate_core::dropped::is_location;
+use quorate_core::name::LedgerName;
+
+use super::error::BackupError;
 
 /// The source for [`ClientBuilder::archives`](quorate_client::ClientBuilder::archives).
 ///
 /// By default it follows the location that the cluster has recorded, but only to an absolute path or to a bucket in the store
-/// that this process's `AWS_*` variables describe. It reads one file there, and no more entries than the ledger has. They are
-/// copied, decrypted, into a temporary file without a name, so that values need no memory.
+/// that this process's `AWS_*` variables describe. It reads only the parts of the entries and of the index that a call needs. If
+/// the archive has no index, one is built in a temporary file without a name.
 #[derive(Clone, Default)]
 pub struct Archives {
     location: Option<Location>,
@@ -30,7 +33,7 @@ impl fmt::Debug for Archives {
 }
 
 impl Archives {
-    /// Reads from this location instead of the recorded one.
+    /// Reads from this location instead of the recorded one, or from `LOCATION/<ledger>` if that holds an archive.
     #[must_use]
     pub fn at(self, location: Location) -> Self {
         Self { location: Some(location), ..self }
@@ -41,6 +44,22 @@ impl Archives {
     pub fn decrypt_with(self, identities: Identities) -> Self {
         Self { identities, ..self }
     }
+
+    /// Opens the archive of a ledger as a client with [`Archives::at`] would.
+    pub fn export(&self, location: &Location, ledger: &LedgerName) -> Result<Export, BackupError> {
+        Ok(Export::open_in(location_in(location, ledger)?.open()?)?.decrypt_with(self.identities.clone()))
+    }
+
+    /// Where the archive of a ledger is looked for.
+    pub(crate) fn locate(&self, ledger: &DroppedLedger) -> Result<Location, BackupError> {
+        if let Some(location) = &self.location {
+            return Ok(location_in(location, ledger.name())?);
+        }
+        let recorded = Some(ledger.location()).filter(|recorded| is_location(recorded));
+        recorded
+            .and_then(|recorded| recorded.parse().ok())
+            .ok_or_else(|| BackupError::Location(ledger.location().to_owned()))
+    }
 }
 
 impl ArchiveSource for Archives {
@@ -49,43 +68,55 @@ impl ArchiveSource for Archives {
     }
 
     fn open(&self, ledger: &DroppedLedger) -> Result<Box<dyn ArchivedLog>, Box<dyn Error + Send + Sync>> {
-        let location = match &self.location {
-            Some(location) => location.clone(),
-            None if is_location(ledger.location()) => ledger.location().parse()?,
-            None => return Err("this release does not follow such a location".into()),
+        let storage = match self.locate(ledger) {
+            Err(BackupError::Location(_)) => {
+                return Err("this release does not follow such a location".into());
+            }
+            location => location?.open()?,
         };
-        let (path, mut entries) = read_entries(&*location.open()?, ledger.name(), &self.identities)?;
-        let spooling =
-            |error: io::Error| format!("cannot write a temporary file (TMPDIR sets its directory): {error}");
-        let (mut file, mut offsets, mut end) =
-            (BufWriter::new(tempfile::tempfile().map_err(spooling)?), vec![0], 0);
-        for read in 0..ledger.size().get() {
-            let short = || format!("{} ends after {read} of {} leaves", path.display(), ledger.size());
-            let bytes = entries.next().ok_or_else(short)??.encode_to_vec();
-            file.write_all(&bytes).map_err(spooling)?;
-            end += bytes.len() as u64;
-            offsets.push(end);
-        }
-        let file = file.into_inner().map_err(|error| spooling(error.into_error()))?;
-        Ok(Box::new(Spool { file: Mutex::new(file), offsets }))
+        let entries = Mutex::new(Entries::open(Arc::clone(&storage), ledger.name(), &self.identities)?);
+        Ok(Box::new(Stored {
+            storage,
+            ledger: ledger.name().clone(),
+            identities: self.identities.clone(),
+            entries,
+        }))
     }
 }
 
-/// Encoded entries, one after the other.
-struct Spool {
-    file: Mutex<File>,
-    /// Where each begins, and where the last one ends.
-    offsets: Vec<u64>,
+/// The archives of a trail are side by side, each under the name of its ledger.
+fn location_in(location: &Location, ledger: &LedgerName) -> Result<Location, BucketError> {
+    let storage = location.open()?;
+    if !matches!(storage.read(&format!("{ledger}/export.json")), Ok(Some(_))) {
+        return Ok(location.clone());
+    }
+    let below = match location {
+        Location::Directory(path) => Location::Directory(path.join(ledger.as_str())),
+        Location::S3 { bucket, prefix } => {
+            Location::S3 { bucket: bucket.clone(), prefix: format!("{prefix}/{ledger}") }
+        }
+    };
+    Ok(below)
 }
 
-impl ArchivedLog for Spool {
+struct Stored {
+    storage: Arc<dyn Storage>,
+    ledger: LedgerName,
+    identities: Identities,
+    entries: Mutex<Entries>,
+}
+
+impl ArchivedLog for Stored {
     fn entry(&self, index: LogIndex) -> io::Result<LogEntry> {
-        let rest = usize::try_from(index.get()).ok().and_then(|at| self.offsets.get(at..));
-        let Some(&[start, end, ..]) = rest else { return Err(io::ErrorKind::UnexpectedEof.into()) };
-        let mut bytes = vec![0; usize::try_from(end - start).map_err(io::Error::other)?];
-        let mut file = self.file.lock().unwrap_or_else(PoisonError::into_inner);
-        file.seek(SeekFrom::Start(start))?;
-        file.read_exact(&mut bytes)?;
-        Ok(LogEntry::decode(prost::bytes::Bytes::from(bytes))?)
+        self.entries.lock().unwrap_or_else(PoisonError::into_inner).get(index).map_err(io::Error::other)
+    }
+
+    fn index(&self) -> io::Result<Option<Box<dyn IndexFile>>> {
+        let file = open_index(&*self.storage, &self.ledger, &self.identities).map_err(io::Error::other)?;
+        Ok(file.map(|file| Box::new(file) as _))
+    }
+
+    fn temporary_file(&self) -> io::Result<Box<dyn TemporaryFile>> {
+        Ok(Box::new(tempfile::tempfile()?))
     }
 }

@@ -4,13 +4,13 @@
 //! thawed or written in the meantime, every replica rejects it. **If we crash**, the ledger is either whole or dropped, and the
 //! same call completes the work.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorate_archive::{Block, Export, FrozenLedger, Identities, Transaction};
 use quorate_archive_s3::Location;
 use quorate_client::files::FileError;
-use quorate_client::{CheckpointOptions, Client, LogIndex, Micros, OpKind, TreeSize};
+use quorate_client::{CheckpointOptions, Client, Micros, OpKind, TreeSize};
 use quorate_core::dropped::is_location;
 use quorate_core::hash::Hash;
 use quorate_core::name::LedgerName;
@@ -20,6 +20,7 @@ use quorate_notary::rule::Slot;
 use quorate_time::clock;
 
 use super::copy::Progress;
+use super::erased::recorded_erasures;
 use super::error::BackupError;
 use super::frozen::{CHECKPOINT_WITHIN, frozen_ledger};
 
@@ -31,11 +32,27 @@ pub struct DropPlan {
     /// Until when the newest request may be retried.
     retried_until: Micros,
     is_done: bool,
+    /// The number of values in the archive that its trail has erased.
+    kept: usize,
 }
 
 /// Verifies that `location` holds all of a frozen ledger, and that the ledger may be dropped. Changes nothing in the cluster.
 /// File operations and verification block the calling thread.
 pub async fn plan_drop(
+    client: &Client,
+    name: &str,
+    archive: (&Location, Identities),
+    progress: impl FnMut(Progress),
+) -> Result<DropPlan, BackupError> {
+    let plan = Box::pin(verify_for_drop(client, name, archive, progress)).await?;
+    if plan.kept > 0 && !plan.is_done {
+        return Err(BackupError::KeepsTrailErased { location: plan.location, count: plan.kept });
+    }
+    Ok(plan)
+}
+
+/// Like [`plan_drop`], but accepts an archive that still holds values which its trail has erased. The caller must remove or report them.
+pub(crate) async fn verify_for_drop(
     client: &Client,
     name: &str,
     (location, identities): (&Location, Identities),
@@ -47,6 +64,8 @@ pub async fn plan_drop(
     let (size, root, is_done) = final_state(client, name).await?;
     let storage = location.open()?;
     let export = Export::open_in(storage.clone())?.decrypt_with(identities);
+    let erased = Box::pin(recorded_erasures(client, &export, &LedgerName::new(name)?)).await?;
+    let export = export.erased_elsewhere(erased.values);
     let location = recorded(location)?;
     let mut findings = Findings::default();
     progress(Progress::Found(size.get()));
@@ -62,7 +81,7 @@ pub async fn plan_drop(
         let (archived, archived_size, ledger) = (archived.to_string(), checkpoint.size, name.to_owned());
         return Err(BackupError::OtherArchive { location, archived, archived_size, ledger, size });
     }
-    if let Some(erased_by) = findings.kept_despite {
+    if let Some(erased_by) = archive.ledger().kept_despite() {
         return Err(BackupError::KeepsErased { location, erased_by });
     }
     if let Some(first) = findings.untrusts.first() {
@@ -71,7 +90,7 @@ pub async fn plan_drop(
     }
     // What was verified may have come from the page cache, for example right after a copy.
     storage.sync_all()?;
-    Ok(DropPlan { archive, location, retried_until: findings.retried_until, is_done })
+    Ok(DropPlan { archive, location, retried_until: findings.retried_until, is_done, kept: erased.kept })
 }
 
 /// The proven size and root of a frozen ledger, and whether it was dropped already.
@@ -143,10 +162,6 @@ impl DropPlan {
 /// What the blocks of an archive show, besides their roots.
 #[derive(Default)]
 struct Findings {
-    /// The writes without a value: deletes, and puts that are erased later.
-    without_value: BTreeMap<LogIndex, BTreeSet<Vec<u8>>>,
-    /// An erasure whose value is still in the archive.
-    kept_despite: Option<LogIndex>,
     /// The keys whose last value is an untrust. As in the verdict rule, an erased record or alias entry counts as one, and neither
     /// a delete nor an expiry lifts one. A version range counts even if it is lifted.
     untrusts: BTreeSet<String>,
@@ -162,14 +177,6 @@ impl Findings {
         self.retried_until = self.retried_until.max(transaction.leaf().not_after);
         for (operation, content) in transaction.operations().iter().zip(transaction.contents()) {
             let key = &operation.key;
-            if operation.kind == OpKind::Erase {
-                let keys = operation.prev_index.and_then(|written| self.without_value.get(&written));
-                if !keys.is_some_and(|keys| keys.contains(key)) {
-                    self.kept_despite.get_or_insert(transaction.index());
-                }
-            } else if content.is_none() {
-                self.without_value.entry(transaction.index()).or_default().insert(key.clone());
-            }
             if let (OpKind::Put, Some(slot)) =
                 (operation.kind, str::from_utf8(key).ok().and_then(Slot::parse))
             {

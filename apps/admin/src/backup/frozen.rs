@@ -4,19 +4,21 @@
 //! complete or missing. **If we crash** before the rename, `DIR.unfinished` is left, and the next run continues with it.
 
 use std::fs;
+use std::io::{self, BufWriter};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_archive::{
-    Archive, Export, Folder, FrozenLedger, NewDirectory, Recipients, STATEMENT, Storage, Upload, Writer,
-    first_in, work_for,
+    Archive, ArchiveError, Export, Folder, FrozenLedger, NewDirectory, Recipients, STATEMENT, Storage,
+    Upload, Writer, first_in, work_for,
 };
 use quorate_client::files::FileError;
-use quorate_client::{CheckpointOptions, Client, LedgerInfo};
+use quorate_client::{ArchiveIndexWriter, CheckpointOptions, Client, LedgerInfo};
 use quorate_core::name::LedgerName;
 
 use super::copy::{Progress, copy_ledger, joined_policy};
+use super::erased::open_without_erased;
 use super::error::BackupError;
 
 /// How long to wait for the checkpoint of the frozen ledger.
@@ -78,8 +80,8 @@ async fn verified_export(
         return Err(BackupError::Dropped { ledger: before.name, location });
     }
     let export = export(client, &before, work, progress).await?;
-    let opened = Export::open(&export)?;
-    let frozen = opened.frozen(opened.policy(), |_, _| {})?;
+    let opened = Box::pin(open_without_erased(client, &export, name)).await?.spill_to(work);
+    let frozen = verify_and_index(&opened, &LedgerName::new(name)?, work)?;
     opened.state(&frozen)?;
     // Nobody thawed it while it was copied, so nothing is missing.
     let after = frozen_ledger(client, name).await?;
@@ -90,6 +92,23 @@ async fn verified_export(
         opened.encrypt(recipients)?;
     }
     Ok((export, frozen))
+}
+
+/// Verifies an export, and writes the index of its ledger in the same pass.
+fn verify_and_index(export: &Export, name: &LedgerName, work: &Path) -> Result<FrozenLedger, ArchiveError> {
+    let failed = || ArchiveError::io("write the index", work);
+    let temporary = tempfile::tempfile_in(work).map_err(failed())?;
+    let mut index = ArchiveIndexWriter::new(BufWriter::new(export.begin_index(name)?), Box::new(temporary));
+    let mut written: io::Result<()> = Ok(());
+    let frozen = export.frozen(export.policy(), |ledger, block| {
+        if ledger == name && written.is_ok() {
+            let transactions = block.transactions().iter().map(|it| (it.leaf_bytes(), it.operation_bytes()));
+            let mut leaves = transactions.chain([(block.commit_bytes(), &[][..])]);
+            written = leaves.try_for_each(|(leaf, operations)| index.push(leaf, operations));
+        }
+    })?;
+    written.and_then(|()| index.finish()).map_err(failed())?;
+    Ok(frozen)
 }
 
 /// The ledger, which must be frozen.

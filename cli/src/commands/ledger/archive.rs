@@ -2,12 +2,13 @@
 
 use std::path::{Path, PathBuf};
 
-use quorate_admin::backup::{archive_ledger, archive_ledger_to_store};
+use quorate_admin::backup::{archive_ledger, archive_ledger_to_store, proven_erasures};
 use quorate_archive::{Export, FrozenLedger, LatestWrite, Lookup, ReceiptLeaf};
 use quorate_archive_s3::Location;
 use quorate_client::files::read_receipt;
-use quorate_client::{Policy, Receipt, Signers};
+use quorate_client::{Policy, Receipt, Signers, check_archive_index};
 use quorate_context::membership::Found;
+use quorate_context::policy_files;
 use serde::Serialize;
 
 use crate::args::{Global, IdentityArgs, KeyAs, RecipientArgs};
@@ -48,6 +49,9 @@ pub(super) struct VerifyArgs {
     receipt: Option<PathBuf>,
     #[command(flatten)]
     identities: IdentityArgs,
+    /// Trust policy of a restored cluster that has erased values in this archive since; may be repeated
+    #[arg(long, value_name = "FILE")]
+    erasure_policy: Vec<PathBuf>,
     #[command(flatten)]
     membership: MembershipArgs,
 }
@@ -118,7 +122,9 @@ pub(super) fn verify(global: &Global, args: &VerifyArgs) -> Result<Exit, CliErro
     let policy = policy_of_signers(args, &export, &membership)?.unwrap_or(&policy);
     let receipt =
         args.receipt.as_deref().map(|path| verified_receipt(path, membership.signers())).transpose()?;
+    let export = accept_erasures(global, args, export, Some(policy).filter(|_| origin == "given"))?;
     let found = export.look_up(policy, Lookup { key: key.as_deref(), receipt: receipt.as_ref() })?;
+    check_index(global, &export, &found.ledger);
     let mut document = document(&args.dir, &found.ledger, origin);
     if let Some(path) = &args.receipt {
         if !found.has_receipt {
@@ -137,6 +143,45 @@ pub(super) fn verify(global: &Global, args: &VerifyArgs) -> Result<Exit, CliErro
     };
     global.output().result("archived_ledger", &document, table)?;
     Ok(exit)
+}
+
+/// A damaged index loses nothing, but makes every read slow.
+fn check_index(global: &Global, export: &Export, frozen: &FrozenLedger) {
+    let ledger = frozen.ledger();
+    let root = ledger.certified().checkpoint().root;
+    let checked = export.index(ledger.name()).map_err(std::io::Error::other).and_then(|index| {
+        index.map_or(Ok(()), |file| check_archive_index(Box::new(file), root, ledger.state_root()))
+    });
+    if let Err(error) = checked {
+        global.output().warn(&format!(
+            "the archive is intact, but reads will be slow until its index is restored from another copy: {error}"
+        ));
+    }
+}
+
+/// Accepts the missing values whose erasure in a trail the archive proves.
+fn accept_erasures(
+    global: &Global,
+    args: &VerifyArgs,
+    export: Export,
+    given: Option<&Policy>,
+) -> Result<Export, CliError> {
+    let later = args.erasure_policy.chunks(1).map(policy_files::load).collect::<Result<Vec<_>, _>>()?;
+    let trusted = given.map(|given| [vec![given.clone()], later].concat());
+    let proven = proven_erasures(&export, trusted.as_deref())?;
+    if proven.unverified > 0 {
+        global.output().warn(
+            "the archive has proofs of erasure that are damaged or that this policy does not accept; if a restored cluster has \
+             erased values, give its _system policy with --erasure-policy",
+        );
+    }
+    if proven.kept > 0 {
+        let kept = text::count(proven.kept, "erased value");
+        global
+            .output()
+            .warn(&format!("the archive still holds {kept}; `quorate trail maintain` rewrites it"));
+    }
+    Ok(export.erased_elsewhere(proven.values))
 }
 
 fn find_membership(
