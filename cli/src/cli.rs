@@ -11,8 +11,8 @@ use crate::commands::{
     access, advisory, append, attest, audit, authenticate, backup, bench, certificates, checkpoint,
     completions, console, context, delete, doctor, erase, events, evidence, explain, export, gate, gateway,
     get, hardening, health, history, impact, import, init, inspect, ledger, list, login, manual, member,
-    metrics, mirror, notarize, notary, plan, policy, put, retract, scan, signer, sigstore, sql, status, tx,
-    untrust, verify, watch, where_used,
+    metrics, mirror, notarize, notary, plan, policy, put, retract, scan, signer, sigstore, sql, status,
+    trail, tx, untrust, verify, watch, where_used,
 };
 #[cfg(feature = "server")]
 use crate::commands::{dev, downgrade, join, recover, server};
@@ -67,6 +67,7 @@ enum Command {
     Export(export::Args),
     Sql(sql::Args),
     Mirror(mirror::Args),
+    Trail(trail::Args),
 
     Status(status::Args),
     Top(status::top::Args),
@@ -158,6 +159,7 @@ impl Cli {
             Command::Export(args) => export::run(global, args),
             Command::Sql(args) => sql::run(global, args),
             Command::Mirror(args) => mirror::run(global, args),
+            Command::Trail(args) => trail::run(global, args),
             Command::Status(args) => status::run(global, args),
             Command::Top(args) => status::top::run(global, args),
             Command::Console(args) => console::run(global, args),

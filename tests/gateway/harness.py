@@ -108,9 +108,9 @@ class Shell:
 
 
 class Cluster(Shell):
-    def __init__(self, directory, nodes=3):
+    def __init__(self, directory, nodes=3, options=""):
         super().__init__(directory, directory)
-        process = self.start(f"quorate dev --dir cluster --nodes {nodes} -o json")
+        process = self.start(f"quorate dev --dir cluster --nodes {nodes} {options} -o json")
         text = "".join(itertools.takewhile(lambda line: line != "}\n", process.stdout))
         assert text, process.log.read_text()
         self.dev = json.loads(text + "}")

@@ -11,6 +11,7 @@
 //! | [`policy`] | select the administrators that an exported trust policy names |
 //! | [`restore`] | reapply the untrusts, erasures and revocations that a restore has lost |
 //! | [`retention`] | erase many values by prefix, by age or from a list |
+//! | [`trail`] | create, rotate, archive and verify a trail of ledgers |
 //!
 //! [`quorate_archive`] verifies, exports and imports backups offline.
 #![deny(missing_docs)]
@@ -22,3 +23,4 @@ pub mod hardening;
 pub mod policy;
 pub mod restore;
 pub mod retention;
+pub mod trail;

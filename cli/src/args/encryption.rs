@@ -48,7 +48,7 @@ impl RecipientArgs {
 }
 
 impl IdentityArgs {
-    pub(super) fn is_given(&self) -> bool {
+    pub(crate) fn is_given(&self) -> bool {
         !self.identities.is_empty()
     }
 

@@ -11,6 +11,7 @@ mod position;
 mod precedence;
 mod sigstore;
 mod time_range;
+mod trail;
 mod variables;
 mod write;
 
@@ -25,5 +26,6 @@ pub(crate) use position::{AtArgs, Position};
 pub(crate) use quorate_context::{DurationError, parse_duration, parse_nonzero_duration};
 pub(crate) use sigstore::{LogArgs, SignerArgs, read_file};
 pub(crate) use time_range::{TimeRangeArgs, parse_at, parse_since, parse_until};
+pub(crate) use trail::TrailArgs;
 pub(crate) use variables::without_empty_variables;
 pub(crate) use write::{WaitFor, WriteArgs};

@@ -2,6 +2,7 @@
 
 use clap::Subcommand;
 use quorate_client::LedgerInfo;
+use quorate_trail::{names, rotation_of};
 use serde::Serialize;
 
 use crate::args::Global;
@@ -47,7 +48,7 @@ ledger has no effect.
   quorate ledger show builds-2025
   quorate ledger thaw builds-2025")]
     Freeze(Change),
-    /// Thaw a frozen ledger so that it accepts writes again (requires the operator role)
+    /// Thaw a frozen ledger so that it accepts writes again, unless it was rotated (requires the operator role)
     Thaw(Change),
     /// Export a frozen ledger as files that anyone can verify offline
     #[command(after_help = "\
@@ -120,6 +121,8 @@ struct Ledger {
     freeze: Option<Freeze>,
     /// The location of its archive; `null` unless it was dropped.
     archive: Option<String>,
+    /// The next ledger of its trail; `null` unless a rotation has frozen it.
+    rotated_to: Option<String>,
 }
 
 /// The last decision of an operator.
@@ -132,6 +135,7 @@ struct Freeze {
 
 impl Ledger {
     fn of(ledger: &LedgerInfo) -> Self {
+        let freeze = ledger.freeze.as_ref().filter(|freeze| freeze.frozen);
         Self {
             name: ledger.name.clone(),
             origin: ledger.origin.clone(),
@@ -144,6 +148,9 @@ impl Ledger {
                 revision: freeze.revision.to_string(),
             }),
             archive: ledger.archive.clone(),
+            rotated_to: freeze
+                .and_then(|freeze| names::successor(&ledger.name, &freeze.reason))
+                .map(str::to_owned),
         }
     }
 }
@@ -171,6 +178,7 @@ async fn carry_out(session: &Session, command: &Command) -> Result<Exit, CliErro
             (vec![session.client.ledger_info(name).await?], done)
         }
         Command::Thaw(Change { name, reason, expect_revision }) => {
+            refuse_rotated(session, name).await?;
             client.admin().thaw(name, reason, *expect_revision).await?;
             (vec![session.client.ledger_info(name).await?], "it accepts writes".to_owned())
         }
@@ -191,16 +199,36 @@ async fn carry_out(session: &Session, command: &Command) -> Result<Exit, CliErro
     Ok(Exit::Done)
 }
 
+/// Readers of a trail have moved past a rotated ledger, and would miss what is written there.
+async fn refuse_rotated(session: &Session, name: &str) -> Result<(), CliError> {
+    let Some(rotation) = Box::pin(rotation_of(&session.client, name)).await? else { return Ok(()) };
+    let (trail, _) = names::split(name);
+    Err(CliError::failed(
+        format!(
+            "ledger {name} cannot be thawed: it was rotated to {}, which commits to its final checkpoint",
+            rotation.successor
+        ),
+        format!(
+            "append and erase take --ledger {trail}; `quorate trail show {trail}` shows the current ledger"
+        ),
+    ))
+}
+
 fn table(document: &Document) -> String {
     let mut table = Table::new(["NAME", "SIZE", "STATE", "ORIGIN"]);
     let mut notes = String::new();
     for ledger in &document.ledgers {
         let state = match (&ledger.archive, ledger.frozen) {
             (Some(_), _) => "dropped",
+            (None, true) if ledger.rotated_to.is_some() => "rotated",
             (None, true) => "frozen",
             (None, false) => "open",
         };
         table.row([&ledger.name, ledger.size.as_deref().unwrap_or_default(), state, &ledger.origin]);
+        // A trail has a ledger for each month, and `trail show` lists their details.
+        if ledger.rotated_to.is_some() && document.ledgers.len() > 1 {
+            continue;
+        }
         if let Some(archive) = &ledger.archive {
             notes.push_str(&format!("{}: dropped; its archive is at {}\n", ledger.name, text::line(archive)));
         } else if let Some(freeze) = &ledger.freeze {
@@ -237,9 +265,10 @@ mod tests {
             frozen: freeze.is_some(),
             freeze,
             archive: None,
+            rotated_to: None,
         };
         let document = Document { ledgers: vec![ledger(None), ledger(Some(freeze(true)))], verified: true };
-        let expected = r#"{"schema": 1,"kind": "ledgers","ledgers": [{"name": "default","origin": "o","log_vkey": "o+1+2","size": "26","frozen": false,"freeze": null,"archive": null},{"name": "default","origin": "o","log_vkey": "o+1+2","size": "26","frozen": true,"freeze": {"frozen": true,"reason": "full","revision": "1"},"archive": null}],"verified": true}"#;
+        let expected = r#"{"schema": 1,"kind": "ledgers","ledgers": [{"name": "default","origin": "o","log_vkey": "o+1+2","size": "26","frozen": false,"freeze": null,"archive": null,"rotated_to": null},{"name": "default","origin": "o","log_vkey": "o+1+2","size": "26","frozen": true,"freeze": {"frozen": true,"reason": "full","revision": "1"},"archive": null,"rotated_to": null}],"verified": true}"#;
         assert_eq!(compact("ledgers", &document), expected);
     }
 }

@@ -4,9 +4,11 @@ use quorate_client::{Access, AccessChange, Bytes, Client, Credential, Grant, Has
 use quorate_core::access::{ANONYMOUS, Right, Role};
 
 use super::credentials::{all_keys, credential, without_keys};
+use super::derived::{is_within, remaining};
 use super::error::AccessError;
 use super::issuers::without_rules;
 use super::retry::change;
+use super::trails::with_derived;
 
 /// The minimum length of an abbreviated key ID, in hexadecimal digits.
 pub const MIN_KEY_ID_DIGITS: usize = 8;
@@ -16,7 +18,7 @@ pub const MIN_KEY_ID_DIGITS: usize = 8;
 pub enum Revocation {
     /// One role.
     Role {
-        /// The role and its ledger, as they were granted.
+        /// The role and its ledger, as they were granted. The name of a trail stands for all of its ledgers.
         grant: Grant,
         /// Whether to revoke it for every key prefix, and not only for that of `grant`.
         any_prefix: bool,
@@ -29,9 +31,10 @@ pub enum Revocation {
     All,
 }
 
-/// Grants a role to a principal, which is created if it does not exist.
+/// Grants a role to a principal, which is created if it does not exist. A role on a trail is granted on all of its ledgers.
 pub async fn grant(client: &Client, name: &str, grant: &Grant) -> Result<Access, AccessError> {
-    change(client, |now| Ok(with_grant(now, name, grant))).await
+    let grants = with_derived(client, grant).await?;
+    change(client, |now| Ok(with_grants(now, name, &grants))).await
 }
 
 /// Revokes roles or keys. An unknown principal, role or key is an error, so that a typo does not leave access in place.
@@ -47,7 +50,8 @@ pub async fn revoke(client: &Client, name: &str, what: &Revocation) -> Result<Ac
         Revocation::Role { grant, any_prefix } => {
             let matches = |own: &Grant| {
                 let same_prefix = *any_prefix || own.key_prefix == grant.key_prefix;
-                own.role == grant.role && own.ledger == grant.ledger && same_prefix
+                let same_place = own.ledger == grant.ledger || is_within(&grant.ledger, &own.ledger);
+                own.role == grant.role && same_place && same_prefix
             };
             if !grants_of(&known, name).iter().any(matches) {
                 return Err(AccessError::UnknownGrant(name.to_owned()));
@@ -127,18 +131,20 @@ fn replace_grants(access: &Access, name: &str, grants: Vec<Grant>) -> AccessChan
     AccessChange { principals: vec![principal], ..AccessChange::default() }
 }
 
-/// What has to be written so that a principal has a grant; nothing if it has it.
-pub(super) fn with_grant(now: &Access, name: &str, grant: &Grant) -> AccessChange {
+/// What has to be written so that a principal has these grants; nothing if it has them.
+pub(super) fn with_grants(now: &Access, name: &str, wanted: &[Grant]) -> AccessChange {
     let grants = grants_of(now, name);
-    if grants.contains(grant) {
-        return AccessChange::default();
+    let added: Vec<Grant> = wanted.iter().filter(|grant| !grants.contains(grant)).cloned().collect();
+    if added.is_empty() {
+        AccessChange::default()
+    } else {
+        replace_grants(now, name, [grants, &added].concat())
     }
-    replace_grants(now, name, [grants, std::slice::from_ref(grant)].concat())
 }
 
 fn without_grants(now: &Access, name: &str, is_gone: impl Fn(&Grant) -> bool) -> AccessChange {
     let grants = grants_of(now, name);
-    let kept: Vec<Grant> = grants.iter().filter(|grant| !is_gone(grant)).cloned().collect();
+    let kept = remaining(grants, is_gone);
     if kept.len() == grants.len() { AccessChange::default() } else { replace_grants(now, name, kept) }
 }
 
@@ -196,10 +202,10 @@ mod tests {
 
     #[test]
     fn a_change_names_the_state_that_it_was_decided_on() {
-        let change = with_grant(&access(), "ci", &grant("reader", "c"));
+        let change = with_grants(&access(), "ci", &[grant("reader", "c")]);
         assert_eq!((change.principals[0].revision, change.principals[0].grants.len()), (Some(3), 3));
-        assert_eq!(with_grant(&access(), "ci", &grant("reader", "b")), AccessChange::default());
-        assert_eq!(with_grant(&access(), "new", &grant("reader", "b")).principals[0].revision, Some(0));
+        assert_eq!(with_grants(&access(), "ci", &[grant("reader", "b")]), AccessChange::default());
+        assert_eq!(with_grants(&access(), "new", &[grant("reader", "b")]).principals[0].revision, Some(0));
         let change = without_grants(&access(), "ci", |own| own.role == "writer");
         assert_eq!(change.principals[0].grants, [grant("reader", "b")]);
         assert_eq!(without_grants(&access(), "ci", |_| false), AccessChange::default());

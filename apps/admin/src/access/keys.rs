@@ -4,8 +4,9 @@ use quorate_client::{Access, AccessChange, Client, Credential, Grant, Micros};
 
 use super::credentials::all_keys;
 use super::error::AccessError;
-use super::grants::{can_authenticate, grants_of, with_grant};
+use super::grants::{can_authenticate, grants_of, with_grants};
 use super::retry::change;
+use super::trails::with_derived;
 
 /// Whether the cluster accepts a registered key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,6 +38,10 @@ pub async fn add_key(
     first_grant: Option<&Grant>,
 ) -> Result<Access, AccessError> {
     let name = &credential.principal;
+    let grants = match first_grant {
+        Some(grant) => with_derived(client, grant).await?,
+        None => Vec::new(),
+    };
     change(client, |now| {
         if now.credentials.contains(credential) {
             return Ok(AccessChange::default());
@@ -52,7 +57,7 @@ pub async fn add_key(
                 return Err(AccessError::PrincipalExists(name.clone()));
             }
             Some(_) if has_previous_owner(now, name) => return Err(AccessError::PreviousOwner(name.clone())),
-            Some(grant) => with_grant(now, name, grant),
+            Some(_) => with_grants(now, name, &grants),
             None if grants_of(now, name).is_empty() => return Err(AccessError::NoGrants(name.clone())),
             None => AccessChange::default(),
         };

@@ -7,6 +7,7 @@
 mod builders;
 mod certificate;
 mod credentials;
+mod derived;
 mod error;
 mod grants;
 mod issuers;
@@ -14,10 +15,12 @@ mod keys;
 mod mode;
 mod retry;
 pub mod trail;
+mod trails;
 
 pub use builders::overriding_grant;
 pub use certificate::{CertificateError, ClientKey, ca_certificates, subject_of};
 pub use credentials::credential;
+pub(crate) use derived::{covers, missing as missing_grants};
 pub use error::AccessError;
 pub use grants::{
     MIN_KEY_ID_DIGITS, Revocation, can_authenticate, grant, grants_of, public_risk, revoke,
@@ -27,3 +30,4 @@ pub use issuers::{IssuerChange, KeySource, change_issuer, enable_issuer, remove_
 pub use keys::{KeyState, add_key, must_sign, next_key_signs};
 pub use mode::{Lockout, set_closed};
 pub use retry::change;
+pub(crate) use trails::{is_unwritten, owns_control, trails_under};

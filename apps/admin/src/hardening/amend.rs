@@ -6,10 +6,12 @@ use quorate_client::{Client, Error, Hash};
 use quorate_core::access::{OPERATOR, Right};
 use quorate_core::hardening::{AdminKey, HardeningRecord, SystemView};
 use quorate_time::clock;
+use quorate_trail::names;
 
 use super::error::HardenError;
 use super::keys::{KeyReference, extended, unlisted_keys};
 use super::recovery::RecoveryFiles;
+use crate::access::trails_under;
 
 /// How often a change is decided before it is abandoned.
 const ATTEMPTS: usize = 10;
@@ -68,12 +70,17 @@ pub async fn remove_key(client: &Client, named: &KeyReference) -> Result<bool, H
     .await
 }
 
-/// Sets whether a ledger, or every ledger that matches a pattern such as `team-*`, accepts only signed writes.
+/// Sets whether a ledger, or every ledger that matches a pattern such as `team-*`, accepts only signed writes. The name of a trail
+/// stands for all of its ledgers.
 pub async fn require_signatures(client: &Client, ledger: &str, required: bool) -> Result<bool, HardenError> {
+    let mut named = vec![ledger.to_owned()];
+    if trails_under(client, ledger).await?.iter().any(|trail| trail == ledger) {
+        named.extend([names::later_ledgers(ledger), names::control(ledger)]);
+    }
     amend(client, |_, record| {
         let patterns = &mut record.signed_ledgers;
         if !required {
-            patterns.retain(|pattern| pattern != ledger);
+            patterns.retain(|pattern| !named.contains(pattern));
             let covers = |pattern: &&String| {
                 pattern.strip_suffix('*').is_some_and(|prefix| ledger.starts_with(prefix))
             };
@@ -83,8 +90,9 @@ pub async fn require_signatures(client: &Client, ledger: &str, required: bool) -
                     pattern: pattern.clone(),
                 });
             }
-        } else if !patterns.iter().any(|pattern| pattern == ledger) {
-            patterns.push(ledger.to_owned());
+        } else {
+            let added: Vec<_> = named.iter().filter(|name| !patterns.contains(name)).cloned().collect();
+            patterns.extend(added);
         }
         Ok(Vec::new())
     })

@@ -4,3 +4,5 @@
 
 mod builders;
 mod retention;
+mod trail_erasure;
+mod trail;

@@ -1,0 +1,83 @@
+//! Makes a new or existing ledger the start of a trail.
+
+use quorate_client::{AccessChange, Client, Error, Grant, Principal};
+use quorate_trail::{Trail, names};
+
+use super::checks::{find, missing_signature_requirements, refuse_frozen, refuse_notary_records};
+use super::error::TrailError;
+use crate::access::{change, missing_grants, owns_control};
+use crate::hardening::require_signatures;
+
+/// What [`create`] changed. Everything is empty if the trail was complete.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Created {
+    /// The ledgers that were created.
+    pub ledgers: Vec<String>,
+    /// The grants that were added, each with its principal.
+    pub grants: Vec<(String, Grant)>,
+    /// The names and patterns for which signatures are now required.
+    pub signed_ledgers: Vec<String>,
+}
+
+/// Creates the first ledger and the control ledger where they are missing, and extends the roles and the signature requirement of
+/// the current ledger to the whole trail.
+pub async fn create(client: &Client, name: &str) -> Result<Created, TrailError> {
+    names::check(name)?;
+    // Writers can create ledgers too, and would otherwise be refused only after that.
+    client.list_access().await?;
+    let ledgers = client.list_ledgers().await?;
+    let trail = Trail::open(&client.ledger(name)).await?;
+    let control = names::control(name);
+    if find(&ledgers, name).is_some() && !trail.is_rotated() {
+        refuse_frozen(trail.current()).await?;
+        refuse_notary_records(trail.current()).await?;
+    }
+    if find(&ledgers, &control).is_some() && !owns_control(&trail).await? {
+        return Err(TrailError::ControlTaken(control));
+    }
+
+    let mut created = Created::default();
+    for ledger in [name, &control] {
+        if find(&ledgers, ledger).is_none() && create_ledger(client, ledger).await? {
+            created.ledgers.push(ledger.to_owned());
+        }
+    }
+    // The restriction comes before the grants, so that an interruption leaves nothing more open than the first ledger.
+    created.signed_ledgers = missing_signature_requirements(&trail).await?;
+    for pattern in &created.signed_ledgers {
+        require_signatures(client, pattern, true).await?;
+    }
+    created.grants = extend_grants(&trail).await?;
+    Ok(created)
+}
+
+/// Returns `false` if the ledger exists already.
+pub(super) async fn create_ledger(client: &Client, name: &str) -> Result<bool, Error> {
+    match client.create_ledger(name).await {
+        Ok(_) => Ok(true),
+        Err(Error::Rejected(why)) if why.reason == "ledger_exists" => Ok(false),
+        Err(error) => Err(error),
+    }
+}
+
+/// Each change names the revision that it was decided on, so a concurrent revocation is never undone.
+async fn extend_grants(trail: &Trail) -> Result<Vec<(String, Grant)>, TrailError> {
+    let mut added = Vec::new();
+    change(trail.client(), |now| {
+        let mut principals = Vec::new();
+        for principal in &now.principals {
+            let missing = missing_grants(trail.name(), trail.is_rotated(), &principal.grants);
+            if !missing.is_empty() {
+                added.retain(|(name, _)| *name != principal.name);
+                added.extend(missing.iter().map(|grant| (principal.name.clone(), grant.clone())));
+                principals.push(Principal {
+                    grants: [&principal.grants[..], &missing].concat(),
+                    ..principal.clone()
+                });
+            }
+        }
+        Ok(AccessChange { principals, ..AccessChange::default() })
+    })
+    .await?;
+    Ok(added)
+}

@@ -1,0 +1,17 @@
+//! Creates, rotates, archives and verifies trails (`docs/trails.md`). [`quorate_trail`] has what their readers and writers need.
+
+mod checks;
+mod create;
+mod error;
+mod maintain;
+mod rotate;
+mod schedule;
+mod verify;
+
+pub use checks::open;
+pub use create::{Created, create};
+pub use error::TrailError;
+pub use maintain::{Archiving, Maintained, Schedule, Step, maintain};
+pub use rotate::{NotaryRecords, Repaired, Rotated, repair, rotate};
+pub use schedule::{Period, PeriodError};
+pub use verify::{Problem, VerifiedLedger, verify};
