@@ -119,6 +119,16 @@ impl WriteArgs {
         Ok(())
     }
 
+    /// Whether an option applies only to a transaction in the key's own ledger.
+    pub(crate) const fn has_condition_or_receipt(&self) -> bool {
+        let Condition { if_absent, if_exists, if_revision, if_unmodified_after } = &self.condition;
+        *if_absent
+            || *if_exists
+            || if_revision.is_some()
+            || if_unmodified_after.is_some()
+            || self.receipt.is_some()
+    }
+
     /// Commits a transaction about one key, and reports it.
     pub(crate) async fn commit(
         &self,

@@ -1,14 +1,18 @@
 //! `quorate erase`: destroys one value, or many.
 
+mod apply;
+pub(crate) mod archives;
 mod bulk;
 
+use quorate_admin::retention::{ArchiveAccess, Scope, Selection, Target, plan_trail};
 use quorate_client::{Revision, Transaction};
 
-use crate::args::{Global, KeyAs, WriteArgs};
+use self::apply::Erasure;
+use crate::args::{Global, KeyAs, TrailArgs, WriteArgs};
 use crate::confirm::confirm;
 use crate::error::{CliError, Exit};
 use crate::output::text;
-use crate::session::online;
+use crate::session::{Session, with_archives};
 
 /// Permanently destroy the value of one revision of a key, or many values (requires the eraser role)
 #[derive(Debug, clap::Args)]
@@ -34,7 +38,11 @@ age also requires the auditor or reader role (see docs/operations/retention.md).
 
   quorate erase --prefix person/4711/ --dry-run
   quorate erase --from values.csv
-  quorate erase --prefix events/ --older-than 365d --i-understand default --max 100000")]
+  quorate erase --prefix events/ --older-than 365d --i-understand default --max 100000
+
+In a trail, the command covers all ledgers, and rewrites the archives of those that were dropped. It
+exits with code 1 and lists them if an archive cannot be changed, or if the nodes hold values of a
+rotated ledger until it is dropped.")]
 pub(crate) struct Args {
     /// Key, 1 to 1,024 bytes
     #[arg(value_name = "KEY", requires = "revision", required_unless_present_any = ["prefix", "older_than", "from"])]
@@ -55,12 +63,25 @@ pub(crate) struct Args {
     write: WriteArgs,
 
     #[command(flatten)]
+    trail: TrailArgs,
+
+    #[command(flatten)]
     bulk: bulk::Args,
+
+    #[command(flatten)]
+    archives: archives::Args,
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
+    let access = args.archives.read()?;
     let (Some(given), Some(revision)) = (&args.key, args.revision) else {
-        return bulk::run(global, &args.bulk, args.key_as, args.i_understand.as_deref());
+        return bulk::run(
+            global,
+            &args.bulk,
+            args.key_as,
+            args.i_understand.as_deref(),
+            (args.trail, &access),
+        );
     };
     args.write.check()?;
     let (key, shown) = (args.key_as.encoding.decode(given)?, text::shell_word(given));
@@ -68,12 +89,57 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let warning = format!("This destroys {what} on every node. It cannot be undone.\nType the key");
     let consequence = format!("this destroys {what} permanently");
     confirm(args.i_understand.as_deref(), given, &warning, &consequence)?;
-    online(global, async |session| {
-        let transaction = Transaction::new().erase(key.clone(), Revision::new(revision));
-        let exit = args.write.commit(session, &key, transaction, "erased").await?;
-        session
-            .output
-            .hint("the nodes are now destroying it: `quorate status` shows which still hold erased values");
-        Ok(exit)
+    let target = Target { key: key.into(), revision: Revision::new(revision) };
+    with_archives(global, access.archives(), async |session| {
+        let scope = Scope::open(&session.ledger, args.trail.single_ledger).await?;
+        let result = Box::pin(erase_one(session, &scope, args, &target, &access)).await;
+        if !result.as_ref().is_err_and(|error| ["ledger_frozen", "ledger_dropped"].contains(&error.reason()))
+        {
+            return result;
+        }
+        // The ledger may have been rotated in the meantime.
+        let later = Scope::open(&session.ledger, args.trail.single_ledger).await?;
+        if later.trail().members().len() == scope.trail().members().len() {
+            return result;
+        }
+        Box::pin(erase_one(session, &later, args, &target, &access)).await
     })
+}
+
+async fn erase_one(
+    session: &Session,
+    scope: &Scope,
+    args: &Args,
+    target: &Target,
+    access: &ArchiveAccess,
+) -> Result<Exit, CliError> {
+    if !scope.has_rotated() {
+        return erase_in_ledger(session, args, target).await;
+    }
+    let selection =
+        Selection { listed: Some([target.clone()].into()), include_protected: true, ..Selection::default() };
+    let plan = plan_trail(scope, &selection, None).await?;
+    if let Some(current) = plan.ledgers.iter().find(|part| part.listed > 0 && !part.is_rotated) {
+        return erase_in_ledger(&session.for_ledger(current.ledger.name()), args, target).await;
+    }
+    if args.write.has_condition_or_receipt() {
+        return Err(CliError::usage(
+            "nothing was erased: the value is in a rotated ledger, where conditions and --receipt do not apply",
+            "repeat the command without them",
+        ));
+    }
+    Erasure { session, scope, plan: &plan }.apply(access).await
+}
+
+async fn erase_in_ledger(
+    session: &Session,
+    args: &Args,
+    Target { key, revision }: &Target,
+) -> Result<Exit, CliError> {
+    let exit =
+        args.write.commit(session, key, Transaction::new().erase(key.clone(), *revision), "erased").await?;
+    session
+        .output
+        .hint("the nodes are now destroying it: `quorate status` shows which still hold erased values");
+    Ok(exit)
 }

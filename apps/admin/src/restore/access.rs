@@ -11,6 +11,7 @@ use quorate_core::hardening::{HardeningError, RecordWrite, SystemRecords};
 use quorate_core::login::ISSUER_PREFIX;
 use quorate_core::name::ClusterOrigin;
 use quorate_proto::convert::list_access;
+use quorate_trail::names;
 
 use super::error::ReconcileError;
 use super::source::SourceLedger;
@@ -147,6 +148,8 @@ impl LostAccess {
             } else if let Some(name) = write.key.strip_prefix(FROZEN_PREFIX)
                 && is_frozen(&self.last)?
                 && !is_frozen(now)?
+                // A rotation restricts nothing, and freezing the ledger without a successor would stop the trail's writers.
+                && !is_rotation(name, &self.last.record(&write.key)?)
             {
                 steps.push(format!(
                     "ledger {0} was frozen: run `quorate ledger freeze {0}`",
@@ -175,6 +178,10 @@ impl LostAccess {
             })
             .collect()
     }
+}
+
+fn is_rotation(ledger: &[u8], freeze: &FreezeRecord) -> bool {
+    str::from_utf8(ledger).is_ok_and(|ledger| names::successor(ledger, &freeze.reason).is_some())
 }
 
 fn listing(records: &SystemRecords) -> Access {

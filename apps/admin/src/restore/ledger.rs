@@ -1,19 +1,19 @@
 //! The erasures, untrusts and Sigstore refusals that one ledger has lost.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use quorate_archive::ArchiveError;
-use quorate_client::{Client, Error as ClientError, Ledger, OpKind};
+use quorate_client::{Client, Ledger};
 use quorate_core::seal::is_amendment;
 use quorate_keys::registry::SIGSTORE_SIGNERS;
 use quorate_notary::rule::LostFacts;
 use quorate_notary::{Notary, Reapplied};
 use quorate_sigstore::{Error as SigstoreError, SignerRegistry, Signers};
 
+use super::erasures::{LostErasures, exists};
 use super::error::ReconcileError;
 use super::source::SourceLedger;
-use crate::retention::{self, Selection, Target};
 
 /// What a reconciliation has changed in one ledger, or would change.
 #[derive(Debug, Clone, Default)]
@@ -23,7 +23,8 @@ pub struct LedgerChanges {
     pub ledger: String,
     /// The log indexes that the source has beyond the restored history.
     pub lost: Range<u64>,
-    /// The number of values that are erased again, by the principal that had erased them.
+    /// The number of values that are erased again, by the principal that had erased them. For a trail's control ledger, they are in the
+    /// ledgers of that trail.
     pub erased: BTreeMap<String, usize>,
     /// The refusals of artifacts.
     pub artifacts: Reapplied,
@@ -36,8 +37,7 @@ pub struct LedgerChanges {
 pub(super) struct LostLedger {
     pub(super) name: String,
     lost: Range<u64>,
-    /// The restored values that were erased, with the principal that erased each.
-    erasures: BTreeMap<Target, String>,
+    erasures: LostErasures,
     facts: LostFacts,
     /// The signers at the cut-off, followed by each later revision.
     signers: Vec<Signers>,
@@ -53,15 +53,12 @@ impl LedgerChanges {
 
 impl LostLedger {
     pub(super) fn read(source: &SourceLedger<'_>) -> Result<Self, ArchiveError> {
-        let mut erasures = BTreeMap::new();
+        let mut erasures = LostErasures::default();
         let mut signers = vec![Signers::default()];
         source.transactions(|transaction, author| {
             for (operation, content) in transaction.operations().iter().zip(transaction.contents()) {
-                let erases_restored = operation.kind == OpKind::Erase
-                    && operation.prev_index.is_some_and(|written| written < source.cut_off);
-                if let Some(author) = author.filter(|_| erases_restored) {
-                    let target = Target { key: operation.key.clone().into(), revision: operation.revision };
-                    erasures.insert(target, author.to_owned());
+                if let Some(author) = author {
+                    erasures.add(source.ledger.name.as_str(), source.cut_off, operation, author);
                 }
                 let is_signers = operation.key == SIGSTORE_SIGNERS.prefix().as_bytes();
                 let value = content.filter(|content| is_signers && !is_amendment(&content.attributes));
@@ -94,33 +91,18 @@ impl LostLedger {
     ) -> Result<(), ReconcileError> {
         let ledger = client.ledger(&self.name);
         let notary = Notary::new(ledger.clone());
+        Box::pin(self.erasures.reapply_stand_ins(&ledger, dry_run, &mut changes.erased)).await?;
+        let mut dry_run = dry_run;
         if !dry_run && !exists(&ledger).await? {
-            if notary.reapply(&self.facts, true).await?.writes_nothing() {
-                return Box::pin(self.reapply(client, true, changes)).await;
+            dry_run = notary.reapply(&self.facts, true).await?.writes_nothing();
+            if !dry_run {
+                client.create_ledger(&self.name).await?;
             }
-            client.create_ledger(&self.name).await?;
         }
         // Erasures come first, because an erased record refuses its artifact without a further write.
-        changes.erased = self.erase(&ledger, dry_run).await?;
+        Box::pin(self.erasures.reapply_own(&ledger, dry_run, &mut changes.erased)).await?;
         changes.artifacts = notary.reapply(&self.facts, dry_run).await?;
         self.restrict_signers(ledger, dry_run, changes).await
-    }
-
-    async fn erase(&self, ledger: &Ledger, dry_run: bool) -> Result<BTreeMap<String, usize>, ReconcileError> {
-        let mut counts = BTreeMap::new();
-        if self.erasures.is_empty() {
-            return Ok(counts);
-        }
-        let listed: BTreeSet<_> = self.erasures.keys().cloned().collect();
-        let selection = Selection { listed: Some(listed), include_protected: true, ..Selection::default() };
-        let plan = retention::plan(ledger, &selection).await?;
-        if !dry_run {
-            plan.execute(ledger, std::future::pending(), |_| {}).await?;
-        }
-        for author in plan.targets.iter().filter_map(|target| self.erasures.get(target)) {
-            *counts.entry(author.clone()).or_default() += 1;
-        }
-        Ok(counts)
     }
 
     async fn restrict_signers(
@@ -150,12 +132,5 @@ impl LostLedger {
             Err(error) => return Err(error.into()),
         }
         Ok(())
-    }
-}
-
-async fn exists(ledger: &Ledger) -> Result<bool, ClientError> {
-    match ledger.policy().await {
-        Err(ClientError::NotFound { .. }) => Ok(false),
-        policy => policy.map(|_| true),
     }
 }

@@ -4,6 +4,7 @@
 //! be interrupted, repeated, and made with several sources in any order.
 
 mod access;
+mod erasures;
 mod error;
 mod ledger;
 mod reconcile;

@@ -3,10 +3,12 @@
 use std::io;
 
 use quorate_client::Revision;
-use quorate_core::display::{key, thousands};
+use quorate_core::display::{key, line, shorten, thousands};
 
 /// The most values in one plan, which is held in memory.
 pub(super) const MAX_VALUES: usize = 5_000_000;
+/// The most values of rotated ledgers in one plan. Each stays in the control ledger for ever, and every reader of the trail loads it.
+pub(super) const MAX_STAND_INS: usize = 100_000;
 
 /// A plan cannot be made. Nothing was erased.
 #[derive(Debug, thiserror::Error)]
@@ -41,4 +43,34 @@ pub enum RetentionError {
     /// The selection exceeds the limit of one plan.
     #[error("more than {} values are selected, which is the limit for one run", thousands(MAX_VALUES))]
     TooMany,
+    /// The selection exceeds the limit for rotated ledgers.
+    #[error(
+        "more than {} values of rotated ledgers are selected, which is the limit for one run",
+        thousands(MAX_STAND_INS)
+    )]
+    TooManyRotated,
+    /// The list names a ledger that is not being erased.
+    #[error("the list names the ledger {}, which is not one of the selected ledgers", line(&shorten(.0, 80)))]
+    OtherLedger(String),
+    /// A row without a ledger matches a write in more than one.
+    #[error("revision {revision} of the key {} is ambiguous: both {} and {} have it", key(.name), .ledgers[0], .ledgers[1])]
+    Ambiguous {
+        /// The key.
+        name: Vec<u8>,
+        /// The revision.
+        revision: Revision,
+        /// The first two ledgers that have it.
+        ledgers: [String; 2],
+    },
+    /// The caller may not read the logs of a rotated trail, and the list does not say where its values are.
+    #[error("finding a value in a trail that was rotated requires permission to read its logs")]
+    CannotLocate,
+    /// The selection needs a dropped ledger whose archive cannot be read.
+    #[error("cannot search the archive of ledger {ledger}: {source}")]
+    Archive {
+        /// The ledger.
+        ledger: String,
+        /// Why, with the location.
+        source: quorate_client::Error,
+    },
 }

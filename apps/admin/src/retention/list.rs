@@ -7,7 +7,7 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use quorate_client::Revision;
+use quorate_client::{Hash, LogIndex, Revision};
 use quorate_core::display::{line, shorten};
 use quorate_core::entry::MAX_KEY_LEN;
 use quorate_range::spreadsheet::{unescape, write_row};
@@ -16,26 +16,104 @@ use serde::Deserialize;
 use serde::de::{DeserializeSeed, Deserializer, Error as _, IgnoredAny, MapAccess, SeqAccess, Visitor};
 
 use super::error::{MAX_VALUES, RetentionError};
-use super::select::Target;
+use super::select::{Place, Selected, Target};
+
+/// One row of a list.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Row {
+    /// The value.
+    pub target: Target,
+    /// The ledger of a trail that it is in, if the list says.
+    pub ledger: Option<String>,
+    /// Where it is in that ledger. It is used only if the caller may not read the log.
+    pub place: Option<Place>,
+}
+
+impl Row {
+    pub(super) fn of(ledger: &str, value: &Selected) -> Self {
+        Self { target: value.target.clone(), ledger: Some(ledger.to_owned()), place: value.place }
+    }
+}
+
+/// A list as it was read.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct List {
+    /// Its rows, each once.
+    pub rows: BTreeSet<Row>,
+    /// Whether it is known to be complete.
+    pub form: ListForm,
+}
+
+/// What the form of a list says about the program that wrote it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ListForm {
+    /// There was no text at all, which is also what a failed query prints.
+    Blank,
+    /// CSV or JSON Lines, which look complete when they are cut off after a row.
+    Lines,
+    /// JSON that was read to its closing bracket.
+    Document,
+}
 
 /// Reads a list as CSV, JSON Lines, a JSON array of objects, or a JSON object with such an array under `rows`.
 ///
-/// Other columns are ignored, except that `key_encoding` may say `base64`. `decode_key` converts the text of any other key.
+/// The columns `ledger` and `place` are optional, and `key_encoding` may say `base64`. Other columns are ignored. `decode_key`
+/// converts the text of a key without an encoding.
 ///
 /// # Errors
 /// [`RetentionError`] names the first row that is malformed.
+pub fn read_rows(
+    file: impl Read,
+    decode_key: &dyn Fn(&str) -> Option<Vec<u8>>,
+) -> Result<List, RetentionError> {
+    let mut input = decode(file)?;
+    let unread = Cell::new(MAX_ROW);
+    let mut parser =
+        Parser { rows: BTreeSet::new(), form: ListForm::Blank, row: 1, decode_key, unread: &unread };
+    match input.fill_buf()?.trim_ascii_start().first() {
+        Some(b'{' | b'[') => parser.read_json(input)?,
+        _ => parser.read_csv(input)?,
+    }
+    Ok(List { rows: parser.rows, form: parser.form })
+}
+
+/// Like [`read_rows`], but returns only the keys and revisions.
+///
+/// # Errors
+/// As [`read_rows`].
 pub fn read_list(
     file: impl Read,
     decode_key: &dyn Fn(&str) -> Option<Vec<u8>>,
 ) -> Result<BTreeSet<Target>, RetentionError> {
-    let mut input = decode(file)?;
-    let unread = Cell::new(MAX_ROW);
-    let mut list = List { targets: BTreeSet::new(), row: 1, decode_key, unread: &unread };
-    match input.fill_buf()?.trim_ascii_start().first() {
-        Some(b'{' | b'[') => list.read_json(input)?,
-        _ => list.read_csv(input)?,
-    }
-    Ok(list.targets)
+    Ok(read_rows(file, decode_key)?.rows.into_iter().map(|row| row.target).collect())
+}
+
+/// Writes values and their ledgers as CSV that [`read_rows`] reads.
+///
+/// # Errors
+/// Those of `file`.
+pub fn write_rows<'a>(
+    file: &mut impl Write,
+    values: impl IntoIterator<Item = (&'a str, &'a Selected)>,
+) -> io::Result<()> {
+    write_row(file, ["key", "revision", "key_encoding", "ledger", "place"])?;
+    values.into_iter().try_for_each(|(ledger, Selected { target, place })| {
+        let (key, encoding) = quorate_range::encode(&target.key);
+        let place = place.map(|it| format!("{}/{}/{}", it.index.get(), it.position, hex::encode(it.digest)));
+        write_row(
+            file,
+            [key.as_str(), &target.revision.to_string(), encoding, ledger, &place.unwrap_or_default()],
+        )
+    })
+}
+
+/// Any other text counts as no place, because a query may have a column of this name with another meaning.
+fn parse_place(text: &str) -> Option<Place> {
+    let (index, rest) = text.split_once('/')?;
+    let (position, digest) = rest.split_once('/')?;
+    let digest = *Hash::from_hex(digest).ok()?.as_bytes();
+    Some(Place { index: LogIndex::new(index.parse().ok()?), position: position.parse().ok()?, digest })
 }
 
 /// Writes a list as CSV that [`read_list`] reads.
@@ -64,8 +142,9 @@ enum Malformed {
     TooMany,
 }
 
-struct List<'a> {
-    targets: BTreeSet<Target>,
+struct Parser<'a> {
+    rows: BTreeSet<Row>,
+    form: ListForm,
     /// The number of the row that is being read.
     row: u64,
     decode_key: &'a dyn Fn(&str) -> Option<Vec<u8>>,
@@ -73,8 +152,14 @@ struct List<'a> {
     unread: &'a Cell<usize>,
 }
 
-impl List<'_> {
-    fn add(&mut self, key: &str, encoding: &str, revision: &str) -> Result<(), Malformed> {
+impl Parser<'_> {
+    fn add(
+        &mut self,
+        key: &str,
+        encoding: &str,
+        revision: &str,
+        (ledger, place): (&str, &str),
+    ) -> Result<(), Malformed> {
         let key = match encoding {
             "" => (self.decode_key)(key),
             "utf8" => Some(key.into()),
@@ -84,8 +169,10 @@ impl List<'_> {
         let key = key.filter(|key| (1..=MAX_KEY_LEN).contains(&key.len())).ok_or(Malformed::Key)?;
         let number = revision.trim().parse().ok().filter(|number| *number > 0);
         let number = number.ok_or_else(|| Malformed::Revision(shorten(revision, 40)))?;
-        self.targets.insert(Target { key: key.into(), revision: Revision::new(number) });
-        if self.targets.len() > MAX_VALUES { Err(Malformed::TooMany) } else { Ok(()) }
+        let target = Target { key: key.into(), revision: Revision::new(number) };
+        let ledger = Some(ledger.trim()).filter(|ledger| !ledger.is_empty()).map(str::to_owned);
+        self.rows.insert(Row { target, ledger, place: parse_place(place) });
+        if self.rows.len() > MAX_VALUES { Err(Malformed::TooMany) } else { Ok(()) }
     }
 
     fn problem(&self, problem: impl fmt::Display) -> RetentionError {
@@ -95,6 +182,7 @@ impl List<'_> {
     fn read_csv(&mut self, input: impl BufRead) -> Result<(), RetentionError> {
         let mut csv = Csv::new(input)?;
         let Some(header) = self.cells(&mut csv)? else { return Ok(()) };
+        self.form = ListForm::Lines;
         let column = |name: &'static str| {
             let mut found = (0..header.len()).filter(|at| header[*at].trim().eq_ignore_ascii_case(name));
             match (found.next(), found.next()) {
@@ -104,13 +192,19 @@ impl List<'_> {
         };
         let required = |name| column(name)?.ok_or_else(|| self.problem(Malformed::Column(name)));
         let (key, revision, encoding) = (required("key")?, required("revision")?, column("key_encoding")?);
+        let (ledger, place) = (column("ledger")?, column("place")?);
         while let Some(cells) = self.cells(&mut csv)? {
             if cells.len() != header.len() {
                 return Err(self.problem(Malformed::Cells(cells.len(), header.len())));
             }
-            let encoding = encoding.map_or("", |at| cells[at].as_str());
-            self.add(unescape(&cells[key]), encoding, &cells[revision])
-                .map_err(|error| self.problem(error))?;
+            let optional = |column: Option<usize>| column.map_or("", |at| cells[at].as_str());
+            self.add(
+                unescape(&cells[key]),
+                optional(encoding),
+                &cells[revision],
+                (unescape(optional(ledger)), optional(place)),
+            )
+            .map_err(|error| self.problem(error))?;
         }
         Ok(())
     }
@@ -180,7 +274,7 @@ impl<'de> Deserialize<'de> for Field {
     }
 }
 
-impl<'de> DeserializeSeed<'de> for &mut List<'_> {
+impl<'de> DeserializeSeed<'de> for &mut Parser<'_> {
     type Value = ();
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
@@ -188,7 +282,7 @@ impl<'de> DeserializeSeed<'de> for &mut List<'_> {
     }
 }
 
-impl<'de> Visitor<'de> for &mut List<'_> {
+impl<'de> Visitor<'de> for &mut Parser<'_> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -197,17 +291,23 @@ impl<'de> Visitor<'de> for &mut List<'_> {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut rows: A) -> Result<(), A::Error> {
         while rows.next_element_seed(&mut *self)?.is_some() {}
+        self.form = ListForm::Document;
         Ok(())
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
         let (mut key, mut revision, mut encoding, mut has_rows) = (None, None, None::<String>, false);
+        let mut ledger = None::<Option<String>>;
+        let mut place = serde_json::Value::Null;
         while let Some(name) = map.next_key::<String>()? {
             match name.to_ascii_lowercase().as_str() {
                 "key" if key.is_some() => return Err(A::Error::custom(Malformed::Column("key"))),
                 "revision" if revision.is_some() => {
                     return Err(A::Error::custom(Malformed::Column("revision")));
                 }
+                "ledger" if ledger.is_some() => return Err(A::Error::custom(Malformed::Column("ledger"))),
+                "ledger" => ledger = Some(map.next_value()?),
+                "place" => place = map.next_value()?,
                 "key" => key = Some(map.next_value::<Field>()?),
                 "revision" => revision = Some(map.next_value::<Field>()?),
                 "key_encoding" => encoding = map.next_value()?,
@@ -227,7 +327,10 @@ impl<'de> Visitor<'de> for &mut List<'_> {
             Some(Field::Number(number)) => number.to_string(),
             _ => return Err(A::Error::custom(Malformed::Column("revision"))),
         };
-        self.add(&key, &encoding, &revision).map_err(A::Error::custom)?;
+        let ledger = ledger.flatten().unwrap_or_default();
+        self.add(&key, &encoding, &revision, (&ledger, place.as_str().unwrap_or_default()))
+            .map_err(A::Error::custom)?;
+        self.form = ListForm::Lines;
         self.row += 1;
         self.unread.set(MAX_ROW);
         Ok(())

@@ -1,14 +1,30 @@
-//! Erases many values at once.
+//! Erases many values at once, in a ledger or in a trail.
 //!
-//! [`plan`] reads the log without values and finds the revisions that a [`Selection`] matches and that are not erased yet.
-//! [`Plan::execute`] erases exactly those, so a value that is written after the plan was confirmed is never affected. The log
-//! is the only state: after an interruption, a new plan contains what is left.
+//! [`plan_trail`] reads the logs without values and finds the revisions that a [`Selection`] matches and that are not erased yet.
+//! [`TrailPlan::execute`] erases exactly those, so a value that is written after the plan was confirmed is never affected. The logs
+//! are the only state: after an interruption, a new plan contains what is left. [`plan`] does the same for a ledger that was never rotated.
+//!
+//! A rotated ledger takes no transactions, so its erasures are recorded in the trail's control ledger. The values are destroyed when the
+//! ledger is archived and dropped ([`retire`]), or when its archive is rewritten ([`apply_erasures`]).
 
+mod archives;
 mod error;
 mod execute;
 mod list;
+mod plan;
+mod retire;
+mod scope;
 mod select;
 
+pub use archives::{
+    ArchiveAccess, ArchiveErasures, HeldOnNodes, RewrittenArchive, UnchangedArchive, apply_erasures,
+    apply_erasures_in,
+};
 pub use error::RetentionError;
-pub use list::{read_list, write_list};
-pub use select::{Plan, Selection, Target, plan};
+pub use execute::Executed;
+pub(crate) use execute::record_erasures;
+pub use list::{List, ListForm, Row, read_list, read_rows, write_list, write_rows};
+pub use plan::{LedgerPlan, Plan, TrailPlan, plan, plan_trail};
+pub use retire::{Retired, retire};
+pub use scope::Scope;
+pub use select::{Place, Selected, Selection, Target};

@@ -1,15 +1,22 @@
-//! Finds the values that a selection matches.
+//! Finds the values in one ledger that a selection matches.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use futures::TryStreamExt as _;
+use futures::future::try_join_all;
 use quorate_client::{
-    Bytes, CheckpointOptions, Ledger, LogIndex, LogRecord, Micros, OpKind, OperationRecord, Revision,
+    Bytes, Error, Hash, Ledger, LogIndex, LogRecord, Micros, OpKind, OperationRecord, ReadOptions, Revision,
+    TransactionRecord,
 };
 use quorate_keys::registry::is_protected;
+use quorate_trail::EventRef;
 
 use super::error::{MAX_VALUES, RetentionError};
+
+/// A longer list is compared with the whole log.
+const MAX_LOOKUPS: usize = 1_000;
+const CONCURRENT_LOOKUPS: usize = 16;
 
 /// The value that one revision of a key wrote.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -18,6 +25,30 @@ pub struct Target {
     pub key: Bytes,
     /// The revision.
     pub revision: Revision,
+}
+
+/// Where a put is in its ledger's log, and the digest of its value. An erasure in a rotated ledger has to name both.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Place {
+    pub(super) index: LogIndex,
+    pub(super) position: u32,
+    pub(super) digest: [u8; 32],
+}
+
+/// A value that will be erased.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Selected {
+    /// Its key and revision.
+    pub target: Target,
+    /// `None` if the log could not be read and the list did not say.
+    pub place: Option<Place>,
+}
+
+impl Selected {
+    pub(super) fn event(&self, ledger: &str) -> Option<EventRef> {
+        let Place { index, position, digest } = self.place?;
+        Some(EventRef::new(ledger, index, position, &self.target.key, &Hash::new(digest)))
+    }
 }
 
 /// Which values to erase. A value must meet every condition.
@@ -35,86 +66,87 @@ pub struct Selection {
     pub include_protected: bool,
 }
 
-/// The values that will be erased.
-#[derive(Debug, Clone, Default)]
-pub struct Plan {
-    /// The values, in the order of the log if it was read.
-    pub targets: Vec<Target>,
-    /// The number of different keys among them.
-    pub keys: usize,
-    /// How many of them are the latest write of their key. `None` if the caller may not read the log, so that the list was taken
-    /// as it is, and may include values that are erased already.
-    pub current: Option<usize>,
-    /// The number of values that match, but are left out because their keys are protected.
-    pub protected: usize,
+pub(super) struct Found {
+    pub(super) place: Place,
+    /// Whether it is the latest write of its key in this ledger.
+    pub(super) is_current: bool,
 }
 
-/// Finds the values that match and are not erased yet.
-///
-/// This reads the log without values, which the role `auditor` permits. A list alone needs no permission.
-///
-/// # Errors
-/// [`RetentionError`].
-pub async fn plan(ledger: &Ledger, selection: &Selection) -> Result<Plan, RetentionError> {
-    match from_log(ledger, selection).await {
-        Err(RetentionError::Client(error)) if error.denial() == Some("not_permitted") => {
-            // Proofs need the least permission. If they are denied too, the caller has no role on this ledger.
-            ledger.checkpoint(CheckpointOptions::latest()).await?;
-            from_list(selection)
-        }
-        plan => plan,
-    }
-}
-
-fn from_list(selection: &Selection) -> Result<Plan, RetentionError> {
-    let listed = selection.listed.as_ref().filter(|_| selection.written.is_none() && !selection.keep_current);
-    let matching = listed.ok_or(RetentionError::CannotReadLog)?.iter();
-    let (targets, protected): (Vec<_>, Vec<_>) = matching
-        .filter(|target| target.key.starts_with(&selection.prefix))
-        .cloned()
-        .partition(|target| selection.include_protected || !is_protected(&target.key));
-    let keys = targets.chunk_by(|a, b| a.key == b.key).count();
-    Ok(Plan { targets, keys, current: None, protected: protected.len() })
-}
-
-async fn from_log(ledger: &Ledger, selection: &Selection) -> Result<Plan, RetentionError> {
-    // Every entry of a list is looked up, so a list needs the whole log.
-    let from = match selection.written.as_ref().filter(|_| selection.listed.is_none()) {
-        Some(written) => ledger.first_index_since(written.start).await?,
-        None => LogIndex::default(),
-    };
-    let end = ledger.first_index_since(Micros::new(u64::MAX)).await?;
-    let unseen = selection.listed.iter().flatten().collect();
-    let mut scan = Scan { selection, unseen, found: BTreeMap::new(), protected: 0 };
-    let mut records = ledger.transactions(from, Some(end), false);
-    while let Some(record) = records.try_next().await? {
-        let LogRecord::Transaction(transaction) = record else { continue };
-        for operation in transaction.operations {
-            scan.apply(transaction.index, transaction.time, operation);
-        }
-        if scan.found.len() > MAX_VALUES {
-            return Err(RetentionError::TooMany);
-        }
-    }
-    scan.finish()
-}
-
-struct Found {
-    index: LogIndex,
-    is_current: bool,
-}
-
-struct Scan<'a> {
+/// What the part of a log that was read so far has for a selection, regardless of [`Selection::keep_current`].
+pub(super) struct Scan<'a> {
     selection: &'a Selection,
-    /// The entries of the list that the log has not shown so far.
-    unseen: BTreeSet<&'a Target>,
-    found: BTreeMap<Target, Found>,
-    protected: usize,
+    /// The entries of the list that the log has not shown so far, if there is a list.
+    pub(super) unseen: Option<BTreeSet<&'a Target>>,
+    pub(super) found: BTreeMap<Target, Found>,
+    pub(super) protected: usize,
 }
 
-impl Scan<'_> {
+impl<'a> Scan<'a> {
+    pub(super) const fn new(selection: &'a Selection, listed: Option<BTreeSet<&'a Target>>) -> Self {
+        Self { selection, unseen: listed, found: BTreeMap::new(), protected: 0 }
+    }
+
+    /// Reads the log, and calls `written` with the key of every put and delete.
+    pub(super) async fn read_log(
+        &mut self,
+        ledger: &Ledger,
+        mut written: impl FnMut(&[u8]),
+    ) -> Result<(), RetentionError> {
+        // Every entry of a list is looked up, so a list needs the whole log.
+        let from = match self.selection.written.as_ref().filter(|_| self.unseen.is_none()) {
+            Some(written) => ledger.first_index_since(written.start).await?,
+            None => LogIndex::default(),
+        };
+        let end = ledger.first_index_since(Micros::new(u64::MAX)).await?;
+        let mut records = ledger.transactions(from, Some(end), false);
+        while let Some(record) = records.try_next().await? {
+            let LogRecord::Transaction(transaction) = record else { continue };
+            transaction.operations.iter().filter(|it| it.kind.is_write()).for_each(|it| written(&it.key));
+            self.add(transaction);
+            if self.found.len() > MAX_VALUES {
+                return Err(RetentionError::TooMany);
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads only the transactions that concern a short list, which the history of each key names. Returns `false`, and changes nothing,
+    /// if the log has to be read instead.
+    pub(super) async fn look_up(&mut self, ledger: &Ledger) -> Result<bool, Error> {
+        let Some(listed) = self.unseen.as_ref().filter(|listed| listed.len() <= MAX_LOOKUPS) else {
+            return Ok(false);
+        };
+        let listed: Vec<&Target> = listed.iter().copied().collect();
+        let keys: Vec<_> = listed.chunk_by(|a, b| a.key == b.key).collect();
+        let mut indexes = BTreeSet::new();
+        for keys in keys.chunks(CONCURRENT_LOOKUPS) {
+            let mut lookups = Vec::new();
+            for revisions in keys {
+                lookups.push(indexes_of(ledger, revisions));
+            }
+            match try_join_all(lookups).await {
+                Ok(found) => indexes.extend(found.into_iter().flatten()),
+                // A history comes with its values, which the role `auditor` may not read and an archive may have lost.
+                Err(error) if error.denial().is_some() || error.is_missing_from_archive() => {
+                    return Ok(false);
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        for index in indexes {
+            self.add(ledger.transaction_without_values(index).await?.0);
+        }
+        Ok(true)
+    }
+
+    fn add(&mut self, transaction: TransactionRecord) {
+        for operation in transaction.operations {
+            self.apply(transaction.index, transaction.time, operation);
+        }
+    }
+
     fn apply(&mut self, index: LogIndex, time: Micros, operation: OperationRecord) {
-        let Selection { prefix, written, listed, include_protected, .. } = self.selection;
+        let Selection { prefix, written, include_protected, .. } = self.selection;
         let target = Target { key: operation.key, revision: operation.revision };
         if operation.kind == OpKind::Erase {
             self.found.remove(&target);
@@ -125,7 +157,7 @@ impl Scan<'_> {
         if let Some(previous) = previous.and_then(|previous| self.found.get_mut(&previous)) {
             previous.is_current = false;
         }
-        let is_listed = listed.is_none() || self.unseen.remove(&target);
+        let is_listed = self.unseen.as_mut().is_none_or(|unseen| unseen.remove(&target));
         let is_in_time = written.as_ref().is_none_or(|written| written.contains(&time));
         if operation.kind != OpKind::Put || !is_listed || !is_in_time || !target.key.starts_with(prefix) {
             return;
@@ -133,22 +165,26 @@ impl Scan<'_> {
         if !include_protected && is_protected(&target.key) {
             self.protected += 1;
         } else {
-            self.found.insert(target, Found { index, is_current: true });
+            let place =
+                Place { index, position: operation.position, digest: *operation.value_digest.as_bytes() };
+            self.found.insert(target, Found { place, is_current: true });
         }
     }
+}
 
-    fn finish(self) -> Result<Plan, RetentionError> {
-        // Such a list was made for another ledger or was altered, so its other entries may name the wrong values too.
-        if let Some(target) = self.unseen.first() {
-            return Err(RetentionError::NotWritten { name: target.key.to_vec(), revision: target.revision });
+/// The transactions that wrote, replaced or erased these revisions of one key.
+async fn indexes_of(ledger: &Ledger, revisions: &[&Target]) -> Result<Vec<LogIndex>, Error> {
+    let is_listed = |revision| revisions.iter().any(|target| target.revision == revision);
+    let mut history = ledger.history(&revisions[0].key).options(ReadOptions::new().linearizable()).stream();
+    let mut indexes = Vec::new();
+    while let Some(entry) = history.try_next().await? {
+        if is_listed(entry.revision) || entry.revision.previous().is_some_and(is_listed) {
+            indexes.push(entry.index);
+            indexes.extend(entry.erased_at);
         }
-        let is_kept = |found: &Found| self.selection.keep_current && found.is_current;
-        let mut found: Vec<_> = self.found.into_iter().filter(|(_, found)| !is_kept(found)).collect();
-        let keys = found.chunk_by(|(a, _), (b, _)| a.key == b.key).count();
-        let current = found.iter().filter(|(_, found)| found.is_current).count();
-        // Values that were written together are then erased together, which keeps the proof of an exported range short.
-        found.sort_by_key(|(_, found)| found.index);
-        let targets = found.into_iter().map(|(target, _)| target).collect();
-        Ok(Plan { targets, keys, current: Some(current), protected: self.protected })
+        if entry.revision <= revisions[0].revision {
+            break;
+        }
     }
+    Ok(indexes)
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use quorate_admin::backup::Archives;
 use quorate_admin::restore::{Changes, LedgerChanges, ReconcileError, Reconciliation};
 use quorate_archive::{Archive, Folder};
 use quorate_archive_s3::Location;
@@ -15,7 +16,7 @@ use crate::args::{Global, IdentityArgs};
 use crate::confirm::ask_yes;
 use crate::error::{CliError, Exit};
 use crate::output::text;
-use crate::session::online;
+use crate::session::with_archives;
 use crate::termination::on_termination;
 
 /// The text output names this many items of each kind. JSON output has all.
@@ -119,7 +120,8 @@ pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let copy = work.path().to_owned();
     let _cleanup = on_termination(move || drop(std::fs::remove_dir_all(&copy)))?;
     let source = args.open(global, &old_policy, work.path())?;
-    let (changes, dry_run) = online(global, async |session| {
+    let archives = Archives::default().decrypt_with(args.identities.read()?);
+    let (changes, dry_run) = with_archives(global, archives, async |session| {
         let lost = Reconciliation::read(&session.client, &source, &old_policy, &args.except_authors).await?;
         drop(work);
         let planned = lost.apply(true).await?;

@@ -5,23 +5,17 @@ use std::fs::File;
 use std::io::{self, IsTerminal as _};
 use std::path::{Path, PathBuf};
 
-use quorate_admin::retention::{self, Plan, Selection, Target};
+use quorate_admin::retention::{self, ArchiveAccess, ListForm, Row, Scope, Selection};
 use quorate_client::Micros;
 use quorate_client::files::write_atomically;
 use quorate_time::clock;
-use serde::Serialize;
 
-use crate::args::{Global, KeyAs, parse_since};
+use super::apply::Erasure;
+use crate::args::{Global, KeyAs, TrailArgs, parse_since};
 use crate::confirm::ask_terminal;
 use crate::error::{CliError, Exit};
-use crate::output::json::Bytes;
-use crate::output::{Table, text};
-use crate::process::StopSignal;
-use crate::session::{Session, online};
-
-/// How many values are shown before the confirmation.
-const SAMPLE: usize = 10;
-const RESUME: &str = "repeat the command to erase the rest";
+use crate::output::{Output, text};
+use crate::session::with_archives;
 
 /// The options of the form that erases one value.
 const SINGLE: [&str; 9] = [
@@ -48,9 +42,13 @@ pub(super) struct Args {
     #[arg(long, value_name = "TIME", value_parser = parse_since)]
     older_than: Option<Micros>,
 
-    /// Erase the values in this list, or - for stdin: CSV, JSON Lines or JSON with the columns key and revision
+    /// Erase the values in this list, or - for stdin: CSV, JSON Lines or JSON with the columns key, revision and optionally ledger
     #[arg(long, value_name = "FILE")]
     from: Option<PathBuf>,
+
+    /// Accept a list without any text, which is otherwise taken for the output of a failed query
+    #[arg(long, requires = "from")]
+    allow_empty: bool,
 
     /// Leave out values that were written before this time, and do not read that part of the log
     #[arg(long, value_name = "TIME", value_parser = parse_since)]
@@ -77,31 +75,12 @@ pub(super) struct Args {
     save: Option<PathBuf>,
 }
 
-/// The document `erasure`.
-#[derive(Debug, Serialize)]
-struct Document {
-    ledger: String,
-    dry_run: bool,
-    values: String,
-    keys: String,
-    /// How many of the values are the latest write of their key; `None` if the log could not be read.
-    current: Option<String>,
-    protected: String,
-    erased: String,
-    first: Vec<Selected>,
-}
-
-#[derive(Debug, Serialize)]
-struct Selected {
-    key: Bytes,
-    revision: String,
-}
-
 pub(super) fn run(
     global: &Global,
     args: &Args,
     key_as: KeyAs,
     given: Option<&str>,
+    (trail, access): (TrailArgs, &ArchiveAccess),
 ) -> Result<Exit, CliError> {
     if given.is_some() && args.max.is_none() && !args.dry_run {
         return Err(CliError::usage(
@@ -110,22 +89,21 @@ pub(super) fn run(
         ));
     }
     let selection = selection(args, key_as)?;
-    online(global, async |session| {
+    let rows = args.from.as_deref().map(|path| read_list(path, args, key_as, global.output())).transpose()?;
+    with_archives(global, access.archives(), async |session| {
+        let scope = Scope::open(&session.ledger, trail.single_ledger).await?;
         let spinner = session.output.spinner().with_message("reading the log");
-        let plan = retention::plan(&session.ledger, &selection).await;
+        let plan = Box::pin(retention::plan_trail(&scope, &selection, rows.as_ref())).await;
         spinner.finish_and_clear();
-        let plan = plan?;
-        review(session, args, &plan)?;
-        if args.dry_run || plan.targets.is_empty() {
-            return report(session, args, &plan, 0);
+        let erasure = Erasure { session, scope: &scope, plan: &plan? };
+        review(&erasure, args)?;
+        if args.dry_run {
+            return erasure.report(None);
         }
-        ask(session, &plan, given)?;
-        execute(session, &plan).await?;
-        let exit = report(session, args, &plan, plan.targets.len())?;
-        session
-            .output
-            .hint("the nodes are now destroying them: `quorate status` shows which still hold erased values");
-        Ok(exit)
+        if erasure.plan.count() > 0 {
+            ask(&erasure, given)?;
+        }
+        erasure.apply(access).await
     })
 }
 
@@ -149,26 +127,54 @@ fn selection(args: &Args, key_as: KeyAs) -> Result<Selection, CliError> {
     Ok(Selection {
         prefix: key_as.encoding.decode(args.prefix.as_deref().unwrap_or_default())?,
         written: args.since.or(args.older_than).map(|_| written),
-        listed: args.from.as_deref().map(|path| read_list(path, key_as)).transpose()?,
+        listed: None,
         keep_current: args.keep_current,
         include_protected: args.include_protected,
     })
 }
 
-fn read_list(path: &Path, key_as: KeyAs) -> Result<BTreeSet<Target>, CliError> {
+fn read_list(path: &Path, args: &Args, key_as: KeyAs, output: Output) -> Result<BTreeSet<Row>, CliError> {
     let decode_key = |key: &str| key_as.encoding.decode(key).ok();
-    if path == Path::new("-") {
-        return Ok(retention::read_list(io::stdin().lock(), &decode_key)?);
+    let is_piped = path == Path::new("-");
+    let list = match is_piped {
+        true => retention::read_rows(io::stdin().lock(), &decode_key)?,
+        false => retention::read_rows(File::open(path).map_err(CliError::io("read", path))?, &decode_key)?,
+    };
+    match list.form {
+        ListForm::Blank if !args.allow_empty => {
+            return Err(CliError::usage(
+                "nothing was erased: the list has no text at all, so the command that wrote it may have failed",
+                "write the list with `quorate sql -o json`, whose result is never blank; --allow-empty accepts a blank list",
+            ));
+        }
+        ListForm::Lines if is_piped => output.warn(
+            "CSV and JSON Lines look complete even if the command that wrote them failed halfway; check its exit code, or use \
+             `quorate sql -o json`",
+        ),
+        _ => {}
     }
-    Ok(retention::read_list(File::open(path).map_err(CliError::io("read", path))?, &decode_key)?)
+    Ok(list.rows)
 }
 
 /// Saves the plan, says what it leaves out, and refuses it if it is larger than expected.
-fn review(session: &Session, args: &Args, plan: &Plan) -> Result<(), CliError> {
+fn review(Erasure { session, scope, plan }: &Erasure<'_>, args: &Args) -> Result<(), CliError> {
     if let Some(path) = &args.save {
         let mut list = Vec::new();
-        retention::write_list(&mut list, &plan.targets).map_err(CliError::io("write", path))?;
+        let written = match scope.has_rotated() {
+            true => retention::write_rows(&mut list, plan.values()),
+            false => retention::write_list(
+                &mut list,
+                &Vec::from_iter(plan.values().map(|(_, it)| it.target.clone())),
+            ),
+        };
+        written.map_err(CliError::io("write", path))?;
         write_atomically(path, &list)?;
+    }
+    if plan.unlocated > 0 {
+        session.output.warn(&format!(
+            "left out {} of the list that no ledger between --since and --older-than has",
+            text::count(plan.unlocated, "row")
+        ));
     }
     if plan.protected > 0 {
         session.output.warn(&format!(
@@ -183,11 +189,11 @@ fn review(session: &Session, args: &Args, plan: &Plan) -> Result<(), CliError> {
             .warn("this role cannot read the log, so the list is unchecked, and may include erased values");
     }
     match args.max {
-        Some(max) if plan.targets.len() > max => Err(CliError::Message {
+        Some(max) if plan.count() > max => Err(CliError::Message {
             exit: Exit::Error,
             message: format!(
                 "nothing was erased: {} is more than --max {max}",
-                text::count(plan.targets.len(), "value")
+                text::count(plan.count(), "value")
             ),
             next: Some(
                 "review the selection with --dry-run and without --max, and raise --max if it is right"
@@ -198,13 +204,14 @@ fn review(session: &Session, args: &Args, plan: &Plan) -> Result<(), CliError> {
     }
 }
 
-fn ask(session: &Session, plan: &Plan, given: Option<&str>) -> Result<(), CliError> {
-    let (ledger, what) = (&session.ledger_name, describe(session, plan));
+fn ask(erasure: &Erasure<'_>, given: Option<&str>) -> Result<(), CliError> {
+    let ledger = &erasure.session.ledger_name;
+    let what = erasure.describe();
     let typed = match given {
         // The list may have come through stdin, so the question goes to the terminal itself.
         None if io::stderr().is_terminal() => ask_terminal(&format!(
             "{}This destroys {what} on every node. It cannot be undone.\nType the name of the ledger",
-            sample(plan)
+            erasure.sample()
         ))?,
         given => given.unwrap_or_default().to_owned(),
     };
@@ -212,78 +219,6 @@ fn ask(session: &Session, plan: &Plan, given: Option<&str>) -> Result<(), CliErr
         return Ok(());
     }
     let next =
-        format!("to confirm: --i-understand {} --max {}", text::shell_word(ledger), plan.targets.len());
+        format!("to confirm: --i-understand {} --max {}", text::shell_word(ledger), erasure.plan.count());
     Err(CliError::usage(format!("nothing was erased: this permanently destroys {what}"), next))
-}
-
-async fn execute(session: &Session, plan: &Plan) -> Result<(), CliError> {
-    let (mut signal, mut erased) = (StopSignal::listen()?, 0);
-    let bar = session.output.progress_bar("erasing", plan.targets.len());
-    let stop = async {
-        signal.received().await;
-    };
-    let count = |batch: usize| {
-        erased += batch;
-        bar.inc(batch as u64);
-    };
-    let result = plan.execute(&session.ledger, stop, count).await;
-    bar.finish_and_clear();
-    let source = match result {
-        Ok(()) if erased == plan.targets.len() => return Ok(()),
-        Ok(()) => CliError::other("stopped by a signal"),
-        Err(error) => error.into(),
-    };
-    // The advice for a single write, to repeat its idempotency key, does not apply.
-    let (exit, advice) = source.exit();
-    let advice = advice.filter(|_| exit != Exit::Unavailable);
-    Err(CliError::Partly {
-        done: format!(
-            "at least {} of {} were erased",
-            text::thousands(erased),
-            text::count(plan.targets.len(), "value")
-        ),
-        next: advice.unwrap_or_else(|| RESUME.to_owned()),
-        source: Box::new(source),
-    })
-}
-
-fn describe(session: &Session, plan: &Plan) -> String {
-    let current = plan
-        .current
-        .filter(|current| *current > 0)
-        .map(|current| format!(" (including {})", text::count(current, "current value")));
-    let (values, keys) = (text::count(plan.targets.len(), "value"), text::count(plan.keys, "key"));
-    format!("{values} of {keys} in the ledger {}{}", session.ledger_name, current.unwrap_or_default())
-}
-
-fn sample(plan: &Plan) -> String {
-    let mut table = Table::new(["KEY", "REVISION"]);
-    for target in plan.targets.iter().take(SAMPLE) {
-        table.row([&text::key(&target.key), &target.revision.to_string()]);
-    }
-    match plan.targets.len().saturating_sub(SAMPLE) {
-        0 => table.to_string(),
-        more => format!("{table}and {} more; --save FILE lists all\n", text::thousands(more)),
-    }
-}
-
-fn report(session: &Session, args: &Args, plan: &Plan, erased: usize) -> Result<Exit, CliError> {
-    let selected =
-        |target: &Target| Selected { key: Bytes::of(&target.key), revision: target.revision.to_string() };
-    let document = Document {
-        ledger: session.ledger_name.clone(),
-        dry_run: args.dry_run,
-        values: plan.targets.len().to_string(),
-        keys: plan.keys.to_string(),
-        current: plan.current.map(|current| current.to_string()),
-        protected: plan.protected.to_string(),
-        erased: erased.to_string(),
-        first: plan.targets.iter().take(SAMPLE).map(selected).collect(),
-    };
-    session.output.result("erasure", &document, |_| match (plan.targets.is_empty(), args.dry_run) {
-        (true, _) => "nothing to erase: no value matches that is not erased already\n".to_owned(),
-        (false, true) => format!("{}would erase {}\n", sample(plan), describe(session, plan)),
-        (false, false) => format!("erased {}\n", describe(session, plan)),
-    })?;
-    Ok(Exit::Done)
 }

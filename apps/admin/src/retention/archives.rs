@@ -1,0 +1,182 @@
+//! Removes the values that a trail has erased from the archives of its dropped ledgers.
+
+use quorate_archive::{ArchiveError, Export, Identities, Recipients, Removal};
+use quorate_archive_s3::Location;
+use quorate_client::DroppedLedger;
+use quorate_trail::{Erasures, Trail};
+
+use super::error::RetentionError;
+use crate::backup::{Archives, BackupError, remove_erased};
+
+/// What it takes to find, read and write the archives of a trail.
+#[derive(Clone, Default)]
+pub struct ArchiveAccess {
+    /// The keys with which encrypted archives are read.
+    pub identities: Identities,
+    /// The keys to which archives are encrypted. Rewriting an encrypted archive needs all that it was encrypted to.
+    pub recipients: Option<Recipients>,
+    /// Where the archives are, if not at their recorded locations; see [`Archives::at`].
+    pub moved_to: Option<Location>,
+}
+
+impl ArchiveAccess {
+    /// The source with which a client reads the same archives.
+    #[must_use]
+    pub fn archives(&self) -> Archives {
+        self.moved_to
+            .iter()
+            .cloned()
+            .fold(Archives::default().decrypt_with(self.identities.clone()), Archives::at)
+    }
+
+    /// Opens the archive of a dropped ledger, without verifying it.
+    pub(crate) fn open(&self, dropped: &DroppedLedger) -> Result<(Location, Export), BackupError> {
+        let location = self.archives().locate(dropped)?;
+        let export = Export::open_in(location.open()?)?.decrypt_with(self.identities.clone());
+        Ok((location, export))
+    }
+}
+
+/// What became of the erased values of rotated ledgers. Archives that had none of them are not listed.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct ArchiveErasures {
+    /// The archives from which values were removed.
+    pub rewritten: Vec<RewrittenArchive>,
+    /// The archives that may still hold erased values.
+    pub unchanged: Vec<UnchangedArchive>,
+    /// The ledgers whose erased values the nodes hold until they are dropped.
+    pub on_nodes: Vec<HeldOnNodes>,
+}
+
+/// An archive from which values were removed.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct RewrittenArchive {
+    /// Its ledger.
+    pub ledger: String,
+    /// Where it is.
+    pub location: String,
+    /// The number of values that were removed.
+    pub removed: u64,
+}
+
+/// An archive that could not be read or changed.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct UnchangedArchive {
+    /// Its ledger.
+    pub ledger: String,
+    /// Where it was looked for.
+    pub location: String,
+    /// The number of recorded erasures in that ledger.
+    pub values: usize,
+    /// Why it was not changed.
+    pub reason: String,
+    /// Whether nothing is at that location. The archive was deleted or moved, or its file system is not mounted.
+    pub is_missing: bool,
+}
+
+/// A rotated ledger that has erasures and is not dropped yet.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct HeldOnNodes {
+    /// The ledger.
+    pub ledger: String,
+    /// The number of its recorded erasures.
+    pub values: usize,
+}
+
+impl ArchiveErasures {
+    /// Whether neither the nodes nor the archives hold an erased value of a rotated ledger.
+    #[must_use]
+    pub const fn is_complete(&self) -> bool {
+        self.unchanged.is_empty() && self.on_nodes.is_empty()
+    }
+}
+
+/// Rewrites the archives of a trail without the values that it has erased. Only the archives of ledgers with erasures are opened, and
+/// unless something is left to do, only the transactions that they name are read. File operations block the calling thread.
+///
+/// # Errors
+/// [`RetentionError::Client`]. A problem with one archive is reported in the result, and does not keep the others waiting.
+pub async fn apply_erasures(
+    trail: &Trail,
+    access: &ArchiveAccess,
+) -> Result<ArchiveErasures, RetentionError> {
+    let rotated = trail.members().iter().filter(|member| member.rotation.is_some());
+    let ledgers: Vec<_> = rotated.map(|member| member.ledger.name().to_owned()).collect();
+    apply_erasures_in(trail, &ledgers, access).await
+}
+
+/// Like [`apply_erasures`], for these rotated ledgers of the trail only.
+///
+/// # Errors
+/// As [`apply_erasures`].
+pub async fn apply_erasures_in(
+    trail: &Trail,
+    ledgers: &[String],
+    access: &ArchiveAccess,
+) -> Result<ArchiveErasures, RetentionError> {
+    let mut result = ArchiveErasures::default();
+    let Some(first) = ledgers.first() else { return Ok(result) };
+    // A single ledger finds its control ledger even if it was rotated after `trail` was opened.
+    let erasures = Erasures::read(&Trail::single(&trail.client().ledger(first))).await?;
+    for ledger in ledgers.iter().cloned() {
+        let values = erasures.in_ledger(&ledger).count();
+        if values == 0 {
+            continue;
+        }
+        let Some(dropped) = trail.client().ledger(&ledger).dropped().await? else {
+            result.on_nodes.push(HeldOnNodes { ledger, values });
+            continue;
+        };
+        let location = access
+            .archives()
+            .locate(&dropped)
+            .map_or_else(|_| dropped.location().to_owned(), |it| it.to_string());
+        let error = match Box::pin(rewrite(trail, &dropped, &erasures, access)).await {
+            Ok(0) => continue,
+            Ok(removed) => {
+                result.rewritten.push(RewrittenArchive { ledger, location, removed });
+                continue;
+            }
+            Err(BackupError::Client(error)) => return Err(error.into()),
+            Err(error) => error,
+        };
+        let is_missing = matches!(error, BackupError::Archive(ArchiveError::Absent { .. }));
+        result.unchanged.push(UnchangedArchive {
+            ledger,
+            location,
+            values,
+            reason: error.to_string(),
+            is_missing,
+        });
+    }
+    Ok(result)
+}
+
+/// Returns the number of values that were removed.
+async fn rewrite(
+    trail: &Trail,
+    dropped: &DroppedLedger,
+    erasures: &Erasures,
+    access: &ArchiveAccess,
+) -> Result<u64, BackupError> {
+    let (location, export) = access.open(dropped)?;
+    let note = export.note(dropped.name())?;
+    if (note.checkpoint().size, note.checkpoint().root) != (dropped.size(), dropped.root()) {
+        return Err(BackupError::OtherArchive {
+            location: location.to_string(),
+            archived: dropped.name().to_string(),
+            archived_size: note.checkpoint().size,
+            ledger: dropped.name().to_string(),
+            size: dropped.size(),
+        });
+    }
+    match remove_erased(trail.client(), &export, dropped.name(), erasures, access.recipients.as_ref()).await?
+    {
+        Removal::Done { removed } => Ok(removed),
+        Removal::NotWritable(error) => Err(error.into()),
+    }
+}

@@ -1,0 +1,166 @@
+//! Carries out a confirmed erasure, and reports it.
+
+use quorate_admin::retention::{
+    ArchiveAccess, ArchiveErasures, Executed, Scope, Selected, TrailPlan, apply_erasures_in,
+};
+use serde::Serialize;
+
+use super::archives;
+use crate::error::{CliError, Exit};
+use crate::output::json::Bytes;
+use crate::output::{Table, text};
+use crate::process::StopSignal;
+use crate::session::Session;
+
+/// How many values are shown before the confirmation.
+const SAMPLE: usize = 10;
+const RESUME: &str = "repeat the command to erase the rest";
+
+/// A plan, with the ledgers that it was made for.
+pub(super) struct Erasure<'a> {
+    pub(super) session: &'a Session,
+    pub(super) scope: &'a Scope,
+    pub(super) plan: &'a TrailPlan,
+}
+
+/// The document `erasure`.
+#[derive(Debug, Serialize)]
+struct Document {
+    ledger: String,
+    dry_run: bool,
+    values: String,
+    keys: String,
+    /// How many of the values are the latest write of their key; `None` if the log could not be read.
+    current: Option<String>,
+    protected: String,
+    erased: String,
+    first: Vec<Sampled>,
+    /// `None` in a dry run.
+    complete: Option<bool>,
+    #[serde(flatten)]
+    archives: archives::Document,
+}
+
+#[derive(Debug, Serialize)]
+struct Sampled {
+    key: Bytes,
+    revision: String,
+    ledger: String,
+}
+
+impl Erasure<'_> {
+    /// Erases the values, and then removes those of rotated ledgers from their archives, including any that an earlier run left there.
+    pub(super) async fn apply(&self, access: &ArchiveAccess) -> Result<Exit, CliError> {
+        let output = self.session.output;
+        let rotated = self.execute().await?.rotated;
+        let spinner = output.spinner().with_message("rewriting archives");
+        let archives = Box::pin(apply_erasures_in(self.scope.trail(), &rotated, access)).await;
+        spinner.finish_and_clear();
+        let archives = archives.map_err(|error| CliError::Partly {
+            done: "the erasures are recorded, but archives may still hold the values".to_owned(),
+            next: "repeat the command to rewrite them".to_owned(),
+            source: Box::new(error.into()),
+        })?;
+        self.report(Some(&archives))?;
+        if self.plan.values().any(|(ledger, _)| !rotated.iter().any(|rotated| rotated == ledger)) {
+            output.hint(
+                "the nodes are now destroying them: `quorate status` shows which still hold erased values",
+            );
+        }
+        if archives.is_complete() {
+            return Ok(Exit::Done);
+        }
+        output.warn(
+            "the erasure is recorded, and readers of the trail no longer show these values, but they are not destroyed everywhere; \
+             `quorate trail maintain` or the same command tries again (docs/operations/erasure.md)",
+        );
+        Ok(Exit::Error)
+    }
+
+    async fn execute(&self) -> Result<Executed, CliError> {
+        let mut signal = StopSignal::listen()?;
+        let mut erased = 0;
+        let bar = self.session.output.progress_bar("erasing", self.plan.count());
+        let stop = async {
+            signal.received().await;
+        };
+        let count = |batch: usize| {
+            erased += batch;
+            bar.inc(batch as u64);
+        };
+        let result = Box::pin(self.plan.execute(stop, count)).await;
+        bar.finish_and_clear();
+        let source = match result {
+            Ok(executed) if !executed.is_stopped => return Ok(executed),
+            Ok(_) => CliError::other("stopped by a signal"),
+            Err(error) => error.into(),
+        };
+        // The advice for a single write, to repeat its idempotency key, does not apply, nor does that for a refused selection.
+        let (exit, advice) = source.exit();
+        let advice = advice.filter(|_| exit != Exit::Unavailable && matches!(source, CliError::Client(_)));
+        Err(CliError::Partly {
+            done: format!(
+                "at least {} of {} were erased",
+                text::thousands(erased),
+                text::count(self.plan.count(), "value")
+            ),
+            next: advice.unwrap_or_else(|| RESUME.to_owned()),
+            source: Box::new(source),
+        })
+    }
+
+    /// `archives` is `None` in a dry run.
+    pub(super) fn report(&self, archives: Option<&ArchiveErasures>) -> Result<Exit, CliError> {
+        let Self { session, plan, .. } = self;
+        let sampled = |(ledger, Selected { target, .. }): (&str, &Selected)| Sampled {
+            key: Bytes::of(&target.key),
+            revision: target.revision.to_string(),
+            ledger: ledger.to_owned(),
+        };
+        let document = Document {
+            ledger: session.ledger_name.clone(),
+            dry_run: archives.is_none(),
+            values: plan.count().to_string(),
+            keys: plan.keys.to_string(),
+            current: plan.current.map(|current| current.to_string()),
+            protected: plan.protected.to_string(),
+            erased: archives.map_or(0, |_| plan.count()).to_string(),
+            first: plan.values().take(SAMPLE).map(sampled).collect(),
+            complete: archives.map(ArchiveErasures::is_complete),
+            archives: archives::Document::of(archives.unwrap_or(&ArchiveErasures::default())),
+        };
+        session.output.result("erasure", &document, |document| {
+            let summary = match (plan.count(), document.dry_run) {
+                (0, _) => "nothing to erase: no value matches that is not erased already\n".to_owned(),
+                (_, true) => format!("{}would erase {}\n", self.sample(), self.describe()),
+                (_, false) => format!("erased {}\n", self.describe()),
+            };
+            summary + &document.archives.lines()
+        })
+    }
+
+    pub(super) fn describe(&self) -> String {
+        let Self { session, scope, plan } = self;
+        let current = plan.current.filter(|current| *current > 0);
+        let current =
+            current.map(|current| format!(" (including {})", text::count(current, "current value")));
+        let values = text::count(plan.count(), "value");
+        let keys = text::count(plan.keys, "key");
+        let kind = if scope.has_several() { "trail" } else { "ledger" };
+        format!("{values} of {keys} in the {kind} {}{}", session.ledger_name, current.unwrap_or_default())
+    }
+
+    pub(super) fn sample(&self) -> String {
+        let mut with_ledgers = Table::new(["KEY", "REVISION", "LEDGER"]);
+        let mut without = Table::new(["KEY", "REVISION"]);
+        for (ledger, Selected { target, .. }) in self.plan.values().take(SAMPLE) {
+            with_ledgers.row([&text::key(&target.key), &target.revision.to_string(), ledger]);
+            without.row([&text::key(&target.key), &target.revision.to_string()]);
+        }
+        let table = if self.scope.has_several() { with_ledgers.to_string() } else { without.to_string() };
+        match self.plan.count().saturating_sub(SAMPLE) {
+            0 => table,
+            more => format!("{table}and {} more; --save FILE lists all\n", text::thousands(more)),
+        }
+    }
+}
