@@ -81,6 +81,8 @@ pub struct Limits {
     pub request_timeout: Duration,
     /// How long the gateway keeps serving after it is asked to stop, so that load balancers notice first.
     pub shutdown_delay: Duration,
+    /// How long a repeated write is recognised. HTTP clients retry with long pauses, so the library's default of a minute is too short.
+    pub idempotency_window: Duration,
 }
 
 impl Limits {
@@ -89,5 +91,6 @@ impl Limits {
         requests_per_second: NonZeroU32::new(10_000).unwrap(),
         request_timeout: Duration::from_secs(30),
         shutdown_delay: Duration::ZERO,
+        idempotency_window: Duration::from_secs(600),
     };
 }

@@ -47,7 +47,12 @@ impl Services {
         let admission = config.admission.clone().map(|it| Admission::new(&own, it, &telemetry));
         Ok(Self {
             rekor: config.log.clone().map(|log| Arc::new(Rekor::new(&own, log, &telemetry))),
-            callers: config.api.then(|| Arc::new(Callers::new(anonymous.clone(), config.hosts.clone()))),
+            callers: config.api.then(|| {
+                Arc::new(Callers::new(
+                    anonymous.clone().idempotency_window(config.limits.idempotency_window),
+                    config.hosts.clone(),
+                ))
+            }),
             admission: admission.transpose()?,
             anonymous: anonymous.build()?,
             telemetry,

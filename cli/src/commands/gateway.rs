@@ -91,6 +91,10 @@ pub(crate) struct Args {
     /// After SIGTERM, keep serving for this long while /readyz fails
     #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = parse_duration)]
     shutdown_delay: Duration,
+
+    /// Recognise a repeated write for this many minutes; a ledger cannot be dropped until that long after its last write
+    #[arg(long, value_name = "MINUTES", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=14))]
+    idempotency_minutes: u64,
 }
 
 /// The document `gateway`.
@@ -129,6 +133,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             requests_per_second: args.rate_limit,
             request_timeout: args.request_timeout,
             shutdown_delay: args.shutdown_delay,
+            idempotency_window: Duration::from_secs(60 * args.idempotency_minutes),
         },
     };
     if let Err(error) = raise_open_file_limit() {

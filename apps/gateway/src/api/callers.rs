@@ -11,6 +11,7 @@ use axum::http::header::AUTHORIZATION;
 use axum::http::{HeaderMap, StatusCode};
 use quorate_client::{ApiKey, Client, ClientBuilder, Error, Hash};
 use quorate_core::hash::sha256;
+use quorate_trail::{Route, names};
 use tokio::time::Instant;
 
 use crate::console::guard::Guard;
@@ -18,13 +19,20 @@ use crate::problem::Problem;
 
 /// How long the connections of a caller stay open after its last request.
 pub(crate) const IDLE_CALLER: Duration = Duration::from_secs(30);
-/// HTTP clients retry with long pauses, so the library's default of one minute is too short.
-const IDEMPOTENCY_WINDOW: Duration = Duration::from_secs(600);
 /// Beyond this number, the longest-idle caller has to reconnect.
 const MAX_CALLERS: usize = 256;
+/// Beyond this number of trails, those of a caller are looked up again.
+const MAX_ROUTES: usize = 64;
 
 /// By the hash of the key, so that the time of a lookup reveals nothing about other keys.
-type Clients = BTreeMap<Option<Hash>, (Client, Instant)>;
+type Clients = BTreeMap<Option<Hash>, Caller>;
+
+struct Caller {
+    client: Client,
+    used: Instant,
+    /// By the name of the trail.
+    routes: BTreeMap<String, Route>,
+}
 
 pub(crate) struct Callers {
     anonymous: ClientBuilder,
@@ -34,14 +42,28 @@ pub(crate) struct Callers {
 
 impl Callers {
     pub(crate) fn new(anonymous: ClientBuilder, hosts: Vec<String>) -> Self {
-        Self {
-            anonymous: anonymous.idempotency_window(IDEMPOTENCY_WINDOW),
-            guard: Guard { hosts, origins: Vec::new() },
-            clients: Mutex::default(),
-        }
+        Self { anonymous, guard: Guard { hosts, origins: Vec::new() }, clients: Mutex::default() }
     }
 
     pub(super) fn client(&self, headers: &HeaderMap) -> Result<Client, Problem> {
+        self.with_caller(headers, |caller| caller.client.clone())
+    }
+
+    /// The caller's route to the current ledger of a trail, which saves reading `_system` for every request.
+    pub(super) fn route(&self, headers: &HeaderMap, trail: &str) -> Result<Route, Problem> {
+        self.with_caller(headers, |Caller { client, routes, .. }| {
+            let route = || Route::new(&client.ledger(trail));
+            if names::check(trail).is_err() {
+                return route();
+            }
+            if routes.len() >= MAX_ROUTES && !routes.contains_key(trail) {
+                routes.pop_first();
+            }
+            routes.entry(trail.to_owned()).or_insert_with(route).clone()
+        })
+    }
+
+    fn with_caller<T>(&self, headers: &HeaderMap, read: impl FnOnce(&mut Caller) -> T) -> Result<T, Problem> {
         let key = bearer_key(headers)?;
         // Any web page can make its visitor's browser send requests to this port, also behind a firewall.
         if key.is_none() && self.guard.admit(headers).is_err() {
@@ -50,26 +72,30 @@ impl Callers {
             ));
         }
         let id = key.as_ref().map(|key| sha256(&[key.reveal().as_bytes()]));
-        if let Some((client, used)) = self.clients().get_mut(&id) {
-            *used = Instant::now();
-            return Ok(client.clone());
+        if let Some(caller) = self.clients().get_mut(&id) {
+            caller.used = Instant::now();
+            return Ok(read(caller));
         }
         let client = key.into_iter().fold(self.anonymous.clone(), ClientBuilder::api_key).build()?;
         let mut clients = self.clients();
         if clients.len() >= MAX_CALLERS
-            && let Some((&oldest, _)) = clients.iter().min_by_key(|(_, (_, used))| *used)
+            && let Some((&oldest, _)) = clients.iter().min_by_key(|(_, caller)| caller.used)
         {
             clients.remove(&oldest);
         }
-        Ok(clients.entry(id).or_insert((client, Instant::now())).0.clone())
+        Ok(read(clients.entry(id).or_insert(Caller {
+            client,
+            used: Instant::now(),
+            routes: BTreeMap::new(),
+        })))
     }
 
     /// Forgets the callers that have been idle for this long, after saving the checkpoints that they saw.
     pub(crate) async fn release(&self, idle: Duration) -> Result<(), Error> {
         let released: Vec<Client> = self
             .clients()
-            .extract_if(.., |_, (_, used)| used.elapsed() >= idle)
-            .map(|(_, (client, _))| client)
+            .extract_if(.., |_, caller| caller.used.elapsed() >= idle)
+            .map(|(_, caller)| caller.client)
             .collect();
         futures::future::join_all(released.iter().map(Client::flush)).await.into_iter().collect()
     }
@@ -77,6 +103,11 @@ impl Callers {
     fn clients(&self) -> MutexGuard<'_, Clients> {
         self.clients.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// A secret that only holders of the caller's API key can compute. An anonymous caller has none.
+pub(super) fn secret(headers: &HeaderMap) -> Result<Option<Hash>, Problem> {
+    Ok(bearer_key(headers)?.map(|key| sha256(&[b"quorate gateway secret\n", key.reveal().as_bytes()])))
 }
 
 fn bearer_key(headers: &HeaderMap) -> Result<Option<ApiKey>, Problem> {
