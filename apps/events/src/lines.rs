@@ -35,6 +35,8 @@ pub(crate) struct Line {
     pub(crate) event: Bytes,
     /// The offset after the line and its ending.
     pub(crate) end: u64,
+    /// Whether it has no line ending.
+    pub(crate) is_cut: bool,
 }
 
 pub(crate) struct Lines {
@@ -100,12 +102,13 @@ impl Lines {
                 event.advance(3);
             }
         }
+        let is_cut = !event.ends_with(b"\n");
         if let Some(line) = event.strip_suffix(b"\n") {
             let length = line.strip_suffix(b"\r").unwrap_or(line).len();
             event.truncate(length);
         }
         if !event.is_empty() {
-            lines.push(Line { event, end: self.offset });
+            lines.push(Line { event, end: self.offset, is_cut });
         }
         Ok(())
     }

@@ -26,8 +26,9 @@ pub struct Options {
 }
 
 /// The settings for a file.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct FileOptions {
+    /// The log file. A name with `*`, `?` or `[` that no file has is a pattern for dated files.
     pub path: PathBuf,
     /// Whether to wait for more lines at the end of the file.
     pub follow: bool,
@@ -35,8 +36,23 @@ pub struct FileOptions {
     pub source: Option<String>,
     /// A glob pattern for rotated files that have unusual names or are in another directory.
     pub rotated: Option<String>,
-    /// Whether to continue if the file that the position refers to is gone.
+    /// Whether to continue with a warning if lines may be missing.
     pub allow_gap: bool,
+    /// Whether to ignore the stored position.
+    pub from_start: bool,
+    /// Applies without `follow`.
+    pub unfinished_line: UnfinishedLine,
+}
+
+/// What happens to a last line that has no line ending, and does not get one within a second.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum UnfinishedLine {
+    /// It is held back if a process is known to have the file open for writing, and appended otherwise. Both cause a warning.
+    #[default]
+    Auto,
+    /// It is left for a later call.
+    Hold,
+    Append,
 }
 
 impl Options {

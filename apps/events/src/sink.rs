@@ -11,7 +11,7 @@ use crate::position::Position;
 
 pub(crate) const READ_BYTES: usize = 256 << 10;
 /// Batches consist of whole chunks, so chunks are much smaller.
-const CHUNK_EVENTS: usize = 255;
+pub(crate) const CHUNK_EVENTS: usize = 255;
 const CHUNKS: usize = 8;
 
 /// Consecutive events.
@@ -29,9 +29,6 @@ pub(crate) type Chunks = mpsc::Receiver<Result<Chunk, Error>>;
 pub(crate) struct Sink {
     sender: mpsc::Sender<Result<Chunk, Error>>,
     lines: Lines,
-    /// The offset after the last event that was sent.
-    sent: u64,
-    split: bool,
 }
 
 /// Runs `read` on its own thread, because a read from a pipe may never return and must not delay the end of the runtime.
@@ -41,12 +38,19 @@ pub(crate) fn spawn(
 ) -> Chunks {
     let (sender, chunks) = mpsc::channel(CHUNKS);
     std::thread::spawn(move || {
-        let mut sink = Sink { sender, lines: Lines::new(0, split), sent: 0, split };
+        let mut sink = Sink { sender, lines: Lines::new(0, split) };
         if let Err(error) = read(&mut sink) {
             sink.sender.blocking_send(Err(error)).ok();
         }
     });
     chunks
+}
+
+impl Chunk {
+    pub(crate) fn new(lines: &[Line], position: Option<Position>) -> Self {
+        let events: Vec<Bytes> = lines.iter().map(|line| line.event.clone()).collect();
+        Self { bytes: events.iter().map(Bytes::len).sum(), events, position }
+    }
 }
 
 impl Sink {
@@ -55,33 +59,18 @@ impl Sink {
         self.sender.is_closed()
     }
 
-    pub(crate) const fn has_partial_line(&self) -> bool {
-        self.lines.has_partial()
-    }
-
-    /// Continues at this offset of another file.
-    pub(crate) fn restart_at(&mut self, offset: u64) {
-        (self.lines, self.sent) = (Lines::new(offset, self.split), offset);
-    }
-
-    /// Sends the lines that `data` completes. Empty data is the end of the input. The offsets of `file` are filled in.
-    pub(crate) fn push(&mut self, data: &[u8], path: &Path, file: Option<Position>) -> Result<(), Error> {
+    /// Sends the lines of a pipe that `data` completes. Empty data is the end of the input.
+    pub(crate) fn push(&mut self, data: &[u8], path: &Path) -> Result<(), Error> {
         let mut lines = Vec::new();
         let cut = match data {
             [] => self.lines.finish(&mut lines),
             _ => self.lines.push(Bytes::copy_from_slice(data), &mut lines),
         };
-        for lines in lines.chunks(CHUNK_EVENTS) {
-            let (start, end) = (self.sent, lines.last().map_or(self.sent, |line| line.end));
-            self.sent = end;
-            self.send(lines, file.map(|file| Position { start, end, ..file }));
-        }
+        lines.chunks(CHUNK_EVENTS).for_each(|lines| self.send(Chunk::new(lines, None)));
         cut.map_err(|source| Error::Line { path: path.to_owned(), source })
     }
 
-    pub(crate) fn send(&self, lines: &[Line], position: Option<Position>) {
-        let events: Vec<Bytes> = lines.iter().map(|line| line.event.clone()).collect();
-        let chunk = Chunk { bytes: events.iter().map(Bytes::len).sum(), events, position };
+    pub(crate) fn send(&self, chunk: Chunk) {
         self.sender.blocking_send(Ok(chunk)).ok();
     }
 }

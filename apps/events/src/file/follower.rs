@@ -1,248 +1,418 @@
-//! Reads a file to its end, and then moves to the next: a newer rotated file if there is one, or else the log file itself.
+//! Reads a file to its end, and then carries out a `plan`. A restart takes the same path, with no file open.
 //!
-//! A restart takes the same path. It only begins with a file that `resume` has found.
+//! The follower neither sleeps nor reads a clock. Its caller calls [`Follower::step`] with the time, and commits the chunks.
 
-use std::collections::VecDeque;
 use std::io::{self, ErrorKind};
-use std::thread::sleep;
 use std::time::Duration;
 
+use bytes::Bytes;
+
+use super::listing::Listing;
+use super::locate::{Doubt, Search};
 use super::log_file::{Identity, LogFile, Progress};
-use super::resume;
-use super::rotation::{Rotation, Sibling};
+use super::plan::{self, Action, Plan};
+use super::resume::{Committed, Evidence, Saved};
+use super::rotation::Rotation;
 use crate::error::Error;
-use crate::options::Options;
-use crate::position::{Position, Saved};
-use crate::sink::{READ_BYTES, Sink};
+use crate::lines::{Line, Lines};
+use crate::options::{FileOptions, UnfinishedLine};
+use crate::position::{Finished, Position, Stamp};
+use crate::sink::{CHUNK_EVENTS, Chunk, READ_BYTES};
 
-const POLL: Duration = Duration::from_millis(100);
-/// For this many polls, a program may still write to a file that was rotated, or finish its last line.
-const GRACE_POLLS: u32 = 10;
-const REMEMBERED_FILES: usize = 16;
+/// For this long, a program may still write to a file that was rotated or finish its last line, and a rotation may be in progress.
+const GRACE: Duration = Duration::from_secs(1);
+/// After this long, a temporary file of logrotate is taken to have been left behind.
+const COPYING: Duration = Duration::from_secs(60);
+/// No file is assumed to be created, rotated and removed within this time.
+const WATCHED: Duration = Duration::from_secs(2);
+/// How often the directory is listed while nothing changes.
+const IDLE_LISTING: Duration = Duration::from_millis(500);
 
-pub(crate) struct Follower {
-    rotation: Rotation,
-    follow: bool,
-    options: Options,
-    current: Option<LogFile>,
-    /// Whether `current` is the copy of a file that has been seen truncated.
-    is_copy: bool,
-    /// Without a current file, rotated files that were modified after this time are unread.
-    after_ns: u64,
-    /// The number of polls without new data since there has been a reason to leave the current file.
-    quiet_polls: u32,
-    finished: VecDeque<Finished>,
+/// When the next step is due.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Step {
+    Now,
+    Later,
+    Never,
 }
 
-/// A file that was read, and must not be read again if a late write or compression gives it a newer time.
-struct Finished {
-    identity: Identity,
-    head: Vec<u8>,
-    /// `None` if it was compressed already.
-    length: Option<u64>,
+/// What steps have produced.
+#[derive(Default)]
+pub(super) struct Output {
+    pub(super) chunks: Vec<Chunk>,
+    pub(super) warnings: Vec<String>,
+}
+
+#[derive(PartialEq, Eq)]
+enum Awaited {
+    LineEnding,
+    /// A plan, described by the file that it opens and by its doubt.
+    Plan(Option<Identity>, Option<Doubt>),
+}
+
+pub(super) struct Follower {
+    pub(super) output: Output,
+    rotation: Rotation,
+    options: FileOptions,
+    splits_lines: bool,
+    /// After the last line in `output`. `None` before the first run has listed the files.
+    position: Option<Position>,
+    /// The events before a stored position, until its file is open.
+    committed: Vec<Committed>,
+    current: Option<Current>,
+    /// The file before `current`, which is watched for late writes.
+    left: Option<LogFile>,
+    /// When no file was last known to have gone unseen.
+    watched_at: Option<Duration>,
+    awaited: Option<(Awaited, Duration)>,
+    /// A listing in which there was nothing to read, and its time.
+    idle: Option<(Listing, Duration)>,
+    buffer: Vec<u8>,
+}
+
+struct Current {
+    file: LogFile,
+    lines: Lines,
+    is_truncated: bool,
+    is_original: bool,
 }
 
 impl Follower {
-    pub(crate) const fn new(rotation: Rotation, follow: bool, options: Options) -> Self {
-        let finished = VecDeque::new();
+    pub(super) fn new(
+        rotation: Rotation,
+        options: FileOptions,
+        splits_lines: bool,
+        saved: Option<Saved>,
+    ) -> Self {
+        let (position, committed) = saved.map(|saved| (saved.position, saved.events)).unzip();
         Self {
+            output: Output::default(),
             rotation,
-            follow,
             options,
+            splits_lines,
+            position,
+            committed: committed.unwrap_or_default(),
             current: None,
-            is_copy: false,
-            after_ns: 0,
-            quiet_polls: 0,
-            finished,
+            left: None,
+            watched_at: None,
+            awaited: None,
+            idle: None,
+            buffer: vec![0; READ_BYTES],
         }
     }
 
-    pub(crate) fn run(mut self, saved: Option<Saved>, allow_gap: bool, sink: &mut Sink) -> Result<(), Error> {
-        match saved {
-            Some(saved) => self.resume(&saved, allow_gap, sink)?,
-            None => self.begin(sink)?,
-        }
-        let mut buffer = vec![0; READ_BYTES];
-        while !self.options.is_stopped() && !sink.is_closed() {
-            if let Some(file) = &mut self.current {
-                match file.read(&mut buffer).map_err(Error::read(&file.path))? {
-                    Progress::Data(length) => {
-                        self.quiet_polls = 0;
-                        sink.push(&buffer[..length], &file.path, Some(file.position()))?;
-                        continue;
-                    }
-                    Progress::Truncated => {
-                        self.continue_in_copy(sink)?;
-                        continue;
-                    }
-                    Progress::End => {}
+    /// `output` is valid after an error too.
+    pub(super) fn step(&mut self, now: Duration) -> Result<Step, Error> {
+        self.check_left()?;
+        if let Some(Current { file, lines, is_truncated: is_truncated @ false, .. }) = &mut self.current {
+            let is_live = self.rotation.is_live(file.identity);
+            let progress = file.read(&mut self.buffer).map_err(Error::read(&file.path))?;
+            if is_live && !matches!(progress, Progress::Truncated) {
+                self.watched_at = Some(now);
+            }
+            match progress {
+                Progress::Data(length) => {
+                    let mut complete = Vec::new();
+                    let cut = lines.push(Bytes::copy_from_slice(&self.buffer[..length]), &mut complete);
+                    let result = cut.map_err(|source| Error::Line { path: file.path.clone(), source });
+                    (self.awaited, self.idle) = (None, None);
+                    self.send(&complete);
+                    return result.map(|()| Step::Now);
                 }
+                Progress::Truncated => (*is_truncated, self.idle) = (true, None),
+                Progress::End if is_live => return self.at_end(now),
+                Progress::End => {}
             }
-            if !self.at_end(sink)? {
-                return self.leave(sink);
+        }
+        self.survey(now)
+    }
+
+    fn survey(&mut self, now: Duration) -> Result<Step, Error> {
+        if self.idle.as_ref().is_some_and(|(_, listed_at)| now < *listed_at + IDLE_LISTING) {
+            return self.at_end(now);
+        }
+        let listing = match self.rotation.list() {
+            Err(Error::Read { source, .. }) if source.kind() == ErrorKind::NotFound => {
+                return Ok(Step::Later);
             }
-        }
-        Ok(())
-    }
-
-    /// Files that were rotated before the first start are not read. That is stored at once, so that later ones are found even if the
-    /// process is killed before its first event.
-    fn begin(&mut self, sink: &Sink) -> Result<(), Error> {
-        let missing =
-            || Error::read(self.rotation.path())(io::Error::new(ErrorKind::NotFound, "no such file"));
-        self.current = Some(self.rotation.open()?.ok_or_else(missing)?).filter(|file| !file.head.is_empty());
-        let siblings = self.rotation.siblings()?;
-        let own = self.current.as_ref().map(|file| file.identity);
-        let rotated = siblings.iter().filter(|it| it.rank.is_some() && Some(it.identity) != own);
-        self.after_ns = rotated.map(|it| it.modified_ns).max().unwrap_or_default();
-        sink.send(&[], Some(Position { modified_ns: self.after_ns, ..Position::default() }));
-        Ok(())
-    }
-
-    fn resume(&mut self, saved: &Saved, allow_gap: bool, sink: &mut Sink) -> Result<(), Error> {
-        self.after_ns = saved.position.modified_ns;
-        if saved.events.is_empty() {
-            return Ok(());
-        }
-        self.current = resume::find(&self.rotation, saved)?;
-        let gap = Error::Gap { path: self.rotation.path().to_owned(), offset: saved.position.end };
-        match &self.current {
-            Some(file) => sink.restart_at(file.offset),
-            None if allow_gap => (self.options.warn)(&format!("{gap}; continuing with the next file")),
-            None => return Err(gap),
-        }
-        Ok(())
-    }
-
-    /// Waits, or moves to the next file. Returns false if there is nothing more to read.
-    fn at_end(&mut self, sink: &mut Sink) -> Result<bool, Error> {
-        // It is opened before the listing, which therefore contains every file that precedes it.
-        let live = self.rotation.open()?;
-        let identity = |file: &Option<LogFile>| file.as_ref().map(|file| file.identity);
-        let is_live = live.is_some() && identity(&live) == identity(&self.current);
-        let (next, grace) = if is_live {
-            (None, 0)
-        } else if let Some(rotated) = self.next_rotated()? {
-            (Some(rotated), 1)
-        } else {
-            // While the new file is empty, the program may still have the old one open.
-            (live.filter(|file| !file.head.is_empty()), GRACE_POLLS)
+            listing => listing?,
         };
-        match next {
-            Some(next) if self.current.is_none() || self.quiet_polls >= grace => {
-                self.move_to(next, sink)?;
-                return Ok(true);
-            }
-            None if self.follow => self.quiet_polls = 0,
-            None if !sink.has_partial_line() || self.quiet_polls >= GRACE_POLLS => return Ok(false),
-            _ => self.quiet_polls += 1,
+        if self.idle.take().is_some_and(|(idle, _)| idle.files == listing.files && self.is_watched(now)) {
+            return self.rest(listing, now);
         }
-        sleep(POLL);
-        Ok(true)
+        let plan = self.plan(&listing);
+        // A file that is renamed during a listing can be missing from it under both names.
+        if !self.rotation.list().is_ok_and(|again| again.has_same_names(&listing)) {
+            return Ok(Step::Later);
+        }
+        let Plan { action, doubt } = plan?;
+        let is_harmless = matches!(doubt, Some(Doubt::Unproven(_) | Doubt::Gone)) && self.is_watched(now);
+        let doubt = doubt.filter(|_| !is_harmless);
+        if doubt.is_none() && !matches!(action, Action::Learn(_)) {
+            self.watched_at = Some(now);
+        }
+        if !self.is_due(&action, doubt.as_ref(), now) {
+            return Ok(Step::Later);
+        }
+        if let Some(doubt) = &doubt {
+            self.report(doubt)?;
+            self.watched_at = Some(now);
+        }
+        self.perform(action, doubt.is_some(), listing, now)
     }
 
-    fn next_rotated(&self) -> Result<Option<LogFile>, Error> {
-        'listing: loop {
-            let siblings = self.rotation.siblings()?;
-            let after = self.current.as_ref().map_or((self.after_ns, i128::MAX), |file| {
-                let listed = siblings.iter().find(|it| it.identity == file.identity);
-                listed.map_or((file.modified_ns, i128::MAX), Sibling::order)
-            });
-            let current = self.current.as_ref().map(Finished::of).transpose()?;
-            for sibling in siblings.iter().filter(|it| it.rank.is_some() && it.order() > after) {
-                let Some(file) = sibling.open()? else { continue 'listing };
-                let gzip_length = file.gzip_length().map_err(Error::read(&file.path))?;
-                let mut read = self.finished.iter().chain(&current);
-                if !read.any(|finished| finished.is_same(&file, gzip_length, &siblings)) {
-                    return Ok(Some(file));
+    fn perform(
+        &mut self,
+        action: Action,
+        is_doubtful: bool,
+        listing: Listing,
+        now: Duration,
+    ) -> Result<Step, Error> {
+        match action {
+            Action::Learn(scheme) => self.rotation.learn(scheme),
+            Action::Stay => return self.rest(listing, now),
+            Action::Continue { file, previous, is_original } => {
+                self.check_previous(&listing);
+                self.enter(*file, previous, is_original);
+            }
+            Action::Leave { finished, next: Some(next), is_newest } => {
+                self.close(*finished)?;
+                self.position = Some(Position::default());
+                self.enter(*next, finished.last, is_newest);
+            }
+            Action::Leave { finished, next: None, .. } => {
+                match &self.current {
+                    Some(current) if current.is_truncated || is_doubtful => self.close(*finished)?,
+                    Some(current) if current.lines.has_partial() => {}
+                    // The file stays open, because the program may not have opened the new one yet.
+                    _ => self.finish(*finished),
                 }
+                return self.rest(listing, now);
             }
-            return Ok(None);
+        }
+        self.awaited = None;
+        Ok(Step::Now)
+    }
+
+    fn plan(&self, listing: &Listing) -> Result<Plan, Error> {
+        let Some(position) = &self.position else {
+            if listing.live.is_none() {
+                let missing = io::Error::new(ErrorKind::NotFound, "no such file");
+                return Err(Error::read(self.rotation.path())(missing));
+            }
+            let named =
+                listing.files.iter().position(|it| it.path.file_name() == self.rotation.path().file_name());
+            return plan::begin(listing, self.rotation.is_series().then(|| named.unwrap_or_default()));
+        };
+        let evidence = self.current.as_ref().map_or(Evidence::Committed(&self.committed), |current| {
+            Evidence::Open { file: &current.file, is_truncated: current.is_truncated }
+        });
+        let is_original = self.current.as_ref().is_some_and(|current| current.is_original);
+        plan::resume(&Search { listing, position, evidence }, is_original)
+    }
+
+    fn is_watched(&self, now: Duration) -> bool {
+        self.watched_at.is_some_and(|time| now <= time + WATCHED)
+    }
+
+    /// A doubt may be due to a rotation in progress, and a file is read once more before it is left.
+    fn is_due(&mut self, action: &Action, doubt: Option<&Doubt>, now: Duration) -> bool {
+        let current = self.current.as_ref().filter(|current| !current.is_truncated);
+        let stored = self.position.and_then(|position| position.finished);
+        let is_finished = stored.is_some();
+        let is_new = |last: &Stamp| stored.is_none_or(|stored| stored.last != Some(*last));
+        let (next, wait) = match action {
+            _ if doubt.is_some() => (None, GRACE),
+            // Its copy will share nothing with it that a position could hold.
+            Action::Leave { finished, .. }
+                if finished.last.is_some_and(|last| is_new(&last) && self.rotation.is_temporary(&last)) =>
+            {
+                (None, COPYING)
+            }
+            Action::Leave { next: None, .. }
+                if is_finished || current.is_some_and(|it| it.lines.has_partial()) =>
+            {
+                return true;
+            }
+            Action::Leave { next, is_newest, finished } if let Some(current) = current => {
+                let is_copy =
+                    finished.next.is_some_and(|it| it.created_ns < current.file.identity.created_ns);
+                let is_written = *is_newest && !is_copy;
+                (next.as_ref().map(|next| next.identity), if is_written { GRACE } else { Duration::ZERO })
+            }
+            _ => return true,
+        };
+        self.has_waited(Awaited::Plan(next, doubt.cloned()), wait, now)
+    }
+
+    /// Never true in the step that begins to wait.
+    fn has_waited(&mut self, awaited: Awaited, wait: Duration, now: Duration) -> bool {
+        match &self.awaited {
+            Some((same, since)) if *same == awaited => now >= *since + wait,
+            _ => {
+                self.awaited = Some((awaited, now));
+                false
+            }
         }
     }
 
-    fn move_to(&mut self, next: LogFile, sink: &mut Sink) -> Result<(), Error> {
-        if let Some(same) = self.same_content(&next)? {
-            let (path, offset) = (same.path.display(), same.offset);
-            (self.options.warn)(&format!(
-                "{path} begins with lines that were read; continuing at byte {offset}"
-            ));
-            self.current = Some(same);
-        } else {
-            self.finished.extend(self.current.as_ref().map(Finished::of).transpose()?);
-            self.finished.drain(..self.finished.len().saturating_sub(REMEMBERED_FILES));
-            self.leave(sink)?;
-            self.current = Some(next);
-        }
-        (self.is_copy, self.quiet_polls) = (false, 0);
+    /// Fails if lines may be missing, and the user could still supply them. A file that was open has been read as far as possible.
+    fn report(&mut self, doubt: &Doubt) -> Result<(), Error> {
+        let path = self.rotation.path().to_owned();
+        let offset = self.position.unwrap_or_default().end;
+        let name = path.display();
+        let warning = match doubt {
+            Doubt::Unproven(reason) => format!("cannot rule out that lines of {name} are missing: {reason}"),
+            Doubt::Truncated => format!(
+                "{name} was truncated and no copy was found, so any lines after byte {offset} are lost; continuing at its start"
+            ),
+            Doubt::Gone if self.current.is_some() => format!(
+                "cannot rule out that lines of {name} are missing: the file that was read last was removed while reading was behind"
+            ),
+            Doubt::Gone | Doubt::Undecided(_) => {
+                let error = match doubt {
+                    Doubt::Undecided(reason) => Error::Undecided { path, reason: reason.clone() },
+                    _ if offset > 0 && self.position.is_some_and(|it| it.finished.is_none()) => {
+                        Error::Gap { path, offset }
+                    }
+                    _ => {
+                        Error::Undecided { path, reason: "all files that were seen last are gone".to_owned() }
+                    }
+                };
+                if !self.options.allow_gap {
+                    return Err(error);
+                }
+                format!("{error}; continuing with the next file")
+            }
+        };
+        self.output.warnings.push(warning);
         Ok(())
     }
 
-    /// Returns the log file if it continues the current file. That happens when an editor or rsync replaces it, and when it has been
-    /// copied but not truncated.
-    fn same_content(&self, next: &LogFile) -> Result<Option<LogFile>, Error> {
-        let is_candidate = next.path == self.rotation.path() && !self.is_copy;
-        let Some(current) = self.current.as_ref().filter(|_| is_candidate) else { return Ok(None) };
-        let is_removed = current.is_removed().map_err(Error::read(&current.path))?;
-        let is_older =
-            current.identity.created.is_some() && current.identity.created <= next.identity.created;
-        if is_older && !is_removed {
-            return Ok(None);
-        }
-        let Some(mut live) = self.rotation.open()? else { return Ok(None) };
-        Ok(live.continues(current).map_err(Error::read(&next.path))?.then_some(live))
+    fn rest(&mut self, listing: Listing, now: Duration) -> Result<Step, Error> {
+        (self.idle, self.watched_at) = (Some((listing, now)), Some(now));
+        self.at_end(now)
     }
 
-    /// After copytruncate, the unread lines are in the oldest copy that has the content that was read.
-    fn continue_in_copy(&mut self, sink: &mut Sink) -> Result<(), Error> {
-        let Some(old) = &self.current else { return Ok(()) };
-        let mut shorter_copy = None;
-        for sibling in self.rotation.siblings()? {
-            if sibling.rank.is_none() || sibling.modified_ns < old.first_modified_ns {
-                continue;
-            }
-            // If it was renamed, the next read reports the truncation again.
-            let Some(mut copy) = sibling.open()? else { return Ok(()) };
-            if copy.continues(old).map_err(Error::read(&sibling.path))? {
-                (self.current, self.is_copy) = (Some(copy), true);
-                return Ok(());
-            }
-            // The last lines that were read can have been written after the copy was made.
-            if copy.starts_like(old) && copy.offset < old.offset {
-                shorter_copy = shorter_copy.or(Some(sibling.modified_ns));
-            }
+    /// There is nothing more to read.
+    fn at_end(&mut self, now: Duration) -> Result<Step, Error> {
+        let has_partial = self.current.as_ref().is_some_and(|current| current.lines.has_partial());
+        if !matches!(self.awaited, Some((Awaited::LineEnding, _))) {
+            self.awaited = None;
         }
-        if shorter_copy.is_none() {
-            let (path, offset) = (old.path.display(), old.offset);
-            (self.options.warn)(&format!(
-                "{path} was truncated and no copy was found, so any lines after byte {offset} are lost; continuing at its start"
-            ));
+        if self.options.follow || (has_partial && !self.has_waited(Awaited::LineEnding, GRACE, now)) {
+            return Ok(Step::Later);
         }
-        self.after_ns = old.modified_ns.max(shorter_copy.unwrap_or_default());
-        self.leave(sink)
+        let Some(Current { file, .. }) = self.current.as_ref().filter(|_| has_partial) else {
+            return Ok(Step::Never);
+        };
+        let subject = format!("the last line of {} has no line ending", file.path.display());
+        match self.options.unfinished_line {
+            UnfinishedLine::Hold => {}
+            UnfinishedLine::Append => self.flush(None)?,
+            UnfinishedLine::Auto if file.is_open_for_writing() => self.output.warnings.push(format!(
+                "{subject} and the file is open for writing, so it is left for the next run; --unfinished-line append would append it"
+            )),
+            UnfinishedLine::Auto => self.flush(Some(format!(
+                "{subject} and was appended as it is; if it may be unfinished, use --unfinished-line hold"
+            )))?,
+        }
+        Ok(Step::Never)
     }
 
-    /// Closes the current file. Its last line needs no ending.
-    fn leave(&mut self, sink: &mut Sink) -> Result<(), Error> {
-        if let Some(file) = self.current.take() {
-            sink.push(&[], &file.path, Some(file.position()))?;
+    /// Goes on in `file`, whose offset is the one that was reached.
+    fn enter(&mut self, file: LogFile, previous: Option<Stamp>, is_original: bool) {
+        let position = self.position.get_or_insert_default();
+        (position.inode, position.created_ns) = (file.identity.inode, file.identity.created_ns);
+        (position.modified_ns, position.previous) = (file.modified_ns, previous);
+        let lines =
+            self.current.take().map_or_else(|| Lines::new(file.offset, self.splits_lines), |it| it.lines);
+        self.current = Some(Current { file, lines, is_truncated: false, is_original });
+        self.committed.clear();
+    }
+
+    /// Leaves the current file for good.
+    fn close(&mut self, finished: Finished) -> Result<(), Error> {
+        let path = self.rotation.path().display();
+        let warning = format!(
+            "a rotated file of {path} ends without a line ending, so its last event may be part of a record"
+        );
+        self.flush(Some(warning))?;
+        if let Some(current) = self.current.take() {
+            // The log file has the position's inode, but no longer its lines.
+            if current.is_truncated {
+                self.position = None;
+            }
+            self.left = Some(current.file).filter(|_| !current.is_truncated);
         }
-        sink.restart_at(0);
+        self.finish(finished);
         Ok(())
     }
-}
 
-impl Finished {
-    fn of(file: &LogFile) -> Result<Self, Error> {
-        let is_plain = file.gzip_length().map_err(Error::read(&file.path))?.is_none();
-        Ok(Self { identity: file.identity, head: file.head.clone(), length: is_plain.then_some(file.offset) })
+    /// Stores that everything before `finished.next` was read.
+    fn finish(&mut self, finished: Finished) {
+        let position = self.position.get_or_insert_default();
+        if position.finished.is_some_and(|old| (old.last, old.next) == (finished.last, finished.next)) {
+            return;
+        }
+        (position.start, position.finished) = (position.end, Some(finished));
+        if position.end == 0 && self.current.is_none() {
+            // Earlier releases read the files that were modified after this time.
+            position.modified_ns = finished.last.map_or(0, |last| last.modified_ns);
+        }
+        self.output.chunks.push(Chunk { position: Some(*position), ..Chunk::default() });
     }
 
-    fn is_same(&self, file: &LogFile, gzip_length: Option<u32>, siblings: &[Sibling]) -> bool {
-        let was_compressed = self.length.zip(gzip_length).is_some_and(|(a, b)| a % (1 << 32) == u64::from(b))
-            && siblings.iter().all(|it| it.identity != self.identity);
-        !self.head.is_empty()
-            && file.head.starts_with(&self.head)
-            && (file.identity == self.identity || was_compressed)
+    /// Sends a last line that has no ending.
+    fn flush(&mut self, warning: Option<String>) -> Result<(), Error> {
+        let Some(Current { file, lines, .. }) = &mut self.current else { return Ok(()) };
+        let mut last = Vec::new();
+        lines.finish(&mut last).map_err(|source| Error::Line { path: file.path.clone(), source })?;
+        self.output.warnings.extend(warning.filter(|_| !last.is_empty()));
+        self.send(&last);
+        Ok(())
+    }
+
+    fn send(&mut self, lines: &[Line]) {
+        let Some((position, current)) = self.position.as_mut().zip(self.current.as_ref()) else { return };
+        position.modified_ns = current.file.modified_ns;
+        for lines in lines.chunks(CHUNK_EVENTS) {
+            position.start = position.end;
+            lines.iter().for_each(|line| position.advance(line.end, line.is_cut));
+            self.output.chunks.push(Chunk::new(lines, Some(*position)));
+        }
+    }
+
+    /// Lines that are added to a file after it was left cannot be appended in order.
+    fn check_left(&mut self) -> Result<(), Error> {
+        let Some(left) = &self.left else { return Ok(()) };
+        let has_grown = left.has_grown().map_err(Error::read(&left.path))?;
+        let (offset, is_removed) = (left.offset, left.is_removed().map_err(Error::read(&left.path))?);
+        if has_grown {
+            self.warn_of_late_lines(offset);
+        }
+        if has_grown || is_removed {
+            self.left = None;
+        }
+        Ok(())
+    }
+
+    fn check_previous(&mut self, listing: &Listing) {
+        let Some(position) = self.position.filter(|_| self.current.is_none()) else { return };
+        // One that was created later is a copy, which may have been incomplete.
+        let Some(previous) = position.previous.filter(|it| it.created_ns < position.created_ns) else {
+            return;
+        };
+        let mut same = listing.rotated().iter().filter(|entry| entry.is_certainly(&previous));
+        if same.any(|entry| entry.is_unchanged(&previous).is_ok_and(|is_unchanged| !is_unchanged)) {
+            self.warn_of_late_lines(previous.length);
+        }
+    }
+
+    fn warn_of_late_lines(&mut self, offset: u64) {
+        self.output.warnings.push(format!(
+            "a rotated file of {} was written to after the next file was begun; its lines after byte {offset} are missing",
+            self.rotation.path().display()
+        ));
     }
 }

@@ -3,7 +3,7 @@
 //! A truncated file can grow past the old offset before the next read, so its size proves nothing. Each read therefore checks that the
 //! first bytes and those before the offset are unchanged. These bytes are only ever kept in memory.
 
-use std::fs::{File, Metadata};
+use std::fs::{self, File, Metadata};
 use std::io::{self, ErrorKind, Read as _, Seek as _};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
@@ -11,16 +11,16 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use flate2::read::MultiGzDecoder;
 
-use crate::position::Position;
-
 /// The number of bytes that are compared at the start and before the offset.
 const WINDOW: usize = 4_096;
+/// The modulus of the length in a gzip file.
+pub(super) const SHORT: u64 = 1 << 32;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Identity {
     pub(super) inode: u64,
-    /// Not every file system records it.
-    pub(super) created: Option<SystemTime>,
+    /// Zero if the file system does not record it.
+    pub(super) created_ns: u64,
 }
 
 pub(super) enum Progress {
@@ -45,12 +45,16 @@ pub(super) struct LogFile {
 
 impl Identity {
     pub(super) fn of(metadata: &Metadata) -> Self {
-        Self { inode: metadata.ino(), created: metadata.created().ok() }
+        Self { inode: metadata.ino(), created_ns: nanoseconds(metadata.created()) }
     }
 }
 
 pub(super) fn modified_ns(metadata: &Metadata) -> u64 {
-    let since = metadata.modified().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+    nanoseconds(metadata.modified())
+}
+
+fn nanoseconds(time: io::Result<SystemTime>) -> u64 {
+    let since = time.ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
     since.and_then(|since| since.as_nanos().try_into().ok()).unwrap_or_default()
 }
 
@@ -82,21 +86,36 @@ impl LogFile {
         }))
     }
 
-    pub(super) fn position(&self) -> Position {
-        Position { inode: self.identity.inode, modified_ns: self.modified_ns, ..Position::default() }
-    }
-
     pub(super) fn is_removed(&self) -> io::Result<bool> {
         Ok(self.file.metadata()?.nlink() == 0)
     }
 
-    /// For a compressed file, the length of its content modulo 2³², which gzip stores at the end.
-    pub(super) fn gzip_length(&self) -> io::Result<Option<u32>> {
+    /// The present length of the content modulo 2³², which is all that gzip stores.
+    pub(super) fn short_length(&self) -> io::Result<u64> {
+        let size = self.file.metadata()?.len();
         if self.gzip.is_none() {
-            return Ok(None);
+            return Ok(size % SHORT);
         }
-        let trailer = read_at(&self.file, self.file.metadata()?.len().saturating_sub(4), 4)?;
-        Ok(trailer.try_into().ok().map(u32::from_le_bytes))
+        let trailer = read_at(&self.file, size.saturating_sub(4), 4)?;
+        Ok(trailer.try_into().map_or(0, u32::from_le_bytes).into())
+    }
+
+    pub(super) fn has_grown(&self) -> io::Result<bool> {
+        Ok(self.gzip.is_none() && self.file.metadata()?.len() > self.offset)
+    }
+
+    /// Only Linux tells, and only about the processes that the caller may inspect.
+    pub(super) fn is_open_for_writing(&self) -> bool {
+        let entries = |directory: PathBuf| fs::read_dir(directory).into_iter().flatten().flatten();
+        let name = self.path.canonicalize().ok();
+        let mut links = entries("/proc".into()).flat_map(|process| entries(process.path().join("fd")));
+        // The name is compared first, because following a link to another file can block on a network file system.
+        links.any(|link| {
+            link.metadata().is_ok_and(|metadata| metadata.mode() & 0o200 != 0)
+                && fs::read_link(link.path())
+                    .is_ok_and(|target| target.file_name() == name.as_deref().and_then(Path::file_name))
+                && fs::metadata(link.path()).is_ok_and(|metadata| Identity::of(&metadata) == self.identity)
+        })
     }
 
     pub(super) fn read(&mut self, buffer: &mut [u8]) -> io::Result<Progress> {
@@ -146,6 +165,16 @@ impl LogFile {
     /// Moves a newly opened file to the offset of `other`, and returns whether it has the content that was read from `other`.
     pub(super) fn continues(&mut self, other: &Self) -> io::Result<bool> {
         Ok(self.starts_like(other) && self.skip_to(other.offset)? && self.tail == other.tail)
+    }
+
+    /// Whether all of this newly opened file is the start of `other`, which is newly opened too.
+    pub(super) fn is_start_of(&mut self, other: &mut Self) -> io::Result<bool> {
+        if self.head.is_empty() || !other.head.starts_with(&self.head) {
+            return Ok(self.head.is_empty());
+        }
+        let end = if self.gzip.is_some() { u64::MAX } else { self.file.metadata()?.len() };
+        self.skip_to(end)?;
+        other.continues(self)
     }
 
     pub(super) fn starts_like(&self, other: &Self) -> bool {

@@ -1,13 +1,22 @@
 //! Reads a log file through its rotations.
 //!
-//! Files are recognised by their content, because rotation renames, copies and compresses them, and inodes are reused. `log_file` reads
-//! one file and notices its truncation, `rotation` lists the rotated files in order, `resume` finds the file of a stored position, and
-//! `follower` moves from each file to the next.
+//! Files are recognised by their content, because rotation renames, copies and compresses them, and inodes are reused.
+//!
+//! * `rotation` finds the files of a log, and `listing` orders them by what their `names` say.
+//! * `resume` compares a `log_file` with what was read, `locate` finds a position in a listing, and `plan` chooses the next file.
+//! * `follower` reads files and carries out plans. `append` runs it from the position that `stored` loads.
 
+mod append;
 mod follower;
+mod listing;
+mod locate;
 mod log_file;
+#[cfg(test)]
+mod model;
+mod names;
+mod plan;
 mod resume;
 mod rotation;
+mod stored;
 
-pub(crate) use follower::Follower;
-pub(crate) use rotation::Rotation;
+pub use append::append_file;

@@ -1,62 +1,87 @@
-//! Finds the file that a stored position refers to: the one that has the position's events in the position's range.
+//! Tests whether a file has the content that was read last.
 
 use std::io;
 
 use bytes::Bytes;
-use quorate_client::OperationRecord;
 
+use super::listing::Entry;
 use super::log_file::LogFile;
-use super::rotation::{Rotation, Sibling};
 use crate::error::Error;
 use crate::lines::{Line, Lines};
-use crate::position::Saved;
+use crate::position::Position;
 
-/// A search misses a file that is renamed during it.
-const SEARCHES: usize = 2;
-
-/// Returns the file, ready to be read after the position.
-pub(super) fn find(rotation: &Rotation, saved: &Saved) -> Result<Option<LogFile>, Error> {
-    for _ in 0..SEARCHES {
-        if let Some(file) = search(rotation, saved)? {
-            return Ok(Some(file));
-        }
-    }
-    Ok(None)
+/// A position in the ledger, with the events that were committed with it. There are none if its transaction cannot be read.
+#[derive(Debug, Clone)]
+pub(super) struct Saved {
+    pub(super) position: Position,
+    pub(super) events: Vec<Committed>,
 }
 
-/// Several files can match if lines repeat, so the likeliest comes first: the renamed file, a copy that was made after the position,
-/// the log file itself, and then the remaining rotated files.
-fn search(rotation: &Rotation, saved: &Saved) -> Result<Option<LogFile>, Error> {
-    let live = rotation.open()?;
-    let siblings = rotation.siblings()?;
-    let renamed = siblings.iter().filter(|it| it.identity.inode == saved.position.inode);
-    let (newer, older): (Vec<&Sibling>, Vec<&Sibling>) = siblings
-        .iter()
-        .filter(|it| it.rank.is_some())
-        .partition(|it| it.modified_ns >= saved.position.modified_ns);
-    let files = renamed.chain(newer).map(Sibling::open).chain([Ok(live)]);
-    for file in files.chain(older.into_iter().rev().take(1).map(Sibling::open)) {
-        if let Some(mut file) = file?
-            && contains(&mut file, saved).map_err(Error::read(&file.path))?
-        {
-            return Ok(Some(file));
-        }
-    }
-    Ok(None)
+#[derive(Debug, Clone)]
+pub(super) struct Committed {
+    pub(super) length: u32,
+    /// `None` if it was erased.
+    pub(super) value: Option<Bytes>,
 }
 
-fn contains(file: &mut LogFile, saved: &Saved) -> io::Result<bool> {
-    let (mut cutter, mut lines) = (Lines::new(saved.position.start, true), Vec::new());
-    let is_complete = file.skip_to(saved.position.start)?
-        && file.read_to(saved.position.end, |data| {
-            cutter.push(Bytes::copy_from_slice(data), &mut lines).is_ok()
-        })?
+/// What is known of the content before a position.
+#[derive(Clone, Copy)]
+pub(super) enum Evidence<'a> {
+    /// After a restart.
+    Committed(&'a [Committed]),
+    /// A file that is open, with the bytes that it remembers.
+    Open { file: &'a LogFile, is_truncated: bool },
+}
+
+impl Evidence<'_> {
+    /// Opens a file that has this content, ready to be read after it.
+    pub(super) fn open(self, entry: &Entry, position: &Position) -> Result<Option<LogFile>, Error> {
+        let mut file = entry.open()?;
+        let is_same = match self {
+            Self::Committed(events) => contains(&mut file, position, events),
+            Self::Open { file: open, .. } => file.continues(open),
+        };
+        Ok(is_same.map_err(Error::read(&entry.path))?.then_some(file))
+    }
+
+    pub(super) fn has_bytes(self) -> bool {
+        match self {
+            Self::Committed(events) => events.iter().any(|event| event.value.is_some()),
+            Self::Open { .. } => true,
+        }
+    }
+
+    /// Whether a match identifies a file. In a log whose lines all have the same length, every file matches by lengths.
+    pub(super) fn is_distinctive(self, position: &Position) -> bool {
+        let Self::Committed(events) = self else { return true };
+        self.has_bytes()
+            || events.windows(2).any(|pair| pair[0].length != pair[1].length)
+            || position.lengths.windows(2).any(|pair| pair[0] != 0 && pair[0] != pair[1])
+    }
+}
+
+fn contains(file: &mut LogFile, position: &Position, events: &[Committed]) -> io::Result<bool> {
+    let lengths: Vec<u64> = position.lengths.into_iter().filter(|length| *length > 0).collect();
+    let from = lengths.iter().fold(position.end, |from, length| from.saturating_sub(*length));
+    let start = position.start.min(from);
+    let (mut cutter, mut lines) = (Lines::new(start, true), Vec::new());
+    let is_complete = file.skip_to(start)?
+        && file
+            .read_to(position.end, |data| cutter.push(Bytes::copy_from_slice(data), &mut lines).is_ok())?
         && cutter.finish(&mut lines).is_ok();
-    Ok(is_complete && lines.len() == saved.events.len() && lines.iter().zip(&saved.events).all(is_same))
+    let Some(last) = lines.last().filter(|last| is_complete && last.end == position.end) else {
+        return Ok(false);
+    };
+    let ends: Vec<u64> = [start].into_iter().chain(lines.iter().map(|line| line.end)).collect();
+    let distances: Vec<u64> = ends.windows(2).map(|pair| pair[1] - pair[0]).collect();
+    Ok(distances.ends_with(&lengths)
+        && ((lengths.is_empty() && !events.is_empty()) || last.is_cut == position.is_cut)
+        && lines.len() >= events.len()
+        && lines.iter().rev().zip(events.iter().rev()).all(is_same))
 }
 
 /// Of an erased event, only the length is known.
-fn is_same((line, event): (&Line, &OperationRecord)) -> bool {
-    u32::try_from(line.event.len()) == Ok(event.value_len)
-        && event.value.as_ref().is_none_or(|value| value.value == line.event)
+fn is_same((line, event): (&Line, &Committed)) -> bool {
+    u32::try_from(line.event.len()) == Ok(event.length)
+        && event.value.as_ref().is_none_or(|value| *value == line.event)
 }

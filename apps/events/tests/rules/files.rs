@@ -2,11 +2,15 @@
 
 use std::fs::{self, File};
 use std::io::Write as _;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};
 
 use flate2::{Compression, write::GzEncoder};
-use quorate_events::{Error, FileOptions, Summary, append_file};
+use quorate_client::{PutOptions, Transaction};
+use quorate_events::{Error, FileOptions, Summary, UnfinishedLine, append_file};
+use quorate_keys::registry::{EVENT, EVENT_POSITION};
+use quorate_trail::{Trail, complete_rotations};
 use tempfile::TempDir;
 
 use crate::support::{Stream, numbers};
@@ -26,13 +30,7 @@ impl Logs {
     }
 
     fn options(&self) -> FileOptions {
-        FileOptions {
-            path: self.path("app.log"),
-            follow: false,
-            source: None,
-            rotated: None,
-            allow_gap: false,
-        }
+        FileOptions { path: self.path("app.log"), ..FileOptions::default() }
     }
 
     fn write(&self, name: &str, text: &str) {
@@ -160,4 +158,132 @@ async fn competing_writers_append_each_line_once() {
         assert_eq!(stream.text().await, numbers(0..end));
         assert_eq!(one.events + other.events, 50);
     }
+}
+
+#[tokio::test]
+async fn a_position_of_an_earlier_release_resumes() {
+    let stream = Stream::new().await;
+    let logs = Logs::new("0\n1\n");
+    let metadata = fs::metadata(logs.path("app.log")).unwrap();
+    let modified = metadata.modified().unwrap().duration_since(UNIX_EPOCH).unwrap().as_nanos();
+    let position = format!(r#"{{"inode":{},"start":0,"end":4,"modified_ns":{modified}}}"#, metadata.ino());
+    let mut batch = Transaction::new();
+    for (key, event) in stream.options.stream.new_keys(2).unwrap().iter().zip(["0", "1"]) {
+        batch = batch.put_reserved(EVENT.recognise(key).unwrap(), event, PutOptions::new());
+    }
+    let batch = batch.put_reserved(EVENT_POSITION.key("app/old"), position, PutOptions::new());
+    stream.ledger.commit(batch).await.unwrap();
+    logs.extend("app.log", "2\n");
+    logs.rename("app.log", "app.log.1");
+    logs.compress("app.log.1");
+    logs.write("app.log", "3\n");
+    append(&stream, &FileOptions { source: Some("old".to_owned()), ..logs.options() }).await.unwrap();
+    assert_eq!(stream.text().await, numbers(0..4));
+}
+
+#[tokio::test]
+async fn an_unfinished_line_is_held_back_while_its_file_is_open() {
+    let stream = Stream::new().await;
+    let logs = Logs::new("0\n1");
+    let mut program = File::options().append(true).open(logs.path("app.log")).unwrap();
+    let unfinished_line = if cfg!(target_os = "linux") { UnfinishedLine::Auto } else { UnfinishedLine::Hold };
+    append(&stream, &FileOptions { unfinished_line, ..logs.options() }).await.unwrap();
+    program.write_all(b"0\nlast").unwrap();
+    drop(program);
+    append(&stream, &logs.options()).await.unwrap();
+    stream.wait_for_warning("appended as it is").await;
+    logs.extend("app.log", "\nmore\n");
+    for _ in 0..2 {
+        append(&stream, &logs.options()).await.unwrap();
+    }
+    assert_eq!(stream.text().await, "0\n10\nlast\nmore\n");
+}
+
+#[tokio::test]
+async fn a_missing_rotated_file_and_late_lines_are_reported() {
+    let stream = Stream::new().await;
+    let logs = Logs::new("0\n");
+    append(&stream, &logs.options()).await.unwrap();
+    logs.rename("app.log", "app.log.3");
+    logs.write("app.log.1", "2\n");
+    logs.write("app.log", "3\n");
+    let error = append(&stream, &logs.options()).await.unwrap_err().to_string();
+    assert!(error.contains("app.log.1 is missing"), "{error}");
+    fs::remove_file(logs.path("app.log.1")).unwrap();
+    logs.write("app.log.2", "1\n");
+    logs.write("app.log.1", "2\n");
+    append(&stream, &logs.options()).await.unwrap();
+    assert_eq!(stream.text().await, numbers(0..4));
+
+    logs.extend("app.log.1", "late\n");
+    append(&stream, &logs.options()).await.unwrap();
+    stream.wait_for_warning("after byte 2 are missing").await;
+}
+
+#[tokio::test]
+async fn a_pattern_names_dated_files_and_nothing_else() {
+    let stream = Stream::new().await;
+    let logs = Logs::new("");
+    let file = FileOptions { path: logs.path("db-*.log"), ..logs.options() };
+    assert!(matches!(append(&stream, &file).await, Err(Error::Read { .. })));
+    logs.write("db-2027-01-10.log", "1\n");
+    logs.write("db-2027-01-09.log", "0\n");
+    logs.compress("db-2027-01-09.log");
+    append(&stream, &file).await.unwrap();
+    assert_eq!(stream.text().await, numbers(0..2));
+    for other in ["db-Mon.log", "db-2-2027-01-11.log"] {
+        logs.write(other, "other\n");
+        assert!(matches!(append(&stream, &file).await, Err(Error::Series { .. })), "{other}");
+        fs::remove_file(logs.path(other)).unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_follower_waits_for_its_position_to_be_carried_over() {
+    let stream = Stream::new().await;
+    let logs = Logs::new("0\n");
+    let operator = async {
+        let mut ledger = "default".to_owned();
+        for number in 1..3 {
+            stream.wait_for_numbers(number).await;
+            ledger = stream.cluster.cut_over(&ledger);
+            logs.extend("app.log", &numbers(number..number + 1));
+            stream.wait_for_warning("is incomplete").await;
+            complete_rotations(&Trail::open(&stream.ledger).await.unwrap()).await.unwrap();
+        }
+        stream.wait_for_numbers(3).await;
+        stream.stop.send_replace(true);
+        Ok(())
+    };
+    // The option applies once, and not again in each ledger.
+    let file = FileOptions { follow: true, from_start: true, ..logs.options() };
+    let (summary, ()) = tokio::try_join!(append(&stream, &file), operator).unwrap();
+    assert_eq!(summary.events, 3);
+}
+
+#[tokio::test]
+async fn an_idle_position_survives_rotations_and_can_be_ignored() {
+    let stream = Stream::new().await;
+    let logs = Logs::new("secret\n");
+    let (_, last) = append(&stream, &logs.options()).await.unwrap().keys.unwrap();
+    stream.erase(last).await;
+    stream.cluster.cut_over(&stream.cluster.cut_over("default"));
+    complete_rotations(&Trail::open(&stream.ledger).await.unwrap()).await.unwrap();
+    logs.extend("app.log", "later\n");
+    append(&stream, &logs.options()).await.unwrap();
+    assert_eq!(stream.text().await, "later\n");
+    append(&stream, &FileOptions { from_start: true, ..logs.options() }).await.unwrap();
+    assert_eq!(stream.text().await, "later\nsecret\nlater\n");
+}
+
+#[tokio::test]
+async fn a_position_in_a_ledger_that_was_frozen_by_hand_causes_a_warning() {
+    let stream = Stream::new().await;
+    let logs = Logs::new("0\n");
+    stream.cluster.create_ledger("january");
+    let january = stream.ledger.client().ledger("january");
+    append_file(&january, &logs.options(), &stream.options, &mut Summary::default()).await.unwrap();
+    stream.cluster.freeze("january", "end of the month");
+    append(&stream, &logs.options()).await.unwrap();
+    stream.wait_for_warning("ledger january has a position").await;
 }
