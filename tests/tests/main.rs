@@ -28,6 +28,7 @@ mod append;
 mod ranges;
 mod retention;
 mod sql;
+mod trail_erasure;
 
 // Nodes that fail.
 mod catch_up;

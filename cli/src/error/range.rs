@@ -13,7 +13,11 @@ impl From<ExportError> for CliError {
             ExportError::Client(error) => error.into(),
             ExportError::Write(_) => Self::other(error),
             ExportError::Unknown(_) => Self::message(Exit::Error, error, "upgrade this command"),
-            ExportError::Withheld { .. } => Self::unverified(
+            ExportError::Rotating(_) => Self::failed(
+                error,
+                "repeat the export in two minutes, or after `quorate trail maintain` has completed the rotation",
+            ),
+            ExportError::Withheld { .. } | ExportError::Unproven { .. } => Self::unverified(
                 error,
                 "keep this message, and repeat the export with --endpoints set to each node to find the faulty one",
             ),
@@ -40,6 +44,28 @@ impl From<RetentionError> for CliError {
                 error,
                 "nothing was erased; check --ledger and --key-as, and that no spreadsheet has changed the keys",
             ),
+            RetentionError::TooManyRotated => Self::usage(
+                error,
+                "nothing was erased; each such erasure stays in the trail for ever, so remove whole ledgers by deleting their \
+                 archives (docs/operations/retention.md), and leave them out with --since",
+            ),
+            RetentionError::OtherLedger(_) => {
+                Self::not_found(error, "nothing was erased; give the name of the list's trail with --ledger")
+            }
+            RetentionError::Ambiguous { .. } => Self::usage(
+                error,
+                "nothing was erased; add the column ledger to the list, or name one ledger with --ledger and --single-ledger",
+            ),
+            RetentionError::CannotLocate => Self::failed(
+                error,
+                "nothing was erased; ask an administrator for the role auditor, which shows no values; or use --from with a list \
+                 that a reader saved with --dry-run --save",
+            ),
+            RetentionError::Archive { .. } => Self::failed(
+                error,
+                "nothing was erased; give --archive if it was moved, or --identity if it is encrypted. If it was deleted, leave it \
+                 out with --since, with the column ledger in the list, or by naming one ledger with --ledger and --single-ledger",
+            ),
             RetentionError::TooMany => Self::usage(
                 error,
                 "nothing was erased; work in parts, with --since and --older-than or a longer --prefix",
@@ -57,6 +83,12 @@ impl CliError {
             VerifyError::Policy(_) => Self::unverified(
                 format!("{}: {error}", proof.display()),
                 "a range needs the policy of its own ledger; `quorate policy show` shows which logs and keys yours has",
+            ),
+            VerifyError::NoSystem(ref trail) => Self::unverified(
+                format!("{}: {error}", proof.display()),
+                format!(
+                    "get the trail's policy from a source that you trust: `quorate policy export --ledger {trail} --trail`"
+                ),
             ),
             VerifyError::Proof { .. } => Self::unverified(
                 format!("{}: {error}", proof.display()),

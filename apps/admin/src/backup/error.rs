@@ -53,6 +53,8 @@ pub enum BackupError {
     },
     #[error("{location} still holds a value that transaction {erased_by} erased")]
     KeepsErased { location: String, erased_by: LogIndex },
+    #[error("{location} still holds values that the ledger's trail has erased: {count}")]
+    KeepsTrailErased { location: String, count: usize },
     #[error("ledger {ledger} cannot be dropped, because it holds untrusts: {count}, such as the key {first}")]
     Untrusts { ledger: String, count: usize, first: String },
     #[error("{} is not empty: {found} is in it", path.display())]

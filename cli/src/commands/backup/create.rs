@@ -156,7 +156,9 @@ impl From<BackupError> for CliError {
             BackupError::DroppedMeanwhile(_) => {
                 return Self::other(format!("{error}: run the command again"));
             }
-            BackupError::OtherArchive { .. } | BackupError::KeepsErased { .. } => {
+            BackupError::OtherArchive { .. }
+            | BackupError::KeepsErased { .. }
+            | BackupError::KeepsTrailErased { .. } => {
                 return Self::unverified(
                     error,
                     "nothing was dropped; archive the ledger again in an empty place",
