@@ -2,6 +2,7 @@
 //! bounds of a range, its rows and every check of the verifier.
 
 use std::fs;
+use std::time::Duration;
 
 use quorate_client::{Committed, Ledger, Micros, PutOptions, Transaction};
 use quorate_tests::{
@@ -10,6 +11,7 @@ use quorate_tests::{
     house,
     shell::{Ran, Shell, operate},
 };
+use quorate_time::clock;
 use serde_json::Value;
 
 use crate::access::done;
@@ -84,6 +86,67 @@ async fn a_ledger_is_read_by_time_and_its_ranges_verify_offline() {
     files_verify_until_they_are_changed(&shell, &range, &writes);
 }
 
+/// `apps/range` plants the faults that need no archive and no command line.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_range_of_a_trail_includes_its_archives() {
+    let mut cluster = Cluster::start(1);
+    let shell = Shell::of(&cluster);
+    let path = |name: &str| shell.dir().join(name);
+    let read = |name: &str| fs::read_to_string(path(name)).unwrap();
+    let operator = |line: &str| operate(&cluster, &line.split(' ').collect::<Vec<_>>());
+    operator("trail create audit");
+    let ledger = cluster.client("trust").ledger("audit");
+    // A drop waits until no write can be retried.
+    let briefly =
+        || Transaction::new().not_after(Micros::new(quorate_tests::clock::micros_from_now(Duration::from_secs(4))));
+    ledger.commit(briefly().put("kept", "january").put("secret", "hidden")).await.unwrap();
+    operator("policy export --ledger audit --out ledger.policy");
+    operator("export --ledger audit --out first.csv");
+    ledger.commit(briefly().put("later", "january")).await.unwrap();
+    operator("trail rotate audit");
+    operator("put kept february --ledger audit.trail.000002");
+    operator("policy export --ledger audit --trail --out trail.policy");
+    operator("export --ledger audit --out undropped.csv");
+    operator(&format!("ledger archive audit --to {}", path("january").display()));
+    operator(&format!("ledger drop audit --archive {} --i-understand audit", path("january").display()));
+    operator("erase secret --revision 1 --i-understand secret --ledger audit");
+    operator("export --ledger audit --out all.csv");
+    operator("export --ledger audit --single-ledger --out single.csv");
+    assert!(read("all.csv").contains("january") && !read("all.csv").contains("hidden"));
+    cluster.kill_all();
+
+    let verify = |arguments: &str| run(&shell, &format!("verify --policy trail.policy --range {arguments}"));
+    let verified = done(verify("all.csv --ledger audit -o json")).document();
+    assert_eq!(
+        [&verified["erased"], &verified["trail"]["complete_until_ledger"]],
+        ["1", "audit.trail.000002"]
+    );
+    fails(&verify("all.csv --ledger other"), 10, "a range of the trail audit");
+    fails(&verify("all.csv --until 2999-01-01"), 10, "in ledger audit.trail.000002");
+    fails(&run(&shell, "verify --policy ledger.policy --range all.csv"), 10, "--ledger audit --trail");
+    for file in ["first.csv", "single.csv"] {
+        fails(&verify(file), 10, "the later ledgers of the trail audit are missing");
+        done(verify(&format!("{file} --single-ledger")));
+    }
+
+    // The first ledger as it was before its last write, with the drop record of the whole.
+    let section = |proof: &str| {
+        let start = proof.find("\ncheckpoint ").unwrap();
+        let last = proof.find("\nlast ").unwrap() + 1;
+        proof[start..last + proof[last..].find('\n').unwrap()].to_owned()
+    };
+    let proof = read("all.csv.proof");
+    fs::write(path("short.csv.proof"), proof.replace(&section(&proof), &section(&read("first.csv.proof"))))
+        .unwrap();
+    let rows = read("undropped.csv");
+    fs::write(
+        path("short.csv"),
+        rows.split_inclusive('\n').filter(|row| !row.contains(",later,")).collect::<String>(),
+    )
+    .unwrap();
+    fails(&verify("short.csv"), 10, "ledger audit: its checkpoint is not the final one in its drop record");
+}
+
 fn commands_take_a_time(shell: &Shell, writes: &[Write; 3]) {
     let (time, index) = (&writes[1].time, writes[1].committed.index.to_string());
     let document = |line: &str| done(run(shell, &format!("{line} {time} -o json"))).document();
@@ -103,7 +166,7 @@ async fn values_expire_between_commits(shell: &Shell, ledger: &Ledger) {
     let now = ledger.commit(Transaction::new().put("clock", "")).await.unwrap().time;
     let expiry = now.checked_add(300_000).unwrap();
     let written = ledger.commit(put("brief", expiry)).await.unwrap().time;
-    tokio::time::sleep(std::time::Duration::from_millis(300)).await;
+    tokio::time::sleep(Duration::from_millis(300)).await;
     // On a slow machine, the value has expired by its own commit.
     if written < expiry {
         assert_eq!(

@@ -1,18 +1,19 @@
-//! Finds the proof that a value was erased, anywhere in the log after its write.
+//! Finds the proof that a value was erased, anywhere in the log after its write, or in the control ledger of its trail.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
 use futures::TryStreamExt as _;
 use quorate_client::{KeyState, Ledger, OperationRecord, ReadOptions};
-use quorate_core::entry::Operation;
+use quorate_core::entry::{OpKind, Operation};
 use quorate_core::hash::{Hash, leaf_hash};
-use quorate_core::position::{LogIndex, TreeSize};
+use quorate_core::position::{LogIndex, Revision, TreeSize};
 use quorate_core::tree::{MemoryTree, inclusion_path};
+use quorate_trail::{EventRef, Trail};
 
 use crate::error::ExportError;
 use crate::proof_file::{Eraser, erase_of};
-use crate::writer::Erasure;
+use crate::writer::{Erasure, Held};
 
 /// One transaction often erases many values of a range, so this many operations are remembered.
 const CACHED_OPERATIONS: usize = 100_000;
@@ -22,35 +23,39 @@ struct Cached {
     operations: MemoryTree,
 }
 
-pub(crate) struct Erasures<'a> {
-    ledger: &'a Ledger,
+pub(crate) struct Erasures {
+    ledger: Ledger,
     /// The size of the range's checkpoint.
     size: TreeSize,
     /// The transaction and position of each operation, by its hash.
     cache: HashMap<Hash, (Arc<Cached>, u64)>,
+    /// The log index and revision of each put that those operations erased, by the hash of its key.
+    erased: HashMap<Hash, (LogIndex, Revision)>,
     /// The memory that the cache takes, counted in operations.
     weight: usize,
 }
 
-impl<'a> Erasures<'a> {
-    pub(crate) fn new(ledger: &'a Ledger, size: TreeSize) -> Self {
-        Self { ledger, size, cache: HashMap::new(), weight: 0 }
+impl Erasures {
+    pub(crate) fn new(ledger: &Ledger, size: TreeSize) -> Self {
+        Self { ledger: ledger.clone(), size, cache: HashMap::new(), erased: HashMap::new(), weight: 0 }
     }
 
     /// Proves that the value of the put at `index` was erased.
     pub(crate) async fn prove(&mut self, index: LogIndex, put: &Operation) -> Result<Erasure, ExportError> {
-        let erase = leaf_hash(&erase_of(index, put).encode());
+        let erase = leaf_hash(&erase_of(index, &put.key, put.revision).encode());
         if !self.cache.contains_key(&erase)
             && let Some(at) = self.erased_at(index, put).await?
         {
             self.load(at).await?;
         }
-        let erasure = self.cache.get(&erase).and_then(|(cached, position)| {
-            let tree = &cached.operations;
-            let path = inclusion_path(tree, LogIndex::new(*position), tree.size()).ok()?;
-            Some(Erasure { eraser: Arc::clone(&cached.eraser), position: *position, path })
-        });
-        erasure.ok_or(ExportError::Withheld { index, what: "a value" })
+        self.cached(&erase).ok_or(ExportError::Withheld { index, what: "a value" })
+    }
+
+    fn cached(&self, erase: &Hash) -> Option<Erasure> {
+        let (cached, position) = self.cache.get(erase)?;
+        let tree = &cached.operations;
+        let path = inclusion_path(tree, LogIndex::new(*position), tree.size()).ok()?;
+        Some(Erasure { eraser: Arc::clone(&cached.eraser), position: *position, path })
     }
 
     async fn erased_at(&self, index: LogIndex, put: &Operation) -> Result<Option<LogIndex>, ExportError> {
@@ -80,10 +85,54 @@ impl<'a> Erasures<'a> {
         self.weight += hashes.len() + 16;
         if self.weight > CACHED_OPERATIONS {
             self.cache.clear();
+            self.erased.clear();
             self.weight = hashes.len();
         }
+        let erases = record.operations.iter().filter(|operation| operation.kind == OpKind::Erase);
+        self.erased.extend(
+            erases.filter_map(|erase| Some((leaf_hash(&erase.key), (erase.prev_index?, erase.revision)))),
+        );
         self.cache.extend(hashes.into_iter().zip((0..).map(|position| (Arc::clone(&cached), position))));
         Ok(())
+    }
+}
+
+/// The erasures that the control ledger of a trail records.
+pub(crate) struct StandIns {
+    trail: Trail,
+    recorded: quorate_trail::Erasures,
+    control: Erasures,
+}
+
+impl StandIns {
+    pub(crate) async fn read(trail: &Trail) -> Result<Self, ExportError> {
+        let recorded = quorate_trail::Erasures::read(trail).await?;
+        // No checkpoint of the range covers the control ledger, so each eraser brings its own.
+        Ok(Self { trail: trail.clone(), recorded, control: Erasures::new(&trail.control(), TreeSize::ZERO) })
+    }
+
+    pub(crate) async fn update(&mut self) -> Result<(), ExportError> {
+        self.recorded.update(&self.trail).await?;
+        Ok(())
+    }
+
+    pub(crate) fn has_any_in(&self, ledger: &str) -> bool {
+        self.recorded.in_ledger(ledger).next().is_some()
+    }
+
+    /// Proves that the stand-in of a put was erased. `None` if it was not.
+    pub(crate) async fn prove(&mut self, event: &EventRef) -> Result<Option<Held>, ExportError> {
+        let Some(at) = self.recorded.erased_at(event) else { return Ok(None) };
+        let key = event.stand_in();
+        let key_hash = leaf_hash(key.as_ref());
+        if !self.control.erased.contains_key(&key_hash) {
+            Box::pin(self.control.load(at)).await?;
+        }
+        let held = self.control.erased.get(&key_hash).and_then(|&(index, revision)| {
+            let erase = leaf_hash(&erase_of(index, key.as_ref(), revision).encode());
+            Some(Held::StandIn(self.control.cached(&erase)?, (index, revision)))
+        });
+        held.map(Some).ok_or(ExportError::Withheld { index: event.index, what: "the erasure of a value" })
     }
 }
 

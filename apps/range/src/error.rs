@@ -25,6 +25,17 @@ pub enum ExportError {
         /// What is missing.
         what: &'static str,
     },
+    /// The cluster's responses do not prove the part of a trail's range that is in this ledger.
+    #[error("ledger {ledger}: {problem}")]
+    Unproven {
+        /// The name of the ledger.
+        ledger: String,
+        /// What is wrong, safe to print.
+        problem: String,
+    },
+    /// Nothing shows yet where this rotated ledger ends.
+    #[error("ledger {0} was just rotated, and its successor has no link to its final checkpoint")]
+    Rotating(String),
 }
 
 /// An exported range does not verify.
@@ -39,6 +50,11 @@ pub enum VerifyError {
     /// The policy does not certify a checkpoint in the proof file.
     #[error(transparent)]
     Policy(#[from] PolicyError),
+    /// The range is of a trail, and the policy is only that of a ledger.
+    #[error(
+        "this is a range of the trail {0}, but the policy does not list the log of _system, which proves its ledgers"
+    )]
+    NoSystem(String),
     /// The proof file is malformed, or does not prove the range that it states.
     #[error("line {line}: {problem}")]
     Proof {
@@ -55,4 +71,14 @@ pub enum VerifyError {
         /// What is wrong, safe to print.
         problem: String,
     },
+}
+
+impl VerifyError {
+    /// Names the ledger of a trail whose part of the range does not verify.
+    pub(crate) fn in_ledger(mut self, ledger: &str) -> Self {
+        if let Self::Proof { problem, .. } | Self::Row { problem, .. } = &mut self {
+            problem.insert_str(0, &format!("ledger {ledger}: "));
+        }
+        self
+    }
 }

@@ -6,6 +6,8 @@
 //! If [`verify`] succeeds, every cell of every row follows from the certified log, the rows are all the operations of the
 //! range in order, and every value that is missing was erased. Both functions stream: their memory depends on the largest
 //! transaction or row, and not on the length of the range.
+//!
+//! [`export_trail`] writes the same two files for all the ledgers of a trail, and [`verify`] reads those too.
 #![deny(missing_docs)]
 
 mod erasures;
@@ -14,11 +16,13 @@ mod export;
 mod proof_file;
 mod row;
 mod rows_file;
+mod section;
 pub mod spreadsheet;
 mod summary;
 #[cfg(test)]
 mod tests;
 pub mod text;
+mod trail;
 mod verify;
 mod writer;
 
@@ -26,5 +30,6 @@ pub use error::{ExportError, VerifyError};
 pub use export::export;
 pub use row::encode;
 pub use rows_file::Format;
-pub use summary::{End, Summary};
+pub use summary::{End, Summary, TrailSummary};
+pub use trail::export_trail;
 pub use verify::{checkpoints, verify, verify_with};

@@ -8,12 +8,16 @@ use base64::engine::general_purpose::STANDARD;
 use quorate_core::display::line;
 use quorate_core::entry::{OpKind, Operation, Salt};
 use quorate_core::hash::Hash;
-use quorate_core::position::{LogIndex, Micros};
+use quorate_core::name::LedgerName;
+use quorate_core::position::{LogIndex, Micros, Revision};
+use quorate_core::receipt::Receipt;
 
 use crate::error::VerifyError;
 use crate::text::{Lines, TextError, decode};
 
 const FORMAT: &str = "quorate-range/1";
+/// Earlier releases cannot read this format, so it is written only for trails that were rotated.
+const TRAIL_FORMAT: &str = "quorate-range/2";
 /// The longest line: a note of 1 MiB in base64, with a leaf and its path.
 const MAX_LINE: usize = 2 << 20;
 /// Stands for an empty or absent field.
@@ -30,21 +34,22 @@ pub(crate) struct Eraser {
 }
 
 /// The operation that erases the put at `index`. A proof file omits it, because the put determines it.
-pub(crate) fn erase_of(index: LogIndex, put: &Operation) -> Operation {
+pub(crate) fn erase_of(index: LogIndex, key: &[u8], revision: Revision) -> Operation {
     Operation {
         kind: OpKind::Erase,
-        revision: put.revision,
+        revision,
         prev_index: Some(index),
         expires_at: None,
         value_len: 0,
         value_digest: Hash::ZERO,
-        key: put.key.clone(),
+        key: key.to_vec(),
     }
 }
 
 #[derive(Debug, Clone)]
 pub(crate) enum Record {
     Format,
+    TrailFormat,
     Range {
         since: Micros,
         until: Option<Micros>,
@@ -74,9 +79,59 @@ pub(crate) enum Record {
         position: u64,
         path: Vec<Hash>,
     },
+    /// A put, the log index and revision of its stand-in, and the place of the stand-in's erase operation in the latest
+    /// [`Record::Eraser`].
+    StandIn {
+        operation: Vec<u8>,
+        written: (LogIndex, Revision),
+        position: u64,
+        path: Vec<Hash>,
+    },
     Last {
         path: Vec<Hash>,
     },
+    /// The first ledger of the trail that the range is of.
+    Trail(LedgerName),
+    /// The only ledger of its trail that the range is of.
+    Single(LedgerName),
+    /// Begins the lines about one ledger.
+    Ledger(LedgerName),
+    Receipt(Proves, Box<Receipt>),
+    /// Ends the lines about one ledger.
+    End,
+}
+
+/// What a receipt in the proof of a trail is for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Proves {
+    /// The log key of a ledger.
+    Log,
+    /// The next revision of the ledger's freeze record.
+    Freeze,
+    /// That its freeze record has no other revisions.
+    Current,
+    /// Its drop record.
+    Dropped,
+    /// The link in its successor.
+    Link,
+}
+
+impl Proves {
+    const ALL: [Self; 5] = [Self::Log, Self::Freeze, Self::Current, Self::Dropped, Self::Link];
+
+    const fn word(self) -> &'static str {
+        match self {
+            Self::Log => "log",
+            Self::Freeze => "freeze",
+            Self::Current => "current",
+            Self::Dropped => "dropped",
+            Self::Link => "link",
+        }
+    }
+
+    pub(crate) fn by(self, receipt: Receipt) -> Record {
+        Record::Receipt(self, Box::new(receipt))
+    }
 }
 
 impl fmt::Display for Record {
@@ -86,6 +141,7 @@ impl fmt::Display for Record {
             |path: &[Hash]| bytes(&path.iter().flat_map(|hash| *hash.as_bytes()).collect::<Vec<_>>());
         match self {
             Self::Format => f.write_str(FORMAT),
+            Self::TrailFormat => f.write_str(TRAIL_FORMAT),
             Self::Range { since, until: Some(until) } => write!(f, "range {} {}", since.get(), until.get()),
             Self::Range { since, until: None } => write!(f, "range {} {NONE}", since.get()),
             Self::Checkpoint(note) => write!(f, "checkpoint {}", bytes(note.as_bytes())),
@@ -103,6 +159,16 @@ impl fmt::Display for Record {
                 write!(f, "erased {} {position} {}", bytes(operation), hashes(path))
             }
             Self::Last { path } => write!(f, "last {}", hashes(path)),
+            Self::StandIn { operation, written: (index, revision), position, path } => {
+                write!(f, "stand-in {} {index} {revision} {position} {}", bytes(operation), hashes(path))
+            }
+            Self::Trail(name) => write!(f, "trail {name}"),
+            Self::Single(name) => write!(f, "single {name}"),
+            Self::Ledger(name) => write!(f, "ledger {name}"),
+            Self::Receipt(proves, receipt) => {
+                write!(f, "{} {}", proves.word(), bytes(receipt.to_string().as_bytes()))
+            }
+            Self::End => f.write_str("end"),
         }
     }
 }
@@ -117,8 +183,9 @@ impl Record {
             (hashes, []) => Some(hashes.iter().copied().map(Hash::new).collect::<Vec<_>>()),
             _ => None,
         };
-        Some(match line.splitn(6, ' ').collect::<Vec<_>>()[..] {
+        Some(match line.splitn(7, ' ').collect::<Vec<_>>()[..] {
             [FORMAT] => Self::Format,
+            [TRAIL_FORMAT] => Self::TrailFormat,
             ["range", since, NONE] => Self::Range { since: Micros::new(number(since)?), until: None },
             ["range", since, until] => {
                 Self::Range { since: Micros::new(number(since)?), until: Some(Micros::new(number(until)?)) }
@@ -147,26 +214,55 @@ impl Record {
                 path: hashes(path)?,
             },
             ["last", path] => Self::Last { path: hashes(path)? },
+            ["stand-in", operation, index, revision, position, path] => Self::StandIn {
+                operation: bytes(operation)?,
+                written: (LogIndex::new(number(index)?), Revision::new(number(revision)?)),
+                position: number(position)?,
+                path: hashes(path)?,
+            },
+            ["trail", name] => Self::Trail(LedgerName::new(name).ok()?),
+            ["single", name] => Self::Single(LedgerName::new(name).ok()?),
+            ["ledger", name] => Self::Ledger(LedgerName::new(name).ok()?),
+            ["end"] => Self::End,
+            [word, receipt] => {
+                let proves = Proves::ALL.into_iter().find(|proves| proves.word() == word)?;
+                proves.by(Receipt::parse(&text(receipt)?).ok()?)
+            }
             _ => return None,
         })
     }
 }
 
 /// Reads a proof file, one record at a time.
-pub(crate) struct Records<'a>(Lines<Box<dyn BufRead + 'a>>);
+pub(crate) struct Records<'a> {
+    lines: Lines<Box<dyn BufRead + 'a>>,
+    pub(crate) is_trail: bool,
+}
 
 impl<'a> Records<'a> {
     pub(crate) fn open(file: impl Read + 'a) -> Result<Self, VerifyError> {
-        let mut records = Self(Lines::new(decode(file).map_err(VerifyError::ReadProof)?, MAX_LINE));
-        if records.line()?.as_deref() != Some(FORMAT) {
-            return Err(records.problem(format_args!("this is not a proof file of the format {FORMAT}")));
-        }
+        let lines = Lines::new(decode(file).map_err(VerifyError::ReadProof)?, MAX_LINE);
+        let mut records = Self { lines, is_trail: false };
+        records.is_trail = match records.line()?.as_deref() {
+            Some(FORMAT) => false,
+            Some(TRAIL_FORMAT) => true,
+            _ => {
+                return Err(records.problem(format_args!(
+                    "this is not a proof file of the format {FORMAT} or {TRAIL_FORMAT}"
+                )));
+            }
+        };
         Ok(records)
     }
 
     pub(crate) fn read(&mut self) -> Result<Record, VerifyError> {
-        let line = self.line()?.ok_or_else(|| self.problem("the file ends too early"))?;
-        Record::parse(&line).ok_or_else(|| self.problem("the line is malformed"))
+        self.try_read()?.ok_or_else(|| self.problem("the file ends too early"))
+    }
+
+    /// `None` at the end of the file.
+    pub(crate) fn try_read(&mut self) -> Result<Option<Record>, VerifyError> {
+        let line = self.line()?;
+        line.map(|line| Record::parse(&line).ok_or_else(|| self.problem("the line is malformed"))).transpose()
     }
 
     pub(crate) fn end(&mut self) -> Result<(), VerifyError> {
@@ -175,11 +271,11 @@ impl<'a> Records<'a> {
 
     /// An error in the line that was read last.
     pub(crate) fn problem(&self, problem: impl fmt::Display) -> VerifyError {
-        VerifyError::Proof { line: self.0.number, problem: line(&problem.to_string()) }
+        VerifyError::Proof { line: self.lines.number, problem: line(&problem.to_string()) }
     }
 
     fn line(&mut self) -> Result<Option<String>, VerifyError> {
-        self.0.read().map_err(|error| match error {
+        self.lines.read().map_err(|error| match error {
             TextError::Io(error) => VerifyError::ReadProof(error),
             error => self.problem(error),
         })

@@ -7,9 +7,10 @@ use quorate_client::ValueAttributes;
 use quorate_core::authorship::SignedMeta;
 use quorate_core::entry::Operation;
 use quorate_core::position::{LogIndex, Micros};
+use quorate_trail::{EventRef, names};
 use serde_json::json;
 
-pub(crate) const COLUMNS: [&str; 13] = [
+pub(crate) const COLUMNS: [&str; 14] = [
     "index",
     "time",
     "author",
@@ -23,9 +24,16 @@ pub(crate) const COLUMNS: [&str; 13] = [
     "erased_by",
     "key_encoding",
     "value_encoding",
+    "ledger",
 ];
 pub(crate) const VALUE: usize = 6;
 pub(crate) const VALUE_ENCODING: usize = 12;
+pub(crate) const LEDGER: usize = 13;
+
+/// The columns of a rows file. Earlier releases refuse the column `ledger`, so only the files of a trail have it.
+pub(crate) fn columns(is_trail: bool) -> &'static [&'static str] {
+    if is_trail { &COLUMNS } else { &COLUMNS[..LEDGER] }
+}
 
 /// The end of the year 9999, after which RFC 3339 has no spelling. An expiry time can be any number.
 const LAST_TIME: u64 = 253_402_300_799_999_999;
@@ -35,19 +43,31 @@ pub(crate) type Row = [String; COLUMNS.len()];
 
 /// The columns that all rows of a transaction share.
 pub(crate) struct Transaction {
+    /// Empty unless the range is of a trail.
+    pub(crate) ledger: String,
     pub(crate) index: LogIndex,
     time: String,
     author: String,
 }
 
 impl Transaction {
-    pub(crate) fn new(index: LogIndex, time: Micros, meta: &[u8]) -> Self {
+    pub(crate) fn new(ledger: &str, index: LogIndex, time: Micros, meta: &[u8]) -> Self {
         let author = SignedMeta::read(meta).map(|meta| meta.author).unwrap_or_default();
-        Self { index, time: rfc3339(time), author }
+        Self { ledger: ledger.to_owned(), index, time: rfc3339(time), author }
+    }
+
+    /// The put at this position, as a trail's erasures name it.
+    pub(crate) fn event(&self, position: u32, put: &Operation) -> EventRef {
+        EventRef::new(&self.ledger, self.index, position, &put.key, &put.value_digest)
+    }
+
+    /// The column `erased_by` for an erasure at this log index of the control ledger.
+    pub(crate) fn in_control(&self, index: LogIndex) -> String {
+        format!("{}:{index}", names::control(names::split(&self.ledger).0))
     }
 
     /// The row of an operation, without its value.
-    pub(crate) fn row(&self, operation: &Operation, attributes: &[u8], erased_by: Option<LogIndex>) -> Row {
+    pub(crate) fn row(&self, operation: &Operation, attributes: &[u8], erased_by: Option<String>) -> Row {
         let (key, key_encoding) = encode(&operation.key);
         let (content_type, attributes) = describe(attributes);
         [
@@ -61,9 +81,10 @@ impl Transaction {
             content_type,
             attributes,
             operation.expires_at.map(rfc3339).unwrap_or_default(),
-            erased_by.map(|index| index.to_string()).unwrap_or_default(),
+            erased_by.unwrap_or_default(),
             key_encoding.to_owned(),
             String::new(),
+            self.ledger.clone(),
         ]
     }
 }

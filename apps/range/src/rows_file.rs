@@ -10,7 +10,7 @@ use quorate_core::display::{line, shorten};
 use serde::de::{Deserializer as _, Error as _, MapAccess, Visitor};
 
 use crate::error::VerifyError;
-use crate::row::{COLUMNS, Row, VALUE, VALUE_ENCODING};
+use crate::row::{COLUMNS, LEDGER, Row, VALUE, VALUE_ENCODING, columns};
 use crate::spreadsheet::{escape, unescape, write_row};
 use crate::text::{Csv, Lines, MAX_ROW, TextError, decode};
 
@@ -24,15 +24,16 @@ pub enum Format {
 }
 
 impl Format {
-    pub(crate) fn begin(self, file: &mut impl Write) -> io::Result<()> {
+    pub(crate) fn begin(self, file: &mut impl Write, is_trail: bool) -> io::Result<()> {
         match self {
             // Without the byte order mark, Excel reads the file in a legacy encoding.
-            Self::Csv => write!(file, "\u{feff}{}\r\n", COLUMNS.join(",")),
+            Self::Csv => write!(file, "\u{feff}{}\r\n", columns(is_trail).join(",")),
             Self::JsonLines => Ok(()),
         }
     }
 
     pub(crate) fn write(self, file: &mut impl Write, row: &Row) -> io::Result<()> {
+        let row = &row[..columns(!row[LEDGER].is_empty()).len()];
         match self {
             Self::Csv => write_row(file, row.iter().map(String::as_str)),
             Self::JsonLines => write_json(file, row),
@@ -40,7 +41,7 @@ impl Format {
     }
 }
 
-fn write_json(file: &mut impl Write, row: &Row) -> io::Result<()> {
+fn write_json(file: &mut impl Write, row: &[String]) -> io::Result<()> {
     for (column, (name, text)) in COLUMNS.iter().zip(row).enumerate() {
         write!(file, "{}\"{name}\":", if column == 0 { '{' } else { ',' })?;
         let is_shown = !text.is_empty() || (column == VALUE && !row[VALUE_ENCODING].is_empty());
@@ -50,40 +51,48 @@ fn write_json(file: &mut impl Write, row: &Row) -> io::Result<()> {
 }
 
 /// Reads a rows file of either format.
-pub(crate) enum Rows<'a> {
+pub(crate) struct Rows<'a> {
+    source: Source<'a>,
+    columns: &'static [&'static str],
+}
+
+enum Source<'a> {
     Csv(Csv<Box<dyn BufRead + 'a>>),
     JsonLines(Lines<Box<dyn BufRead + 'a>>),
 }
 
 impl<'a> Rows<'a> {
-    pub(crate) fn open(file: impl Read + 'a) -> Result<Self, VerifyError> {
+    pub(crate) fn open(file: impl Read + 'a, is_trail: bool) -> Result<Self, VerifyError> {
+        let columns = columns(is_trail);
         let mut input = decode(file).map_err(VerifyError::ReadRows)?;
         let first = input.fill_buf().map_err(VerifyError::ReadRows)?.trim_ascii_start().first().copied();
         if matches!(first, None | Some(b'{')) {
-            return Ok(Self::JsonLines(Lines::new(input, MAX_ROW)));
+            return Ok(Self { source: Source::JsonLines(Lines::new(input, MAX_ROW)), columns });
         }
         let mut csv = Csv::new(input).map_err(VerifyError::ReadRows)?;
         let header = csv.read();
-        let rows = Self::Csv(csv);
-        if header.map_err(|error| rows.unreadable(error))?.is_none_or(|header| header != COLUMNS) {
-            return Err(rows.problem(format_args!("the header is not {}", COLUMNS.join(","))));
+        let rows = Self { source: Source::Csv(csv), columns };
+        if header.map_err(|error| rows.unreadable(error))?.is_none_or(|header| header != columns) {
+            return Err(rows.problem(format_args!("the header is not {}", columns.join(","))));
         }
         Ok(rows)
     }
 
     pub(crate) fn read(&mut self) -> Result<Option<Row>, VerifyError> {
-        let row = match self {
-            Self::Csv(csv) => csv.read().map(|cells| cells.map(from_cells)),
-            Self::JsonLines(lines) => lines.read().map(|line| line.as_deref().map(from_json)),
+        let row = match &mut self.source {
+            Source::Csv(csv) => csv.read().map(|cells| cells.map(|cells| from_cells(cells, self.columns))),
+            Source::JsonLines(lines) => {
+                lines.read().map(|line| line.map(|line| from_json(&line, self.columns)))
+            }
         };
         row.map_err(|error| self.unreadable(error))?.transpose().map_err(|problem| self.problem(problem))
     }
 
     /// An error in the row that was read last.
     pub(crate) fn problem(&self, problem: impl fmt::Display) -> VerifyError {
-        let row = match self {
-            Self::Csv(csv) => csv.number(),
-            Self::JsonLines(lines) => lines.number,
+        let row = match &self.source {
+            Source::Csv(csv) => csv.number(),
+            Source::JsonLines(lines) => lines.number,
         };
         VerifyError::Row { row, problem: line(&shorten(&problem.to_string(), 400)) }
     }
@@ -98,16 +107,20 @@ impl<'a> Rows<'a> {
 
 #[derive(Debug, thiserror::Error)]
 enum Malformed {
-    #[error("it has {0} cells instead of {n}", n = COLUMNS.len())]
-    Cells(usize),
+    #[error("it has {0} cells instead of {1}")]
+    Cells(usize, usize),
     #[error("the apostrophe that keeps the column {0} from being evaluated was added or removed")]
     Escape(&'static str),
     #[error("{0}")]
     Json(#[from] serde_json::Error),
 }
 
-fn from_cells(cells: Vec<String>) -> Result<Row, Malformed> {
-    let mut row = Row::try_from(cells).map_err(|cells| Malformed::Cells(cells.len()))?;
+fn from_cells(cells: Vec<String>, columns: &[&str]) -> Result<Row, Malformed> {
+    if cells.len() != columns.len() {
+        return Err(Malformed::Cells(cells.len(), columns.len()));
+    }
+    let mut cells = cells.into_iter();
+    let mut row: Row = std::array::from_fn(|_| cells.next().unwrap_or_default());
     for (name, cell) in COLUMNS.into_iter().zip(&mut row) {
         // Without its apostrophe, a formula would verify while the spreadsheet shows its result.
         if escape(unescape(cell)) != *cell {
@@ -119,15 +132,15 @@ fn from_cells(cells: Vec<String>) -> Result<Row, Malformed> {
     Ok(row)
 }
 
-fn from_json(line: &str) -> Result<Row, Malformed> {
+fn from_json(line: &str, columns: &'static [&'static str]) -> Result<Row, Malformed> {
     let mut parser = serde_json::Deserializer::from_str(line);
-    let row = parser.deserialize_map(Fields)?;
+    let row = parser.deserialize_map(Fields(columns))?;
     parser.end()?;
     Ok(row)
 }
 
 /// Refuses repeated fields, of which JSON tools disagree on the one that counts.
-struct Fields;
+struct Fields(&'static [&'static str]);
 
 impl<'de> Visitor<'de> for Fields {
     type Value = Row;
@@ -139,7 +152,7 @@ impl<'de> Visitor<'de> for Fields {
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Row, A::Error> {
         let mut row: [Option<String>; COLUMNS.len()] = Default::default();
         while let Some((name, text)) = map.next_entry::<String, Option<String>>()? {
-            match COLUMNS.iter().zip(&mut row).find(|(column, _)| **column == name) {
+            match self.0.iter().zip(&mut row).find(|(column, _)| **column == name) {
                 Some((_, cell @ None)) => *cell = Some(text.unwrap_or_default()),
                 _ => {
                     return Err(A::Error::custom(format!(

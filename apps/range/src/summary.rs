@@ -9,11 +9,13 @@ const CLOCK_MARGIN_S: u64 = 60;
 /// What shows that no later transaction belongs to a range.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum End {
-    /// The log has a leaf after the range. Commit times never decrease, so this is a proof.
+    /// The log has a leaf after the range. Commit times never decrease, so this is a proof. So is the drop record of a trail's
+    /// rotated ledger.
     Leaf,
-    /// The log has no leaf after the range, and the quorum cosigned that log at least a minute after the range ended.
+    /// The log has no leaf after the range, and the quorum cosigned that log at least a minute after the range ended. In a
+    /// trail, the end of at least one ledger is shown in this way.
     Cosignatures,
-    /// Nothing does. The range has no end time, and contains everything up to its checkpoint.
+    /// Nothing does. The range contains everything up to its checkpoint.
     Open,
 }
 
@@ -33,26 +35,65 @@ pub struct Summary {
     pub rows: u64,
     /// The number of rows whose value was erased.
     pub erased: u64,
-    /// The checkpoint that the range is proven under.
+    /// The checkpoint that the range is proven under. In a trail, that of the last ledger in the range.
     pub checkpoint: CertifiedCheckpoint,
+    /// `None` if the proof is about one ledger, and says nothing about a trail that may continue it.
+    pub trail: Option<TrailSummary>,
+    /// The time of the last leaf in the proof.
+    pub(crate) last: Micros,
+}
+
+/// The ledgers of a trail's range.
+#[derive(Debug, Clone)]
+pub struct TrailSummary {
+    /// The name of the trail.
+    pub name: String,
+    /// Whether the range is of one ledger of the trail, and says nothing about the others.
+    pub is_single_ledger: bool,
+    /// The ledgers that were current during the range, oldest first.
+    pub ledgers: Vec<String>,
+    /// The ledger that limits [`Summary::complete_until`]: the first whose end is not proven, or else the last.
+    pub complete_until_ledger: String,
 }
 
 impl Summary {
     /// A range without rows, which is open until [`Summary::close`] is called.
     pub(crate) const fn new(since: Micros, checkpoint: CertifiedCheckpoint) -> Self {
-        Self { since, complete_until: since, end: End::Open, transactions: 0, rows: 0, erased: 0, checkpoint }
+        Self {
+            since,
+            complete_until: since,
+            end: End::Open,
+            transactions: 0,
+            rows: 0,
+            erased: 0,
+            checkpoint,
+            trail: None,
+            last: since,
+        }
+    }
+
+    /// Whether [`Summary::complete_until`] holds only because one ledger was idle, which it also is once a trail has moved on from it.
+    #[must_use]
+    pub fn may_omit_later_ledgers(&self) -> bool {
+        self.trail.as_ref().is_none_or(|trail| trail.is_single_ledger) && self.complete_until > self.last
     }
 
     /// Records how the range ends. `last` is the time of the last leaf in the proof, which must be either the first leaf after
     /// the range or the last leaf of the checkpoint.
     pub(crate) fn close(&mut self, until: Option<Micros>, last: Micros) {
         (self.end, self.complete_until) = end(until, last, &self.checkpoint);
+        self.last = last;
     }
 }
 
-pub(crate) fn end(until: Option<Micros>, last: Micros, checkpoint: &CertifiedCheckpoint) -> (End, Micros) {
+/// The time before which a ledger committed nothing that the checkpoint lacks, by the cosigners' clocks.
+pub(crate) fn idle_until(checkpoint: &CertifiedCheckpoint) -> Micros {
     let cosigned_s = checkpoint.kth_newest_time().unwrap_or(0).saturating_sub(CLOCK_MARGIN_S);
-    let idle_until = Micros::from_secs(cosigned_s).unwrap_or(last);
+    Micros::from_secs(cosigned_s).unwrap_or(Micros::new(0))
+}
+
+pub(crate) fn end(until: Option<Micros>, last: Micros, checkpoint: &CertifiedCheckpoint) -> (End, Micros) {
+    let idle_until = idle_until(checkpoint);
     match until {
         Some(until) if until <= last => (End::Leaf, until),
         Some(until) if until <= idle_until => (End::Cosignatures, until),

@@ -278,6 +278,26 @@ fn the_golden_export_verifies() {
     }
 }
 
+/// Three ledgers: one that was dropped and has an erased stand-in, one that ends at its cosignatures, and the current one.
+#[test]
+fn the_golden_export_of_a_trail_verifies_and_needs_every_line() {
+    let policy = quorate_core::policy::Policy::parse(include_bytes!("../vectors/trail.policy")).unwrap();
+    let verify = |lines: &[&str]| {
+        verify(&policy, &include_bytes!("../vectors/trail.csv")[..], lines.join("\n").as_bytes())
+    };
+    let lines: Vec<&str> = include_str!("../vectors/trail.proof").lines().collect();
+    let summary = verify(&lines).unwrap();
+    assert_eq!((summary.rows, summary.erased, summary.end), (7, 1, End::Cosignatures));
+    for (at, line) in lines.iter().enumerate() {
+        // Without its drop record, a ledger can still end at its cosignatures.
+        let is_needed = !line.starts_with("dropped ");
+        assert!(
+            !is_needed || verify(&[&lines[..at], &lines[at + 1..]].concat()).is_err(),
+            "without line {at}"
+        );
+    }
+}
+
 #[test]
 fn endless_input_is_refused() {
     let ledger = ledger();

@@ -8,7 +8,7 @@ use quorate_core::answer::{Contents, LeafProof, Meta};
 use quorate_core::entry::{Leaf, OpKind, Operation};
 use quorate_core::hash::Hash;
 use quorate_core::policy::CertifiedCheckpoint;
-use quorate_core::position::{LogIndex, Micros};
+use quorate_core::position::{LogIndex, Micros, Revision};
 
 use crate::error::ExportError;
 use crate::proof_file::{Eraser, Record};
@@ -28,6 +28,8 @@ pub(crate) enum Held {
     Nothing,
     Value(Contents),
     Erased(Erasure),
+    /// The erasure, in the control ledger, of the stand-in with this log index and revision.
+    StandIn(Erasure, (LogIndex, Revision)),
 }
 
 /// The leaves at which a proof begins and ends.
@@ -41,35 +43,52 @@ pub(crate) struct Writer<R, P> {
     format: Format,
     rows: R,
     proof: P,
+    /// Empty unless the range is of a trail.
+    ledger: String,
     times: Range<Micros>,
     last_path: Vec<Hash>,
-    /// The transaction that the proof file last named as an eraser.
-    eraser: Option<LogIndex>,
+    /// The transaction that the proof file last named as an eraser, and whether it is in the control ledger.
+    eraser: Option<(LogIndex, bool)>,
     summary: Summary,
 }
 
 impl<R: Write, P: Write> Writer<R, P> {
+    /// Begins the files of one ledger.
     pub(crate) fn begin(
         format: Format,
         (mut rows, mut proof): (R, P),
         times: Range<Micros>,
+        bounds: Bounds,
+    ) -> Result<Self, ExportError> {
+        let last_time = time_of(bounds.last.0, &bounds.last.1.leaf)?;
+        // The proof states no end time that it cannot support.
+        let until =
+            Some(times.end).filter(|until| end(Some(*until), last_time, &bounds.checkpoint).0 != End::Open);
+        format.begin(&mut rows, false)?;
+        for record in [Record::Format, Record::Range { since: times.start, until }] {
+            writeln!(proof, "{record}")?;
+        }
+        Self::section(format, (rows, proof), "", times, bounds)
+    }
+
+    /// Continues files that have their headers.
+    pub(crate) fn section(
+        format: Format,
+        (rows, mut proof): (R, P),
+        ledger: &str,
+        times: Range<Micros>,
         Bounds { checkpoint, first, last }: Bounds,
     ) -> Result<Self, ExportError> {
-        let last_time = time_of(last.0, &last.1.leaf)?;
-        // The proof states no end time that it cannot support.
-        let until = Some(times.end).filter(|until| end(Some(*until), last_time, &checkpoint).0 != End::Open);
-        format.begin(&mut rows)?;
         for record in [
-            Record::Format,
-            Record::Range { since: times.start, until },
             Record::Checkpoint(checkpoint.note().to_string()),
             Record::First { index: first.0, path: first.1.path },
         ] {
             writeln!(proof, "{record}")?;
         }
         let mut summary = Summary::new(times.start, checkpoint);
-        summary.close(until, last_time);
-        Ok(Self { format, rows, proof, times, last_path: last.1.path, eraser: None, summary })
+        summary.close(Some(times.end), time_of(last.0, &last.1.leaf)?);
+        let ledger = ledger.to_owned();
+        Ok(Self { format, rows, proof, ledger, times, last_path: last.1.path, eraser: None, summary })
     }
 
     /// Adds the next leaf. Returns its time if it is a transaction of the range, whose details must follow.
@@ -88,7 +107,7 @@ impl<R: Write, P: Write> Writer<R, P> {
         time: Micros,
         meta: Meta,
     ) -> io::Result<Transaction> {
-        let transaction = Transaction::new(index, time, &meta.bytes);
+        let transaction = Transaction::new(&self.ledger, index, time, &meta.bytes);
         self.record(&Record::Meta { salt: meta.salt, meta: meta.bytes })?;
         self.summary.transactions += 1;
         Ok(transaction)
@@ -109,12 +128,14 @@ impl<R: Write, P: Write> Writer<R, P> {
                 (row, Record::Value { operation: operation.encode(), salt, attributes })
             }
             Held::Erased(Erasure { eraser, position, path }) => {
-                if self.eraser.replace(eraser.index) != Some(eraser.index) {
-                    self.record(&Record::Eraser(Eraser::clone(&eraser)))?;
-                }
-                self.summary.erased += 1;
+                self.erased_by(&eraser, false)?;
                 let record = Record::Erased { operation: operation.encode(), position, path };
-                (of.row(operation, &[], Some(eraser.index)), record)
+                (of.row(operation, &[], Some(eraser.index.to_string())), record)
+            }
+            Held::StandIn(Erasure { eraser, position, path }, written) => {
+                self.erased_by(&eraser, true)?;
+                let record = Record::StandIn { operation: operation.encode(), written, position, path };
+                (of.row(operation, &[], Some(of.in_control(eraser.index))), record)
             }
         };
         self.summary.rows += 1;
@@ -127,6 +148,15 @@ impl<R: Write, P: Write> Writer<R, P> {
         self.rows.flush()?;
         self.proof.flush()?;
         Ok(self.summary)
+    }
+
+    fn erased_by(&mut self, eraser: &Eraser, is_in_control: bool) -> io::Result<()> {
+        self.summary.erased += 1;
+        let named = (eraser.index, is_in_control);
+        if self.eraser.replace(named) != Some(named) {
+            self.record(&Record::Eraser(eraser.clone()))?;
+        }
+        Ok(())
     }
 
     fn record(&mut self, record: &Record) -> io::Result<()> {

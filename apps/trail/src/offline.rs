@@ -14,7 +14,9 @@ pub enum ProofError {
         "the policy does not list the log of _system, which holds the keys and rotations of a trail's ledgers"
     )]
     NoSystem,
-    #[error("the proof is of the cluster {proof}, but the policy is of {policy}")]
+    #[error(
+        "the proof is of the cluster {proof}, but the policy is of {policy}; a restored cluster has a new policy"
+    )]
     OtherCluster { proof: String, policy: String },
     #[error(transparent)]
     Receipt(#[from] ReceiptRefusal),

@@ -1,4 +1,4 @@
-//! `quorate export`: a time range of a ledger, with the proof that it is complete.
+//! `quorate export`: a time range of a ledger or a trail, with the proof that it is complete.
 
 use std::io::BufWriter;
 use std::path::{Path, PathBuf};
@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use quorate_range::{End, Format, Summary};
 use tempfile::NamedTempFile;
 
-use crate::args::{ArchiveArgs, Global, TimeRangeArgs};
+use crate::args::{ArchiveArgs, Global, TimeRangeArgs, TrailArgs};
 use crate::error::{CliError, Exit};
 use crate::membership;
 use crate::output::range::{self, Document};
@@ -15,12 +15,13 @@ use crate::process::StopSignal;
 use crate::session::{Session, reading};
 use crate::termination::on_termination;
 
-/// Export a time range of a ledger with a proof, for an auditor
+/// Export a time range of a ledger or a trail with a proof, for an auditor
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Writes one row for each put, delete and erase that was committed in the range, and a proof file.
 With both files and the ledger's policy, `quorate verify --range` checks offline that the rows are
-genuine and that none is missing. Requires the reader role. See docs/ranges.md.
+genuine and that none is missing. The range of a trail covers all its ledgers, and reads dropped
+ones from their archives. Requires the reader role. See docs/ranges.md.
 
   quorate export --since 2026-03-01 --until 2026-03-31 --out march.csv
   quorate export --since 7d --out week.jsonl
@@ -44,6 +45,9 @@ pub(crate) struct Args {
     /// Replace the files if they exist
     #[arg(long)]
     overwrite: bool,
+
+    #[command(flatten)]
+    trail: TrailArgs,
 
     #[command(flatten)]
     archive: ArchiveArgs,
@@ -77,6 +81,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let _cleanup =
         on_termination(move || temporary.iter().for_each(|path| drop(std::fs::remove_file(path))))?;
     reading(global, &args.archive, async |session| {
+        let trail = args.trail.open(&session.ledger).await?;
         let mut stop = StopSignal::listen()?;
         let bar = session.output.progress_bar("exporting", 0);
         let progress = |done, total| {
@@ -85,7 +90,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         };
         let writers = (BufWriter::new(files.0.file.as_file()), BufWriter::new(files.1.file.as_file()));
         let exported = tokio::select! {
-            exported = quorate_range::export(&session.ledger, times, args.format(), writers, progress) => {
+            exported = Box::pin(quorate_range::export_trail(&trail, times, args.format(), writers, progress)) => {
                 exported.map_err(CliError::from)
             }
             signal = stop.received() => Err(CliError::other(format!("stopped by {signal}; no file was written"))),
@@ -111,15 +116,23 @@ fn report(session: &Session, args: &Args, proof: &Path, summary: &Summary) -> Re
     output.result("range", &Document::of(&args.out, proof, summary), |document| {
         document.table("exported", summary)
     })?;
-    if summary.end == End::Open && args.times.until.is_some() {
+    if let Some(ledger) = range::unended_ledger(summary) {
+        output.warn(&format!(
+            "ledger {ledger} was only just rotated, so its end is not proven yet, and the range is open; export it again \
+             in two minutes"
+        ));
+    } else if summary.end == End::Open && args.times.until.is_some() {
         output.warn(
             "--until has not passed yet, or only just: the range is open, and more may be committed in it; for a closed \
              range, export it again two minutes after its end",
         );
     }
+    let policy = match &summary.trail {
+        Some(trail) => format!("{} --trail", trail.name),
+        None => text::shell_word(&session.ledger_name).to_string(),
+    };
     output.hint(&format!(
-        "send both files; the auditor also needs the policy, from a source that they trust: `quorate policy export --ledger {}`",
-        text::shell_word(&session.ledger_name)
+        "send both files; the auditor also needs the policy, from a source that they trust: `quorate policy export --ledger {policy}`"
     ));
     Ok(Exit::Done)
 }

@@ -18,6 +18,7 @@ use crate::session::online;
 mod follow;
 mod membership;
 mod publish;
+mod trail;
 
 /// Show or export the trust policy
 #[derive(Debug, clap::Args)]
@@ -37,7 +38,8 @@ _system ledger and verified. The recipient of the file should confirm its finger
 separate channel, such as by phone.
 
   quorate policy export --out default.policy
-  quorate policy export --ledger builds --out builds.policy")]
+  quorate policy export --ledger builds --out builds.policy
+  quorate policy export --ledger audit --trail --out audit.policy")]
     Export {
         /// Save the policy to this file
         #[arg(long, value_name = "FILE")]
@@ -51,6 +53,10 @@ separate channel, such as by phone.
         /// Follow even to a set of cosigners that tolerates fewer lying nodes, without an administrator's signature on the change
         #[arg(long, requires = "follow")]
         accept_weaker: bool,
+
+        /// Export the policy of the ledger's whole trail, which an auditor needs for its ranges
+        #[arg(long)]
+        trail: bool,
     },
     /// Save the proofs of membership changes beside receipts, ranges or archives that were already issued
     #[command(after_help = "\
@@ -124,13 +130,16 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         Command::Show => show(global, &files, &policy),
         Command::Membership { paths } => membership::run(global, paths),
         Command::Publish { out, keep_policy } => publish::run(global, out, *keep_policy),
-        Command::Export { out, follow, accept_weaker } => match policy_files::for_ledger(&policy, ledger) {
-            Some(policy) if !follow => export(global, policy, out.as_deref()),
+        Command::Export { out, follow, accept_weaker, trail } => match policy_files::for_ledger(&policy, ledger) {
+            Some(policy) if !follow && !trail => export(global, policy, out.as_deref()),
             _ => online(global, async |session| {
                 let policy = match follow {
                     true => follow::current_policy(global, session, *accept_weaker).await?,
                     false => Policy::clone(&*session.ledger.policy().await?),
                 };
+                if *trail {
+                    return export(global, Ok(trail::policy(session, &policy).await?), out.as_deref());
+                }
                 let policy = policy_files::for_ledger(&policy, ledger)
                     .ok_or_else(|| CliError::other("the policy of the ledger does not list its log"))?;
                 export(global, policy, out.as_deref())

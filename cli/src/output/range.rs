@@ -15,6 +15,12 @@ pub(crate) fn proof_beside(rows: &Path) -> PathBuf {
     name.into()
 }
 
+/// The rotated ledger whose end is not proven, if later ledgers follow it in the range.
+pub(crate) fn unended_ledger(summary: &Summary) -> Option<&str> {
+    let trail = summary.trail.as_ref()?;
+    (trail.ledgers.last() != Some(&trail.complete_until_ledger)).then_some(&trail.complete_until_ledger)
+}
+
 /// The document `range`.
 #[derive(Debug, Serialize)]
 pub(crate) struct Document {
@@ -30,6 +36,15 @@ pub(crate) struct Document {
     erased: String,
     verified: bool,
     checkpoint: Checkpoint,
+    /// `None` if the proof is only about the ledger of `checkpoint`.
+    trail: Option<Trail>,
+}
+
+#[derive(Debug, Serialize)]
+struct Trail {
+    name: String,
+    ledgers: Vec<String>,
+    complete_until_ledger: String,
 }
 
 impl Document {
@@ -49,23 +64,44 @@ impl Document {
             erased: summary.erased.to_string(),
             verified: true,
             checkpoint: Checkpoint::of(&summary.checkpoint),
+            trail: summary.trail.as_ref().filter(|trail| !trail.is_single_ledger).map(|trail| Trail {
+                name: trail.name.clone(),
+                ledgers: trail.ledgers.clone(),
+                complete_until_ledger: trail.complete_until_ledger.clone(),
+            }),
         }
     }
 
     pub(crate) fn table(&self, done: &str, summary: &Summary) -> String {
         let count = |number, thing| text::count(usize::try_from(number).unwrap_or(usize::MAX), thing);
         let until = &self.complete_until;
-        let until = match summary.end {
-            End::Leaf => format!("{until} (exclusive)"),
-            End::Cosignatures => {
+        let until = match (summary.end, &self.trail) {
+            (End::Leaf, _) => format!("{until} (exclusive)"),
+            (End::Cosignatures, Some(_)) => {
+                format!("{until} (exclusive); the end of at least one ledger rests on the cosigners' clocks")
+            }
+            (End::Open, Some(trail)) => format!(
+                "the checkpoints (open range); commits at or after {until} may be missing, beginning in ledger {}",
+                trail.complete_until_ledger
+            ),
+            (End::Cosignatures, None) => {
                 format!("{until} (exclusive); by the cosigners' clocks, the ledger was idle past that time")
             }
-            End::Open => format!("the checkpoint (open range); commits at or after {until} may be missing"),
+            (End::Open, None) => {
+                format!("the checkpoint (open range); commits at or after {until} may be missing")
+            }
         };
+        let trail = self.trail.as_ref().map(|trail| match &trail.ledgers[..] {
+            [first, .., last] => {
+                format!("trail   {}, {} ledgers from {first} to {last}\n", trail.name, trail.ledgers.len())
+            }
+            _ => format!("trail   {}, 1 ledger\n", trail.name),
+        });
         format!(
-            "{done}: {} with {}\nledger  {}\nfrom    {}\nuntil   {until}\nrows    {} in {}; {}\n{}\n",
+            "{done}: {} with {}\n{}ledger  {}\nfrom    {}\nuntil   {until}\nrows    {} in {}; {}\n{}\n",
             text::line(&self.file),
             text::line(&self.proof),
+            trail.unwrap_or_default(),
             text::line(&self.checkpoint.origin),
             self.since.as_deref().unwrap_or("the beginning of the ledger"),
             count(summary.rows, "row"),

@@ -10,10 +10,13 @@ const POLICY: &[u8] = include_bytes!("../../../apps/range/vectors/range.policy")
 const CSV: &[u8] = include_bytes!("../../../apps/range/vectors/range.csv");
 const JSON_LINES: &[u8] = include_bytes!("../../../apps/range/vectors/range.jsonl");
 const PROOF: &[u8] = include_bytes!("../../../apps/range/vectors/range.proof");
+const TRAIL_POLICY: &[u8] = include_bytes!("../../../apps/range/vectors/trail.policy");
+const TRAIL_CSV: &[u8] = include_bytes!("../../../apps/range/vectors/trail.csv");
+const TRAIL_PROOF: &[u8] = include_bytes!("../../../apps/range/vectors/trail.proof");
 
-pub(crate) fn targets() -> [Target; 3] {
+pub(crate) fn targets() -> [Target; 4] {
     let policy = Policy::parse(POLICY).expect("it is a policy");
-    [rows(policy.clone()), proofs(policy), lists()]
+    [rows(policy.clone()), proofs(policy), trail_proofs(), lists()]
 }
 
 /// Rows that verify still show the values of the range.
@@ -38,6 +41,24 @@ fn proofs(policy: Policy) -> Target {
         assert_eq!(summary.checkpoint.checkpoint(), genuine.checkpoint.checkpoint());
         assert_eq!((summary.transactions, summary.erased), (genuine.transactions, genuine.erased));
         assert!(summary.complete_until <= genuine.complete_until);
+        true
+    })
+}
+
+/// No proof makes the same rows stand for a trail that is complete at a time when it had other rows.
+fn trail_proofs() -> Target {
+    let policy = Policy::parse(TRAIL_POLICY).expect("it is a policy");
+    let genuine = verify(&policy, TRAIL_CSV, TRAIL_PROOF).expect("the vector verifies");
+    let cosigned_s = genuine.checkpoint.kth_newest_time().expect("it is cosigned");
+    Target::new("range-trail-proof", [TRAIL_PROOF], move |proof| {
+        let Ok(summary) = verify(&policy, TRAIL_CSV, proof) else { return false };
+        assert_eq!(summary.checkpoint.checkpoint(), genuine.checkpoint.checkpoint());
+        assert_eq!((summary.transactions, summary.erased), (genuine.transactions, genuine.erased));
+        assert_eq!(
+            summary.trail.map(|trail| trail.ledgers),
+            genuine.trail.clone().map(|trail| trail.ledgers)
+        );
+        assert!(summary.complete_until.as_secs() < cosigned_s);
         true
     })
 }

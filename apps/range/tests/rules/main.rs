@@ -5,3 +5,4 @@
 mod bounds;
 mod rows;
 mod support;
+mod trails;

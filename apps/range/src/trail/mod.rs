@@ -1,0 +1,12 @@
+//! Ranges of a trail (`docs/formats.md` §8.4).
+//!
+//! The proof has one section, as for a single ledger, for each ledger that was current during the range. Receipts of `_system` around
+//! the sections prove which ledgers those are, and their log keys.
+
+mod coverage;
+mod export;
+mod records;
+mod verify;
+
+pub use export::export_trail;
+pub(crate) use verify::verify;
