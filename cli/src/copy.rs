@@ -1,12 +1,14 @@
-//! What the commands that use a verified copy of a ledger have in common.
+//! What the commands that use a verified copy of a ledger or a trail have in common.
 
 use std::path::{Path, PathBuf};
 
 use indicatif::ProgressBar;
-use quorate_client::CheckpointOptions;
-use quorate_mirror::{Mirror, Snapshot, Target, Updated, Verified};
+use quorate_client::{CheckpointOptions, Micros};
+use quorate_mirror::{Coverage, Mirror, Snapshot, Source, Target, Updated, Verified};
+use quorate_time::rfc3339;
 use serde::Serialize;
 
+use crate::args::{ArchiveArgs, TrailArgs, parse_since};
 use crate::error::{CliError, Exit};
 use crate::output::{json, text};
 use crate::session::Session;
@@ -18,16 +20,44 @@ pub(crate) struct LocalCopy {
     database: Option<PathBuf>,
 }
 
+/// Selects the ledgers of a trail.
+#[derive(Debug, clap::Args)]
+pub(crate) struct SourceArgs {
+    /// Leave out the ledgers of a trail that were rotated before this time: 2026-12-01, 2026-12-01T09:30:00+01:00, or 90d for
+    /// 90 days ago
+    #[arg(long, value_name = "TIME", value_parser = parse_since, conflicts_with = "single_ledger")]
+    since: Option<Micros>,
+
+    #[command(flatten)]
+    trail: TrailArgs,
+}
+
+impl SourceArgs {
+    pub(crate) async fn open(&self, session: &Session) -> Result<Source, CliError> {
+        require_proofs(session)?;
+        let trail = self.trail.open(&session.ledger).await?;
+        if self.since.is_some() && trail.members_between(self.since, None).count() == trail.members().len() {
+            session.output.hint(
+                "--since leaves out nothing: it selects whole ledgers, and none was rotated before that time",
+            );
+        }
+        Ok(Source { trail, since: self.since })
+    }
+}
+
 impl LocalCopy {
     pub(crate) async fn target(&self, session: &Session) -> Result<Target, CliError> {
         require_proofs(session)?;
         if let Some(file) = &self.database {
             return Ok(Target::Sqlite(file.clone()));
         }
-        let latest = session.ledger.checkpoint(CheckpointOptions::latest()).await?;
+        // No file is created for a mistyped name. The checkpoint of a dropped ledger would need its archive.
+        if !session.ledger.dropped().await.is_ok_and(|record| record.is_some()) {
+            session.ledger.checkpoint(CheckpointOptions::latest()).await?;
+        }
         let directory = quorate_context::default_copies_dir()?;
         warn_of_predecessors(session, &directory).await?;
-        Ok(Target::in_directory(&directory, &latest.checkpoint().origin))
+        Ok(Target::in_directory(&directory, &format!("{}/{}", session.client.cluster(), session.ledger_name)))
     }
 
     /// The file that the user has named, or the default one for this origin if it exists.
@@ -63,6 +93,17 @@ async fn warn_of_predecessors(session: &Session, directory: &Path) -> Result<(),
     Ok(())
 }
 
+/// Without the cluster, an update could not tell which values a trail has erased.
+pub(crate) fn require_cluster(archives: &ArchiveArgs) -> Result<(), CliError> {
+    match archives.offline() {
+        None => Ok(()),
+        Some(_) => Err(CliError::usage(
+            "a copy cannot be updated or verified without the cluster",
+            "leave out --offline, or query an existing copy with the database's own client",
+        )),
+    }
+}
+
 pub(crate) fn require_proofs(session: &Session) -> Result<(), CliError> {
     if session.verify {
         return Ok(());
@@ -70,18 +111,35 @@ pub(crate) fn require_proofs(session: &Session) -> Result<(), CliError> {
     Err(CliError::usage("a copy holds only verified rows", "leave out --no-verify"))
 }
 
-pub(crate) async fn update(session: &Session, mirror: &mut Mirror) -> Result<Updated, quorate_mirror::Error> {
+pub(crate) async fn update(
+    session: &Session,
+    mirror: &mut Mirror,
+    source: &mut Source,
+) -> Result<Updated, quorate_mirror::Error> {
     mirror.check_for_loss(&session.client, &session.ledger_name).await?;
     let bar = session.output.progress_bar("copying", 0);
-    let updated = mirror.update(&session.ledger, &|size, goal| show_progress(&bar, size, goal)).await;
+    let updated = mirror.update_trail(source, &|size, goal| show_progress(&bar, size, goal)).await;
     bar.finish_and_clear();
     updated
 }
 
-pub(crate) async fn snapshot(session: &Session, mut mirror: Mirror) -> Result<Snapshot, CliError> {
+/// A snapshot of the selected ledger alone.
+pub(crate) async fn snapshot(session: &Session, mirror: Mirror) -> Result<Snapshot, CliError> {
+    snapshot_of(session, mirror, None).await
+}
+
+pub(crate) async fn snapshot_of(
+    session: &Session,
+    mut mirror: Mirror,
+    source: Option<&mut Source>,
+) -> Result<Snapshot, CliError> {
     mirror.check_for_loss(&session.client, &session.ledger_name).await?;
     let bar = session.output.progress_bar("copying", 0);
-    let snapshot = mirror.snapshot(&session.ledger, &|size, goal| show_progress(&bar, size, goal)).await;
+    let progress = |size, goal| show_progress(&bar, size, goal);
+    let snapshot = match source {
+        Some(source) => mirror.snapshot_trail(source, &progress).await,
+        None => mirror.snapshot(&session.ledger, &progress).await,
+    };
     bar.finish_and_clear();
     let snapshot = snapshot?;
     warn_of_erased(session, &snapshot.updated);
@@ -100,6 +158,42 @@ pub(crate) fn warn_of_erased(session: &Session, updated: &Updated) {
              process has finished removes them",
         );
     }
+    for ledger in &updated.unfinished {
+        session.output.warn(&format!(
+            "the copy has a part of the earlier ledger {ledger}, whose archive cannot be read, and may keep values that the rest of \
+             it erased; start a new copy to remove them"
+        ));
+    }
+}
+
+/// The fields that say which ledgers a result covers.
+#[derive(Debug, Serialize)]
+pub(crate) struct Covered {
+    ledgers: Vec<String>,
+    starts_at: Option<String>,
+}
+
+impl Covered {
+    pub(crate) fn of(coverage: &Coverage) -> Self {
+        Self { ledgers: coverage.ledgers.clone(), starts_at: coverage.starts_at.map(rfc3339) }
+    }
+}
+
+pub(crate) fn warn_of_late_start(session: &Session, coverage: &Coverage) {
+    if let Some((time, first)) = coverage.starts_at.zip(coverage.ledgers.first()) {
+        session.output.warn(&format!(
+            "--since leaves out the start of the trail: the result begins with the ledger {first}, at {}",
+            rfc3339(time)
+        ));
+    }
+}
+
+/// Words such as ` in 84 ledgers`, or none for a single ledger.
+pub(crate) fn in_ledgers(coverage: &Coverage) -> String {
+    match coverage.ledgers.len() {
+        0 | 1 => String::new(),
+        count => format!(" in {count} ledgers"),
+    }
 }
 
 /// The document `copy_verification`.
@@ -111,15 +205,41 @@ struct Verification {
     log_root: String,
     state_root: String,
     checkpoint: json::Checkpoint,
+    #[serde(flatten)]
+    covered: Covered,
+    warnings: Vec<String>,
 }
 
 pub(crate) fn describe(verified: &Verified) -> String {
+    let operations = text::count(usize::try_from(verified.operations).unwrap_or(usize::MAX), "operation");
+    let (size, certified) = (verified.size, text::certified_by(&verified.checkpoint));
+    let newest = verified.coverage.ledgers.last().map_or("", String::as_str);
+    let subject = match verified.checkpoint.checkpoint().origin.ends_with(&format!("/{newest}")) {
+        true => "the ledger".to_owned(),
+        false => verified.checkpoint.checkpoint().origin.clone(),
+    };
+    if verified.coverage.ledgers.len() > 1 {
+        return format!(
+            "the copy is intact: {operations}{} lead to each log root and state root, up to size {size} of {newest}; {subject} is \
+             {certified}",
+            in_ledgers(&verified.coverage)
+        );
+    }
     format!(
-        "the copy is intact: {} up to size {} lead to the log root and the state root; the ledger is {}",
-        text::count(usize::try_from(verified.operations).unwrap_or(usize::MAX), "operation"),
-        verified.size,
-        text::certified_by(&verified.checkpoint)
+        "the copy is intact: {operations} up to size {size} lead to the log root and the state root; {subject} is {certified}"
     )
+}
+
+pub(crate) async fn verify(
+    session: &Session,
+    mirror: &mut Mirror,
+    source: &Source,
+) -> Result<Verified, CliError> {
+    let verified = mirror.verify_trail(source).await?;
+    warn_of_late_start(session, &verified.coverage);
+    // The names of database objects are not trusted.
+    verified.warnings.iter().for_each(|warning| session.output.warn(&text::line(warning)));
+    Ok(verified)
 }
 
 pub(crate) fn show_verified(session: &Session, verified: &Verified) -> Result<Exit, CliError> {
@@ -130,6 +250,8 @@ pub(crate) fn show_verified(session: &Session, verified: &Verified) -> Result<Ex
         log_root: verified.log_root.to_string(),
         state_root: verified.state_root.to_string(),
         checkpoint: json::Checkpoint::of(&verified.checkpoint),
+        covered: Covered::of(&verified.coverage),
+        warnings: verified.warnings.clone(),
     };
     session.output.result("copy_verification", &document, |_| format!("{}\n", describe(verified)))
 }

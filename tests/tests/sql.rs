@@ -3,6 +3,7 @@
 
 mod postgres;
 mod sample;
+mod trails;
 
 use std::fs;
 

@@ -18,6 +18,7 @@ use crate::rows::Row;
 use crate::schema::{DOCUMENTS, SBOM_COMPONENTS};
 
 const PREFIXES: [&str; 2] = [SBOM.prefix(), ATTESTATION_DOCUMENT.prefix()];
+const IS_CURRENT_PART: &str = "key = $1 AND superseded_at IS NULL AND salt IS NOT NULL";
 
 /// The rows of one document.
 pub(crate) struct Derived {
@@ -114,12 +115,29 @@ pub(crate) async fn derive(database: &mut Database, document: &str) -> Result<De
     })
 }
 
-/// Returns `None` if a part is missing or has been changed.
+/// Returns `None` unless one ledger has every part unchanged.
 async fn assemble(database: &mut Database, document: &str) -> Result<Option<Vec<u8>>, Error> {
-    let query = "SELECT value, value_bytes FROM operations WHERE key = $1 AND superseded_at IS NULL AND salt IS NOT NULL";
+    let query = format!("SELECT ledger FROM operations WHERE {IS_CURRENT_PART}");
+    for ledger in database.rows(&query, &[Cell::Text(format!("{document}/0"))]).await?.concat() {
+        if let Some(bytes) = assemble_in(database, &ledger, document).await? {
+            return Ok(Some(bytes));
+        }
+    }
+    Ok(None)
+}
+
+async fn assemble_in(
+    database: &mut Database,
+    ledger: &Cell,
+    document: &str,
+) -> Result<Option<Vec<u8>>, Error> {
+    // As in `schema::in_ledgers`, the expression makes SQLite use the index of the keys.
+    let query =
+        format!("SELECT value, value_bytes FROM operations WHERE {IS_CURRENT_PART} AND ledger || '' = $2");
     let (mut bytes, mut hasher) = (Vec::new(), Sha256::new());
     for number in 0_u64.. {
-        let rows = database.rows(query, &[Cell::Text(format!("{document}/{number}"))]).await?;
+        let rows =
+            database.rows(&query, &[Cell::Text(format!("{document}/{number}")), ledger.clone()]).await?;
         let part = rows.iter().flatten().find_map(Cell::as_bytes);
         let Some(part) = part.filter(|part| bytes.len() + part.len() <= StoredFile::MAX_SIZE) else { break };
         bytes.extend_from_slice(part);

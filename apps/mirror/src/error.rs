@@ -55,12 +55,42 @@ pub enum Error {
     /// A replica left out a value or an author.
     #[error("a replica withheld a value or the author of log index {0}, and no erasure accounts for it")]
     Withheld(LogIndex),
+    /// The copy lacks part of a dropped ledger, whose archive cannot be read.
+    #[error("the copy lacks entries of the dropped ledger {ledger}")]
+    Archive {
+        /// The name of the ledger.
+        ledger: String,
+        /// Why its archive cannot be read.
+        source: Box<quorate_client::Error>,
+    },
+    /// The copy lacks all or the end of this ledger, and is not merely behind.
+    #[error("the copy is incomplete: it lacks all or part of the ledger {0}")]
+    Incomplete(String),
+    /// A ledger of the trail does not commit to the end of its predecessor. The copy has both as the cluster certifies them.
+    #[error("the ledger {ledger} has no link to the final checkpoint of {previous}")]
+    Unlinked {
+        /// The ledger that lacks the link.
+        ledger: String,
+        /// Its predecessor.
+        previous: String,
+    },
     /// The copy differs from the ledger.
     #[error("the copy was modified: {0}")]
     Modified(String),
 }
 
 impl Error {
+    /// Names the ledger in an error about its archive.
+    pub(crate) fn in_ledger(self, ledger: &str) -> Self {
+        let is_about_archive = |error: &quorate_client::Error| matches!(error, quorate_client::Error::Rejected(why) if why.reason == "archive_unreadable");
+        match self {
+            Self::Client(source) if is_about_archive(&source) => {
+                Self::Archive { ledger: ledger.to_owned(), source: Box::new(source) }
+            }
+            error => error,
+        }
+    }
+
     /// Whether the error is an outage of the cluster or of PostgreSQL, after which a mirror can connect again.
     #[must_use]
     pub fn is_outage(&self) -> bool {

@@ -1,7 +1,9 @@
-//! Decides whether a value is JSON that both databases can query.
+//! Turns any valid JSON into JSON that both databases can query.
 //!
-//! PostgreSQL rejects some valid JSON. One such value would fail the whole batch and stop a mirror permanently, so it is stored as
-//! plain text instead.
+//! PostgreSQL rejects some valid JSON. Leaving such a value out would let its author hide it from every query on a field, so only
+//! the offending parts are replaced, in the same way for both databases.
+
+use std::borrow::Cow;
 
 use serde::de::IgnoredAny;
 
@@ -10,61 +12,78 @@ const MAX_DEPTH: usize = 200;
 /// With these two limits, a number always fits PostgreSQL's `numeric`.
 const MAX_NUMBER_LENGTH: usize = 1_000;
 const MAX_EXPONENT_DIGITS: usize = 3;
+/// The length of `\uXXXX`.
+const UNICODE_ESCAPE: usize = 6;
 
-pub(crate) fn is_queryable(text: &str) -> bool {
-    serde_json::from_str::<IgnoredAny>(text).is_ok() && within_limits(text.as_bytes()).is_some()
-}
-
-/// Scans JSON whose syntax is valid.
-fn within_limits(mut rest: &[u8]) -> Option<()> {
-    let mut depth = 0_usize;
-    while let Some((first, after)) = rest.split_first() {
-        rest = match first {
-            b'"' => after_string(after)?,
-            b'0'..=b'9' => after_number(rest)?,
+/// Returns `None` if the text is not JSON, and borrows it if it needs no change. U+0000 and unpaired surrogates become U+FFFD.
+/// A number or a nested value beyond the limits becomes a string that holds its text.
+pub(crate) fn normalise(text: &str) -> Option<Cow<'_, str>> {
+    serde_json::from_str::<IgnoredAny>(text).ok()?;
+    let (mut normalised, mut copied) = (String::new(), 0);
+    let (mut at, mut depth, mut in_string) = (0, 0, false);
+    while let rest @ [first, ..] = &text.as_bytes()[at..] {
+        let (length, is_accepted) = match first {
+            b'\\' => escape(rest),
+            b'"' => {
+                in_string = !in_string;
+                (1, true)
+            }
+            _ if in_string => (1, true),
+            b'-' | b'0'..=b'9' => number(rest),
+            b'[' | b'{' if depth == MAX_DEPTH => (container_length(rest), false),
             b'[' | b'{' => {
-                depth = Some(depth + 1).filter(|depth| *depth <= MAX_DEPTH)?;
-                after
+                depth += 1;
+                (1, true)
             }
             b']' | b'}' => {
-                depth = depth.checked_sub(1)?;
-                after
+                depth -= 1;
+                (1, true)
             }
-            _ => after,
+            _ => (1, true),
         };
+        if !is_accepted {
+            normalised.push_str(&text[copied..at]);
+            copied = at + length;
+            match in_string {
+                true => normalised.push(char::REPLACEMENT_CHARACTER),
+                false => normalised.push_str(&serde_json::Value::from(&text[at..copied]).to_string()),
+            }
+        }
+        at += length;
     }
-    Some(())
+    Some(if copied == 0 { text.into() } else { (normalised + &text[copied..]).into() })
 }
 
-/// Refuses U+0000 and unpaired surrogates.
-fn after_string(mut rest: &[u8]) -> Option<&[u8]> {
-    loop {
-        let special = rest.iter().position(|byte| matches!(byte, b'"' | b'\\'))?;
-        rest = match &rest[special..] {
-            [b'"', after @ ..] => return Some(after),
-            escape @ [_, b'u', ..] => match code_unit(escape)? {
-                (0 | 0xdc00..=0xdfff, _) => return None,
-                (0xd800..=0xdbff, after) => {
-                    code_unit(after).filter(|(low, _)| matches!(low, 0xdc00..=0xdfff))?.1
-                }
-                (_, after) => after,
-            },
-            escape => escape.get(2..)?,
-        };
+/// The length of an escape, and whether both databases accept it.
+fn escape(rest: &[u8]) -> (usize, bool) {
+    match code_unit(rest) {
+        None => (2, true),
+        Some(0xd800..=0xdbff) if matches!(code_unit(&rest[UNICODE_ESCAPE..]), Some(0xdc00..=0xdfff)) => {
+            (2 * UNICODE_ESCAPE, true)
+        }
+        Some(unit) => (UNICODE_ESCAPE, !matches!(unit, 0 | 0xd800..=0xdfff)),
     }
 }
 
-fn code_unit(escape: &[u8]) -> Option<(u16, &[u8])> {
-    let (digits, after) = escape.strip_prefix(b"\\u")?.split_at_checked(4)?;
-    Some((u16::from_str_radix(str::from_utf8(digits).ok()?, 16).ok()?, after))
+fn code_unit(escape: &[u8]) -> Option<u16> {
+    let digits = escape.get(..UNICODE_ESCAPE)?.strip_prefix(b"\\u")?;
+    u16::from_str_radix(str::from_utf8(digits).ok()?, 16).ok()
 }
 
-fn after_number(rest: &[u8]) -> Option<&[u8]> {
+/// The length of a number, and whether both databases accept it.
+fn number(rest: &[u8]) -> (usize, bool) {
     let length = rest.iter().take_while(|byte| byte.is_ascii_digit() || b".eE+-".contains(byte)).count();
-    let (number, after) = rest.split_at(length);
-    let exponent = number.iter().skip_while(|byte| !b"eE".contains(byte));
+    let unsigned = rest[..length].strip_prefix(b"-").unwrap_or(&rest[..length]);
+    let exponent = unsigned.iter().skip_while(|byte| !b"eE".contains(byte));
     let digits = exponent.filter(|byte| byte.is_ascii_digit()).count();
-    (length <= MAX_NUMBER_LENGTH && digits <= MAX_EXPONENT_DIGITS).then_some(after)
+    (length, unsigned.len() <= MAX_NUMBER_LENGTH && digits <= MAX_EXPONENT_DIGITS)
+}
+
+/// The length of the valid array or object at the start.
+fn container_length(rest: &[u8]) -> usize {
+    let mut values = serde_json::Deserializer::from_slice(rest).into_iter::<IgnoredAny>();
+    values.next();
+    values.byte_offset().max(1)
 }
 
 #[cfg(test)]
@@ -72,15 +91,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn json_that_postgresql_rejects_is_not_queryable() {
+    fn only_what_postgresql_rejects_is_replaced() {
         for text in [r#"{"a": [1.5e-300, "\ud83d\ude00", "\\u0000", "\"1e9999"]}"#, "null", " 17 "] {
-            assert!(is_queryable(text), "{text}");
+            assert!(matches!(normalise(text), Some(Cow::Borrowed(_))), "{text}");
         }
-        let (deep, long) = (format!("{}{}", "[".repeat(201), "]".repeat(201)), "1".repeat(1_001));
-        for text in
-            ["", "{", "plain", r#""\u0000""#, r#"{"\ud83d": 1}"#, r#""\ude00""#, "[1e-99999]", &deep, &long]
-        {
-            assert!(!is_queryable(text), "{text}");
+        for text in ["", "{", "plain", r#""\u00""#] {
+            assert_eq!(normalise(text), None, "{text}");
+        }
+        let nested = |inner: &str| format!("{}{inner}{}", "[".repeat(MAX_DEPTH), "]".repeat(MAX_DEPTH));
+        for (text, expected) in [
+            (r#"{"\ud83d": "é\u0000\ude00\ud83d\ud83d\ude00"}"#, r#"{"�": "é���\ud83d\ude00"}"#),
+            ("[-1e-9999, 2]", r#"["-1e-9999", 2]"#),
+            (&nested(r#"{"]": ["\u0000"]}, 1"#), &nested(r#""{\"]\": [\"\\u0000\"]}", 1"#)),
+        ] {
+            assert_eq!(normalise(text).as_deref(), Some(expected));
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Keeps a verified copy of a ledger in SQLite or PostgreSQL, where it can be queried with SQL.
+//! Keeps a verified copy of a ledger, or of all ledgers of a trail, in SQLite or PostgreSQL, where it can be queried with SQL.
 //!
 //! * [`Mirror::update`] appends what the client library has proven. Each database transaction holds whole blocks and the new
 //!   position, so after a crash the copy is the ledger at an earlier size.
@@ -7,13 +7,17 @@
 //! * [`Mirror::snapshot`] updates the copy, and then holds it at that checkpoint for queries.
 //! * [`Snapshot::impact`] lists the artifacts that a package, a range or an advisory affects.
 //!
+//! These take one ledger. The methods whose names end in `_trail` take a [`Source`].
+//!
 //! One table, `operations`, holds every write, and the tables that users query are views of it. An index on it therefore serves
 //! all of them, and an erasure has one row to clear. `docs/sql.md` describes the columns.
 //!
 //! Calls to SQLite block the task that awaits them.
 #![deny(missing_docs)]
 
+mod batch;
 mod cell;
+mod continuity;
 mod database;
 mod documents;
 mod error;
@@ -21,10 +25,13 @@ mod impact;
 mod index;
 mod json;
 mod loss;
+mod migration;
 mod mirror;
 mod rows;
 mod schema;
 mod snapshot;
+mod source;
+mod stand_ins;
 mod status;
 mod update;
 mod verify;
@@ -35,6 +42,7 @@ pub use error::Error;
 pub use impact::{Affected, Cause, Exemption, Finding, Impact, ListedIn, Subject, SubjectError, Unreadable};
 pub use mirror::{Mirror, Target};
 pub use snapshot::Snapshot;
+pub use source::{Coverage, Source};
 pub use update::Updated;
 pub use verify::Verified;
 pub use where_used::{PackageQuery, Usage, Uses};

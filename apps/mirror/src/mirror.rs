@@ -1,6 +1,11 @@
 //! Opens a copy.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use quorate_time::clock::Stopwatch;
+use quorate_trail::Erasures;
 
 use crate::database::{Database, Postgres, Sqlite};
 use crate::error::Error;
@@ -35,9 +40,14 @@ impl Target {
     }
 }
 
-/// An open copy of one ledger. After an error or a cancelled call, drop it and open it again.
+/// An open copy of one ledger or trail. After an error or a cancelled call, drop it and open it again.
 pub struct Mirror {
     pub(crate) database: Database,
+    /// The erasures of the trail that this connection has applied.
+    pub(crate) erasures: Arc<Erasures>,
+    /// The rotated ledgers that the copy was found to have in full, since the stopwatch was started.
+    pub(crate) settled: BTreeSet<String>,
+    pub(crate) settled_age: Stopwatch,
 }
 
 impl Mirror {
@@ -52,6 +62,11 @@ impl Mirror {
                 Database::Postgres(Postgres::connect(url, password.as_deref(), schema).await?)
             }
         };
-        Ok(Self { database })
+        Ok(Self {
+            database,
+            erasures: Arc::default(),
+            settled: BTreeSet::new(),
+            settled_age: Stopwatch::start(),
+        })
     }
 }

@@ -2,59 +2,74 @@
 //!
 //! Updating writes these rows, and verification derives them again and compares, so a new column is covered by both.
 
+use std::borrow::Cow;
+
 use prost::Message as _;
 use quorate_client::{LogIndex, OpKind, ValueAttributes};
 use quorate_core::answer::{Contents, Meta};
 use quorate_core::entry::{Leaf, Operation};
 use quorate_keys::registry::{ATTESTATION, ATTESTATION_DOCUMENT, EVENT, SBOM};
 use quorate_notary::Record;
+use quorate_trail::names;
 use quorate_verifier::author_from_meta;
 use serde_json::json;
 
 use crate::cell::{Cell, without_nul};
-use crate::json::is_queryable;
+use crate::json::normalise;
 
 pub(crate) type Row = Vec<Cell>;
 
 /// The columns that a transaction passes on to its operations.
 #[derive(Debug, Clone)]
-pub(crate) struct Transaction {
+pub(crate) struct Transaction<'a> {
+    pub(crate) ledger: &'a str,
     pub(crate) index: LogIndex,
     pub(crate) time: Cell,
     pub(crate) author: Cell,
 }
 
-impl Transaction {
-    pub(crate) fn new(index: LogIndex, leaf: &Leaf, meta: Option<&Meta>) -> Self {
+impl<'a> Transaction<'a> {
+    pub(crate) fn new(ledger: &'a str, index: LogIndex, leaf: &Leaf, meta: Option<&Meta>) -> Self {
         let time = match leaf {
             Leaf::Transaction(leaf) => Cell::time(leaf.time),
             Leaf::Commit(leaf) => Cell::time(leaf.time),
             Leaf::Opaque(_) => Cell::Null,
         };
         let author = meta.and_then(|meta| author_from_meta(&meta.bytes));
-        Self { index, time, author: author.as_deref().map(Cell::text).into() }
+        Self { ledger, index, time, author: author.as_deref().map(Cell::text).into() }
     }
 }
 
 /// A row of `log`.
-pub(crate) fn log(index: LogIndex, leaf: &Leaf, encoded: Vec<u8>, meta: Option<Meta>) -> Row {
+pub(crate) fn log(ledger: &str, index: LogIndex, leaf: &Leaf, encoded: Vec<u8>, meta: Option<Meta>) -> Row {
     let (kind, meta) = match leaf {
         Leaf::Transaction(_) => ("transaction", meta),
         Leaf::Commit(_) => ("commit", None),
         Leaf::Opaque(_) => ("other", None),
     };
-    let Transaction { time, author, .. } = Transaction::new(index, leaf, meta.as_ref());
+    let Transaction { time, author, .. } = Transaction::new(ledger, index, leaf, meta.as_ref());
     let (meta, salt) =
         meta.map(|meta| (Cell::Blob(meta.bytes), Cell::Blob(meta.salt.into()))).unwrap_or_default();
-    vec![Cell::index(index), Cell::text(kind), time, author, Cell::Blob(encoded), meta, salt]
+    vec![
+        Cell::index(index),
+        Cell::text(kind),
+        time,
+        author,
+        Cell::Blob(encoded),
+        meta,
+        salt,
+        Cell::text(ledger),
+    ]
 }
 
-/// A row of `operations`, before a later operation supersedes or erases it.
+/// A row of `operations`, before a later operation supersedes or erases it. `stand_in` is the log index of its erasure in the
+/// control ledger.
 pub(crate) fn operation(
-    transaction: &Transaction,
-    position: usize,
+    transaction: &Transaction<'_>,
+    position: u32,
     operation: &Operation,
     contents: Option<Contents>,
+    stand_in: Option<LogIndex>,
 ) -> Row {
     let [key, key_bytes] = Cell::text_or_blob(operation.key.clone());
     let stream = key.as_str().and_then(stream_of).filter(|_| operation.kind == OpKind::Put).map(Cell::text);
@@ -71,13 +86,19 @@ pub(crate) fn operation(
         operation.expires_at.map(Cell::time).into(),
         stream.into(),
         Cell::Null,
-        Cell::Null,
+        stand_in.map(Cell::index).into(),
         Cell::Blob(operation.encode()),
     ];
-    fixed.into_iter().chain(contents).collect()
+    let last = [stand_in.map(|_| control_of(transaction.ledger)).into(), Cell::text(transaction.ledger)];
+    fixed.into_iter().chain(contents).chain(last).collect()
 }
 
-fn of_contents(key: Option<&str>, Contents { salt, attributes, value }: Contents) -> [Cell; 8] {
+/// The name of the control ledger of a ledger's trail.
+pub(crate) fn control_of(ledger: &str) -> Cell {
+    Cell::Text(names::control(names::split(ledger).0))
+}
+
+fn of_contents(key: Option<&str>, Contents { salt, attributes, value }: Contents) -> [Cell; 9] {
     let described = ValueAttributes::decode(attributes.as_slice()).unwrap_or_default();
     let content_type = Some(described.content_type.as_str()).filter(|kind| !kind.is_empty()).map(Cell::text);
     let pairs = described.attributes.iter().map(|it| (without_nul(&it.name), json!(without_nul(&it.value))));
@@ -85,15 +106,20 @@ fn of_contents(key: Option<&str>, Contents { salt, attributes, value }: Contents
         .then(|| Cell::Text(serde_json::Value::Object(pairs.collect()).to_string()));
     let notary = key.and_then(|key| artifact(key, &value).or_else(|| attestation(key, &value)));
     let [value, value_bytes] = Cell::text_or_blob(value);
+    let (is_json, normalised) = match value.as_str().and_then(normalise) {
+        Some(Cow::Owned(normalised)) => (true, Cell::Text(normalised)),
+        unchanged => (unchanged.is_some(), Cell::Null),
+    };
     [
         Cell::Blob(salt.into()),
-        Cell::Integer(value.as_str().is_some_and(is_queryable).into()),
+        Cell::Integer(is_json.into()),
         content_type.into(),
         pairs.into(),
         Cell::Blob(attributes),
         notary.map(|fields| Cell::Text(fields.to_string())).into(),
         value,
         value_bytes,
+        normalised,
     ]
 }
 

@@ -2,7 +2,15 @@
 
 /// The format of the tables. It must change with anything that changes a derived row, such as a parser that finds more components
 /// in an SBOM, because verification would otherwise report older copies as modified.
-pub(crate) const FORMAT: i64 = 1;
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Format {
+    /// It lacks `copy_ledgers` and the [added columns](ADDED_COLUMNS). It can be verified, and an update converts it.
+    SingleLedger = 1,
+    Trail = 2,
+}
+
+/// The columns that format 1 lacks. They come last in their tables and views.
+const ADDED_COLUMNS: [&str; 3] = ["normalised_json", "erased_in", "ledger"];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Dialect {
@@ -41,6 +49,12 @@ pub(crate) const STATUS: Table = Table {
     primary_key: "format",
 };
 
+pub(crate) const LEDGERS: Table = Table {
+    name: "copy_ledgers",
+    columns: &[("ledger", Text), ("origin", Text), ("size", Integer), ("edge", Blob), ("checkpoint", Text)],
+    primary_key: "ledger",
+};
+
 pub(crate) const LOG: Table = Table {
     name: "log",
     columns: &[
@@ -51,8 +65,9 @@ pub(crate) const LOG: Table = Table {
         ("leaf", Blob),
         ("meta", Blob),
         ("meta_salt", Blob),
+        ("ledger", Text),
     ],
-    primary_key: "log_index",
+    primary_key: "ledger, log_index",
 };
 
 pub(crate) const OPERATIONS: Table = Table {
@@ -71,7 +86,7 @@ pub(crate) const OPERATIONS: Table = Table {
         ("superseded_at", Integer),
         ("erased_at", Integer),
         ("encoded", Blob),
-        // An erasure clears the columns from here on.
+        // An erasure clears the columns from here to `normalised_json`.
         ("salt", Blob),
         ("is_json", Integer),
         ("content_type", Text),
@@ -80,8 +95,11 @@ pub(crate) const OPERATIONS: Table = Table {
         ("notary", Text),
         ("value", Text),
         ("value_bytes", Blob),
+        ("normalised_json", Text),
+        ("erased_in", Text),
+        ("ledger", Text),
     ],
-    primary_key: "log_index, position",
+    primary_key: "ledger, log_index, position",
 };
 
 pub(crate) const DOCUMENTS: Table = Table {
@@ -126,6 +144,11 @@ pub(crate) const IDENTITIES: Table =
 pub(crate) const TERMS: Table =
     Table { name: "sbom_terms", columns: &[("term", Integer), ("id", Blob)], primary_key: "term, id" };
 
+pub(crate) const INDEX_TABLES: [Table; 4] = [INDEX_STATUS, OUTLINES, IDENTITIES, TERMS];
+
+/// Selects the events whose value is not JSON.
+pub(crate) const IS_NOT_JSON: &str = "stream IS NOT NULL AND is_json = 0";
+
 /// Selects the puts whose value is absent although the copy holds no erasure for them.
 pub(crate) const IS_UNACCOUNTED: &str = "operation = 'put' AND salt IS NULL AND erased_at IS NULL";
 
@@ -137,7 +160,41 @@ pub(crate) const IS_ABOUT_ARTIFACT: &str =
 pub(crate) const HISTORY_COLUMNS: &str =
     "key, revision, operation, erased_at, superseded_at, expires_at, encoded_attributes, value, value_bytes";
 
+/// Selects the rows of some ledgers, whose names must be valid. Whatever the statistics say, the expression keeps the planner from
+/// preferring a scan of a whole ledger to a better index.
+pub(crate) fn in_ledgers(ledgers: &[impl AsRef<str>]) -> String {
+    let names: Vec<_> = ledgers.iter().map(|name| format!("'{}'", name.as_ref())).collect();
+    format!("ledger || '' IN ({})", names.join(", "))
+}
+
+impl Format {
+    pub(crate) const CURRENT: Self = Self::Trail;
+
+    pub(crate) const fn number(self) -> i64 {
+        self as i64
+    }
+
+    pub(crate) fn from_number(number: i64) -> Option<Self> {
+        [Self::SingleLedger, Self::Trail].into_iter().find(|format| format.number() == number)
+    }
+
+    /// The tables, without those of the index.
+    pub(crate) fn tables(self) -> Vec<Table> {
+        let tables = [STATUS, LOG, OPERATIONS, DOCUMENTS, SBOM_COMPONENTS];
+        match self {
+            Self::SingleLedger => tables.iter().map(Table::in_format_1).collect(),
+            Self::Trail => tables.into_iter().chain([LEDGERS]).collect(),
+        }
+    }
+}
+
 impl Table {
+    pub(crate) fn in_format_1(&self) -> Self {
+        let kept = self.columns.iter().take_while(|(name, _)| !ADDED_COLUMNS.contains(name)).count();
+        let primary_key = self.primary_key.trim_start_matches("ledger, ");
+        Self { name: self.name, columns: &self.columns[..kept], primary_key }
+    }
+
     pub(crate) fn column_list(&self) -> String {
         self.columns.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ")
     }
@@ -150,20 +207,39 @@ impl Table {
 
 impl Dialect {
     /// The statements that create an empty copy.
-    pub(crate) fn create(self) -> String {
-        let tables =
-            [STATUS, LOG, OPERATIONS, DOCUMENTS, SBOM_COMPONENTS].map(|table| self.create_table(&table));
-        let indexes = [
+    pub(crate) fn create(self, format: Format) -> String {
+        let tables: Vec<_> = format.tables().iter().map(|table| self.create_table(table)).collect();
+        let views = self.views(format).map(|(name, query)| format!("CREATE VIEW {name} AS {query};"));
+        [tables.join("\n"), Self::create_indexes(format), views.join("\n")].join("\n")
+    }
+
+    /// The statements that create the missing indexes.
+    pub(crate) fn create_indexes(format: Format) -> String {
+        let always = [
             "operations_by_key ON operations (key, revision)",
             "operations_by_key_bytes ON operations (key_bytes, revision) WHERE key_bytes IS NOT NULL",
             "operations_by_time ON operations (time)",
             "operations_of_notary ON operations (log_index) WHERE notary IS NOT NULL",
             &format!("operations_unaccounted ON operations (log_index) WHERE {IS_UNACCOUNTED}"),
             "sbom_components_by_name ON sbom_components (index_name)",
-        ]
-        .map(|index| format!("CREATE INDEX {index};"));
-        let views = self.views().map(|(name, query)| format!("CREATE VIEW {name} AS {query};"));
-        [tables.join("\n"), indexes.join("\n"), views.join("\n")].join("\n")
+        ];
+        let added = [
+            // These two serve the queries that name a log index but no ledger.
+            "log_by_log_index ON log (log_index)",
+            "operations_by_log_index ON operations (log_index, position)",
+            &format!("operations_not_json ON operations (is_json, stream, ledger) WHERE {IS_NOT_JSON}"),
+        ];
+        let indexes = always.iter().chain(added.iter().filter(|_| format == Format::Trail));
+        indexes.map(|index| format!("CREATE INDEX IF NOT EXISTS {index};\n")).collect()
+    }
+
+    /// The assignments with which an erasure clears a row of `operations`.
+    pub(crate) fn clear_contents(self) -> String {
+        let contents =
+            &OPERATIONS.columns[OPERATIONS.position("salt")..=OPERATIONS.position("normalised_json")];
+        let columns =
+            contents.iter().map(|(name, _)| *name).chain((self == Self::Postgres).then_some("json"));
+        columns.map(|column| format!("{column} = NULL")).collect::<Vec<_>>().join(", ")
     }
 
     /// The statements that index `operations` for impact queries. To find one row of that table, SQLite reads every row on the way
@@ -178,26 +254,23 @@ impl Dialect {
         }
     }
 
-    /// The expression of the generated column `operations.json`.
-    pub(crate) const fn json_column(self) -> &'static str {
-        match self {
-            Self::Sqlite => "CASE WHEN is_json = 1 THEN value END",
-            Self::Postgres => "CASE WHEN is_json = 1 THEN value::jsonb END",
-        }
-    }
-
     pub(crate) fn create_table(self, table: &Table) -> String {
         let mut columns: Vec<_> =
             table.columns.iter().map(|(name, kind)| format!("{name} {}", self.type_name(*kind))).collect();
-        let (json, storage, options) = match self {
-            // Without a rowid, SQLite would store these long rows in the inner pages of its tree too.
-            Self::Sqlite if table.name == OUTLINES.name => ("TEXT", "VIRTUAL", ""),
-            Self::Sqlite => ("TEXT", "VIRTUAL", " WITHOUT ROWID"),
-            Self::Postgres => ("jsonb", "STORED", ""),
-        };
         if table.name == OPERATIONS.name {
-            columns.push(format!("json {json} GENERATED ALWAYS AS ({}) {storage}", self.json_column()));
+            let is_format_1 = table.columns.len() < OPERATIONS.columns.len();
+            let source = if is_format_1 { "value" } else { "coalesce(normalised_json, value)" };
+            let json = match self {
+                Self::Sqlite => {
+                    format!("json TEXT GENERATED ALWAYS AS (CASE WHEN is_json = 1 THEN {source} END) VIRTUAL")
+                }
+                // PostgreSQL could change the expression of format 1 only by dropping the column with users' indexes and views.
+                Self::Postgres => "json jsonb".to_owned(),
+            };
+            columns.insert(table.position("value_bytes") + 1, json);
         }
+        // Without a rowid, SQLite would store the long rows of outlines in the inner pages of its tree too.
+        let options = if self == Self::Sqlite && table.name != OUTLINES.name { " WITHOUT ROWID" } else { "" };
         format!(
             "CREATE TABLE {} ({}, PRIMARY KEY ({})){options};",
             table.name,
@@ -220,22 +293,20 @@ impl Dialect {
     }
 
     /// The name and the query of each view. A view uses only those before it.
-    pub(crate) fn views(self) -> [(&'static str, String); 7] {
+    pub(crate) fn views(self, format: Format) -> [(&'static str, String); 7] {
         let (now, cast) = match self {
             Self::Sqlite => ("strftime('%Y-%m-%dT%H:%M:%fZ', 'now')", ""),
             Self::Postgres => ("now()", "::jsonb"),
         };
+        let added = |text| if format == Format::Trail { text } else { "" };
+        let (ledger, erased_in) = (added(", ledger"), added(", erased_in"));
+        let (d_ledger, same_ledger) = (added(", d.ledger"), added(" AND a.ledger || '' = d.ledger"));
         let written = "key, revision, log_index, position, time, author";
         let contents =
             format!("value, json, content_type, attributes{cast} AS attributes, key_bytes, value_bytes");
         let is_current = format!("superseded_at IS NULL AND (expires_at IS NULL OR expires_at > {now})");
-        let fields = |names: &[&str]| {
-            names
-                .iter()
-                .map(|name| format!("notary{cast} ->> '{name}' AS {name}"))
-                .collect::<Vec<_>>()
-                .join(", ")
-        };
+        let field = |name: &&str| format!("notary{cast} ->> '{name}' AS {name}");
+        let fields = |names: &[&str]| names.iter().map(field).collect::<Vec<_>>().join(", ");
         let current = |kind: &str| {
             format!("notary IS NOT NULL AND notary{cast} ->> 'type' = '{kind}' AND {is_current}")
         };
@@ -243,20 +314,55 @@ impl Dialect {
         let attestation = fields(&["subject", "predicate_type", "format", "document"]);
         let link = fields(&["subject", "document"]);
         [
-            ("history", format!("SELECT {written}, operation, expires_at, superseded_at, erased_at, {contents} FROM operations")),
-            ("current_values", format!("SELECT {written}, expires_at, {contents} FROM operations WHERE salt IS NOT NULL AND {is_current}")),
-            ("events", format!("SELECT stream, {written}, erased_at, {contents} FROM operations WHERE stream IS NOT NULL")),
-            ("artifacts", format!("SELECT key AS sha256, {artifact}, {written}, json FROM operations WHERE {}", current("artifact"))),
-            ("attestations", format!("SELECT {attestation}, {written} FROM operations WHERE {}", current("attestation"))),
+            (
+                "history",
+                format!(
+                    "SELECT {written}, operation, expires_at, superseded_at, erased_at, {contents}{ledger}{erased_in} FROM operations"
+                ),
+            ),
+            (
+                "current_values",
+                format!(
+                    "SELECT {written}, expires_at, {contents}{ledger} FROM operations WHERE salt IS NOT NULL AND {is_current}"
+                ),
+            ),
+            (
+                "events",
+                format!(
+                    "SELECT stream, {written}, erased_at, {contents}{ledger}{erased_in} FROM operations WHERE stream IS NOT NULL"
+                ),
+            ),
+            (
+                "artifacts",
+                format!(
+                    "SELECT key AS sha256, {artifact}, {written}, json{ledger} FROM operations WHERE {}",
+                    current("artifact")
+                ),
+            ),
+            (
+                "attestations",
+                format!(
+                    "SELECT {attestation}, {written}{ledger} FROM operations WHERE {}",
+                    current("attestation")
+                ),
+            ),
             // Every revision counts: a release still contains its components after it is notarized again without the SBOM.
-            ("artifact_documents", format!(
-                "SELECT subject AS artifact, document, min(log_index) AS log_index \
-                 FROM (SELECT {link}, log_index FROM operations WHERE notary IS NOT NULL) AS links \
-                 WHERE document IS NOT NULL GROUP BY subject, document"
-            )),
-            ("components", "SELECT d.artifact, a.name AS artifact_name, a.status AS artifact_status, c.name, c.version, c.purl, \
-                 c.sha256, c.index_name, d.document, d.log_index FROM sbom_components AS c \
-                 JOIN artifact_documents AS d ON d.document = c.document LEFT JOIN artifacts AS a ON a.sha256 = d.artifact".to_owned()),
+            (
+                "artifact_documents",
+                format!(
+                    "SELECT subject AS artifact, document, min(log_index) AS log_index{ledger} \
+                 FROM (SELECT {link}, log_index{ledger} FROM operations WHERE notary IS NOT NULL) AS links \
+                 WHERE document IS NOT NULL GROUP BY subject, document{ledger}"
+                ),
+            ),
+            (
+                "components",
+                format!(
+                    "SELECT d.artifact, a.name AS artifact_name, a.status AS artifact_status, c.name, c.version, c.purl, \
+                 c.sha256, c.index_name, d.document, d.log_index{d_ledger} FROM sbom_components AS c \
+                 JOIN artifact_documents AS d ON d.document = c.document LEFT JOIN artifacts AS a ON a.sha256 = d.artifact{same_ledger}"
+                ),
+            ),
         ]
     }
 }

@@ -1,12 +1,15 @@
 //! Runs users' statements on an SQLite copy.
 
-use quorate_client::Ledger;
+use quorate_client::{CheckpointOptions, Ledger};
 use rusqlite::{Connection, params_from_iter};
 
 use crate::cell::Cell;
 use crate::database::{Database, Sqlite};
 use crate::error::Error;
 use crate::mirror::Mirror;
+use crate::schema::{Format, IS_NOT_JSON, LEDGERS, LOG, OPERATIONS, in_ledgers};
+use crate::source::Source;
+use crate::status::Inventory;
 use crate::update::Updated;
 
 /// A copy that is held at one checkpoint, even while other processes update it.
@@ -21,11 +24,35 @@ impl Mirror {
     ///
     /// # Errors
     /// As [`Mirror::update`].
-    pub async fn snapshot(mut self, ledger: &Ledger, progress: &dyn Fn(u64, u64)) -> Result<Snapshot, Error> {
+    pub async fn snapshot(self, ledger: &Ledger, progress: &dyn Fn(u64, u64)) -> Result<Snapshot, Error> {
+        let mut snapshot = self.snapshot_trail(&mut Source::single(ledger), progress).await?;
+        // Callers report the size of this ledger, for which the checkpoint of `_system` is no substitute.
+        if !snapshot.updated.checkpoint.checkpoint().origin.ends_with(&format!("/{}", ledger.name())) {
+            snapshot.updated.checkpoint = ledger.checkpoint(CheckpointOptions::latest()).await?;
+        }
+        Ok(snapshot)
+    }
+
+    /// The same for a trail. Queries see only the ledgers that `source` selects, even if the copy has others.
+    ///
+    /// # Errors
+    /// As [`Mirror::update`].
+    pub async fn snapshot_trail(
+        mut self,
+        source: &mut Source,
+        progress: &dyn Fn(u64, u64),
+    ) -> Result<Snapshot, Error> {
         self.database.lock().await?;
-        let updated = self.update_locked(ledger, progress).await?;
+        let updated = Box::pin(self.update_locked(source, progress)).await?;
         self.database.begin_read().await?;
         self.database.unlock().await?;
+        let selected = &updated.coverage.ledgers;
+        if Inventory::read(&mut self.database).await?.ledgers.keys().any(|name| !selected.contains(name)) {
+            let views = self.database.dialect().views(Format::CURRENT).map(|(name, _)| name);
+            for name in [LEDGERS.name, LOG.name, OPERATIONS.name].into_iter().chain(views) {
+                self.database.shadow(name, "*", &in_ledgers(selected)).await?;
+            }
+        }
         Ok(Snapshot { database: self.database, updated })
     }
 
@@ -36,7 +63,7 @@ impl Mirror {
     /// [`Error::Statement`] if the statement is invalid, or would change the copy.
     pub async fn prepare(&mut self, statement: &str) -> Result<bool, Error> {
         self.database.lock().await?;
-        self.status_or_create().await?;
+        self.inventory_or_create().await?;
         let words: Vec<_> = statement.split_whitespace().take(2).map(str::to_ascii_uppercase).collect();
         let changes_index = words == ["CREATE", "INDEX"] || words == ["DROP", "INDEX"];
         let connection = connection(&self.database)?;
@@ -51,6 +78,14 @@ impl Mirror {
 }
 
 impl Snapshot {
+    /// Counts the events that are not JSON, and that no condition on the column `json` can therefore match. It reads only an index.
+    ///
+    /// # Errors
+    /// [`Error`] if the database fails.
+    pub async fn events_not_json(&mut self) -> Result<u64, Error> {
+        self.database.count(&format!("operations WHERE {IS_NOT_JSON}")).await
+    }
+
     /// Runs a query. `visit` gets the names of the columns and the rows. The parameters are bound as text.
     ///
     /// # Errors

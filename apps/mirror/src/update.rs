@@ -1,241 +1,250 @@
-//! Brings a copy up to the latest certified checkpoint.
+//! Brings a copy up to the latest certified checkpoint of each of its ledgers, oldest first.
 //!
-//! A task reads and verifies the log and converts it to batches of rows, while the caller's task writes the previous batch.
+//! A task reads and verifies a log and converts it to batches of rows, while the caller's task writes the previous batch.
 //!
 //! A replica omits a value that was erased, but the operation that erased it comes later in the log, perhaps after the checkpoint.
 //! Such a row is written without its value, and the update does not succeed until the copy holds that erasure too.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::TryStreamExt as _;
-use quorate_client::{CertifiedCheckpoint, Hash, Ledger, LogEntry, LogIndex, OpKind, ReadOptions};
-use quorate_core::entry::{Leaf, Operation};
-use quorate_core::hash::leaf_hash;
-use quorate_proto::convert::EntryParts;
+use futures::StreamExt as _;
+use quorate_client::{CertifiedCheckpoint, Ledger, LogIndex};
+use quorate_time::clock::Stopwatch;
+use quorate_trail::Member;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use crate::cell::Cell;
-use crate::documents::{self, document_of};
 use crate::error::Error;
 use crate::index::{self, Writer};
 use crate::mirror::Mirror;
-use crate::rows::{self, Row, Transaction};
-use crate::schema::{IS_UNACCOUNTED, LOG, OPERATIONS};
-use crate::status::Status;
+use crate::schema::{Format, IS_UNACCOUNTED, in_ledgers};
+use crate::source::{Coverage, Source};
+use crate::status::Inventory;
+use crate::{batch, documents, migration, stand_ins};
 
-/// A batch ends with the first block that takes it over one of these sizes.
-const BATCH_ROWS: usize = 10_000;
-const BATCH_BYTES: usize = 8 << 20;
 /// How often, and after which pause, the log is read again for an erasure that was applied but not yet certified.
 const ERASURE_ATTEMPTS: u32 = 5;
 const ERASURE_PAUSE: Duration = Duration::from_millis(500);
+/// A rotated ledger should not grow, but an earlier release can thaw it, and a replica can present an old checkpoint as the last.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(60);
+const CONCURRENT_CHECKS: usize = 16;
 
 /// The result of an update.
 #[derive(Debug, Clone)]
 pub struct Updated {
-    /// The checkpoint that the copy now equals.
+    /// The checkpoint of the newest ledger, which the copy now equals. If that ledger was dropped and its archive was not needed,
+    /// this is a checkpoint of `_system`, which records its final root.
     pub checkpoint: Arc<CertifiedCheckpoint>,
     /// The number of operations that were added.
     pub operations: u64,
     /// Whether erased values remain in the SQLite file because another process is reading it. The next update tries again.
     pub holds_erased: bool,
+    /// The ledgers that are now complete.
+    pub coverage: Coverage,
+    /// The ledgers before those of which the copy has only a part, because their archives cannot be read.
+    pub unfinished: Vec<String>,
 }
 
-/// The changes that some whole blocks make to the tables.
-#[derive(Default)]
-struct Batch {
-    hashes: Vec<Hash>,
-    log: Vec<Row>,
-    operations: Vec<Row>,
-    superseded: Marks,
-    erased: Marks,
-    documents: BTreeSet<String>,
-    bytes: usize,
-}
-
-/// Earlier rows that a batch changes, each as key, revision and the log index of the change.
-#[derive(Default)]
-struct Marks {
-    by_key: Vec<Row>,
-    by_key_bytes: Vec<Row>,
+/// The state of one update.
+struct Run<'a> {
+    inventory: Inventory,
+    progress: &'a dyn Fn(u64, u64),
+    operations: u64,
+    unfinished: Vec<String>,
 }
 
 impl Mirror {
-    /// Copies everything up to the latest certified checkpoint. `progress` gets the size of the copy and that of the ledger.
+    /// Copies one ledger up to its latest certified checkpoint. `progress` gets the size of the copy and that of the ledger.
     ///
     /// # Errors
     /// [`Error`]. The batches that were committed before the error remain valid.
     pub async fn update(&mut self, ledger: &Ledger, progress: &dyn Fn(u64, u64)) -> Result<Updated, Error> {
+        self.update_trail(&mut Source::single(ledger), progress).await
+    }
+
+    /// Copies the ledgers of a trail, and applies its erasures. `progress` is called for one ledger after the other.
+    ///
+    /// # Errors
+    /// As [`Mirror::update`].
+    pub async fn update_trail(
+        &mut self,
+        source: &mut Source,
+        progress: &dyn Fn(u64, u64),
+    ) -> Result<Updated, Error> {
         self.database.lock().await?;
-        let updated = self.update_locked(ledger, progress).await?;
+        let updated = Box::pin(self.update_locked(source, progress)).await?;
         self.database.unlock().await?;
         Ok(updated)
     }
 
     pub(crate) async fn update_locked(
         &mut self,
-        ledger: &Ledger,
+        source: &mut Source,
         progress: &dyn Fn(u64, u64),
     ) -> Result<Updated, Error> {
-        let mut status = self.status_or_create().await?;
-        if !index::is_current(&mut self.database, status.tree.size()).await? {
+        let mut inventory = self.inventory_or_create().await?;
+        if !index::is_current(&mut self.database, inventory.size()).await? {
             self.database.begin_write().await?;
-            documents::rebuild_index(&mut self.database, status.tree.size()).await?;
+            documents::rebuild_index(&mut self.database, inventory.size()).await?;
             self.database.run("COMMIT").await?;
-            status = Status::read(&mut self.database).await?;
+            inventory = Inventory::read(&mut self.database).await?;
         }
-        let (mut operations, mut waiting_for, mut attempts) = (0, None, 0);
-        let checkpoint = loop {
-            let checkpoint = ledger.current_checkpoint(ReadOptions::new().linearizable()).await?;
-            status.prove_prefix(ledger, &checkpoint).await?;
-            operations += self.copy(ledger, &mut status, &checkpoint, progress).await?;
-            let query = format!("SELECT min(log_index) FROM operations WHERE {IS_UNACCOUNTED}");
-            let Some(index) = self.database.rows(&query, &[]).await?.iter().flatten().find_map(Cell::as_u64)
-            else {
-                break checkpoint;
-            };
-            attempts = if waiting_for.replace(index) == Some(index) { attempts + 1 } else { 0 };
-            if attempts == ERASURE_ATTEMPTS {
-                return Err(Error::Withheld(LogIndex::new(index)));
-            }
-            tokio::time::sleep(ERASURE_PAUSE * attempts).await;
-        };
-        // The flag was committed with the erasures, so a crash before this point only postpones the purge.
-        if status.needs_purge && self.database.purge()? {
+        source.trail.refresh().await?;
+        source.enclosing(&inventory).await?;
+        let mut run = Run { inventory, progress, operations: 0, unfinished: Vec::new() };
+        let copied = Box::pin(self.copy_with_erasures(source, &mut run)).await;
+        // The flag was committed with the erasures, so a crash before this point only postpones the purge. A missing archive can
+        // stay missing, and must not postpone it.
+        let may_purge = matches!(copied, Ok(_) | Err(Error::Archive { .. }));
+        if may_purge && run.inventory.needs_purge && self.database.purge()? {
             self.database.run("UPDATE copy_status SET needs_purge = 0").await?;
-            status.needs_purge = false;
+            run.inventory.needs_purge = false;
         }
-        Ok(Updated { checkpoint, operations, holds_erased: status.needs_purge })
+        Ok(Updated {
+            checkpoint: source.or_system(copied?).await?,
+            operations: run.operations,
+            holds_erased: run.inventory.needs_purge,
+            coverage: source.coverage(),
+            unfinished: run.unfinished,
+        })
     }
 
-    pub(crate) async fn status_or_create(&mut self) -> Result<Status, Error> {
+    /// Creates or converts the tables if necessary. The caller must hold the lock.
+    pub(crate) async fn inventory_or_create(&mut self) -> Result<Inventory, Error> {
         if !self.database.has_copy().await? {
             self.database.begin_write().await?;
             self.database.create().await?;
-            Status::default().write(&mut self.database).await?;
+            Inventory::empty().write(&mut self.database, None).await?;
             self.database.run("COMMIT").await?;
         }
-        Status::read(&mut self.database).await
+        let mut inventory = Inventory::read(&mut self.database).await?;
+        if inventory.format != Format::CURRENT {
+            migration::migrate(&mut self.database, &mut inventory).await?;
+        }
+        Ok(inventory)
     }
 
-    /// Copies the leaves up to a checkpoint, and returns the number of their operations.
-    async fn copy(
+    /// Repeats the copying until an erasure accounts for every missing value.
+    async fn copy_with_erasures(
+        &mut self,
+        source: &Source,
+        run: &mut Run<'_>,
+    ) -> Result<Option<Arc<CertifiedCheckpoint>>, Error> {
+        let query = format!(
+            "SELECT log_index, ledger FROM operations WHERE {IS_UNACCOUNTED} AND {} ORDER BY log_index LIMIT 1",
+            in_ledgers(&source.coverage().ledgers)
+        );
+        let (mut waiting_for, mut attempts) = (Vec::new(), 0);
+        loop {
+            if Arc::make_mut(&mut self.erasures).update(&source.trail).await? {
+                stand_ins::apply(&mut self.database, &mut run.inventory, &self.erasures).await?;
+            }
+            let checkpoint = self.copy_ledgers(source, run).await?;
+            let place = self.database.rows(&query, &[]).await?.concat();
+            let Some(index) = place.first().and_then(Cell::as_u64) else { return Ok(checkpoint) };
+            attempts = if waiting_for == place { attempts + 1 } else { 0 };
+            if attempts == ERASURE_ATTEMPTS {
+                return Err(Error::Withheld(LogIndex::new(index)));
+            }
+            waiting_for = place;
+            self.settled.clear();
+            tokio::time::sleep(ERASURE_PAUSE * attempts).await;
+        }
+    }
+
+    /// Returns the checkpoint of the newest ledger.
+    async fn copy_ledgers(
+        &mut self,
+        source: &Source,
+        run: &mut Run<'_>,
+    ) -> Result<Option<Arc<CertifiedCheckpoint>>, Error> {
+        self.settle(source.trail.members(), &run.inventory).await;
+        let (earlier, selected) = source.split();
+        run.unfinished.clear();
+        // The rest of a ledger that the copy has begun may erase some of its values.
+        for member in earlier {
+            if run.inventory.ledgers.contains_key(member.ledger.name()) {
+                match self.copy_ledger(member, run).await {
+                    Err(Error::Archive { ledger, .. }) => run.unfinished.push(ledger),
+                    copied => drop(copied?),
+                }
+            }
+        }
+        let mut checkpoint = None;
+        for member in selected {
+            checkpoint = self.copy_ledger(member, run).await?;
+        }
+        Ok(checkpoint)
+    }
+
+    /// Finds the rotated ledgers that need no update. A trail has many, so they are checked concurrently.
+    async fn settle(&mut self, members: &[Member], inventory: &Inventory) {
+        if self.settled_age.elapsed() > RECHECK_INTERVAL {
+            (self.settled, self.settled_age) = (Default::default(), Stopwatch::start());
+        }
+        let rotated =
+            members.iter().filter(|it| it.rotation.is_some() && !self.settled.contains(it.ledger.name()));
+        let checks = rotated.filter_map(|member| {
+            let status = inventory.ledgers.get(member.ledger.name())?;
+            // The update of a ledger that fails this check reports the error.
+            Some(async move {
+                let proven = status.prove(&member.ledger).await.ok()?;
+                status.reaches(proven.as_deref()).then(|| status.ledger.clone())
+            })
+        });
+        let whole: Vec<_> = futures::stream::iter(checks).buffer_unordered(CONCURRENT_CHECKS).collect().await;
+        self.settled.extend(whole.into_iter().flatten());
+    }
+
+    /// Returns the checkpoint that the copy has reached, unless it needed none.
+    async fn copy_ledger(
+        &mut self,
+        member: &Member,
+        run: &mut Run<'_>,
+    ) -> Result<Option<Arc<CertifiedCheckpoint>>, Error> {
+        let name = member.ledger.name();
+        if member.rotation.is_some() && self.settled.contains(name) {
+            return Ok(None);
+        }
+        let copied = async {
+            let checkpoint = run.inventory.status(name).prove(&member.ledger).await?;
+            if let Some(checkpoint) = &checkpoint {
+                self.copy_leaves(&member.ledger, checkpoint, run).await?;
+            }
+            Ok::<_, Error>(checkpoint)
+        };
+        Box::pin(copied).await.map_err(|error| error.in_ledger(name))
+    }
+
+    async fn copy_leaves(
         &mut self,
         ledger: &Ledger,
-        status: &mut Status,
         certified: &CertifiedCheckpoint,
-        progress: &dyn Fn(u64, u64),
-    ) -> Result<u64, Error> {
-        let goal = certified.checkpoint();
+        run: &mut Run<'_>,
+    ) -> Result<(), Error> {
+        let (goal, mut status) = (certified.checkpoint(), run.inventory.status(ledger.name()));
         if status.tree.size() == goal.size {
-            return Ok(0);
+            return Ok(());
         }
         let (sender, mut batches) = mpsc::channel(1);
+        let range = (status.tree.size().next_index(), goal.size.next_index());
         // Dropping the set cancels the reader.
         let mut reader = JoinSet::new();
-        reader.spawn(read(ledger.clone(), status.tree.size().next_index(), goal.size.next_index(), sender));
-        let (mut operations, mut index) = (0, Writer::default());
+        reader.spawn(batch::read(ledger.clone(), range, Arc::clone(&self.erasures), sender));
+        let mut index = Writer::default();
         while let Some(batch) = batches.recv().await {
             status.tree.extend(batch.hashes.iter().copied());
             status.origin.clone_from(&goal.origin);
             status.checkpoint = (status.tree.size() == goal.size).then(|| certified.note().to_string());
-            status.needs_purge |= !batch.erased.by_key.is_empty() || !batch.erased.by_key_bytes.is_empty();
-            self.write(&batch, status, &mut index).await?;
-            operations += batch.operations.len() as u64;
-            progress(status.tree.size().get(), goal.size.get());
+            run.inventory.ledgers.insert(status.ledger.clone(), status.clone());
+            batch.write(&mut self.database, ledger.name(), &mut run.inventory, &mut index).await?;
+            run.operations += batch.operations.len() as u64;
+            (run.progress)(status.tree.size().get(), goal.size.get());
         }
         reader.join_all().await.into_iter().collect::<Result<(), _>>()?;
         // The reader's proofs are against a checkpoint of its own.
-        status.prove_prefix(ledger, certified).await?;
-        Ok(operations)
-    }
-
-    async fn write(&mut self, batch: &Batch, status: &Status, index: &mut Writer) -> Result<(), Error> {
-        let database = &mut self.database;
-        let contents = &OPERATIONS.columns[OPERATIONS.position("salt")..];
-        let clear: String = contents.iter().map(|(column, _)| format!(", {column} = NULL")).collect();
-        database.begin_write().await?;
-        database.insert(&LOG, &batch.log).await?;
-        database.insert(&OPERATIONS, &batch.operations).await?;
-        for (marks, change, condition) in [
-            (&batch.superseded, "superseded_at = $3".to_owned(), "operation <> 'erase'"),
-            (&batch.erased, format!("erased_at = $3{clear}"), "operation = 'put' AND erased_at IS NULL"),
-        ] {
-            for (key, rows) in [("key", &marks.by_key), ("key_bytes", &marks.by_key_bytes)] {
-                let statement = format!(
-                    "UPDATE operations SET {change} WHERE {key} = $1 AND revision = $2 AND {condition}"
-                );
-                database.run_each(&statement, rows).await?;
-            }
-        }
-        for document in &batch.documents {
-            documents::refresh(database, index, document).await?;
-        }
-        index.finish(database, status.tree.size()).await?;
-        status.write(database).await?;
-        database.run("COMMIT").await
-    }
-}
-
-async fn read(
-    ledger: Ledger,
-    from: LogIndex,
-    to: LogIndex,
-    batches: mpsc::Sender<Batch>,
-) -> Result<(), Error> {
-    let mut entries = ledger.entries(from, Some(to));
-    let mut batch = Batch::default();
-    while let Some(entry) = entries.try_next().await? {
-        let is_last = entry.index + 1 == to.get();
-        let ends_block = batch.push(entry)?;
-        let is_full = batch.log.len() + batch.operations.len() >= BATCH_ROWS || batch.bytes >= BATCH_BYTES;
-        if (is_last || (ends_block && is_full)) && batches.send(std::mem::take(&mut batch)).await.is_err() {
-            break;
-        }
-    }
-    Ok(())
-}
-
-impl Batch {
-    /// Adds a verified leaf, and returns whether it ends a block.
-    fn push(&mut self, entry: LogEntry) -> Result<bool, Error> {
-        let index = LogIndex::new(entry.index);
-        let entry = EntryParts::try_from(entry).map_err(|_| Error::Newer(index))?;
-        let leaf = Leaf::decode(&entry.leaf).map_err(|_| Error::Newer(index))?;
-        if let Leaf::Transaction(_) = leaf {
-            let meta = entry.meta.as_ref().ok_or(Error::Withheld(index))?;
-            let transaction = Transaction::new(index, &leaf, Some(meta));
-            let mut contents = entry.contents.into_iter();
-            for (position, encoded) in entry.operations.iter().enumerate() {
-                let operation = Operation::decode(encoded).map_err(|_| Error::Newer(index))?;
-                let contents = contents.next().flatten();
-                self.bytes +=
-                    encoded.len() + contents.as_ref().map_or(0, |it| it.value.len() + it.attributes.len());
-                self.operations.push(rows::operation(&transaction, position, &operation, contents));
-                self.note_effects(index, operation);
-            }
-        }
-        self.hashes.push(leaf_hash(&entry.leaf));
-        self.log.push(rows::log(index, &leaf, entry.leaf.clone(), entry.meta));
-        Ok(matches!(leaf, Leaf::Commit(_)))
-    }
-
-    /// Records what an operation changes in other rows.
-    fn note_effects(&mut self, index: LogIndex, operation: Operation) {
-        let [key, key_bytes] = Cell::text_or_blob(operation.key);
-        self.documents.extend(key.as_str().and_then(document_of).map(str::to_owned));
-        let (marks, revision) = match operation.kind {
-            OpKind::Erase => (&mut self.erased, operation.revision.get()),
-            _ if operation.prev_index.is_some() => (&mut self.superseded, operation.revision.get() - 1),
-            _ => return,
-        };
-        let (rows, key) = match key {
-            Cell::Null => (&mut marks.by_key_bytes, key_bytes),
-            key => (&mut marks.by_key, key),
-        };
-        rows.push(vec![key, Cell::number(revision), Cell::index(index)]);
+        status.prove_prefix(ledger, certified).await
     }
 }

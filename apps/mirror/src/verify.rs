@@ -1,41 +1,43 @@
-//! Proves that a copy is exactly the ledger up to some size.
+//! Proves that a copy is exactly the ledger, or the trail, up to some size.
 //!
-//! Each step relies only on the steps before it:
+//! Each step relies only on the steps before it. The first three are made for each ledger:
 //!
 //! 1. The leaves in `log` hash to a root that is consistent with a certified checkpoint.
 //! 2. The rows of `operations` hash to the `ops_root` of each transaction, each value matches its digest, and every other column is
 //!    what those bytes yield.
 //! 3. `superseded_at` and `erased_at` follow from later operations, a value is absent exactly if it was erased, and the newest writes
 //!    hash to the state root.
-//! 4. The SBOM tables and their index are what the stored documents yield.
+//! 4. No row belongs to another ledger, and the ledgers are [those of the trail](crate::continuity).
+//! 5. The SBOM tables and their index are what the stored documents yield.
 //!
 //! The views are compared with their definitions. All steps read one snapshot, and stream it.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use quorate_client::{
-    CertifiedCheckpoint, Checkpoint, Hash, Ledger, LogIndex, OpKind, ReadOptions, TreeSize,
-};
+use quorate_client::{CertifiedCheckpoint, Checkpoint, Hash, Ledger, LogIndex, OpKind, TreeSize};
 use quorate_core::answer::{Contents, Meta};
 use quorate_core::entry::{Leaf, Operation, TransactionLeaf, meta_digest};
 use quorate_core::hash::leaf_hash;
 use quorate_core::state_tree::{self, SortedBuilder, branch_hash};
 use quorate_core::tree::Frontier;
+use quorate_trail::Erasures;
 
 use crate::cell::Cell;
 use crate::database::Database;
-use crate::documents;
 use crate::error::Error;
 use crate::index::{self, Audit};
 use crate::mirror::Mirror;
 use crate::rows::{self, Row, Transaction};
-use crate::schema::{DOCUMENTS, LOG, OPERATIONS, SBOM_COMPONENTS, Table};
-use crate::status::Status;
+use crate::schema::{DOCUMENTS, Format, LOG, OPERATIONS, SBOM_COMPONENTS, Table};
+use crate::source::{Coverage, Source};
+use crate::status::{Inventory, Status};
+use crate::{continuity, documents, migration, stand_ins};
 
 /// A copy that passed verification.
 #[derive(Debug, Clone)]
 pub struct Verified {
-    /// The number of leaves in the copy. The ledger may have grown since.
+    /// The number of leaves that the copy has of its newest ledger. The ledger may have grown since.
     pub size: TreeSize,
     /// The log root at that size.
     pub log_root: Hash,
@@ -43,8 +45,13 @@ pub struct Verified {
     pub state_root: Hash,
     /// The number of operations in the copy.
     pub operations: u64,
-    /// The checkpoint that the copy is a prefix of.
+    /// The checkpoint of which that ledger's leaves are a prefix. If they are all of a dropped ledger, this is a checkpoint of
+    /// `_system`, which records its final root.
     pub checkpoint: Arc<CertifiedCheckpoint>,
+    /// The ledgers that the copy has without a gap.
+    pub coverage: Coverage,
+    /// What may mislead a reader although the rows are genuine.
+    pub warnings: Vec<String>,
 }
 
 impl Mirror {
@@ -53,26 +60,84 @@ impl Mirror {
     /// # Errors
     /// [`Error::Modified`] or [`Error::Diverged`] if it differs from the ledger.
     pub async fn verify(&mut self, ledger: &Ledger) -> Result<Verified, Error> {
+        self.verify_trail(&Source::single(ledger)).await
+    }
+
+    /// Verifies every ledger in the copy, and that it lacks none of those that `source` selects, except at its end.
+    ///
+    /// # Errors
+    /// As [`Mirror::verify`], and [`Error::Incomplete`] or [`Error::Unlinked`].
+    pub async fn verify_trail(&mut self, source: &Source) -> Result<Verified, Error> {
         let database = &mut self.database;
         database.begin_read().await?;
         if !database.has_copy().await? {
             return Err(Error::Settings("the database holds no copy of a ledger".to_owned()));
         }
-        let status = Status::read(database).await?;
-        database.verify_definitions().await?;
-        let log = check_log(database, &status).await?;
-        // Fetched after the snapshot was taken, so it is at least as large as a genuine copy.
-        let checkpoint = ledger.current_checkpoint(ReadOptions::new().linearizable()).await?;
-        status.prove_prefix(ledger, &checkpoint).await?;
-        let operations = check_operations(database, log.transactions).await?;
-        if check_keys(database).await? != log.state_root {
-            return Err(modified("the current values do not lead to the state root"));
+        let mut warnings = database.inspect().await?;
+        let inventory = Inventory::read(database).await?;
+        database.verify_definitions(inventory.format).await?;
+        inventory.verify_summary(database).await?;
+        if inventory.format == Format::SingleLedger {
+            migration::present(database, &inventory).await?;
         }
-        check_documents(database, status.tree.size()).await?;
+        let mut verified = Box::pin(check_ledgers(database, &inventory, source)).await?;
+        database.verify_json().await?;
+        check_documents(database, inventory.size()).await?;
         database.run("ROLLBACK").await?;
-        let (size, log_root) = (status.tree.size(), status.tree.root());
-        Ok(Verified { size, log_root, state_root: log.state_root, operations, checkpoint })
+        verified.warnings.append(&mut warnings);
+        Ok(verified)
     }
+}
+
+/// Everything that this reads from the cluster is read after the snapshot was taken, so it is at least as new as a genuine copy.
+async fn check_ledgers(
+    database: &mut Database,
+    inventory: &Inventory,
+    source: &Source,
+) -> Result<Verified, Error> {
+    let trail = source.enclosing(inventory).await?;
+    let erasures = Erasures::read(&trail).await?;
+    let mut checker = Checker::new(inventory.format, &erasures);
+    let (mut whole, mut newest) = (BTreeSet::new(), None);
+    for member in trail.members() {
+        let Some(status) = inventory.ledgers.get(member.ledger.name()) else { continue };
+        let checked = async {
+            let log = check_log(database, status).await?;
+            let checkpoint = status.prove(&member.ledger).await?;
+            check_operations(database, &status.ledger, log.transactions, &mut checker).await?;
+            if check_keys(database, &status.ledger).await? != log.state_root {
+                return Err(modified("the current values do not lead to the state root"));
+            }
+            Ok((log.state_root, checkpoint))
+        };
+        let (state_root, checkpoint) = Box::pin(checked).await.map_err(|error| match error {
+            Error::Modified(what) if trail.is_rotated() => {
+                modified(format!("in the ledger {}, {what}", status.ledger))
+            }
+            error => error.in_ledger(&status.ledger),
+        })?;
+        whole.extend(status.reaches(checkpoint.as_deref()).then_some(status.ledger.as_str()));
+        newest = Some((status, state_root, checkpoint));
+    }
+    for (table, rows) in [(LOG.name, inventory.size().get()), (OPERATIONS.name, checker.operations)] {
+        if database.count(table).await? != rows {
+            return Err(modified(format!("a row of {table} belongs to no ledger of the copy")));
+        }
+    }
+    let mut warnings = continuity::check(database, inventory, source.split().1, &whole).await?;
+    warnings.extend(checker.warnings());
+    let (status, state_root, checkpoint) = newest.ok_or_else(|| modified("it has no ledger"))?;
+    let mut coverage = source.coverage();
+    coverage.ledgers.retain(|name| inventory.ledgers.contains_key(name));
+    Ok(Verified {
+        size: status.tree.size(),
+        log_root: status.tree.root(),
+        state_root,
+        operations: checker.operations,
+        checkpoint: source.or_system(checkpoint).await?,
+        coverage,
+        warnings,
+    })
 }
 
 fn modified(what: impl Into<String>) -> Error {
@@ -104,7 +169,7 @@ async fn check_log(database: &mut Database, status: &Status) -> Result<Log, Erro
     let mut visit = |row: Row| {
         let index = tree.size().next_index();
         let changed = || modified(format!("a row of log was changed, added or removed at log index {index}"));
-        let [stored_index, .., encoded, meta, salt] = &row[..] else { return Err(changed()) };
+        let [stored_index, .., encoded, meta, salt, _] = &row[..] else { return Err(changed()) };
         let encoded =
             encoded.as_bytes().filter(|_| *stored_index == Cell::index(index)).ok_or_else(changed)?;
         let leaf = Leaf::decode(encoded).map_err(|_| changed())?;
@@ -122,14 +187,17 @@ async fn check_log(database: &mut Database, status: &Status) -> Result<Log, Erro
             Leaf::Opaque(_) => {}
         }
         tree.push(leaf_hash(encoded));
-        compare(&LOG, index, &row, &rows::log(index, &leaf, encoded.to_vec(), meta))
+        compare(&LOG, index, &row, &rows::log(&status.ledger, index, &leaf, encoded.to_vec(), meta))
     };
-    database
-        .for_each(&format!("SELECT {} FROM log ORDER BY log_index", LOG.column_list()), &[], &mut visit)
-        .await?;
+    let query = format!(
+        "SELECT {} FROM log WHERE ledger = '{}' ORDER BY log_index",
+        LOG.column_list(),
+        status.ledger
+    );
+    database.for_each(&query, &[], &mut visit).await?;
     let body = Checkpoint { origin: status.origin.clone(), size: tree.size(), root: tree.root() }.body();
     if tree != status.tree || status.checkpoint.as_ref().is_some_and(|note| !note.starts_with(&body)) {
-        return Err(modified("the table log does not lead to the size and root in copy_status"));
+        return Err(modified("the table log does not lead to the size and root that the copy states"));
     }
     let state_root =
         state_root.ok_or_else(|| modified("the table log does not end with a complete block"))?;
@@ -137,13 +205,13 @@ async fn check_log(database: &mut Database, status: &Status) -> Result<Log, Erro
 }
 
 /// The transaction whose operations are being read.
-struct OpenTransaction {
-    columns: Transaction,
+struct OpenTransaction<'a> {
+    columns: Transaction<'a>,
     leaf: TransactionLeaf,
     operations: Frontier,
 }
 
-impl OpenTransaction {
+impl OpenTransaction<'_> {
     fn close(self) -> Result<(), Error> {
         if self.operations.root() == self.leaf.ops_root {
             return Ok(());
@@ -156,15 +224,19 @@ fn changed_operation(index: LogIndex) -> Error {
     modified(format!("a row of operations was changed, added or removed at log index {index}"))
 }
 
-/// Returns the number of operations.
-async fn check_operations(database: &mut Database, transactions: u64) -> Result<u64, Error> {
+async fn check_operations(
+    database: &mut Database,
+    ledger: &str,
+    transactions: u64,
+    checker: &mut Checker<'_>,
+) -> Result<(), Error> {
     let columns: String = OPERATIONS.columns.iter().map(|(name, _)| format!("o.{name}, ")).collect();
     let query = format!(
-        "SELECT {columns}l.leaf, l.time, l.author FROM operations AS o LEFT JOIN log AS l ON l.log_index = o.log_index \
+        "SELECT {columns}l.leaf, l.time, l.author FROM operations AS o \
+         LEFT JOIN log AS l ON l.ledger = o.ledger AND l.log_index = o.log_index WHERE o.ledger = '{ledger}' \
          ORDER BY o.log_index, o.position"
     );
-    let layout = Layout::new();
-    let (mut open, mut opened, mut operations) = (None::<OpenTransaction>, 0, 0);
+    let (mut open, mut opened) = (None::<OpenTransaction<'_>>, 0);
     let mut visit = |row: Row| {
         let index =
             LogIndex::new(row[0].as_u64().ok_or_else(|| modified("a row of operations has no log index"))?);
@@ -179,31 +251,95 @@ async fn check_operations(database: &mut Database, transactions: u64) -> Result<
                     return Err(changed_operation(index));
                 };
                 opened += 1;
-                let columns = Transaction { index, time: time.clone(), author: author.clone() };
+                let columns = Transaction { ledger, index, time: time.clone(), author: author.clone() };
                 none.insert(OpenTransaction { columns, leaf, operations: Frontier::new() })
             }
         };
-        operations += 1;
-        layout.check(transaction, &row)
+        checker.check(transaction, &row)
     };
     database.for_each(&query, &[], &mut visit).await?;
     open.map(OpenTransaction::close).transpose()?;
     if opened != transactions {
-        let query = "SELECT min(log_index) FROM log AS l WHERE kind = 'transaction' \
-                     AND NOT EXISTS (SELECT 1 FROM operations AS o WHERE o.log_index = l.log_index)";
-        let index = database.rows(query, &[]).await?.iter().flatten().find_map(Cell::as_u64);
+        let query = format!(
+            "SELECT min(log_index) FROM log AS l WHERE ledger = '{ledger}' AND kind = 'transaction' \
+             AND NOT EXISTS (SELECT 1 FROM operations AS o WHERE o.ledger = l.ledger AND o.log_index = l.log_index)"
+        );
+        let index = database.rows(&query, &[]).await?.iter().flatten().find_map(Cell::as_u64);
         return Err(changed_operation(LogIndex::new(index.unwrap_or_default())));
     }
-    Ok(operations)
+    Ok(())
 }
 
-/// The positions of the columns of `operations` that are inputs of the derivation, or not its output.
+/// Derives the rows of `operations` again, and counts them.
+struct Checker<'a> {
+    format: Format,
+    erasures: &'a Erasures,
+    at: Layout,
+    operations: u64,
+    /// The values that the trail has erased since the last update.
+    pending_erasures: u64,
+    /// The values that are JSON, but that format 1 holds as plain text.
+    unqueryable: u64,
+}
+
+impl<'a> Checker<'a> {
+    fn new(format: Format, erasures: &'a Erasures) -> Self {
+        Self { format, erasures, at: Layout::new(), operations: 0, pending_erasures: 0, unqueryable: 0 }
+    }
+
+    fn check(&mut self, transaction: &mut OpenTransaction<'_>, row: &[Cell]) -> Result<(), Error> {
+        let Transaction { ledger, index, .. } = transaction.columns;
+        let encoded = row[self.at.encoded].as_bytes().unwrap_or_default();
+        let operation = Operation::decode(encoded).map_err(|_| changed_operation(index))?;
+        let contents = self.at.contents(row);
+        if contents.as_ref().is_some_and(|contents| !contents.opens(&operation)) {
+            return Err(modified(format!("a value was changed at log index {index}")));
+        }
+        let position =
+            u32::try_from(transaction.operations.push(leaf_hash(encoded)).get()).unwrap_or(u32::MAX);
+        let stand_in = stand_ins::find(self.erasures, ledger, (index, position), &operation);
+        self.operations += 1;
+        self.pending_erasures += u64::from(stand_in.is_some() && contents.is_some());
+        let stand_in = stand_in.filter(|_| row[self.at.erased_in] != Cell::Null);
+        let mut derived = rows::operation(&transaction.columns, position, &operation, contents, stand_in);
+        // `check_keys` verifies these.
+        derived[self.at.superseded_at] = row[self.at.superseded_at].clone();
+        if stand_in.is_none() {
+            derived[self.at.erased_at] = row[self.at.erased_at].clone();
+        }
+        if self.format == Format::SingleLedger
+            && std::mem::take(&mut derived[self.at.normalised]) != Cell::Null
+        {
+            derived[self.at.is_json] = Cell::Integer(0);
+            self.unqueryable += 1;
+        }
+        compare(&OPERATIONS, index, row, &derived)
+    }
+
+    fn warnings(&self) -> impl Iterator<Item = String> {
+        let counts = [
+            (self.pending_erasures, "values that the trail has erased remain in the copy"),
+            (
+                self.unqueryable,
+                "values that are valid JSON have no `json` in this copy of an earlier release",
+            ),
+        ];
+        let found = counts.into_iter().filter(|(count, _)| *count > 0);
+        found.map(|(count, what)| format!("until the next update, {what} ({count})"))
+    }
+}
+
+/// The positions of the columns of `operations` that are inputs of the derivation, or not always its output.
 struct Layout {
     encoded: usize,
     salt: usize,
     attributes: usize,
     value: [usize; 2],
-    later: [usize; 2],
+    superseded_at: usize,
+    erased_at: usize,
+    erased_in: usize,
+    is_json: usize,
+    normalised: usize,
 }
 
 impl Layout {
@@ -214,30 +350,12 @@ impl Layout {
             salt: at("salt"),
             attributes: at("encoded_attributes"),
             value: ["value", "value_bytes"].map(at),
-            later: ["superseded_at", "erased_at"].map(at),
+            superseded_at: at("superseded_at"),
+            erased_at: at("erased_at"),
+            erased_in: at("erased_in"),
+            is_json: at("is_json"),
+            normalised: at("normalised_json"),
         }
-    }
-
-    fn check(&self, transaction: &mut OpenTransaction, row: &[Cell]) -> Result<(), Error> {
-        let index = transaction.columns.index;
-        let encoded = row[self.encoded].as_bytes().unwrap_or_default();
-        let operation = Operation::decode(encoded).map_err(|_| changed_operation(index))?;
-        let contents = self.contents(row);
-        if contents.as_ref().is_some_and(|contents| !contents.opens(&operation)) {
-            return Err(modified(format!("a value was changed at log index {index}")));
-        }
-        let position = transaction.operations.push(leaf_hash(encoded)).get();
-        let mut derived = rows::operation(
-            &transaction.columns,
-            usize::try_from(position).unwrap_or(usize::MAX),
-            &operation,
-            contents,
-        );
-        // `check_keys` verifies these.
-        for column in self.later {
-            derived[column] = row[column].clone();
-        }
-        compare(&OPERATIONS, index, row, &derived)
     }
 
     fn contents(&self, row: &[Cell]) -> Option<Contents> {
@@ -256,7 +374,7 @@ struct Write {
     superseded_at: Cell,
     erased_at: Cell,
     has_value: bool,
-    /// The first operation that erases it.
+    /// Its erasure in the control ledger, which the [`Checker`] has verified, or else the first operation that erases it.
     erasure: Option<LogIndex>,
 }
 
@@ -280,10 +398,10 @@ impl Write {
 }
 
 /// Follows the operations on each key, and returns the state root.
-async fn check_keys(database: &mut Database) -> Result<Hash, Error> {
+async fn check_keys(database: &mut Database, ledger: &str) -> Result<Hash, Error> {
     // An erasure has the revision of the write that it erases, so it follows that write directly.
     let query = format!(
-        "SELECT log_index, encoded, superseded_at, erased_at, salt FROM operations \
+        "SELECT log_index, encoded, superseded_at, erased_at, salt, erased_in FROM operations WHERE ledger = '{ledger}' \
          ORDER BY substr(encoded, {}), revision, log_index",
         Operation::FIXED_LEN + 1
     );
@@ -298,7 +416,8 @@ async fn check_keys(database: &mut Database) -> Result<Hash, Error> {
     };
     let mut last = None::<Write>;
     let mut visit = |row: Row| {
-        let Ok([index, encoded, superseded_at, erased_at, salt]) = <[Cell; 5]>::try_from(row) else {
+        let Ok([index, encoded, superseded_at, erased_at, salt, erased_in]) = <[Cell; 6]>::try_from(row)
+        else {
             return Err(modified("the columns of operations were changed"));
         };
         let index = LogIndex::new(index.as_u64().unwrap_or_default());
@@ -315,13 +434,14 @@ async fn check_keys(database: &mut Database) -> Result<Hash, Error> {
             let successor = (previous.operation.key == operation.key).then_some(index);
             finish(previous, successor)?;
         }
+        let erasure = erased_at.as_u64().filter(|_| erased_in != Cell::Null).map(LogIndex::new);
         last = Some(Write {
             index,
             operation,
             superseded_at,
             erased_at,
             has_value: salt != Cell::Null,
-            erasure: None,
+            erasure,
         });
         Ok(())
     };
@@ -359,7 +479,7 @@ async fn check_documents(database: &mut Database, size: TreeSize) -> Result<(), 
         }
     }
     for (table, count) in [(DOCUMENTS.name, names.len()), (SBOM_COMPONENTS.name, components)] {
-        if database.rows(&format!("SELECT count(*) FROM {table}"), &[]).await? != [[Cell::number(count)]] {
+        if database.count(table).await? != count as u64 {
             return Err(modified(format!("a row was added to {table}")));
         }
     }

@@ -1,22 +1,22 @@
-//! `quorate mirror`: keeps a verified copy of a ledger in PostgreSQL or SQLite.
+//! `quorate mirror`: keeps a verified copy of a ledger or a trail in PostgreSQL or SQLite.
 
 use std::time::Duration;
 
 use quorate_context::parse_nonzero_duration;
-use quorate_mirror::{Error, Mirror, Target, Updated};
+use quorate_mirror::{Error, Mirror, Source, Target, Updated};
 use serde::Serialize;
 
-use crate::args::Global;
-use crate::copy;
+use crate::args::{ArchiveArgs, Global};
+use crate::copy::{self, Covered, SourceArgs};
 use crate::error::{CliError, Exit};
 use crate::output::{json, text};
 use crate::process::StopSignal;
-use crate::session::{Session, online};
+use crate::session::{Session, reading};
 
 const DEFAULT_SCHEMA: &str = "quorate";
 const RECONNECT_PAUSE: Duration = Duration::from_secs(1);
 
-/// Keep a verified copy of a ledger in PostgreSQL
+/// Keep a verified copy of a ledger or a trail in PostgreSQL
 #[derive(clap::Args)]
 #[command(after_help = "\
 The copy has the tables that `quorate sql --help` lists. Every row is verified as it arrives, and
@@ -31,7 +31,7 @@ pub(crate) struct Args {
     /// A postgresql:// URL, or sqlite:FILE
     database: String,
 
-    /// PostgreSQL schema that holds the tables; each ledger needs its own [default: quorate]
+    /// PostgreSQL schema that holds the tables; each ledger or trail needs its own [default: quorate]
     #[arg(long, value_name = "NAME")]
     schema: Option<String>,
 
@@ -46,6 +46,12 @@ pub(crate) struct Args {
     /// Do not update; recompute the whole copy, to show that no row was changed, added or removed
     #[arg(long, conflicts_with = "once")]
     verify: bool,
+
+    #[command(flatten)]
+    source: SourceArgs,
+
+    #[command(flatten)]
+    archives: ArchiveArgs,
 }
 
 impl std::fmt::Debug for Args {
@@ -61,12 +67,14 @@ struct Document {
     ledger: String,
     operations: String,
     checkpoint: json::Checkpoint,
+    #[serde(flatten)]
+    covered: Covered,
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let target = args.target()?;
-    online(global, async |session| {
-        copy::require_proofs(session)?;
+    copy::require_cluster(&args.archives)?;
+    reading(global, &args.archives, async |session| {
         let mut stop = StopSignal::listen()?;
         tokio::select! {
             ended = work(session, args, &target) => ended,
@@ -99,18 +107,20 @@ impl Args {
 }
 
 async fn work(session: &Session, args: &Args, target: &Target) -> Result<Exit, CliError> {
+    let mut source = args.source.open(session).await?;
     let mut mirror = Mirror::open(target).await?;
     if args.verify {
         mirror.check_for_loss(&session.client, &session.ledger_name).await?;
-        return copy::show_verified(session, &mirror.verify(&session.ledger).await?);
+        return copy::show_verified(session, &copy::verify(session, &mut mirror, &source).await?);
     }
-    let updated = copy::update(session, &mut mirror).await?;
+    let updated = copy::update(session, &mut mirror, &mut source).await?;
+    copy::warn_of_late_start(session, &updated.coverage);
     show(session, &updated)?;
     if args.once {
         return Ok(Exit::Done);
     }
     session.output.hint("following the ledger; Ctrl-C stops");
-    follow(session, target, mirror, args.interval).await
+    follow(session, target, mirror, source, args.interval).await
 }
 
 fn show(session: &Session, updated: &Updated) -> Result<(), CliError> {
@@ -119,10 +129,21 @@ fn show(session: &Session, updated: &Updated) -> Result<(), CliError> {
         ledger: session.ledger_name.clone(),
         operations: updated.operations.to_string(),
         checkpoint: json::Checkpoint::of(&updated.checkpoint),
+        covered: Covered::of(&updated.coverage),
     };
     session.output.event("mirror", &document, |_| {
         let added = text::count(usize::try_from(updated.operations).unwrap_or(usize::MAX), "operation");
-        format!("copied {added}; the copy is {}\n", text::certified_by(&updated.checkpoint))
+        let (origin, certified) =
+            (&updated.checkpoint.checkpoint().origin, text::certified_by(&updated.checkpoint));
+        match &updated.coverage.ledgers[..] {
+            [only] if origin.ends_with(&format!("/{only}")) => {
+                format!("copied {added}; the copy is {certified}\n")
+            }
+            _ => format!(
+                "copied {added}; the copy is complete{} as of {origin}, {certified}\n",
+                copy::in_ledgers(&updated.coverage)
+            ),
+        }
     })
 }
 
@@ -130,24 +151,27 @@ async fn follow(
     session: &Session,
     target: &Target,
     mirror: Mirror,
+    mut source: Source,
     interval: Duration,
 ) -> Result<Exit, CliError> {
     let (mut open, mut held_erased) = (Some(mirror), false);
     let mut last_failure = String::new();
     loop {
         let was_connected = open.is_some();
+        let ledgers = source.trail.members().len();
         tokio::time::sleep(if was_connected { interval } else { RECONNECT_PAUSE }).await;
         let attempt = async {
             let mut mirror = match open.take() {
                 Some(mirror) => mirror,
                 None => Mirror::open(target).await?,
             };
-            let updated = mirror.update(&session.ledger, &|_, _| {}).await?;
+            let updated = mirror.update_trail(&mut source, &|_, _| {}).await?;
             Ok::<_, Error>((mirror, updated))
         };
         match attempt.await {
             Ok((mirror, updated)) => {
-                if !was_connected || updated.holds_erased != held_erased {
+                let was_rotated = source.trail.members().len() > ledgers;
+                if !was_connected || was_rotated || updated.holds_erased != held_erased {
                     show(session, &updated)?;
                 }
                 (open, held_erased) = (Some(mirror), updated.holds_erased);

@@ -1,25 +1,26 @@
-//! `quorate sql`: queries a verified local copy of a ledger.
+//! `quorate sql`: queries a verified local copy of a ledger or a trail.
 
 mod results;
 
 use std::io::Read as _;
 
-use quorate_mirror::{Error, Mirror, Target, Verified};
+use quorate_mirror::{Error, Mirror, Source, Target, Verified};
 
 use self::results::RowFormat;
 pub(super) use self::results::csv_line;
-use crate::args::Global;
-use crate::copy::{self, LocalCopy};
+use crate::args::{ArchiveArgs, Global};
+use crate::copy::{self, LocalCopy, SourceArgs};
 use crate::error::{CliError, Exit};
 use crate::output::text;
-use crate::session::{Session, online};
+use crate::session::{Session, reading};
 
-/// Query a ledger with SQL, through a verified local copy
+/// Query a ledger or a trail with SQL, through a verified local copy
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 The command brings a local SQLite copy of the ledger up to date, runs the query, and names the
 certified checkpoint as of which the result holds. Every row is verified as it arrives. The first
-run copies the whole ledger. The main tables (docs/sql.md lists all of them):
+run copies the whole ledger, or every ledger of a trail. The main tables, each of which also has
+the column ledger (docs/sql.md lists all of them):
 
   events          stream, key, log_index, position, time, author, value, json, erased_at
   current_values  key, revision, log_index, time, author, value, json, expires_at
@@ -28,8 +29,8 @@ run copies the whole ledger. The main tables (docs/sql.md lists all of them):
   components      artifact, artifact_name, artifact_status, name, version, purl, sha256
   attestations    subject, predicate_type, format, document, log_index, time, author
 
-  quorate sql \"SELECT time, value FROM events WHERE json ->> 'user' = ?\" --param alice
-  quorate sql \"CREATE INDEX by_user ON operations (json ->> 'user', time)\"
+  quorate sql \"SELECT time, value FROM events WHERE CAST(json ->> 'user' AS TEXT) = ?\" --param alice
+  quorate sql \"CREATE INDEX by_user ON operations (CAST(json ->> 'user' AS TEXT), time)\"
   quorate sql --format csv 'SELECT * FROM current_values' > values.csv
   quorate sql --verify")]
 pub(crate) struct Args {
@@ -51,37 +52,67 @@ pub(crate) struct Args {
 
     #[command(flatten)]
     copy: LocalCopy,
+
+    #[command(flatten)]
+    source: SourceArgs,
+
+    #[command(flatten)]
+    archives: ArchiveArgs,
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let statement = args.statement.as_deref().map(read_statement).transpose()?;
-    online(global, async |session| {
+    copy::require_cluster(&args.archives)?;
+    reading(global, &args.archives, async |session| {
+        let mut source = args.source.open(session).await?;
         let target = args.copy.target(session).await?;
         let Some(statement) = &statement else {
-            return copy::show_verified(session, &update_and_verify(session, &target).await?);
+            return copy::show_verified(session, &update_and_verify(session, &target, &mut source).await?);
         };
         let mut mirror = Mirror::open(&target).await?;
         let is_query = mirror.prepare(statement).await?;
         if args.verify {
-            session.output.hint(&copy::describe(&update_and_verify(session, &target).await?));
+            session.output.hint(&copy::describe(&update_and_verify(session, &target, &mut source).await?));
         }
         if !is_query {
             session.output.hint("the copy's indexes were changed");
             return Ok(Exit::Done);
         }
-        let snapshot = copy::snapshot(session, mirror).await?;
-        let checkpoint = &snapshot.updated.checkpoint;
+        let mut snapshot = copy::snapshot_of(session, mirror, Some(&mut source)).await?;
+        let not_json = snapshot.events_not_json().await?;
+        let updated = &snapshot.updated;
         let count = snapshot.query(statement, &args.parameters, |columns, rows| {
-            results::print(session, args.format, checkpoint, &columns, rows)
+            results::print(session, args.format, updated, not_json, &columns, rows)
         })??;
-        let origin = &checkpoint.checkpoint().origin;
+        if !args.verify {
+            copy::warn_of_late_start(session, &updated.coverage);
+        }
+        report_not_json(session, statement, not_json);
         session.output.hint(&format!(
-            "{} as of {origin}, {}",
+            "{}{} as of {}, {}",
             text::count(count, "row"),
-            text::certified_by(checkpoint)
+            copy::in_ledgers(&updated.coverage),
+            updated.checkpoint.checkpoint().origin,
+            text::certified_by(&updated.checkpoint)
         ));
         Ok(Exit::Done)
     })
+}
+
+fn report_not_json(session: &Session, statement: &str, count: u64) {
+    if count == 0 {
+        return;
+    }
+    let message = format!(
+        "{} could not be parsed as JSON, and no condition on a JSON field matches such an event; to list them, select from events \
+         WHERE json IS NULL AND erased_at IS NULL",
+        text::count(usize::try_from(count).unwrap_or(usize::MAX), "event")
+    );
+    // Plain text is normal in a log, and a query that reads no JSON misses nothing.
+    match statement.to_ascii_lowercase().contains("json") {
+        true => session.output.warn(&message),
+        false => session.output.hint(&message),
+    }
 }
 
 fn read_statement(argument: &str) -> Result<String, CliError> {
@@ -100,14 +131,20 @@ fn read_statement(argument: &str) -> Result<String, CliError> {
     quorate_core::text::read(&bytes).map_err(|error| CliError::usage(error, "save the statement as UTF-8"))
 }
 
-async fn update_and_verify(session: &Session, target: &Target) -> Result<Verified, CliError> {
-    let updated = copy::update(session, &mut Mirror::open(target).await?).await;
+async fn update_and_verify(
+    session: &Session,
+    target: &Target,
+    source: &mut Source,
+) -> Result<Verified, CliError> {
+    let updated = copy::update(session, &mut Mirror::open(target).await?, source).await;
     // A modified copy can make the update fail, and then verification has the better explanation.
     let updated = match updated {
-        Err(error @ (Error::Client(_) | Error::Lost { .. })) => return Err(error.into()),
+        Err(error @ (Error::Client(_) | Error::Lost { .. } | Error::Archive { .. })) => {
+            return Err(error.into());
+        }
         updated => updated,
     };
-    let verified = Mirror::open(target).await?.verify(&session.ledger).await?;
+    let verified = copy::verify(session, &mut Mirror::open(target).await?, source).await?;
     copy::warn_of_erased(session, &updated?);
     Ok(verified)
 }

@@ -21,9 +21,24 @@ impl From<Error> for CliError {
             Error::Modified(_) => {
                 Self::unverified(error, format!("keep a duplicate for the investigation; then {REBUILD}"))
             }
+            Error::Archive { ledger, source } => CliError::Partly {
+                source: Box::new((*source).into()),
+                done: format!("the copy lacks entries of the dropped ledger {ledger}"),
+                next: "if the archive has moved, give --archive LOCATION; if it is encrypted, --identity FILE; to start a trail at a \
+                       later ledger, --since TIME"
+                    .to_owned(),
+            },
+            Error::Incomplete(_) => Self::unverified(
+                error,
+                "if the copy was made with --since, give that option here too. Otherwise an update was interrupted or rows were \
+                 removed: keep a duplicate for the investigation, and the next update copies what is missing",
+            ),
+            Error::Unlinked { .. } => {
+                Self::unverified(error, "the trail itself is at fault, not the copy; `quorate trail verify NAME` examines it")
+            }
             Error::Diverged { .. } => Self::unverified(
                 error,
-                "each ledger needs its own file or schema. If this is the right one, either the copy was modified or the cluster \
+                "each ledger or trail needs its own file or schema. If this is the right one, either the copy was modified or the cluster \
                  has lost entries: keep the copy, and use a new one",
             ),
             Error::Lost { .. } => Self::unverified(

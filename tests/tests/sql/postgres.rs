@@ -13,6 +13,7 @@ use quorate_tests::{
 };
 
 use super::sample;
+use crate::artifacts::run;
 
 struct Running(Child);
 
@@ -78,16 +79,15 @@ async fn a_mirror_survives_kills_and_every_modification_is_found() {
     assert_eq!(process::signal(&mut mirror.0, "TERM", Duration::from_secs(20)).code(), Some(0));
 
     finds_modifications(&shell, &postgres);
+    reports_what_hides_rows(&shell, &postgres);
     authenticates_the_server(&shell, &postgres, &cluster);
+    converts_format_1_and_follows_a_trail(&shell, &postgres);
 }
 
 fn finds_modifications(shell: &Shell, postgres: &Postgres) {
     let mirror = |option: &str| shell.run(["mirror", &postgres.url(), option]);
     assert_eq!(mirror("--verify").code, 0);
-    let json = (
-        "ALTER TABLE operations ALTER json DROP EXPRESSION; UPDATE operations SET json = '1' WHERE log_index = 1",
-        "operations.json",
-    );
+    let json = ("UPDATE operations SET json = '1' WHERE log_index = 1", "operations.json");
     let all = sample::cases("modifications.txt");
     // The SQLite test runs all of them. These cover each table and each step of the verification.
     let chosen = [0, 3, 6, 9, 11, 14, 16, 18].map(|number| (&*all[number].0, &*all[number].1));
@@ -98,6 +98,103 @@ fn finds_modifications(shell: &Shell, postgres: &Postgres) {
         postgres.try_query("DROP SCHEMA quorate CASCADE").unwrap();
         assert_eq!(mirror("--once").code, 0);
     }
+}
+
+fn reports_what_hides_rows(shell: &Shell, postgres: &Postgres) {
+    let function = "(jsonb, varchar) RETURNS text LANGUAGE sql AS 'SELECT NULL'";
+    for (change, undo, code, finding) in [
+        (
+            "ALTER TABLE operations ENABLE ROW LEVEL SECURITY",
+            "ALTER TABLE operations DISABLE ROW LEVEL SECURITY",
+            10,
+            "row security",
+        ),
+        (
+            "CREATE RULE r AS ON UPDATE TO operations DO INSTEAD NOTHING",
+            "DROP RULE r ON operations",
+            10,
+            "the rule r",
+        ),
+        ("CREATE TABLE child () INHERITS (operations)", "DROP TABLE child", 10, "inherits from"),
+        (
+            "ALTER TABLE log RENAME TO kept; CREATE VIEW log AS TABLE kept",
+            "DROP VIEW log; ALTER TABLE kept RENAME TO log",
+            10,
+            "log is no longer an ordinary table",
+        ),
+        (
+            r#"ALTER TABLE log ALTER author TYPE text COLLATE "POSIX""#,
+            r#"ALTER TABLE log ALTER author TYPE text COLLATE "C""#,
+            10,
+            "definition of log",
+        ),
+        (
+            &format!(
+                "CREATE FUNCTION f{function}; CREATE OPERATOR ->> (LEFTARG = jsonb, RIGHTARG = varchar, FUNCTION = f)"
+            ),
+            "DROP FUNCTION f CASCADE",
+            10,
+            "operator quorate.->>",
+        ),
+        (
+            &format!("CREATE FUNCTION public.lower{function}"),
+            "DROP FUNCTION public.lower",
+            0,
+            "function public.lower",
+        ),
+        (
+            "CREATE SCHEMA mirror CREATE VIEW events AS SELECT 1",
+            "DROP SCHEMA mirror CASCADE",
+            0,
+            "mirror.events is on a search path",
+        ),
+    ] {
+        postgres.try_query(change).unwrap();
+        let ran = shell.run(["mirror", &postgres.url(), "--verify"]);
+        assert!(ran.code == code && ran.stderr.contains(finding), "{change}: {} {}", ran.code, ran.stderr);
+        postgres.try_query(undo).unwrap();
+    }
+}
+
+fn converts_format_1_and_follows_a_trail(shell: &Shell, postgres: &Postgres) {
+    let (tables, rows) = (sample::read("format-1-postgres.sql"), sample::read("format-1-rows.sql"));
+    let old = format!(
+        "ALTER SCHEMA quorate RENAME TO current_format; CREATE SCHEMA quorate; {tables} {rows} \
+         CREATE INDEX by_user ON operations USING hash ((json ->> 'user')); CREATE VIEW mine AS SELECT * FROM events; \
+         CREATE ROLE analyst; GRANT USAGE ON SCHEMA quorate TO analyst; GRANT SELECT ON ALL TABLES IN SCHEMA quorate TO analyst"
+    );
+    postgres.try_query(&old).unwrap();
+    let warnings = || {
+        let ran = shell.run(["mirror", &postgres.url(), "--verify", "-o", "json"]);
+        assert_eq!(ran.code, 0, "{}", ran.stderr);
+        ran.document()["warnings"].to_string()
+    };
+    assert!(warnings().contains("valid JSON"));
+
+    let _mirror = Running::start(shell, postgres);
+    let operator = shell.clone().operator();
+    run(
+        &operator,
+        0,
+        r#"quorate trail create default && quorate trail rotate default && quorate append '{"user": "later"}'"#,
+    );
+    wait_for(postgres, "SELECT ledger FROM events WHERE json ->> 'user' = 'later'", "default.trail.000002");
+    for (query, expected) in sample::cases("queries.txt") {
+        assert_eq!(
+            postgres.try_query(&format!("SET ROLE analyst; {query}")).as_deref(),
+            Ok(&*expected),
+            "{query}"
+        );
+    }
+    let kept = "SET ROLE analyst; SELECT count(*), 'by_user'::regclass FROM mine, copy_ledgers WHERE json ->> 'user' = 'later'";
+    assert_eq!(postgres.try_query(kept).as_deref(), Ok("2|by_user"));
+
+    let select = "SELECT ledger, key, revision FROM events WHERE CAST(json ->> 'user' AS TEXT) = ?";
+    let erase = "quorate erase --from - --i-understand default --max 6";
+    run(&operator, 0, &format!(r#"quorate sql "{select}" --param 4711 -o json | {erase}"#));
+    let erased = "SELECT count(*) FROM operations WHERE erased_in IS NOT NULL AND num_nonnulls(value, json, normalised_json) = 0";
+    wait_for(postgres, erased, "6");
+    assert_eq!(warnings(), "[]");
 }
 
 fn authenticates_the_server(shell: &Shell, postgres: &Postgres, cluster: &Cluster) {

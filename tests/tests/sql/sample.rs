@@ -34,6 +34,8 @@ pub(super) async fn write(shell: &Shell, ledger: &Ledger, mut copy: impl FnMut()
         .put_with("described", "'); DROP TABLE log; --", described)
         .put_with("expired", "x", PutOptions::new().expires_at(soon));
     commit(first).await;
+    let events = read("events.txt").replace("DEEP", &("[".repeat(2_000) + &"]".repeat(2_000)));
+    ledger.append("odd", events.lines().map(str::to_owned)).await.unwrap();
     // In descending order and over many pages, so that SQLite moves rows between pages.
     let people = || (0..300).rev().map(|number| format!("events/people/{number:03}"));
     let secret = format!(r#"{{"user": "{SECRET}", "padding": "{}"}}"#, "x".repeat(200));
@@ -50,9 +52,13 @@ pub(super) async fn write(shell: &Shell, ledger: &Ledger, mut copy: impl FnMut()
     });
 }
 
+pub(super) fn read(file: &str) -> String {
+    std::fs::read_to_string(house::root().join("apps/mirror/tests/sample").join(file)).unwrap()
+}
+
 /// The statements in a file of `apps/mirror/tests/sample`, each with its result or with words of the expected finding.
 pub(super) fn cases(file: &str) -> Vec<(String, String)> {
-    let text = std::fs::read_to_string(house::root().join("apps/mirror/tests/sample").join(file)).unwrap();
+    let text = read(file);
     let cases = text.lines().map(|line| line.split_once(" => ").unwrap());
     cases.map(|(statement, expected)| (statement.to_owned(), expected.to_owned())).collect()
 }

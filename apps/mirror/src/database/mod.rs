@@ -1,6 +1,7 @@
 //! The few operations that a copy needs of its database. Statements name their parameters `$1`, `$2` and so on.
 
 mod postgres;
+mod postgres_catalog;
 mod postgres_url;
 mod sqlite;
 
@@ -10,7 +11,7 @@ pub(crate) use sqlite::Sqlite;
 use crate::cell::Cell;
 use crate::error::Error;
 use crate::rows::Row;
-use crate::schema::{Dialect, Table};
+use crate::schema::{Dialect, Format, Table};
 
 pub(crate) enum Database {
     Sqlite(Sqlite),
@@ -58,7 +59,37 @@ impl Database {
         if let Self::Postgres(database) = self {
             database.create_schema().await?;
         }
-        self.run(&self.dialect().create()).await
+        self.run(&self.dialect().create(Format::CURRENT)).await?;
+        match self {
+            Self::Sqlite(database) => database.set_statistics(),
+            Self::Postgres(_) => Ok(()),
+        }
+    }
+
+    /// Converts the tables and views of format 1, whose rows belong to `ledger`. Must be called in a transaction.
+    pub(crate) async fn convert_tables(&mut self, ledger: &str) -> Result<(), Error> {
+        match self {
+            Self::Sqlite(database) => database.convert_tables(ledger),
+            Self::Postgres(database) => database.convert_tables(ledger).await,
+        }
+    }
+
+    /// Replaces a table or view with a selection from it, for the later statements of this connection only.
+    pub(crate) async fn shadow(&mut self, name: &str, columns: &str, condition: &str) -> Result<(), Error> {
+        let schema = match self {
+            Self::Sqlite(_) => "main",
+            Self::Postgres(database) => &database.schema,
+        };
+        let statement = format!(
+            "CREATE TEMPORARY VIEW {name} AS SELECT {columns} FROM {schema}.{name} WHERE {condition}"
+        );
+        self.run(&statement).await
+    }
+
+    /// Counts the rows of a table, which may be followed by a `WHERE` clause.
+    pub(crate) async fn count(&mut self, from: &str) -> Result<u64, Error> {
+        let rows = self.rows(&format!("SELECT count(*) FROM {from}"), &[]).await?;
+        Ok(rows.iter().flatten().find_map(Cell::as_u64).unwrap_or_default())
     }
 
     pub(crate) async fn begin_write(&mut self) -> Result<(), Error> {
@@ -138,11 +169,28 @@ impl Database {
         }
     }
 
-    /// Checks what lies between the stored rows and the result of a query: the views, generated columns and indexes.
-    pub(crate) async fn verify_definitions(&mut self) -> Result<(), Error> {
+    /// Looks for added objects that can change what readers see. Returns warnings about those that may be harmless.
+    pub(crate) async fn inspect(&mut self) -> Result<Vec<String>, Error> {
         match self {
-            Self::Sqlite(database) => database.verify_definitions(),
-            Self::Postgres(database) => database.verify_definitions().await,
+            Self::Sqlite(database) => database.inspect(),
+            Self::Postgres(database) => database.inspect().await,
+        }
+    }
+
+    /// Checks what lies between the stored rows and the result of a query: the views, columns and indexes. Must be called in a
+    /// transaction that is rolled back.
+    pub(crate) async fn verify_definitions(&mut self, format: Format) -> Result<(), Error> {
+        match self {
+            Self::Sqlite(database) => database.verify_definitions(format),
+            Self::Postgres(database) => postgres_catalog::verify_definitions(&database.client, format).await,
+        }
+    }
+
+    /// Checks the column `json` against the columns that it is derived from, which must have been verified.
+    pub(crate) async fn verify_json(&mut self) -> Result<(), Error> {
+        match self {
+            Self::Sqlite(_) => Ok(()),
+            Self::Postgres(database) => database.verify_json().await,
         }
     }
 }

@@ -10,11 +10,11 @@ use tokio_postgres::Client;
 use tokio_postgres::binary_copy::BinaryCopyInWriter;
 use tokio_postgres::types::{FromSql, IsNull, ToSql, Type, to_sql_checked};
 
-use super::postgres_url;
+use super::{postgres_catalog, postgres_url};
 use crate::cell::Cell;
 use crate::error::Error;
 use crate::rows::Row;
-use crate::schema::{self, Dialect, Table};
+use crate::schema::{self, Dialect, Format, OPERATIONS, Table};
 
 /// PostgreSQL counts time from the year 2000. This is that instant, in microseconds since the Unix epoch.
 const EPOCH: i64 = 946_684_800_000_000;
@@ -22,13 +22,16 @@ const EPOCH: i64 = 946_684_800_000_000;
 const MAX_NAME_LENGTH: usize = 63;
 /// The number of statements that are sent before their results are awaited.
 const PIPELINE: usize = 1_000;
+/// The first byte of the binary form of `jsonb`, which continues with the text.
+const JSONB_VERSION: u8 = 1;
 
 type ConversionError = Box<dyn std::error::Error + Sync + Send>;
 
 pub(crate) struct Postgres {
     pub(super) client: Client,
     /// The name of the schema, quoted as an identifier.
-    schema: String,
+    pub(super) schema: String,
+    schema_name: String,
 }
 
 impl Postgres {
@@ -48,9 +51,10 @@ impl Postgres {
                 "the database has the encoding {encoding}, but a copy needs UTF8"
             )));
         }
+        let schema_name = schema.to_owned();
         let schema = format!("\"{}\"", schema.replace('"', "\"\""));
         client.batch_execute(&format!("SET search_path = {schema}")).await?;
-        Ok(Self { client, schema })
+        Ok(Self { client, schema, schema_name })
     }
 
     pub(super) async fn lock(&self) -> Result<(), Error> {
@@ -85,11 +89,20 @@ impl Postgres {
             schema::Type::Blob => Type::BYTEA,
             schema::Type::Time => Type::TIMESTAMPTZ,
         };
-        let types: Vec<_> = table.columns.iter().map(wire_type).collect();
-        let statement = format!("COPY {} ({}) FROM STDIN BINARY", table.name, table.column_list());
+        let has_json = table.name == OPERATIONS.name;
+        let types: Vec<_> =
+            table.columns.iter().map(wire_type).chain(has_json.then_some(Type::JSONB)).collect();
+        let columns = table.column_list() + if has_json { ", json" } else { "" };
+        let statement = format!("COPY {} ({columns}) FROM STDIN BINARY", table.name);
         let mut writer = pin!(BinaryCopyInWriter::new(self.client.copy_in(&statement).await?, &types));
+        let [is_json, normalised, value] =
+            ["is_json", "normalised_json", "value"].map(|it| OPERATIONS.position(it));
         for row in rows {
-            writer.as_mut().write_raw(row).await?;
+            let json = has_json.then(|| match (&row[is_json], &row[normalised]) {
+                (Cell::Integer(1), Cell::Null) => &row[value],
+                (_, normalised) => normalised,
+            });
+            writer.as_mut().write_raw(row.iter().chain(json).collect::<Vec<_>>()).await?;
         }
         Ok(writer.finish().await.map(drop)?)
     }
@@ -107,29 +120,55 @@ impl Postgres {
         Ok(())
     }
 
-    /// Must be called in a transaction that is rolled back.
-    pub(super) async fn verify_definitions(&self) -> Result<(), Error> {
-        for (name, query) in Dialect::Postgres.views() {
-            // PostgreSQL rewrites a definition, so the expected one must pass through it too.
-            self.client.batch_execute(&format!("CREATE TEMPORARY VIEW expected_{name} AS {query}")).await?;
-            let compare = format!(
-                "SELECT 1 FROM pg_class WHERE oid = to_regclass('{name}') AND relkind = 'v' \
-                 AND pg_get_viewdef(oid) = pg_get_viewdef(to_regclass('expected_{name}'))"
+    /// Alters the tables and views in place, which keeps everything that depends on them.
+    pub(super) async fn convert_tables(&self, ledger: &str) -> Result<(), Error> {
+        let is_too_old = "SELECT 1 WHERE current_setting('server_version_num')::int < 130000";
+        if self.client.query_opt(is_too_old, &[]).await?.is_some() {
+            return Err(Error::Settings(
+                "converting a copy of an earlier release needs PostgreSQL 13; upgrade the server, or use a new --schema"
+                    .to_owned(),
+            ));
+        }
+        let text = r#"text COLLATE "C""#;
+        let mut statements = format!(
+            "ALTER TABLE operations ALTER json DROP EXPRESSION IF EXISTS, ADD normalised_json {text}, ADD erased_in {text};"
+        );
+        for (table, key) in [("log", "log_index"), ("operations", "log_index, position")] {
+            statements += &format!(
+                "ALTER TABLE {table} ADD ledger {text} DEFAULT '{ledger}', DROP CONSTRAINT {table}_pkey, \
+                 ADD PRIMARY KEY (ledger, {key}); ALTER TABLE {table} ALTER ledger DROP DEFAULT;"
             );
-            if self.client.query_opt(&compare, &[]).await?.is_none() {
-                return Err(Error::Modified(format!("the definition of {name} was changed")));
-            }
         }
-        // The owner can turn a generated column into an ordinary one, and then write to it.
-        let json = Dialect::Postgres.json_column();
-        let query = format!("SELECT log_index FROM operations WHERE json IS DISTINCT FROM ({json}) LIMIT 1");
-        match self.client.query_opt(&query, &[]).await? {
-            Some(row) => {
-                let index: i64 = row.try_get(0)?;
-                Err(Error::Modified(format!("operations.json was changed at log index {index}")))
-            }
-            None => Ok(()),
+        self.client.batch_execute(&statements).await?;
+        for (name, query) in Dialect::Postgres.views(Format::CURRENT) {
+            self.client.batch_execute(&format!("CREATE OR REPLACE VIEW {name} AS {query}")).await?;
         }
+        // A role that could verify or maintain the copy needs the new table for that.
+        let grants = "SELECT format('GRANT %s ON copy_ledgers TO %s', privilege_type, \
+            CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END) \
+            FROM pg_class, aclexplode(relacl) WHERE oid = 'copy_status'::regclass";
+        for grant in self.client.query(grants, &[]).await? {
+            self.client.batch_execute(grant.try_get(0)?).await?;
+        }
+        Ok(())
+    }
+
+    /// Must be called in a transaction.
+    pub(super) async fn inspect(&self) -> Result<Vec<String>, Error> {
+        // The operators and functions that this looks for must not take part in the search.
+        self.client.batch_execute("SET LOCAL search_path = pg_catalog").await?;
+        let warnings = postgres_catalog::inspect(&self.client, &self.schema_name).await?;
+        self.client.batch_execute(&format!("SET LOCAL search_path = {}", self.schema)).await?;
+        Ok(warnings)
+    }
+
+    pub(super) async fn verify_json(&self) -> Result<(), Error> {
+        // As `jsonb`, 1 equals 1.0, but a query can tell them apart.
+        let query = "SELECT ledger, log_index FROM operations WHERE json::text IS DISTINCT FROM \
+            (CASE WHEN is_json = 1 THEN coalesce(normalised_json, value)::jsonb END)::text LIMIT 1";
+        let Some(row) = self.client.query_opt(query, &[]).await? else { return Ok(()) };
+        let (ledger, index): (String, i64) = (row.try_get(0)?, row.try_get(1)?);
+        Err(Error::Modified(format!("operations.json was changed at log index {index} of {ledger}")))
     }
 }
 
@@ -141,6 +180,10 @@ impl ToSql for Cell {
             Self::Real(number) => number.to_sql_checked(kind, out),
             Self::Text(time) if *kind == Type::TIMESTAMPTZ => {
                 (DateTime::parse_from_rfc3339(time)?.timestamp_micros() - EPOCH).to_sql(&Type::INT8, out)
+            }
+            Self::Text(text) if *kind == Type::JSONB => {
+                out.extend_from_slice(&[JSONB_VERSION]);
+                text.to_sql(&Type::TEXT, out)
             }
             Self::Text(text) => text.to_sql_checked(kind, out),
             Self::Blob(bytes) => bytes.to_sql_checked(kind, out),

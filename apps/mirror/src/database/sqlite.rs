@@ -12,12 +12,17 @@ use rusqlite::{Connection, OpenFlags, OptionalExtension as _, Statement, ToSql, 
 use crate::cell::Cell;
 use crate::error::Error;
 use crate::rows::Row;
-use crate::schema::{Dialect, Table};
+use crate::schema::{Dialect, Format, LOG, OPERATIONS, Table};
 
 /// With the write-ahead log, a long query does not block an update. `synchronous = NORMAL` can lose the last batches in a power
 /// failure, together with their position, so they are fetched again.
 const SETTINGS: &str = "PRAGMA page_size = 16384; PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL; \
     PRAGMA cache_size = -32768; PRAGMA secure_delete = ON; PRAGMA journal_size_limit = 67108864;";
+/// By default SQLite expects ten rows for each value of an index's first column. A query that names a ledger would then scan it by
+/// the primary key, and ignore every other index. The total is SQLite's own default.
+const STATISTICS: &str = "ANALYZE sqlite_schema; DELETE FROM sqlite_stat1 WHERE idx IN ('log', 'operations'); \
+    INSERT INTO sqlite_stat1 VALUES ('log', 'log', '1048576 262144 1'), ('operations', 'operations', '1048576 262144 10 1'); \
+    ANALYZE sqlite_schema;";
 const LOCK_INTERVAL: Duration = Duration::from_millis(20);
 
 pub(crate) struct Sqlite {
@@ -129,9 +134,61 @@ impl Sqlite {
         Ok(truncate_log()?)
     }
 
-    pub(super) fn verify_definitions(&self) -> Result<(), Error> {
+    /// SQLite cannot change a primary key, so this copies the tables.
+    pub(super) fn convert_tables(&self, ledger: &str) -> Result<(), Error> {
+        let attached = self.texts(
+            "SELECT sql FROM sqlite_schema WHERE lower(tbl_name) IN ('log', 'operations') AND type IN ('index', 'trigger') \
+             AND sql IS NOT NULL",
+        )?;
+        // Otherwise users' views would follow the renamed tables.
+        self.connection.execute_batch("PRAGMA legacy_alter_table = ON")?;
+        for table in [LOG, OPERATIONS] {
+            let (name, columns) = (table.name, table.in_format_1().column_list());
+            let create = Dialect::Sqlite.create_table(&table);
+            self.connection.execute_batch(&format!(
+                "ALTER TABLE {name} RENAME TO format_1_{name}; {create} \
+                 INSERT INTO {name} ({columns}, ledger) SELECT {columns}, '{ledger}' FROM format_1_{name}; \
+                 DROP TABLE format_1_{name};"
+            ))?;
+        }
+        self.connection.execute_batch("PRAGMA legacy_alter_table = OFF")?;
+        for statement in attached {
+            self.connection.execute(&statement, [])?;
+        }
+        for (name, query) in Dialect::Sqlite.views(Format::CURRENT) {
+            self.connection
+                .execute_batch(&format!("DROP VIEW IF EXISTS {name}; CREATE VIEW {name} AS {query};"))?;
+        }
+        self.set_statistics()
+    }
+
+    pub(super) fn set_statistics(&self) -> Result<(), Error> {
+        Ok(self.connection.execute_batch(STATISTICS)?)
+    }
+
+    fn texts(&self, query: &str) -> Result<Vec<String>, Error> {
+        Ok(self.connection.prepare(query)?.query_map([], |row| row.get(0))?.collect::<Result<_, _>>()?)
+    }
+
+    pub(super) fn inspect(&self) -> Result<Vec<String>, Error> {
+        let shadows = self.texts(
+            "SELECT name FROM sqlite_schema WHERE type IN ('table', 'view') \
+             AND lower(name) IN ('json_each', 'json_tree', 'jsonb_each', 'jsonb_tree', 'generate_series')",
+        )?;
+        if let Some(name) = shadows.first() {
+            return Err(Error::Modified(format!(
+                "{name} replaces the built-in function of that name in queries"
+            )));
+        }
+        self.texts(
+            "SELECT format('the trigger %s on %s can change rows as they arrive, or keep erased values', name, tbl_name) \
+             FROM sqlite_schema WHERE type = 'trigger' ORDER BY name",
+        )
+    }
+
+    pub(super) fn verify_definitions(&self, format: Format) -> Result<(), Error> {
         let expected = Connection::open_in_memory()?;
-        expected.execute_batch(&Dialect::Sqlite.create())?;
+        expected.execute_batch(&Dialect::Sqlite.create(format))?;
         let mut objects =
             expected.prepare("SELECT name, sql FROM sqlite_schema WHERE type IN ('table', 'view')")?;
         for object in objects.query_map([], |row| Ok((row.get::<_, String>(0)?, row.get::<_, String>(1)?)))? {

@@ -12,7 +12,7 @@ use crate::cell::Cell;
 use crate::database::Database;
 use crate::error::Error;
 use crate::rows::Row;
-use crate::schema::{IDENTITIES, INDEX_STATUS, OUTLINES, TERMS};
+use crate::schema::{IDENTITIES, INDEX_STATUS, INDEX_TABLES, OUTLINES, TERMS};
 
 /// It must change with anything that changes a row of the index, such as a parser that finds more aliases.
 const INDEX_FORMAT: i64 = 1;
@@ -28,7 +28,7 @@ pub(crate) struct Writer {
     orphans: BTreeSet<Hash>,
 }
 
-/// Whether this release has indexed the copy at this size.
+/// Whether this release has indexed the copy at this total size of its ledgers.
 pub(crate) async fn is_current(database: &mut Database, size: TreeSize) -> Result<bool, Error> {
     Ok(database.has_table(INDEX_STATUS.name).await?
         && database.rows("SELECT format, size FROM index_status", &[]).await? == [status(size)])
@@ -44,7 +44,7 @@ pub(crate) async fn reset(database: &mut Database) -> Result<(), Error> {
     if database.has_table(INDEX_STATUS.name).await? {
         database.run("UPDATE copy_status SET needs_purge = 1").await?;
     }
-    for table in [INDEX_STATUS, OUTLINES, IDENTITIES, TERMS] {
+    for table in INDEX_TABLES {
         let create = database.dialect().create_table(&table);
         database.run(&format!("DROP TABLE IF EXISTS {}; {create}", table.name)).await?;
     }

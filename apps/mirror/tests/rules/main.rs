@@ -3,6 +3,8 @@
 #![expect(clippy::disallowed_methods, reason = "tests write arbitrary keys")]
 
 mod impact;
+mod migration;
 mod queries;
 mod sample;
+mod trails;
 mod verification;

@@ -7,7 +7,7 @@ use quorate_mirror::{Cell, Error, PackageQuery, Snapshot};
 
 use crate::sample::{SECRET, Sample, cases};
 
-fn result(snapshot: &Snapshot, query: &str) -> Cell {
+pub(crate) fn result(snapshot: &Snapshot, query: &str) -> Cell {
     let query = format!("SELECT CAST(({query}) AS TEXT)");
     snapshot.query(&query, &[], |_, rows| rows.next().unwrap().unwrap().remove(0)).unwrap()
 }
@@ -86,4 +86,22 @@ async fn a_package_is_found_in_any_spelling_until_its_sbom_is_erased() {
     sample.commit(Transaction::new().erase(format!("{document}/0"), Revision::FIRST)).await;
     let uses = search("six").await;
     assert_eq!((uses.found, uses.unreadable), (vec![], vec![document]));
+}
+
+#[tokio::test]
+async fn naming_a_ledger_does_not_keep_a_query_from_using_an_index() {
+    let sample = Sample::empty().await;
+    let index = "CREATE INDEX by_user ON operations (json ->> 'user')";
+    sample.open("copy.db").await.prepare(index).await.unwrap();
+    let snapshot = sample.snapshot("copy.db").await;
+    for (from, index) in [
+        ("events WHERE ledger = 'default' AND json ->> 'user' = 'ada'", "by_user"),
+        ("events WHERE ledger = 'default' AND key = 'k'", "operations_by_key"),
+        ("events WHERE log_index = 1", "operations_by_log_index"),
+        ("components", "operations_by_key"),
+    ] {
+        let query = format!("EXPLAIN QUERY PLAN SELECT * FROM {from}");
+        let plan = snapshot.query(&query, &[], |_, rows| format!("{:?}", rows.collect::<Vec<_>>())).unwrap();
+        assert!(plan.contains(index), "{from}: {plan}");
+    }
 }

@@ -17,6 +17,7 @@ use tempfile::TempDir;
 pub(crate) const SECRET: &str = "erased-person";
 
 pub(crate) struct Sample {
+    pub(crate) cluster: MemoryCluster,
     pub(crate) ledger: Ledger,
     directory: TempDir,
 }
@@ -25,7 +26,7 @@ impl Sample {
     /// An empty ledger whose blocks are an hour old.
     pub(crate) async fn empty() -> Self {
         let cluster = MemoryCluster::starting_ago(Duration::from_secs(3_600));
-        Self { ledger: cluster.ledger().await, directory: TempDir::new().unwrap() }
+        Self { ledger: cluster.ledger().await, cluster, directory: TempDir::new().unwrap() }
     }
 
     /// The file `copy.db` has received the secrets, and not yet their erasure.
@@ -43,6 +44,9 @@ impl Sample {
             .put_with("described", "'); DROP TABLE log; --", described)
             .put_with("expired", "x", PutOptions::new().expires_at(a_minute_ago));
         sample.commit(first).await;
+        let events =
+            include_str!("../sample/events.txt").replace("DEEP", &("[".repeat(2_000) + &"]".repeat(2_000)));
+        sample.ledger.append("odd", events.lines().map(str::to_owned)).await.unwrap();
         // In descending order and over many pages, so that SQLite moves rows between pages.
         let people = || (0..300).rev().map(|number| format!("events/people/{number:03}"));
         let secret = format!(r#"{{"user": "{SECRET}", "padding": "{}"}}"#, "x".repeat(200));

@@ -11,13 +11,16 @@ use crate::sample::{Sample, cases};
 /// An index whose entries are not those of the column that it names.
 const FORGED_INDEX: &str = "CREATE INDEX by_author ON operations (operation); PRAGMA writable_schema = ON; \
     UPDATE sqlite_schema SET sql = 'CREATE INDEX by_author ON operations (author)' WHERE name = 'by_author'";
+const SHADOW: &str = "CREATE TABLE JSON_each (key, value, json, root)";
 
 #[tokio::test]
 async fn every_modification_is_found() {
     let sample = Sample::new().await;
     sample.snapshot("copy.db").await;
     let modifications = cases(include_str!("../sample/modifications.txt"));
-    for (statement, expected) in modifications.chain([(FORGED_INDEX, "by_author")]) {
+    for (statement, expected) in
+        modifications.chain([(FORGED_INDEX, "by_author"), (SHADOW, "replaces the built-in")])
+    {
         fs::copy(sample.path("copy.db"), sample.path("modified.db")).unwrap();
         Connection::open(sample.path("modified.db")).unwrap().execute_batch(statement).unwrap();
         let result = sample.open("modified.db").await.verify(&sample.ledger).await;

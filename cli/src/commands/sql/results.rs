@@ -2,11 +2,11 @@
 
 use std::borrow::Cow;
 
-use quorate_client::CertifiedCheckpoint;
-use quorate_mirror::{Cell, Error};
+use quorate_mirror::{Cell, Error, Updated};
 use quorate_range::spreadsheet;
 use serde::ser::{Serialize, Serializer};
 
+use crate::copy::Covered;
 use crate::error::CliError;
 use crate::output::{json, text};
 use crate::session::Session;
@@ -29,6 +29,9 @@ struct Document<'a> {
     columns: &'a [String],
     rows: Vec<Object<'a>>,
     checkpoint: json::Checkpoint,
+    #[serde(flatten)]
+    covered: Covered,
+    events_not_json: String,
 }
 
 /// A row as a JSON object, in the order of the columns.
@@ -54,7 +57,8 @@ impl Serialize for Object<'_> {
 pub(super) fn print(
     session: &Session,
     format: Option<RowFormat>,
-    checkpoint: &CertifiedCheckpoint,
+    updated: &Updated,
+    events_not_json: u64,
     columns: &[String],
     rows: &mut dyn Iterator<Item = Result<Vec<Cell>, Error>>,
 ) -> Result<usize, CliError> {
@@ -66,7 +70,9 @@ pub(super) fn print(
             ledger: &session.ledger_name,
             columns,
             rows,
-            checkpoint: json::Checkpoint::of(checkpoint),
+            checkpoint: json::Checkpoint::of(&updated.checkpoint),
+            covered: Covered::of(&updated.coverage),
+            events_not_json: events_not_json.to_string(),
         };
         session.output.document("query", &document)?;
         return Ok(document.rows.len());

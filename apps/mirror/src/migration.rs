@@ -1,0 +1,71 @@
+//! Converts a copy of format 1, or presents it in the current format without changing it.
+
+use std::borrow::Cow;
+
+use crate::cell::Cell;
+use crate::database::Database;
+use crate::error::Error;
+use crate::json;
+use crate::rows::Row;
+use crate::schema::{Dialect, Format, LEDGERS};
+use crate::status::Inventory;
+
+/// Converts the copy in one transaction. Users' indexes, views and grants are kept.
+pub(crate) async fn migrate(database: &mut Database, inventory: &mut Inventory) -> Result<(), Error> {
+    let (dialect, ledger) = (database.dialect(), only_ledger(inventory));
+    database.begin_write().await?;
+    database.run(&dialect.create_table(&LEDGERS)).await?;
+    database.convert_tables(&ledger).await?;
+    database.run(&Dialect::create_indexes(Format::CURRENT)).await?;
+    normalise_json(database, &ledger).await?;
+    inventory.format = Format::CURRENT;
+    // SQLite has copied its tables, and a purge returns the space of the old ones.
+    inventory.needs_purge |= dialect == Dialect::Sqlite;
+    inventory.write(database, Some(&ledger)).await?;
+    database.run("COMMIT").await
+}
+
+/// Adds the missing columns for this connection only, so that a reader can verify a copy that an earlier release maintains. Must
+/// be called in a transaction that is rolled back.
+pub(crate) async fn present(database: &mut Database, inventory: &Inventory) -> Result<(), Error> {
+    let ledger = format!("CAST('{}' AS text) AS ledger", only_ledger(inventory));
+    let added =
+        format!("*, CAST(NULL AS text) AS normalised_json, CAST(NULL AS text) AS erased_in, {ledger}");
+    database.shadow("log", &format!("*, {ledger}"), "true").await?;
+    database.shadow("operations", &added, "true").await
+}
+
+/// It is empty only if there are no rows.
+fn only_ledger(inventory: &Inventory) -> String {
+    inventory.ledgers.keys().next().cloned().unwrap_or_default()
+}
+
+/// Format 1 treated the JSON that needs normalising as plain text.
+async fn normalise_json(database: &mut Database, ledger: &str) -> Result<(), Error> {
+    let normalised = |row: &[Cell]| match json::normalise(row.first()?.as_str()?)? {
+        Cow::Owned(text) => Some(Cell::Text(text)),
+        Cow::Borrowed(_) => None,
+    };
+    // The values are read again one at a time, because together they may not fit in memory.
+    let mut places = Vec::new();
+    let mut find = |row: Row| {
+        places.extend(normalised(&row).map(|_| row[1..].to_vec()));
+        Ok(())
+    };
+    database
+        .for_each("SELECT value, log_index, position FROM operations WHERE is_json = 0", &[], &mut find)
+        .await?;
+    let is_row = format!("ledger = '{ledger}' AND log_index = $1 AND position = $2");
+    for mut place in places {
+        let value = database.rows(&format!("SELECT value FROM operations WHERE {is_row}"), &place).await?;
+        place.push(normalised(&value.concat()).into());
+        let statement = format!("UPDATE operations SET is_json = 1, normalised_json = $3 WHERE {is_row}");
+        database.run_each(&statement, &[place]).await?;
+    }
+    if database.dialect() == Dialect::Postgres {
+        database
+            .run("UPDATE operations SET json = normalised_json::jsonb WHERE normalised_json IS NOT NULL")
+            .await?;
+    }
+    Ok(())
+}
