@@ -16,9 +16,10 @@ mod read;
 mod sink;
 mod writer;
 
-pub use append::{append_file, append_pipe};
+pub use append::append_pipe;
 pub use error::Error;
+pub use file::append_file;
 pub use lines::{LineError, MAX_EVENT_BYTES};
-pub use options::{FileOptions, Options};
+pub use options::{FileOptions, Options, UnfinishedLine};
 pub use read::{Event, Reader, Start};
 pub use writer::Summary;

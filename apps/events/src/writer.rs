@@ -11,12 +11,13 @@ use futures::stream::FuturesOrdered;
 use futures::{FutureExt as _, StreamExt as _};
 use quorate_client::{Error as ClientError, Ledger, LogIndex};
 use quorate_core::entry::MAX_OPS;
+use quorate_trail::Route;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::batch::Batch;
 use crate::error::Error;
 use crate::options::Options;
-use crate::position::{Cursor, Position};
+use crate::position::Cursor;
 use crate::sink::{Chunk, Chunks};
 
 /// One operation is left for the position.
@@ -35,6 +36,8 @@ pub struct Summary {
     pub keys: Option<(Bytes, Bytes)>,
     /// The log indexes of their transactions.
     pub indexes: Option<(LogIndex, LogIndex)>,
+    /// The ledgers that contain those transactions, which differ after a rotation.
+    pub ledgers: Option<(String, String)>,
 }
 
 /// The first attempt to commit a batch.
@@ -45,7 +48,9 @@ struct Attempt {
 }
 
 struct Writer<'a> {
-    ledger: &'a Ledger,
+    route: Route,
+    /// The ledger to which the next batch is sent.
+    ledger: Ledger,
     options: &'a Options,
     cursor: Option<Cursor>,
     summary: &'a mut Summary,
@@ -58,8 +63,10 @@ struct Writer<'a> {
     spacing: Duration,
 }
 
-/// Commits everything that arrives. `summary` is up to date after an error too.
-pub(crate) async fn write(
+/// Commits everything that arrives, first to `ledger` and then to its successors on `route`. `summary` is up to date after an error too.
+/// With a cursor, a rotation ends the call with [`Error::Rotated`].
+pub(crate) async fn write_along(
+    route: Route,
     ledger: &Ledger,
     mut chunks: Chunks,
     cursor: Option<Cursor>,
@@ -67,7 +74,8 @@ pub(crate) async fn write(
     summary: &mut Summary,
 ) -> Result<(), Error> {
     let mut writer = Writer {
-        ledger,
+        route,
+        ledger: ledger.clone(),
         options,
         cursor,
         summary,
@@ -113,26 +121,26 @@ impl Writer<'_> {
             self.open = Some(chunk);
             return;
         };
-        let positions = open.position.zip(chunk.position);
+        let joined = open.position.zip(chunk.position).map(|(first, next)| first.join(next));
         if open.events.len() + chunk.events.len() > BATCH_EVENTS
             || open.bytes + chunk.bytes > BATCH_BYTES
-            || positions.is_some_and(|(first, next)| (first.inode, first.end) != (next.inode, next.start))
+            || joined == Some(None)
         {
             self.overflow = Some(chunk);
             return;
         }
         open.events.extend(chunk.events);
         open.bytes += chunk.bytes;
-        open.position = positions.map(|(first, next)| Position { start: first.start, ..next });
+        open.position = joined.flatten();
     }
 
     fn send(&mut self) -> Result<(), Error> {
         let Some(chunk) = std::mem::replace(&mut self.open, self.overflow.take()) else { return Ok(()) };
         let previous = self.last_key.take().filter(|_| !self.in_flight.is_empty());
-        let batch = Batch::new(chunk, previous, self.cursor.as_mut(), self.options)?;
+        let batch = Batch::new(&self.ledger, chunk, previous, self.cursor.as_mut(), self.options)?;
         self.last_key = batch.keys.as_ref().map(|(_, last)| last.clone());
         self.last_sent = Instant::now();
-        let (ledger, transaction, sent) = (self.ledger.clone(), batch.transaction.clone(), self.last_sent);
+        let (ledger, transaction, sent) = (self.ledger.clone(), batch.transaction(), self.last_sent);
         // A task of its own, so that hashing and verifying one batch does not delay the others.
         let task = tokio::spawn(async move { ledger.commit(transaction).await.map(|done| done.index) });
         let attempt = task.map(move |joined| {
@@ -149,11 +157,12 @@ impl Writer<'_> {
         let least = if has_failed { self.spacing * 2 } else { Duration::ZERO };
         self.spacing = (attempt.elapsed / 4).max(least).min(MAX_SPACING);
         let mut next = Some(attempt);
-        while let Some(Attempt { batch, result, .. }) = next {
+        while let Some(Attempt { mut batch, result, .. }) = next {
             let index = match result {
                 Ok(index) => index,
-                Err(error) => batch.retry(self.ledger, error, self.options).await?,
+                Err(error) => Box::pin(batch.retry(&self.route, error, self.options)).await?,
             };
+            self.ledger = batch.ledger.clone();
             self.summary.add(batch, index);
             next = if has_failed { self.in_flight.next().await } else { None };
         }
@@ -167,5 +176,7 @@ impl Summary {
         self.events += batch.count;
         self.keys = Some((self.keys.take().map_or(first, |(first, _)| first), last));
         self.indexes = Some((self.indexes.map_or(index, |(first, _)| first), index));
+        let ledger = batch.ledger.name().to_owned();
+        self.ledgers = Some((self.ledgers.take().map_or_else(|| ledger.clone(), |(first, _)| first), ledger));
     }
 }

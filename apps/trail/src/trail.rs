@@ -43,7 +43,9 @@ impl Trail {
     /// # Errors
     /// [`Error`]. A client that cannot read `_system` gets one only if a node claims that the ledger was rotated.
     pub async fn open(first: &Ledger) -> Result<Self, Error> {
-        let mut trail = Self { is_single: names::check(first.name()).is_err(), ..Self::single(first) };
+        // An offline client has only one archive, and no `_system`.
+        let is_single = names::check(first.name()).is_err() || first.client().is_offline();
+        let mut trail = Self { is_single, ..Self::single(first) };
         trail.refresh().await?;
         Ok(trail)
     }
@@ -147,7 +149,7 @@ impl Trail {
     /// Whether any ledger of that trail was rotated, also if this is a [single](Trail::single) ledger of it.
     pub(crate) async fn has_control(&self) -> Result<bool, Error> {
         let first = names::split(self.name()).0;
-        if !self.is_single || names::check(first).is_err() {
+        if !self.is_single || names::check(first).is_err() || self.client().is_offline() {
             return Ok(self.is_rotated());
         }
         Ok(rotation_of(self.client(), first).await?.is_some())

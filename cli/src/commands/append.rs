@@ -7,8 +7,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_client::{Error as ClientError, EventStream, Outcome, PutOptions, Transaction};
-use quorate_events::{Error, FileOptions, Options, Summary, append_file, append_pipe};
+use quorate_client::{Bytes, Error as ClientError, EventStream, Outcome, PutOptions};
+use quorate_events::{Error, FileOptions, Options, Summary, UnfinishedLine, append_file, append_pipe};
+use quorate_trail::{AppendOptions, Appended, Route};
 use serde::Serialize;
 use tokio::sync::watch;
 
@@ -23,25 +24,26 @@ use crate::session::{Session, online};
 #[command(after_help = "\
 Each argument, or each line of stdin or of --file, becomes one event under a new key
 events/STREAM/ID. Empty lines are skipped, and a line may have up to 4 MiB. `quorate events` reads
-the events back in order.
+the events back in order. If the ledger starts a trail, events go to its current ledger.
 
 The position in a file is committed with its events. Running the command again continues there,
 also after a crash or after the file was rotated (docs/events.md).
 
   quorate append '{\"user\": \"ada\", \"action\": \"login\"}'
   journalctl -f -o json | quorate append --stream journal
-  quorate append --stream app --file /var/log/app.log --follow")]
+  quorate append --stream app --file /var/log/app.log --follow
+  quorate append --stream db --file '/var/log/db/server-*.log' --follow")]
 pub(crate) struct Args {
     /// Events to append in one transaction [default: the lines of stdin]
     // Clap does not require --file beside an event, so `--follow app.log` would otherwise append the name of the file.
-    #[arg(value_name = "EVENT", conflicts_with_all = ["file", "follow", "source", "rotated", "allow_gap"])]
+    #[arg(value_name = "EVENT", conflicts_with_all = ["file", "follow", "source", "rotated", "allow_gap", "from_start", "unfinished_line"])]
     events: Vec<OsString>,
 
     /// Stream to append to
     #[arg(long, value_name = "NAME", default_value = "default", value_parser = EventStream::new)]
     stream: EventStream,
 
-    /// Append the lines of this file that have not been appended yet
+    /// Append the lines of this file that have not been appended yet; may be a pattern for dated names
     #[arg(long, value_name = "FILE")]
     file: Option<PathBuf>,
 
@@ -57,9 +59,17 @@ pub(crate) struct Args {
     #[arg(long, value_name = "GLOB", requires = "file")]
     rotated: Option<String>,
 
-    /// Continue with the next file if the one that was read last is gone
+    /// Continue with a warning if lines may be missing, such as when the file that was read last is gone
     #[arg(long, requires = "file")]
     allow_gap: bool,
+
+    /// Ignore the stored position, and append the file again from its start
+    #[arg(long, requires = "file")]
+    from_start: bool,
+
+    /// What to do with a last line that has no line ending [default: hold it while the file is open for writing]
+    #[arg(long, value_name = "ACTION", requires = "file", conflicts_with = "follow")]
+    unfinished_line: Option<Unfinished>,
 
     /// Store a line that is too long as several events, instead of failing
     #[arg(long)]
@@ -78,10 +88,38 @@ pub(crate) struct Args {
     idempotency_key: Option<String>,
 }
 
+#[derive(Debug, Clone, Copy, clap::ValueEnum)]
+enum Unfinished {
+    /// Leave it for a later run
+    Hold,
+    /// Append it as it is
+    Append,
+}
+
+impl Args {
+    fn file_options(&self) -> Option<FileOptions> {
+        Some(FileOptions {
+            path: self.file.clone()?,
+            follow: self.follow,
+            source: self.source.clone(),
+            rotated: self.rotated.clone(),
+            allow_gap: self.allow_gap,
+            from_start: self.from_start,
+            unfinished_line: match self.unfinished_line {
+                None => UnfinishedLine::Auto,
+                Some(Unfinished::Hold) => UnfinishedLine::Hold,
+                Some(Unfinished::Append) => UnfinishedLine::Append,
+            },
+        })
+    }
+}
+
 /// The document `appended`.
 #[derive(Debug, Serialize)]
 struct Document {
+    /// The ledger that contains the last event.
     ledger: String,
+    first_ledger: Option<String>,
     stream: String,
     events: String,
     first_key: Option<String>,
@@ -107,8 +145,10 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         };
         let (first_key, last_key) = summary.keys.map(|(a, b)| (text::key(&a), text::key(&b))).unzip();
         let (first_index, last_index) = summary.indexes.map(|(a, b)| (a.to_string(), b.to_string())).unzip();
+        let (first_ledger, last_ledger) = summary.ledgers.unzip();
         let document = Document {
-            ledger: session.ledger_name.clone(),
+            ledger: last_ledger.unwrap_or_else(|| session.ledger_name.clone()),
+            first_ledger,
             stream: args.stream.name().to_owned(),
             events: summary.events.to_string(),
             first_key,
@@ -117,18 +157,19 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             last_index,
             known,
         };
-        session.output.result("appended", &document, |it| table(it, summary.events))
+        session.output.result("appended", &document, |it| table(it, summary.events, &session.ledger_name))
     })
 }
 
-fn table(document: &Document, events: usize) -> String {
+fn table(document: &Document, events: usize, trail: &str) -> String {
     let Some((key, index)) = document.last_key.as_ref().zip(document.last_index.as_ref()) else {
         return "no new events\n".to_owned();
     };
     let done = if document.known { "already appended" } else { "appended" };
+    let ledger = if document.ledger == trail { String::new() } else { format!(" of {}", document.ledger) };
     match events {
-        1 => format!("{done} {key} at index {index}\n"),
-        _ => format!("{done} {}; the last is {key} at index {index}\n", text::count(events, "event")),
+        1 => format!("{done} {key} at index {index}{ledger}\n"),
+        _ => format!("{done} {}; the last is {key} at index {index}{ledger}\n", text::count(events, "event")),
     }
 }
 
@@ -140,16 +181,24 @@ async fn append_arguments(
     let mut random = [0; 16];
     fill_random(&mut random)?;
     let name = args.idempotency_key.clone().unwrap_or_else(|| hex::encode(random));
-    let events = args.events.iter().map(|event| event.as_bytes().to_vec());
-    let transaction = Transaction::new().idempotency_key(name.as_bytes());
-    match session.ledger.append_with(args.stream.name(), events, put, transaction).await {
-        Ok(appended) => {
-            let (keys, index) = (appended.keys, appended.committed.index);
-            let ends = keys.first().cloned().zip(keys.last().cloned());
-            Ok((
-                Summary { events: keys.len(), keys: ends, indexes: Some((index, index)) },
-                appended.committed.known,
-            ))
+    let events: Vec<_> = args.events.iter().map(|event| Bytes::copy_from_slice(event.as_bytes())).collect();
+    let options =
+        AppendOptions { put, idempotency_key: Some(name.clone().into()), ..AppendOptions::default() };
+    match Route::new(&session.ledger).append(&args.stream, &events, &options).await {
+        Ok(Appended { ledger, keys, index, known, unchecked, .. }) => {
+            if args.idempotency_key.is_some() && !known && !unchecked.is_empty() {
+                session.output.warn(&format!(
+                    "the idempotency key cannot be looked up in {}; if an earlier command used it there, the events now appear twice",
+                    unchecked.join(", ")
+                ));
+            }
+            let summary = Summary {
+                events: keys.len(),
+                keys: keys.first().cloned().zip(keys.last().cloned()),
+                indexes: Some((index, index)),
+                ledgers: Some((ledger.name().to_owned(), ledger.name().to_owned())),
+            };
+            Ok((summary, known))
         }
         Err(error @ ClientError::Unavailable { outcome: Outcome::Unknown, .. }) => Err(CliError::Partly {
             source: Box::new(error.into()),
@@ -173,14 +222,12 @@ async fn append_lines(session: &Session, args: &Args, put: PutOptions) -> Result
     };
     let mut summary = Summary::default();
     let work = async {
-        let Some(path) = args.file.clone() else {
+        let Some(file) = args.file_options() else {
             if io::stdin().is_terminal() {
                 output.hint("reading one event per line; Ctrl-D ends");
             }
             return append_pipe(&session.ledger, io::stdin(), &options, &mut summary).await;
         };
-        let (source, rotated) = (args.source.clone(), args.rotated.clone());
-        let file = FileOptions { path, follow: args.follow, source, rotated, allow_gap: args.allow_gap };
         append_file(&session.ledger, &file, &options, &mut summary).await
     };
     let second_signal = async {
@@ -191,7 +238,10 @@ async fn append_lines(session: &Session, args: &Args, put: PutOptions) -> Result
     let (error, is_uncertain) = tokio::select! {
         result = work => match result {
             Ok(()) => return Ok(summary),
-            Err(error @ Error::Client(ClientError::Unavailable { outcome: Outcome::Unknown, .. })) => (error.into(), true),
+            Err(
+                error @ (Error::OutcomeUnknown { .. }
+                | Error::Client(ClientError::Unavailable { outcome: Outcome::Unknown, .. })),
+            ) => (error.into(), true),
             Err(error) => (error.into(), false),
         },
         signal = second_signal => (CliError::other(format!("interrupted by {signal}")), true),

@@ -2,11 +2,12 @@
 
 use std::io::{self, IsTerminal as _};
 
-use quorate_client::{EventStream, LogIndex};
+use quorate_client::EventStream;
 use quorate_events::{Event, Reader, Start};
+use quorate_trail::Trail;
 use serde::Serialize;
 
-use crate::args::{ArchiveArgs, Global};
+use crate::args::{ArchiveArgs, Global, Position, TrailArgs};
 use crate::error::{CliError, Exit};
 use crate::output::json::Bytes;
 use crate::output::{text, time};
@@ -18,24 +19,26 @@ use crate::session::{Session, reading};
 #[command(after_help = "\
 Shows the log index, commit time and value of each event. The events are verified, and the list is
 proven to be complete. With -o json, each event is printed on one line, with its key and author.
+If the ledger starts a trail, all of its ledgers are read, and dropped ones from their archives.
 
   quorate events --stream app
+  quorate events --stream app --from 7d
   quorate events --stream app --raw --follow | jq .user")]
 pub(crate) struct Args {
     /// Stream to read
     #[arg(long, value_name = "NAME", default_value = "default", value_parser = EventStream::new)]
     stream: EventStream,
 
-    /// Log index to start at
-    #[arg(long, value_name = "INDEX", default_value_t = 0)]
-    from: u64,
+    /// Log index or commit time to start at: 17, 2026-12-01, 2026-12-01T09:30:00+01:00, or 7d for seven days ago
+    #[arg(long, value_name = "INDEX|TIME", default_value = "0", value_parser = Position::parse_first)]
+    from: Position,
 
     /// Start after the event with this key
     #[arg(long, value_name = "KEY", conflicts_with = "from")]
     after: Option<String>,
 
     /// Keep waiting for new events
-    #[arg(long)]
+    #[arg(long, conflicts_with = "offline")]
     follow: bool,
 
     /// Stop after this many events
@@ -45,6 +48,9 @@ pub(crate) struct Args {
     /// Print only the values, each followed by a newline; erased events are left out
     #[arg(long)]
     raw: bool,
+
+    #[command(flatten)]
+    trail: TrailArgs,
 
     #[command(flatten)]
     archive: ArchiveArgs,
@@ -75,11 +81,19 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
 async fn read(session: &Session, args: &Args) -> Result<Exit, CliError> {
     // Without --follow, a signal ends the process, so that a partial list does not look like a success.
     let mut stop = args.follow.then(StopSignal::listen).transpose()?;
-    let start =
-        args.after.clone().map_or(Start::At(LogIndex::new(args.from)), |key| Start::After(key.into()));
-    let mut reader = Reader::open(&session.ledger, &args.stream, start, args.follow).await?;
+    let start = match (&args.after, args.from) {
+        (Some(key), _) => Start::After(key.clone().into()),
+        (None, Position::Index(index)) => Start::At(index),
+        (None, Position::Time(time)) => Start::Since(time),
+    };
+    let trail = if session.client.is_offline() {
+        Trail::single(&session.ledger)
+    } else {
+        args.trail.open(&session.ledger).await?
+    };
+    let mut reader = Reader::in_trail(trail, &args.stream, start, args.follow).await?;
     let limit = args.limit.map_or(usize::MAX, usize::from);
-    let (mut shown, mut erased, mut last) = (0, 0, None);
+    let (mut shown, mut erased, mut last) = (0, 0, None::<Event>);
     let result = loop {
         let next = match &mut stop {
             _ if shown == limit => Ok(None),
@@ -91,6 +105,13 @@ async fn read(session: &Session, args: &Args) -> Result<Exit, CliError> {
         };
         let Ok(Some(mut events)) = next else { break next };
         events.truncate(limit - shown);
+        let previous = last.as_ref().map_or(session.ledger_name.as_str(), |event| &event.ledger);
+        if let Some(event) = events.first().filter(|event| *event.ledger != *previous)
+            && !args.raw
+            && !session.output.is_document()
+        {
+            session.output.hint(&format!("in the ledger {}:", event.ledger));
+        }
         show(session, args, &events)?;
         shown += events.len();
         erased += events.iter().filter(|event| event.value.is_none()).count();
@@ -112,7 +133,7 @@ fn show(session: &Session, args: &Args, events: &[Event]) -> Result<(), CliError
     if session.output.is_document() {
         return events.iter().try_for_each(|event| {
             let document = Document {
-                ledger: &session.ledger_name,
+                ledger: &event.ledger,
                 stream: args.stream.name(),
                 key: Bytes::of(&event.key),
                 revision: event.revision.to_string(),

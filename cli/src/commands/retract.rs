@@ -12,7 +12,7 @@ use quorate_notary::{Retractable, RetractedCounts, RetractionPlan};
 use quorate_time::clock;
 use serde::Serialize;
 
-use crate::args::{Global, hash_named, parse_since};
+use crate::args::{Global, Position, hash_named, parse_since};
 use crate::confirm::confirm;
 use crate::error::{CliError, Exit};
 use crate::output::{text, time};
@@ -63,9 +63,9 @@ pub(crate) struct Args {
     #[arg(long, value_name = "TIME", value_parser = parse_since, conflicts_with_all = OTHER_FORMS)]
     since: Option<Micros>,
 
-    /// Retract the transaction at this log index
-    #[arg(long, value_name = "INDEX")]
-    transaction: Option<u64>,
+    /// Retract the transaction at this log index, or the last one at or before this commit time
+    #[arg(long, value_name = "INDEX|TIME", value_parser = Position::parse_last)]
+    transaction: Option<Position>,
 
     /// Why the facts are retracted; stored with the decision
     #[arg(long, value_name = "TEXT")]
@@ -137,8 +137,23 @@ async fn select(session: &Session, args: &Args) -> Result<Vec<Retractable>, CliE
         return facts_of(session, args, name).await;
     }
     let author = args.author.clone().zip(args.since).map(|(name, since)| Retractable::Author(name, since));
-    let transaction = args.transaction.map(|index| Retractable::Transaction(LogIndex::new(index)));
-    Ok(author.into_iter().chain(transaction).collect())
+    let index = match args.transaction {
+        // Such a time would select another transaction when the command is repeated, namely this retraction.
+        Some(Position::Time(time)) if time > clock::now() => {
+            return Err(CliError::usage(
+                "--transaction is in the future",
+                "give a past time of day, or a log index",
+            ));
+        }
+        Some(Position::Time(time)) => {
+            let index = session.ledger.transaction_index_at(time).await?;
+            session.output.hint(&format!("the last transaction at that time has the log index {index}"));
+            Some(index)
+        }
+        Some(Position::Index(index)) => Some(index),
+        None => None,
+    };
+    Ok(author.into_iter().chain(index.map(Retractable::Transaction)).collect())
 }
 
 /// The platforms of an image are separate artifacts. They share some documents, and a document may belong to only one.

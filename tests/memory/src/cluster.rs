@@ -200,6 +200,12 @@ impl MemoryCluster {
         self.state().loses_next_response = true;
     }
 
+    /// The next successful commit is applied, its response is lost, and the cluster becomes [unavailable](Self::set_available). The
+    /// application therefore gets an unknown outcome.
+    pub fn fail_after_next_commit(&self) {
+        self.state().fails_after_next_commit = true;
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap()
     }

@@ -37,6 +37,7 @@ pub(crate) struct State {
     pub(crate) first_epoch: v1::EpochProof,
     pub(crate) is_available: bool,
     pub(crate) loses_next_response: bool,
+    pub(crate) fails_after_next_commit: bool,
     /// Wakes the calls that wait for a block or for a change of availability.
     pub(crate) changes: watch::Sender<()>,
     replica: Replica,
@@ -51,6 +52,7 @@ impl State {
             first_epoch: v1::EpochProof::default(),
             is_available: true,
             loses_next_response: false,
+            fails_after_next_commit: false,
             changes: watch::Sender::new(()),
             replica: Replica::empty(CACHE_BYTES),
         };

@@ -30,6 +30,10 @@ pub(crate) fn commit(
     };
     access::sign(state.access(), &name, &mut request);
     let (index, known) = index_of(state.submit(request))?;
+    if std::mem::take(&mut state.fails_after_next_commit) {
+        state.is_available = false;
+        state.loses_next_response = true;
+    }
     if std::mem::take(&mut state.loses_next_response) {
         // Without details, like the status of a broken connection, so the client cannot tell what happened.
         return Err(Status::unavailable("the test has dropped the response"));

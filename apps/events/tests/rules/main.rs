@@ -2,5 +2,7 @@
 #![expect(clippy::unwrap_used, reason = "the helpers of tests")]
 
 mod files;
+mod otlp;
 mod pipes;
 mod support;
+mod trails;
