@@ -82,7 +82,9 @@ def test_both_encodings_give_the_same_object(logs):
     assert logs.post(gzip.compress(protobuf(message)), PROTOBUF, headers={"Content-Encoding": "gzip"}).content == b""
     record |= {"traceId": "AB" * 16, "spanId": "cd" * 8, "severityText": None, "future": [1]}
     record["body"] = {"future": {"a": 1}} | record["body"]
-    assert logs.post(message).json() == {}
+    partial = logs.post(message).json()["partialSuccess"]
+    assert partial["rejectedLogRecords"] == "0"
+    assert partial["errorMessage"].endswith("ignored: AnyValue.future, LogRecord.future")
 
     expected = {
         "time": "2023-11-14T22:13:20.000000001Z",
@@ -111,6 +113,16 @@ def test_large_requests_keep_their_order_and_report_what_is_left_out(logs):
     assert logs.post(request(huge, half_a_pair)).json()["partialSuccess"]["rejectedLogRecords"] == "1"
     *numbers, cut = (event["body"] for event in logs.events())
     assert numbers == list(range(4200)) and cut.startswith("cut \ufffd")
+
+
+def test_a_retry_at_another_gateway_stores_nothing_twice(work, logs):
+    precise = request({"timeUnixNano": "1700000000123456789", "body": {"intValue": 1}})
+    coarse = request({"timeUnixNano": "1700000000123000000", "body": {"intValue": 2}})
+    assert logs.post(precise).json() == logs.post(coarse).json() == {}
+    logs.url = work.gateway("--api").url + "/v1/logs"
+    assert "not stored again" in logs.post(precise).json()["partialSuccess"]["errorMessage"]
+    assert logs.post(coarse).json() == {}
+    assert [event["body"] for event in logs.events()] == [1, 2, 2]
 
 
 def test_refused_requests_store_nothing(work, logs):

@@ -17,6 +17,15 @@ pub(super) fn or_default<'de, D: Deserializer<'de>, T: Deserialize<'de> + Defaul
     Ok(Option::deserialize(from)?.unwrap_or_default())
 }
 
+/// A message that is decoded later.
+pub(super) fn encoded<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Vec<u8>>, D::Error> {
+    Ok(Option::<&RawValue>::deserialize(from)?.map(|raw| raw.get().into()))
+}
+
+pub(super) fn encoded_list<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Vec<u8>>, D::Error> {
+    Ok(or_default::<_, Vec<&RawValue>>(from)?.into_iter().map(|raw| raw.get().into()).collect())
+}
+
 pub(super) fn number<'de, D: Deserializer<'de>, T: FromStr + Default>(from: D) -> Result<T, D::Error> {
     Ok(optional_number(from)?.unwrap_or_default())
 }

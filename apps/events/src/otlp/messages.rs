@@ -3,6 +3,8 @@
 //! They are declared here because the crate `opentelemetry-proto` depends on the whole SDK, and its JSON decoder fails on unknown fields
 //! in a value, which a server must ignore. Field names with underscores are accepted too: to ignore them would acknowledge records
 //! without storing them.
+//!
+//! Resources, scopes and records stay encoded in the messages that contain them. `survey` lists the same fields.
 
 use prost::Message;
 use serde::Deserialize;
@@ -20,11 +22,15 @@ pub(super) struct Request {
 #[derive(Message, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct ResourceLogs {
-    #[prost(message, optional, tag = "1")]
-    pub(super) resource: Option<Resource>,
+    #[prost(bytes = "vec", optional, tag = "1")]
+    #[serde(deserialize_with = "json::encoded")]
+    pub(super) resource: Option<Vec<u8>>,
     #[prost(message, repeated, tag = "2")]
     #[serde(deserialize_with = "json::or_default", alias = "scope_logs")]
     pub(super) scope_logs: Vec<ScopeLogs>,
+    #[prost(string, tag = "3")]
+    #[serde(deserialize_with = "json::or_default", alias = "schema_url")]
+    pub(super) schema_url: String,
 }
 
 #[derive(Message, Deserialize)]
@@ -33,16 +39,23 @@ pub(super) struct Resource {
     #[prost(message, repeated, tag = "1")]
     #[serde(deserialize_with = "json::or_default")]
     pub(super) attributes: Vec<KeyValue>,
+    #[prost(uint32, tag = "2")]
+    #[serde(deserialize_with = "json::number", alias = "dropped_attributes_count")]
+    pub(super) dropped_attributes_count: u32,
 }
 
 #[derive(Message, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct ScopeLogs {
-    #[prost(message, optional, tag = "1")]
-    pub(super) scope: Option<Scope>,
-    #[prost(message, repeated, tag = "2")]
-    #[serde(deserialize_with = "json::or_default", alias = "log_records")]
-    pub(super) log_records: Vec<LogRecord>,
+    #[prost(bytes = "vec", optional, tag = "1")]
+    #[serde(deserialize_with = "json::encoded")]
+    pub(super) scope: Option<Vec<u8>>,
+    #[prost(bytes = "vec", repeated, tag = "2")]
+    #[serde(deserialize_with = "json::encoded_list", alias = "log_records")]
+    pub(super) log_records: Vec<Vec<u8>>,
+    #[prost(string, tag = "3")]
+    #[serde(deserialize_with = "json::or_default", alias = "schema_url")]
+    pub(super) schema_url: String,
 }
 
 #[derive(Message, Deserialize)]
@@ -57,6 +70,9 @@ pub(super) struct Scope {
     #[prost(message, repeated, tag = "3")]
     #[serde(deserialize_with = "json::or_default")]
     pub(super) attributes: Vec<KeyValue>,
+    #[prost(uint32, tag = "4")]
+    #[serde(deserialize_with = "json::number", alias = "dropped_attributes_count")]
+    pub(super) dropped_attributes_count: u32,
 }
 
 #[derive(Message, Deserialize)]

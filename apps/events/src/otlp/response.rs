@@ -5,8 +5,6 @@ use serde_json::json;
 
 use super::request::Encoding;
 
-const TOO_LARGE: &str = "a record may have at most 4 MiB as JSON; the other records were committed";
-
 #[derive(Message)]
 struct Response {
     #[prost(message, optional, tag = "1")]
@@ -28,19 +26,19 @@ struct Status {
     message: String,
 }
 
-/// The response to a request whose records were committed, except for `rejected` of them.
+/// The response to a request whose records were committed, except for `rejected` of them. OTLP allows warnings without any.
 #[must_use]
-pub fn success(encoding: Encoding, rejected: u32) -> Vec<u8> {
-    match (encoding, rejected) {
-        (Encoding::Protobuf, 0) => Vec::new(),
-        (Encoding::Json, 0) => b"{}".to_vec(),
-        (Encoding::Protobuf, _) => {
-            let partial =
-                PartialSuccess { rejected_log_records: rejected.into(), error_message: TOO_LARGE.into() };
+pub fn success(encoding: Encoding, rejected: u32, warnings: &[String]) -> Vec<u8> {
+    let error_message = warnings.join("; ");
+    match encoding {
+        Encoding::Protobuf if rejected == 0 && warnings.is_empty() => Vec::new(),
+        Encoding::Json if rejected == 0 && warnings.is_empty() => b"{}".to_vec(),
+        Encoding::Protobuf => {
+            let partial = PartialSuccess { rejected_log_records: rejected.into(), error_message };
             Response { partial_success: Some(partial) }.encode_to_vec()
         }
-        (Encoding::Json, _) => {
-            let partial = json!({"rejectedLogRecords": rejected.to_string(), "errorMessage": TOO_LARGE});
+        Encoding::Json => {
+            let partial = json!({"rejectedLogRecords": rejected.to_string(), "errorMessage": error_message});
             json!({"partialSuccess": partial}).to_string().into()
         }
     }

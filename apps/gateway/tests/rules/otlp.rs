@@ -51,7 +51,7 @@ async fn a_refused_request_gets_an_otlp_error_and_stores_nothing() {
     let compressed = ("content-encoding", "gzip");
     for (body, header, status, words) in [
         (b"[]".to_vec(), plain, 400, "JSON object"),
-        (request(&json!([{}, {"traceId": "xy"}])), plain, 400, "hexadecimal"),
+        (request(&json!([{"traceId": "xy"}])), plain, 400, "hexadecimal"),
         (good.clone(), compressed, 400, "gzip"),
         (good.clone(), ("quorate-stream", "a/b"), 400, "stream"),
         (vec![b' '; 1_001], plain, 413, "--max-body-bytes"),
@@ -70,4 +70,36 @@ async fn a_refused_request_gets_an_otlp_error_and_stores_nothing() {
         (Some("application/x-protobuf"), Some("POST"))
     );
     assert!(stored(&gateway, "").await.is_empty());
+}
+
+#[tokio::test]
+async fn a_malformed_record_is_reported_and_the_others_are_stored() {
+    let gateway = Server::api(&MemoryCluster::new()).await;
+    let body = request(&json!([{"body": {"intValue": 1}}, {"traceId": "xy"}]));
+    let partial = &export(&gateway, body, ("quorate-stream", "app")).await.json(200)["partialSuccess"];
+    assert_eq!(partial["rejectedLogRecords"], "1");
+    assert!(partial["errorMessage"].as_str().unwrap().contains("record 2"), "{partial}");
+    assert_eq!(stored(&gateway, "events/app/").await, [json!({"body": 1})]);
+}
+
+#[tokio::test]
+async fn records_follow_a_rotation_and_wait_for_the_end_of_any_other_freeze() {
+    let cluster = MemoryCluster::new();
+    let gateway = Server::api(&cluster).await;
+    let post = |number: u8, key| {
+        export(&gateway, request(&json!([{"body": {"intValue": number}}])), ("idempotency-key", key))
+    };
+    post(1, "first").await.json(200);
+    let next = cluster.cut_over("default");
+    post(1, "first").await.json(200);
+    post(2, "second").await.json(200);
+
+    cluster.freeze(&next, "investigation");
+    let refused = post(3, "third").await;
+    assert!(refused.json(503)["message"].as_str().unwrap().contains("ledger_frozen"));
+    assert_eq!(refused.header("retry-after"), Some("1"));
+    assert_eq!(stored(&gateway, "events/").await, [json!({"body": 1})]);
+    let page = gateway.call(&format!("GET /v1/ledgers/{next}/keys?prefix=events/")).await.json(200);
+    assert_eq!(page["items"].as_array().unwrap().len(), 1);
+    assert_eq!(page["items"][0]["value"]["utf8"], r#"{"body":2}"#);
 }
